@@ -1,5 +1,5 @@
 //! A thousand random clusters with faults, as `laconic campaign` draws and judges them
-//! (`src/campaign/`), and what a campaign says of itself.
+//! (`src/sim/campaign/`), and what a campaign says of itself.
 //!
 //! A failing seed is printed; `laconic campaign --seed N` runs it alone and tells its story.
 

@@ -4,16 +4,16 @@ use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::path::{Path, PathBuf};
 
-use crate::raft::Member;
-use crate::record::frame::{self, FRAME_BYTES};
-use crate::record::{Record, Sink, Upgrade, VERSION};
+use laconic_raft::Member;
+use laconic_replica::record::frame::{self, FRAME_BYTES};
+use laconic_replica::record::{Record, Sink, Upgrade, VERSION};
 
 const MAGIC: &[u8; 8] = b"LACONIC\n";
 
 /// The header of a record file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FileHeader {
-    /// The source of all records: a replica's rank, or [`crate::record::SIMULATOR`].
+    /// The source of all records: a replica's rank, or [`laconic_replica::record::SIMULATOR`].
     pub source: Member,
     /// Where the source's time 0 is on a clock that all sources share, in microseconds. It is 0 in
     /// virtual runs, and on the machine's monotonic clock in real ones.
@@ -232,9 +232,9 @@ pub fn read_records(path: &Path) -> Result<ReadRecords, RecordFileError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::Micros;
-    use crate::record::Fact;
-    use crate::record::samples::one_of_each;
+    use laconic_raft::Micros;
+    use laconic_replica::record::Fact;
+    use laconic_replica::record::samples::one_of_each;
 
     #[test]
     fn every_fact_comes_back_from_disk() {

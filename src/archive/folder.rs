@@ -4,11 +4,10 @@
 
 use std::path::{Path, PathBuf};
 
+use laconic_raft::Member;
+use laconic_replica::interface::Address;
+use laconic_tools::text_file;
 use serde::Deserialize;
-
-use crate::interface::Address;
-use crate::raft::Member;
-use crate::text_file;
 
 /// What `run.json` says about the files beside it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

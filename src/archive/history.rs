@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
-use crate::record::ClientRequest;
+use laconic_replica::record::ClientRequest;
 
 /// Why a history cannot be read.
 #[derive(Debug, thiserror::Error)]
@@ -51,9 +51,9 @@ pub fn read_history(folder: &Path) -> Result<Vec<ClientRequest>, HistoryError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::interface::{Address, OperationKind};
-    use crate::raft::Micros;
-    use crate::record::AnswerKind;
+    use laconic_raft::Micros;
+    use laconic_replica::interface::{Address, OperationKind};
+    use laconic_replica::record::AnswerKind;
 
     fn request() -> ClientRequest {
         ClientRequest {

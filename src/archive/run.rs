@@ -6,10 +6,11 @@ use std::collections::BinaryHeap;
 use std::collections::binary_heap::PeekMut;
 use std::path::{Path, PathBuf};
 
+use laconic_raft::{Member, Micros};
+use laconic_replica::record::{Record, SIMULATOR};
+
 use super::file::{RecordFileError, RecordReader};
 use super::folder::RunFiles;
-use crate::raft::{Member, Micros};
-use crate::record::{Record, SIMULATOR};
 
 /// The records of a run. Their times are the run's: 0 is when the simulator's clock began or,
 /// without the simulator's file, when the earliest source's clock began. Earlier records are at 0.
@@ -157,8 +158,8 @@ fn files_of(run: &Path, problems: &mut Vec<String>) -> Result<Vec<PathBuf>, Reco
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::archive::{FileHeader, RecordFile};
-    use crate::record::{Fact, Sink};
+    use crate::{FileHeader, RecordFile};
+    use laconic_replica::record::{Fact, Sink};
 
     fn write(path: &Path, source: Member, clock_start_us: u64, times: &[u64]) {
         let header = FileHeader { source, clock_start_us };

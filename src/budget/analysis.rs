@@ -1,5 +1,8 @@
 //! The analysis of a run: one fold over its records, and the report made from it.
 
+use laconic_archive::Program;
+use laconic_raft::{Cause, Deposed, Event, Index, Member, MemberSet, Micros};
+use laconic_replica::record::{AnswerKind, ClientRequest, Fact, Fate, Record, SIMULATOR, Sink};
 use rustc_hash::FxHashMap;
 
 use super::decisions::Decisions;
@@ -22,9 +25,6 @@ use super::report::{
 use super::run_data::{OwnFloor, RunData};
 use super::run_info::RunInfo;
 use super::space_time::space_time;
-use crate::foreign::Program;
-use crate::raft::{Cause, Deposed, Event, Index, Member, MemberSet, Micros};
-use crate::record::{AnswerKind, ClientRequest, Fact, Fate, Record, SIMULATOR, Sink};
 
 /// Most messages that are kept one by one, for the space-time diagram.
 const MOST_MESSAGES_KEPT: usize = 40_000;
@@ -33,41 +33,7 @@ const MOST_EVENTS: usize = 1_000;
 
 /// The fold over a run's records, which ends in a report.
 ///
-/// Here a scenario runs in virtual time, and its records stay in memory:
-///
-/// ```
-/// use laconic::budget::{Analysis, RunInfo};
-/// use laconic::sim::delays::Delays;
-/// use laconic::sim::folder::{Tuned, client_requests, run_json};
-/// use laconic::sim::outcome::{RunMeasurements, Setup, judge};
-/// use laconic::sim::scenario::Scenario;
-/// use laconic::sim::virtual_time::{Keep, VirtualOptions, run};
-///
-/// let scenario = Scenario::load("simple-1")?;
-/// let tuning = laconic::tuning_file::load("course")?.tuning;
-/// let options = VirtualOptions {
-///     seed: 1,
-///     tuning: tuning.clone(),
-///     precise: false,
-///     through_codec: false,
-///     delays: Delays::embedded(),
-///     records: Keep::Memory,
-/// };
-/// let (measured, records) = RunMeasurements::of_virtual(run(&scenario, &options)?);
-/// let setup =
-///     Setup { engine: "virtual", timing: "course", profile: "course".into(), foreign: false };
-/// let outcome = judge(&scenario, setup, measured);
-/// let tuned = Tuned { tuning: Some(&tuning), budget: &Default::default() };
-///
-/// let mut analysis = Analysis::new(RunInfo::from_json(&run_json(&scenario, tuned, &outcome))?);
-/// analysis.take_in(records);
-/// let report = analysis.finish(&client_requests(&outcome.conclusion.history), Vec::new());
-/// let figure = &report.figures[0];
-/// assert_eq!(figure.name, "messages_per_commit");
-/// assert!(figure.value >= figure.floor && figure.floor.is_some());
-/// println!("{}: {:?}, at least {:?}", figure.title, figure.value, figure.floor);
-/// # Ok::<(), Box<dyn std::error::Error>>(())
-/// ```
+/// `examples/budget.rs` shows how to use it.
 #[derive(Debug)]
 pub struct Analysis {
     info: RunInfo,
@@ -115,14 +81,14 @@ impl Analysis {
     }
 
     /// The replicas are a program that is not ours, of which this was learnt.
-    pub(crate) fn of_program(self, program: Program) -> Analysis {
+    pub fn of_program(self, program: Program) -> Analysis {
         Analysis { program: Some(program), ..self }
     }
 
     /// The records are over, and only now it is known how the run was done and what was learnt of
     /// the program. `None`: a dead leader is to be noticed sooner than the analysis began with, so
     /// it has not kept all idle times.
-    pub(crate) fn settle(self, info: RunInfo, program: Program) -> Option<Analysis> {
+    pub fn settle(self, info: RunInfo, program: Program) -> Option<Analysis> {
         let is_known = premise::detection(&info.tuning) >= premise::detection(&self.info.tuning);
         is_known.then_some(Analysis { info, program: Some(program), ..self })
     }

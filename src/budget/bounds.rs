@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::raft::Micros;
+use laconic_raft::Micros;
 
 /// Heartbeat interval of textbook Raft, in microseconds.
 const TEXTBOOK_HEARTBEAT_US: u64 = 150_000;

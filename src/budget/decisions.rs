@@ -1,9 +1,10 @@
 //! What the controllers of a run's replicas decided.
 
+use laconic_raft::{Event, Member, MemberSet};
+use laconic_replica::record::{Decision, Fact, Reason, Record};
+
 use super::report::DecisionRow;
 use super::words::{percent, time};
-use crate::raft::{Event, Member, MemberSet};
-use crate::record::{Decision, Fact, Reason, Record};
 
 /// Most decisions that are kept for the report.
 const MOST_DECISIONS: usize = 1_000;

@@ -1,11 +1,11 @@
 //! What changed from one run to another, by cause. Sentences come first.
 
+use laconic_tools::words::failed_check;
 use serde::Serialize;
 
 use super::blocks::{Block, Table, two};
 use super::report::{BudgetReport, RunVerdict, SCHEMA};
 use super::words::spaced;
-use crate::words::failed_check;
 
 /// The difference between two runs.
 #[derive(Clone, Debug, PartialEq, Serialize)]

@@ -1,7 +1,7 @@
 //! What a run's replicas have stored, and when they waited for that (design §6).
 
-use crate::raft::{Member, Micros};
-use crate::record::{ClientRequest, Fact, Record};
+use laconic_raft::{Member, Micros};
+use laconic_replica::record::{ClientRequest, Fact, Record};
 
 /// What the replicas of a run have written to their disks.
 #[derive(Clone, Debug, Default)]

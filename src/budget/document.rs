@@ -1,6 +1,8 @@
 //! A report as headings, sentences, tables and lists. Terminal, Markdown and page only lay them
 //! out, so all have the same words and numbers.
 
+use laconic_tools::words::failed_check;
+
 use super::blocks::{Block, Table, heading, or_dash, table, two};
 use super::foreign;
 use super::report::{
@@ -12,7 +14,6 @@ use super::words::{
     bytes, capital, count, counted, limit as limit_in_words, limited, number, percent, spaced,
     time, value,
 };
-use crate::words::failed_check;
 
 /// A part of the report: its ID in the page, the charts that the page draws for it, and its blocks,
 /// of which the first is its heading.

@@ -3,6 +3,8 @@
 
 use std::rc::Rc;
 
+use laconic_raft::{Cause, Deposed, Event, Index, Kind, Member, Micros, Term, Tuning, Why};
+use laconic_replica::record::{Fact, Record};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::bounds::ample_lag;
@@ -10,8 +12,6 @@ use super::heartbeat_model::{HeartbeatModel, Variation};
 use super::leaderships::Leaderships;
 use super::message::{Hop, last_index};
 use super::phases::{Phase, Phases};
-use crate::raft::{Cause, Deposed, Event, Index, Kind, Member, Micros, Term, Tuning, Why};
-use crate::record::{Fact, Record};
 
 /// A resend counts as needed or early after this time: whatever was on its way has come by then.
 const SETTLED_AFTER: Micros = Micros::from_seconds(5);

@@ -2,6 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use laconic_raft::{Cause, Micros, Tuning, Why};
+use laconic_replica::record::Fate;
+
 use super::bounds;
 use super::disks::Disks;
 use super::leaderships::PastLeaderships;
@@ -14,8 +17,6 @@ use super::report::{
 use super::run_data::{OwnFloor, RunData};
 use super::run_info::RunInfo;
 use super::words::time;
-use crate::raft::{Cause, Micros, Tuning, Why};
-use crate::record::Fate;
 
 /// The lingers on the curve, in microseconds.
 pub const LINGERS_US: [u64; 9] = [0, 1_000, 2_000, 5_000, 10_000, 20_000, 50_000, 100_000, 200_000];
@@ -258,7 +259,7 @@ pub fn table(run: &RunData) -> Vec<TableRow> {
     }
     let all: u64 = rows.values().map(|(count, _)| count).sum();
     let row = |((kind, charged, why), (count, bytes)): ((_, Cause, Why), (u64, u64))| TableRow {
-        kind: crate::raft::Kind::name(kind),
+        kind: laconic_raft::Kind::name(kind),
         why: why.to_string(),
         words: why.words(),
         form: why.form().name(),
@@ -339,8 +340,8 @@ pub fn linger(tuning: &Tuning, led: &PastLeaderships, each: f64) -> Vec<LingerPo
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::Member;
-    use crate::record::{Fact, Record};
+    use laconic_raft::Member;
+    use laconic_replica::record::{Fact, Record};
 
     #[test]
     fn what_is_stored_stands_beside_the_least_that_would_do() {

@@ -1,12 +1,13 @@
 //! What differs in the report of a program that is not ours: its findings speak to the person who
 //! wrote it, and no knob of ours is named.
 
+use laconic_archive::Program;
+use laconic_archive::Symptom;
+use laconic_raft::Member;
+
 use super::blocks::{Block, heading, table};
 use super::report::{BudgetReport, EventRow, Finding, FindingVerdict, Model, ModelRow, TableRow};
 use super::words::{count, counted, number, percent, spaced, time};
-use crate::foreign::Program;
-use crate::foreign::symptoms::Symptom;
-use crate::raft::Member;
 
 /// The report of a run whose replicas are `program`.
 pub fn report(mut report: BudgetReport, program: Program) -> BudgetReport {

@@ -1,7 +1,7 @@
 //! How many heartbeats other knobs would have cost with the same appends. Any append is a heartbeat
 //! for its receiver, so a leader that sends fewer appends sends more heartbeats.
 
-use crate::raft::{Cause, MOST_MEMBERS, Member, Micros, Term};
+use laconic_raft::{Cause, MOST_MEMBERS, Member, Micros, Term};
 
 /// What the model changes in the run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

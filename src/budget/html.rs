@@ -19,7 +19,7 @@ const PAGE: &str = include_str!("assets/page.html");
 const STYLE: &str = include_str!("assets/page.css");
 
 /// What shows reports in any page, each script before those that use it.
-pub(crate) const SCRIPTS: [&str; 4] = [
+pub const SCRIPTS: [&str; 4] = [
     include_str!("assets/page.js"),
     include_str!("assets/space_time.js"),
     include_str!("assets/steering.js"),
@@ -80,12 +80,12 @@ fn page(
 }
 
 /// The style of every page.
-pub(crate) fn style() -> String {
+pub fn style() -> String {
     [charts::colours().as_str(), STYLE, charts::STYLE].concat()
 }
 
 /// These scripts as elements.
-pub(crate) fn scripts(scripts: &[&str]) -> String {
+pub fn scripts(scripts: &[&str]) -> String {
     scripts.iter().map(|script| format!("<script>\n{script}\n</script>\n")).collect()
 }
 
@@ -142,7 +142,7 @@ fn overview(reports: &[BudgetReport], names: &[String]) -> Vec<Block> {
 }
 
 /// The parts of a report as sections, but for those with the IDs `without`.
-pub(crate) fn sections(report: &BudgetReport, without: &[&str]) -> String {
+pub fn sections(report: &BudgetReport, without: &[&str]) -> String {
     let parts = parts(report, true).into_iter().filter(|(id, ..)| !without.contains(id));
     let sections = parts.map(|part| match part.0 {
         "headline" => section(part.0, &headline(report)),
@@ -153,7 +153,7 @@ pub(crate) fn sections(report: &BudgetReport, without: &[&str]) -> String {
 }
 
 /// What changed, as a section with the ID `changes`.
-pub(crate) fn changes(difference: &Difference) -> String {
+pub fn changes(difference: &Difference) -> String {
     section("changes", &elements(&difference.document()))
 }
 
@@ -279,6 +279,6 @@ fn findings(report: &BudgetReport) -> String {
 
 /// JSON that is safe inside an element. A "<" occurs only within strings, where it is written as an
 /// escape, so no text can end the element.
-pub(crate) fn embedded(value: &impl Serialize) -> Result<String, serde_json::Error> {
+pub fn embedded(value: &impl Serialize) -> Result<String, serde_json::Error> {
     Ok(serde_json::to_string(value)?.replace('<', "\\u003c"))
 }

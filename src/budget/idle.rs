@@ -1,8 +1,9 @@
 //! What a cluster sends while nothing is asked of it.
 
+use laconic_raft::{Cause, Micros, Why};
+use laconic_replica::record::{Fact, Record};
+
 use super::phases::Phase;
-use crate::raft::{Cause, Micros, Why};
-use crate::record::{Fact, Record};
 
 /// Messages by the cause that they are charged to, in the order of [`Cause::ALL`].
 type ByCause = [u64; Cause::ALL.len()];

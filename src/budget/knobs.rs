@@ -1,11 +1,11 @@
 //! What the knobs allow each other: how far one can be turned, and a tuning with some of them
 //! turned.
 
+use laconic_raft::Tuning;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::report::Change;
-use crate::raft::Tuning;
 
 /// The longest heartbeat interval that the other knobs allow, in microseconds: two heartbeats for
 /// each promise and three for each election timeout, so that one or two may be lost.
@@ -72,7 +72,7 @@ pub fn turn<'a>(
 }
 
 /// The value that a person means by `text`: a number (as in 2_000), true or false, JSON, or a word.
-pub(crate) fn written(text: &str) -> Value {
+pub fn written(text: &str) -> Value {
     let number: Option<u64> = text.replace('_', "").parse().ok();
     let parsed = || serde_json::from_str(text).unwrap_or_else(|_| text.into());
     number.map_or_else(parsed, Value::from)

@@ -16,6 +16,8 @@ mod stages;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use laconic_raft::{Kind, Member, Micros};
+use laconic_replica::record::{AnswerKind, ClientRequest, Fact, Record, RequestId};
 use rustc_hash::FxHashMap;
 
 use super::disks::Disks;
@@ -23,8 +25,6 @@ use super::leaderships::Leaderships;
 use super::message::Hop;
 use super::report::{Distribution, LatencyRow, RequestStory, StageRow};
 use super::words::time;
-use crate::raft::{Kind, Member, Micros};
-use crate::record::{AnswerKind, ClientRequest, Fact, Record, RequestId};
 use stages::{Stage, Stages, Trace};
 
 /// What is known of a request until it is told.
@@ -293,8 +293,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::budget::message::{Sending, example};
-    use crate::interface::{Address, OperationKind};
+    use crate::message::{Sending, example};
+    use laconic_replica::interface::{Address, OperationKind};
 
     /// The way by which a read was proved, if member 1 takes in a message of this kind at 50, then
     /// begins the steps that are told, and answers at 60 what it was asked at `asked_at`.

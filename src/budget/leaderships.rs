@@ -5,10 +5,11 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
+use laconic_raft::{Cause, Event, Index, Member, MemberSet, Micros, Term, Why};
+use laconic_replica::record::{Fact, Record};
+
 use super::bounds::LedSpan;
 use super::message::{Hop, Sending, last_index};
-use crate::raft::{Cause, Event, Index, Member, MemberSet, Micros, Term, Why};
-use crate::record::{Fact, Record};
 
 /// How many entries and batches of a leadership are remembered below its commit index. Late answers
 /// still name them.

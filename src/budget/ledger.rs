@@ -7,13 +7,13 @@ mod seconds;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
+use laconic_raft::{Cause, Disposition, Kind, Member, MemberSet, Micros, To, Why};
+use laconic_replica::record::{Ends, Fact, Fate, MessageEnd, MessageId, Record, numbers_before};
 use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
 
 use super::message::{Hop, Sending};
 use super::phases::Phase;
-use crate::raft::{Cause, Disposition, Kind, Member, MemberSet, Micros, To, Why};
-use crate::record::{Ends, Fact, Fate, MessageEnd, MessageId, Record, numbers_before};
 pub use seconds::Seconds;
 
 /// A message whose fate is not known after this time never gets one: no network of ours holds a

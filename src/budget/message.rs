@@ -2,8 +2,8 @@
 
 use std::rc::Rc;
 
-use crate::raft::{Index, Kind, Member, Micros, Term, Why};
-use crate::record::MessageId;
+use laconic_raft::{Index, Kind, Member, Micros, Term, Why};
+use laconic_replica::record::MessageId;
 
 use super::phases::Phase;
 
@@ -91,7 +91,7 @@ impl Hop {
 /// leaves its sender halfway.
 #[cfg(test)]
 pub fn example(at: u64, received_at: u64, before: Option<Rc<Hop>>) -> Rc<Hop> {
-    let cause = crate::raft::Cause::Replicate;
+    let cause = laconic_raft::Cause::Replicate;
     let (from, to, kind, why) = match before {
         None => (0, 1, Kind::Append, Why::Own(cause)),
         Some(_) => (1, 0, Kind::AppendReply, Why::Ack(cause)),

@@ -35,7 +35,7 @@ pub fn page(title: &str, charts: &[Chart], blocks: &[Block]) -> String {
 }
 
 /// `text` with what HTML would read as marks written as entities.
-pub(crate) fn escaped(text: &str) -> String {
+pub fn escaped(text: &str) -> String {
     svg::node::Text::new(text).to_string()
 }
 

@@ -1,9 +1,8 @@
 //! The phases of a cluster's life, and how long each lasted.
 
+use laconic_raft::{Event, Index, Member, MemberSet, Micros};
+use laconic_replica::record::{Fact, Record, SIMULATOR};
 use strum::IntoStaticStr;
-
-use crate::raft::{Event, Index, Member, MemberSet, Micros};
-use crate::record::{Fact, Record, SIMULATOR};
 
 /// A phase. Where several apply, the first in this list counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, IntoStaticStr)]

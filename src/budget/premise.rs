@@ -1,10 +1,11 @@
 //! Who is to notice a dead leader, and how soon. A floor assumes it, so it follows the knobs of the
 //! run (design §6).
 
+use laconic_raft::tuning::{Control, HeartbeatTo};
+use laconic_raft::{Micros, Tuning};
+
 use super::bounds::{LedSpan, others_needed};
 use super::words::time;
-use crate::raft::tuning::{Control, HeartbeatTo};
-use crate::raft::{Micros, Tuning};
 
 /// Who is kept hearing from an idle leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,11 +7,10 @@ mod model;
 mod rerun;
 mod traveller;
 
+use laconic_archive::Program;
+use laconic_replica::record::under_both;
 use serde::{Serialize, Serializer};
 use serde_json::Value;
-
-use crate::foreign::Program;
-use crate::record::under_both;
 
 pub use change::Change;
 pub use model::{Model, ModelRow};

@@ -1,5 +1,7 @@
 //! The data of a run as the fold leaves it. Figures and findings are made from it.
 
+use laconic_raft::Micros;
+
 use super::bounds::{self, Demand};
 use super::disks::Disks;
 use super::evidence::Evidence;
@@ -9,7 +11,6 @@ use super::ledger::Closed;
 use super::premise::{self, Hearing};
 use super::report::{LatencyRow, LingerPoint};
 use super::run_info::RunInfo;
-use crate::raft::Micros;
 
 /// The data of a run.
 pub struct RunData {

@@ -3,15 +3,15 @@
 
 use std::path::{Path, PathBuf};
 
+use laconic_raft::{Micros, Tuning};
+use laconic_replica::record::{KnobChange, changed_knobs};
+use laconic_tools::text_file::{self, shell_word};
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::bounds;
 use super::limits::{Limits, StatedBy};
 use super::report::{ChangedKnob, RunVerdict};
-use crate::raft::{Micros, Tuning};
-use crate::record::{KnobChange, changed_knobs};
-use crate::text_file::{self, shell_word};
 
 /// The profile of a run for which none was named.
 const COURSE: &str = include_str!("../../profiles/course.toml");
@@ -195,7 +195,7 @@ impl RunInfo {
     }
 
     /// The limits that the run's profile states.
-    pub(crate) fn profile_limits(&self) -> Limits {
+    pub fn profile_limits(&self) -> Limits {
         let stated = self.limits.iter().find(|(by, _)| *by == StatedBy::Profile);
         stated.map(|(_, limits)| *limits).unwrap_or_default()
     }

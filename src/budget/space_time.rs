@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use laconic_raft::{Kind, Why};
+use laconic_replica::record::{Fate, MessageId};
 use rustc_hash::FxHashMap;
 
 use super::ledger::Closed;
 use super::report::{SpaceTime, Traveller};
-use crate::raft::{Kind, Why};
-use crate::record::{Fate, MessageId};
 
 /// The messages that `ledger` kept one by one, and the answers that clients got.
 pub fn space_time(ledger: &Closed, answers: Vec<(u64, u8, bool)>) -> SpaceTime {

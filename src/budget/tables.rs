@@ -1,9 +1,10 @@
 //! The report's tables of single messages, requests and decisions, and what belongs to them.
 
+use laconic_raft::Member;
+
 use super::blocks::{Block, heading, or_dash, table, two};
 use super::report::{BudgetReport, DecisionRow, Distribution, EventRow};
 use super::words::{count, counted, knob_value, limit as limit_in_words, moment, number, time};
-use crate::raft::Member;
 
 /// Most decisions of a controller in the document.
 const MOST_DECISIONS: usize = 40;

@@ -1,9 +1,9 @@
 //! A report for the terminal: at most 80 columns, with bars, and styles that the printer may strip.
 
 use anstyle::{AnsiColor, Style};
+use laconic_tools::columns::Columns;
 
 use super::blocks::{Block, Table};
-use crate::columns::Columns;
 
 /// Columns that every terminal has.
 const WIDTH: usize = 80;

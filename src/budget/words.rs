@@ -3,7 +3,7 @@
 
 use serde_json::Value;
 
-pub use crate::words::{count, counted, number};
+pub use laconic_tools::words::{count, counted, number};
 
 /// Microseconds in a fitting unit: µs, ms or s.
 pub fn time(us: f64) -> String {

@@ -3,23 +3,23 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand, ValueEnum};
+use laconic_archive::{RunRecords, read_history};
+use laconic_budget::report::{Model, Verification};
+use laconic_budget::{
+    self as budget, Analysis, BudgetReport, Difference, RunInfo, chart, chart_names, document,
+    html, markdown, read_run, text,
+};
+use laconic_foreign::Program;
+use laconic_raft::Micros;
+use laconic_replica::record::{Fact, SIMULATOR, Sink};
+use laconic_sim::folder::files_of_a_run;
+use laconic_sim::scenario::Scenario;
+use laconic_sim::tune::{Experiment, model, verify};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::failure::{ExitStatus, Failure};
 use super::output::{check_files, complain, open, print, print_styled, write};
-use crate::archive::{RunRecords, read_history};
-use crate::budget::report::{Model, Verification};
-use crate::budget::{
-    self, Analysis, BudgetReport, Difference, RunInfo, chart, chart_names, document, html,
-    markdown, read_run, text,
-};
-use crate::foreign::Program;
-use crate::raft::Micros;
-use crate::record::{Fact, SIMULATOR, Sink};
-use crate::sim::folder::files_of_a_run;
-use crate::sim::scenario::Scenario;
-use crate::tune::{Experiment, model, verify};
 
 /// Say where a run's messages went, what they should have cost, and what to do
 #[derive(Args)]

@@ -6,18 +6,18 @@ use std::time::Instant;
 use std::{fs, io};
 
 use clap::Args;
+use laconic_raft::Micros;
+use laconic_replica::store::{Files, Folder};
+use laconic_service as service;
+use laconic_sim::calibration::Samples;
+use laconic_sim::delays::{Delays, Syncs};
+use laconic_sim::real::RealOptions;
+use laconic_sim::scenario::Scenario;
 
 use super::compare::machine;
 use super::failure::{ExitStatus, Failure};
 use super::output::{check_file, print, write};
 use super::sim::whole_real_run;
-use crate::raft::Micros;
-use crate::service;
-use crate::sim::calibration::Samples;
-use crate::sim::delays::{Delays, Syncs};
-use crate::sim::real::RealOptions;
-use crate::sim::scenario::Scenario;
-use crate::store::{Files, Folder};
 
 /// Runs in which every delay occurs: appends under load, and replicas that are killed.
 const RUNS: [&str; 3] = ["simple-2", "unreliable-2", "crash-4"];

@@ -6,18 +6,18 @@ use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
 use indicatif::{HumanCount, ProgressBar, ProgressStyle};
+use laconic_sim::campaign::results::{self, Block, ENOUGH_RUNS, Found, MergeError, Plan, merge};
+use laconic_sim::campaign::runner::{Watcher, run_all};
+use laconic_sim::campaign::shrink::Shrunk;
+use laconic_sim::campaign::{Options, story};
+use laconic_tools::columns::Columns;
+use laconic_tools::interrupt;
+use laconic_tools::journal::Shard;
 
 use super::failure::{ExitStatus, Failure};
 use super::output::{check_file, check_folder, complain, print};
 use super::shard::{AskedShard, parse_shard, shard_of};
 use super::sim::parse_seed;
-use crate::campaign::results::{self, Block, ENOUGH_RUNS, Found, MergeError, Plan, merge};
-use crate::campaign::runner::{Watcher, run_all};
-use crate::campaign::shrink::Shrunk;
-use crate::campaign::{Options, story};
-use crate::columns::Columns;
-use crate::interrupt;
-use crate::journal::Shard;
 
 /// Look for a fault in thousands of random clusters with random faults
 #[derive(Args)]

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use crate::journal::JournalError;
+use laconic_tools::journal::JournalError;
 
 /// Exit status: how every command ends (design §8).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

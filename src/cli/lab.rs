@@ -41,7 +41,8 @@ pub fn run(arguments: &LabArguments) -> Result<ExitStatus, Failure> {
     use std::io::ErrorKind;
 
     use super::output::{open, print};
-    use crate::{http, lab};
+    use laconic_lab as lab;
+    use laconic_tools::http;
 
     let kept = arguments.run.as_deref().map(kept).transpose()?;
     let wanted = format!("127.0.0.1:{}", arguments.port);
@@ -63,14 +64,14 @@ pub fn run(arguments: &LabArguments) -> Result<ExitStatus, Failure> {
 
 /// The run in `folder`.
 #[cfg(feature = "lab")]
-fn kept(folder: &std::path::Path) -> Result<crate::lab::Kept, Failure> {
-    use crate::archive::{RunRecords, read_history};
-    use crate::budget::read_run;
+fn kept(folder: &std::path::Path) -> Result<laconic_lab::Kept, Failure> {
+    use laconic_archive::{RunRecords, read_history};
+    use laconic_budget::read_run;
 
     let report = super::budget::analyse(folder)?;
     let records = RunRecords::open(folder).map_err(Failure::input)?.collect();
     let requests = read_history(folder).unwrap_or_default();
     let mut run = read_run(folder).map_err(Failure::input)?;
     let (scenario, outcome) = (run["scenario"].take(), run["outcome"].take());
-    Ok(crate::lab::Kept { report, records, requests, scenario, outcome })
+    Ok(laconic_lab::Kept { report, records, requests, scenario, outcome })
 }

@@ -1,13 +1,13 @@
 //! `laconic list`: the built-in scenarios and profiles.
 
 use clap::Args;
+use laconic_budget::tuning_file::{EMBEDDED, base_of};
+use laconic_sim::scenario::{Scenario, names};
+use laconic_tools::columns::Columns;
 use serde_json::json;
 
 use super::failure::{ExitStatus, Failure};
 use super::output::print;
-use crate::columns::Columns;
-use crate::sim::scenario::{Scenario, names};
-use crate::tuning_file::{EMBEDDED, base_of};
 
 /// List the scenarios and profiles that are built in
 #[derive(Args)]

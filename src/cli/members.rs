@@ -3,11 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use laconic_replica::interface::Address;
+use laconic_service::{Order, give};
 
 use super::failure::{ExitStatus, Failure};
 use super::output;
-use crate::interface::Address;
-use crate::service::{Order, give};
 
 /// Say who belongs to a cluster that runs, or let a replica go
 #[derive(Args)]

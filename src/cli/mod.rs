@@ -31,8 +31,8 @@ use std::process::ExitCode;
 
 use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
-
-use crate::{interrupt, service};
+use laconic_service as service;
+use laconic_tools::interrupt;
 
 pub use failure::{ExitStatus, Failure};
 

@@ -6,11 +6,11 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use laconic_sim::folder::files_of_a_run;
+use laconic_tools::text_file::printable;
 use rustix::fs::{Access, access};
 
 use super::failure::Failure;
-use crate::sim::folder::files_of_a_run;
-use crate::text_file::printable;
 
 /// Prints `text`. If the reader has closed the pipe, the program ends without an error.
 ///

@@ -6,11 +6,11 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use laconic_archive::{RecordFileError, RunFiles, read_records};
+use laconic_instruments::recorder::{Postmortem, ReadBox, examine, read_box};
 
 use super::failure::{ExitStatus, Failure};
 use super::output::{complain, print};
-use crate::archive::{RecordFileError, RunFiles, read_records};
-use crate::recorder::{Postmortem, ReadBox, examine, read_box};
 use from_records::{Told, collect};
 
 /// Say what black boxes or a kept run tell of a cluster's last failure: who led, how far each log
@@ -71,7 +71,7 @@ fn text_of(postmortem: &Postmortem, json: bool) -> String {
 /// The boxes and records that could be read.
 struct BoxEvidence {
     boxes: Vec<(String, ReadBox)>,
-    simulator: Option<(u64, Vec<crate::record::Record>)>,
+    simulator: Option<(u64, Vec<laconic_replica::record::Record>)>,
     complete: bool,
 }
 

@@ -1,12 +1,12 @@
 //! `laconic profiles`: what the profiles are for, and one in full.
 
 use clap::{Args, Subcommand};
+use laconic_budget::tuning_file::{EMBEDDED, ExplainedProfile, explain};
+use laconic_budget::{Block, text};
 use serde_json::json;
 
 use super::failure::{ExitStatus, Failure};
 use super::output::{print, print_styled};
-use crate::budget::{Block, text};
-use crate::tuning_file::{EMBEDDED, ExplainedProfile, explain};
 
 /// Explain the profiles that are built in, or one in full
 #[derive(Args)]

@@ -3,16 +3,16 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
+use laconic_archive::{RunFiles, RunRecords, read_history};
+use laconic_budget::{RunInfo, read_run};
+use laconic_foreign::log::{self, Line, Request};
+use laconic_foreign::observe::Observer;
+use laconic_instruments::metrics::KeptMetrics;
+use laconic_raft::Micros;
+use laconic_replica::record::Sink;
 
 use super::failure::{ExitStatus, Failure};
 use super::output::{complain, print};
-use crate::archive::{RunFiles, RunRecords, read_history};
-use crate::budget::{RunInfo, read_run};
-use crate::foreign::log::{self, Line, Request};
-use crate::foreign::observe::Observer;
-use crate::metrics::KeptMetrics;
-use crate::raft::Micros;
-use crate::record::Sink;
 
 /// Lines are printed in pieces of about this many bytes.
 const CHUNK_BYTES: usize = 1 << 16;
@@ -157,9 +157,9 @@ mod tests {
     use clap::Args;
 
     use super::RecordsArguments;
-    use crate::raft::{Member, Micros};
-    use crate::record::Record;
-    use crate::record::samples::one_of_each;
+    use laconic_raft::{Member, Micros};
+    use laconic_replica::record::Record;
+    use laconic_replica::record::samples::one_of_each;
 
     /// For each fact, its keys.
     type Keys = BTreeMap<String, BTreeSet<String>>;

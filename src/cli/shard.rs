@@ -1,7 +1,7 @@
 //! `--shard`: which part of some work a process does, by its arguments or by what the scheduler of
 //! a cluster says.
 
-use crate::journal::Shard;
+use laconic_tools::journal::Shard;
 
 /// A shard as it was asked for: without a number, the environment has it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

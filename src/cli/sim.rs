@@ -13,14 +13,15 @@ pub(super) use engines::whole_real_run;
 use std::hash::{BuildHasher, RandomState};
 use std::path::{Path, PathBuf};
 
+use laconic_budget as budget;
+use laconic_sim::folder::{self, Scratch};
+use laconic_sim::report::RunReport;
+use laconic_sim::scenario::{COURSE, Scenario};
+use laconic_tools::text_file::shell_word;
+
 use super::failure::{ExitStatus, Failure};
 use super::output::{check_files, claim, complain, open, print, print_styled, write};
 use super::trace::{DrawingOptions, draw_run};
-use crate::budget;
-use crate::sim::folder::{self, Scratch};
-use crate::sim::report::RunReport;
-use crate::sim::scenario::{COURSE, Scenario};
-use crate::text_file::shell_word;
 use arguments::Job;
 use campaign::Campaign;
 use engines::{Done, Engine};

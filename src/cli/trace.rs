@@ -7,15 +7,15 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use laconic_archive::{RunFiles, RunRecords, read_history};
+use laconic_budget::read_run;
+use laconic_instruments::trace::{Arrows, SpanFile, Window, draw};
+use laconic_raft::Micros;
+use laconic_replica::record::SIMULATOR;
+use laconic_sim::folder::files_of_a_run;
 
 use super::failure::{ExitStatus, Failure};
 use super::output::{check_files, complain, print};
-use crate::archive::{RunFiles, RunRecords, read_history};
-use crate::budget::read_run;
-use crate::raft::Micros;
-use crate::record::SIMULATOR;
-use crate::sim::folder::files_of_a_run;
-use crate::trace::{Arrows, SpanFile, Window, draw};
 
 /// Draw a kept run as one Chrome trace file, for ui.perfetto.dev or chrome://tracing: tracks for
 /// every client and every replica, an arrow for each message

@@ -4,22 +4,22 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use indicatif::{ProgressBar, ProgressStyle};
+use laconic_budget::text;
+use laconic_budget::tuning_file;
+use laconic_sim::tune::{
+    Finalist, Journal, Objective, Progress, Runner, Search, TuneError, Verdict, Watcher, Weights,
+    conclude, document, files_of_a_search, finalists, gather, leave_finalists, profile_text,
+    write_front,
+};
+use laconic_tools::interrupt;
+use laconic_tools::journal::Shard;
+use laconic_tools::text_file::shell_word;
 
 use super::compare::load_scenarios;
 use super::failure::{ExitStatus, Failure};
 use super::output::{check_files, check_folder, print, print_styled, write};
 use super::shard::{AskedShard, parse_shard, shard_of};
 use super::sim::parse_seed;
-use crate::budget::text;
-use crate::interrupt;
-use crate::journal::Shard;
-use crate::text_file::shell_word;
-use crate::tune::{
-    Finalist, Journal, Objective, Progress, Runner, Search, TuneError, Verdict, Watcher, Weights,
-    conclude, document, files_of_a_search, finalists, gather, leave_finalists, profile_text,
-    write_front,
-};
-use crate::tuning_file;
 
 /// Search for better knobs, by thousands of runs in virtual time
 #[derive(Args)]

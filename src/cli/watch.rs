@@ -4,21 +4,20 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
+use laconic_foreign::etcd::capture::{Capture, CaptureError};
+use laconic_foreign::etcd::gaps::nobody;
+use laconic_foreign::etcd::live::Live;
+use laconic_foreign::etcd::tap::Tap;
+use laconic_instruments::metrics::{SeenHandle, SeenMetrics};
+use laconic_instruments::scrape::Endpoint;
+use laconic_raft::{Cause, Event, Member, Term};
+use laconic_replica::interface::OperationKind;
+use laconic_replica::record::{ClientRequest, Fact, Record, Sink};
+use laconic_tools::http::open;
+use laconic_tools::text_file;
 
 use super::failure::{ExitStatus, Failure};
 use super::output::print;
-use crate::foreign::etcd::capture::{Capture, CaptureError};
-use crate::foreign::etcd::gaps::nobody;
-use crate::foreign::etcd::live::Live;
-use crate::foreign::etcd::tap::Tap;
-use crate::http::open;
-use crate::interface::OperationKind;
-use crate::metrics::exposition::Format;
-use crate::metrics::{SeenHandle, SeenMetrics};
-use crate::raft::{Cause, Event, Member, Term};
-use crate::record::{ClientRequest, Fact, Record, Sink};
-use crate::scrape::{Endpoint, Page, Pages};
-use crate::text_file;
 
 /// Members that can be read say something within this time, in microseconds.
 const ENCRYPTED_US: u64 = 500_000;
@@ -131,15 +130,6 @@ impl Watched {
             let _ = write!(line, "; {name} leads in term {term}");
         }
         line + "\n"
-    }
-}
-
-impl Pages for SeenHandle {
-    const PATHS: &'static str = "there is /metrics";
-
-    async fn page(&self, path: &str, format: Format) -> Option<Page> {
-        let body = (path == "/metrics").then(|| self.render(format))?;
-        Some(Page { kind: format.content_type(), body })
     }
 }
 

@@ -3,18 +3,18 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use laconic_archive::RunRecords;
+use laconic_budget::{Block, diff, text, turn, written};
+use laconic_raft::{Micros, Tuning};
+use laconic_sim::tune::{ForkError, Forked, fork};
+use laconic_sim::virtual_time::Retuning;
+use laconic_tools::nearest::did_you_mean;
 use serde_json::{Value, json};
 
 use super::budget::{DiffFormat, DifferenceForm, check_output, experiment_of};
 use super::failure::{ExitStatus, Failure};
 use super::output::print_styled;
 use super::trace::parse_moment;
-use crate::archive::RunRecords;
-use crate::budget::{Block, diff, text, turn, written};
-use crate::nearest::did_you_mean;
-use crate::raft::{Micros, Tuning};
-use crate::sim::virtual_time::Retuning;
-use crate::tune::{ForkError, Forked, fork};
 
 /// Say what would have come of a kept run with other knobs from a moment on
 #[derive(Args)]

@@ -6,16 +6,16 @@ mod verdict;
 
 use std::collections::BTreeMap;
 
+use laconic_archive::datagram::{Datagram, omits_zeros};
+use laconic_raft::{Kind, Member};
+use laconic_replica::interface::{Address, OperationKind, Text};
+use laconic_replica::record::AnswerKind;
 use serde_json::Value;
 
-use super::datagram::{Datagram, omits_zeros};
 use super::lexicon::Lexicon;
 use super::lexicon::path::entries_at;
 use super::log::{Entry, Line, Request};
 use super::message::Message;
-use crate::interface::{Address, OperationKind, Text};
-use crate::raft::{Kind, Member};
-use crate::record::AnswerKind;
 use entries::Entries;
 pub use verdict::judge;
 
@@ -67,7 +67,7 @@ pub fn lines(datagrams: &[Datagram], lexicon: &Lexicon, replicas: usize) -> Vec<
                     message.bytes = Some(datagram.bytes);
                     (message.fate, message.ended_at) = (Some(*fate), Some(datagram.at));
                     let name = body["type"].as_str().unwrap_or("(no type)");
-                    message.called = Some(crate::text_file::printable(name).into());
+                    message.called = Some(laconic_tools::text_file::printable(name).into());
                     lexicon.read_as(body, &mut message, omits_zeros);
                     if message.kind == Some(Kind::Append) && message.entries > Some(0) {
                         let sent = lexicon.entries(body, *to).unwrap_or_default();

@@ -5,16 +5,17 @@ mod silence;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BinaryHeap};
 
-use super::ground::Ground;
+use laconic_archive::Ground;
+use laconic_raft::{Deposed, Disposition, Event, Kind, Member, Micros, Term, To};
+use laconic_replica::interface::OperationKind;
+use laconic_replica::record::{ClientRequest, Fact, Fate, Record, SIMULATOR, Sink, request_id};
+
 use super::infer::{Inference, Inferred, Timing};
 use super::log::{Line, Request};
 use super::message::Message;
 use super::pace::Pace;
 use super::states::States;
 use super::symptoms::{Disease, Fields, Symptom, Symptoms};
-use crate::interface::OperationKind;
-use crate::raft::{Deposed, Disposition, Event, Kind, Member, Micros, Term, To};
-use crate::record::{ClientRequest, Fact, Fate, Record, SIMULATOR, Sink, request_id};
 
 pub use silence::Silences;
 

@@ -6,10 +6,11 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::ground::Ground;
+use laconic_archive::Ground;
+use laconic_raft::{Cause, Index, Kind, Member, MemberSet, Micros, Term, Why};
+use laconic_replica::interface::OperationKind;
+
 use super::message::Message;
-use crate::interface::OperationKind;
-use crate::raft::{Cause, Index, Kind, Member, MemberSet, Micros, Term, Why};
 
 /// How many messages of each member are remembered until they are answered or passed on.
 const REMEMBERED: usize = 256;

@@ -1,8 +1,8 @@
 //! A message between replicas, as somebody sees it who knows nothing of the program that sent it.
 
-use crate::interface::Text;
-use crate::raft::{Index, Kind, Member, Micros, Term, Why};
-use crate::record::Fate;
+use laconic_raft::{Index, Kind, Member, Micros, Term, Why};
+use laconic_replica::interface::Text;
+use laconic_replica::record::Fate;
 
 /// A message to one receiver. What is not known is `None`: nothing is made up.
 #[derive(Clone, Debug, PartialEq, Eq)]

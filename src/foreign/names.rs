@@ -1,6 +1,6 @@
 //! The replicas' names in a log, and their ranks.
 
-use crate::raft::Member;
+use laconic_raft::Member;
 
 /// Most replicas that a budget is made for.
 pub const MOST_REPLICAS: usize = 21;

@@ -3,12 +3,12 @@
 
 use std::collections::VecDeque;
 
+use laconic_raft::{Disposition, Event, Index, Kind, Micros, Why};
+use laconic_replica::record::{Ends, Fact, Fate, MessageEnd, MessageId, Record};
 use rustc_hash::FxHashMap;
 
 use super::log::Line;
 use super::message::Message;
-use crate::raft::{Disposition, Event, Index, Kind, Micros, Why};
-use crate::record::{Ends, Fact, Fate, MessageEnd, MessageId, Record};
 
 /// A message of which nothing was heard for so long never ends.
 const FORGOTTEN_AFTER: Micros = Micros::from_seconds(90);
@@ -184,8 +184,8 @@ pub fn observe(replicas: usize, records: impl IntoIterator<Item = Record>) -> Ve
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::{Cause, Member, To};
-    use crate::record::SIMULATOR;
+    use laconic_raft::{Cause, Member, To};
+    use laconic_replica::record::SIMULATOR;
 
     #[test]
     fn a_message_is_one_line_with_its_end_and_lines_keep_their_order() {

@@ -1,7 +1,8 @@
 //! How often a program's leader speaks, and how long its followers wait for that.
 
+use laconic_raft::{Cause, Kind, Micros, Why};
+
 use super::message::Message;
-use crate::raft::{Cause, Kind, Micros, Why};
 
 /// Most samples that are kept of each.
 const MOST_SAMPLES: usize = 10_000;

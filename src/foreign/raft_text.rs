@@ -16,9 +16,10 @@ mod unwrap;
 
 use std::collections::{BTreeMap, VecDeque};
 
+use laconic_raft::Micros;
+
 use super::message::Message;
 use super::names::{Names, TooMany};
-use crate::raft::Micros;
 
 pub use describe::Description;
 pub use read::{Described, Log};

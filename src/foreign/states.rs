@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 
+use laconic_raft::{Cause, Deposed, Event, Index, Kind, Member, MemberSet, Micros, Term, Why};
+use laconic_replica::interface::Address;
+use laconic_replica::record::{Fact, Record, RequestId, Sink};
 use rustc_hash::FxHashMap;
 
 use super::log::Entry;
 use super::message::Message;
-use crate::interface::Address;
-use crate::raft::{Cause, Deposed, Event, Index, Kind, Member, MemberSet, Micros, Term, Why};
-use crate::record::{Fact, Record, RequestId, Sink};
 
 /// What is known of a replica.
 #[derive(Clone, Debug, Default)]

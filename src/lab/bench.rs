@@ -9,16 +9,15 @@
 //! | `against` | another link: the run to compare with |
 //! | any other | a key of a scenario file, with dots between its parts |
 
+use laconic_budget::tuning_file::{self, EMBEDDED};
+use laconic_budget::{turn, written};
+use laconic_raft::{Micros, Tuning};
+use laconic_sim::scenario::{Scenario, Warning, names};
+use laconic_sim::tune::Experiment;
+use laconic_sim::virtual_time::{Keep, Observer, Retuning, VirtualRun, run_retuned_observed};
+use laconic_tools::nearest::did_you_mean;
+use laconic_tools::text_file::shell_word;
 use serde_json::Value;
-
-use crate::budget::{turn, written};
-use crate::nearest::did_you_mean;
-use crate::raft::{Micros, Tuning};
-use crate::sim::scenario::{Scenario, Warning, names};
-use crate::sim::virtual_time::{Keep, Observer, Retuning, VirtualRun, run_retuned_observed};
-use crate::text_file::shell_word;
-use crate::tune::Experiment;
-use crate::tuning_file::{self, EMBEDDED};
 
 /// The longest run, in simulated seconds.
 pub(super) const MOST_SECONDS: u64 = 1_200;

@@ -1,17 +1,17 @@
 //! What can be set on the page: each knob and each key of a scenario with its limits and what it
 //! does, and the events and faults that there are.
 
+use laconic_budget::tuning_file::{EMBEDDED, TuningFileError, explain, load};
+use laconic_raft::limits_of;
+use laconic_raft::tuning::{Control, FanOut, HeartbeatAnswers, HeartbeatTo, Reads, ResendFrom};
+use laconic_sim::scenario::names;
+use laconic_sim::tune::knob;
 use serde::Serialize;
 use serde_json::{Value, json};
 use strum::VariantNames;
 
 use super::bench::{MOST_REQUESTS, MOST_SECONDS};
 use super::lessons::{Lesson, lessons};
-use crate::raft::limits_of;
-use crate::raft::tuning::{Control, FanOut, HeartbeatAnswers, HeartbeatTo, Reads, ResendFrom};
-use crate::sim::scenario::names;
-use crate::tune::knob;
-use crate::tuning_file::{EMBEDDED, TuningFileError, explain, load};
 
 /// The words that a knob can have.
 const CHOICES: [(&str, &[&str]); 6] = [
@@ -154,7 +154,7 @@ pub(super) fn catalogue() -> Result<Value, TuningFileError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::lab::bench::Bench;
+    use crate::bench::Bench;
 
     fn parse(pairs: &[(&str, &str)]) -> Result<Bench, String> {
         let mut link = form_urlencoded::Serializer::new(String::new());

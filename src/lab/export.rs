@@ -1,11 +1,11 @@
 //! The run as a file that the browser saves.
 
+use laconic_budget::html;
+use laconic_instruments::trace::{Window, draw};
+use laconic_sim::folder::client_requests;
 use serde_json::to_string_pretty;
 
 use super::bench::{Bench, OWN};
-use crate::budget::html;
-use crate::sim::folder::client_requests;
-use crate::trace::{Window, draw};
 
 /// A file that the page exports.
 #[derive(Debug)]

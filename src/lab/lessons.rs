@@ -43,13 +43,13 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::lab::bench::Bench;
-    use crate::lab::picture::picture;
-    use crate::raft::Event;
-    use crate::record::{Fact, Record};
-    use crate::sim::delays::Delays;
-    use crate::sim::virtual_time::{Keep, VirtualOptions, run};
-    use crate::tune::Experiment;
+    use crate::bench::Bench;
+    use crate::picture::picture;
+    use laconic_raft::Event;
+    use laconic_replica::record::{Fact, Record};
+    use laconic_sim::delays::Delays;
+    use laconic_sim::tune::Experiment;
+    use laconic_sim::virtual_time::{Keep, VirtualOptions, run};
 
     /// All that can be seen between two moments, in microseconds, and the checks that the run
     /// fails.

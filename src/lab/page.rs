@@ -1,9 +1,9 @@
 //! The page: the styles and scripts that every report has, and those of the lab.
 
+use laconic_budget::html;
 use serde_json::json;
 
 use super::catalogue::catalogue;
-use crate::budget::html;
 
 const PAGE: &str = include_str!("assets/lab.html");
 const STYLE: &str = include_str!("assets/lab.css");

@@ -1,18 +1,18 @@
 //! All that the page shows of a run. It is made of the run's settings alone, without a thread, a
 //! file or a clock.
 
+use laconic_budget::{BudgetReport, diff, html};
+use laconic_raft::{Micros, Tuning};
+use laconic_replica::Replica;
+use laconic_replica::record::{ClientRequest, Record, Sink};
+use laconic_sim::outcome::RunOutcome;
+use laconic_sim::tune::{Examined, Objective, RunFigures};
+use laconic_sim::virtual_time::Observer;
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::bench::Bench;
 use super::stage::Stage;
-use crate::budget::{BudgetReport, diff, html};
-use crate::raft::{Micros, Tuning};
-use crate::record::{ClientRequest, Record, Sink};
-use crate::replica::Replica;
-use crate::sim::outcome::RunOutcome;
-use crate::sim::virtual_time::Observer;
-use crate::tune::{Examined, Objective, RunFigures};
 
 /// The most records of a run, each of some seventy bytes.
 const MOST_RECORDS: usize = 1_500_000;
@@ -77,7 +77,7 @@ pub(super) struct Picture {
 }
 
 /// A run that was kept in a folder.
-pub(crate) struct Kept {
+pub struct Kept {
     /// Its analysis.
     pub report: BudgetReport,
     /// Its records, in order of time.
@@ -252,7 +252,7 @@ pub(super) fn refusal(line: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::Event;
+    use laconic_raft::Event;
 
     fn pictured(link: &str) -> Value {
         json!(picture(&Bench::parse(link).unwrap(), &|| true).unwrap())
@@ -316,9 +316,9 @@ mod tests {
     #[test]
     fn a_replicas_states_are_in_order_and_differ_in_time() {
         let mut stage = Stage::new(3);
-        let source = crate::raft::Member(1);
+        let source = laconic_raft::Member(1);
         for event in [Event::TermStarted { term: 2 }, Event::Committed { through: 7 }] {
-            let fact = crate::record::Fact::State(event);
+            let fact = laconic_replica::record::Fact::State(event);
             stage.record(&Record { at: Micros(5), source, fact });
         }
         assert_eq!(

@@ -16,6 +16,7 @@ use hyper::header::{
     HeaderValue, ORIGIN, X_CONTENT_TYPE_OPTIONS,
 };
 use hyper::{Method, Request, Response, StatusCode};
+use laconic_tools::http::{self, Site};
 use serde::Serialize;
 use tokio::sync::Semaphore;
 
@@ -24,7 +25,6 @@ use super::export::{Exported, export};
 use super::page::page;
 use super::picture::{Kept, NoPicture, Wanted, of_kept, parts, parts_of, picture, refusal};
 use super::spread::spread;
-use crate::http::{self, Site};
 
 /// The most bytes of a link, with the one that it is compared with.
 const MOST_LINK_BYTES: usize = 64_000;
@@ -50,11 +50,7 @@ type Refusal = (StatusCode, String);
 ///
 /// # Errors
 /// If the event loop cannot be started, or the page not be made.
-pub(crate) fn serve(
-    listener: TcpListener,
-    address: SocketAddr,
-    kept: Option<Kept>,
-) -> io::Result<()> {
+pub fn serve(listener: TcpListener, address: SocketAddr, kept: Option<Kept>) -> io::Result<()> {
     let page = page(kept.is_some()).map_err(io::Error::other)?;
     let kept = kept.map(|kept| -> serde_json::Result<_> {
         let parts = serde_json::to_vec(&parts_of(&kept.report))?;

@@ -1,12 +1,12 @@
 //! The same run on other seeds: how much of what the page shows is chance.
 
+use laconic_budget::{Chart, SpreadPanel, spreads};
+use laconic_sim::tune::{ComparedRow, RunFigures, side_by_side};
 use rayon::prelude::*;
 use serde::Serialize;
 
 use super::bench::Bench;
 use super::picture::{NoPicture, Wanted};
-use crate::budget::{Chart, SpreadPanel, spreads};
-use crate::tune::{ComparedRow, RunFigures, side_by_side};
 
 /// How many seeds are run, from the run's own on.
 const SEEDS: u64 = 20;

@@ -2,11 +2,12 @@
 
 use std::collections::HashMap;
 
+use laconic_raft::{Event, Member, Micros, RoleName};
+use laconic_replica::Replica;
+use laconic_replica::record::{
+    AnswerKind, ClientRequest, Fact, Record, RequestId, SIMULATOR, Sink,
+};
 use serde::Serialize;
-
-use crate::raft::{Event, Member, Micros, RoleName};
-use crate::record::{AnswerKind, ClientRequest, Fact, Record, RequestId, SIMULATOR, Sink};
-use crate::replica::Replica;
 
 /// The most states, leases and requests that are kept in all. What comes later is not played.
 const MOST_KEPT: usize = 200_000;

@@ -65,7 +65,7 @@ impl Configuration {
     }
 
     /// What is told when this comes into force.
-    pub(crate) const fn event(&self) -> Event {
+    pub const fn event(&self) -> Event {
         Event::MembersChanged { voters: self.voters, learner: self.learner }
     }
 

@@ -43,7 +43,7 @@ const LIMITS: [(&str, u64, u64); 31] = [
 ];
 
 /// The least and the most that the knob `key` can be, if it is a number that has limits.
-pub(crate) fn limits_of(key: &str) -> Option<(u64, u64)> {
+pub fn limits_of(key: &str) -> Option<(u64, u64)> {
     LIMITS.iter().find(|(name, ..)| *name == key).map(|(_, least, most)| (*least, *most))
 }
 

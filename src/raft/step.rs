@@ -23,9 +23,9 @@ use super::{election, follower, inquiry, joining, lives};
 /// The caller owns time and the network. Here three members elect a leader in memory:
 ///
 /// ```
-/// use laconic::raft::{Input, Member, Output, Raft, To};
+/// use laconic_raft::{Input, Member, Output, Raft, To};
 ///
-/// let tuning = laconic::tuning_file::load("course")?.tuning;
+/// let tuning = laconic_raft::Tuning::default();
 /// let start = Default::default();
 /// let new = |rank| Raft::new(Member(rank), 3, tuning.clone(), 7, start);
 /// let mut cluster: Vec<Raft> = (0..3).map(new).collect();
@@ -44,7 +44,6 @@ use super::{election, follower, inquiry, joining, lives};
 ///         }
 ///     }
 /// }
-/// # Ok::<(), laconic::tuning_file::TuningFileError>(())
 /// ```
 ///
 /// A copy goes on as the original would. [`Hash`] says what a state of the protocol is: see
@@ -154,7 +153,7 @@ impl Raft {
 
     /// Another member names `leader` as that of `term`. A follower that has heard of none in this
     /// term believes it (rule R28).
-    pub(crate) fn hear_of(&mut self, now: Micros, (term, leader): (Term, Member)) {
+    pub fn hear_of(&mut self, now: Micros, (term, leader): (Term, Member)) {
         let Raft { core, role: Role::Follower } = self else {
             return;
         };

@@ -268,6 +268,61 @@ pub struct Tuning {
     pub waiting_most_requests: u64,
 }
 
+/// The values of the profile `course`, which suit a local network.
+impl Default for Tuning {
+    fn default() -> Tuning {
+        Tuning {
+            control: Control::Static,
+            message_price_us: 0,
+            detection_target_us: 1_300_000,
+            wrong_elections_per_day: 1,
+            least_messages_per_hundred_commits: 0,
+            most_messages_per_hundred_commits: 0,
+            least_idle_messages_per_minute: 0,
+            most_idle_messages_per_minute: 0,
+            heartbeat_interval_us: 1_270_000,
+            heartbeat_always: false,
+            heartbeat_answers: HeartbeatAnswers::Quorum,
+            heartbeat_to: HeartbeatTo::Watchers,
+            quiet: false,
+            inquiries: 2,
+            election_timeout_min_us: 1_300_000,
+            election_timeout_max_us: 1_900_000,
+            startup_silence_us: 1_000_000,
+            pre_vote: true,
+            check_quorum: true,
+            promise_us: 800_000,
+            promise_under_load_us: 400_000,
+            election_timeout_under_load_us: 0,
+            reads: Reads::Lease,
+            lease_margin_us: 50_000,
+            linger_us: 0,
+            linger_enough_entries: 0,
+            linger_waited_us: 0,
+            linger_pause_us: 0,
+            linger_burst_entries: 0,
+            batch_most_entries: 256,
+            batch_most_bytes: 60_000,
+            pipeline_window: 16,
+            resend_timeout_us: 3_000,
+            probe_interval_us: 4_000_000,
+            resend_from: ResendFrom::RoundTrip,
+            fan_out: FanOut::Chain,
+            quorum_spares: 0,
+            chain_length: 0,
+            chain_most_entries: 1,
+            silence_is_loss_above_per_mille: 30,
+            shared_acknowledgements: true,
+            lag_most_entries: 64,
+            eager_commit: false,
+            hold_time_us: 500_000,
+            answer_window: 128,
+            answer_interval_us: 2_000,
+            waiting_most_requests: 1_024,
+        }
+    }
+}
+
 /// The default of a knob that came later: with it a replica does what it did before.
 const fn usual<const VALUE: u64>() -> u64 {
     VALUE

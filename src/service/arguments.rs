@@ -2,8 +2,8 @@
 
 use std::ffi::OsString;
 
-use crate::interface::{Address, BadAddress};
-use crate::wire::{BadMembership, Membership};
+use laconic_replica::interface::{Address, BadAddress};
+use laconic_replica::wire::{BadMembership, Membership};
 
 /// The content of the command line: the simulator's port for this replica, and the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,7 +55,7 @@ impl Arguments {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::Member;
+    use laconic_raft::Member;
 
     fn parse(line: &str) -> Result<Arguments, BadArguments> {
         Arguments::parse(&line.split(' ').map(OsString::from).collect::<Vec<_>>())

@@ -4,14 +4,15 @@ use std::hash::{BuildHasher, RandomState};
 use std::path::{Path, PathBuf};
 use std::thread::{self, JoinHandle};
 
-use super::instruments::Instruments;
-use crate::clock::MonotonicClock;
-use crate::raft::{Micros, Tuning, Unstored};
-use crate::replica::{MOST_RECALLED, Replica, Written};
-use crate::store::{
+use laconic_raft::{Micros, Tuning, Unstored};
+use laconic_replica::clock::MonotonicClock;
+use laconic_replica::store::{
     Folder, Opened, Owner, Room, SEGMENT_BYTES, Snapshot, Store, StoreError, set_aside,
 };
-use crate::wire::Membership;
+use laconic_replica::wire::Membership;
+use laconic_replica::{MOST_RECALLED, Replica, Written};
+
+use super::instruments::Instruments;
 
 /// A log is cleaned when it has grown by so many entries, and by as many as were left (rule R37).
 const CLEANED_AFTER: u64 = 10_000;

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use laconic_instruments::metrics::exposition::Format;
+use laconic_instruments::metrics::{MetricsHandle, ProcessGauges};
+use laconic_instruments::scrape::{Page, Pages};
 use tokio::sync::watch;
 
 use super::waiting::Bell;
-use crate::metrics::exposition::Format;
-use crate::metrics::{MetricsHandle, ProcessGauges};
-use crate::scrape::{Page, Pages};
 
 /// How long a scrape waits for fresh gauges.
 const PUBLISH_PATIENCE: Duration = Duration::from_millis(200);

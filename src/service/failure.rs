@@ -2,10 +2,11 @@
 
 use std::io;
 
+use laconic_budget::tuning_file::TuningFileError;
+use laconic_replica::store::StoreError;
+
 use super::arguments::BadArguments;
 use super::environment::BadEnvironment;
-use crate::store::StoreError;
-use crate::tuning_file::TuningFileError;
 
 /// Why a replica did not start, or did not end well. Each prints as one line.
 #[derive(Debug, thiserror::Error)]

@@ -7,8 +7,9 @@
 
 use std::collections::VecDeque;
 
+use laconic_raft::Kind;
+
 use super::scan::Scan;
-use crate::raft::Kind;
 
 /// Most requests that wait to be handled.
 pub(super) const MOST_REQUESTS: usize = 2_048;

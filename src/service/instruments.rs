@@ -6,6 +6,15 @@ use std::io;
 use std::path::Path;
 use std::time::Instant;
 
+use laconic_archive::{FileHeader, RecordFile, RecordFileError};
+use laconic_budget::tuning_file::Profile;
+use laconic_instruments::recorder::{BlackBox, BlackBoxError, BoxHeader};
+use laconic_raft::{Disposition, Micros};
+use laconic_replica::Replica;
+use laconic_replica::clock::MonotonicClock;
+use laconic_replica::record::{Fact, Record, Sink, Work};
+use laconic_replica::store::Room;
+use laconic_replica::wire::{Garbage, Membership};
 use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::filter::{ParseError, Targets};
 use tracing_subscriber::fmt;
@@ -16,15 +25,6 @@ use super::environment::{BadEnvironment, Environment};
 use super::spans::{SpanLayer, Spans, TARGET};
 use super::telemetry::Telemetry;
 use super::waiting::Bell;
-use crate::archive::{FileHeader, RecordFile, RecordFileError};
-use crate::clock::MonotonicClock;
-use crate::raft::{Disposition, Micros};
-use crate::record::{Fact, Record, Sink, Work};
-use crate::recorder::{BlackBox, BlackBoxError, BoxHeader};
-use crate::replica::Replica;
-use crate::store::Room;
-use crate::tuning_file::Profile;
-use crate::wire::{Garbage, Membership};
 
 /// Sends log lines that pass `filter` to stderr, without colours, and spans to `spans`. Log lines
 /// and spans are kept apart.
@@ -53,6 +53,10 @@ pub(super) fn log_filter(filter: Option<&str>) -> Result<Targets, BadEnvironment
     if let Some(word) = words.find(|word| !is_ours(word)) {
         return Err(bad(format!("{word:?} is no level and no module of laconic")));
     }
+    // Filters name modules by their paths in the `laconic` library, not by their crates.
+    let filter = filter
+        .replace("laconic::service", "laconic_service")
+        .replace("laconic::http", "laconic_tools::http");
     let targets: Targets = filter.parse().map_err(|reason: ParseError| bad(reason.to_string()))?;
     Ok(targets.with_target(TARGET, LevelFilter::OFF))
 }
@@ -229,7 +233,7 @@ impl Sink for Records {
 
 /// Logs a record: a change of leader at `info`, everything at `debug`.
 fn log(record: &Record, fact: Fact) {
-    use crate::raft::Event::{BecameLeader, LeaderHeard, SteppedDown};
+    use laconic_raft::Event::{BecameLeader, LeaderHeard, SteppedDown};
     match fact {
         Fact::State(BecameLeader { term, .. }) => tracing::info!(term, "became leader"),
         Fact::State(SteppedDown { term, reason }) => {

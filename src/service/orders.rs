@@ -12,12 +12,13 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::Duration;
 
+use laconic_raft::{Member, Micros};
+use laconic_replica::Replica;
+use laconic_replica::interface::Address;
+use laconic_replica::wire::MeasuredDatagram;
+
 use super::instruments::Instruments;
 use super::waiting::Bell;
-use crate::interface::Address;
-use crate::raft::{Member, Micros};
-use crate::replica::Replica;
-use crate::wire::MeasuredDatagram;
 
 /// The socket's name in the replica's folder.
 const SOCKET: &str = "orders";

@@ -3,9 +3,8 @@
 //! escapes. A MID with escapes therefore looks like another one, and bytes that are not JSON give
 //! nonsense. Either costs only a span too many or too few.
 
+use laconic_raft::Kind;
 use memchr::{memchr, memchr2, memmem};
-
-use crate::raft::Kind;
 
 /// What the strings of a datagram say.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -86,11 +85,11 @@ impl<'a> Iterator for Strings<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::interface::{Address, Operation};
-    use crate::kv::Command;
-    use crate::raft::message::{Append, Position, Route};
-    use crate::raft::{Cause, Entry, Member, MemberSet, Message, Micros};
-    use crate::wire::{Datagram, Membership, Payload, encode};
+    use laconic_raft::message::{Append, Position, Route};
+    use laconic_raft::{Cause, Entry, Member, MemberSet, Message, Micros};
+    use laconic_replica::interface::{Address, Operation};
+    use laconic_replica::kv::Command;
+    use laconic_replica::wire::{Datagram, Membership, Payload, encode};
 
     fn seen(bytes: &[u8]) -> (&str, Vec<&str>) {
         let scan = Scan::at(bytes);

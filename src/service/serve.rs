@@ -3,6 +3,12 @@
 use std::io::{self, ErrorKind};
 use std::net::{Ipv4Addr, UdpSocket};
 
+use laconic_raft::Micros;
+use laconic_replica::clock::MonotonicClock;
+use laconic_replica::interface::Address;
+use laconic_replica::store::StoreError;
+use laconic_replica::wire::{Garbage, MeasuredDatagram, encode};
+use laconic_replica::{Arrival, Replica};
 use rustix::net::sockopt::set_socket_recv_buffer_size;
 use rustix::process::{Pid, getppid};
 
@@ -13,12 +19,6 @@ use super::instruments::Instruments;
 use super::orders::Orders;
 use super::unread::Unread;
 use super::waiting::{Waiting, make_timers_exact, wait_for_room};
-use crate::clock::MonotonicClock;
-use crate::interface::Address;
-use crate::raft::Micros;
-use crate::replica::{Arrival, Replica};
-use crate::store::StoreError;
-use crate::wire::{Garbage, MeasuredDatagram, encode};
 
 /// Most datagrams read before requests are handled.
 const MOST_READ_PER_TURN: usize = 1_024;

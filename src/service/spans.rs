@@ -22,6 +22,11 @@ use std::str::FromStr;
 use std::sync::mpsc;
 use std::time::Duration;
 
+use laconic_raft::{Index, Kind, Member, Message, Term};
+use laconic_replica::Arrival;
+use laconic_replica::clock::MonotonicClock;
+use laconic_replica::record::{Work, request_id};
+use laconic_replica::wire::{Datagram, Membership, Payload};
 use tracing::info_span;
 use tracing::level_filters::LevelFilter;
 use tracing::span::EnteredSpan;
@@ -32,11 +37,6 @@ use tracing_subscriber::{Layer, Registry};
 use super::complaint::complain;
 use super::environment::{BadEnvironment, Environment};
 use super::scan::{Scan, mid_of};
-use crate::clock::MonotonicClock;
-use crate::raft::{Index, Kind, Member, Message, Term};
-use crate::record::{Work, request_id};
-use crate::replica::Arrival;
-use crate::wire::{Datagram, Membership, Payload};
 
 /// Distinguishes our spans from log lines, which use the same library.
 pub(super) const TARGET: &str = "laconic::spans";
@@ -109,7 +109,7 @@ const OTHER: usize = WAKE + 1;
 struct Leaving {
     seen: Seen,
     mids: String,
-    to: crate::interface::Address,
+    to: laconic_replica::interface::Address,
 }
 
 /// What spans record of a step or a datagram; 0 where it has no such number.
@@ -134,7 +134,7 @@ impl Seen {
     }
 
     fn arrival(arrival: &Arrival) -> Seen {
-        use crate::interface::Operation;
+        use laconic_replica::interface::Operation;
         match arrival {
             Arrival::Wake | Arrival::Unread { .. } => Seen::kind("wake"),
             Arrival::Retune(_) => Seen::kind("retune"),

@@ -5,19 +5,20 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use laconic_budget::tuning_file::Profile;
+use laconic_instruments::metrics::exposition::Format;
+use laconic_instruments::metrics::{MetricsSink, ProcessGauges, status_json};
+use laconic_instruments::scrape::Endpoint;
+use laconic_raft::Micros;
+use laconic_replica::Replica;
+use laconic_replica::record::{Record, Sink, Work};
+use laconic_replica::store::Room;
+use laconic_replica::wire::Membership;
+use laconic_tools::http::open;
+
 use super::complaint::complain;
 use super::endpoint::{PublishSignal, ReplicaPages};
 use super::waiting::Bell;
-use crate::http::open;
-use crate::metrics::exposition::Format;
-use crate::metrics::{MetricsSink, ProcessGauges, status_json};
-use crate::raft::Micros;
-use crate::record::{Record, Sink, Work};
-use crate::replica::Replica;
-use crate::scrape::Endpoint;
-use crate::store::Room;
-use crate::tuning_file::Profile;
-use crate::wire::Membership;
 
 /// One record in this many is timed, since reading the clock costs more than counting.
 const SAMPLED: u64 = 64;

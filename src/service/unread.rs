@@ -94,7 +94,7 @@ fn unread(answer: &[u8], port: u16) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::{SOCKET_BYTES, socket_charge};
+    use laconic_replica::wire::{SOCKET_BYTES, socket_charge};
 
     /// The simulator's socket, that of its replica, and what tells how much is unread.
     fn sockets() -> (UdpSocket, UdpSocket, Unread) {

@@ -13,13 +13,12 @@ use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use laconic_raft::Micros;
+use laconic_replica::clock::MonotonicClock;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::{flag, low_level::pipe};
-
-use crate::clock::MonotonicClock;
-use crate::raft::Micros;
 
 /// Wakes the loop from another thread.
 #[derive(Debug)]

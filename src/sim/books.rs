@@ -3,9 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use laconic_replica::record::{life_of, numbers_before};
 use serde::Serialize;
-
-use crate::record::{life_of, numbers_before};
 
 /// One replica's account at the simulator, from the datagrams that it read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]

@@ -1,11 +1,11 @@
 //! Makes the delays of virtual runs from the records of real runs.
 
+use laconic_raft::{Member, Micros, To};
+use laconic_replica::record::{Fact, Fate, Record, RequestId, SIMULATOR};
 use rustc_hash::FxHashMap;
 
 use super::delays::{COLD_AFTER, Delays, Quantiles, Warmth};
 use super::real::RealRun;
-use crate::raft::{Member, Micros, To};
-use crate::record::{Fact, Fate, Record, RequestId, SIMULATOR};
 
 /// Samples of a delay, in two lists by how long the process had been idle.
 #[derive(Debug, Default)]

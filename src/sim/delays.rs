@@ -3,11 +3,11 @@
 
 use std::path::Path;
 
+use laconic_raft::Micros;
+use laconic_tools::text_file;
 use serde::{Deserialize, Serialize};
 
 use super::random_stream::RandomStream;
-use crate::raft::Micros;
-use crate::text_file;
 
 /// A distribution: its quantiles at equal steps from the smallest to the largest, in microseconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,13 +1,12 @@
 //! What a run's records show: the message table, and whether any put's `ok` came too early. It is a
 //! fold over the one stream of records, and both engines use it.
 
-use rustc_hash::FxHashMap;
-
-use crate::interface::Address;
-use crate::raft::{
+use laconic_raft::{
     Cause, Disposition, Event, Form, Index, Kind, Member, MemberSet, Micros, Term, Why,
 };
-use crate::record::{AnswerKind, Fact, Record, RequestId, SIMULATOR, Sink};
+use laconic_replica::interface::Address;
+use laconic_replica::record::{AnswerKind, Fact, Record, RequestId, SIMULATOR, Sink};
+use rustc_hash::FxHashMap;
 
 const KINDS: usize = Kind::ALL.len();
 const CAUSES: usize = Cause::ALL.len();

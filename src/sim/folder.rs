@@ -9,18 +9,18 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use laconic_archive::datagram;
+use laconic_budget::Limits;
+use laconic_raft::Tuning;
+use laconic_replica::interface::Address;
+use laconic_replica::interface::OperationKind;
+use laconic_replica::record::{ClientRequest, request_id};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::history::{Action, ClientOperation};
 use super::outcome::{RunOutcome, SCHEMA, Setup};
 use super::scenario::Scenario;
-use crate::budget::Limits;
-use crate::foreign::datagram;
-use crate::interface::Address;
-use crate::interface::OperationKind;
-use crate::raft::Tuning;
-use crate::record::{ClientRequest, request_id};
 
 /// A file of the folder could not be written.
 #[derive(Debug, thiserror::Error)]
@@ -67,7 +67,7 @@ impl Drop for Scratch {
 const REPLICA_FILES: [(&str, &str); 5] =
     [("records", "bin"), ("boxes", "box"), ("spans", "json"), ("", "prom"), ("", "address")];
 /// What a program that is not ours printed, in a run's folder.
-pub(crate) const PRINTED: &str = "output.txt";
+pub const PRINTED: &str = "output.txt";
 /// The files that a run's folder has once.
 const RUN_FILES: [&str; 5] =
     ["run.json", "history.jsonl", "simulator.bin", datagram::FILE, PRINTED];

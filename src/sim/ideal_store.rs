@@ -1,14 +1,14 @@
 //! A store that answers every request at the moment in which it is sent. No replica can be better.
 //! If even this store fails a check, the clients' random draws are the reason.
 
+use laconic_raft::{Member, Micros};
+use laconic_replica::interface::{Address, Answer, Operation, Outcome, Request, Text};
 use rustc_hash::FxHashMap;
 
 use super::course::incoming::{Content, Incoming, address_of};
 use super::course::score::{Conclusion, GENERATION_CHECK};
 use super::course::{Course, Effect};
 use super::scenario::Scenario;
-use crate::interface::{Address, Answer, Operation, Outcome, Request, Text};
-use crate::raft::{Member, Micros};
 
 /// Whether this seed generates so few gets that no replica passes.
 pub fn fails_generation(scenario: &Scenario, seed: u64) -> bool {

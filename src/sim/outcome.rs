@@ -1,6 +1,9 @@
 //! A run judged as a whole: the course's checks and ours, the message table and the books. `--json`
 //! prints it and `run.json` holds it; `laconic sim --help` lists the keys.
 
+use laconic_raft::invariants::Broken;
+use laconic_raft::{Cause, Kind, Member, Micros, Why};
+use laconic_replica::record::{Record, under_both};
 use serde::{Serialize, Serializer};
 
 use super::books::Balance;
@@ -10,9 +13,6 @@ use super::history::{self, Fault, HistoryVerdict};
 use super::ideal_store;
 use super::scenario::Scenario;
 use super::virtual_time::VirtualRun;
-use crate::raft::invariants::Broken;
-use crate::raft::{Cause, Kind, Member, Micros, Why};
-use crate::record::{Record, under_both};
 
 /// Version of the JSON schema.
 pub const SCHEMA: u32 = 3;

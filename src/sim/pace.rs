@@ -1,10 +1,11 @@
 //! The pace of a run: how long the simulator works at least on each request and each datagram. Both
 //! engines keep it (design §7).
 
+use laconic_raft::Micros;
+
 use super::delays::{Delays, Pace};
 use super::random_stream::RandomStream;
 use super::scenario::Scenario;
-use crate::raft::Micros;
 
 /// Draws how long each piece of work takes at least. The draws have a stream of their own: with the
 /// pace or without it, the clients ask the same.

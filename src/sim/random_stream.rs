@@ -1,7 +1,7 @@
 //! Random numbers of the simulator. Each (seed, purpose, id) has its own stream, so one more draw
 //! for one purpose changes no other draws. Integers only, so a run is the same on every platform.
 
-use crate::raft::{Member, MemberSet};
+use laconic_raft::{Member, MemberSet};
 use rand::Rng;
 use rand_pcg::Pcg64;
 

@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use crate::archive::{FileHeader, RecordFile, RecordFileError};
-use crate::raft::Member;
-use crate::record::{Record, SIMULATOR, Sink};
+use laconic_archive::{FileHeader, RecordFile, RecordFileError};
+use laconic_raft::Member;
+use laconic_replica::record::{Record, SIMULATOR, Sink};
 
 /// A sink for all sources of a run.
 #[derive(Debug)]

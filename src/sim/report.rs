@@ -3,11 +3,12 @@
 
 use std::fmt::{self, Display, Formatter};
 
+use laconic_tools::columns::Columns;
+use laconic_tools::words::counted;
+
 use super::course::score::{Duplicate, Unanswered};
 use super::course::summary::{OneLine, Summary, write_wrapped};
 use super::outcome::{Messages, RunOutcome, Setup};
-use crate::columns::Columns;
-use crate::words::counted;
 
 /// Most stories of a kind that are printed; `--json` has all.
 const STORIES_TOLD: usize = 10;

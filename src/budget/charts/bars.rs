@@ -1,5 +1,6 @@
 //! Charts of bars: one bar a row, whole or in parts, below its name and its number.
 
+use laconic_raft::Form;
 use svg::node::element::TSpan;
 
 use super::super::report::{BudgetReport, Figure};
@@ -8,7 +9,6 @@ use super::super::words::{
 };
 use super::drawing::{Chart, Panel, bar, text, tip};
 use super::palette::cause_key;
-use crate::raft::Form;
 
 /// One row.
 struct Row {

@@ -1,13 +1,14 @@
 //! Knobs over time: for each knob that the controller of a leader turned, a small panel with a line
 //! in steps for each such leader, and a mark for each decision.
 
+use laconic_raft::Member;
+use laconic_replica::record::Knob;
+
 use super::super::report::{BudgetReport, DecisionRow};
 use super::super::words::{knob_value, limit as knob_in_words, moment};
 use super::drawing::{Chart, Panel, Symbol, disc, line, text, tip};
 use super::scale::{Scale, Spacing};
 use super::seconds::{at, last_second, leaderships, life_end, ticks};
-use crate::raft::Member;
-use crate::record::Knob;
 
 const MARGIN: f64 = 82.0;
 const HEAD: f64 = 22.0;

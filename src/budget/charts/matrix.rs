@@ -1,10 +1,11 @@
 //! How many messages each replica sent to each other one.
 
+use laconic_raft::Member;
+
 use super::super::report::{BudgetReport, LinkRow};
 use super::super::words::{bytes, count, number};
 use super::drawing::{Chart, Panel, bar, text, tip};
 use super::scale::percent;
-use crate::raft::Member;
 
 const MARGIN: f64 = 52.0;
 const ABOVE: f64 = 36.0;

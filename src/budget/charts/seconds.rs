@@ -1,12 +1,13 @@
 //! Messages in each second by cause. Above them, on the same axis, the cluster: which replicas
 //! lived, which one led, what failed.
 
+use laconic_raft::Member;
+
 use super::super::report::{BudgetReport, EventRow};
 use super::super::words::{count, counted, moment, spaced};
 use super::drawing::{Chart, Panel, Symbol, bar, line, tip};
 use super::palette::cause_key;
 use super::scale::{Scale, Spacing};
-use crate::raft::Member;
 
 const MARGIN: f64 = 46.0;
 const COLUMNS: f64 = 200.0;

@@ -1,8 +1,9 @@
 //! Which resends were early, which entries were sent again, and which leaders were disrupted.
 
+use laconic_raft::To;
+
 use super::super::message::Sending;
 use super::*;
-use crate::raft::To;
 
 const LEADER: Member = Member(0);
 

@@ -1,5 +1,7 @@
 //! What batches cost, and how many there are.
 
+use laconic_raft::tuning::FanOut;
+use laconic_raft::{Cause, Micros, Why};
 use serde_json::json;
 
 use super::super::bounds::{self, ample_lag};
@@ -9,8 +11,6 @@ use super::super::run_data::RunData;
 use super::super::words::{count, counted, number, time};
 use super::check::{Found, turn};
 use super::rounds::added_heartbeats;
-use crate::raft::tuning::FanOut;
-use crate::raft::{Cause, Micros, Why};
 
 /// With fewer batches than this a check says too little.
 const LEAST_BATCHES: usize = 10;

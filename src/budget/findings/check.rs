@@ -1,14 +1,14 @@
 //! What every check shares: its result, and the knobs that it turns.
 
+use laconic_raft::Tuning;
+use laconic_raft::tuning::Control;
+use laconic_replica::record::Knob;
 use serde_json::{Value, json};
 
-use crate::budget::knobs::apply;
-use crate::budget::report::{Change, Finding, FindingVerdict, Number};
-use crate::budget::run_data::RunData;
-use crate::budget::words::{measured, number};
-use crate::raft::Tuning;
-use crate::raft::tuning::Control;
-use crate::record::Knob;
+use crate::knobs::apply;
+use crate::report::{Change, Finding, FindingVerdict, Number};
+use crate::run_data::RunData;
+use crate::words::{measured, number};
 
 /// Savings below this share of all messages are not reported.
 const WORTH_A_WORD: f64 = 0.01;

@@ -1,12 +1,13 @@
 //! What disks cost. A sync costs no message, so what is found here has advice in place of a saving.
 
+use laconic_raft::Micros;
+use laconic_raft::tuning::FanOut;
+
 use super::super::report::LingerPoint;
 use super::super::run_data::RunData;
 use super::super::words::{count, counted, time};
 use super::batching::longer_lingers;
 use super::check::{Found, controlled};
-use crate::raft::Micros;
-use crate::raft::tuning::FanOut;
 
 /// With fewer syncs than this nothing is said of a replica's disk.
 const LEAST_SYNCS: usize = 20;

@@ -1,9 +1,10 @@
 //! What elections cost beyond the one that every run needs.
 
+use laconic_raft::Cause;
+
 use super::super::run_data::RunData;
 use super::super::words::{counted, time};
 use super::check::{Found, turn};
-use crate::raft::Cause;
 
 /// Messages of one election: everyone is asked and answers, twice with pre-votes.
 fn messages_an_election(run: &RunData) -> u64 {

@@ -1,12 +1,13 @@
 //! What was sent again, sent without use, or refused.
 
+use laconic_raft::{Cause, Why};
+use laconic_replica::record::Fate;
+
 use super::super::knobs::{heartbeat_with_resend_us, longest_heartbeat_us, longest_resend_us};
 use super::super::report::Change;
 use super::super::run_data::RunData;
 use super::super::words::{counted, number, time};
 use super::check::{Found, is_worth_a_word, turn};
-use crate::raft::{Cause, Why};
-use crate::record::Fate;
 
 /// Finds resends whose first copy had arrived: the timeout is below the round trip.
 pub fn early_resends(run: &RunData) -> Found {

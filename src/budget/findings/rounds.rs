@@ -1,14 +1,14 @@
 //! What leadership costs: heartbeats, their answers, rounds for reads, and commit indexes sent
 //! alone.
 
+use laconic_raft::Cause;
+use laconic_raft::tuning::{HeartbeatAnswers, Reads};
 use serde_json::json;
 
 use super::super::knobs::longest_heartbeat_us;
 use super::super::run_data::RunData;
 use super::super::words::{count, counted, time};
 use super::check::{Found, turn};
-use crate::raft::Cause;
-use crate::raft::tuning::{HeartbeatAnswers, Reads};
 
 /// Messages of one heartbeat, its answers included.
 pub fn heartbeat_with_answers(run: &RunData) -> f64 {

@@ -3,10 +3,11 @@
 use std::fmt;
 use std::rc::Rc;
 
-use crate::budget::disks::Disks;
-use crate::budget::message::Hop;
-use crate::raft::{Index, Member, Micros, Term, Why};
-use crate::record::AnswerKind;
+use laconic_raft::{Index, Member, Micros, Term, Why};
+use laconic_replica::record::AnswerKind;
+
+use crate::disks::Disks;
+use crate::message::Hop;
 
 /// What replicas recorded of one request and its answer.
 #[derive(Clone, Debug)]
@@ -151,8 +152,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::budget::message::example as hop;
-    use crate::record::{Fact, Record};
+    use crate::message::example as hop;
+    use laconic_replica::record::{Fact, Record};
 
     fn trace(times: [u64; 8], place: (Term, Index)) -> Trace {
         let [asked, taken, batched, sent, there, back, committed, answered] = times;

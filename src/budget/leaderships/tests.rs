@@ -1,10 +1,11 @@
 //! Who led when and who could hear, and what is remembered of entries and batches.
 
+use laconic_raft::{Deposed, Kind, To};
+use laconic_replica::interface::Address;
+use laconic_replica::record::SIMULATOR;
+
 use super::*;
-use crate::budget::phases::Phase;
-use crate::interface::Address;
-use crate::raft::{Deposed, Kind, To};
-use crate::record::SIMULATOR;
+use crate::phases::Phase;
 
 const REPLICAS: usize = 5;
 

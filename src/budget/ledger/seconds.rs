@@ -1,6 +1,6 @@
 //! Messages over time, in bounded memory however long the run is, or its clock says it is.
 
-use crate::raft::{Cause, Micros};
+use laconic_raft::{Cause, Micros};
 
 /// Messages by the cause that they are charged to, in the order of [`Cause::ALL`].
 type ByCause = [u64; Cause::ALL.len()];

@@ -1,8 +1,9 @@
 //! Which message is over, when, and what was sent for which.
 
+use laconic_raft::Why;
+use laconic_replica::record::SIMULATOR;
+
 use super::*;
-use crate::raft::Why;
-use crate::record::SIMULATOR;
 
 fn sent(ledger: &mut Ledger, at: u64, number: u64) {
     sent_as(Kind::Append, ledger, at, number);

@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use clap::Args;
+use laconic_budget::tuning_file;
+use laconic_raft::{Micros, Tuning};
+use laconic_service as service;
+use laconic_sim::delays::Delays;
+use laconic_sim::fold::MessageTable;
+use laconic_sim::real::RealOptions;
+use laconic_sim::scenario::Scenario;
+use laconic_sim::virtual_time::{self, Keep, VirtualOptions};
+use laconic_tools::columns::Columns;
 
 use crate::cli::failure::{ExitStatus, Failure};
 use crate::cli::output::print;
 use crate::cli::sim::{parse_seed, whole_real_run};
-use crate::columns::Columns;
-use crate::raft::{Micros, Tuning};
-use crate::service;
-use crate::sim::delays::Delays;
-use crate::sim::fold::MessageTable;
-use crate::sim::real::RealOptions;
-use crate::sim::scenario::Scenario;
-use crate::sim::virtual_time::{self, Keep, VirtualOptions};
-use crate::tuning_file;
 
 /// Scenarios without faults, and scenarios with losses. With faults, single runs differ by more
 /// than the engines do.

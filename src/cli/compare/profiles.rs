@@ -3,14 +3,14 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use laconic_budget::tuning_file;
+use laconic_budget::{page, text};
+use laconic_sim::scenario::{COURSE, Scenario};
+use laconic_sim::tune::{ComparedProfile, Comparison, Experiment, compare};
 
-use crate::budget::{page, text};
 use crate::cli::failure::{ExitStatus, Failure};
 use crate::cli::output::{check_files, print, print_styled, write};
 use crate::cli::sim::parse_seed;
-use crate::sim::scenario::{COURSE, Scenario};
-use crate::tune::{ComparedProfile, Comparison, Experiment, compare};
-use crate::tuning_file;
 
 /// Put profiles side by side, on the same seeds, in virtual time
 #[derive(Args)]

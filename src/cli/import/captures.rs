@@ -3,9 +3,10 @@
 
 use std::path::{Path, PathBuf};
 
+use laconic_foreign::etcd::capture::{Capture, CaptureError, Packet};
+use laconic_tools::text_file::{self, Stream};
+
 use crate::cli::failure::Failure;
-use crate::foreign::etcd::capture::{Capture, CaptureError, Packet};
-use crate::text_file::{self, Stream};
 
 /// A packet that waits for its turn.
 #[derive(Default)]

@@ -3,25 +3,25 @@
 
 use std::path::{Path, PathBuf};
 
+use laconic_archive::RunRecords;
+use laconic_budget::read_run;
+use laconic_foreign::course::{judge, lines};
+use laconic_foreign::datagram::{self, Datagram};
+use laconic_foreign::hindsight::{self, Explained};
+use laconic_foreign::infer::Timing;
+use laconic_foreign::lexicon::{Lexicon, Suggestion, suggest};
+use laconic_foreign::log::Line;
+use laconic_foreign::symptoms::{Symptom, worst_first};
+use laconic_raft::Micros;
+use laconic_replica::record::Fact;
+use laconic_sim::folder::PRINTED;
+use laconic_tools::text_file;
+use laconic_tools::words::count;
 use serde_json::{Value, json};
 
 use super::folder::{RunWriter, assumed_knobs, program, write_run};
-use crate::archive::RunRecords;
-use crate::budget::read_run;
 use crate::cli::failure::Failure;
 use crate::cli::output::complain;
-use crate::foreign::course::{judge, lines};
-use crate::foreign::datagram::{self, Datagram};
-use crate::foreign::hindsight::{self, Explained};
-use crate::foreign::infer::Timing;
-use crate::foreign::lexicon::{Lexicon, Suggestion, suggest};
-use crate::foreign::log::Line;
-use crate::foreign::symptoms::{Symptom, worst_first};
-use crate::raft::Micros;
-use crate::record::Fact;
-use crate::sim::folder::PRINTED;
-use crate::text_file;
-use crate::words::count;
 
 /// A lexicon that a person wrote.
 #[derive(Clone, Debug)]

@@ -6,6 +6,18 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc::sync_channel;
 
 use clap::Args;
+use laconic_foreign::etcd::advice::{Traffic, advise};
+use laconic_foreign::etcd::gaps::{Gaps, nobody};
+use laconic_foreign::etcd::sealed::SealedSurvey;
+use laconic_foreign::etcd::tap::{Overview, Sealed, Sighting, Tap};
+use laconic_foreign::etcd::timers::{LONGEST_WAIT, Timers, USUAL_TIMEOUT};
+use laconic_foreign::etcd::{Members, MembersError, Requests, Survey, Translator, Way, beside};
+use laconic_foreign::import::{Learnt, Tally};
+use laconic_foreign::infer::Timing;
+use laconic_raft::Micros;
+use laconic_sim::folder::begin;
+use laconic_tools::text_file::shell_word;
+use laconic_tools::words::counted;
 use serde_json::Value;
 
 use super::captures::Captures;
@@ -13,18 +25,6 @@ use super::folder::{RunWriter, give_up, program, run_json};
 use super::live::Live;
 use crate::cli::failure::Failure;
 use crate::cli::output::complain;
-use crate::foreign::etcd::advice::{Traffic, advise};
-use crate::foreign::etcd::gaps::{Gaps, nobody};
-use crate::foreign::etcd::sealed::SealedSurvey;
-use crate::foreign::etcd::tap::{Overview, Sealed, Sighting, Tap};
-use crate::foreign::etcd::timers::{LONGEST_WAIT, Timers, USUAL_TIMEOUT};
-use crate::foreign::etcd::{Members, MembersError, Requests, Survey, Translator, Way, beside};
-use crate::foreign::import::{Learnt, Tally};
-use crate::foreign::infer::Timing;
-use crate::raft::Micros;
-use crate::sim::folder::begin;
-use crate::text_file::shell_word;
-use crate::words::counted;
 
 /// Make a run of what etcd's members said to each other, from a packet capture
 #[derive(Args)]

@@ -4,21 +4,21 @@ use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 
+use laconic_archive::{FileHeader, RecordFile};
+use laconic_budget::tuning_file;
+use laconic_foreign::Program;
+use laconic_foreign::import::{Importer, Learnt, Silences};
+use laconic_foreign::infer::{Inferred, Timing};
+use laconic_foreign::log::Line;
+use laconic_foreign::symptoms::Fields;
+use laconic_raft::{Member, Micros, Tuning};
+use laconic_replica::record::{Record, SIMULATOR, Sink};
+use laconic_sim::folder::clear;
 use serde_json::{Value, json};
 
 use super::live::Live;
-use crate::archive::{FileHeader, RecordFile};
 use crate::cli::failure::Failure;
 use crate::cli::output::write;
-use crate::foreign::Program;
-use crate::foreign::import::{Importer, Learnt, Silences};
-use crate::foreign::infer::{Inferred, Timing};
-use crate::foreign::log::Line;
-use crate::foreign::symptoms::Fields;
-use crate::raft::{Member, Micros, Tuning};
-use crate::record::{Record, SIMULATOR, Sink};
-use crate::sim::folder::clear;
-use crate::tuning_file;
 
 /// A run's folder that lines are written into.
 pub(in crate::cli) struct RunWriter {
@@ -221,7 +221,7 @@ pub(super) fn run_json(
         "budget": {},
         "program": program,
         "outcome": {
-            "schema": crate::sim::outcome::SCHEMA,
+            "schema": laconic_sim::outcome::SCHEMA,
             "engine": "imported",
             "timing": "",
             "profile": "",

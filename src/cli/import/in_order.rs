@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use crate::raft::Micros;
+use laconic_raft::Micros;
 
 /// Who is later than so many others is too late.
 const MOST_WAITING: usize = 1 << 16;

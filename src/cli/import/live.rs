@@ -5,12 +5,11 @@ use std::mem::{replace, take};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread::JoinHandle;
 
+use laconic_budget::{Analysis, BudgetReport, RunInfo};
+use laconic_foreign::Program;
+use laconic_replica::record::{ClientRequest, Record, Sink};
 use serde::Deserialize;
 use serde_json::Value;
-
-use crate::budget::{Analysis, BudgetReport, RunInfo};
-use crate::foreign::Program;
-use crate::record::{ClientRequest, Record, Sink};
 
 /// So many records go to the thread at once, and so many times that may be on their way.
 const BATCH: usize = 512;

@@ -3,6 +3,11 @@
 
 use std::path::Path;
 
+use laconic_foreign::infer::Timing;
+use laconic_foreign::log::{Line, LogError, LogReader};
+use laconic_raft::{Member, Micros};
+use laconic_sim::folder::begin;
+use laconic_tools::text_file::{Stream, open_text, shell_word};
 use serde_json::Value;
 
 use super::folder::{RunWriter, give_up, program, run_json};
@@ -10,11 +15,6 @@ use super::in_order::InOrder;
 use super::live::Live;
 use crate::cli::failure::Failure;
 use crate::cli::output::complain;
-use crate::foreign::infer::Timing;
-use crate::foreign::log::{Line, LogError, LogReader};
-use crate::raft::{Member, Micros};
-use crate::sim::folder::begin;
-use crate::text_file::{Stream, open_text, shell_word};
 
 /// A log, and what errors call it.
 struct Source<'a> {

@@ -12,12 +12,12 @@ mod raft_text;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
+use laconic_budget::{self as budget, BudgetReport};
+use laconic_tools::text_file::shell_word;
 use serde_json::Value;
 
 use super::failure::{ExitStatus, Failure};
 use super::output::{claim, print, print_styled};
-use crate::budget::{self, BudgetReport};
-use crate::text_file::shell_word;
 use folder::write_run;
 use live::Live;
 

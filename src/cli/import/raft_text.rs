@@ -6,21 +6,21 @@ use std::io::{Cursor, Read};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use laconic_foreign::infer::Timing;
+use laconic_foreign::log::Line;
+use laconic_foreign::message::Message;
+use laconic_foreign::names::Names;
+use laconic_foreign::raft_text::{Described, Log, Logs, TimeReader};
+use laconic_raft::{Member, Micros};
+use laconic_sim::folder::begin;
+use laconic_tools::text_file::{Stream, open_text, printable, shell_word};
+use laconic_tools::words::counted;
 use serde_json::Value;
 
 use super::folder::{RunWriter, program, run_json};
 use super::in_order::InOrder;
 use super::live::Live;
 use crate::cli::failure::Failure;
-use crate::foreign::infer::Timing;
-use crate::foreign::log::Line;
-use crate::foreign::message::Message;
-use crate::foreign::names::Names;
-use crate::foreign::raft_text::{Described, Log, Logs, TimeReader};
-use crate::raft::{Member, Micros};
-use crate::sim::folder::begin;
-use crate::text_file::{Stream, open_text, printable, shell_word};
-use crate::words::counted;
 
 /// Messages that logs describe as etcd's Raft library does (raft.DescribeMessage)
 #[derive(Args)]

@@ -4,11 +4,12 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
 
-use crate::archive::{RunFiles, RunRecords};
+use laconic_archive::{RunFiles, RunRecords};
+use laconic_instruments::recorder::{BoxHeader, ReadBox, SLOTS, SeenLogs};
+use laconic_raft::{Deposed, Event, Member, Micros};
+use laconic_replica::record::{Fact, Record, SIMULATOR};
+
 use crate::cli::failure::Failure;
-use crate::raft::{Deposed, Event, Member, Micros};
-use crate::record::{Fact, Record, SIMULATOR};
-use crate::recorder::{BoxHeader, ReadBox, SLOTS, SeenLogs};
 
 /// A member that says nothing for so long before the end is gone: heartbeats are answered more
 /// often.

@@ -3,8 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-
-use crate::sim::scenario::Scenario;
+use laconic_sim::scenario::Scenario;
 
 /// Run a scenario, or all seventeen of the course, and say where the messages went.
 #[derive(Args, Clone)]

@@ -1,16 +1,16 @@
 //! Many runs: one line for each run or each scenario, and a summary.
 
 use indicatif::{ProgressBar, ProgressStyle};
+use laconic_sim::outcome::RunOutcome;
+use laconic_sim::report::Line;
+use laconic_tools::columns::Columns;
+use laconic_tools::interrupt;
 use rayon::prelude::*;
 
 use super::arguments::Job;
 use super::engines::{Done, Engine};
 use crate::cli::failure::{ExitStatus, Failure};
 use crate::cli::output::{complain, print};
-use crate::columns::Columns;
-use crate::interrupt;
-use crate::sim::outcome::RunOutcome;
-use crate::sim::report::Line;
 
 /// How many runs of a campaign are done in parallel before their lines are printed.
 const CHUNK: usize = 64;

@@ -3,31 +3,28 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use laconic_archive::RunRecords;
+use laconic_budget::report::LimitRow;
+use laconic_budget::tuning_file::{self, Profile};
+use laconic_budget::{Analysis, BudgetReport, RunInfo};
+use laconic_instruments::metrics::{OpenMetrics, ended_now};
+use laconic_replica::record::{Record, Sink};
+use laconic_service as service;
+use laconic_sim::delays::Delays;
+use laconic_sim::folder::{self, Scratch, Tuned};
+use laconic_sim::outcome::{RunMeasurements, RunOutcome, Setup, judge};
+use laconic_sim::real::{self, RealError, RealOptions, RealRun};
+use laconic_sim::scenario::Scenario;
+use laconic_sim::virtual_time::{self, Keep, VirtualOptions, VirtualRun};
+use laconic_tools::text_file::shell_word;
 use rustix::fs::{Access, access};
-
 use serde::Serialize;
 
 use super::arguments::{Job, SimArguments};
-use crate::archive::RunRecords;
-use crate::budget::report::LimitRow;
-use crate::budget::{Analysis, BudgetReport, RunInfo};
 use crate::cli::budget::analyse;
 use crate::cli::failure::Failure;
 use crate::cli::import::course::{LexiconFile, explain};
 use crate::cli::output::write;
-use crate::metrics::{OpenMetrics, ended_now};
-use crate::raft::Micros;
-use crate::record::{Record, Sink};
-use crate::replica::Replica;
-use crate::service;
-use crate::sim::delays::Delays;
-use crate::sim::folder::{self, Scratch, Tuned};
-use crate::sim::outcome::{RunMeasurements, RunOutcome, Setup, judge};
-use crate::sim::real::{self, RealError, RealOptions, RealRun};
-use crate::sim::scenario::Scenario;
-use crate::sim::virtual_time::{self, Keep, Observer, VirtualOptions, VirtualRun};
-use crate::text_file::shell_word;
-use crate::tuning_file::{self, Profile};
 
 /// How runs are done.
 pub struct Engine {
@@ -212,16 +209,6 @@ impl Engine {
         let run = virtual_time::run_observed(&job.scenario, options, &mut metrics);
         write(path, &metrics.render())?;
         run.map_err(Failure::environment)
-    }
-}
-
-impl Observer for OpenMetrics {
-    fn join(&mut self, replica: &Replica) {
-        OpenMetrics::join(self, replica);
-    }
-
-    fn sample(&mut self, now: Micros, local: Micros, replica: &Replica) {
-        OpenMetrics::sample(self, now, local, replica);
     }
 }
 

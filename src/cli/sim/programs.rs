@@ -4,17 +4,17 @@ use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
+use laconic_budget::{self as budget, Block, Table, html, markdown, page, text};
+use laconic_foreign::symptoms::Disease;
+use laconic_tools::interrupt;
+use laconic_tools::text_file::printable;
+use laconic_tools::words::failed_check;
 use rustix::fs::{Access, access};
 
 use super::arguments::{Job, SimArguments};
 use super::engines::{Done, Engine};
-use crate::budget::{self, Block, Table, html, markdown, page, text};
 use crate::cli::failure::{ExitStatus, Failure};
 use crate::cli::output::{complain, print, print_styled, write};
-use crate::foreign::symptoms::Disease;
-use crate::interrupt;
-use crate::text_file::printable;
-use crate::words::failed_check;
 
 /// Programs that the course's simulator starts have one of these names, whoever wrote them.
 const USUAL_NAMES: [&str; 2] = ["4730kvstore", "3700kvstore"];

@@ -1,8 +1,9 @@
 //! Estimates how much a run will leave below `--out`, to warn before the disk is full.
 
+use laconic_instruments::recorder::SLOTS;
+use laconic_sim::scenario::Scenario;
+
 use super::arguments::Job;
-use crate::recorder::SLOTS;
-use crate::sim::scenario::Scenario;
 
 /// Below this there is no warning, in bytes.
 const UNREMARKABLE_BYTES: u64 = 1_000_000_000;
@@ -43,9 +44,9 @@ pub fn warning(jobs: &[Job], real: bool) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sim::delays::Delays;
-    use crate::sim::virtual_time::{Keep, VirtualOptions, run};
-    use crate::tuning_file;
+    use laconic_budget::tuning_file;
+    use laconic_sim::delays::Delays;
+    use laconic_sim::virtual_time::{Keep, VirtualOptions, run};
 
     fn jobs(name: &str, count: usize) -> Vec<Job> {
         let scenario = Scenario::load(name).unwrap();

@@ -1,11 +1,11 @@
 //! Which client's request each entry of a program's log is.
 
+use laconic_raft::{Index, Member};
+use laconic_replica::interface::Text;
 use rustc_hash::FxHashMap;
 use serde_json::Value;
 
-use crate::foreign::lexicon::path::{entries_at, texts};
-use crate::interface::Text;
-use crate::raft::{Index, Member};
+use crate::lexicon::path::{entries_at, texts};
 
 /// What tells an entry from all others.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -41,7 +41,7 @@ fn python_place(line: &str) -> Option<String> {
 const MOST_LETTERS: usize = 200;
 
 fn short(line: &str) -> String {
-    crate::text_file::printable(&line.trim().chars().take(MOST_LETTERS).collect::<String>())
+    laconic_tools::text_file::printable(&line.trim().chars().take(MOST_LETTERS).collect::<String>())
 }
 
 #[cfg(test)]

@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, HashSet};
 
+use laconic_archive::datagram::Datagram;
+use laconic_raft::{Member, Micros};
+use laconic_tools::words::{counted, failed_check};
 use serde_json::Value;
 
 use super::printed::last_error;
-use crate::foreign::datagram::Datagram;
-use crate::foreign::lexicon::Lexicon;
-use crate::foreign::lexicon::path::{entries_at, texts};
-use crate::foreign::symptoms::{Disease, Symptom, seconds};
-use crate::raft::{Member, Micros};
-use crate::words::{counted, failed_check};
+use crate::lexicon::Lexicon;
+use crate::lexicon::path::{entries_at, texts};
+use crate::symptoms::{Disease, Symptom, seconds};
 
 /// What is wrong with the program of a run, as far as its `outcome` in `run.json` shows it.
 /// `printed` is what the replicas printed; `found` has what is known already.
@@ -278,7 +278,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::record::Fate;
+    use laconic_replica::record::Fate;
 
     fn sent(at: u64, from: Option<u8>, to: &[u8], body: Value) -> Datagram {
         let to = to.iter().map(|rank| (Member(*rank), Fate::Delivered)).collect();

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::foreign::symptoms::{Disease, Symptom};
-use crate::words::counted;
+use laconic_tools::words::counted;
+
+use crate::symptoms::{Disease, Symptom};
 
 /// What else is known of a cluster's traffic.
 #[derive(Clone, Copy, Debug)]

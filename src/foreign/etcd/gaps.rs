@@ -1,9 +1,10 @@
 //! What a capture lacks, and which advice does not depend on it.
 
+use laconic_tools::words::counted;
+
 use super::members::MembersError;
 use super::tap::Overview;
-use crate::foreign::symptoms::Disease;
-use crate::words::counted;
+use crate::symptoms::Disease;
 
 /// Why captures that hold `overview` show no members.
 pub fn nobody(overview: &Overview) -> String {

@@ -1,14 +1,15 @@
 //! Members of etcd, followed while packets come: the same as an import, in one reading.
 
+use laconic_raft::Micros;
+use laconic_replica::record::{ClientRequest, Sink};
+
 use super::members::{Members, MembersError, Survey, Way};
 use super::requests::Requests;
 use super::tap::Sighting;
 use super::translate::Translator;
-use crate::foreign::import::Importer;
-use crate::foreign::infer::Timing;
-use crate::foreign::log::Line;
-use crate::raft::Micros;
-use crate::record::{ClientRequest, Sink};
+use crate::import::Importer;
+use crate::infer::Timing;
+use crate::log::Line;
 
 /// So long it takes until every member has been heard: heartbeats come more often.
 const LEARNING_US: u64 = 2_000_000;

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
+use laconic_raft::{Member, Term};
 use rustc_hash::FxHashMap;
 
 use super::frames::kind;
 use super::tap::Sighting;
 use super::tenures::{Change, Tenure, tenures};
-use crate::foreign::names::MOST_REPLICAS;
-use crate::raft::{Member, Term};
+use crate::names::MOST_REPLICAS;
 
 /// Numbers of members are kept up to here, to say that there are too many.
 const MOST_MEMBERS: usize = 1_000;

@@ -6,12 +6,13 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use laconic_raft::{Index, Member, Micros};
+use laconic_replica::interface::{Address, OperationKind, Text};
+use laconic_replica::record::AnswerKind;
+
 use super::frames::{Found, kind};
-use crate::foreign::log::{Entry, Line, Request};
-use crate::foreign::message::Message;
-use crate::interface::{Address, OperationKind, Text};
-use crate::raft::{Index, Member, Micros};
-use crate::record::AnswerKind;
+use crate::log::{Entry, Line, Request};
+use crate::message::Message;
 
 /// Nobody knows which client asked.
 const CLIENT: Address = Address(0x100);

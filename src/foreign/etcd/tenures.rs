@@ -3,8 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::foreign::names::MOST_REPLICAS;
-use crate::raft::Member;
+use laconic_raft::Member;
+
+use crate::names::MOST_REPLICAS;
 
 /// What a change makes of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,10 +4,11 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use laconic_raft::{Member, Micros};
+use laconic_tools::words::number;
+
 use super::frames::{Found, kind};
-use crate::foreign::symptoms::{Disease, Symptom};
-use crate::raft::{Member, Micros};
-use crate::words::number;
+use crate::symptoms::{Disease, Symptom};
 
 /// Round trips in an election timeout, which leave room for a network that varies.
 const ROUND_TRIPS: u64 = 10;

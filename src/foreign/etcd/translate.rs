@@ -6,9 +6,10 @@
 
 use std::collections::VecDeque;
 
+use laconic_raft::{Cause, Index, Kind, Member, Micros, Term, Why};
+
 use super::frames::{Found, kind};
-use crate::foreign::message::Message;
-use crate::raft::{Cause, Index, Kind, Member, Micros, Term, Why};
+use crate::message::Message;
 
 /// What etcd calls its types, by number.
 const NAMES: [&str; kind::LAST as usize + 1] = [

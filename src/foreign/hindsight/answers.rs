@@ -6,10 +6,11 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use laconic_raft::{Kind, Member, Micros};
+
 use super::contents::Content;
-use crate::foreign::log::Line;
-use crate::foreign::message::Message;
-use crate::raft::{Kind, Member, Micros};
+use crate::log::Line;
+use crate::message::Message;
 
 /// When two replicas have been silent for so long, all that was asked is answered.
 const SILENCE: Micros = Micros::from_millis(50);

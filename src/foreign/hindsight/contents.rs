@@ -1,8 +1,9 @@
 //! What each append carries, and whether its receiver was sent that before.
 
-use crate::foreign::log::Line;
-use crate::foreign::message::Message;
-use crate::raft::{Index, Kind, Term};
+use laconic_raft::{Index, Kind, Term};
+
+use crate::log::Line;
+use crate::message::Message;
 
 /// What an append carries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

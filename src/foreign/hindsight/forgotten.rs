@@ -1,7 +1,7 @@
 //! Entries that followers had confirmed and then lacked.
 
 use super::leaderships::Leadership;
-use crate::foreign::symptoms::{Disease, Symptom, seconds};
+use crate::symptoms::{Disease, Symptom, seconds};
 
 /// The finding, if that happened more than by chance.
 pub(super) fn finding(leaderships: &[Leadership]) -> Option<Symptom> {

@@ -5,11 +5,12 @@
 //! One such message does not show which. But who tells each commit at once does so after each, and
 //! a timer fires whether anything has happened or not.
 
+use laconic_archive::Ground;
+use laconic_raft::{Cause, Micros, Why};
+
 use super::contents::Content;
 use super::leaderships::{Append, Leadership};
-use crate::foreign::ground::Ground;
-use crate::foreign::infer::Inferred;
-use crate::raft::{Cause, Micros, Why};
+use crate::infer::Inferred;
 
 /// What is sent because something came is read by the simulator this soon after it.
 const SOON: Micros = Micros::from_millis(10);

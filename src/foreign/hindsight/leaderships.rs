@@ -1,11 +1,12 @@
 //! What each leader sent to whom, and what it had learnt by then.
 
+use laconic_raft::{Index, Kind, Member, Micros, Term, Why};
+use laconic_replica::interface::OperationKind;
+use laconic_replica::record::AnswerKind;
+
 use super::contents::Content;
-use crate::foreign::log::Line;
-use crate::foreign::message::Message;
-use crate::interface::OperationKind;
-use crate::raft::{Index, Kind, Member, Micros, Term, Why};
-use crate::record::AnswerKind;
+use crate::log::Line;
+use crate::message::Message;
 
 /// An append that a leader sent.
 #[derive(Clone, Copy, Debug)]

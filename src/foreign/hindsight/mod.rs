@@ -18,11 +18,12 @@ mod habits;
 mod leaderships;
 mod relays;
 
-use super::ground::Ground;
+use laconic_archive::Ground;
+use laconic_raft::{Cause, Kind, Micros, Term, Why};
+
 use super::infer::Inferred;
 use super::log::Line;
 use super::symptoms::Symptom;
-use crate::raft::{Cause, Kind, Micros, Term, Why};
 
 /// What a whole run shows.
 #[derive(Clone, Debug)]

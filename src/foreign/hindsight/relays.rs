@@ -1,8 +1,9 @@
 //! Whether followers pass appends on to each other, as in a chain.
 
-use crate::foreign::log::Line;
-use crate::foreign::message::Message;
-use crate::raft::{Index, Kind, Member, Term};
+use laconic_raft::{Index, Kind, Member, Term};
+
+use crate::log::Line;
+use crate::message::Message;
 
 /// How many appends that a replica got are remembered until it passes them on.
 const REMEMBERED: usize = 8;

@@ -4,10 +4,11 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::foreign::log::Line;
-use crate::foreign::message::Message;
-use crate::raft::{Cause, Deposed, Event, Kind, Member, Micros, Term, Why};
-use crate::record::{Fact, Record};
+use laconic_raft::{Cause, Deposed, Event, Kind, Member, Micros, Term, Why};
+use laconic_replica::record::{Fact, Record};
+
+use crate::log::Line;
+use crate::message::Message;
 
 /// Most lines that wait.
 const MOST_WAITING: usize = 1 << 16;

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use laconic_archive::datagram::Datagram;
+use laconic_raft::{Kind, Member, Micros};
+
 use super::forms::{Form, Lexicon};
 use super::groups::Group;
 use super::path::{Path, entries, whole};
-use crate::foreign::datagram::Datagram;
-use crate::foreign::message::Message;
-use crate::raft::{Kind, Member, Micros};
+use crate::message::Message;
 
 /// An append with entries, as its program counts.
 #[derive(Clone, Copy)]

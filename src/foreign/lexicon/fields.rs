@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use laconic_raft::{Cause, Kind, Member};
 use serde_json::Value;
 
 use super::forms::{Form, Yes};
 use super::groups::{Data, Group, fields, has_data, text_of};
 use super::path::{Path, entries, entries_at, truth, whole};
 use super::words::{BEFORE, COMMIT, INDEX, NO, TERM, VOTE, YES, hints, words};
-use crate::raft::{Cause, Kind, Member};
 
 /// Where the group's messages have what Raft's messages say.
 ///

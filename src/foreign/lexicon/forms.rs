@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use laconic_raft::{Cause, Index, Kind, Member, Why};
+use laconic_tools::nearest::shorten_unknown_field;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::path::{Path, entries, truth, whole};
-use crate::foreign::message::Message;
-use crate::foreign::symptoms::Fields;
-use crate::nearest::shorten_unknown_field;
-use crate::raft::{Cause, Index, Kind, Member, Why};
+use crate::message::Message;
+use crate::symptoms::Fields;
 
 /// What a value must be for a form to fit.
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
@@ -132,13 +132,13 @@ impl Lexicon {
         for (place, form) in lexicon.message.iter().enumerate() {
             if form.kind.parse::<Kind>().is_err() {
                 let kinds = Kind::ALL.map(Kind::name);
-                let hint = crate::nearest::did_you_mean(&form.kind, kinds);
+                let hint = laconic_tools::nearest::did_you_mean(&form.kind, kinds);
                 let line = line_of_message(text, place);
                 return Err(format!("line {line}: no kind is called {:?}{hint}", form.kind));
             }
             if let Some(cause) = form.cause.as_ref().filter(|cause| cause.parse::<Cause>().is_err())
             {
-                let hint = crate::nearest::did_you_mean(cause, Cause::ALL.map(Cause::name));
+                let hint = laconic_tools::nearest::did_you_mean(cause, Cause::ALL.map(Cause::name));
                 let line = line_of_message(text, place);
                 return Err(format!("line {line}: no cause is called {cause:?}{hint}"));
             }
@@ -152,12 +152,7 @@ impl Lexicon {
     }
 
     /// The same; `omits_zeros` says whether a number that is not there is 0.
-    pub(in crate::foreign) fn read_as(
-        &self,
-        body: &Value,
-        message: &mut Message,
-        omits_zeros: bool,
-    ) -> bool {
+    pub(crate) fn read_as(&self, body: &Value, message: &mut Message, omits_zeros: bool) -> bool {
         let to = message.to;
         let form = self.message.iter().find(|form| form.fits(body, to));
         let kind = form.and_then(|form| form.kind.parse().ok());

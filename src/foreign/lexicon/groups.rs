@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
+use laconic_archive::datagram::Datagram;
+use laconic_raft::{Member, Micros};
+use laconic_replica::record::Fate;
 use serde_json::Value;
 
 use super::path::inner_json;
 use super::words::{APPEND, REPLY, VOTE, hints};
-use crate::foreign::datagram::Datagram;
-use crate::raft::{Member, Micros};
-use crate::record::Fate;
 
 /// Keys that every datagram of the course has, or that name a client's request.
 const COMMON: [&str; 5] = ["src", "dst", "leader", "type", "MID"];
@@ -138,8 +138,9 @@ fn collect(path: String, value: &Value, depth: usize, found: &mut Vec<(String, V
     if let Value::Object(object) = inner.as_ref().unwrap_or(value)
         && depth > 1
     {
-        let is_id =
-            |key: &String| key.len() == 4 && key.parse::<crate::interface::Address>().is_ok();
+        let is_id = |key: &String| {
+            key.len() == 4 && key.parse::<laconic_replica::interface::Address>().is_ok()
+        };
         let by_receiver = !object.is_empty() && object.keys().all(is_id);
         if by_receiver {
             // The part that says most stands for all.

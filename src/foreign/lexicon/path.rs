@@ -3,10 +3,9 @@
 use std::borrow::Cow;
 use std::fmt;
 
+use laconic_raft::Member;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-
-use crate::raft::Member;
 
 /// The way to a value: keys with dots between them, as in `data.entries`. `{to}` stands for the
 /// receiver's ID, where one datagram has a part for each receiver. A text on the way that is JSON

@@ -4,14 +4,15 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
+use laconic_archive::datagram::{Datagram, omits_zeros};
+use laconic_raft::Kind;
+
 use super::counting::{answers_by_index, first_index};
 use super::fields::form;
 use super::forms::{Condition, Form, Lexicon};
 use super::groups::{Group, data, groups};
 use super::path::Path;
 use super::words::{APPEND, PRE, REPLY, VOTE, hints, words};
-use crate::foreign::datagram::{Datagram, omits_zeros};
-use crate::raft::Kind;
 
 /// A lexicon that was proposed, and how far it can be trusted.
 #[derive(Clone, Debug)]

@@ -1,8 +1,9 @@
 //! Paths of a lexicon that a person wrote, and that lead nowhere.
 
+use laconic_archive::datagram::Datagram;
+
 use super::forms::{Form, Lexicon, Yes, line_of_message};
 use super::path::Path;
-use crate::foreign::datagram::Datagram;
 
 impl Lexicon {
     /// The first path that is in none of the `datagrams` that its form fits, as one line with its

@@ -1,9 +1,10 @@
 //! What a line of a message log says.
 
-use crate::foreign::message::Message;
-use crate::interface::{Address, OperationKind, Text};
-use crate::raft::{Index, Member, Micros};
-use crate::record::{AnswerKind, ClientRequest, Record};
+use laconic_raft::{Index, Member, Micros};
+use laconic_replica::interface::{Address, OperationKind, Text};
+use laconic_replica::record::{AnswerKind, ClientRequest, Record};
+
+use crate::message::Message;
 
 /// A client's request, as its client saw it.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,19 +3,19 @@
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, Read};
 
+use laconic_raft::{Deposed, Event, Member, MemberSet};
+use laconic_replica::interface::{Address, Text};
+use laconic_replica::record::{AnswerKind, Fact, Record, SIMULATOR, request_id};
+use laconic_tools::nearest::did_you_mean;
+use laconic_tools::text_file::printable;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::keys::{Header, MESSAGE_KEYS, MessageLine, REQUEST_KEYS, RequestLine, VERSION};
 use super::line::{Line, Request};
 use super::words::{answer_called, fate, kind_called, micros, parse_word, short, why, word};
-use crate::foreign::message::Message;
-use crate::foreign::names::{Names, TooMany};
-use crate::interface::{Address, Text};
-use crate::nearest::did_you_mean;
-use crate::raft::{Deposed, Event, Member, MemberSet};
-use crate::record::{AnswerKind, Fact, Record, SIMULATOR, request_id};
-use crate::text_file::printable;
+use crate::message::Message;
+use crate::names::{Names, TooMany};
 
 /// A line may be this long. A longer one is no line of a message log.
 const MOST_LINE_BYTES: u64 = 1 << 20;

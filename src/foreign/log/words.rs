@@ -1,11 +1,10 @@
 //! The words and numbers in a message log, and what they mean.
 
+use laconic_raft::{Cause, Form, Kind, Micros, Why};
+use laconic_replica::record::{AnswerKind, Fate};
+use laconic_tools::nearest::did_you_mean;
+use laconic_tools::text_file::json_reason;
 use serde_json::Value;
-
-use crate::nearest::did_you_mean;
-use crate::raft::{Cause, Form, Kind, Micros, Why};
-use crate::record::{AnswerKind, Fate};
-use crate::text_file::json_reason;
 
 /// serde's message without its place, which would be that in the line.
 pub(super) fn short(error: &serde_json::Error) -> String {

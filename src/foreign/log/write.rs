@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use laconic_raft::{Event, Member, MemberSet};
+use laconic_replica::record::{Fact, Record};
 use serde::Serialize;
 use serde_json::{Map, Value};
 
 use super::keys::{Header, MessageLine, RequestLine, VERSION};
 use super::line::{Line, Request};
-use crate::foreign::message::Message;
-use crate::raft::{Event, Member, MemberSet};
-use crate::record::{Fact, Record};
+use crate::message::Message;
 
 /// The first line of a log of `replicas` replicas that tells each change of their states, made of
 /// the run that `run` describes.

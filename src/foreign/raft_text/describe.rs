@@ -1,7 +1,8 @@
 //! One description, word by word.
 
-use crate::foreign::message::Message;
-use crate::raft::{Cause, Index, Kind, Member, Micros, Term, Why};
+use laconic_raft::{Cause, Index, Kind, Member, Micros, Term, Why};
+
+use crate::message::Message;
 
 /// Who is no member: parts of one, which messages go to as well.
 const LOCAL: [&str; 3] = ["AppendThread", "ApplyThread", "None"];

@@ -2,12 +2,13 @@
 
 use std::io::{self, BufRead};
 
+use laconic_raft::Micros;
+use laconic_tools::text_file::read_line;
+
 use super::describe::{Description, Found, begin, find, is_entry};
 use super::groups::group_in;
 use super::time::TimeReader;
 use super::unwrap::{Unwrapped, unwrap};
-use crate::raft::Micros;
-use crate::text_file::read_line;
 
 /// No line with a message is longer: etcd's library puts 1 MB into one.
 const MOST_LINE_BYTES: usize = 1 << 24;

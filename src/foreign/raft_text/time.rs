@@ -5,7 +5,8 @@ mod date;
 mod epoch;
 mod stamp;
 
-use crate::raft::Micros;
+use laconic_raft::Micros;
+
 use stamp::{DAY_US, Date, Stamp};
 
 const YEAR_US: i64 = 365 * DAY_US;

@@ -1,9 +1,10 @@
 //! Heartbeats that a program could leave out.
 
+use laconic_raft::Micros;
+
 use super::symptom::{Disease, Symptom, seconds};
-use crate::foreign::message::Message;
-use crate::foreign::pace::Pace;
-use crate::raft::Micros;
+use crate::message::Message;
+use crate::pace::Pace;
 
 /// An election timeout of this many heartbeats lets two be lost.
 const HEARTBEATS_ENOUGH: u64 = 4;

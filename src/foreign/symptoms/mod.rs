@@ -12,11 +12,12 @@ mod waiting;
 mod waste;
 mod wrong;
 
+use laconic_raft::{Kind, Member, Micros, Term};
+
 use super::infer::Inferred;
 use super::log::Request;
 use super::message::Message;
 use super::pace::Pace;
-use crate::raft::{Kind, Member, Micros, Term};
 
 pub(super) use symptom::seconds;
 pub use symptom::{Disease, Fields, Symptom};

@@ -1,14 +1,15 @@
 //! What keeps a program's clients waiting.
 
+use laconic_archive::Ground;
+use laconic_raft::{Kind, Member, MemberSet, Micros, Term};
+use laconic_replica::record::AnswerKind;
+use laconic_tools::words::counted;
+
 use super::symptom::{Disease, Seen, Symptom, seconds};
-use crate::foreign::ground::Ground;
-use crate::foreign::infer::Inferred;
-use crate::foreign::log::Request;
-use crate::foreign::message::Message;
-use crate::foreign::pace::Pace;
-use crate::raft::{Kind, Member, MemberSet, Micros, Term};
-use crate::record::AnswerKind;
-use crate::words::counted;
+use crate::infer::Inferred;
+use crate::log::Request;
+use crate::message::Message;
+use crate::pace::Pace;
 
 /// Two candidacies so soon after each other are about the same election.
 const SAME_ELECTION: Micros = Micros::from_seconds(1);

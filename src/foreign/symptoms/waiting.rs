@@ -1,11 +1,12 @@
 //! Puts that wait longer than the network makes them.
 
+use laconic_raft::{Member, Micros};
+use laconic_replica::interface::OperationKind;
+use laconic_replica::record::AnswerKind;
+use laconic_tools::words::counted;
+
 use super::symptom::{Disease, Symptom, seconds};
-use crate::foreign::log::Request;
-use crate::interface::OperationKind;
-use crate::raft::{Member, Micros};
-use crate::record::AnswerKind;
-use crate::words::counted;
+use crate::log::Request;
 
 /// Nothing takes so long on such a network but waiting.
 const LONG: Micros = Micros::from_millis(50);

@@ -1,12 +1,13 @@
 //! Messages that a program could leave out.
 
+use laconic_archive::Ground;
+use laconic_raft::{Cause, Index, Kind, Member, Micros, Why};
+
 use super::heartbeats::Heartbeats;
 use super::symptom::{Disease, Fields, Seen, Symptom, called, seconds};
-use crate::foreign::ground::Ground;
-use crate::foreign::infer::Inferred;
-use crate::foreign::message::Message;
-use crate::foreign::pace::Pace;
-use crate::raft::{Cause, Index, Kind, Member, Micros, Why};
+use crate::infer::Inferred;
+use crate::message::Message;
+use crate::pace::Pace;
 
 /// Puts that come so soon after each other can go out together, and nobody notices the wait.
 const TOGETHER: Micros = Micros::from_millis(8);

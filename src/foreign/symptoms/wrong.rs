@@ -2,16 +2,17 @@
 
 use std::collections::BTreeMap;
 
+use laconic_raft::{Member, Micros, Term};
+use laconic_replica::interface::{OperationKind, Text};
+use laconic_replica::record::AnswerKind;
+
 use super::symptom::{Disease, Seen, Symptom, seconds};
-use crate::foreign::log::Request;
-use crate::interface::{OperationKind, Text};
-use crate::raft::{Member, Micros, Term};
-use crate::record::AnswerKind;
+use crate::log::Request;
 
 /// A put that was answered `ok`.
 #[derive(Clone, Debug)]
 struct Put {
-    client: crate::interface::Address,
+    client: laconic_replica::interface::Address,
     value: Option<Text>,
     answered_at: Micros,
     by: Member,

@@ -11,19 +11,16 @@ mod waking;
 mod watching;
 
 use super::*;
-use crate::raft::Entry;
-use crate::raft::progress::{Leg, SentRound};
-use crate::raft::tuning::{
-    Control, FanOut, HeartbeatTo, NOT_WATCHING, Reads, ResendFrom, inquiry_gap,
-};
-
+use crate::Entry;
+use crate::progress::{Leg, SentRound};
+use crate::tuning::{Control, FanOut, HeartbeatTo, NOT_WATCHING, Reads, ResendFrom, inquiry_gap};
 use driven::Driven;
 
 const OTHER: Member = Member(1);
 
 /// The knobs of `course`.
 fn course() -> Tuning {
-    crate::tuning_file::load("course").unwrap().tuning
+    Tuning::default()
 }
 
 /// The core of member 0 of five.
@@ -314,7 +311,7 @@ fn a_leader_tells_its_name_and_what_it_has_measured() {
     assert_eq!((follower.status().role.name(), follower.loss_at_most_ppm()), ("follower", None));
     let mut leading = Driven::leading(5, course());
     assert_eq!(leading.raft.status().role.name(), "leader");
-    let unknown = crate::raft::estimate::Loss::default().at_most_ppm();
+    let unknown = crate::estimate::Loss::default().at_most_ppm();
     assert_eq!(leading.raft.loss_at_most_ppm(), Some(unknown));
     leading.leader().loss.lost();
     assert!(leading.raft.loss_at_most_ppm().is_some_and(|ppm| ppm > unknown));

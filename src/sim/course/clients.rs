@@ -2,15 +2,16 @@
 //! with an answer. Every request and every re-send is an [`Attempt`]; the list of attempts is the
 //! history of the run.
 
-use super::incoming::{CLIENTS, Incorrect, address_of, client_address, client_at, excerpt};
-use crate::interface::{self, Address, Answer, OperationKind, Outcome, Request, Text};
-use crate::raft::{Member, MemberSet, Micros};
-use crate::record::AnswerKind;
-use crate::sim::history::{Action, ClientOperation};
-use crate::sim::random_stream::{Probability, RandomStream, scramble};
-use crate::sim::scenario::Scenario;
+use laconic_raft::{Member, MemberSet, Micros};
+use laconic_replica::interface::{self, Address, Answer, OperationKind, Outcome, Request, Text};
+use laconic_replica::record::AnswerKind;
 use md5::{Digest, Md5};
 use rustc_hash::FxHashMap;
+
+use super::incoming::{CLIENTS, Incorrect, address_of, client_address, client_at, excerpt};
+use crate::history::{Action, ClientOperation};
+use crate::random_stream::{Probability, RandomStream, scramble};
+use crate::scenario::Scenario;
 
 /// Length of a key, in characters (interface §4).
 const KEY_LENGTH: usize = 32;

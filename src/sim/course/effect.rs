@@ -1,11 +1,13 @@
 //! What the course simulator decides, and what it reports about a run.
 
-use super::incoming::Incorrect;
-use crate::interface::Request;
-use crate::raft::{Member, Micros};
-use crate::record::Fate;
-use serde::{Serialize, Serializer};
 use std::fmt::Display;
+
+use laconic_raft::{Member, Micros};
+use laconic_replica::interface::Request;
+use laconic_replica::record::Fate;
+use serde::{Serialize, Serializer};
+
+use super::incoming::Incorrect;
 
 /// What an engine has to do.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,12 +1,13 @@
 //! What can go wrong (interface §3, "Events"): which replicas live, which are cut off from each
 //! other, what is lost, and which replica the simulator takes for the leader.
 
+use laconic_raft::{Member, MemberSet, Micros};
+use laconic_replica::interface::Address;
+
 use super::effect::{Effect, LossReason};
 use super::incoming::replica_at;
-use crate::interface::Address;
-use crate::raft::{Member, MemberSet, Micros};
-use crate::sim::random_stream::{Probability, RandomStream};
-use crate::sim::scenario::{EventKind, Scenario};
+use crate::random_stream::{Probability, RandomStream};
+use crate::scenario::{EventKind, Scenario};
 
 /// The state of a replica's life.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

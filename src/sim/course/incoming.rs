@@ -1,10 +1,11 @@
 //! What a datagram from a replica says to the simulator (interface §2), and the strict parser for
 //! it. The parser does not read what the simulator never uses.
 
-use crate::interface::{Address, Answer, Outcome, Text};
-use crate::raft::Member;
-use serde_json::value::RawValue;
 use std::collections::BTreeMap;
+
+use laconic_raft::Member;
+use laconic_replica::interface::{Address, Answer, Outcome, Text};
+use serde_json::value::RawValue;
 
 /// Number of clients in a run (interface §4).
 pub const CLIENTS: usize = 8;

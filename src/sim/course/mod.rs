@@ -31,10 +31,11 @@ pub mod summary;
 #[cfg(test)]
 mod tests;
 
-use crate::interface::Address;
-use crate::interface::OperationKind;
-use crate::raft::{Member, MemberSet, Micros};
-use crate::sim::scenario::Scenario;
+use laconic_raft::{Member, MemberSet, Micros};
+use laconic_replica::interface::Address;
+use laconic_replica::interface::OperationKind;
+
+use crate::scenario::Scenario;
 use clients::{Clients, Outgoing};
 use faults::Cluster;
 use incoming::{Content, Incoming, Incorrect, Unreadable, address_of, client_at, replica_at};

@@ -1,8 +1,9 @@
 //! When requests and events are due (interface §4).
 
-use crate::interface::OperationKind;
-use crate::raft::Micros;
-use crate::sim::scenario::{Event, EventKind, Scenario};
+use laconic_raft::Micros;
+use laconic_replica::interface::OperationKind;
+
+use crate::scenario::{Event, EventKind, Scenario};
 
 /// How many requests are due together where the clients share keys: twice as many as there are
 /// clients, so that each client has several requests in flight.

@@ -1,16 +1,17 @@
 //! What a run showed (interface §5): counts, correctness checks, tiers, and the stories of the
 //! requests that went wrong.
 
+use laconic_raft::{Member, MemberSet, Micros};
+use laconic_replica::interface::{Address, Text};
+use serde::{Serialize, Serializer};
+use serde_json::json;
+
 use super::clients::{Attempt, Clients, SecondAnswer};
 use super::effect::{Incident, Over};
 use super::faults::{Cluster, Life};
 use super::incoming::address_of;
-use crate::interface::{Address, Text};
-use crate::raft::{Member, MemberSet, Micros};
-use crate::sim::history::{Action, ClientOperation};
-use crate::sim::scenario::{Scenario, Thresholds};
-use serde::{Serialize, Serializer};
-use serde_json::json;
+use crate::history::{Action, ClientOperation};
+use crate::scenario::{Scenario, Thresholds};
 
 /// Messages between replicas, by their fate. A broadcast counts one for each other replica.
 #[derive(Clone, Debug, Default)]

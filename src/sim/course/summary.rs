@@ -1,13 +1,15 @@
 //! The text at a run's end, in the order that users know (interface §5).
 
+use std::fmt::{self, Display, Formatter};
+
+use laconic_raft::Member;
+use laconic_tools::words::failed_check;
+
 use super::effect::Over;
 use super::faults::Life;
 use super::incoming::address_of;
 use super::score::{Benchmark, Conclusion};
-use crate::raft::Member;
-use crate::sim::history::{Action, ClientOperation};
-use crate::words::failed_check;
-use std::fmt::{self, Display, Formatter};
+use crate::history::{Action, ClientOperation};
 
 /// Most columns of a story's line, unless one word is longer.
 const WIDTH: usize = 80;
@@ -148,7 +150,7 @@ fn milliseconds(seconds: f64) -> String {
 
 /// Writes a story in lines of at most [`WIDTH`] columns. The lines are indented, all but the first
 /// one more.
-pub(in crate::sim) fn write_wrapped(f: &mut Formatter<'_>, text: &str) -> fmt::Result {
+pub(crate) fn write_wrapped(f: &mut Formatter<'_>, text: &str) -> fmt::Result {
     let mut column = 0;
     for word in text.split_whitespace() {
         if column == 0 {

@@ -2,8 +2,9 @@
 
 use std::fmt;
 
+use laconic_raft::Micros;
+
 use super::operation::ClientOperation;
-use crate::raft::Micros;
 
 /// What is wrong with the history of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,11 +2,11 @@
 //! ended before the other began. So if in this order each get reads the put before it, a single
 //! copy could have given the answers. Puts that may have taken effect or not are taken not to have.
 
+use laconic_replica::interface::Text;
+use laconic_replica::record::AnswerKind;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::operation::{Action, ClientOperation};
-use crate::interface::Text;
-use crate::record::AnswerKind;
 
 /// The keys whose operations the order of invocation does not explain.
 pub(super) fn not_in_turn(operations: &[ClientOperation]) -> FxHashSet<&Text> {

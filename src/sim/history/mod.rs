@@ -25,11 +25,10 @@ mod writers;
 use std::collections::BTreeMap;
 use std::fmt;
 
+use laconic_replica::interface::Text;
+
 use in_turn::not_in_turn;
-
 use register::{Refused, Register};
-
-use crate::interface::Text;
 
 pub use fault::Fault;
 pub use operation::{Action, ClientOperation};

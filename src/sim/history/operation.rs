@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use crate::interface::{Address, Text};
-use crate::raft::Micros;
-use crate::record::AnswerKind;
+use laconic_raft::Micros;
+use laconic_replica::interface::{Address, Text};
+use laconic_replica::record::AnswerKind;
 
 /// What an operation did, as its client saw it.
 #[derive(Clone, Debug, PartialEq, Eq)]

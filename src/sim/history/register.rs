@@ -1,11 +1,11 @@
 //! The history of one key in a form for the search: values as small numbers, and only the
 //! operations that matter.
 
+use laconic_raft::Micros;
+use laconic_replica::record::AnswerKind;
 use rustc_hash::FxHashMap;
 
 use super::operation::{Action, ClientOperation};
-use crate::raft::Micros;
-use crate::record::AnswerKind;
 
 /// What is assumed about puts that were answered `redirect` or `fail`.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -15,12 +15,12 @@
 //!   one possible writer, nothing else is ever left to try;
 //! - a value is not given up while gets want it and no put is left to bring it back.
 
+use laconic_raft::Micros;
 use rustc_hash::FxHashSet;
 
 use super::fault::Fault;
 use super::operation::ClientOperation;
 use super::register::{INITIAL, Register, Step, ValueNumber};
-use crate::raft::Micros;
 
 /// What the register holds when no missing get wants it.
 const UNWANTED: ValueNumber = ValueNumber::MAX;

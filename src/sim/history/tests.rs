@@ -3,13 +3,13 @@
 
 use std::time::Instant;
 
+use laconic_raft::Micros;
+use laconic_replica::interface::Address;
+use laconic_replica::record::AnswerKind;
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 
 use super::*;
-use crate::interface::Address;
-use crate::raft::Micros;
-use crate::record::AnswerKind;
 
 const OK: Option<AnswerKind> = Some(AnswerKind::Ok);
 

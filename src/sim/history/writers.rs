@@ -8,9 +8,10 @@
 
 use std::iter::successors;
 
+use laconic_raft::Micros;
+
 use super::fault::Fault;
 use super::register::{INITIAL, Register, Step, ValueNumber};
-use crate::raft::Micros;
 
 /// A possible writer of a value. In its times, `None` is before the history.
 struct Writer {

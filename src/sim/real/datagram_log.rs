@@ -4,10 +4,10 @@ use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::Path;
 
-use crate::archive::RecordFileError;
-use crate::foreign::datagram;
-use crate::raft::{Member, Micros};
-use crate::record::Fate;
+use laconic_archive::RecordFileError;
+use laconic_archive::datagram;
+use laconic_raft::{Member, Micros};
+use laconic_replica::record::Fate;
 
 /// So much is kept, in bytes. A program that floods the network says the same again and again.
 const MOST_BYTES: usize = 256 << 20;

@@ -5,11 +5,11 @@ use std::io::{self, ErrorKind};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 
+use laconic_raft::Member;
 use serde_json::{Value, json};
 
 use super::options::RealError;
-use crate::raft::Member;
-use crate::sim::course::incoming::address_of;
+use crate::course::incoming::address_of;
 
 /// The file below `folder` in which `member` says where its metrics endpoint listens.
 pub(super) fn address_file(folder: &Path, member: Member) -> PathBuf {

@@ -4,6 +4,12 @@ use std::os::fd::AsFd;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use laconic_raft::{Member, MemberSet, Micros};
+use laconic_replica::clock::MonotonicClock;
+use laconic_replica::interface::{Address, Request};
+use laconic_replica::record::{Fate, request_id};
+use laconic_replica::wire::{BadMembership, Datagram, Membership, Payload, encode};
+use laconic_tools::interrupt;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 
@@ -16,19 +22,13 @@ use super::process::{self, Launcher, PATIENCE};
 use super::progress::ProgressLine;
 use super::recordings::Recordings;
 use super::traffic_log::{TrafficLog, fates};
-use crate::clock::MonotonicClock;
-use crate::interface::{Address, Request};
-use crate::interrupt;
-use crate::raft::{Member, MemberSet, Micros};
-use crate::record::{Fate, request_id};
-use crate::sim::books::Account;
-use crate::sim::course::incoming::{Content, Incoming, address_of, parse};
-use crate::sim::course::score::Conclusion;
-use crate::sim::course::{Course, Effect};
-use crate::sim::delays::Delays;
-use crate::sim::pace::Pacing;
-use crate::sim::scenario::Scenario;
-use crate::wire::{BadMembership, Datagram, Membership, Payload, encode};
+use crate::books::Account;
+use crate::course::incoming::{Content, Incoming, address_of, parse};
+use crate::course::score::Conclusion;
+use crate::course::{Course, Effect};
+use crate::delays::Delays;
+use crate::pace::Pacing;
+use crate::scenario::Scenario;
 
 /// The longest wait for a datagram, in microseconds.
 const POLL: Micros = Micros::from_millis(100);

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-use crate::text_file::shell_word;
+use laconic_tools::text_file::shell_word;
 
 /// What is wrong with `program`, and what to do: the system's words are about anything but that.
 pub(super) fn why_not_launched(program: &Path, error: &io::Error) -> String {

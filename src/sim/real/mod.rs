@@ -30,12 +30,13 @@ mod progress;
 mod recordings;
 mod traffic_log;
 
+use laconic_raft::Micros;
+use laconic_replica::record::{Record, Sink};
+
 use super::books::Balance;
 use super::course::score::Conclusion;
 use super::fold::RunFold;
 use super::scenario::Scenario;
-use crate::raft::Micros;
-use crate::record::{Record, Sink};
 use engine::Engine;
 use process::Launcher;
 use recordings::Recordings;
@@ -68,7 +69,7 @@ pub struct RealRun {
 /// If a socket, a child process or a file cannot be had, or if the user interrupts before the run's
 /// clock has begun. No child process is left behind.
 pub fn run(scenario: &Scenario, options: &RealOptions) -> Result<RealRun, RealError> {
-    crate::interrupt::watch().map_err(RealError::Wait)?;
+    laconic_tools::interrupt::watch().map_err(RealError::Wait)?;
     let recordings = Recordings::prepare(options.out.as_deref())?;
     let launcher = Launcher::new(options, recordings.folder())?;
     let mut engine = Engine::launch(scenario, options, &launcher, recordings.folder())?;
@@ -76,7 +77,7 @@ pub fn run(scenario: &Scenario, options: &RealOptions) -> Result<RealRun, RealEr
     if let Some(path) = &options.discovery {
         discovery::write(path, recordings.folder(), &scenario.name, scenario.replicas)?;
     }
-    while !engine.is_over() && !crate::interrupt::seen() {
+    while !engine.is_over() && !laconic_tools::interrupt::seen() {
         engine.turn()?;
     }
     let finished = engine.finish()?;

@@ -3,10 +3,11 @@
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 
+use laconic_raft::Member;
+
 use super::options::RealError;
 use super::process::{Launcher, Process};
-use crate::raft::Member;
-use crate::sim::scenario::Found;
+use crate::scenario::Found;
 
 /// A replica.
 pub(super) struct Node {

@@ -4,11 +4,12 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use laconic_archive::RecordFileError;
+use laconic_raft::{Member, Micros};
+use laconic_replica::record::RequestId;
+use laconic_replica::wire::BadMembership;
+
 use super::launch_failure::why_not_launched;
-use crate::archive::RecordFileError;
-use crate::raft::{Member, Micros};
-use crate::record::RequestId;
-use crate::wire::BadMembership;
 
 /// How a real run is done.
 #[derive(Clone, Debug, Default)]
@@ -28,7 +29,7 @@ pub struct RealOptions {
     /// Whether to make no pipes for the replicas' output. A replica that ends is then not noticed.
     pub silence: bool,
     /// Folder for `records/ID.bin`, `simulator.bin` and the black boxes, `boxes/ID.box`. It must
-    /// not hold another run's files ([`crate::sim::folder`]). `None`: the records are read and
+    /// not hold another run's files ([`crate::folder`]). `None`: the records are read and
     /// deleted, and there are no black boxes.
     pub out: Option<PathBuf>,
     /// Whether to show a progress bar, if stderr is a terminal.

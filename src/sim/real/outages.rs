@@ -1,8 +1,9 @@
 //! When replicas are killed without a word, or told to stop, and launched again: the faults
 //! `restart` and `restart_all` of a scenario.
 
-use crate::raft::{Member, Micros};
-use crate::sim::scenario::{Fault, FaultKind, Found, Scenario, Whom};
+use laconic_raft::{Member, Micros};
+
+use crate::scenario::{Fault, FaultKind, Found, Scenario, Whom};
 
 /// What happens to a replica's process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

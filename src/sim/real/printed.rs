@@ -6,7 +6,7 @@ use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 
-use crate::sim::folder::PRINTED;
+use crate::folder::PRINTED;
 
 /// So much of it is kept, in bytes.
 const MOST_BYTES: usize = 64 << 20;

@@ -8,14 +8,14 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use laconic_raft::{Member, Micros};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
 
 use super::discovery;
 use super::options::{RealError, RealOptions};
 use super::recordings::BOXES;
-use crate::raft::{Member, Micros};
-use crate::sim::course::incoming::address_of;
-use crate::sim::random_stream::RandomStream;
+use crate::course::incoming::address_of;
+use crate::random_stream::RandomStream;
 
 /// How long a replica may take to exit before it is killed.
 pub(super) const PATIENCE: Duration = Duration::from_secs(5);

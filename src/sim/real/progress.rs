@@ -4,11 +4,11 @@ use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
+use laconic_raft::Micros;
 
 use super::printed::Printed;
-use crate::raft::Micros;
-use crate::sim::course::Course;
-use crate::sim::course::incoming::address_of;
+use crate::course::Course;
+use crate::course::incoming::address_of;
 
 /// The time from one update to the next.
 const REFRESH: Duration = Duration::from_millis(200);

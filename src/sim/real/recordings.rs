@@ -2,10 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::archive::{FileHeader, RecordFile, RecordFileError, RunRecords};
-use crate::clock::MonotonicClock;
-use crate::record::{Record, SIMULATOR};
-use crate::sim::folder::Scratch;
+use laconic_archive::{FileHeader, RecordFile, RecordFileError, RunRecords};
+use laconic_replica::clock::MonotonicClock;
+use laconic_replica::record::{Record, SIMULATOR};
+
+use crate::folder::Scratch;
 
 /// The folder for the replicas' black boxes, within a run's folder.
 pub(super) const BOXES: &str = "boxes";
@@ -18,7 +19,7 @@ pub(super) struct Recordings {
 
 impl Recordings {
     /// In `out`, or else in a new empty folder. The caller makes sure that `out` holds no other run
-    /// ([`crate::sim::folder`]).
+    /// ([`crate::folder`]).
     pub fn prepare(out: Option<&Path>) -> Result<Recordings, RecordFileError> {
         let scratch = out.is_none().then(Scratch::unused);
         let folder = scratch.as_ref().map(|scratch| scratch.path().to_owned());

@@ -3,14 +3,14 @@
 
 use std::collections::BTreeMap;
 
+use laconic_archive::{RecordFile, RecordFileError};
+use laconic_raft::{Member, MemberSet, Micros};
+use laconic_replica::record::{Fact, Fate, Record, SIMULATOR, Sink};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use crate::archive::{RecordFile, RecordFileError};
-use crate::raft::{Member, MemberSet, Micros};
-use crate::record::{Fact, Fate, Record, SIMULATOR, Sink};
-use crate::sim::books::Account;
-use crate::sim::course::Effect;
+use crate::books::Account;
+use crate::course::Effect;
 
 /// The name for messages whose `type` is not a string.
 const NO_TYPE: &str = "(no type)";
@@ -137,7 +137,7 @@ fn kind_name(head: &Head<'_>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::archive::{FileHeader, read_records};
+    use laconic_archive::{FileHeader, read_records};
 
     fn routed(ledger: &mut TrafficLog, text: &str, messages: u64) {
         ledger.on_routed(Micros(5), Member(1), text.as_bytes(), messages, &[], MemberSet::EMPTY);

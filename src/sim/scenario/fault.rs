@@ -1,9 +1,8 @@
 //! Faults of the virtual network and of single replicas, each with a beginning and an end (our own
 //! key `network.faults`).
 
+use laconic_raft::{Member, MemberSet, Micros};
 use strum::{EnumString, IntoStaticStr, VariantNames};
-
-use crate::raft::{Member, MemberSet, Micros};
 
 /// The replica that a fault meets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,13 +1,13 @@
 //! Faults in scenario files, read and written.
 
+use laconic_raft::{Member, MemberSet, Micros};
+use laconic_replica::wire::SOCKET_BYTES;
 use serde_json::{Value, json};
 use strum::VariantNames;
 
 use super::ScenarioError;
 use super::fault::{Fault, FaultKind, Found, Whom};
 use super::fields::{Fields, not};
-use crate::raft::{Member, MemberSet, Micros};
-use crate::wire::SOCKET_BYTES;
 
 /// Our own limit: a minute, in milliseconds.
 pub(super) const LONGEST_DELAY_MS: f64 = 60_000.0;

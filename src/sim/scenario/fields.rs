@@ -6,10 +6,10 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
+use laconic_tools::nearest::nearest;
 use serde_json::{Map, Value};
 
 use super::{ScenarioError, Warning};
-use crate::nearest::nearest;
 
 /// The keys that the parser has asked for: for each object, by the prefix of its keys, the keys.
 #[derive(Default)]

@@ -13,12 +13,11 @@ mod write;
 use std::fmt::{self, Display, Formatter};
 use std::path::Path;
 
+use laconic_budget::Limits;
+use laconic_raft::Micros;
+use laconic_tools::nearest::did_you_mean;
+use laconic_tools::text_file;
 use strum::{EnumString, IntoStaticStr, VariantNames};
-
-use crate::budget::Limits;
-use crate::nearest::did_you_mean;
-use crate::raft::Micros;
-use crate::text_file;
 
 pub use course_files::{COURSE, names};
 pub use fault::{Fault, FaultKind, Found, Whom};

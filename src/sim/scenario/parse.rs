@@ -1,6 +1,9 @@
 //! Makes a [`Scenario`] from the text of a scenario file, with the keys, ranges and defaults of
 //! interface §3 and with our own keys.
 
+use laconic_budget::Limits;
+use laconic_raft::Micros;
+use laconic_tools::nearest::shorten_unknown_field;
 use serde::Deserialize;
 use serde_json::Value;
 use strum::VariantNames;
@@ -11,9 +14,6 @@ use super::fields::{Asked, Fields, not};
 use super::{
     Event, EventKind, Fault, Network, Scenario, ScenarioError, Tests, Thresholds, Warning,
 };
-use crate::budget::Limits;
-use crate::nearest::shorten_unknown_field;
-use crate::raft::Micros;
 
 /// The largest `max_packets`.
 const MOST_PACKETS: u64 = 900_000;

@@ -382,7 +382,7 @@ fn every_embedded_scenario_reads_back_from_what_a_run_keeps_of_it() {
 #[test]
 fn faults_of_disks_read_back_as_they_were() {
     for name in ["restarts", "disks"] {
-        let file = format!("{}/scenarios/{name}.json", env!("CARGO_MANIFEST_DIR"));
+        let file = format!("{}/../../scenarios/{name}.json", env!("CARGO_MANIFEST_DIR"));
         let scenario = Scenario::load(&file).unwrap();
         let text = scenario.to_json().to_string();
         assert_eq!(Scenario::parse(name, "run.json", &text).unwrap(), scenario);

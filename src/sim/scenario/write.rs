@@ -1,10 +1,10 @@
 //! Writes a scenario as JSON that reads back as the same scenario. A run's folder keeps it, so that
 //! the run can be repeated.
 
+use laconic_raft::Micros;
 use serde_json::{Value, json};
 
 use super::{Event, Scenario, fault_json};
-use crate::raft::Micros;
 
 impl Scenario {
     /// The scenario as a scenario file with every key.

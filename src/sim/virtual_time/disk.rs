@@ -5,8 +5,9 @@
 use std::collections::BTreeMap;
 use std::io;
 
-use crate::sim::random_stream::{Probability, RandomStream};
-use crate::store::Files;
+use laconic_replica::store::Files;
+
+use crate::random_stream::{Probability, RandomStream};
 
 /// What a disk writes at once or not at all, or nearly so.
 const SECTOR_BYTES: usize = 512;
@@ -212,10 +213,10 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::interface::Address;
-    use crate::raft::{Entry, Life, Member, Micros, Stored, Unstored};
-    use crate::store::{Owner, Store, StoreError};
-    use crate::wire::Membership;
+    use laconic_raft::{Entry, Life, Member, Micros, Stored, Unstored};
+    use laconic_replica::interface::Address;
+    use laconic_replica::store::{Owner, Store, StoreError};
+    use laconic_replica::wire::Membership;
 
     /// A disk that fails for good after so many operations.
     struct Failing<'a> {

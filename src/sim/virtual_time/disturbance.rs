@@ -1,10 +1,11 @@
 //! The faults of a scenario's `network.faults` as a run goes through them: which of them last now,
 //! and what they do to a delivery.
 
-use crate::raft::{Member, MemberSet, Micros};
-use crate::record::Fate;
-use crate::sim::random_stream::{Probability, RandomStream};
-use crate::sim::scenario::{Fault, FaultKind, Scenario, Whom};
+use laconic_raft::{Member, MemberSet, Micros};
+use laconic_replica::record::Fate;
+
+use crate::random_stream::{Probability, RandomStream};
+use crate::scenario::{Fault, FaultKind, Scenario, Whom};
 
 /// How long before its machine fails a replica is told to stop, if it is.
 const NOTICE: Micros = Micros(2_000);

@@ -4,27 +4,29 @@
 mod deliveries;
 mod outages;
 
+use laconic_archive::RecordFileError;
+use laconic_raft::grounds::Grounds;
+use laconic_raft::invariants::{Broken, Invariants, check_all};
+use laconic_raft::{Member, MemberSet, Micros, Raft};
+use laconic_replica::MOST_RECALLED;
+use laconic_replica::Observer;
+use laconic_replica::interface::{Address, Answer, OperationKind, Text};
+use laconic_replica::record::{Fact, Record, SIMULATOR, Sink};
+use laconic_replica::wire::{Datagram, MeasuredDatagram, Payload};
+
 use super::disturbance::{Change, Disturbance};
 use super::node::Node;
-use super::observed::{Observer, Outage, VirtualRun};
+use super::observed::{Outage, VirtualRun};
 use super::options::{Keep, Retuning, VirtualOptions};
 use super::splitter::RecordSplitter;
-use crate::archive::RecordFileError;
-use crate::interface::{Address, Answer, OperationKind, Text};
-use crate::raft::grounds::Grounds;
-use crate::raft::invariants::{Broken, Invariants, check_all};
-use crate::raft::{Member, MemberSet, Micros, Raft};
-use crate::record::{Fact, Record, SIMULATOR, Sink};
-use crate::replica::MOST_RECALLED;
-use crate::sim::books::LifeAccounts;
-use crate::sim::course::incoming::{Content, Incoming, address_of};
-use crate::sim::course::{Course, Effect};
-use crate::sim::fold::RunFold;
-use crate::sim::pace::Pacing;
-use crate::sim::random_stream::{Probability, RandomStream};
-use crate::sim::recorder::Recorder;
-use crate::sim::scenario::{FaultKind, Found, Scenario};
-use crate::wire::{Datagram, MeasuredDatagram, Payload};
+use crate::books::LifeAccounts;
+use crate::course::incoming::{Content, Incoming, address_of};
+use crate::course::{Course, Effect};
+use crate::fold::RunFold;
+use crate::pace::Pacing;
+use crate::random_stream::{Probability, RandomStream};
+use crate::recorder::Recorder;
+use crate::scenario::{FaultKind, Found, Scenario};
 
 /// The longest that the course's simulator waits for a datagram (interface §4).
 const POLL: Micros = Micros::from_millis(100);

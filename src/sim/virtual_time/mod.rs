@@ -23,25 +23,27 @@ mod storage;
 #[cfg(test)]
 mod tests;
 
+use laconic_archive::RecordFileError;
+use laconic_replica::record::ClientRequest;
+
 use super::scenario::Scenario;
-use crate::archive::RecordFileError;
-use crate::record::ClientRequest;
 use engine::Engine;
 
+pub use laconic_replica::Observer;
 pub use node::true_time;
-pub use observed::{Observer, Outage, VirtualRun};
+pub use observed::{Outage, VirtualRun};
 pub use options::{Keep, Retuning, VirtualOptions};
 
 /// Runs `scenario` in virtual time.
 ///
 /// ```
-/// use laconic::sim::delays::Delays;
-/// use laconic::sim::scenario::Scenario;
-/// use laconic::sim::virtual_time::{Keep, VirtualOptions, run};
+/// use laconic_sim::delays::Delays;
+/// use laconic_sim::scenario::Scenario;
+/// use laconic_sim::virtual_time::{Keep, VirtualOptions, run};
 ///
 /// let options = VirtualOptions {
 ///     seed: 1,
-///     tuning: laconic::tuning_file::load("course")?.tuning,
+///     tuning: laconic_budget::tuning_file::load("course")?.tuning,
 ///     precise: false,
 ///     through_codec: false,
 ///     delays: Delays::embedded(),
@@ -86,7 +88,7 @@ pub fn run_retuned(
 
 /// Runs `scenario` with the requests that clients of another run have made, each as long after
 /// `start_wait` as it was after that run's beginning.
-pub(crate) fn run_given(
+pub fn run_given(
     scenario: &Scenario,
     options: &VirtualOptions,
     requests: &[ClientRequest],
@@ -98,7 +100,7 @@ pub(crate) fn run_given(
 }
 
 /// Both of these: retunes the replicas if there is a `retuning`.
-pub(crate) fn run_retuned_observed(
+pub fn run_retuned_observed(
     scenario: &Scenario,
     options: &VirtualOptions,
     retuning: Option<&Retuning>,

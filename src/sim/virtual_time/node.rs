@@ -3,20 +3,21 @@
 
 mod life;
 
+use laconic_raft::{Micros, Tuning};
+use laconic_replica::interface::{Address, Request, Text};
+use laconic_replica::record::Sink;
+use laconic_replica::wire::{
+    self, Datagram, MeasuredDatagram, Membership, Payload, SOCKET_BYTES, socket_charge,
+};
+use laconic_replica::{Arrival, Named, Replica};
+
 use super::disturbance::Change;
 use super::options::VirtualOptions;
 use super::socket::Socket;
 use super::storage::{Storage, begin};
-use crate::interface::{Address, Request, Text};
-use crate::raft::{Micros, Tuning};
-use crate::record::Sink;
-use crate::replica::{Arrival, Named, Replica};
-use crate::sim::delays::COLD_AFTER;
-use crate::sim::random_stream::RandomStream;
-use crate::sim::scenario::FaultKind;
-use crate::wire::{
-    self, Datagram, MeasuredDatagram, Membership, Payload, SOCKET_BYTES, socket_charge,
-};
+use crate::delays::COLD_AFTER;
+use crate::random_stream::RandomStream;
+use crate::scenario::FaultKind;
 
 /// Time between two sends of one turn, in microseconds.
 const SEND_COST: Micros = Micros(5);
@@ -409,8 +410,8 @@ impl Node {
                 source: members.address(from),
                 destination: me,
                 leader: match &message {
-                    crate::raft::Message::Append(append) => members.address(append.leader),
-                    crate::raft::Message::PreVoteReply(reply) => {
+                    laconic_raft::Message::Append(append) => members.address(append.leader),
+                    laconic_raft::Message::PreVoteReply(reply) => {
                         members.leader_address(reply.leader)
                     }
                     _ => Address::UNKNOWN,
@@ -429,9 +430,9 @@ impl Node {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::interface::Operation;
-    use crate::sim::delays::Delays;
-    use crate::sim::virtual_time::Keep;
+    use crate::delays::Delays;
+    use crate::virtual_time::Keep;
+    use laconic_replica::interface::Operation;
 
     fn turn(node: &mut Node, options: &VirtualOptions) {
         node.begin();

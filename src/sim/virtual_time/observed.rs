@@ -1,13 +1,14 @@
 //! What a virtual run gives, and who may look on.
 
-use crate::interface::Text;
-use crate::raft::invariants::Broken;
-use crate::raft::{Entry, Member, Micros};
-use crate::record::{Record, Sink};
-use crate::replica::Replica;
-use crate::sim::books::Balance;
-use crate::sim::course::score::Conclusion;
-use crate::sim::fold::RunFold;
+use laconic_raft::invariants::Broken;
+use laconic_raft::{Entry, Member, Micros};
+use laconic_replica::Replica;
+use laconic_replica::interface::Text;
+use laconic_replica::record::Record;
+
+use crate::books::Balance;
+use crate::course::score::Conclusion;
+use crate::fold::RunFold;
 
 /// A run that has ended.
 #[derive(Debug)]
@@ -45,29 +46,4 @@ pub struct Outage {
     pub from: Micros,
     /// When it came back.
     pub until: Micros,
-}
-
-/// Sees a run as it happens: all records, and each living replica once a second, when it is killed,
-/// and at the end. It changes nothing.
-pub trait Observer: Sink {
-    /// `replica` takes part in the run. Called in order of ranks.
-    fn join(&mut self, replica: &Replica);
-
-    /// The state of `replica` at `now`, when its own clock shows `local`.
-    fn sample(&mut self, now: Micros, local: Micros, replica: &Replica);
-
-    /// `replica` has just acted. Called after each of its turns, with times as in
-    /// [`Observer::sample`].
-    fn acted(&mut self, _now: Micros, _local: Micros, _replica: &Replica) {}
-
-    /// Whether the run is still wanted. If not, it ends where it is.
-    fn goes_on(&self) -> bool {
-        true
-    }
-}
-
-/// Ignores everything.
-impl Observer for () {
-    fn join(&mut self, _: &Replica) {}
-    fn sample(&mut self, _: Micros, _: Micros, _: &Replica) {}
 }

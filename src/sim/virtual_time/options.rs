@@ -2,8 +2,9 @@
 
 use std::path::PathBuf;
 
-use crate::raft::{Micros, Tuning};
-use crate::sim::delays::Delays;
+use laconic_raft::{Micros, Tuning};
+
+use crate::delays::Delays;
 
 /// How a virtual run is done.
 #[derive(Clone, Debug)]

@@ -3,8 +3,8 @@
 
 use std::collections::VecDeque;
 
-use crate::raft::Micros;
-use crate::wire::{SOCKET_BYTES, socket_charge};
+use laconic_raft::Micros;
+use laconic_replica::wire::{SOCKET_BYTES, socket_charge};
 
 /// A datagram, and what it is charged, in bytes.
 #[derive(Debug)]

@@ -1,11 +1,12 @@
 //! Where the records of a virtual run go.
 
+use laconic_raft::Event;
+use laconic_replica::Observer;
+use laconic_replica::record::{Fact, Record, Sink};
+
 use super::node::true_time;
-use super::observed::Observer;
-use crate::raft::Event;
-use crate::record::{Fact, Record, Sink};
-use crate::sim::fold::RunFold;
-use crate::sim::recorder::Recorder;
+use crate::fold::RunFold;
+use crate::recorder::Recorder;
 
 /// Passes each record on to the fold, the recorder and the observer. It also keeps the events of
 /// the current step for the invariants.

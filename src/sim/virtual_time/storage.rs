@@ -1,13 +1,14 @@
 //! A virtual replica's store: the code that a real one has, on a disk that crashes.
 
+use laconic_raft::{Micros, Stored, Tuning, Unstored};
+use laconic_replica::store::{Opened, Owner, Snapshot, Store, StoreError};
+use laconic_replica::wire::Membership;
+use laconic_replica::{Arrival, Replica, Written};
+
 use super::disk::Disk;
-use crate::raft::{Micros, Stored, Tuning, Unstored};
-use crate::replica::{Arrival, Replica, Written};
-use crate::sim::delays::Syncs;
-use crate::sim::random_stream::{RandomStream, scramble};
-use crate::sim::scenario::Found;
-use crate::store::{Opened, Owner, Snapshot, Store, StoreError};
-use crate::wire::Membership;
+use crate::delays::Syncs;
+use crate::random_stream::{RandomStream, scramble};
+use crate::scenario::Found;
 
 /// Small segments, so that many begin.
 const SEGMENT_BYTES: usize = 8 << 10;

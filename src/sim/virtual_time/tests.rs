@@ -1,14 +1,15 @@
 //! Disks that are slow, full or rotten (`scenarios/disks.json`).
 
+use laconic_raft::{Member, Micros};
+use laconic_replica::Replica;
+
 use super::*;
-use crate::raft::{Member, Micros};
-use crate::replica::Replica;
-use crate::sim::delays::Delays;
-use crate::sim::scenario::{Fault, FaultKind, Found, Whom};
+use crate::delays::Delays;
+use crate::scenario::{Fault, FaultKind, Found, Whom};
 
 /// A run of `scenarios/disks.json` with these faults alone.
 fn run_with(faults: Vec<Fault>, seed: u64) -> VirtualRun {
-    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/disks.json");
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scenarios/disks.json");
     let mut scenario = Scenario::load(file).unwrap();
     scenario.network.faults = faults;
     let options = VirtualOptions {

@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 use rustc_hash::FxHashMap;
 
 use super::lengths::{ALIVE, CHUNK, NOTICES, Stream};
-use crate::foreign::etcd::frames::kind;
-use crate::foreign::etcd::protobuf::RaftMessage;
+use crate::etcd::frames::kind;
+use crate::etcd::protobuf::RaftMessage;
 
 /// Most questions that wait for an answer.
 const MOST_ASKED: usize = 4_096;

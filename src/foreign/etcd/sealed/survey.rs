@@ -7,7 +7,7 @@ use rustc_hash::FxHashMap;
 
 use super::lengths::{ALIVE, NOTICES, Stream};
 use super::messages::Unsealer;
-use crate::foreign::names::MOST_REPLICAS;
+use crate::names::MOST_REPLICAS;
 
 /// What TLS adds to a record: in version 1.3, and in 1.2 with the usual ciphers.
 const OVERHEADS: [u32; 3] = [17, 24, 16];

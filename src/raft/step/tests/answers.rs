@@ -2,8 +2,8 @@
 
 use super::driven::{Driven, acceptance, appends, events};
 use super::*;
-use crate::raft::message::{AppendReply, Hint, Refusal};
-use crate::raft::types::MemberSet;
+use crate::message::{AppendReply, Hint, Refusal};
+use crate::types::MemberSet;
 
 /// Knobs with a fixed resend timeout of 3 ms, whose batches go to each of f directly.
 fn direct() -> Tuning {

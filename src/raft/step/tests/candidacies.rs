@@ -4,8 +4,8 @@
 use super::driven::{Driven, appends, pre_vote_reply};
 use super::electing::{answers, append, asked, direct, follower, pre_vote, retries, unasked};
 use super::*;
-use crate::raft::To;
-use crate::raft::types::MemberSet;
+use crate::To;
+use crate::types::MemberSet;
 
 /// It is likely that a partition keeps the others silent, until one of them says something.
 #[test]
@@ -61,7 +61,7 @@ fn elected(mut driven: Driven) -> (Driven, Vec<Append>) {
 /// Who was in the last leader's rotation lacks `lag_most_entries` at most.
 #[test]
 fn r15_a_new_leaders_first_append_reaches_back_so_far_that_few_refuse_it() {
-    let each = (10 + crate::raft::log::ENTRY_FRAMING_BYTES) as u64;
+    let each = (10 + crate::log::ENTRY_FRAMING_BYTES) as u64;
     for (lag, bytes, expected) in [(8, 60_000, 93), (200, 60_000, 1), (200, each * 100, 81)] {
         let few = Tuning { lag_most_entries: lag, batch_most_bytes: bytes, ..direct() };
         let (driven, opening) = elected(follower(5, few, append(1, 99)));

@@ -1,7 +1,7 @@
 //! Cores that a test drives: it says what happens, and is told what they send.
 
 use super::*;
-use crate::raft::message::{AppendReply, PreVoteReply, VoteReply};
+use crate::message::{AppendReply, PreVoteReply, VoteReply};
 
 /// A core of rank 0, and the time.
 pub(super) struct Driven {

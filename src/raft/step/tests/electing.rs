@@ -2,9 +2,9 @@
 
 use super::driven::{Driven, appends, events, pre_vote_reply};
 use super::*;
-use crate::raft::To;
-use crate::raft::message::{Position, PreVote, Route, Vote, VoteReply};
-use crate::raft::types::MemberSet;
+use crate::To;
+use crate::message::{Position, PreVote, Route, Vote, VoteReply};
+use crate::types::MemberSet;
 
 /// Knobs with a fixed resend timeout of 3 ms and without promises.
 pub(super) fn direct() -> Tuning {

@@ -2,7 +2,7 @@
 
 use super::driven::{Driven, appends};
 use super::*;
-use crate::raft::message::{Position, PreVote};
+use crate::message::{Position, PreVote};
 
 /// A suspect would be asked again and again for what it was sent only along with all others.
 #[test]

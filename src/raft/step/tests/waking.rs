@@ -3,7 +3,7 @@
 
 use super::driven::{Driven, appends, events, receivers};
 use super::*;
-use crate::raft::types::MemberSet;
+use crate::types::MemberSet;
 
 /// Knobs with a fixed resend timeout of 3 ms, and batches that go to each of f directly. A leader
 /// that nobody answers goes on asking.

@@ -1,9 +1,10 @@
 //! Interface §3 and §4: events and the end of a run.
 
-use super::*;
-use crate::interface::Address;
-use crate::sim::course::Over;
 use EventKind::*;
+use laconic_replica::interface::Address;
+
+use super::*;
+use crate::course::Over;
 
 /// A run with these events, one each second from the first request on.
 fn faults(seed: u64, kinds: &[EventKind]) -> Run {

@@ -1,8 +1,9 @@
 //! Interface §2, §3 and §4: what replicas send.
 
+use laconic_replica::interface::Address;
+
 use super::*;
-use crate::interface::Address;
-use crate::sim::course::summary::Summary;
+use crate::course::summary::Summary;
 
 #[test]
 fn ffff_as_a_destination_is_every_other_replica() {

@@ -6,13 +6,15 @@ mod messages;
 mod requests;
 mod verdict;
 
+use std::collections::BTreeMap;
+
+use laconic_raft::{Member, MemberSet, Micros};
+use laconic_replica::interface::{Operation, Request, Text};
+
 use super::incoming::parse;
 use super::score::Conclusion;
 use super::{Course, Effect, LossReason};
-use crate::interface::{Operation, Request, Text};
-use crate::raft::{Member, MemberSet, Micros};
-use crate::sim::scenario::{Event, EventKind, Scenario, Thresholds};
-use std::collections::BTreeMap;
+use crate::scenario::{Event, EventKind, Scenario, Thresholds};
 
 /// Five replicas and ten puts, one each second from second 1 on.
 fn scenario() -> Scenario {

@@ -1,10 +1,12 @@
 //! Interface §2 and §4: what clients ask and what they make of answers.
 
-use super::*;
-use crate::interface::Address;
-use crate::record::AnswerKind;
-use crate::sim::history::Action;
 use std::collections::BTreeSet;
+
+use laconic_replica::interface::Address;
+use laconic_replica::record::AnswerKind;
+
+use super::*;
+use crate::history::Action;
 
 /// A long run in which half of the requests are gets.
 fn mixed(seed: u64) -> Run {

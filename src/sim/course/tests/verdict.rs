@@ -1,9 +1,10 @@
 //! Interface §3 and §5: checks, tiers and the summary.
 
-use super::*;
-use crate::sim::course::score::{Check, Counts, GENERATION_CHECK};
-use crate::sim::course::summary::{OneLine, Summary};
 use serde_json::json;
+
+use super::*;
+use crate::course::score::{Check, Counts, GENERATION_CHECK};
+use crate::course::summary::{OneLine, Summary};
 
 /// A run in which all requests are served and `messages` messages are sent.
 fn good(messages: u64, change: impl FnOnce(&mut Scenario)) -> Run {

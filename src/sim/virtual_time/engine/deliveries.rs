@@ -1,14 +1,15 @@
 //! What becomes of datagrams between replicas, and of requests.
 
+use laconic_raft::{Member, Micros};
+use laconic_replica::interface::Request;
+use laconic_replica::record::{Fact, Fate};
+use laconic_replica::wire::Payload;
+use laconic_replica::{Arrival, named_by};
+
 use super::super::disturbance::Passage;
 use super::{Engine, Handed};
-use crate::interface::Request;
-use crate::raft::{Member, Micros};
-use crate::record::{Fact, Fate};
-use crate::replica::{Arrival, named_by};
-use crate::sim::course::LossReason;
-use crate::sim::recorder::Recorder;
-use crate::wire::Payload;
+use crate::course::LossReason;
+use crate::recorder::Recorder;
 
 impl Engine<'_> {
     /// Sends a client's request to a replica, perhaps twice. Returns when that is done.

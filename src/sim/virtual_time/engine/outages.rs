@@ -1,10 +1,11 @@
 //! Replicas that fail and come back.
 
+use laconic_raft::{Member, Micros};
+use laconic_replica::record::Fact;
+
 use super::super::observed::Outage;
 use super::Engine;
-use crate::raft::{Member, Micros};
-use crate::record::Fact;
-use crate::sim::scenario::Found;
+use crate::scenario::Found;
 
 impl Engine<'_> {
     /// A replica ends at `at`, with its machine if that `loses_power`. The simulator learns nothing

@@ -1,11 +1,12 @@
 //! How a virtual replica with a disk ends and comes back.
 
+use laconic_raft::Micros;
+use laconic_replica::record::Sink;
+
 use super::super::options::VirtualOptions;
 use super::super::storage::{Storage, begin};
 use super::Node;
-use crate::raft::Micros;
-use crate::record::Sink;
-use crate::sim::scenario::Found;
+use crate::scenario::Found;
 
 /// How often a replica that is to leave the cluster asks for it.
 const ASKS_EVERY: Micros = Micros::from_millis(50);

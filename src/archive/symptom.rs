@@ -1,0 +1,168 @@
+//! The problems found in another program, as `run.json` stores them.
+
+use serde::{Deserialize, Serialize};
+use strum::{EnumString, IntoStaticStr, VariantArray};
+
+/// What can be found.
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    EnumString,
+    IntoStaticStr,
+    VariantArray,
+)]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum Disease {
+    /// The program ended or said nothing.
+    Failed,
+    /// What clients have put never reaches the followers.
+    EmptyEntries,
+    /// Followers delete entries that they have confirmed.
+    ForgottenEntries,
+    /// A get told a value that an acknowledged put had replaced.
+    OldValue,
+    /// A put was answered `ok` before a majority had it.
+    EarlyOk,
+    /// A put is answered only when the next one is committed.
+    LateAnswers,
+    /// Puts queue, since each append has one entry.
+    OneEntryAtATime,
+    /// Puts died with the leader, which kept them until its timer fired.
+    LostWaiting,
+    /// Clients are told `fail`, mostly while no replica leads.
+    FailsWithoutLeader,
+    /// Requests were never answered.
+    Unanswered,
+    /// An election begins though the leader lives.
+    NeedlessElection,
+    /// Requests are answered again, mostly by a new leader.
+    AnsweredTwice,
+    /// Replicas that do not lead send clients to each other.
+    RedirectCircle,
+    /// Candidates get into each other's way.
+    ElectionStorm,
+    /// Nobody leads for long.
+    NoLeader,
+    /// The whole log goes out each time.
+    WholeLog,
+    /// Empty appends are refused, and only then entries go out.
+    RefusalsFirst,
+    /// Answers go to replicas that did not ask.
+    AnswersToAll,
+    /// Entries go out again before an answer can be back.
+    HastyResends,
+    /// Puts that came together go out one by one.
+    OneByOne,
+    /// Heartbeats go to those who have just had an append.
+    BesideAppends,
+    /// Messages bring nothing but a commit index.
+    CommitAlone,
+    /// Reads cost a round to everyone.
+    ReadRounds,
+    /// Heartbeats are more frequent than the election timeout asks for.
+    FrequentHeartbeats,
+    /// Some puts wait until a timer fires.
+    WaitsForTimer,
+    /// Most puts do.
+    MostWaitForTimer,
+    /// Messages that are none of Raft's.
+    OtherMessages,
+}
+
+impl Disease {
+    /// Its name in reports.
+    pub fn name(self) -> &'static str {
+        self.into()
+    }
+
+    /// What it is called, for people.
+    pub const fn title(self) -> &'static str {
+        match self {
+            Disease::Failed => "The program does not run",
+            Disease::EmptyEntries => "Keys and values never reach the followers",
+            Disease::ForgottenEntries => "Followers delete entries that they have confirmed",
+            Disease::OldValue => "A get returned an old value",
+            Disease::EarlyOk => "Puts are acknowledged too early",
+            Disease::LateAnswers => "Puts are answered only after the next put",
+            Disease::OneEntryAtATime => "Puts queue: each append has one entry",
+            Disease::LostWaiting => "Puts are lost while they wait for a timer",
+            Disease::FailsWithoutLeader => "Clients are told fail instead of being redirected",
+            Disease::Unanswered => "Requests are never answered",
+            Disease::NeedlessElection => "Elections start although the leader is alive",
+            Disease::AnsweredTwice => "Requests are answered twice",
+            Disease::RedirectCircle => "Clients are redirected in a circle",
+            Disease::ElectionStorm => "Candidates keep each other from winning",
+            Disease::NoLeader => "There is no leader for a long time",
+            Disease::WholeLog => "Each append has the whole log",
+            Disease::RefusalsFirst => "Entries are sent only after a refusal",
+            Disease::AnswersToAll => "Replies are sent to everyone",
+            Disease::HastyResends => "Entries are sent again too soon",
+            Disease::OneByOne => "One append for each put",
+            Disease::BesideAppends => "Heartbeats right after appends",
+            Disease::CommitAlone => "Extra messages for each commit",
+            Disease::ReadRounds => "Each get asks all followers",
+            Disease::FrequentHeartbeats => "Heartbeats are too frequent",
+            Disease::WaitsForTimer => "Some puts wait for a timer",
+            Disease::MostWaitForTimer => "Most puts wait for a timer",
+            Disease::OtherMessages => "Messages that are not part of Raft",
+        }
+    }
+
+    /// What comes first: programs that do not run, wrong answers, clients without an answer, then
+    /// messages, then latency.
+    pub const fn rank(self) -> u8 {
+        match self {
+            Disease::Failed => 0,
+            Disease::EmptyEntries | Disease::ForgottenEntries => 1,
+            Disease::OldValue => 2,
+            Disease::EarlyOk => 3,
+            Disease::LateAnswers
+            | Disease::OneEntryAtATime
+            | Disease::LostWaiting
+            | Disease::FailsWithoutLeader
+            | Disease::Unanswered
+            | Disease::NeedlessElection
+            | Disease::RedirectCircle
+            | Disease::ElectionStorm
+            | Disease::NoLeader
+            | Disease::WholeLog => 4,
+            Disease::AnsweredTwice | Disease::MostWaitForTimer => 5,
+            Disease::WaitsForTimer => 7,
+            _ => 6,
+        }
+    }
+
+    /// Whether it can be why a run failed.
+    pub const fn explains_failure(self) -> bool {
+        self.rank() <= 4
+    }
+
+    /// Whether it is told for the messages that it costs.
+    pub const fn is_waste(self) -> bool {
+        self.rank() == 6
+    }
+}
+
+/// Something that was found.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Symptom {
+    /// What it is.
+    pub disease: Disease,
+    /// What happens, and how often.
+    pub what: String,
+    /// An example, with time and replicas; a story if answers were wrong.
+    pub example: Vec<String>,
+    /// What to change in the program.
+    pub change: String,
+    /// How many messages between replicas that would save.
+    pub saving: u64,
+}

@@ -1,0 +1,40 @@
+//! Metrics: a fold over a replica's records into counters and histograms, and gauges read from its
+//! status when they are published (design §6a).
+//!
+//! - [`family`]: the registry, from which all names, helps, units and tables come;
+//! - `tally`: counts and observations that one thread writes and others read;
+//! - `exporter`: a replica's own recorder; each series is made once;
+//! - `traffic`, `commits`, `elections`, `disk`: the parts of the fold;
+//! - `gauges`: what is read from the replica when a scrape asks; `former`: gauges that went;
+//! - [`MetricsSink`]: all of these as one sink;
+//! - [`exposition`]: the text that Prometheus scrapes, in two formats, and how to read it;
+//! - [`OpenMetrics`]: the same families of a whole virtual run, with timestamps; `kept`: of a kept
+//!   run, from its records;
+//! - `seen`: of a cluster that is not ours, while it is watched.
+//!
+//! Every series that can occur is there from the start; `docs/metrics.md` says how many that are.
+
+mod commits;
+mod disk;
+mod elections;
+mod exporter;
+pub mod exposition;
+pub mod family;
+mod former;
+mod gauges;
+mod kept;
+mod open_metrics;
+mod seen;
+mod sink;
+mod status;
+mod tally;
+mod traffic;
+
+pub use exporter::MetricsHandle;
+pub use gauges::ProcessGauges;
+pub use kept::KeptMetrics;
+pub use open_metrics::ended_now;
+pub use open_metrics::{EPOCH_SECONDS, OpenMetrics};
+pub use seen::{SeenHandle, SeenMetrics};
+pub use sink::MetricsSink;
+pub use status::status_json;

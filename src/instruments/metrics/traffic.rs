@@ -1,0 +1,212 @@
+//! Messages between replicas, and what they cost as a leader sees it.
+
+use laconic_raft::{Cause, Disposition, Form, Kind, Member, Micros, To, Why};
+use laconic_replica::wire::{Garbage, Membership};
+
+use super::exporter::Exporter;
+use super::family::{
+    DATAGRAMS_DROPPED, Family, MESSAGES_HANDLED, MESSAGES_RECEIVED, MESSAGES_SENT, SENT_BYTES,
+};
+use super::tally::Tally;
+
+const KINDS: usize = Kind::ALL.len();
+const CAUSES: usize = Cause::ALL.len();
+const FORMS: usize = Form::COUNT;
+
+const DISPOSITIONS: [Disposition; 5] = [
+    Disposition::Accepted,
+    Disposition::Rejected,
+    Disposition::Stale,
+    Disposition::Duplicate,
+    Disposition::Implausible,
+];
+
+/// A family's counters, by peer, kind and reason. Each is made when it is first needed.
+struct ByWhy {
+    family: &'static Family,
+    counters: Vec<Option<Tally>>,
+}
+
+impl ByWhy {
+    fn new(family: &'static Family, members: &Membership) -> ByWhy {
+        let places = members.count() * KINDS * FORMS * CAUSES;
+        ByWhy { family, counters: (0..places).map(|_| None).collect() }
+    }
+
+    fn of(
+        &mut self,
+        (kind, why, peer): (Kind, Why, Member),
+        members: &Membership,
+        exporter: &Exporter,
+    ) -> &mut Tally {
+        self.counters[place(peer, kind, why)].get_or_insert_with(|| {
+            let peer = members.address(peer).to_string();
+            let labels = [kind.name(), why.form().name(), why.cause().name(), &peer];
+            exporter.counter(self.family, &labels)
+        })
+    }
+}
+
+/// The counters of messages. Those of all messages that a correct replica sends are there from the
+/// start: who scrapes sees an increase only in a series that was there before. The others are made
+/// when they are first needed.
+pub(super) struct Traffic {
+    sent: ByWhy,
+    sent_bytes: ByWhy,
+    received: ByWhy,
+    handled: [Tally; DISPOSITIONS.len()],
+    dropped: [Tally; Garbage::ALL.len()],
+    /// The totals of the messages that this replica sent or received.
+    pub seen: Seen,
+}
+
+impl Traffic {
+    /// Makes the counters of a replica in a cluster of `members`.
+    pub fn new(members: &Membership, exporter: &Exporter) -> Traffic {
+        let handled =
+            |disposition: Disposition| exporter.counter(&MESSAGES_HANDLED, &[disposition.name()]);
+        let dropped = |reason: Garbage| exporter.counter(&DATAGRAMS_DROPPED, &[reason.name()]);
+        let mut traffic = Traffic {
+            sent: ByWhy::new(&MESSAGES_SENT, members),
+            sent_bytes: ByWhy::new(&SENT_BYTES, members),
+            received: ByWhy::new(&MESSAGES_RECEIVED, members),
+            handled: DISPOSITIONS.map(handled),
+            dropped: Garbage::ALL.map(dropped),
+            seen: Seen::default(),
+        };
+        let whys = Cause::ALL.into_iter().flat_map(|cause| {
+            [Why::Own(cause), Why::Relay(cause), Why::Ack(cause), Why::Reject(cause)]
+        });
+        for why in whys {
+            for kind in Kind::ALL.into_iter().filter(|kind| occurs(*kind, why)) {
+                for peer in To::Everyone.receivers(members.me(), members.count()).iter() {
+                    for counters in
+                        [&mut traffic.sent, &mut traffic.sent_bytes, &mut traffic.received]
+                    {
+                        counters.of((kind, why, peer), members, exporter);
+                    }
+                }
+            }
+        }
+        traffic
+    }
+
+    /// Counts a message sent to `to`. A message to everyone counts once for each receiver.
+    pub fn on_sent(
+        &mut self,
+        (kind, why, bytes): (Kind, Why, u32),
+        to: To,
+        members: &Membership,
+        exporter: &Exporter,
+    ) {
+        for peer in to.receivers(members.me(), members.count()).iter() {
+            self.sent.of((kind, why, peer), members, exporter).add(1);
+            self.sent_bytes.of((kind, why, peer), members, exporter).add(bytes.into());
+            self.seen.count(why);
+        }
+    }
+
+    /// Counts a message that came from `from`.
+    pub fn on_received(
+        &mut self,
+        (kind, why, disposition): (Kind, Why, Disposition),
+        from: Member,
+        members: &Membership,
+        exporter: &Exporter,
+    ) {
+        self.received.of((kind, why, from), members, exporter).add(1);
+        self.handled[disposition as usize].add(1);
+        self.seen.count(why);
+    }
+
+    /// Counts a datagram that could not be used.
+    pub fn on_dropped(&mut self, reason: Garbage) {
+        self.dropped[reason as usize].add(1);
+    }
+}
+
+/// Whether a correct replica sends messages of this kind for this reason.
+pub(super) const fn occurs(kind: Kind, why: Why) -> bool {
+    let cause = why.cause();
+    let elects = matches!(cause, Cause::Campaign | Cause::Retry);
+    match (kind, why) {
+        // A leader's last append, and the refusal of one that comes late (rule R38).
+        (Kind::Append, Why::Own(Cause::Campaign))
+        | (Kind::AppendReply, Why::Reject(Cause::Campaign)) => true,
+        (Kind::Append, Why::Own(_)) | (Kind::AppendReply, Why::Ack(_) | Why::Reject(_)) => !elects,
+        (Kind::Append, Why::Relay(_)) => {
+            matches!(cause, Cause::Replicate | Cause::Resend | Cause::Heartbeat)
+        }
+        (Kind::Vote, Why::Own(_)) | (Kind::VoteReply, Why::Ack(_) | Why::Reject(_)) => elects,
+        (Kind::PreVote, Why::Own(_)) | (Kind::PreVoteReply, Why::Ack(_) | Why::Reject(_)) => {
+            elects || matches!(cause, Cause::Inquiry)
+        }
+        _ => false,
+    }
+}
+
+fn place(peer: Member, kind: Kind, why: Why) -> usize {
+    let (form, cause) = (why.form() as usize, why.cause() as usize);
+    ((peer.rank() * KINDS + kind as usize) * FORMS + form) * CAUSES + cause
+}
+
+/// The messages that this replica sent or received. A leader sees all messages but two sorts: those
+/// that its followers pass on along a chain, and those that are lost on the way to it.
+#[derive(Default)]
+pub(super) struct Seen {
+    /// Whether this replica leads.
+    pub leads: bool,
+    /// Messages since the start.
+    pub all: u64,
+    /// Messages while this replica led.
+    pub leading: u64,
+    /// Messages that confirm leadership for a read, and their answers, while this replica led.
+    pub for_reads: u64,
+    idle: Idle,
+}
+
+/// Whole seconds in which this replica led and no client asked for anything.
+#[derive(Default)]
+struct Idle {
+    seconds: u64,
+    messages: u64,
+    second: u64,
+    messages_in_second: u64,
+    disturbed: bool,
+}
+
+impl Seen {
+    fn count(&mut self, why: Why) {
+        self.all += 1;
+        if self.leads {
+            self.leading += 1;
+            self.idle.messages_in_second += 1;
+            self.for_reads += u64::from(why.cause() == Cause::Confirm);
+        }
+    }
+
+    /// Notes that a client asked or that this replica's role changed, so this second is not idle.
+    pub fn disturb(&mut self) {
+        self.idle.disturbed = true;
+    }
+
+    /// Ends all seconds that are over at `now`.
+    pub fn advance(&mut self, now: Micros) {
+        let idle = &mut self.idle;
+        let second = now.0 / 1_000_000;
+        if second <= idle.second {
+            return;
+        }
+        if self.leads {
+            // Nothing at all happened in the seconds between the two.
+            idle.seconds += second - idle.second - u64::from(idle.disturbed);
+            idle.messages += if idle.disturbed { 0 } else { idle.messages_in_second };
+        }
+        (idle.second, idle.messages_in_second, idle.disturbed) = (second, 0, false);
+    }
+
+    /// The average number of messages in an idle second.
+    pub fn idle_messages_per_second(&self) -> f64 {
+        super::gauges::ratio(self.idle.messages as f64, self.idle.seconds)
+    }
+}

@@ -1,0 +1,57 @@
+//! What becomes of a put that a client sends again (rule R42).
+
+use laconic_raft::Entry;
+
+use super::held::Pending;
+use super::{Replica, StepContext};
+use crate::interface::{Address, Operation, Outcome};
+use crate::kv::Command;
+use crate::record::Sink;
+
+impl Replica {
+    /// Whether the log has this very put, with the same client, MID, key and value, or may have it
+    /// again since it was cut off here and not everywhere. Its client is answered when that is
+    /// known.
+    pub(super) fn is_asked_again(
+        &mut self,
+        client: Address,
+        mid: &str,
+        operation: &Operation,
+    ) -> bool {
+        let Operation::Put { key, value } = operation else {
+            return false;
+        };
+        let command = Command::put(client, mid, key, value).encode();
+        if self.is_taken(&command) {
+            return true;
+        }
+        // What a leader has taken in in its own term is in its log.
+        let oldest = self.pending.first_key_value().map(|((_, term), _)| *term);
+        let may_come_back = !self.raft.is_leader() || oldest != Some(self.raft.term());
+        let is_it = |one: &Pending| (one.client, &*one.mid) == (client, mid);
+        may_come_back && self.pending.values().any(is_it)
+    }
+
+    /// The same for the command that the put would be.
+    pub(super) fn is_taken(&mut self, command: &[u8]) -> bool {
+        let found = self.taken.find(self.raft.log(), command);
+        found.into_iter().for_each(|index| self.taken.on_asked_again(index));
+        found.is_some()
+    }
+
+    /// Answers a client that has asked again for a put that has taken effect.
+    pub(super) fn answer_again(&mut self, context: &mut StepContext<'_, impl Sink>) {
+        let Some(index) = self.taken.next_asked_again() else {
+            return;
+        };
+        let Some(Entry { term, command }) = self.raft.log().entry(index).cloned() else {
+            return;
+        };
+        if let Some(command) = Command::decode(&command)
+            && let Some(client) = command.client()
+        {
+            let (mid, place) = (command.mid().into(), Some((index, term)));
+            self.answer(client, mid, Outcome::Ok(None), place, context);
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! A batch as bytes: what a replica stores at once. All numbers are little-endian.
+//!
+//! | bytes | what |
+//! | --- | --- |
+//! | 0..8 | checksum of all that follows, by the store's ID |
+//! | 8..16 | its number, from 1 |
+//! | 16..24 | checksum of the batch before; 0 for the first |
+//! | 24..28 | its length, this header included |
+//! | 28..32 | the replica's life |
+//! | 32..80 | term, vote, longest promise, commit index, index before the entries, their number |
+//! | 80.. | of each entry its term, the length of its command (4 bytes) and the command |
+//!
+//! Behind that may stand, from a multiple of 8 on: 1 if the log goes on in the next segment, else
+//! 0; of how many members the latest life is known; and of each, by rank, the number of that life
+//! and its mark (4 bytes each).
+
+use std::sync::Arc;
+
+use laconic_raft::{Entry, Life, MOST_MEMBERS, Member, Micros, Unstored};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+/// Batches begin at multiples of this.
+pub const ALIGNED_BYTES: usize = 8;
+/// A batch without entries is so long.
+const LEAST_BYTES: usize = 80;
+/// Length of a batch that says that the log goes on in the next segment.
+pub const CLOSING_BYTES: usize = LEAST_BYTES + 16;
+/// Most bytes that lives take.
+pub const MOST_LIVES_BYTES: usize = 16 + 8 * MOST_MEMBERS;
+/// The vote of a replica that has not voted.
+const NOBODY: u64 = u64::MAX;
+
+/// What is stored at once.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Batch {
+    /// How often the replica had begun.
+    pub life: u32,
+    /// Its place among all batches, from 1.
+    pub number: u64,
+    /// Checksum of the batch before.
+    pub before: u64,
+    /// What it stores.
+    pub unstored: Unstored,
+    /// Whether it is the last of its segment, and the next one is there.
+    pub closes: bool,
+    /// Its checksum, when it was read.
+    pub checksum: u64,
+}
+
+impl Batch {
+    /// Writes the batch into `bytes`, in the place of what is there. Returns its checksum. Lives
+    /// are left out if there are none.
+    pub fn encode(&self, id: u64, bytes: &mut Vec<u8>) -> u64 {
+        let Unstored { term, voted_for, longest_promise, commit, after, entries, lives } =
+            &self.unstored;
+        let voted = voted_for.map_or(NOBODY, |member| u64::from(member.0));
+        bytes.clear();
+        bytes.extend([0; 8]);
+        [self.number, self.before].iter().for_each(|word| bytes.extend(word.to_le_bytes()));
+        bytes.extend([0; 4]);
+        bytes.extend(self.life.to_le_bytes());
+        for word in [*term, voted, longest_promise.0, *commit, *after, entries.len() as u64] {
+            bytes.extend(word.to_le_bytes());
+        }
+        for Entry { term, command } in entries.iter() {
+            bytes.extend(term.to_le_bytes());
+            bytes.extend((command.len() as u32).to_le_bytes());
+            bytes.extend(&command[..]);
+        }
+        bytes.resize(bytes.len().next_multiple_of(ALIGNED_BYTES), 0);
+        if self.closes || !lives.is_empty() {
+            let words = [u64::from(self.closes), lives.len() as u64];
+            words.iter().for_each(|word| bytes.extend(word.to_le_bytes()));
+            for number in lives.iter().flat_map(|life| [life.number, life.mark]) {
+                bytes.extend(number.to_le_bytes());
+            }
+        }
+        let length = bytes.len() as u32;
+        bytes[24..28].copy_from_slice(&length.to_le_bytes());
+        let checksum = xxh3_64_with_seed(&bytes[8..], id);
+        bytes[..8].copy_from_slice(&checksum.to_le_bytes());
+        checksum
+    }
+}
+
+/// The number at `place`, in units of 8 bytes.
+fn word(bytes: &[u8], place: usize) -> u64 {
+    let found = bytes.get(place * 8..place * 8 + 8).and_then(|part| part.try_into().ok());
+    found.map_or(0, u64::from_le_bytes)
+}
+
+/// The bytes of the batch that `bytes` begin with, if it is whole.
+fn whole(bytes: &[u8], id: u64) -> Option<&[u8]> {
+    let length = word(bytes, 3) as u32 as usize;
+    let batch = bytes.get(..length).filter(|batch| batch.len() >= LEAST_BYTES)?;
+    (word(batch, 0) == xxh3_64_with_seed(&batch[8..], id)).then_some(batch)
+}
+
+/// Whether `bytes` begin with a batch of the store `id` that is whole and has this number or a
+/// later one.
+pub fn is_later(bytes: &[u8], id: u64, number: u64) -> bool {
+    // Few places have a number that can be one, so few checksums are worked out.
+    let plausible = number..number + (1 << 32);
+    plausible.contains(&word(bytes, 1)) && whole(bytes, id).is_some()
+}
+
+/// Batch `number` of the store `id`, which follows one with the checksum `before`, if `bytes` begin
+/// with it; and how many of them it takes.
+pub fn decode(bytes: &[u8], id: u64, number: u64, before: u64) -> Option<(Batch, usize)> {
+    let batch =
+        whole(bytes, id).filter(|batch| (word(batch, 1), word(batch, 2)) == (number, before))?;
+    let (life, checksum) = ((word(batch, 3) >> 32) as u32, word(batch, 0));
+    let (unstored, closes) = decode_body(batch)?;
+    Some((Batch { life, number, before, unstored, closes, checksum }, batch.len()))
+}
+
+/// What a batch stores, and whether it closes its segment.
+fn decode_body(batch: &[u8]) -> Option<(Unstored, bool)> {
+    let [term, voted, promise, commit, after, count] = std::array::from_fn(|n| word(batch, n + 4));
+    let mut rest = &batch[LEAST_BYTES..];
+    let mut entries = Vec::new();
+    for _ in 0..count {
+        let (term, tail) = rest.split_first_chunk()?;
+        let (length, tail) = tail.split_first_chunk()?;
+        let (command, tail) = tail.split_at_checked(u32::from_le_bytes(*length) as usize)?;
+        entries.push(Entry { term: u64::from_le_bytes(*term), command: Arc::from(command) });
+        rest = tail;
+    }
+    // Up to the multiple of 8 there are zeros.
+    let rest = &rest[rest.len() % ALIGNED_BYTES..];
+    let life = |life: u64| Life { number: life as u32, mark: (life >> 32) as u32 };
+    let lives = (0..word(rest, 1) as usize).map(|member| life(word(rest, member + 2))).collect();
+    let (closes, entries) = (word(rest, 0) == 1, entries.into());
+    let voted_for = (voted != NOBODY).then_some(Member(voted as u8));
+    let longest_promise = Micros(promise);
+    Some((Unstored { term, voted_for, longest_promise, commit, after, entries, lives }, closes))
+}

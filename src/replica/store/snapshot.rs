@@ -1,0 +1,103 @@
+//! What is left of the front of a log that was cleaned (rule R37), in a file that stands for all
+//! segments before one. After a header as a segment has it (with that segment's number), all
+//! numbers little-endian:
+//!
+//! | bytes | what |
+//! | --- | --- |
+//! | 0..8 | checksum of all that follows, by the store's ID |
+//! | 8..16 | how many rows there are |
+//! | 16.. | of each row its last index, term, length of the command (4 bytes), and the command |
+
+use std::sync::Arc;
+
+use laconic_raft::log::Log;
+use laconic_raft::{Entry, Index};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::error::StoreError;
+use super::files::Files;
+use super::segment::{HEADER_BYTES, Header};
+
+const PREFIX: &str = "snapshot-";
+/// What it is called until it is whole.
+pub const UNFINISHED: &str = "snapshot.new";
+
+/// Length of a row without a command.
+const LEAST_ROW_BYTES: usize = 20;
+
+/// The front of a log, to be written beside the running replica.
+#[derive(Clone, Debug)]
+pub struct Snapshot {
+    /// Names the first segment that is still needed.
+    pub(super) header: Header,
+    /// What is left, each with the last index for which it stands.
+    pub(super) rows: Vec<(Index, Entry)>,
+}
+
+impl Snapshot {
+    /// Returns when the snapshot would survive a crash, and how long it is, in bytes.
+    ///
+    /// # Errors
+    /// If the system refuses. What the store has is as good as before.
+    pub fn write(&self, files: &mut impl Files) -> Result<usize, StoreError> {
+        let content = self.encode();
+        let made = files.create(UNFINISHED, 0).and_then(|()| {
+            files.write(UNFINISHED, 0, &content)?;
+            files.sync(UNFINISHED)?;
+            files.rename(UNFINISHED, &name(self.header.segment))?;
+            files.sync_folder()
+        });
+        made.map(|()| content.len()).map_err(|source| {
+            // Its room may be needed for the log.
+            let _ = files.remove(UNFINISHED);
+            StoreError::System { file: files.path(UNFINISHED), source }
+        })
+    }
+
+    fn encode(&self) -> Vec<u8> {
+        let mut bytes = self.header.encode().to_vec();
+        bytes.extend([0; 8]);
+        bytes.extend((self.rows.len() as u64).to_le_bytes());
+        for (through, Entry { term, command }) in &self.rows {
+            bytes.extend(through.to_le_bytes());
+            bytes.extend(term.to_le_bytes());
+            bytes.extend((command.len() as u32).to_le_bytes());
+            bytes.extend(&command[..]);
+        }
+        let checksum = xxh3_64_with_seed(&bytes[HEADER_BYTES + 8..], self.header.id);
+        bytes[HEADER_BYTES..HEADER_BYTES + 8].copy_from_slice(&checksum.to_le_bytes());
+        bytes
+    }
+}
+
+/// The log that the snapshot `content` has, behind its header; `None`: it is not whole.
+pub fn decode(content: &[u8], id: u64) -> Option<Log> {
+    let (checksum, rest) = content.get(HEADER_BYTES..)?.split_first_chunk()?;
+    if u64::from_le_bytes(*checksum) != xxh3_64_with_seed(rest, id) {
+        return None;
+    }
+    let (count, mut rest) = rest.split_first_chunk()?;
+    let count = u64::from_le_bytes(*count);
+    let mut log = Log::default();
+    log.make_room((count as usize).min(rest.len() / LEAST_ROW_BYTES));
+    for _ in 0..count {
+        let (through, tail) = rest.split_first_chunk()?;
+        let (term, tail) = tail.split_first_chunk()?;
+        let (length, tail) = tail.split_first_chunk()?;
+        let (command, tail) = tail.split_at_checked(u32::from_le_bytes(*length) as usize)?;
+        let entry = Entry { term: u64::from_le_bytes(*term), command: Arc::from(command) };
+        log.push_row(u64::from_le_bytes(*through), entry);
+        rest = tail;
+    }
+    Some(log)
+}
+
+/// The file name of the snapshot that stands for all segments before `segment`.
+pub fn name(segment: u64) -> String {
+    format!("{PREFIX}{segment:08}")
+}
+
+/// The segment before which the snapshot of this file name stands.
+pub fn number(name: &str) -> Option<u64> {
+    name.strip_prefix(PREFIX)?.parse().ok()
+}

@@ -1,0 +1,56 @@
+//! Whether members change as rule R40 wants it. Whoever breaks it mostly gets away with it, so no
+//! answer shows it.
+
+use laconic_raft::{Event, Index, MOST_MEMBERS, Member, Micros, Raft};
+use laconic_replica::record::{Fact, Record};
+
+/// The changes of members in a run.
+#[derive(Default)]
+pub(super) struct Changes {
+    /// By rank, where each replica's log ended after its last turn.
+    ends: [Index; MOST_MEMBERS],
+    /// By rank, the last life that began with an empty disk.
+    born: [u32; MOST_MEMBERS],
+    /// The replica that has just told of a change.
+    told_by: Option<Member>,
+    /// The first change that came too early: when, and why.
+    pub early: Option<(Micros, String)>,
+}
+
+impl Changes {
+    /// Something is recorded of a replica.
+    pub fn record(&mut self, record: &Record) {
+        match record.fact {
+            Fact::State(Event::MembersChanged { .. }) => {
+                self.told_by = Some(record.source);
+            }
+            Fact::Began { life, last: 0, .. } => self.born[record.source.rank()] = life,
+            _ => {}
+        }
+    }
+
+    /// The turn of `raft`, at `now`, is over.
+    pub fn acted(&mut self, now: Micros, raft: &Raft) {
+        self.ends[raft.member().rank()] = raft.log().last_index();
+        let is_own = self.told_by.take_if(|member| *member == raft.member()).is_some();
+        if is_own && self.early.is_none() {
+            self.early = self.why_early(raft).map(|reason| (now, reason));
+        }
+    }
+
+    fn why_early(&self, leader: &Raft) -> Option<String> {
+        // Its followers tell the change as well when they hear of it.
+        let log = Some(leader).filter(|raft| raft.is_leader())?.log();
+        if log.term_at(leader.commit()) != Some(leader.term()) {
+            return Some(format!("no entry of term {} is committed", leader.term()));
+        }
+        let (changed_at, now_in) = log.configuration(Index::MAX)?;
+        let (begun_at, before) = log.configuration(changed_at - 1)?;
+        let learner = before.learner.filter(|learner| now_in.voters.contains(*learner))?;
+        let end = self.ends[learner.rank()];
+        // It may have lost its disk again, of which the leader knows nothing yet.
+        let is_same = self.born[learner.rank()] == before.since(learner);
+        let lacks_all = is_same && end < *begun_at;
+        lacks_all.then(|| format!("{learner:?} is taken in, and its log ends in {end}"))
+    }
+}

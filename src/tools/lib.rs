@@ -1,0 +1,9 @@
+//! Small utilities that know nothing about Raft: text, files, signals and HTTP.
+
+pub mod columns;
+pub mod http;
+pub mod interrupt;
+pub mod journal;
+pub mod nearest;
+pub mod text_file;
+pub mod words;

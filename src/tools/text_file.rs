@@ -1,0 +1,158 @@
+//! Text files that a user names, all read in one place. A byte-order mark, which some editors
+//! write, is no part of the text. What never ends does not fill the memory.
+
+mod stream;
+
+use std::fs::File;
+use std::io::{self, ErrorKind, Read};
+use std::path::Path;
+use std::string::FromUtf8Error;
+
+use serde_json::error::Category;
+
+pub use stream::{Stream, open, open_text, read_line};
+
+/// How much is read of a pipe or a device, in MB: some devices have no end. A regular file is read
+/// as a whole.
+const MOST_MB: u64 = 64;
+
+/// The text in the file `path`, without a byte-order mark. UTF-16, which some editors call Unicode,
+/// is read as well.
+///
+/// # Errors
+/// If it cannot be read, is in another encoding, or is a pipe or device that holds too much.
+pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
+    let file = File::open(path)?;
+    let most = if file.metadata()?.is_file() { u64::MAX } else { MOST_MB << 20 };
+    let mut bytes = Vec::new();
+    if file.take(most).read_to_end(&mut bytes)? as u64 == most {
+        let words = format!("more than {MOST_MB} MB from what is no regular file");
+        return Err(io::Error::new(ErrorKind::FileTooLarge, words));
+    }
+    let mut text = decode(bytes).map_err(|words| io::Error::new(ErrorKind::InvalidData, words))?;
+    if text.starts_with(BYTE_ORDER_MARK) {
+        text.drain(..BYTE_ORDER_MARK.len_utf8());
+    }
+    Ok(text)
+}
+
+const BYTE_ORDER_MARK: char = '\u{feff}';
+
+/// The text that `bytes` are in UTF-8 or UTF-16. What is meant for people begins with a letter of
+/// ASCII or a byte-order mark, and either tells the order of UTF-16's bytes.
+fn decode(bytes: Vec<u8>) -> Result<String, String> {
+    let unit = match bytes[..] {
+        [0xff, 0xfe, ..] | [1..=255, 0, ..] => u16::from_le_bytes,
+        [0xfe, 0xff, ..] | [0, 1..=255, ..] => u16::from_be_bytes,
+        _ => return String::from_utf8(bytes).map_err(|error| not_utf_8(&error)),
+    };
+    let (pairs, odd) = bytes.as_chunks();
+    let units: Vec<u16> = pairs.iter().copied().map(unit).collect();
+    let text = String::from_utf16(&units).ok().filter(|_| odd.is_empty());
+    text.ok_or_else(|| "damaged UTF-16: save it as UTF-8".to_owned())
+}
+
+/// The line of the first letter that is no UTF-8, and what it would be in the encoding that is
+/// likely.
+fn not_utf_8(error: &FromUtf8Error) -> String {
+    let (bytes, at) = (error.as_bytes(), error.utf8_error().valid_up_to());
+    let line = 1 + bytes[..at].iter().filter(|byte| **byte == b'\n').count();
+    // Windows-1252 and Latin-1 agree from here on.
+    let letter = char::from(bytes[at]);
+    let shown = if letter >= '\u{a0}' { format!(" ({letter:?}, if so)") } else { String::new() };
+    format!(
+        "line {line}: a letter that is not UTF-8 but perhaps Windows-1252{shown}: save it as UTF-8"
+    )
+}
+
+/// `text` with its control characters written out, as in `\n` and `\u{1b}`: in a line for the
+/// terminal they could break it, or hide and colour what follows.
+pub fn printable(text: &str) -> String {
+    let mut printable = String::with_capacity(text.len());
+    for letter in text.chars() {
+        if letter.is_control() {
+            printable.extend(letter.escape_default());
+        } else {
+            printable.push(letter);
+        }
+    }
+    printable
+}
+
+/// `word` as a shell reads it: in quotes, unless it is plain.
+pub fn shell_word(word: &str) -> String {
+    let is_plain = |letter: char| letter.is_alphanumeric() || "._-/+,:@%".contains(letter);
+    if !word.is_empty() && word.chars().all(is_plain) {
+        return word.to_owned();
+    }
+    format!("'{}'", word.replace('\'', r"'\''"))
+}
+
+/// Why a text is refused that should be JSON of a certain form: that it is no JSON at all is said
+/// first.
+pub fn json_reason(error: &serde_json::Error) -> String {
+    match error.classify() {
+        Category::Syntax | Category::Eof => format!("not JSON: {error}"),
+        Category::Data | Category::Io => error.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_byte_order_mark_is_no_text_and_a_device_without_end_is_refused() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("file");
+        std::fs::write(&path, "\u{feff}{}\u{feff}").unwrap();
+        assert_eq!(read(&path).unwrap(), "{}\u{feff}");
+        std::fs::write(&path, "").unwrap();
+        assert_eq!(read(&path).unwrap(), "");
+        assert_eq!(read("/dev/null").unwrap(), "");
+        assert_eq!(read("/dev/zero").unwrap_err().kind(), ErrorKind::FileTooLarge);
+        assert_eq!(read(folder.path()).unwrap_err().kind(), ErrorKind::IsADirectory);
+    }
+
+    #[test]
+    fn utf_16_is_read_and_another_encoding_is_named_with_its_line() {
+        let told = |bytes: &[u8]| decode(bytes.to_vec());
+        let utf_16 = |order: fn(u16) -> [u8; 2], text: &str| -> Vec<u8> {
+            text.encode_utf16().flat_map(order).collect()
+        };
+        for text in ["\u{feff}{\"é\": \"日\"}", "{\"é\": 1}"] {
+            assert_eq!(told(&utf_16(u16::to_le_bytes, text)).as_deref(), Ok(text));
+            assert_eq!(told(&utf_16(u16::to_be_bytes, text)).as_deref(), Ok(text));
+            assert_eq!(told(text.as_bytes()).as_deref(), Ok(text));
+        }
+        assert!(told(b"\xff\xfe{").unwrap_err().contains("UTF-16"));
+        let latin = told(b"linger_us = 1\n# f\xfcr\n").unwrap_err();
+        assert!(latin.starts_with("line 2: ") && latin.contains("Windows-1252 ('ü'"), "{latin}");
+        assert!(told(b"\x93a\x94").unwrap_err().starts_with("line 1: "));
+    }
+
+    #[test]
+    fn what_controls_a_terminal_is_shown_and_nothing_else() {
+        assert_eq!(printable("a\u{1b}[31mred\n\u{9b}x"), "a\\u{1b}[31mred\\n\\u{9b}x");
+        let words = "näher \"a\" \\ µs → 日本";
+        assert_eq!(printable(words), words);
+    }
+
+    #[test]
+    fn a_shell_reads_a_word_as_it_was() {
+        for word in ["runs/one-2.json", "my run", "it's $HOME; `x`", ""] {
+            let command = format!("printf %s {}", shell_word(word));
+            let output = std::process::Command::new("sh").args(["-c", &command]).output().unwrap();
+            assert_eq!(String::from_utf8(output.stdout).unwrap(), word);
+        }
+        assert_eq!(shell_word("runs/one-2.json"), "runs/one-2.json");
+    }
+
+    #[test]
+    fn a_text_that_is_no_json_is_told_from_json_of_another_form() {
+        let reason = |text| json_reason(&serde_json::from_str::<Vec<u8>>(text).unwrap_err());
+        assert_eq!(reason("x"), "not JSON: expected value at line 1 column 1");
+        assert!(reason("[1").starts_with("not JSON: EOF"));
+        assert!(reason("{}").starts_with("invalid type: map"));
+    }
+}
