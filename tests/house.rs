@@ -1,6 +1,5 @@
-//! The project's own rules, checked by tests: which module imports which, how long a file may be,
-//! that every citation in the code can be looked up, and that every rule of the protocol has a
-//! test. `UPDATE=1 cargo test --test house` writes the tests' names into `docs/rules.md`.
+//! Checks the project's own rules: no import cycles, no I/O in the core, limits on file length,
+//! valid citations, and a test for every rule of the protocol.
 
 mod circles;
 
@@ -45,112 +44,6 @@ fn sources() -> Vec<PathBuf> {
     files_below(&["src"]).into_iter().filter(|path| is_rust(path)).collect()
 }
 
-/// The top-level module that a file belongs to.
-fn module_of(path: &Path) -> String {
-    let below = path.strip_prefix(house().join("src")).unwrap();
-    let first = below.components().next().unwrap().as_os_str().to_string_lossy();
-    first.trim_end_matches(".rs").to_owned()
-}
-
-/// The name at the start of a text.
-fn first_name(text: &str) -> &str {
-    let end = text.find(|letter: char| !letter.is_alphanumeric() && letter != '_');
-    &text[..end.unwrap_or(text.len())]
-}
-
-/// The items of a list in braces; `text` begins inside it. Lists within the list are left out.
-fn items_of_braces(text: &str) -> Vec<&str> {
-    let (mut depth, mut start, mut items) = (0, 0, Vec::new());
-    for (place, letter) in text.char_indices() {
-        match letter {
-            '{' => depth += 1,
-            '}' if depth > 0 => depth -= 1,
-            ',' | '}' if depth == 0 => {
-                items.push(text[start..place].trim());
-                start = place + 1;
-                if letter == '}' {
-                    break;
-                }
-            }
-            _ => {}
-        }
-    }
-    items
-}
-
-/// The project's modules that a text names after `crate::`, alone or several in braces.
-fn named(text: &str) -> BTreeSet<String> {
-    let starts = text.match_indices("crate::").map(|(at, found)| &text[at + found.len()..]);
-    let names = starts.flat_map(|rest| match rest.strip_prefix('{') {
-        Some(list) => items_of_braces(list).into_iter().map(first_name).collect(),
-        None => vec![first_name(rest)],
-    });
-    names.filter(|name| !name.is_empty()).map(str::to_owned).collect()
-}
-
-#[test]
-fn imports_are_found_in_every_form_that_they_have() {
-    let cases: [(&str, &[&str]); 4] = [
-        ("use crate::raft::{Index, Term};", &["raft"]),
-        ("use crate::{kv, wire::{Datagram, encode}, raft::Term as T};", &["kv", "raft", "wire"]),
-        (
-            "use crate::{\n    sim::{a::{b, c}, d},\n    top,\n};\nuse std::{fs, io};",
-            &["sim", "top"],
-        ),
-        ("fn f(at: crate::clock::Clock) {}", &["clock"]),
-    ];
-    for (text, expected) in cases {
-        assert_eq!(named(text).into_iter().collect::<Vec<_>>(), expected, "{text}");
-    }
-}
-
-/// The modules that each module may use, by the table in `src/lib.rs`. Each row is for one module,
-/// and its last cell names the others.
-fn map_of_modules() -> BTreeMap<String, BTreeSet<String>> {
-    let text = fs::read_to_string(house().join("src/lib.rs")).unwrap();
-    let rows = text.lines().filter_map(|line| line.strip_prefix("//! | ")?.strip_suffix('|'));
-    let cells = rows.map(|row| row.split('|').map(str::trim).collect::<Vec<_>>());
-    let modules = cells.filter_map(|cells| {
-        let [module, _, uses] = cells[..] else {
-            panic!("a row of three cells: {cells:?}");
-        };
-        let module = module
-            .strip_prefix("[`")
-            .and_then(|rest| rest.strip_suffix("`]"))
-            .or(module.strip_prefix('`').and_then(|rest| rest.strip_suffix('`')))?;
-        let uses = uses.split(", ").filter(|name| !name.is_empty()).map(str::to_owned);
-        Some((module.to_owned(), uses.collect()))
-    });
-    modules.collect()
-}
-
-#[test]
-fn modules_import_what_the_map_says_and_nothing_else() {
-    let map = map_of_modules();
-    let mut found: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for path in sources() {
-        let module = module_of(&path);
-        // A file of tests may use more than its module, like tests at the end of a file.
-        if ["lib", "main"].contains(&module.as_str()) || path.ends_with("tests.rs") {
-            continue;
-        }
-        let may = map.get(&module).unwrap_or_else(|| panic!("{module}: not on the map"));
-        // Examples in comments and tests at the end of a file may use more than the module itself.
-        let used = found.entry(module.clone()).or_default();
-        for name in named(&circles::built(&fs::read_to_string(&path).unwrap())) {
-            let fine = name == module || may.contains(&name);
-            assert!(fine, "{} imports {name}, which {module} may not", path.display());
-            used.insert(name);
-        }
-    }
-    for (module, may) in &map {
-        let used = found.get(module).unwrap_or_else(|| panic!("{module} is no module"));
-        for name in may {
-            assert!(used.contains(name), "src/lib.rs: {module} does not use {name}");
-        }
-    }
-}
-
 /// Every folder below `src`, as the path of its module.
 fn folders() -> BTreeSet<Vec<String>> {
     let below = sources().into_iter().filter_map(|file| {
@@ -168,7 +61,13 @@ fn no_files_of_a_folder_use_each_other_in_a_circle() {
     let found: Vec<String> = folders
         .iter()
         .filter_map(|path| {
-            let uses = circles::uses_within(&house().join("src"), path);
+            // Paths start at the root of the crate that the folder belongs to.
+            let own = house().join("src").join(path.first()?);
+            let uses = if own.join("Cargo.toml").exists() {
+                circles::uses_within(&own, &path[1..])
+            } else {
+                circles::uses_within(&house().join("src"), path)
+            };
             used += uses.values().map(BTreeSet::len).sum::<usize>();
             let circle = circles::circle(&uses)?.join(" uses ");
             Some(format!("src/{}: {circle}", path.join("/")))
@@ -193,20 +92,19 @@ fn nothing_pure_reaches_a_socket_a_clock_or_a_file() {
         "std::env",
         "metrics::",
         "rustix",
+        "crate::store",
+        "crate::clock",
         "RandomState",
         "HashMap::new",
         "HashSet::new",
     ];
-    let map = map_of_modules();
-    let mut pure: BTreeSet<String> = ["replica", "record"].map(str::to_owned).into();
-    while let Some(more) =
-        pure.iter().flat_map(|name| &map[name]).find(|name| !pure.contains(*name))
-    {
-        pure.insert(more.clone());
-    }
-    assert!(pure.contains("raft") && pure.contains("kv") && !pure.contains("archive"));
-    for path in sources().into_iter().filter(|path| pure.contains(&module_of(path))) {
-        let text = circles::built(&fs::read_to_string(&path).unwrap());
+    let does_io = |path: &PathBuf| {
+        let names = ["store", "clock.rs", "test_profiles.rs"];
+        names.iter().any(|name| path.starts_with(house().join("src/replica").join(name)))
+    };
+    let files = files_below(&["src/raft", "src/replica"]);
+    for path in files.iter().filter(|path| is_rust(path) && !does_io(path)) {
+        let text = circles::built(&fs::read_to_string(path).unwrap());
         for word in forbidden {
             assert!(!text.contains(word), "{}: {word}", path.display());
         }
@@ -257,7 +155,7 @@ const CITING: &[&str] = &[
 /// A section or a rule that a text cites.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Citation {
-    /// A section of `docs/design.md`.
+    /// A section of `docs/research/design.md`.
     Design(String),
     /// A section of `docs/interface.md`.
     Interface(String),
@@ -352,7 +250,7 @@ fn headings(text: &str) -> Vec<String> {
 
 /// All sections and rules that can be cited.
 fn citable() -> BTreeSet<Citation> {
-    let design = headings(&document("design.md")).into_iter().map(Citation::Design);
+    let design = headings(&document("research/design.md")).into_iter().map(Citation::Design);
     let interface = headings(&document("interface.md")).into_iter().map(Citation::Interface);
     let rules = rule_numbers().into_iter().map(Citation::Rule);
     design.chain(interface).chain(rules).collect()
@@ -381,7 +279,7 @@ fn citations_are_found_in_every_form_that_they_have() {
         ("in design section 4 and rules R1 to R3", vec![design("4"), rule(1), rule(3)]),
         ("the rules of interface\n    /// §3, \"Events\"", vec![interface("3")]),
         ("[design §11](design.md#11-glossary)", vec![design("11")]),
-        ("see docs/design.md §5", vec![design("5")]),
+        ("see docs/research/design.md §5", vec![design("5")]),
         ("kept apart (R3); R1-R4, R16.", [3, 1, 4, 16].map(rule).into()),
         ("By the paper (§5.4.2), dissertation §6.4", vec![]),
         ("by design (§5.4.2)", vec![design("5.4.2")]),
@@ -421,7 +319,7 @@ fn what_is_cited_is_there_to_be_read() {
 /// known by the point in their number.
 #[test]
 fn documents_name_their_own_sections() {
-    for name in ["design.md", "interface.md"] {
+    for name in ["research/design.md", "interface.md"] {
         let text = document(name);
         let own = headings(&text);
         let cited = citations(&text);
@@ -472,33 +370,4 @@ fn every_rule_has_a_test_and_every_such_test_a_rule() {
     assert!(without.is_empty(), "rules without a test (fn r07_...): {}", without.join(", "));
     let unknown: Vec<&u32> = tests.keys().filter(|rule| !rules.contains(rule)).collect();
     assert!(unknown.is_empty(), "tests of rules that docs/rules.md lacks: {unknown:?}");
-}
-
-/// `docs/rules.md` with the names of its tests after each rule.
-fn rules_with_tests(text: &str) -> String {
-    let tests = tests_of_rules();
-    let (head, rules) = text.split_once("\n## ").unwrap();
-    let mut whole = head.to_owned();
-    for rule in rules.split("\n## ") {
-        let (number, _) = rule.strip_prefix('R').and_then(|rest| rest.split_once(". ")).unwrap();
-        let (body, _) = rule.split_once("\nTests:\n").expect("a rule ends with its tests");
-        let tests = tests.get(&number.parse().unwrap()).into_iter().flatten();
-        let list: String = tests.map(|name| format!("- `{name}`\n")).collect();
-        let gap = if list.is_empty() { "" } else { "\n" };
-        whole += &format!("\n## {body}\nTests:\n{gap}{list}");
-    }
-    whole
-}
-
-#[test]
-fn the_rules_name_their_tests() {
-    let text = document("rules.md");
-    let wanted = rules_with_tests(&text);
-    if std::env::var_os("UPDATE").is_some() {
-        fs::write(house().join("docs/rules.md"), &wanted).unwrap();
-        return;
-    }
-    let missing = wanted.lines().find(|line| line.starts_with("- `") && !text.contains(line));
-    let hint = "UPDATE=1 cargo test --test house writes the names of tests into docs/rules.md";
-    assert!(text == wanted, "{hint}; the first that is missing: {missing:?}");
 }

@@ -2,26 +2,14 @@
 //! does, and the events and faults that there are.
 
 use laconic_budget::tuning_file::{EMBEDDED, TuningFileError, explain, load};
-use laconic_raft::limits_of;
-use laconic_raft::tuning::{Control, FanOut, HeartbeatAnswers, HeartbeatTo, Reads, ResendFrom};
+use laconic_raft::{choices_of, limits_of};
 use laconic_sim::scenario::names;
 use laconic_sim::tune::knob;
 use serde::Serialize;
 use serde_json::{Value, json};
-use strum::VariantNames;
 
 use super::bench::{MOST_REQUESTS, MOST_SECONDS};
 use super::lessons::{Lesson, lessons};
-
-/// The words that a knob can have.
-const CHOICES: [(&str, &[&str]); 6] = [
-    ("control", Control::VARIANTS),
-    ("fan_out", FanOut::VARIANTS),
-    ("heartbeat_answers", HeartbeatAnswers::VARIANTS),
-    ("heartbeat_to", HeartbeatTo::VARIANTS),
-    ("reads", Reads::VARIANTS),
-    ("resend_from", ResendFrom::VARIANTS),
-];
 
 /// A knob as the page offers it.
 #[derive(Debug, Serialize)]
@@ -129,7 +117,7 @@ pub(super) fn catalogue() -> Result<Value, TuningFileError> {
     let knobs = explain("course")?.knobs.into_iter().map(|explained| KnobRow {
         trade: knob(&explained.name).map(|knob| knob.trade),
         limits: limits_of(&explained.name),
-        choices: CHOICES.iter().find(|(name, _)| *name == explained.name).map(|row| row.1),
+        choices: choices_of(&explained.name),
         reason: explained.reason,
         name: explained.name,
     });

@@ -1,38 +1,38 @@
-//! Who belongs to the cluster. Entries of the log say it, each in full; until there is one, all
-//! members that the cluster was begun with do (rules R39 to R41).
+//! The members of the cluster. Each configuration entry in the log lists all of them. Before the
+//! first one, the initial members apply (rules R39 to R41).
 
 use std::sync::Arc;
 
 use super::event::Event;
 use super::types::{Member, MemberSet};
 
-/// What the command of such an entry begins with, and ends with. Between them stand three numbers
-/// for each member: its rank, 0 if it learns, 1 if it votes or 2 if it was let go, and the first of
-/// its lives that counts. It is JSON, as are all commands that datagrams carry, and no put.
+/// The start and end of a configuration entry. Between them are three numbers for each member: its
+/// rank, its role (0 learner, 1 voter, 2 removed) and its first valid life. Like every command in a
+/// datagram, it is JSON.
 const BEGINNING: &[u8] = b"{\"laconic members\":[";
 const END: &[u8] = b"]}";
 
-/// Who belongs to the cluster.
+/// The members of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Configuration {
-    /// The members of which a majority decides.
+    /// The voting members.
     pub voters: MemberSet,
-    /// The member that is being taken in: it is sent the log, and decides nothing yet.
+    /// The member that is joining. It receives the log, but does not count towards a quorum.
     pub learner: Option<Member>,
-    /// The members that were let go (rule R41).
+    /// The removed members (rule R41).
     pub gone: MemberSet,
-    /// By rank, the first life of each member that counts; what an earlier one says does not.
+    /// The first valid life of each member, by rank. Messages from earlier lives are ignored.
     pub since: Vec<u32>,
 }
 
 impl Configuration {
-    /// All `count` members that a cluster was begun with.
+    /// The initial configuration, with `count` voters.
     pub fn first(count: usize) -> Configuration {
         let (voters, gone) = (MemberSet::all(count), MemberSet::EMPTY);
         Configuration { voters, learner: None, gone, since: vec![0; count] }
     }
 
-    /// The command of the entry that says this.
+    /// Encodes the configuration as the command of a log entry.
     pub fn encode(&self) -> Arc<[u8]> {
         let number = |member: Member| {
             let part = if self.gone.contains(member) { 2 } else { 0 };
@@ -44,7 +44,7 @@ impl Configuration {
         [BEGINNING, numbers.as_bytes(), END].concat().into()
     }
 
-    /// What a command says of the members; `None` if it is any other.
+    /// Decodes a command; `None` if it is not a configuration.
     pub fn decode(command: &[u8]) -> Option<Configuration> {
         let numbers = command.strip_prefix(BEGINNING)?.strip_suffix(END)?;
         let numbers = std::str::from_utf8(numbers).ok()?.split(',');
@@ -64,33 +64,34 @@ impl Configuration {
         Some(found)
     }
 
-    /// What is told when this comes into force.
+    /// The event that reports this configuration.
     pub const fn event(&self) -> Event {
         Event::MembersChanged { voters: self.voters, learner: self.learner }
     }
 
-    /// The first life of `member` that counts; 0: each does.
+    /// The first valid life of `member`; 0: all are valid.
     pub fn since(&self, member: Member) -> u32 {
         self.since.get(member.rank()).copied().unwrap_or(0)
     }
 
-    /// One more than the highest rank that this speaks of.
+    /// The highest rank in this configuration, plus one.
     pub const fn ranks(&self) -> usize {
         self.since.len()
     }
 
-    /// Whether `member` belongs to the cluster, if only to learn.
+    /// Whether `member` is a voter or the learner.
     pub fn has(&self, member: Member) -> bool {
         self.voters.contains(member) || self.learner == Some(member)
     }
 
-    /// Whether `member` was let go. One that has had another disk since its life `joined_in`, which
-    /// is 0 without that, has asked to be taken in again.
+    /// Whether `member` was removed while it had the disk from life `joined_in` (0: its first
+    /// disk). With a newer disk it may join again.
     pub fn has_let_go(&self, member: Member, joined_in: u32) -> bool {
         self.gone.contains(member) && (joined_in == 0 || self.since(member) == joined_in)
     }
 
-    /// Without the earlier lives of `member`, which is taken in from its life `life` on.
+    /// The next configuration, in which `member` is the learner and its lives before `life` are
+    /// invalid.
     pub fn taking_in(&self, member: Member, life: u32) -> Configuration {
         let mut next = Configuration { learner: Some(member), ..self.clone() };
         next.voters.remove(member);
@@ -100,7 +101,7 @@ impl Configuration {
         next
     }
 
-    /// With the learner among those that decide.
+    /// The next configuration, in which the learner is a voter.
     pub fn taken_in(&self) -> Configuration {
         let mut next = self.clone();
         next.learner.take().into_iter().for_each(|member| next.voters.insert(member));

@@ -20,7 +20,7 @@ pub(super) struct Core {
     pub me: Member,
     /// Number of members that this one knows, itself included.
     pub count: usize,
-    /// Number of those that the cluster was begun with, which come first.
+    /// Number of initial members. They have the lowest ranks.
     pub begun_with: usize,
     /// The tuning in force.
     pub tuning: Incidental<Tuning>,
@@ -34,16 +34,15 @@ pub(super) struct Core {
     pub leader: Option<Member>,
     /// When `leader` was last heard, in microseconds.
     pub heard_at: Micros,
-    /// Counts the appends of leaders that brought news; it tells whether a leader was heard since
-    /// (rule R5).
+    /// Counts appends with a new round. A change shows that a leader was heard (rule R5).
     pub times_heard: Incidental<u64>,
-    /// Newest round heard in `term`: only a newer one is news (rule R21).
+    /// Newest round received in `term`. Only a newer one resets the election timer (rule R21).
     pub heard_round: Round,
     /// Newest round accepted in `term`: the promises of this round and of all earlier ones are
     /// given.
     pub promised_round: Round,
-    /// The rounds of this term that this member has passed on along a chain (rule R14). They tell
-    /// no states apart, since whatever was sent may come again by itself.
+    /// The rounds of this term that this member relayed along a chain (rule R14). The model checker
+    /// ignores them, because the network may duplicate any message anyway.
     pub passed_on: Incidental<RecentRounds>,
     /// The log.
     pub log: Log,
@@ -53,66 +52,64 @@ pub(super) struct Core {
     pub heard_commit: Index,
     /// No vote, pre-vote or candidacy before this time (rule R7). Only rises.
     pub promise_until: Micros,
-    /// When to stand for election, unless a leader is heard before.
+    /// When to start an election, unless a leader is heard first.
     pub election_at: Micros,
-    /// An earlier time to stand, because a member whose log is shorter has tried (rule R18). It
-    /// is dropped if another member is heard to stand first.
+    /// An earlier time to start an election, because a member with a shorter log has tried (rule
+    /// R18). It is cancelled if another member starts first.
     pub early_candidacy_at: Option<Micros>,
     /// No candidacy before this time: the silence after the start.
     pub silent_until: Micros,
     /// The acknowledgement of what has been accepted in the current drain, not sent yet.
     pub owed: Option<AppendReply>,
-    /// What this member knows to be held by the hops before it, from the newest chain of `term`
-    /// that it has accepted (rule R32).
+    /// The entries that earlier hops are known to hold, from the newest chain that this member
+    /// accepted in `term` (rule R32).
     pub relayed: Option<Repeated>,
     /// The election timeout that the newest append stated, within this member's own bounds; zero:
     /// none (rule R29).
     pub told_timeout: Micros,
-    /// How often the newest append says that its leader is to be asked (rule R29); zero: nothing
-    /// was said.
+    /// The number of inquiries that the newest append asked for (rule R29); zero: none.
     pub told_inquiries: u64,
-    /// The loss that the newest append tells, of whichever term, in parts per million (rule R29);
+    /// The loss that the newest append of any term reported, in parts per million (rule R29).
     /// `None`: no leader was heard yet.
     pub told_loss_ppm: Option<u64>,
-    /// The round trip to reckon with on ways that this member has not measured: that of the newest
-    /// append (rule R29), or before there was any that of an answer to its own candidacy, within
-    /// bounds. Zero: a resend timeout is long enough.
+    /// The round trip to assume for links that this member has not measured. It comes from the
+    /// newest append (rule R29) or, before the first append, from this member's own election. Zero:
+    /// the resend timeout is long enough.
     pub usual_round_trip: Micros,
-    /// When each question of the latest inquiry was asked, until one of them is answered: for the
-    /// round trip to the leader.
+    /// When each question of the latest inquiry was sent. The reply then gives the round trip to
+    /// the leader.
     pub inquired_at: Vec<Micros>,
     /// The question to a silent leader that is under way (rule R28).
     pub inquiry: Option<Inquiry>,
     /// Whether the leader of this term has left the inquiries unanswered since it was last heard.
     pub given_up: bool,
-    /// The others that this member has met since it asked for pre-votes, said yes to another that
-    /// did, or gave up leading for want of answers (rule R28). `None`: it has done none of these in
-    /// this term since a leader was last heard.
+    /// The members known to be reachable since an election attempt or a lost quorum (rule R28).
+    /// `None`: neither has happened in this term since a leader was last heard.
     pub met: Option<MemberSet>,
     /// Round trip to each other member, by rank, measured in every role.
     pub round_trips: Vec<RoundTrip>,
-    /// What is stored of all this; `None`: this member stores nothing (rule R20).
+    /// How much of this state is on disk. `None`: this member has no disk (rule R20).
     pub storing: Option<Storing>,
-    /// The life in which its disk was new, if it had another one before (rule R39); else 0.
+    /// The life in which this member joined with a new disk (rule R39). 0: it is an initial member.
     pub joined_in: u32,
-    /// When to ask to be taken in, if it has to be.
+    /// When to send the next request to join.
     pub asks_at: Micros,
-    /// Which of its lives this is, and what is known of those of others (rule R43).
+    /// This member's life, and the latest known lives of the others (rule R43).
     pub lives: Lives,
-    /// The last member that asked for a vote though it does not belong to the cluster: a new leader
-    /// tells it so (rule R41).
+    /// The last non-member that asked for a vote. A new leader notifies it of its removal (rule
+    /// R41).
     pub outsider: Option<Member>,
-    /// The rare branches that were taken here and that no event tells.
+    /// Coverage marks of the rare branches taken so far.
     pub marks: Incidental<Marks>,
 }
 
 impl Core {
-    /// Whether it has met `member` in a candidacy that failed.
+    /// Whether `member` was reachable during a failed election.
     pub fn has_met(&self, member: Member) -> bool {
         self.met.is_some_and(|met| met.contains(member))
     }
 
-    /// Notes that `member` is there.
+    /// Notes that `member` is reachable.
     pub fn meet(&mut self, member: Member) {
         self.met.iter_mut().for_each(|met| met.insert(member));
     }
@@ -122,60 +119,50 @@ impl Core {
         self.voters().len() / 2
     }
 
-    /// Every member that this one knows.
-    const fn everyone(&self) -> MemberSet {
-        MemberSet(((1u64 << self.count) - 1) as u32)
-    }
-
     /// Everyone but this member, whether it belongs to the cluster now or not.
     pub fn peers(&self) -> MemberSet {
-        self.everyone().without(MemberSet::only(self.me))
+        MemberSet::all(self.count).without(MemberSet::only(self.me))
     }
 
-    /// The members of which a majority decides.
+    /// The voters of the latest configuration.
     pub fn voters(&self) -> MemberSet {
-        let said = self.log.configuration(Index::MAX);
-        let first = || MemberSet::all(self.begun_with);
-        said.map_or_else(first, |(_, configuration)| configuration.voters)
+        self.log.members().map_or_else(|| MemberSet::all(self.begun_with), |members| members.voters)
     }
 
-    /// Who belongs to the cluster by what the entries up to `last` say, and the index of the entry
-    /// that says it; 0: none does.
+    /// The latest configuration up to `last`, with its index. The initial one has index 0.
     pub fn configuration(&self, last: Index) -> (Index, Configuration) {
-        let said = self.log.configuration(last).cloned();
-        said.unwrap_or_else(|| (0, Configuration::first(self.begun_with)))
+        let found = self.log.configuration(last).cloned();
+        found.unwrap_or_else(|| (0, Configuration::first(self.begun_with)))
     }
 
-    /// Whether `member` does not belong to the cluster, as far as this log says: it was let go, or
-    /// another learns in its place.
+    /// Whether `member` is outside the latest configuration: it was removed, or another learner
+    /// replaced it.
     pub fn is_outside(&self, member: Member) -> bool {
-        let said = self.log.configuration(Index::MAX);
-        said.is_some_and(|(_, now_in)| !now_in.has(member))
+        self.log.members().is_some_and(|members| !members.has(member))
     }
 
-    /// Whether `member` was let go, as far as this log says (rule R41).
+    /// Whether the latest configuration lists `member` as removed (rule R41).
     pub fn is_gone(&self, member: Member) -> bool {
-        let said = self.log.configuration(Index::MAX);
-        said.is_some_and(|(_, now_in)| now_in.gone.contains(member))
+        self.log.members().is_some_and(|members| members.gone.contains(member))
     }
 
-    /// The member that the last change let go, if it did (rule R41).
-    pub fn let_go_last(&self) -> Option<Member> {
-        let (index, now_in) = self.configuration(Index::MAX);
+    /// The member that the latest change removed, if any (rule R41).
+    pub fn last_removed(&self) -> Option<Member> {
+        let (index, members) = self.configuration(Index::MAX);
         let (_, before) = self.configuration(index.saturating_sub(1));
-        now_in.gone.without(before.gone).iter().last()
+        members.gone.without(before.gone).iter().last()
     }
 
-    /// The others of which a majority decides.
+    /// The other voters.
     pub fn others(&self) -> MemberSet {
         self.voters().without(MemberSet::only(self.me))
     }
 
-    /// Whether this member may vote (rule R39): its disk has been there from the beginning, or it
-    /// knows that what it forgot with its last one does not count any more.
+    /// Whether this member may vote (rule R39). It must have its original disk, or know that its
+    /// readmission is committed.
     pub fn may_vote(&self) -> bool {
-        let said = || self.log.configuration(self.commit);
-        self.joined_in == 0 || said().is_some_and(|(_, one)| one.since(self.me) == self.joined_in)
+        let found = || self.log.configuration(self.commit);
+        self.joined_in == 0 || found().is_some_and(|(_, one)| one.since(self.me) == self.joined_in)
     }
 
     /// Whether this member may lead.
@@ -183,9 +170,8 @@ impl Core {
         self.voters().contains(self.me) && self.may_vote()
     }
 
-    /// How long to wait for an answer of `member` to a message that visits `hops` members in a row.
-    /// It follows the member's own measured round trip, so that a long way or a slow network is not
-    /// taken for silence.
+    /// How long to wait for `member` to acknowledge a message that visits `hops` members. The
+    /// timeout follows the measured round trip, so that a slow link is not mistaken for a crash.
     pub fn resend_timeout(&self, member: Member, hops: usize) -> Micros {
         let fixed = self.tuning.resend_timeout();
         let trip = &self.round_trips[member.rank()];
@@ -203,23 +189,22 @@ impl Core {
         Micros((measured.0 * (hops as u64 + 1)).div_ceil(2)).clamp(fixed, most)
     }
 
-    /// How long to wait for an answer over a way that this member has not measured: a resend
-    /// timeout, or half as much again as the usual round trip.
+    /// The timeout for a link without measurements: the resend timeout, or 1.5 times the usual
+    /// round trip if that is longer.
     pub fn usual_timeout(&self) -> Micros {
         self.tuning.resend_timeout().max(Micros(self.usual_round_trip.0 * 3 / 2))
     }
 
-    /// Takes on the round trip that an append tells, or an answer shows, if this member's own
-    /// resend timeout is too short for it: an eighth of its shortest election timeout at most, so
-    /// that nobody can hold off an election by it (rule R29).
+    /// Adopts `trip` as the usual round trip if it exceeds the resend timeout. It is capped at an
+    /// eighth of the minimum election timeout, so that it cannot block elections (rule R29).
     pub fn take_round_trip(&mut self, trip: Micros) {
         let most = Micros(self.tuning.election_timeout_min_us / 8);
         let fits = trip <= self.tuning.resend_timeout();
         self.usual_round_trip = if fits { Micros(0) } else { trip.min(most) };
     }
 
-    /// Draws when to stand if nothing is heard from now on. A timeout that the leader has stated
-    /// is spread as widely as this member's own.
+    /// Draws a new election timeout. A timeout set by the leader gets the same relative spread as
+    /// this member's own.
     pub fn reset_election(&mut self, now: Micros) {
         self.early_candidacy_at = None;
         let (low, high) =
@@ -231,8 +216,8 @@ impl Core {
         self.election_at = now + Micros(self.random.between(low, high));
     }
 
-    /// A new term begins. Whoever was told not to watch waits for minutes, but nobody has told it
-    /// so in this term: from now on it waits no longer than its own tuning says (rule R30).
+    /// Shortens the election timeout at the start of a term. The previous leader may have set it to
+    /// minutes for a follower that was not a watcher (rule R30).
     pub fn end_stated_wait(&mut self, now: Micros) {
         let own = self.tuning.election_timeout_max_us;
         if self.election_at > now + Micros(own) {
@@ -242,8 +227,7 @@ impl Core {
         }
     }
 
-    /// Takes on the election timeout that an append states, within this member's own bounds (rule
-    /// R29).
+    /// Adopts the election timeout from an append, within this member's own bounds (rule R29).
     pub fn take_timeout(&mut self, stated: Micros) {
         let least = Micros(self.tuning.resend_timeout_us * 2);
         self.told_timeout = match stated.0 {
@@ -252,14 +236,14 @@ impl Core {
         };
     }
 
-    /// For how long after it was heard the leader is believed to be there, so that clients are sent
-    /// to it.
+    /// How long after its last append the leader counts as alive, so that clients are redirected to
+    /// it.
     pub fn believed_for(&self) -> Micros {
         let own = self.tuning.election_timeout_min();
         if self.told_timeout.0 > 0 { own.min(self.told_timeout) } else { own }
     }
 
-    /// Gives others the time for an election before this replica stands (rule R25).
+    /// Delays this member's election, so that another candidate can finish first (rule R25).
     pub fn defer_election(&mut self, now: Micros) {
         self.early_candidacy_at = None;
         self.election_at = self.election_at.max(now + Micros(self.usual_timeout().0 * 2));
@@ -272,7 +256,7 @@ impl Core {
         if self.owed.is_some() { Micros(0) } else { next }
     }
 
-    /// When to stand; not while the leader is being asked.
+    /// When to start an election. None starts during an inquiry.
     pub fn candidacy_at(&self) -> Micros {
         if self.inquiry.is_some() {
             return Micros::NEVER;
@@ -280,13 +264,13 @@ impl Core {
         self.election_at.min(self.early_candidacy_at.unwrap_or(Micros::NEVER))
     }
 
-    /// Until when this member neither votes nor stands: it has promised that to a leader (rule R7),
-    /// or others may still say that its disk is not the latest (rule R43).
+    /// Until when this member must not vote or start an election. It may be bound by a promise
+    /// (rule R7), or the check of its disk may be incomplete (rule R43).
     pub fn bound_until(&self) -> Micros {
         self.promise_until.max(self.lives.unsure_until())
     }
 
-    /// Whether this member may neither vote nor stand now.
+    /// Whether this member must not vote or start an election now.
     pub fn is_promised(&self, now: Micros) -> bool {
         now < self.bound_until()
     }
@@ -297,25 +281,26 @@ impl Core {
         self.storing.iter_mut().for_each(|storing| storing.promise(length));
     }
 
-    /// Up to where the own copy of the log counts: as far as it would survive a crash (rule R35).
+    /// The last index at which this member's own copy counts towards a quorum: the last synced one
+    /// (rule R35).
     pub fn own_copy_through(&self) -> Index {
         self.storing.as_ref().map_or(self.log.last_index(), Storing::through)
     }
 }
 
-/// A follower's question to its silent leader whether it lives (rule R28).
+/// A follower's check that its silent leader is alive (rule R28).
 #[derive(Clone, Debug, Hash)]
 pub(super) struct Inquiry {
     /// How often the leader has been asked.
     pub asked: u64,
-    /// When to ask again, or to give the leader up.
+    /// When to ask again, or to give up on the leader.
     pub next_at: Micros,
-    /// Who have asked for this member's pre-vote meanwhile, at most once each. They are answered
-    /// when the inquiry has ended.
+    /// Pre-vote requests that arrived meanwhile, one for each sender. They are answered when the
+    /// inquiry ends.
     pub answer_to: Vec<(Member, PreVote)>,
-    /// The first that has asked with a shorter log. It was refused at once, and this member stands
-    /// in its place when the inquiry has ended (rule R18).
-    pub stands_for: Option<Member>,
+    /// The first pre-candidate with a shorter log. It was refused at once, and this member starts
+    /// an election instead when the inquiry ends (rule R18).
+    pub replaces: Option<Member>,
 }
 
 /// What a step works with: the state, the time, and the list of outputs.
@@ -324,7 +309,7 @@ pub(super) struct Context<'a> {
     pub core: &'a mut Core,
     /// The time of the step, in microseconds.
     pub now: Micros,
-    /// What is to be done, in order.
+    /// The outputs, in order.
     pub out: &'a mut Vec<Output>,
 }
 
@@ -332,13 +317,7 @@ impl Context<'_> {
     /// Sends `message` to one member.
     pub fn send(&mut self, to: Member, message: Message) {
         let why = message.why();
-        self.add(|| Output::Send { to: To::Member(to), message, why });
-    }
-
-    /// Adds an output. It is made in its place in the list, after there is room for it: a small
-    /// event is as large as the longest message, and to copy it costs more than to make it.
-    fn add(&mut self, make: impl FnOnce() -> Output) {
-        self.out.extend(std::iter::once_with(make));
+        self.out.push(Output::Send { to: To::Member(to), message, why });
     }
 
     /// Notes that a rare branch was taken.
@@ -352,8 +331,8 @@ impl Context<'_> {
     }
 
     /// Reports a change of state.
-    pub fn tell(&mut self, event: Event) {
-        self.add(|| Output::Event(event));
+    pub fn emit(&mut self, event: Event) {
+        self.out.push(Output::Event(event));
     }
 
     /// Enters a higher term (§5.1).
@@ -371,7 +350,7 @@ impl Context<'_> {
         (self.core.given_up, self.core.met) = (false, None);
         (self.core.heard_round, self.core.promised_round) = (0, 0);
         self.core.passed_on = Incidental::default();
-        self.tell(Event::TermStarted { term });
+        self.emit(Event::TermStarted { term });
     }
 
     /// Raises the commit index; the caller applies the entries. Returns whether it rose.
@@ -381,8 +360,8 @@ impl Context<'_> {
         }
         self.core.commit = through;
         self.core.heard_commit = self.core.heard_commit.max(through);
-        self.add(|| Output::Commit { through });
-        self.tell(Event::Committed { through });
+        self.out.push(Output::Commit { through });
+        self.emit(Event::Committed { through });
         true
     }
 }

@@ -1,15 +1,16 @@
-//! How a member that begins finds out whether its disk is the latest that it had (rule R43). It
-//! tells the others which of its lives this is and where its log ends. Whoever knows more of it
-//! says so, and then it must not go on.
+//! A starting member checks that its disk is not outdated (rule R43). It sends the others its life
+//! and the end of its log. A member that knows a later state objects, and the starting member must
+//! stop.
 
 use super::core::{Context, Core};
 use super::event::{Output, To};
 use super::life::{Life, Lives, Objection};
 use super::message::{Cause, Message, PreVote, Why};
+use super::question::Question;
 use super::types::{Member, Micros};
 
-/// How often the others are asked in the shortest election timeout. So long a member waits for them
-/// before it votes. Who has not answered by then is asked again when it is heard.
+/// How often the others are asked during one minimum election timeout. After that time this member
+/// may vote. A member that has not replied is asked again when it sends something.
 const ASKS_A_TIMEOUT: u8 = 4;
 
 impl Core {
@@ -17,11 +18,12 @@ impl Core {
     pub fn asks_others_at(&self) -> Micros {
         let Lives { silent, asked, asked_at, .. } = &self.lives;
         let between = self.tuning.election_timeout_min_us / u64::from(ASKS_A_TIMEOUT);
-        match *asked {
-            _ if silent.is_empty() => Micros::NEVER,
-            0 => *asked_at,
-            asked if asked < ASKS_A_TIMEOUT => *asked_at + Micros(between),
-            _ => Micros::NEVER,
+        if silent.is_empty() || *asked >= ASKS_A_TIMEOUT {
+            Micros::NEVER
+        } else if *asked == 0 {
+            *asked_at
+        } else {
+            *asked_at + Micros(between)
         }
     }
 }
@@ -43,11 +45,16 @@ pub(super) fn ask(context: &mut Context<'_>) {
 
 fn question(core: &Core) -> Message {
     let (term, last, cause) = (core.term + 1, core.log.last(), Cause::Inquiry);
-    Message::PreVote(PreVote { term, last, cause, question: core.lives.own.to_question() })
+    Message::PreVote(PreVote {
+        term,
+        last,
+        cause,
+        question: Question::Started(core.lives.own).encode(),
+    })
 }
 
-/// `from`, which has not answered yet, has sent `message`. If that is no answer, it is there now
-/// and is asked again.
+/// Notes a confirmation from `from`. Any other message shows that it is reachable now, so it is
+/// asked again.
 pub(super) fn on_heard(context: &mut Context<'_>, from: Member, message: &Message) {
     let Context { core, now, .. } = context;
     if !core.lives.silent.contains(from) {
@@ -55,7 +62,7 @@ pub(super) fn on_heard(context: &mut Context<'_>, from: Member, message: &Messag
     }
     let answers = match message {
         Message::PreVoteReply(reply) => reply.cause == Cause::Inquiry,
-        Message::Append(append) => append.question == core.lives.own.to_question(),
+        Message::Append(append) => append.question == Question::Started(core.lives.own).encode(),
         _ => false,
     };
     if answers {
@@ -67,8 +74,8 @@ pub(super) fn on_heard(context: &mut Context<'_>, from: Member, message: &Messag
     }
 }
 
-/// Another member knows more of this one than its disk has. Who has a new disk knows that it lacks
-/// the log, until it is taken in (rule R39).
+/// Handles an objection to this member's disk. A joining member expects to lack the log until it is
+/// readmitted (rule R39).
 pub(super) fn on_objection(context: &mut Context<'_>, from: Member, objection: Objection) {
     let core = &mut context.core;
     let Life { number: own, mark } = core.lives.own;

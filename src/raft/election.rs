@@ -1,30 +1,31 @@
-//! Elections: pre-votes, votes, and the promises that stand before both (§5.2, §5.4.1, rule R7).
+//! Elections: pre-votes and votes. A promise takes precedence over both (§5.2, §5.4.1, rule R7).
 
 use super::core::{Context, Core};
+use super::coverage;
 use super::estimate::{CHANCE_OF_SILENCE_BY_LOSS, all_arrive, silences_by_loss};
 use super::event::{Disposition, Event, Output, To};
 use super::joining::{self, ask_leader};
 use super::leader::Leader;
 use super::mark::Mark;
 use super::message::{Cause, Message, Position, PreVote, PreVoteReply, Vote, VoteReply, Why};
+use super::question::Question;
 use super::role::{Candidacy, Role};
 use super::tuning::ResendFrom;
 use super::types::{Member, MemberSet, Micros};
 
-/// How often members that are silent are asked again at most while nobody has answered: perhaps
-/// nobody lives.
+/// The most retries while no member has replied. All of them may be down.
 const MOST_RETRIES_IN_SILENCE: u8 = 3;
-/// How often at most when somebody has answered: then loss may explain the silence of the others.
+/// The most retries after some member has replied. Loss may then explain the other silences.
 const MOST_RETRIES: u8 = 4;
 /// How long a candidate waits at most for members that ask their leader first, in resend timeouts.
 const MOST_RESENDS_FOR_AN_INQUIRY: u64 = 4;
-/// Those who stand because a shorter log has tried begin a resend timeout divided by this apart.
-/// That is two or three round trips, so that the first is heard before the second begins.
+/// Members that replace a candidate with a shorter log start a resend timeout divided by this
+/// apart. That is two or three round trips, so each hears the previous one in time.
 const STAND_APART: u64 = 4;
 
-/// Puts the candidacy off as long as this member's own promise (rule R7) or the silence at the
-/// start forbids it. Returns whether it did.
-fn put_off(core: &mut Core, now: Micros) -> bool {
+/// Postpones the election until this member's promise (rule R7) and startup silence have ended.
+/// Returns whether it was postponed.
+fn postpone(core: &mut Core, now: Micros) -> bool {
     let earliest = core.bound_until().max(core.silent_until);
     if now < earliest {
         core.marks.add_if(now < core.promise_until, Mark::CandidacyPutOffByPromise);
@@ -38,11 +39,11 @@ fn put_off(core: &mut Core, now: Micros) -> bool {
 pub(super) fn begin(role: &mut Role, context: &mut Context<'_>) {
     let Context { core, now, .. } = context;
     if !core.may_lead() {
-        // Rule R39: it waits until it is taken in.
+        // It must wait until it is readmitted (rule R39).
         core.reset_election(*now);
         if core.is_gone(core.me) {
-            // Or it was let go, and does not know whether that is committed (rule R41).
-            let question = PreVote::to_take_out(core.me);
+            // It was removed, but does not know whether that is committed (rule R41).
+            let question = Question::Remove(core.me);
             ask_leader(context, question);
         } else {
             joining::ask(context);
@@ -50,21 +51,21 @@ pub(super) fn begin(role: &mut Role, context: &mut Context<'_>) {
         return;
     }
     let in_turn = core.early_candidacy_at.take().is_some_and(|at| *now >= at);
-    if put_off(core, *now) {
+    if postpone(core, *now) {
         return;
     }
-    // A leader that is given up has no say in how soon the next attempt begins.
+    // The old leader's timeout no longer applies to the next attempt.
     core.marks.add_if(in_turn, Mark::StoodInTurn);
     if core.told_timeout > core.tuning.election_timeout_min() {
         core.marks.add(Mark::StatedTimeoutDropped);
         core.told_timeout = Micros(0);
     }
     core.reset_election(*now);
-    // Those who answered an earlier candidacy are too few for a quorum, so the others are asked.
+    // Too few members replied in the last election, so ask the others first.
     let met_before = core.met.filter(|met| met.len() < core.others_needed());
     let spared = core.leader.filter(|leader| !core.has_met(*leader));
-    // Without pre-votes nobody knows who has answered. If this term has had no leader, its
-    // candidate may have asked a member that is dead, and been too late when it asked others.
+    // Without pre-votes, it is unknown which members are reachable. If this term had no leader, its
+    // candidate may have lost time on a crashed member.
     let is_blind = !core.tuning.pre_vote && core.term > 0 && core.leader.is_none();
     let asked = match met_before {
         Some(met) => not_met(core, met, spared),
@@ -75,26 +76,26 @@ pub(super) fn begin(role: &mut Role, context: &mut Context<'_>) {
         core.met = Some(met_before.unwrap_or_default());
         let suspect = core.leader.filter(|_| core.given_up);
         let new = new_candidacy(core, *now, asked);
-        // The members that are asked ask that leader first (rule R28). Their ways to it were not
-        // measured here, so the time for that is estimated by the own.
+        // The voters check on the old leader first (rule R28). Estimate that time from this
+        // member's own link.
         let most = Micros(core.usual_timeout().0 * MOST_RESENDS_FOR_AN_INQUIRY);
         let inquiry = suspect.map_or(Micros(0), |leader| core.inquiry_takes(leader).min(most));
-        // Before the next candidacy, which would ask the same ones first.
+        // Retry before the next election, which would ask the same members first.
         let latest = *now + Micros(core.election_at.since(*now).0 / 2);
         let retry_at = new.retry_at.map(|at| (at + inquiry).min(latest));
         *role = Role::PreCandidate(Candidacy { met_before, retry_at, spared, suspect, ..new });
         let term = core.term + 1;
-        context.tell(Event::BecamePreCandidate { term });
+        context.emit(Event::BecamePreCandidate { term });
         ask(role, context, asked, Cause::Campaign);
     } else {
-        stand(role, context, asked);
+        become_candidate(role, context, asked);
     }
 }
 
-/// The members that are asked first. Where batches go to everyone, that is everyone, as in the
-/// paper. Where batches go to a quorum, it is f members, and the others follow only if these do not
-/// answer: 2f messages instead of 2(n-1). Members that were met in an earlier candidacy come first,
-/// then the next in rank. The leader just given up is left out unless it was met.
+/// The members to ask first. If batches go to all followers, all are asked, as in the paper.
+/// Otherwise f are asked, and the rest only on a retry: 2f messages instead of 2(n-1). Members
+/// known to be reachable come first, then the next in rank. `spared`, the silent leader, is left
+/// out.
 fn first_asked(core: &Core, spared: Option<Member>) -> MemberSet {
     if !core.tuning.fan_out.is_to_a_quorum() {
         return core.others();
@@ -109,8 +110,8 @@ fn first_asked(core: &Core, spared: Option<Member>) -> MemberSet {
     if asked.len() < core.others_needed() { core.others() } else { asked }
 }
 
-/// The members that are asked first after a candidacy that failed: all that did not answer it,
-/// without the leader just given up, which was asked a moment ago (rule R28).
+/// The members to ask first after a failed election: those that did not reply. The silent leader is
+/// left out, because the inquiry has just asked it (rule R28).
 fn not_met(core: &Core, met: MemberSet, spared: Option<Member>) -> MemberSet {
     let unmet = core.others().without(met);
     let alive = unmet.without(spared.map_or(MemberSet::EMPTY, MemberSet::only));
@@ -130,7 +131,7 @@ fn new_candidacy(core: &Core, now: Micros, asked: MemberSet) -> Candidacy {
 }
 
 /// Enters a new term, votes for itself (§5.2) and asks `asked` for their votes.
-fn stand(role: &mut Role, context: &mut Context<'_>, asked: MemberSet) {
+fn become_candidate(role: &mut Role, context: &mut Context<'_>, asked: MemberSet) {
     let term = context.core.term + 1;
     let (spared, suspect) = match role {
         Role::PreCandidate(asking) => (asking.spared, asking.suspect),
@@ -141,7 +142,7 @@ fn stand(role: &mut Role, context: &mut Context<'_>, asked: MemberSet) {
     context.core.reset_election(context.now);
     context.start_term(term);
     context.core.voted_for = Some(context.core.me);
-    context.tell(Event::BecameCandidate { term });
+    context.emit(Event::BecameCandidate { term });
     ask(role, context, asked, Cause::Campaign);
 }
 
@@ -160,8 +161,7 @@ fn ask(role: &Role, context: &mut Context<'_>, asked: MemberSet, cause: Cause) {
     asked.iter().for_each(|member| context.send(member, message.clone()));
 }
 
-/// How often those who have not answered are asked again: as long as what the last leader has told
-/// of the loss explains their silence, once at least.
+/// The number of retries: as many as the last reported loss can explain, and at least one.
 fn most_retries(core: &Core, is_silent: bool) -> u8 {
     let most = if is_silent { MOST_RETRIES_IN_SILENCE } else { MOST_RETRIES };
     let by_loss = |loss_ppm| {
@@ -174,7 +174,7 @@ fn most_retries(core: &Core, is_silent: bool) -> u8 {
 /// Asks all that have not answered, if it is time: one lost datagram must not fail an election.
 pub(super) fn maybe_ask_again(role: &mut Role, context: &mut Context<'_>) {
     let Context { core, now, .. } = &context;
-    // A quorum has just answered the pre-vote, so it lives.
+    // A quorum has just answered the pre-vote, so it is reachable.
     let was_answered = matches!(role, Role::Candidate(_)) && core.tuning.pre_vote;
     let (Role::PreCandidate(candidacy) | Role::Candidate(candidacy)) = role else {
         return;
@@ -184,7 +184,7 @@ pub(super) fn maybe_ask_again(role: &mut Role, context: &mut Context<'_>) {
     }
     let is_news = |met| candidacy.heard.without(met).len() > 1;
     if candidacy.met_before.is_some_and(|met| !is_news(met)) {
-        // Nobody has answered who did not answer an earlier candidacy.
+        // No new member has replied since the last failed election.
         candidacy.retry_at = None;
         return context.mark(Mark::RepeatedCandidacyEnded);
     }
@@ -193,26 +193,24 @@ pub(super) fn maybe_ask_again(role: &mut Role, context: &mut Context<'_>) {
     candidacy.retries += 1;
     candidacy.asked_at = *now;
     let next = *now + Micros(core.usual_timeout().0 << candidacy.retries);
-    // The next candidacy would begin anew, so nobody is asked after its time has come.
+    // Stop retrying when the next election is due.
     let is_last = candidacy.retries >= most || next >= core.election_at;
     candidacy.retry_at = (!is_last).then_some(next);
     let gave_up = candidacy.retry_at.is_none();
     let mut silent = core.others().without(candidacy.heard);
-    // The leader given up was asked a moment ago. It is asked for its vote only the last time, when
-    // it may have stepped down, or if the others are too few for a quorum.
+    // The inquiry has just asked the old leader. Ask it only on the last retry, when it may have
+    // stepped down, or if a quorum needs it.
     if let Some(leader) = candidacy.spared.filter(|_| !gave_up) {
         let spared = silent.without(MemberSet::only(leader));
         if spared.len() + candidacy.granted.len() > core.others_needed() {
             silent = spared;
         }
     }
-    context.mark(Mark::CampaignAskedAgain);
-    context.mark_if(gave_up, Mark::CampaignGaveUpAsking);
     ask(role, context, silent, Cause::Retry);
 }
 
-/// Answers whether this replica would vote for the sender. Answering changes nothing here except
-/// when this replica itself stands (rules R18 and R25).
+/// Replies whether this replica would vote for the sender. This changes nothing here except the
+/// time of its own election (rules R18 and R25).
 pub(super) fn on_pre_vote(
     role: &mut Role,
     context: &mut Context<'_>,
@@ -221,35 +219,36 @@ pub(super) fn on_pre_vote(
 ) -> Disposition {
     let seems_not_to_know = request.takes_in().is_none() && context.core.is_outside(from);
     if seems_not_to_know && context.core.leader.is_some() {
-        // It may never ask the leader itself, which alone can tell it (rule R41).
-        ask_leader(context, PreVote::to_take_out(from));
+        // Only the leader can notify a removed member, which may never ask the leader itself (rule
+        // R41).
+        ask_leader(context, Question::Remove(from));
     }
     let core = &mut context.core;
-    if request.question < PreVote::TAKE_ME_IN {
+    if matches!(request.asks(), Some(Question::Vote | Question::Inquiry(_))) {
         core.meet(from);
     }
     let promised = core.is_promised(context.now);
     let ahead = request.term > core.term;
     let up_to_date = !is_behind(core, request.last);
-    let stands = !matches!(role, Role::Leader(_)) && request.cause != Cause::Inquiry;
-    if stands && !core.may_vote() {
-        // Rule R39. A no would tell the other that somebody leads or will stand.
+    let is_election = !matches!(role, Role::Leader(_)) && request.cause != Cause::Inquiry;
+    if is_election && !core.may_vote() {
+        // Stay silent (rule R39). A refusal would suggest that a leader or a better candidate
+        // exists.
         return Disposition::Stale;
     }
-    let may = stands && !promised;
-    let first = stands_before(role, core, context.now, (from, request.last));
+    let may = is_election && !promised;
+    let first = has_priority(role, core, context.now, from, request.last);
     let granted = may && ahead && up_to_date && !first;
-    context.mark_if(stands && promised, Mark::PreVoteRefusedByPromise);
-    context.mark_if(may && !ahead, Mark::PreVoteRefusedByTerm);
-    context.mark_if(may && !up_to_date, Mark::PreVoteRefusedByLog);
-    context.mark_if(may && ahead && up_to_date && first, Mark::PreVoteRefusedByTurn);
+    if is_election && !granted {
+        coverage::on_refused_pre_vote(core, context.now, request);
+    }
     answer_pre_vote(context, from, request, granted);
     if granted {
         yield_to_another(role, context, from);
         return Disposition::Accepted;
     }
     if may && !up_to_date {
-        stand_soon(role, context, from);
+        campaign_soon(role, context, from);
     }
     Disposition::Rejected
 }
@@ -270,10 +269,9 @@ fn answer_pre_vote(context: &mut Context<'_>, from: Member, request: PreVote, gr
     context.send(from, Message::PreVoteReply(reply));
 }
 
-/// Of two members that ask at the same time only one must go on (rule R25): the one with the longer
-/// log, then the one of the lower rank. While it is asking, it refuses the other.
-fn stands_before(role: &Role, core: &Core, now: Micros, other: (Member, Position)) -> bool {
-    let (other, last) = other;
+/// Whether this pre-candidate has priority over `other`, whose log ends at `last` (rule R25). The
+/// longer log wins, then the lower rank.
+fn has_priority(role: &Role, core: &Core, now: Micros, other: Member, last: Position) -> bool {
     match role {
         Role::PreCandidate(candidacy) => {
             let may_be_answered = now < candidacy.asked_at + core.usual_timeout();
@@ -284,9 +282,8 @@ fn stands_before(role: &Role, core: &Core, now: Micros, other: (Member, Position
     }
 }
 
-/// This replica has said yes to the pre-vote of `other`, and lets it try first (rule R25). If this
-/// replica has to stand later, the other has found no quorum, so that counts as a candidacy that
-/// failed (rule R28).
+/// Lets `other` try first after granting its pre-vote (rule R25). If this replica must start an
+/// election later, the attempt of `other` counts as a failed election (rule R28).
 fn yield_to_another(role: &mut Role, context: &mut Context<'_>, other: Member) {
     let core = &mut context.core;
     core.met.get_or_insert_default().insert(other);
@@ -294,14 +291,14 @@ fn yield_to_another(role: &mut Role, context: &mut Context<'_>, other: Member) {
         context.mark(Mark::PreCandidateYielded);
         *role = Role::Follower;
     }
-    // An inquiry for which no other member waits would end in a candidacy of this one.
+    // Cancel an inquiry that no other member waits for, or it would start an election here.
     context.core.inquiry.take_if(|inquiry| inquiry.answer_to.is_empty());
     context.core.defer_election(context.now);
 }
 
-/// Rule R18: `from` cannot win, and no promise is in force, so members with longer logs stand. The
-/// next in rank goes first and is heard before the others begin (rule R25).
-pub(super) fn stand_soon(role: &mut Role, context: &mut Context<'_>, from: Member) {
+/// `from` cannot win and no promise is active, so members with longer logs start an election (rule
+/// R18). They start in the order of rank (rule R25).
+pub(super) fn campaign_soon(role: &mut Role, context: &mut Context<'_>, from: Member) {
     let is_free = match role {
         Role::Follower => true,
         Role::PreCandidate(candidacy) => candidacy.retry_at.is_none(),
@@ -323,16 +320,16 @@ pub(super) fn stand_soon(role: &mut Role, context: &mut Context<'_>, from: Membe
     core.early_candidacy_at = Some(earlier);
 }
 
-/// Notes that `from` stands, if it does not belong to the cluster: it must be told (rule R41).
-/// Without pre-votes it may be terms ahead. Then its answer ends this leadership, and the next
-/// leader tells it.
+/// Remembers a candidate that is not a member, so that it learns of its removal (rule R41). Without
+/// pre-votes its term may be higher. Its reply then deposes this leader, and the next leader
+/// notifies it.
 pub(super) fn note_outsider(role: &mut Role, core: &mut Core, from: Member) {
     if !core.is_outside(from) {
         return;
     }
     core.outsider = Some(from);
     if let Role::Leader(leader) = role {
-        leader.dismiss_anew(from);
+        leader.schedule_removal_notice(from);
     }
 }
 
@@ -343,11 +340,7 @@ pub(super) fn on_vote(context: &mut Context<'_>, from: Member, request: Vote) ->
         return Disposition::Stale;
     }
     let free = core.voted_for.is_none_or(|candidate| candidate == from);
-    let (led, behind) = (core.leader.is_some(), is_behind(core, request.last));
-    if !free || led || behind {
-        context.mark_if(!free, Mark::VoteRefusedAsGiven);
-        context.mark_if(free && led, Mark::VoteRefusedForLeader);
-        context.mark_if(free && !led && behind, Mark::VoteRefusedByLog);
+    if !free || core.leader.is_some() || is_behind(core, request.last) {
         return refuse_vote(context, from, request.cause);
     }
     let (term, heard_commit) = (core.term, core.heard_commit);
@@ -355,9 +348,7 @@ pub(super) fn on_vote(context: &mut Context<'_>, from: Member, request: Vote) ->
         core.voted_for = Some(from);
         // A repeated request shows nothing new about the candidate (rule R21).
         core.reset_election(context.now);
-        context.tell(Event::Voted { candidate: from, term });
-    } else {
-        context.mark(Mark::VoteRepeated);
+        context.emit(Event::Voted { candidate: from, term });
     }
     let reply = VoteReply { term, granted: true, heard_commit, cause: request.cause };
     context.send(from, Message::VoteReply(reply));
@@ -372,8 +363,8 @@ pub(super) fn refuse_vote(context: &mut Context<'_>, from: Member, cause: Cause)
     Disposition::Rejected
 }
 
-/// An answer to a pre-vote. With a quorum of yeses it asks for votes. It asks those who said yes,
-/// and the others only if these do not answer.
+/// Handles a pre-vote reply. With a quorum, the election starts. It first asks the members that
+/// granted the pre-vote.
 pub(super) fn on_pre_vote_reply(
     role: &mut Role,
     context: &mut Context<'_>,
@@ -390,15 +381,16 @@ pub(super) fn on_pre_vote_reply(
     let is_news = !candidacy.granted.contains(from);
     note_answer(context, candidacy, from, reply.granted, reply.cause);
     if !reply.granted {
-        // Either a leader lives, or the member that refused has a longer log and will stand.
+        // Either a leader is alive, or the voter has a longer log and will start an election.
         context.mark(Mark::PreCandidateWaited);
         candidacy.retry_at = None;
     }
     if reply.granted && candidacy.met_before.is_some() && candidacy.retries == 0 {
-        // Together with those who answered before, this one may be a quorum: they are asked too.
+        // This member may complete a quorum with those that replied last time, so ask them too.
         candidacy.retry_at = Some(context.now);
     } else if reply.granted && is_news && candidacy.retry_at.is_none() {
-        // It said yes late because its promise had to run out. Those of the others may have, too.
+        // The grant was late because a promise had to expire. The other promises may have expired
+        // too.
         context.mark(Mark::AskedAgainAfterLateYes);
         candidacy.retries = MOST_RETRIES - 1;
         candidacy.retry_at = Some(context.now + context.core.usual_timeout());
@@ -406,7 +398,7 @@ pub(super) fn on_pre_vote_reply(
     if candidacy.granted.len() > context.core.others_needed() {
         // An append of an old round may have come meanwhile. It ends no candidacy (rule R21), but
         // its leader was given a promise (rule R7).
-        if put_off(context.core, context.now) {
+        if postpone(context.core, context.now) {
             *role = Role::Follower;
             return Disposition::Accepted;
         }
@@ -415,7 +407,7 @@ pub(super) fn on_pre_vote_reply(
         if !context.core.tuning.fan_out.is_to_a_quorum() {
             asked = context.core.others();
         }
-        stand(role, context, asked);
+        become_candidate(role, context, asked);
     }
     Disposition::Accepted
 }
@@ -433,7 +425,6 @@ pub(super) fn on_vote_reply(
     };
     note_answer(context, candidacy, from, reply.granted, reply.cause);
     let core = &mut context.core;
-    core.marks.add_if(reply.heard_commit > core.heard_commit, Mark::VoteHintUsed);
     core.heard_commit = core.heard_commit.max(reply.heard_commit);
     let refused = candidacy.heard.without(candidacy.granted).len();
     if candidacy.granted.len() > core.others_needed() {
@@ -463,7 +454,7 @@ fn note_answer(
     if cause == Cause::Campaign && !candidacy.heard.contains(from) {
         let core = &mut context.core;
         core.round_trips[from.rank()].sample(candidacy.began_at, context.now, 2);
-        // Before any leader was heard nobody has promised anything, so answers come at once.
+        // There are no promises before the first leader, so the reply was not delayed.
         let trip = context.now.since(candidacy.began_at);
         let is_news = core.told_loss_ppm.is_none() && trip > core.usual_timeout();
         if is_news && core.tuning.resend_from == ResendFrom::RoundTrip {
@@ -488,12 +479,11 @@ fn try_again_soon(role: &mut Role, context: &mut Context<'_>) {
     *role = Role::Follower;
 }
 
-/// A quorum has voted for this candidate. `suspect` is the leader that it gave up.
+/// Becomes the leader. `suspect` is the previous leader, if it fell silent.
 fn lead(role: &mut Role, context: &mut Context<'_>, suspect: Option<Member>) {
     let (term, heard_commit) = (context.core.term, context.core.heard_commit);
     let opened = context.core.log.last_index() + 1;
-    context.mark_if(context.core.commit + 1 < opened, Mark::ElectedWithBacklog);
-    context.tell(Event::BecameLeader { term, heard_commit, opened });
+    context.emit(Event::BecameLeader { term, heard_commit, opened });
     context.core.leader = Some(context.core.me);
     *role = Role::Leader(Box::new(Leader::open(context, suspect)));
 }

@@ -1,4 +1,4 @@
-//! What is measured of one link: its round trip and its loss.
+//! Estimates of a link's round trip and loss.
 
 use std::hash::{Hash, Hasher};
 
@@ -10,10 +10,9 @@ const WINDOW: usize = 3;
 /// Smoothed round trip and its deviation (RFC 6298). Each append is a round with a number, so an
 /// answer always tells which send it answers, and Karn's rule needs no code of its own.
 ///
-/// Two things prevent that a pause of the network is taken for a long way. Samples do not overlap,
-/// so all answers held up by one pause are one sample. And the smoothed value is the median of the
-/// latest three samples. That median is reliable, so a shift by a factor of two is followed at
-/// once.
+/// A short network stall must not look like a slow link. Samples therefore do not overlap, so one
+/// stall gives one sample. The input is also the median of the latest three samples. If that median
+/// doubles or halves, the estimate follows at once.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RoundTrip {
     recent: [Micros; WINDOW],
@@ -25,8 +24,8 @@ pub struct RoundTrip {
 }
 
 impl Hash for RoundTrip {
-    /// Of the number of samples only that counts which decides something: whether there are enough
-    /// (see `fingerprint`). The latest samples are taken from the oldest on.
+    /// Hashes only what affects decisions: whether there are enough samples, and the latest samples
+    /// from oldest to newest.
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         let RoundTrip { recent, samples, sampled_at, smoothed, deviation } = self;
         let latest = (*samples..*samples + WINDOW).map(|place| recent[place % WINDOW]);
@@ -89,20 +88,19 @@ impl RoundTrip {
     }
 }
 
-/// How many messages the short memory of a loss holds.
+/// The window of the short-term loss estimate, in messages.
 const SHORT_MEMORY: u64 = 64;
 
-/// How many messages the long memory of a loss holds.
+/// The window of the long-term loss estimate, in messages.
 const LONG_MEMORY: u64 = 1_024;
 
-/// How many messages are as sure as what an earlier leader has told of the loss.
+/// The weight of the previous leader's loss estimate, in messages.
 const TOLD_COUNTS_AS: u64 = 200;
 
-/// How many silences in a row loss explains at most.
+/// The most consecutive timeouts that loss can explain.
 const MOST_SILENCES_BY_LOSS: u8 = 10;
 
-/// Loss explains a silence as long as members that live would be as silent in more of a million
-/// cases.
+/// Loss explains a silence while its probability is above this, in parts per million.
 pub const CHANCE_OF_SILENCE_BY_LOSS: u64 = 10_000;
 
 /// The largest loss that a leader tells its followers, in parts per million (rule R29).
@@ -113,19 +111,19 @@ pub const MOST_LOSS_TOLD: u64 = 500_000;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Loss {
     parts_per_million: u64,
-    /// The average with the long memory.
+    /// The long-term average.
     lasting_ppm: u64,
-    /// How many messages are known of, at most as many as the long memory holds.
+    /// The number of observed messages, up to the long window.
     known: u64,
 }
 
 impl Loss {
-    /// What an earlier leader has told, as sure as so few messages make it.
+    /// An estimate inherited from the previous leader.
     pub const fn told(parts_per_million: u64) -> Loss {
         Loss { parts_per_million, lasting_ppm: parts_per_million, known: TOLD_COUNTS_AS }
     }
 
-    /// Notes that so many messages arrived.
+    /// Notes that `messages` messages arrived.
     pub fn arrived(&mut self, messages: usize) {
         for _ in 0..messages {
             self.parts_per_million -= self.parts_per_million / SHORT_MEMORY;
@@ -151,9 +149,9 @@ impl Loss {
         }
     }
 
-    /// What the loss is at most, as far as can be told, in parts per million: two standard
-    /// deviations above the average of the long memory, and no less than two below the recent
-    /// average. With few messages known that is much.
+    /// An upper estimate of the loss, in parts per million. It is the long-term average plus two
+    /// standard deviations, and at least the short-term average minus two. It is high while there
+    /// are few observations.
     pub fn at_most_ppm(&self) -> u64 {
         let known = self.known.max(SHORT_MEMORY);
         let average = self.lasting_ppm.min(1_000_000);
@@ -163,18 +161,18 @@ impl Loss {
         of_silences(careful.max(risen).min(1_000_000))
     }
 
-    /// How likely it is that so many messages all arrive, in parts per million.
+    /// The probability that all of `messages` arrive, in parts per million.
     pub fn all_arrive(&self, messages: usize) -> u64 {
         all_arrive(self.parts_per_million, messages)
     }
 
-    /// The same by the long memory.
+    /// The same probability, from the long-term estimate.
     pub fn lasting_all_arrive(&self, messages: usize) -> u64 {
         all_arrive(self.lasting_ppm(), messages)
     }
 
-    /// The loss by the long memory, which a silence that goes on changes little, in parts per
-    /// million. As long as few messages are known, the others are taken to have arrived.
+    /// The long-term loss, in parts per million. An ongoing silence changes it little. Missing
+    /// observations count as delivered messages.
     pub fn lasting_ppm(&self) -> u64 {
         (self.lasting_ppm * self.known / self.known.max(SHORT_MEMORY)).min(1_000_000)
     }
@@ -185,22 +183,21 @@ impl Loss {
     }
 }
 
-/// The standard deviation of a share of so many messages, in parts per million.
+/// The standard deviation of a share measured over `messages`, in parts per million.
 fn deviation(share_ppm: u64, messages: u64) -> u64 {
     (share_ppm * (1_000_000 - share_ppm) / messages).isqrt()
 }
 
-/// The loss of one message, in parts per million, if `counted_ppm` was counted. A silence counts as
-/// one lost message and none that arrived, an answer as two that arrived. But the question may have
-/// arrived, and only its answer was lost.
+/// Converts counted loss to the loss of a single message. A timeout counts as one lost message, and
+/// a reply as two delivered ones. That misses requests which arrived while their reply was lost.
 fn of_silences(counted_ppm: u64) -> u64 {
     // Each of the two arrives in q cases. Then (1 - q^2) / (1 + q^2) is counted.
     let square = (1_000_000 - counted_ppm) * 1_000_000_000_000 / (1_000_000 + counted_ppm);
     1_000_000 - square.isqrt()
 }
 
-/// How often in a row a question may have failed by loss alone: as long as that is likelier than
-/// `chance_ppm`. `all_arrive_ppm` is how likely one question and its answer arrive.
+/// How many consecutive timeouts loss explains with a probability above `chance_ppm`.
+/// `all_arrive_ppm` is the probability that one exchange succeeds.
 pub fn silences_by_loss(all_arrive_ppm: u64, chance_ppm: u64) -> u8 {
     let silence = 1_000_000 - all_arrive_ppm;
     let mut all = silence;
@@ -212,7 +209,7 @@ pub fn silences_by_loss(all_arrive_ppm: u64, chance_ppm: u64) -> u8 {
     silences
 }
 
-/// How likely it is that so many messages all arrive, in parts per million.
+/// The probability that all of `messages` arrive, in parts per million.
 pub fn all_arrive(loss_ppm: u64, messages: usize) -> u64 {
     let one = 1_000_000 - loss_ppm.min(1_000_000);
     (0..messages).fold(1_000_000, |all, _| all * one / 1_000_000)

@@ -12,7 +12,7 @@ use super::types::{Index, Member, MemberSet, Term};
 /// The caller's number for a proposal or a read.
 pub type Ticket = u64;
 
-/// What the caller tells the core.
+/// An input of the core.
 #[derive(Clone, Debug)]
 pub enum Input {
     /// The deadline has come. A wake before the deadline does nothing.
@@ -39,8 +39,8 @@ pub enum Input {
     /// Replaces the tuning from now on. Promises and leases given before keep their length (rules
     /// R7, R31).
     Retune(Tuning),
-    /// A client waits here because no leader can serve it. A follower that may ask (rule R28) asks
-    /// its leader whether it lives; a leader out of touch asks a quorum (rule R6).
+    /// A client is waiting because no leader can serve it. A follower then checks on its leader
+    /// (rule R28), and a leader asks its quorum (rule R6).
     LeaderWanted,
 }
 
@@ -78,7 +78,7 @@ impl To {
     }
 }
 
-/// What the core tells the caller to do, in this order.
+/// An action for the caller. Outputs must be performed in order.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Output {
     /// Send a message.
@@ -97,19 +97,19 @@ pub enum Output {
     },
     /// This replica leads as of now, so the read may be answered from all that is committed.
     ReadReady(Ticket),
-    /// Not taken, and never in any log. Names the leader, if it is known.
+    /// The request was refused and is in no log. Names the leader, if it is known.
     Refused(Ticket, Option<Member>),
     /// A change of state, for the records.
     Event(Event),
 }
 
-/// What became of an input, where its caller has to know at once.
+/// The immediate result of an input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Handled {
     /// The message led to this.
     Message(Disposition),
-    /// The put is in the leader's log now, at this index. Whether it takes effect, later commits
-    /// tell.
+    /// The put is in the leader's log at this index. It takes effect only if that entry is
+    /// committed.
     Put(Index),
 }
 
@@ -148,10 +148,10 @@ pub enum Deposed {
     HigherTerm = 0,
     /// No quorum answered for an election timeout (check-quorum, §6.2 of the dissertation).
     NoQuorum = 1,
-    /// It was told to stop, and gave its office to another (rule R38).
+    /// It transferred leadership (rule R38).
     HandedOver = 2,
-    /// It said nothing more, and another stood for election. Only messages of programs that are not
-    /// ours tell it so: a replica knows why it gave up.
+    /// It fell silent, and another member started an election. Only imported runs of other programs
+    /// use this reason.
     Silent = 3,
 }
 
@@ -181,7 +181,7 @@ pub enum Event {
     },
     /// This replica asks for pre-votes.
     BecamePreCandidate {
-        /// The term it would stand in.
+        /// The term of the election that it would start.
         term: Term,
     },
     /// This replica asks for votes.
@@ -259,18 +259,18 @@ pub enum Event {
         /// The member that answered.
         member: Member,
     },
-    /// The leader did not answer inquiries, or said that it leads no more (rule R28).
+    /// The leader did not answer inquiries, or said that it stepped down (rule R28).
     LeaderGivenUp {
         /// The leader's rank.
         leader: Member,
         /// The leader's term.
         term: Term,
     },
-    /// The log says from now on that others belong to the cluster than before (rule R39).
+    /// A new configuration applies from now on (rule R39).
     MembersChanged {
-        /// The members of which a majority decides.
+        /// The voting members.
         voters: MemberSet,
-        /// The member that is being taken in.
+        /// The member that is joining.
         learner: Option<Member>,
     },
 }

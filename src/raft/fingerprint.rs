@@ -1,11 +1,10 @@
-//! What makes two states of a member the same, for whoever explores all states that a cluster can
-//! get into: their hash. It has all that decides what a member does next. What only tells of the
-//! past, or is known to the explorer, is [`Incidental`].
+//! The model checker treats two states as equal if their hashes are equal. The hash covers
+//! everything that affects a member's next actions. Other fields are wrapped in [`Incidental`].
 
 use std::hash::{Hash, Hasher};
 use std::ops::{Deref, DerefMut};
 
-/// A value that tells no two states apart: it adds nothing to a hash.
+/// A value that is left out of the hash.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Incidental<T> {
     pub value: T,

@@ -4,7 +4,7 @@ use super::core::{Context, Core};
 use super::event::{Disposition, Event};
 use super::inquiry;
 use super::mark::Mark;
-use super::message::{Append, AppendReply, Cause, Message, Refusal, Repeated, Route};
+use super::message::{Append, AppendReply, Cause, Message, Refusal, Repeated, Route, Transfer};
 use super::types::{Index, MemberSet, Micros};
 
 /// Handles an append of the current term. The caller has made this replica a follower.
@@ -14,10 +14,7 @@ pub(super) fn on_append(context: &mut Context<'_>, mut append: Append) -> Dispos
     let before = (core.log.last(), core.commit);
     // Logs agree up to the commit index (§5.4.3), so nothing there needs to be checked.
     let fits = append.previous.index <= core.commit || core.log.holds(append.previous);
-    core.marks.add_if(append.previous.index < core.commit, Mark::AppendBelowCommit);
     if !fits {
-        context.mark(Mark::AppendRefused);
-        context.mark_if(!append.accepted.is_empty(), Mark::ChainBroken);
         refuse(context, &append);
         return Disposition::Rejected;
     }
@@ -29,9 +26,9 @@ pub(super) fn on_append(context: &mut Context<'_>, mut append: Append) -> Dispos
         core.promised_round = append.round;
         core.promise(context.now, append.promise);
     } else {
-        // Rule R31: its leader counts on the promise that it asked for, which may be longer than
-        // that of the newer round. It began before that one was heard, so its promise begins then.
-        core.marks.add(Mark::OldRoundAccepted);
+        // The leader relies on this old round's promise, which may be longer than the newer
+        // round's. The old round began before the newer one arrived, so count from that arrival
+        // (rule R31).
         core.promise(core.heard_at, append.promise);
     }
     if core.may_vote() {
@@ -39,7 +36,6 @@ pub(super) fn on_append(context: &mut Context<'_>, mut append: Append) -> Dispos
         note_hops(core, &append);
     }
     // Rule R11: only what this append has checked is known to agree with the leader.
-    context.mark_if(append.commit > append.through(), Mark::CommitHeldBack);
     context.commit_through(append.commit.min(append.through()));
     let is_news = before != (context.core.log.last(), context.core.commit);
     let is_duplicate = !append.entries.is_empty() && !is_news;
@@ -47,29 +43,28 @@ pub(super) fn on_append(context: &mut Context<'_>, mut append: Append) -> Dispos
     if is_duplicate { Disposition::Duplicate } else { Disposition::Accepted }
 }
 
-/// A leader has sent its last append (rule R38): nothing binds this member to it any more, and
-/// perhaps it is to stand.
-pub(super) fn on_leave_taken(context: &mut Context<'_>, stands: bool) {
+/// Handles a leader's last append (rule R38). It releases the promise, and the successor starts an
+/// election.
+pub(super) fn on_transfer(context: &mut Context<'_>, transfer: Transfer) {
     let Context { core, now, .. } = context;
     core.promise_until = core.promise_until.min(*now);
     (core.inquiry, core.told_timeout) = (None, Micros(0));
     core.reset_election(*now);
-    if stands {
+    if transfer == Transfer::StartElection {
         core.election_at = *now;
     }
     let term = core.term;
     if let Some(leader) = core.leader.take() {
-        context.tell(Event::LeaderGivenUp { leader, term });
+        context.emit(Event::LeaderGivenUp { leader, term });
     }
 }
 
-/// A leader lives: notes who leads, until when to wait for it, and how far it has committed. A
-/// round that is no newer than one heard before proves nothing, because the network may repeat
-/// messages of a dead leader (rule R21).
+/// Notes the leader, its timeout and its commit index. An old round does not show that the leader
+/// is alive, because the network may duplicate messages (rule R21).
 fn hear(context: &mut Context<'_>, append: &Append) {
     if context.core.leader != Some(append.leader) {
         context.core.leader = Some(append.leader);
-        context.tell(Event::LeaderHeard { leader: append.leader, term: append.term });
+        context.emit(Event::LeaderHeard { leader: append.leader, term: append.term });
     }
     context.core.heard_commit = context.core.heard_commit.max(append.commit);
     if append.round > context.core.heard_round {
@@ -103,10 +98,8 @@ fn store(context: &mut Context<'_>, append: &Append) -> bool {
         .count();
     let mut index = first + known as Index;
     if known == append.entries.len() {
-        core.marks.add_if(known > 0, Mark::AppendRepeated);
         return true;
     }
-    core.marks.add_if(known > 0, Mark::AppendPartlyKnown);
     let last = core.log.last_index();
     let changed_at = |core: &Core| core.log.configuration(Index::MAX).map(|(index, _)| *index);
     let before = changed_at(core);
@@ -116,18 +109,18 @@ fn store(context: &mut Context<'_>, append: &Append) -> bool {
         }
         core.log.truncate_from(index);
         core.storing.iter_mut().for_each(|storing| storing.truncate_from(index));
-        context.tell(Event::Truncated { first: index, last });
+        context.emit(Event::Truncated { first: index, last });
     }
     for run in append.entries[known..].chunk_by(|one, next| one.term == next.term) {
         let through = index + run.len() as Index - 1;
-        context.tell(Event::Appended { first: index, last: through, term: run[0].term });
+        context.emit(Event::Appended { first: index, last: through, term: run[0].term });
         run.iter().for_each(|entry| context.core.log.push(entry.clone()));
         index = through + 1;
     }
-    // Also back to what it was before an entry that is gone.
+    // Truncation can also restore an earlier configuration.
     if changed_at(context.core) != before {
-        let (_, now_in) = context.core.configuration(Index::MAX);
-        context.tell(now_in.event());
+        let (_, members) = context.core.configuration(Index::MAX);
+        context.emit(members.event());
     }
     true
 }
@@ -141,8 +134,8 @@ fn note_hops(core: &mut Core, append: &Append) {
     }
 }
 
-/// The acknowledgement that serves for the rest of a resend's route: all of it has accepted the
-/// same entries before, in a chain whose answer was lost (rule R32).
+/// An earlier acknowledgement that covers the rest of a resend's route. Those hops accepted the
+/// same entries in a chain whose reply was lost (rule R32).
 fn repeated(core: &Core, append: &Append, rest: Route) -> Option<Repeated> {
     let serves = |known: &Repeated| {
         known.through >= append.through() && rest.members().is_subset_of(known.members)
@@ -156,18 +149,16 @@ fn repeated(core: &Core, append: &Append, rest: Route) -> Option<Repeated> {
 fn pass_on(context: &mut Context<'_>, append: Append) {
     let rest = append.route.rest();
     if !context.core.may_vote() && append.route.len() > 1 {
-        // Rule R39: what it holds does not count, so it has no place in a chain.
+        // A learner's copy does not count, so it takes no part in a chain (rule R39).
         return;
     }
     let repeated = repeated(context.core, &append, rest);
-    context.mark_if(repeated.is_some(), Mark::AcknowledgementRepeated);
     if repeated.is_none()
         && let Some(next) = rest.first()
     {
         if !context.core.passed_on.insert(append.round) {
             return context.mark(Mark::CopyNotPassedOn);
         }
-        context.mark(Mark::AppendRelayed);
         let relayed = Append { route: rest, ..append };
         return context.send(next, Message::Append(relayed));
     }
@@ -176,7 +167,6 @@ fn pass_on(context: &mut Context<'_>, append: Append) {
     }
     let reply = AppendReply { repeated, ..answer_to(context, &append, None) };
     let direct = repeated.is_none() && append.accepted == MemberSet::only(context.core.me);
-    context.mark_if(!direct, Mark::ChainAcknowledged);
     if direct && context.core.tuning.shared_acknowledgements {
         owe(context, reply);
     } else {
@@ -184,9 +174,9 @@ fn pass_on(context: &mut Context<'_>, append: Append) {
     }
 }
 
-/// Keeps the acknowledgement until the end of the drain and merges it with those of the drain's
-/// other appends: it names the newest round, and all that any of the appends has checked. Appends
-/// of one term agree with one log, the leader's, so what they have checked adds up (rule R13).
+/// Delays the acknowledgement until the socket is drained, and merges it with the others. The
+/// result has the newest round and the highest index. This is safe because all appends of a term
+/// come from one log (rule R13).
 fn owe(context: &mut Context<'_>, reply: AppendReply) {
     context.mark_if(context.core.owed.is_some(), Mark::AcknowledgementsShared);
     let owed = context.core.owed.get_or_insert(reply);
@@ -215,10 +205,9 @@ pub(super) fn refuse(context: &mut Context<'_>, append: &Append) {
     context.send(append.leader, Message::AppendReply(reply));
 }
 
-/// Tells the leader of an earlier term the present one (rule R7), and nothing else. Each leadership
-/// counts its rounds anew, so if that member leads again, it would take the append's round for one
-/// of its own, and count the hops that accepted the old one for entries that they may have lost
-/// since (rule R13).
+/// Sends a stale leader the current term and nothing else (rule R7). Round numbers restart in each
+/// term. If that member leads again, it would mistake the old round for a new one and count entries
+/// that the hops may have lost (rule R13).
 pub(super) fn refuse_lower_term(context: &mut Context<'_>, append: &Append) {
     let reply = AppendReply {
         term: context.core.term,

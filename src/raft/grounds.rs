@@ -1,7 +1,6 @@
-//! Whether what members do and believe has its grounds in what others have really done: votes
-//! behind a leadership, no vote under a promise, holders behind a commit, promises behind a lease.
-//! A cluster that breaks one of these may go on for long before anybody sees a wrong answer, so it
-//! is looked at in each step.
+//! Checks that each member's decisions are justified by what the others really did. A leader needs
+//! votes, a commit needs copies, a lease needs promises, and a promise forbids votes. A violation
+//! can go unnoticed by clients for a long time, so every step is checked.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,21 +12,21 @@ use super::types::{Index, Member, MemberSet, Micros, Round, Term};
 /// What must be remembered of the cluster's past.
 #[derive(Clone, Debug, Default)]
 pub struct Grounds {
-    /// Whom each member voted for, by term. A candidate votes for itself. Who has lost its disk and
-    /// is taken in anew (rule R39) is somebody else: so the life in which that was counts as well.
+    /// Each member's vote in each term. A readmitted member counts as a new voter (rule R39), so
+    /// the key includes the life in which it joined.
     votes: BTreeMap<(Term, Member, u32), Member>,
     /// Until when each member has ever promised not to vote, by its own clock.
     promised: Vec<Micros>,
-    /// The same when all that the member had to store was stored last, and its term and newest
-    /// round then: what came after it may never have told (rule R34).
+    /// Each member's promise, term and newest round at its last complete sync. It may never have
+    /// sent anything later (rule R34).
     told: Vec<(Micros, Term, Round)>,
-    /// The newest round of each term that each member had accepted when it began anew.
+    /// The newest round of each term that each member had accepted before a restart.
     accepted: BTreeMap<(Member, Term), Round>,
-    /// The members that ended before what they had to say was stored.
+    /// The members that crashed with unsynced state.
     untold: MemberSet,
-    /// The members that have begun with an old copy of their disk.
+    /// The members that restarted with an old copy of their disk.
     outdated: MemberSet,
-    /// The terms whose leaders have handed over their office (rule R38).
+    /// The terms whose leaders transferred leadership (rule R38).
     handed_over: BTreeSet<Term>,
 }
 
@@ -45,8 +44,8 @@ impl Grounds {
         }
     }
 
-    /// `before` has ended, and will come back with what it has stored. What it has done counts on,
-    /// but for a vote or a promise that waited to be told (rule R34).
+    /// `before` crashed and will restart from its disk. Its actions still count, except an unsynced
+    /// vote or promise (rule R34).
     pub fn note_end(&mut self, before: &Raft) {
         let member = before.member();
         let (promised, term, round) = self.told[member.rank()];
@@ -62,13 +61,15 @@ impl Grounds {
         }
     }
 
-    /// `after` has begun anew with what it had stored, or with an old copy of that.
-    pub fn note_begin(&mut self, after: &Raft, is_outdated: bool) {
+    /// `member` restarted from an old copy of its disk. Call this after [`Grounds::note_begin`].
+    pub fn note_outdated(&mut self, member: Member) {
+        self.outdated.insert(member);
+    }
+
+    /// `after` restarted from its disk.
+    pub fn note_begin(&mut self, after: &Raft) {
         let member = after.member();
         self.outdated.remove(member);
-        if is_outdated {
-            self.outdated.insert(member);
-        }
         if self.untold.contains(member) {
             let (stored, joined_in) = ((after.term(), after.has_voted()), after.joined_in());
             self.votes.retain(|(term, voter, life), _| {
@@ -80,10 +81,10 @@ impl Grounds {
         }
     }
 
-    /// Checks what `event`, reported by `raft` in a step at `now` by its own clock, rests on.
+    /// Checks `event`, which `raft` reported at `now` on its own clock.
     ///
     /// # Errors
-    /// What has no grounds.
+    /// The violated rule.
     pub fn observe(&mut self, raft: &Raft, now: Micros, event: &Event) -> Result<(), Broken> {
         let member = raft.member();
         match *event {
@@ -106,7 +107,7 @@ impl Grounds {
                 self.promised[member.rank()] = now;
                 Ok(())
             }
-            // Its promise may have been given back. If it was not, it is seen again after the step.
+            // The promise may have been released. If not, `after_step` records it again.
             Event::LeaderGivenUp { term, .. } if self.handed_over.contains(&term) => {
                 self.promised[member.rank()] = now;
                 Ok(())
@@ -116,12 +117,11 @@ impl Grounds {
         }
     }
 
-    /// Checks what a step of `raft` leaves behind; `other` gives the members of the cluster. `now`
-    /// is the time that all their clocks show; `None`: they differ, and then leases are not looked
-    /// at.
+    /// Checks the state of `raft` after a step. `other` looks up the other members. `now` is the
+    /// common time of all clocks. If it is `None`, the clocks differ and leases are not checked.
     ///
     /// # Errors
-    /// What has no grounds.
+    /// The violated rule.
     pub fn after_step<'a>(
         &mut self,
         raft: &Raft,
@@ -150,7 +150,7 @@ impl Grounds {
         };
         let voters = leader.voters();
         let others = voters.iter().filter(|member| *member != leader.member());
-        // Who has forgotten its promise may not vote.
+        // A member that lost its promise with its disk may not vote, so it is bound too.
         let is_bound = |raft: &Raft| raft.is_bound(now);
         let others_bound = others.filter_map(other).filter(|raft| is_bound(raft)).count();
         let bound = others_bound + usize::from(is_bound(leader));
@@ -189,16 +189,15 @@ impl Grounds {
         Err(Broken::TooFewVotes { leader: leader.member(), term, votes })
     }
 
-    /// Each follower holds what its leader counts it for, and has accepted the newest round that
-    /// its leader dates it by (rules R9, R13, R32). A follower that has gone on to a higher term
-    /// may have lost entries since.
+    /// Each follower must hold the entries and have accepted the round that its leader recorded
+    /// (rules R9, R13, R32). A follower in a higher term may have dropped entries since.
     fn check_counted<'a>(
         &self,
         leader: &Raft,
         other: impl Fn(Member) -> Option<&'a Raft>,
     ) -> Result<(), Broken> {
         for (member, matched, round) in leader.counted() {
-            // Who may have an old disk is told so soon (rule R43).
+            // A member with an outdated disk is stopped soon (rule R43).
             let is_told_soon = self.outdated.contains(member);
             let is_counted = |other: &&Raft| {
                 let asks = is_told_soon && other.asks_for_its_life();

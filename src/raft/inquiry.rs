@@ -1,17 +1,18 @@
-//! How a follower asks its silent leader whether it lives, before it stands for election or
-//! lets another member stand (rule R28).
+//! Inquiries: a follower checks that its silent leader is really gone, before it starts or supports
+//! an election (rule R28).
 
 use super::core::{Context, Core, Inquiry};
 use super::election;
 use super::event::{Disposition, Event};
 use super::mark::Mark;
 use super::message::{Cause, Message, PreVote, PreVoteReply};
+use super::question::Question;
 use super::role::Role;
 use super::tuning::{Control, LEAST_INQUIRY_TIMEOUT, NOT_WATCHING, inquiries_take, inquiry_gap};
 use super::types::{Member, Micros};
 
-/// A pre-vote request. A leader shows that it lives. A member that follows a leader asks that one
-/// first and answers later.
+/// Handles a pre-vote request. A leader replies with an append. A follower first checks on its
+/// leader and replies later.
 pub(super) fn on_pre_vote(
     role: &mut Role,
     context: &mut Context<'_>,
@@ -19,18 +20,17 @@ pub(super) fn on_pre_vote(
     request: PreVote,
 ) -> Disposition {
     let core = &context.core;
-    if core.lives.objects_to(from, request.question) {
-        // That was said already (rule R43), and a second answer would seem to take it back.
+    if matches!(request.asks(), Some(Question::Started(life)) if life != core.lives.of(from)) {
+        // The objection was sent already (rule R43). A second reply would look like an approval.
         return Disposition::Rejected;
     }
     let leader_is_asked_first = core.inquiries() > 0;
-    // Who does not belong to the cluster hears of it, whatever it asks (rule R41).
+    // A removed member is notified whatever it asks (rule R41).
     let is_outside = core.is_outside(from);
     if let Role::Leader(leader) = role
         && (leader_is_asked_first || request.cause == Cause::Inquiry || is_outside)
     {
-        context.mark(Mark::LifeShown);
-        leader.show_life(context, from, request);
+        leader.answer_inquiry(context, from, request);
         return Disposition::Accepted;
     }
     if leader_is_asked_first && must_ask_first(role, context, from, request) {
@@ -39,8 +39,8 @@ pub(super) fn on_pre_vote(
     election::on_pre_vote(role, context, from, request)
 }
 
-/// Whether another than the leader asks for a vote against a leader that this member has not given
-/// up, or has given up and is still bound to by its promise.
+/// Whether the request challenges a leader that this member still trusts or has promised to
+/// support.
 fn must_ask_first(role: &Role, context: &Context<'_>, from: Member, request: PreVote) -> bool {
     let core = &context.core;
     matches!(role, Role::Follower)
@@ -49,14 +49,14 @@ fn must_ask_first(role: &Role, context: &Context<'_>, from: Member, request: Pre
         && (!core.given_up || core.is_promised(context.now))
 }
 
-/// Asks the leader, and answers when it is known whether that one lives. A request that is refused
-/// in any case is refused at once.
+/// Starts an inquiry and replies when it ends. A request that cannot be granted anyway is refused
+/// at once.
 fn answer_later(context: &mut Context<'_>, from: Member, request: PreVote) -> Disposition {
     let is_late = request.term <= context.core.term;
     if is_late || election::is_behind(context.core, request.last) {
         context.mark(Mark::PreVoteRefusedEarly);
         if !is_late {
-            begin(context).stands_for.get_or_insert(from);
+            begin(context).replaces.get_or_insert(from);
         }
         election::refuse_pre_vote(context, from, request);
         return Disposition::Rejected;
@@ -71,25 +71,24 @@ fn answer_later(context: &mut Context<'_>, from: Member, request: PreVote) -> Di
 /// The inquiry under way, or a new one.
 fn begin<'a>(context: &'a mut Context<'_>) -> &'a mut Inquiry {
     let Context { core, now, .. } = context;
-    // A leader that has been given up need not be asked again. Only the promise is waited for.
+    // After giving up on the leader, only wait for the promise to expire.
     let (asked, next_at) =
         if core.given_up { (core.inquiries(), core.bound_until()) } else { (0, *now) };
-    core.inquiry.get_or_insert(Inquiry { asked, next_at, answer_to: Vec::new(), stands_for: None })
+    core.inquiry.get_or_insert(Inquiry { asked, next_at, answer_to: Vec::new(), replaces: None })
 }
 
 /// A refused pre-vote names the leader of this term.
 pub(super) fn on_named(context: &mut Context<'_>, refusal: PreVoteReply) {
     let is_of_term = !refusal.granted && refusal.term == context.core.term;
     if let Some(leader) = refusal.leader.filter(|_| is_of_term && context.core.inquiries() > 0) {
-        believe(context, leader);
+        adopt_leader(context, leader);
     }
 }
 
-/// Another member names the leader of this term, in which none was heard here: asks that one, which
-/// sends what is missing here. Only where clients are sent rests on the name besides, so a wrong
-/// one costs no more than the questions. Who asks no questions believes it as if the leader was
-/// heard.
-pub(super) fn believe(context: &mut Context<'_>, leader: Member) {
+/// Adopts the leader that another member named, if none is known in this term. An inquiry then
+/// fetches the missing entries. A wrong name is harmless: it only affects inquiries and redirects.
+/// Without inquiries, the leader counts as just heard.
+pub(super) fn adopt_leader(context: &mut Context<'_>, leader: Member) {
     let Context { core, now, .. } = context;
     if core.leader.is_some() || !core.peers().contains(leader) {
         return;
@@ -121,14 +120,14 @@ fn has_a_leader_to_ask(role: &Role, core: &Core) -> bool {
         && !core.given_up
 }
 
-/// Nothing was heard for an election timeout: asks the leader, or stands if there is none to
-/// ask. One that was given up is asked once more before each further candidacy: what cut it off may
-/// be over, and one question to it costs less than a candidacy that it has to stop.
-pub(super) fn ask_or_stand(role: &mut Role, context: &mut Context<'_>) {
+/// Handles an election timeout: starts an inquiry, or an election if there is no leader to ask.
+/// Before each further election the old leader is asked once more. The partition may have healed,
+/// and one question is cheaper than an election.
+pub(super) fn on_election_timeout(role: &mut Role, context: &mut Context<'_>) {
     let core = &mut context.core;
     if has_a_leader_to_ask(role, core) {
         begin(context);
-        go_on(role, context);
+        proceed(role, context);
     } else if core.met.is_some() && core.leader.is_some() && core.inquiries() > 0 {
         core.marks.add(Mark::LeaderAskedOnceMore);
         let asked = core.inquiries() - 1;
@@ -136,7 +135,7 @@ pub(super) fn ask_or_stand(role: &mut Role, context: &mut Context<'_>) {
         let inquiry = begin(context);
         (inquiry.asked, inquiry.next_at) = (asked, now);
         context.core.inquired_at.clear();
-        go_on(role, context);
+        proceed(role, context);
     } else {
         election::begin(role, context);
     }
@@ -147,14 +146,13 @@ pub(super) fn is_due(context: &Context<'_>) -> bool {
     context.core.inquiry.as_ref().is_some_and(|inquiry| context.now >= inquiry.next_at)
 }
 
-/// Asks again, or gives the leader up.
-pub(super) fn go_on(role: &mut Role, context: &mut Context<'_>) {
+/// Asks the leader again, or gives up on it.
+pub(super) fn proceed(role: &mut Role, context: &mut Context<'_>) {
     let Context { core, now, .. } = context;
     let (Some(leader), Some(mut inquiry)) = (core.leader, core.inquiry.take()) else {
         return;
     };
     if inquiry.asked < core.inquiries() {
-        core.marks.add(Mark::LeaderAsked);
         inquiry.asked += 1;
         if inquiry.asked == 1 {
             core.inquired_at.clear();
@@ -171,15 +169,15 @@ pub(super) fn go_on(role: &mut Role, context: &mut Context<'_>) {
         return context.send(leader, message);
     }
     if core.told_timeout > core.tuning.election_timeout_min() {
-        // It has no say any more in how long this member waits, for another candidate too.
+        // The old leader's timeout no longer applies.
         core.told_timeout = Micros(0);
     }
     if !std::mem::replace(&mut core.given_up, true) {
         let term = core.term;
-        context.tell(Event::LeaderGivenUp { leader, term });
+        context.emit(Event::LeaderGivenUp { leader, term });
     }
     let Context { core, now, .. } = context;
-    if inquiry.answer_to.is_empty() && inquiry.stands_for.is_none() {
+    if inquiry.answer_to.is_empty() && inquiry.replaces.is_none() {
         core.election_at = *now;
         return election::begin(role, context);
     }
@@ -191,22 +189,22 @@ pub(super) fn go_on(role: &mut Role, context: &mut Context<'_>) {
         return;
     }
     core.reset_election(*now);
-    if let Some(other) = inquiry.stands_for.filter(|_| inquiry.answer_to.is_empty()) {
-        // None of those who have asked can win (rule R18).
+    if let Some(other) = inquiry.replaces.filter(|_| inquiry.answer_to.is_empty()) {
+        // No waiting pre-candidate can win (rule R18).
         context.mark(Mark::StoodForOthers);
-        return election::stand_soon(role, context, other);
+        return election::campaign_soon(role, context, other);
     }
     for (from, request) in inquiry.answer_to {
         election::on_pre_vote(role, context, from, request);
     }
 }
 
-/// A leader has been heard in a new round, maybe in answer to a `question` (0: to none): the
-/// inquiry has its answer, and so has whoever asked for a vote meanwhile.
+/// The leader sent a new round, perhaps in reply to inquiry number `question`. Ends the inquiry and
+/// refuses the waiting pre-votes.
 pub(super) fn on_heard(context: &mut Context<'_>, question: u64) {
     let Context { core, now, .. } = context;
     (core.given_up, core.met) = (false, None);
-    // The answer may come after the leader was given up too soon; then it teaches patience.
+    // A reply after giving up is still a sample. It makes the next inquiry wait longer.
     let place = (question as usize).checked_sub(1);
     if let Some(began) = place.and_then(|place| core.inquired_at.get(place).copied())
         && let Some(leader) = core.leader
@@ -224,7 +222,7 @@ pub(super) fn on_heard(context: &mut Context<'_>, question: u64) {
     }
 }
 
-/// The one that was asked answers that it does not lead.
+/// The presumed leader replied that it does not lead.
 pub(super) fn on_refusal(
     context: &mut Context<'_>,
     from: Member,
@@ -245,10 +243,9 @@ pub(super) fn on_refusal(
 }
 
 impl Core {
-    /// How often the leader is asked before it is given up: as often as this member's own tuning
-    /// says, or as its leader says if that is more often. A member whose own tuning says never asks
-    /// only a leader that has told it not to watch: that one is silent because it has nothing to
-    /// say.
+    /// The number of questions in an inquiry: this member's setting or the leader's, whichever is
+    /// higher. With the setting 0, a member asks only if it is not a watcher, because its leader is
+    /// then silent on purpose.
     pub fn inquiries(&self) -> u64 {
         match self.tuning.inquiries {
             0 => u64::from(self.told_timeout >= NOT_WATCHING),
@@ -256,13 +253,13 @@ impl Core {
         }
     }
 
-    /// How often this leader's followers are to ask it: said only where knobs follow what is
-    /// measured, which only the leader does.
+    /// The number of inquiries that this leader sets for its followers. It sets one only under
+    /// adaptive control, where only the leader measures loss.
     pub fn stated_inquiries(&self) -> u64 {
         if self.tuning.control == Control::Adaptive { self.tuning.inquiries } else { 0 }
     }
 
-    /// How long the inquiries of the member with the longest way take. Zero: nobody asks.
+    /// The duration of an inquiry over the slowest link; zero without inquiries.
     pub fn longest_inquiry(&self) -> Micros {
         let inquiries = self.inquiries();
         if inquiries == 0 {
@@ -271,22 +268,19 @@ impl Core {
         self.others().iter().map(|member| self.inquiry_takes(member)).max().unwrap_or_default()
     }
 
-    /// How often this leader asks everyone before it steps down: once, or as often as it tells its
-    /// followers to ask it.
+    /// How often this leader asks all followers before it steps down.
     pub fn everyone_questions(&self) -> u64 {
         self.stated_inquiries().max(1)
     }
 
-    /// How long this leader waits between two questions to everyone: half the time in which those
-    /// with the longest way answer.
+    /// The pause between two questions to all followers: half the timeout of the slowest link.
     pub fn everyone_gap(&self) -> Micros {
         let timeout = |member| self.inquiry_timeout(member);
         Micros(self.others().iter().map(timeout).max().unwrap_or_default().0 / 2)
     }
 
-    /// How long this leader asks everyone before it steps down for want of answers. It need not
-    /// hurry as its followers do, since it lives. Where it tells them nothing it waits as long as
-    /// they would ask.
+    /// How long this leader keeps asking all followers before it steps down. If it sets no number
+    /// of inquiries, it waits as long as their inquiry would take.
     pub fn asking_everyone_takes(&self) -> Micros {
         match self.stated_inquiries() {
             0 => self.longest_inquiry(),
@@ -294,15 +288,14 @@ impl Core {
         }
     }
 
-    /// How long the inquiries of a member as far from `leader` as this one take.
+    /// The duration of an inquiry over this member's link to `leader`.
     pub fn inquiry_takes(&self, leader: Member) -> Micros {
         inquiries_take(self.inquiry_timeout(leader), self.inquiries())
     }
 
-    /// How long an inquiry waits for the leader: its measured round trip with a margin, or the
-    /// usual timeout before there is one. Few samples say nothing of how they differ: the margin
-    /// is one more round trip then, not the two of RFC 6298. A question too early costs little, and
-    /// who seldom has to ask waits no longer for a dead leader than who asks often.
+    /// How long one question waits for the leader: the measured round trip plus a margin, or the
+    /// usual timeout. With few samples the margin is one round trip, not the two of RFC 6298. An
+    /// early question is cheap, and a crash should be noticed quickly anyway.
     fn inquiry_timeout(&self, leader: Member) -> Micros {
         let fixed = self.tuning.resend_timeout();
         let trip = &self.round_trips[leader.rank()];

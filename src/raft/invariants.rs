@@ -109,8 +109,8 @@ pub enum Broken {
         /// Up to where the leader takes their logs to agree.
         matched: Index,
     },
-    /// Rules R9 and R32: a leader dates a follower only by a round that this one has accepted.
-    #[error("{leader:?} dates {member:?} by round {round}, which it has not accepted")]
+    /// Rules R9 and R32: a leader credits a follower only with rounds that it accepted.
+    #[error("{leader:?} credits {member:?} with round {round}, which it has not accepted")]
     RoundNotAccepted {
         /// The leader.
         leader: Member,
@@ -119,7 +119,7 @@ pub enum Broken {
         /// The round.
         round: Round,
     },
-    /// Rules R7 to R9 and R31: behind a lease stand the promises of a majority.
+    /// Rules R7 to R9 and R31: a lease needs the promises of a majority.
     #[error("{leader:?} may read until {until} s, and at {now} s only {bound} members are bound")]
     LeaseWithoutPromises {
         /// The leader.
@@ -237,7 +237,7 @@ impl Invariants {
         Ok(())
     }
 
-    /// `raft` has begun anew with what it had stored. It may have committed more before.
+    /// `raft` restarted from its disk. Its commit index may be lower than before.
     pub fn note_begin(&mut self, raft: &Raft) {
         self.commits[raft.member().rank()] = raft.commit();
     }
@@ -248,7 +248,7 @@ impl Invariants {
     }
 }
 
-/// Whether `command` stands at `index` of a member's log, or did until it was cleaned (rule R37).
+/// Whether a member's log has `command` at `index`, or had it before cleaning (rule R37).
 fn is_same(command: &Arc<[u8]>, raft: &Raft, index: Index) -> bool {
     let is_cleaned = |found: &Arc<[u8]>| found.is_empty() && index <= raft.commit();
     let found = raft.log().entry(index).map(|entry| &entry.command);

@@ -1,5 +1,5 @@
-//! What a leader knows of its quorum as a whole: whether it is in touch with it, and how long it
-//! may answer reads without asking (rules R6, R7 to R9, R23).
+//! A leader's contact with its quorum, and how long it may answer reads locally (rules R6 to R9,
+//! R23).
 
 use super::types::{Micros, Round};
 
@@ -48,7 +48,7 @@ impl Lease {
         self.until = self.until.max(until);
     }
 
-    /// Some promises are no ground for it any more: those that are left end at `until`.
+    /// Shortens the lease to `until`, because some promises no longer count.
     pub fn limit(&mut self, until: Micros) {
         self.until = self.until.min(until);
     }

@@ -1,50 +1,83 @@
-//! What the knobs can be: each by itself, and together.
+//! The valid values of each knob, alone and in combination.
 
-use super::tuning::{HeartbeatTo, MOST_INQUIRIES, Reads, SHORTEST_RESEND, Tuning, Violation};
+use strum::VariantNames;
+
+use super::tuning::{self, HeartbeatTo, MOST_INQUIRIES, Reads, SHORTEST_RESEND, Tuning, Violation};
 use super::types::Micros;
 
 /// The longest that most times can be.
 const MINUTE: u64 = 60_000_000;
 
-/// What a knob can be at all: its least and its most. What the others are may allow less of it, and
-/// [`Tuning::check`] has the last word.
-const LIMITS: [(&str, u64, u64); 31] = [
-    ("heartbeat_interval_us", 1_000, 10_000_000),
-    ("message_price_us", 0, 1_000_000),
-    ("detection_target_us", 50_000, MINUTE),
-    ("wrong_elections_per_day", 1, 1_000_000),
-    ("inquiries", 0, MOST_INQUIRIES),
-    ("election_timeout_min_us", 2_000, MINUTE),
-    ("election_timeout_max_us", 3_000, 2 * MINUTE),
-    ("election_timeout_under_load_us", 0, MINUTE),
-    ("startup_silence_us", 0, MINUTE),
-    ("promise_us", 0, MINUTE),
-    ("promise_under_load_us", 0, MINUTE),
-    ("lease_margin_us", 0, MINUTE),
-    ("linger_us", 0, 1_000_000),
-    ("linger_enough_entries", 0, 4_096),
-    ("linger_waited_us", 0, MINUTE),
-    ("linger_pause_us", 0, 1_000_000),
-    ("linger_burst_entries", 0, 4_096),
-    ("batch_most_entries", 1, 4_096),
-    ("batch_most_bytes", 1_000, 64_000),
-    ("pipeline_window", 1, 256),
-    ("resend_timeout_us", SHORTEST_RESEND.0, 10_000_000),
-    ("probe_interval_us", 0, MINUTE),
-    ("quorum_spares", 0, 20),
-    ("chain_length", 0, 10),
-    ("chain_most_entries", 0, 4_096),
-    ("silence_is_loss_above_per_mille", 0, 1_000),
-    ("lag_most_entries", 1, 1_000_000),
-    ("hold_time_us", 10_000, MINUTE),
-    ("answer_window", 1, 1_000_000),
-    ("answer_interval_us", 100, 1_000_000),
-    ("waiting_most_requests", 1, 1_000_000),
+/// A numeric knob and its range.
+struct Range {
+    key: &'static str,
+    least: u64,
+    most: u64,
+    get: fn(&Tuning) -> u64,
+}
+
+macro_rules! knob {
+    ($field:ident, $least:expr, $most:expr) => {
+        Range { key: stringify!($field), least: $least, most: $most, get: |tuning| tuning.$field }
+    };
+}
+
+/// The knobs that may have any value in their range.
+const INDEPENDENT: &[Range] = &[
+    knob!(heartbeat_interval_us, 1_000, 10_000_000),
+    knob!(message_price_us, 0, 1_000_000),
+    knob!(detection_target_us, 50_000, MINUTE),
+    knob!(wrong_elections_per_day, 1, 1_000_000),
+    knob!(inquiries, 0, MOST_INQUIRIES),
+    knob!(startup_silence_us, 0, MINUTE),
+    knob!(linger_us, 0, 1_000_000),
+    knob!(linger_enough_entries, 0, 4_096),
+    knob!(linger_waited_us, 0, MINUTE),
+    knob!(linger_pause_us, 0, 1_000_000),
+    knob!(linger_burst_entries, 0, 4_096),
+    knob!(batch_most_entries, 1, 4_096),
+    knob!(batch_most_bytes, 1_000, 64_000),
+    knob!(pipeline_window, 1, 256),
+    knob!(quorum_spares, 0, 20),
+    knob!(chain_length, 0, 10),
+    knob!(chain_most_entries, 0, 4_096),
+    knob!(silence_is_loss_above_per_mille, 0, 1_000),
+    knob!(lag_most_entries, 1, 1_000_000),
+    knob!(hold_time_us, 10_000, MINUTE),
+    knob!(answer_window, 1, 1_000_000),
+    knob!(answer_interval_us, 100, 1_000_000),
+    knob!(waiting_most_requests, 1, 1_000_000),
 ];
 
-/// The least and the most that the knob `key` can be, if it is a number that has limits.
+/// The knobs whose range other knobs narrow ([`Tuning::check`]).
+const DEPENDENT: &[Range] = &[
+    knob!(election_timeout_min_us, 2_000, MINUTE),
+    knob!(election_timeout_max_us, 3_000, 2 * MINUTE),
+    knob!(election_timeout_under_load_us, 0, MINUTE),
+    knob!(promise_us, 0, MINUTE),
+    knob!(promise_under_load_us, 0, MINUTE),
+    knob!(lease_margin_us, 0, MINUTE),
+    knob!(resend_timeout_us, SHORTEST_RESEND.0, 10_000_000),
+    knob!(probe_interval_us, 0, MINUTE),
+];
+
+/// The range of the knob `key`, if it is a number with limits.
 pub fn limits_of(key: &str) -> Option<(u64, u64)> {
-    LIMITS.iter().find(|(name, ..)| *name == key).map(|(_, least, most)| (*least, *most))
+    let range = INDEPENDENT.iter().chain(DEPENDENT).find(|range| range.key == key)?;
+    Some((range.least, range.most))
+}
+
+/// The values of the knob `key`, if it is a choice between words.
+pub fn choices_of(key: &str) -> Option<&'static [&'static str]> {
+    Some(match key {
+        "control" => tuning::Control::VARIANTS,
+        "fan_out" => tuning::FanOut::VARIANTS,
+        "heartbeat_answers" => tuning::HeartbeatAnswers::VARIANTS,
+        "heartbeat_to" => tuning::HeartbeatTo::VARIANTS,
+        "reads" => tuning::Reads::VARIANTS,
+        "resend_from" => tuning::ResendFrom::VARIANTS,
+        _ => return None,
+    })
 }
 
 impl Tuning {
@@ -60,16 +93,12 @@ impl Tuning {
                 Err(Violation { key, rule: format!("must be {low} to {high}, is {value}") })
             }
         };
-        // A knob without a row would be refused, and no profile could be read.
         let limits = |key| limits_of(key).unwrap_or_default();
-        let limited = |key, value| within(key, value, limits(key).0, limits(key).1);
         self.check_limits()?;
-        limited("heartbeat_interval_us", self.heartbeat_interval_us)?;
-        limited("message_price_us", self.message_price_us)?;
-        limited("detection_target_us", self.detection_target_us)?;
-        limited("wrong_elections_per_day", self.wrong_elections_per_day)?;
-        limited("inquiries", self.inquiries)?;
-        // Whoever asks its leader first may lose a heartbeat without any election.
+        for range in INDEPENDENT {
+            within(range.key, (range.get)(self), range.least, range.most)?;
+        }
+        // With inquiries, a lost heartbeat causes no election.
         let least = if self.inquiries > 0 {
             self.heartbeat_interval_us + self.resend_timeout_us * 2
         } else {
@@ -79,35 +108,17 @@ impl Tuning {
         within(key, self.election_timeout_min_us, least, limits(key).1)?;
         let (key, least) = ("election_timeout_max_us", self.election_timeout_min_us + 1_000);
         within(key, self.election_timeout_max_us, least, limits(key).1)?;
-        limited("startup_silence_us", self.startup_silence_us)?;
-        limited("batch_most_entries", self.batch_most_entries)?;
-        limited("batch_most_bytes", self.batch_most_bytes)?;
-        limited("pipeline_window", self.pipeline_window)?;
         let least = SHORTEST_RESEND.0;
         within("resend_timeout_us", self.resend_timeout_us, least, self.heartbeat_interval_us)?;
         if self.probe_interval_us != 0 {
             let (key, least) = ("probe_interval_us", self.heartbeat_interval_us);
             within(key, self.probe_interval_us, least, limits(key).1)?;
         }
-        limited("linger_enough_entries", self.linger_enough_entries)?;
-        limited("linger_waited_us", self.linger_waited_us)?;
-        limited("linger_pause_us", self.linger_pause_us)?;
-        limited("linger_burst_entries", self.linger_burst_entries)?;
-        limited("quorum_spares", self.quorum_spares)?;
-        limited("chain_length", self.chain_length)?;
-        limited("chain_most_entries", self.chain_most_entries)?;
-        limited("silence_is_loss_above_per_mille", self.silence_is_loss_above_per_mille)?;
-        limited("lag_most_entries", self.lag_most_entries)?;
-        limited("hold_time_us", self.hold_time_us)?;
-        limited("answer_window", self.answer_window)?;
-        limited("answer_interval_us", self.answer_interval_us)?;
-        limited("waiting_most_requests", self.waiting_most_requests)?;
-        limited("linger_us", self.linger_us)?;
         self.check_promises()?;
         self.check_inquiries()
     }
 
-    /// What a controller is to keep to: a least that is above the most can be kept by nobody.
+    /// The controller's minimum must not exceed its maximum.
     fn check_limits(&self) -> Result<(), Violation> {
         let limits = [
             (
@@ -130,7 +141,7 @@ impl Tuning {
         Ok(())
     }
 
-    /// What rests on followers that ask their leader before they stand (rules R28 to R30).
+    /// Checks the features that need inquiries (rules R28 to R30).
     fn check_inquiries(&self) -> Result<(), Violation> {
         let fail = |key, rule: String| Err(Violation { key, rule });
         let asks = self.inquiries > 0 && self.pre_vote && self.check_quorum;

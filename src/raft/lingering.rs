@@ -8,14 +8,14 @@ use super::types::Micros;
 pub struct LingerRule {
     /// How long the first entry waits at most. 0: only until the socket is drained.
     pub linger_us: u64,
-    /// So many entries go at once. 0: no limit.
+    /// A batch with this many entries is sent at once. 0: no limit.
     pub enough: u64,
-    /// How long the entries wait in sum at most. 0: no limit.
+    /// The longest total wait of all entries. 0: no limit.
     pub waited_us: u64,
     /// How long the newest entry waits for the next one at most. 0: no limit.
     pub pause_us: u64,
-    /// With this entry of a burst a batch goes at once, since no more are expected. A burst has
-    /// ended when nothing has come for `linger_us`. 0: no limit.
+    /// The expected size of a burst. Its last entry sends the batch at once. A pause of `linger_us`
+    /// ends a burst. 0: no limit.
     pub burst_entries: u64,
 }
 
@@ -31,7 +31,7 @@ impl Tuning {
         }
     }
 
-    /// Lets batches go by `rule`.
+    /// Sets the linger knobs from `rule`.
     pub const fn set_linger_rule(&mut self, rule: LingerRule) {
         let LingerRule { linger_us, enough, waited_us, pause_us, burst_entries } = rule;
         self.linger_us = linger_us;
@@ -60,8 +60,8 @@ pub struct Lingering {
 impl Lingering {
     /// Notes that an entry came. Returns when the batch goes, if no more come.
     ///
-    /// The limit on what the entries wait in sum is the rule of dynamic acknowledgement (Dooly,
-    /// Goldman, Scott 1998): a batch goes when waiting has cost as much as sending it does.
+    /// The limit on the total wait comes from dynamic TCP acknowledgement (Dooly, Goldman, Scott
+    /// 1998): send a batch when waiting has cost as much as sending.
     pub fn add(&mut self, rule: LingerRule, now: Micros) -> Micros {
         if self.count == 0 {
             self.first_at = now;

@@ -10,34 +10,33 @@ use super::types::{Entry, Index, Term};
 /// commas, and a word for the empty command.
 pub const ENTRY_FRAMING_BYTES: usize = 28;
 
-/// Most entries of a row of empty ones that an encoding tells by their number, which then is no
-/// longer than the word for one (see [`ENTRY_FRAMING_BYTES`]). An append that carries what was
-/// cleaned has no more.
+/// The longest run of empty entries that an encoding may write as a count. The count then fits into
+/// [`ENTRY_FRAMING_BYTES`]. An append with cleaned entries has at most this many.
 pub const MOST_IN_ROW: usize = 9_999;
 
-/// The log: entries from index 1 on. Its front can be cleaned (rule R37): then a row of empty
-/// entries there takes the room of one.
+/// The log, with entries from index 1 on. Cleaning (rule R37) empties obsolete entries at its
+/// front. A run of empty entries of one term is then stored as one *row*.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Log {
     entries: Vec<Entry>,
     /// Encoded bytes of all entries up to this one, for each entry; for cuts by size (rule R19).
     bytes_through: Vec<u64>,
-    /// Of the entries that were cleaned, which stand first: the last index for which each stands.
+    /// The last index of each cleaned row. These rows come first in `entries`.
     cleaned: Vec<Index>,
-    /// The entries that say who belongs to the cluster, but for those that were cleaned.
+    /// The configuration entries that were not cleaned away.
     configurations: Vec<(Index, Configuration)>,
 }
 
 impl Log {
-    /// Makes room for so many rows at once.
+    /// Reserves memory for `rows` rows.
     pub fn make_room(&mut self, rows: usize) {
         self.entries.reserve(rows);
         self.bytes_through.reserve(rows);
         self.cleaned.reserve(rows);
     }
 
-    /// Adds a row to a log of which only rows are left: `entry` stands for all indices up to
-    /// `through` that no row before it stands for.
+    /// Adds a row to a fully cleaned log. `entry` fills all indices after the previous row, up to
+    /// `through`.
     pub fn push_row(&mut self, through: Index, entry: Entry) {
         self.note(through, &entry);
         self.add(entry);
@@ -73,7 +72,7 @@ impl Log {
         Position { term: self.term_at(index).unwrap_or(0), index }
     }
 
-    /// Where what stands for `index`, from 1 on, is or would be.
+    /// The position in `entries` of `index`, which must be at least 1.
     fn place(&self, index: Index) -> usize {
         match index.checked_sub(self.cleaned_through() + 1) {
             Some(further) => self.cleaned.len() + further as usize,
@@ -107,18 +106,18 @@ impl Log {
         self.through(last) - self.through(first - 1) + self.begun_row(first)
     }
 
-    /// The bytes of all up to `index`. A row that was cleaned counts from its first index on.
+    /// The encoded bytes of all entries up to `index`. A cleaned row counts at its first index.
     fn through(&self, index: Index) -> u64 {
         if index == 0 { 0 } else { self.bytes_through[self.place(index)] }
     }
 
-    /// What is to be added for a row that may have begun before `first`.
+    /// The extra bytes for a row that may start before `first`.
     fn begun_row(&self, first: Index) -> u64 {
         if first <= self.cleaned_through() { ENTRY_FRAMING_BYTES as u64 } else { 0 }
     }
 
-    /// The last index up to `last` at which `holds` is true, if that is so for all before it; 0: at
-    /// none.
+    /// The last index up to `last` for which `holds` is true, or 0. `holds` must be true for a
+    /// prefix of the indices.
     fn last_where(&self, last: Index, holds: impl Fn(Index) -> bool) -> Index {
         let (mut low, mut high) = (0, last);
         while low < high {
@@ -140,11 +139,11 @@ impl Log {
         self.last_where(last, |index| self.through(index) <= limit).max(first)
     }
 
-    /// The first of the entries up to `last` that are at most so many, and that fit in
-    /// `most_bytes`; `last` at least.
+    /// The first index of the longest range that ends at `last` and respects both limits. The range
+    /// contains at least `last`.
     pub fn back_from(&self, last: Index, most_entries: u64, most_bytes: u64) -> Index {
         let least = self.through(last).saturating_sub(most_bytes);
-        // What lies before the first entry has so many bytes at least.
+        // The entries before the range must take at least `least` bytes.
         let fits = self.last_where(last, |index| self.through(index) < least);
         let before = if least == 0 { 0 } else { fits + 1 };
         (before + 1).max((last + 1).saturating_sub(most_entries)).min(last)
@@ -156,16 +155,20 @@ impl Log {
         self.add(entry);
     }
 
-    /// Notes what the entry at `index` says of the members.
+    /// Remembers the entry at `index` if it is a configuration.
     fn note(&mut self, index: Index, entry: &Entry) {
-        let said = Configuration::decode(&entry.command);
-        self.configurations.extend(said.map(|said| (index, said)));
+        let found = Configuration::decode(&entry.command);
+        self.configurations.extend(found.map(|found| (index, found)));
     }
 
-    /// Who belongs to the cluster by what the entries up to `last` say, and the index of the entry
-    /// that says it; `None`: all that it was begun with.
+    /// The latest configuration up to `last`, with its index. `None`: the initial members apply.
     pub fn configuration(&self, last: Index) -> Option<&(Index, Configuration)> {
         self.configurations.iter().rfind(|(index, _)| *index <= last)
+    }
+
+    /// The latest configuration, committed or not. `None`: the initial members apply.
+    pub fn members(&self) -> Option<&Configuration> {
+        self.configurations.last().map(|(_, members)| members)
     }
 
     fn add(&mut self, entry: Entry) {
@@ -175,8 +178,8 @@ impl Log {
         self.entries.push(entry);
     }
 
-    /// Drops the entries from `first` on; only at a conflict of terms (rule R12), so none that was
-    /// cleaned.
+    /// Drops the entries from `first` on. This happens only at a conflict of terms (rule R12), so
+    /// it never drops a cleaned entry.
     pub fn truncate_from(&mut self, first: Index) {
         let left = self.place(first.max(self.cleaned_through() + 1));
         self.entries.truncate(left);
@@ -184,13 +187,13 @@ impl Log {
         self.configurations.retain(|(index, _)| *index < first);
     }
 
-    /// Empties the entries up to `through` that are not `needed` any more. All of them must have
-    /// taken effect (rule R37).
+    /// Empties the entries up to `through` that are no longer `needed`. All of them must have been
+    /// applied (rule R37).
     pub fn clean(&mut self, through: Index, needed: impl Fn(&Entry) -> bool) {
         if through <= self.cleaned_through() || through > self.last_index() {
             return;
         }
-        // Who belongs to the cluster must be known for ever.
+        // The current configuration is always kept.
         let in_force = self.configuration(through).map_or(0, |(index, _)| *index);
         self.configurations.retain(|(index, _)| *index >= in_force);
         let rest = self.entries.split_off(self.place(through) + 1);
@@ -214,12 +217,12 @@ impl Log {
         rest.into_iter().for_each(|entry| self.add(entry));
     }
 
-    /// What is left of the entries that were cleaned, each with the last index for which it stands.
+    /// The cleaned rows, each with its last index.
     pub fn cleaned(&self) -> impl ExactSizeIterator<Item = (Index, &Entry)> {
         self.cleaned.iter().copied().zip(&self.entries)
     }
 
-    /// What there is up to `last`, each with the last index for which it stands.
+    /// The rows and entries up to `last`, each with its last index.
     pub fn rows(&self, last: Index) -> impl Iterator<Item = (Index, &Entry)> {
         let further = self.cleaned_through() + 1..=self.last_index();
         let ends = self.cleaned.iter().copied().chain(further);
@@ -245,7 +248,7 @@ impl Log {
         (agrees || hint.last == 0).then_some(index)
     }
 
-    /// All entries; of those that were cleaned what is left.
+    /// All entries. Each cleaned row appears once.
     pub fn entries(&self) -> &[Entry] {
         &self.entries
     }

@@ -1,11 +1,11 @@
-//! Marks at the rare branches of the core. A replica remembers which of them it has ever taken, in
-//! one word of bits. A fault campaign counts in how many of its runs each was taken: what never
-//! happens in it, it cannot have tested. What an event tells is not marked here: the campaign reads
-//! it from the records (`campaign::coverage`).
+//! Coverage marks for the rare branches of the core. They never affect a decision.
+//!
+//! A fault campaign counts the runs that reach each mark, which shows what it has tested. Branches
+//! that emit an event need no mark in the code, because the campaign reads them from the records.
 
 use strum::{EnumCount, EnumString, IntoStaticStr, VariantArray};
 
-/// A rare branch of the core, or something rare that comes of several.
+/// A rare branch of the core, or a rare combination of branches.
 #[derive(
     Clone,
     Copy,
@@ -23,19 +23,19 @@ use strum::{EnumCount, EnumString, IntoStaticStr, VariantArray};
 #[repr(u8)]
 pub enum Mark {
     // Elections.
-    /// The own promise put off a candidacy (rule R7).
+    /// A member's own promise postponed its election (rule R7).
     CandidacyPutOffByPromise,
     /// A candidacy dropped the long election timeout that its leader had stated (rule R29).
     StatedTimeoutDropped,
-    /// A new term ended the wait of a member that had been told not to watch its leader (rule R30).
+    /// A new term shortened the long timeout of a follower that was not a watcher (rule R30).
     StatedWaitEnded,
     /// A candidacy began without pre-votes.
     CampaignWithoutPreVote,
-    /// Those who had not answered a candidate were asked again.
+    /// A candidate repeated its requests.
     CampaignAskedAgain,
     /// A candidate was not answered often enough, and waits for the next election timeout.
     CampaignGaveUpAsking,
-    /// A repeated candidacy asked nobody again, since nobody had answered but who did before.
+    /// A repeated election did not retry, because no new member had replied.
     RepeatedCandidacyEnded,
     /// A yes came after the last request, and the others were asked again.
     AskedAgainAfterLateYes,
@@ -45,13 +45,13 @@ pub enum Mark {
     PreVoteRefusedByTerm,
     /// A pre-vote was refused because the own log is longer (§5.4.1).
     PreVoteRefusedByLog,
-    /// Of two that asked at once, this one stands first (rule R25).
+    /// This pre-candidate had priority over a simultaneous one (rule R25).
     PreVoteRefusedByTurn,
     /// A pre-candidate said yes to another and let it try first (rule R25).
     PreCandidateYielded,
-    /// A member with the longer log stood at once (rule R18).
+    /// A member with a longer log started an election at once (rule R18).
     StoodAtOnce,
-    /// A member with the longer log stood when its turn had come (rule R25).
+    /// A member with a longer log started an election in its turn (rule R25).
     StoodInTurn,
     /// A vote was refused because of a promise, before any term was looked at (rule R7).
     VoteRefusedByPromise,
@@ -65,11 +65,11 @@ pub enum Mark {
     VoteOfLowerTerm,
     /// The same vote was asked for and given again (rule R21).
     VoteRepeated,
-    /// A no ended the hurry of a pre-candidate: it waits for a leader or another candidate.
+    /// A refusal stopped the retries of a pre-candidate.
     PreCandidateWaited,
     /// An answer to a candidacy that is over was dropped.
     AnswerToOldCampaign,
-    /// A vote told of a higher commit index than the candidate had heard of (rule R3).
+    /// A vote carried a higher commit index than the candidate knew (rule R3).
     VoteHintUsed,
     /// After a refused vote the others were asked at once.
     OthersAskedForVotes,
@@ -83,13 +83,13 @@ pub enum Mark {
     DeposedByTerm,
     /// A leader stepped down because no quorum answered (check-quorum).
     DeposedByQuorum,
-    /// A leader gave its office to another (rule R38).
+    /// A leader transferred leadership (rule R38).
     OfficeHandedOver,
-    /// A leader began to take in a member that had lost its disk (rule R39).
+    /// A member with a new disk became the learner (rule R39).
     LearnerBegun,
-    /// A member that had lost its disk holds the log, and counts again (rule R40).
+    /// A learner was promoted to a voter (rule R40).
     LearnerTakenIn,
-    /// A member was let go (rule R41).
+    /// A member was removed (rule R41).
     MemberLetGo,
     /// A replica was deposed a second time.
     DeposedTwice,
@@ -108,11 +108,11 @@ pub enum Mark {
     LeaderKept,
     /// A leader left its inquiries unanswered and was given up.
     LeaderGivenUp,
-    /// A leader that was asked for its life or for a pre-vote showed that it leads.
+    /// A leader answered an inquiry or a pre-vote with an append.
     LifeShown,
     /// A member that had long been silent was sent what it lacks when it asked (rule R28).
     BacklogSentWithLife,
-    /// The one that was asked leads no more and said so.
+    /// The presumed leader replied that it had stepped down.
     LeaderDenied,
     /// A pre-vote was answered only after the own leader had been asked.
     PreVoteAnsweredLate,
@@ -124,7 +124,7 @@ pub enum Mark {
     PreVoteRefusedForLeader,
     /// The leader was given up, and the answers waited for the end of the promise (rule R7).
     PreVoteHeldByPromise,
-    /// None of those who waited could win, so this member stood itself (rule R18).
+    /// No waiting pre-candidate could win, so this member started an election (rule R18).
     StoodForOthers,
     /// A client waited, and the leader was asked because of it.
     LeaderAskedForClient,
@@ -172,19 +172,19 @@ pub enum Mark {
     HintShowedNone,
     /// A refusal that is no news was ignored (rule R13).
     OldRefusalIgnored,
-    /// An answer came in time no more: resent.
+    /// A reply was overdue, so the leader resent.
     AnswerOverdue,
     /// An append that went along a chain was not answered in time (rule R16).
     RelayOverdue,
     /// A follower was silent to a direct message (rule R16).
     FollowerSuspected,
-    /// A new leader took the one that it had given up for dead (rule R16).
+    /// A new leader suspected its silent predecessor (rule R16).
     SuspectedFromTheBeginning,
     /// A suspect answered.
     SuspectTrusted,
     /// A suspect answered, so the other suspects were asked, too (rule R16).
     OtherSuspectsAsked,
-    /// A silent member is asked no more until the next heartbeat: nothing waits for it.
+    /// A silent follower was left alone until the next heartbeat, because nothing needed it.
     SilenceAccepted,
     /// One more follower was brought in for a silent one.
     SubstituteSent,
@@ -196,7 +196,7 @@ pub enum Mark {
     SuspectsAskedInTurn,
     /// A member was suspected sooner because another one had just been (rule R16).
     SuspicionsCameTogether,
-    /// Silence was taken for loss, not for death.
+    /// A timeout was treated as loss, not as a crash.
     SilenceTakenForLoss,
     /// A chain fell apart into direct sends because much is lost (rule R16).
     ChainFellApart,
@@ -242,7 +242,7 @@ pub enum Mark {
     /// No quorum could be had for the reads' round: everyone was asked.
     RoundWithoutQuorum,
     // Disks.
-    /// A member was told that its disk is not the latest that it had (rule R43).
+    /// A member objected to an outdated disk (rule R43).
     OldDiskObjectedTo,
     // Knobs.
     /// Knobs were replaced.

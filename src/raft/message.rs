@@ -1,5 +1,4 @@
-//! What replicas say to each other: the glossary of the protocol. There is one variant for each
-//! kind. Each field says what it is for and what an empty value means.
+//! The messages between replicas, and the causes for which they are sent.
 
 use std::fmt;
 use std::sync::Arc;
@@ -7,10 +6,11 @@ use std::sync::Arc;
 use serde::{Serialize, Serializer};
 use strum::{EnumString, IntoStaticStr, VariantArray};
 
+pub use super::question::Question;
 pub use super::route::{MOST_HOPS, Route};
-use super::types::{Entry, Index, MOST_MEMBERS, Member, MemberSet, Micros, Round, Term};
+use super::types::{Entry, Index, Member, MemberSet, Micros, Round, Term};
 
-/// Why a message was sent that is no answer and no relay. One variant for each reason in the code.
+/// The reason for a message. Replies and relays inherit the cause of the original message.
 #[derive(
     Clone,
     Copy,
@@ -35,9 +35,9 @@ pub enum Cause {
     Resend = 1,
     /// Entries for a receiver known to be behind.
     CatchUp = 2,
-    /// A question where a receiver's log agrees, or whether the receiver lives.
+    /// An empty append that checks whether the receiver is alive and where its log matches.
     Probe = 3,
-    /// An append that says nothing but "I lead".
+    /// An empty append that only shows that the leader is alive.
     Heartbeat = 4,
     /// A proof of leadership for reads (ReadIndex, §6.4 of the dissertation).
     Confirm = 5,
@@ -45,10 +45,9 @@ pub enum Cause {
     Commit = 6,
     /// An election's first requests.
     Campaign = 7,
-    /// The same election's requests again, to all who have not answered.
+    /// An election's requests, repeated to the members that have not replied.
     Retry = 8,
-    /// A follower's question to its silent leader whether it lives, and the leader's append in
-    /// answer (rule R28).
+    /// A follower's check that its silent leader is alive, and the leader's reply (rule R28).
     Inquiry = 9,
 }
 
@@ -142,7 +141,7 @@ impl Why {
         }
     }
 
-    /// The same for people: `yes to replicate`.
+    /// The text for reports: `yes to replicate`.
     pub fn words(self) -> String {
         let form = ["", "relay of ", "yes to ", "no to "][self.form() as usize];
         format!("{form}{}", self.cause().name().replace('_', " "))
@@ -206,7 +205,7 @@ impl Kind {
 /// (§5.3, Log Matching).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Position {
-    /// Term of the entry; 0 for index 0. It stands first, so that positions compare as logs do
+    /// Term of the entry; 0 for index 0. It comes first, so that positions compare as logs do
     /// (§5.4.1).
     pub term: Term,
     /// Index of the entry, from 1.
@@ -231,24 +230,24 @@ pub struct Append {
     pub commit: Index,
     /// Entries from `previous.index + 1` on. Empty: a heartbeat, a confirmation or a probe.
     pub entries: Arc<[Entry]>,
-    /// For how long a member that accepts this neither votes nor stands (rule R8), in
-    /// microseconds. Zero: no promise.
+    /// How long a member that accepts this append must not vote or start an election (rule R8).
+    /// Zero: no promise.
     pub promise: Micros,
-    /// The shortest silence of the leader after which the receiver may take it for dead (rule R29),
-    /// in microseconds. Zero: as the receiver's own tuning says.
+    /// The minimum election timeout that the receiver should use (rule R29). Zero: its own.
     pub election_timeout: Micros,
-    /// How often the receiver is to ask the leader before it gives it up, at least (rule R29).
-    /// Zero: as often as the receiver's own tuning says.
+    /// The minimum number of inquiries before the receiver gives up on the leader (rule R29). Zero:
+    /// the receiver's own setting.
     pub inquiries: u64,
-    /// How many of a million messages are lost, as the leader measures it, if so many are that
-    /// silence means loss; else 0 (rule R29).
+    /// The loss that the leader measures, in parts per million. It is 0 unless the network counts
+    /// as lossy (rule R29).
     pub loss_ppm: u64,
-    /// The longest round trip between the leader and a follower that it counts on, in microseconds,
-    /// if a resend timeout may be shorter; else zero (rule R29).
+    /// The longest round trip from the leader to a healthy follower. It is zero if every resend
+    /// timeout covers it (rule R29).
     pub round_trip: Micros,
-    /// Which of the receiver's questions this answers (rule R28), from 1; 0: none.
+    /// The number of the inquiry that this append answers (rule R28), from 1; 0: none.
     pub question: u64,
-    /// Whether the last hop answers. Refusals are always answered (rule R15).
+    /// Whether the last hop replies. A refusal is always sent (rule R15). In a leader's last append
+    /// this flag has another meaning: read it with [`Append::transfer`].
     pub wants_answer: bool,
     /// The receiver and the hops after it; empty in a datagram to everyone.
     pub route: Route,
@@ -256,7 +255,26 @@ pub struct Append {
     pub accepted: MemberSet,
 }
 
+/// What a leader's last append asks of its receiver (rule R38).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Transfer {
+    /// Release the promise to this leader.
+    Release,
+    /// Release the promise, and start an election at once.
+    StartElection,
+}
+
 impl Append {
+    /// The request in a leadership transfer; `None` for any other append. The released format
+    /// encodes a transfer as the cause `campaign`, and marks the successor with `wants_answer`.
+    pub const fn transfer(&self) -> Option<Transfer> {
+        match (self.cause, self.wants_answer) {
+            (Cause::Campaign, true) => Some(Transfer::StartElection),
+            (Cause::Campaign, false) => Some(Transfer::Release),
+            _ => None,
+        }
+    }
+
     /// Index of its last entry; without entries, that of `previous`.
     pub fn through(&self) -> Index {
         self.previous.index + self.entries.len() as Index
@@ -275,7 +293,7 @@ pub struct Hint {
     pub last: Index,
 }
 
-/// The refusal of an append. The default says nothing of any log.
+/// The refusal of an append. The default carries no information about the log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Refusal {
     /// `previous.index` of the append refused.
@@ -284,8 +302,7 @@ pub struct Refusal {
     pub hint: Hint,
 }
 
-/// An acknowledgement that a hop gave to an earlier round, or would have, and gives again (rule
-/// R32).
+/// A hop's acknowledgement of an earlier round, repeated because it may have been lost (rule R32).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Repeated {
     /// The earlier round.
@@ -308,8 +325,8 @@ pub struct AppendReply {
     /// Last index of the append answered: `previous` + entries, never the answerer's own last
     /// index.
     pub through: Index,
-    /// Members that accepted it. Empty, without a refusal: the answerer holds it, and does not
-    /// count yet (rule R39).
+    /// Members that accepted it. If this is empty and there is no refusal, the sender has the
+    /// entries but is still a learner (rule R39).
     pub members: MemberSet,
     /// Set if the answerer refused; `members` are then the hops before it.
     pub refusal: Option<Refusal>,
@@ -321,44 +338,31 @@ pub struct AppendReply {
 /// PreVote asks: would you vote for me? It raises no term (rule R7).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct PreVote {
-    /// The term that the sender would stand in: its own plus one.
+    /// The term of the sender's election: its own term plus one.
     pub term: Term,
     /// The end of the sender's log (§5.4.1).
     pub last: Position,
     /// [`Cause::Campaign`], [`Cause::Retry`] or, from a follower to its silent leader,
     /// [`Cause::Inquiry`].
     pub cause: Cause,
-    /// Which question of an inquiry this is, from 1; 0 if it is none. The answer repeats it, so it
-    /// is known how long that took (rule R28).
+    /// The encoded [`Question`]. The leader's reply repeats it (rule R28).
     pub question: u64,
 }
 
 impl PreVote {
-    /// The first of the questions of a member that has lost its disk: to be taken in anew (rule
-    /// R39). The life in which it got another one is added.
-    pub(super) const TAKE_ME_IN: u64 = 1 << 32;
-    /// The first of the questions that ask for a member to be let go, one for each rank.
-    const TAKE_OUT: u64 = 1 << 33;
-
-    /// The question of a member whose disk was new in its life `joined_in`: to be taken in.
-    pub(super) const fn to_take_in(joined_in: u32) -> u64 {
-        PreVote::TAKE_ME_IN + joined_in as u64
+    /// What the sender asks for; `None` if this version does not know it.
+    pub fn asks(&self) -> Option<Question> {
+        Question::decode(self.question)
     }
 
-    /// The life of the sender in which its disk was new, if it asks to be taken in.
+    /// If the sender asks to join: the life in which it got its new disk.
     pub fn takes_in(&self) -> Option<u32> {
-        u32::try_from(self.question.checked_sub(PreVote::TAKE_ME_IN)?).ok()
+        if let Question::Join(life) = self.asks()? { Some(life) } else { None }
     }
 
-    /// The question whether `member` can be let go (rule R41).
-    pub(super) const fn to_take_out(member: Member) -> u64 {
-        PreVote::TAKE_OUT + member.0 as u64
-    }
-
-    /// The member that is to be let go, if that is what is asked.
+    /// If the sender asks to remove a member: that member.
     pub fn takes_out(&self) -> Option<Member> {
-        let rank = self.question.checked_sub(PreVote::TAKE_OUT)?;
-        u8::try_from(rank).ok().filter(|rank| usize::from(*rank) < MOST_MEMBERS).map(Member)
+        if let Question::Remove(member) = self.asks()? { Some(member) } else { None }
     }
 }
 
@@ -367,8 +371,8 @@ impl PreVote {
 pub struct PreVoteReply {
     /// The answerer's own term.
     pub term: Term,
-    /// The term asked for. In the answer to a member that has begun with an old disk: what the
-    /// answerer knows of it (rule R43).
+    /// The term of the request. A reply to a member with an outdated disk encodes the objection
+    /// here instead (rule R43).
     pub campaign_term: Term,
     /// Whether the answerer would vote for the sender in that term.
     pub granted: bool,

@@ -1,5 +1,5 @@
-//! What no correct member ever sends. In Raft's fault model nobody lies, but a stray or broken
-//! datagram must not stop a replica, or raise its term to a value it never leaves.
+//! Rejects messages that no correct member sends. Raft assumes honest members, but a stray or
+//! corrupt datagram must not stop a replica or give it a huge term.
 
 use super::configuration::Configuration;
 use super::core::Core;
@@ -60,10 +60,10 @@ fn is_plausible_append(core: &Core, from: Member, append: &Append, reachable: In
     let terms = append.entries.iter().map(|entry| entry.term);
     let rising = std::iter::once(previous.term).chain(terms).is_sorted();
     let led = append.entries.first().is_none_or(|entry| entry.term > 0);
-    // A member that this one does not know has no place in its cluster: it has to be started anew,
-    // with that member's ID (rule R41).
+    // A configuration must not name an unknown member. This replica must first be restarted with
+    // that member's ID (rule R41).
     let knows = |entry: &Entry| {
-        Configuration::decode(&entry.command).is_none_or(|said| said.ranks() <= core.count)
+        Configuration::decode(&entry.command).is_none_or(|found| found.ranks() <= core.count)
     };
     let newest = append.entries.last().map_or(previous.term, |entry| entry.term);
     members

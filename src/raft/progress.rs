@@ -1,4 +1,4 @@
-//! What a leader knows of one follower. The state is small, and its methods say whether it changed.
+//! A leader's view of one follower, and of its own recent rounds.
 
 use super::estimate::Loss;
 use super::fingerprint::Incidental;
@@ -16,11 +16,11 @@ pub struct Awaiting {
     pub place: usize,
     /// When the wait began, or was started again.
     pub since: Micros,
-    /// How many timeouts in a row. Only an answer to the latest resend, or to a later round, ends
-    /// the count. An answer to an earlier round says that the member lives, not that it answers in
-    /// time (rule R26, and Karn's rule for round trips).
+    /// Consecutive timeouts. Only a reply to the latest resend or a later round resets the count.
+    /// An older reply shows that the member is alive, but not that it is prompt (rule R26, Karn's
+    /// rule).
     pub attempts: u8,
-    /// How many of these were of chains.
+    /// How many of these timeouts were in a chain.
     pub chains: u8,
     /// The round of the latest resend; 0 before the first.
     pub resent: Round,
@@ -51,8 +51,8 @@ pub struct Progress {
     /// Newest round that the follower answered, yes or no. An answer to an older one says nothing
     /// new.
     pub heard_round: Round,
-    /// Answers to earlier rounds are those of a former life (rule R39), also where another member
-    /// gives them for a whole chain.
+    /// Replies to earlier rounds are from before the follower lost its disk (rule R39). They do not
+    /// count, even inside the acknowledgement of a chain.
     pub counts_from: Round,
     /// Newest round that the follower accepted.
     pub answered_round: Round,
@@ -69,12 +69,12 @@ pub struct Progress {
     pub suspect: bool,
     /// Whether it is unknown where the follower's log agrees. It gets no entries then.
     pub probing: bool,
-    /// Refusals of earlier rounds than this one are answered by what was sent in it.
+    /// Refusals of earlier rounds are ignored, because this round already responds to them.
     pub settled_round: Round,
-    /// The election timeout that this append stated, or the usual one if it stated none (rule R29).
-    /// A tuning that changes later does not change what the follower goes by. Zero: none was sent.
+    /// The election timeout that the follower uses since the last append (rule R29). Retuning the
+    /// leader does not change it. Zero: no append was sent.
     pub told_timeout: Micros,
-    /// The round that told it to watch, after others had told it not to; 0: there was none.
+    /// The round that made this follower a watcher again; 0: none.
     pub watch_round: Round,
     /// Commit index of the newest append that the follower should have got.
     pub told_commit: Index,
@@ -93,7 +93,7 @@ impl Progress {
         self.told_timeout = timeout;
     }
 
-    /// Whether the follower is known to have been told to watch, and not told otherwise since.
+    /// Whether the follower has confirmed that it is a watcher.
     pub fn knows_to_watch(&self) -> bool {
         self.told_timeout < NOT_WATCHING && self.answered_round >= self.watch_round
     }
@@ -108,7 +108,7 @@ impl Progress {
         self.answered && !self.suspect && !self.probing
     }
 
-    /// Whether the follower holds the entry at `index`, and was told that it is committed.
+    /// Whether the follower holds the entry at `index` and was sent its commit.
     pub fn knows(&self, index: Index) -> bool {
         self.is_healthy() && self.matched.min(self.told_commit) >= index
     }
@@ -127,8 +127,8 @@ impl Progress {
         self.matched = self.matched.max(through);
         let awaited = self.awaiting.is_some();
         self.settle(round.number, now);
-        // The newest append that was waited for is answered, and all earlier ones with it. Entries
-        // that it left out, because an append has a most number of bytes, are no longer under way.
+        // All appends are answered now. Entries that the size limit cut off are therefore not in
+        // flight.
         let all_settled = awaited && self.awaiting.is_none();
         self.next = if all_settled { 0 } else { self.next }.max(self.matched + 1);
         rose
@@ -146,8 +146,8 @@ impl Progress {
         }
     }
 
-    /// Notes an answer to `round`: the follower lives, and nothing earlier is waited for. A copy of
-    /// an old answer shows neither.
+    /// Notes a reply to `round`: the follower is alive, and earlier rounds need no reply. A
+    /// duplicate of an old reply is ignored.
     fn settle(&mut self, round: Round, now: Micros) {
         if round <= self.heard_round {
             return;
@@ -221,14 +221,9 @@ pub struct Rounds {
 const ROUNDS_KEPT: usize = 1024;
 
 impl Rounds {
-    /// Begins a round at `at` that goes to `members`, over `hops` of them in a row. The promise
-    /// that it asks for serves as a lease for `lease`.
-    pub fn begin(
-        &mut self,
-        (at, lease): (Micros, Micros),
-        members: MemberSet,
-        hops: usize,
-    ) -> Round {
+    /// Starts a round to `members`, of which `hops` form a chain. Its promise gives a lease of
+    /// length `lease`.
+    pub fn begin(&mut self, at: Micros, lease: Micros, members: MemberSet, hops: usize) -> Round {
         let place = self.newest as usize % ROUNDS_KEPT;
         self.newest += 1;
         let round = SentRound { number: self.newest, at, lease, members, hops };
@@ -263,7 +258,7 @@ mod tests {
         assert!(!knows(&mut progress, 2, NOT_WATCHING, 2));
         assert!(!knows(&mut progress, 3, short, 2));
         assert!(!knows(&mut progress, 4, short, 2));
-        assert!(knows(&mut progress, 5, short, 3), "3 was the first that said so");
+        assert!(knows(&mut progress, 5, short, 3), "3 was the first that found so");
     }
 
     /// A follower that holds all up to `matched`, and owes an answer to round 7 from entry 1 on.

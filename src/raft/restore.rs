@@ -1,12 +1,13 @@
-//! A member that stores what it must before it tells others of it, so that it may die and come back
-//! (rules R34 to R36). One that was made by [`Raft::new`] stores nothing: its life is its ID's
-//! (R20).
+//! Durable members, which sync their state before they reply and can therefore restart (rules R34
+//! to R36). A member made by [`Raft::new`] must never restart under its ID (R20).
+
+use std::sync::Arc;
 
 use super::core::Context;
 use super::event::Output;
 use super::life::{Life, Lives, Objection};
 use super::mark::Mark;
-use super::message::{Cause, Message, PreVote, PreVoteReply};
+use super::message::{Cause, Message, PreVoteReply};
 use super::role::Role;
 use super::step::Raft;
 use super::storing::{Stored, Storing, Unstored};
@@ -14,12 +15,12 @@ use super::tuning::Tuning;
 use super::types::{Entry, Index, Member, Micros};
 
 impl Raft {
-    /// A member that has found what it had `stored`; nothing, if it begins with an empty disk. It
-    /// tells nobody of what is not stored: its caller stores what [`Raft::take_unstored`] gives,
-    /// and sends nothing but appends of its own until [`Raft::on_stored`].
+    /// Restores a member from `stored`, which is empty for a new disk. The caller must write what
+    /// [`Raft::take_unstored`] returns. Until it calls [`Raft::on_stored`], it may send only this
+    /// member's own appends.
     ///
-    /// It may have died right after it had given its longest promise, so it neither votes nor
-    /// stands until so much time has passed (rule R36).
+    /// The member may have crashed right after its longest promise. It waits that long before it
+    /// votes or starts an election (rule R36).
     pub fn restore(
         me: Member,
         count: usize,
@@ -31,22 +32,18 @@ impl Raft {
         let mut raft = Raft::new(me, count, tuning, seed, now);
         let core = &mut raft.core;
         let storing = Storing::of(&stored, stored.log.last_index());
-        let Stored { term, voted_for, longest_promise, commit, log, joined_in, .. } = stored;
-        let Stored { begun_with, life, lives, .. } = stored;
+        let Stored { term, voted_for, longest_promise, commit, log, joined_in, begun_with } =
+            stored;
         (core.term, core.voted_for, core.log) = (term, voted_for, log);
         core.commit = commit.min(core.log.last_index());
         core.heard_commit = core.commit;
         core.promise(now, longest_promise);
-        // Whoever comes back with others must not stand at the same moment as they.
+        // Members that restart together must not start elections at the same moment.
         let spread = core.election_at.since(core.silent_until);
         if term > 0 {
-            // The others are there already.
+            // The others are running already.
             core.silent_until = now;
         }
-        // Before it votes, the others can say that its disk is not the latest (rule R43).
-        let own = Life { number: life, mark: (seed % (1 << 30)) as u32 };
-        let votes_from = core.silent_until + core.tuning.election_timeout_min();
-        core.lives = Lives::begin(own, lives, core.peers(), (core.silent_until, votes_from));
         core.election_at = core.silent_until.max(core.promise_until) + spread;
         core.storing = Some(storing);
         core.joined_in = joined_in;
@@ -55,14 +52,14 @@ impl Raft {
         raft
     }
 
-    /// The first life of `member` that counts (rule R39); 0: each does. What comes from an earlier
-    /// one must not be given to this core.
+    /// The first valid life of `member` (rule R39); 0: all are valid. The caller must drop messages
+    /// from earlier lives.
     pub fn counts_since(&self, member: Member) -> u32 {
-        self.core.log.configuration(Index::MAX).map_or(0, |(_, said)| said.since(member))
+        self.core.log.members().map_or(0, |members| members.since(member))
     }
 
-    /// Whether all that this member could tell others is stored (rule R34). One that stores nothing
-    /// has nothing to wait for.
+    /// Whether all state that a reply could reveal is synced (rule R34). Always true without a
+    /// disk.
     pub fn is_stored(&self) -> bool {
         let (term, voted_for) = (self.core.term, self.core.voted_for);
         let last = self.needed_through();
@@ -70,8 +67,8 @@ impl Raft {
         !self.core.storing.as_ref().is_some_and(waits)
     }
 
-    /// Up to where the log is to be stored: what a leader has sent to nobody yet is stored when its
-    /// batch goes, so that a batch costs one sync.
+    /// The last index that must be synced. A leader syncs entries when it sends their batch, so
+    /// that a batch costs one sync.
     fn needed_through(&self) -> Index {
         match &self.role {
             Role::Leader(leader) => leader.batched_through,
@@ -79,8 +76,8 @@ impl Raft {
         }
     }
 
-    /// What is to be stored now; `None` if all is, or while something is being stored. The caller
-    /// calls [`Raft::on_stored`] when it would survive a crash, and not before.
+    /// The state to write now. `None` if there is none, or while a write is in progress. Call
+    /// [`Raft::on_stored`] after the sync, and not before.
     pub fn take_unstored(&mut self) -> Option<Unstored> {
         let last = self.needed_through();
         let core = &mut self.core;
@@ -91,8 +88,7 @@ impl Raft {
         }
         let (first, longest_promise) = storing.take(term, voted_for, last);
         let entries = core.log.range(first, last);
-        let (after, lives) = (first - 1, core.lives.known.clone());
-        Some(Unstored { term, voted_for, longest_promise, commit, after, entries, lives })
+        Some(Unstored { term, voted_for, longest_promise, commit, after: first - 1, entries })
     }
 
     /// Cleans the log up to `through`: entries that are not `needed` any more become empty (rule
@@ -104,8 +100,8 @@ impl Raft {
         core.log.cleaned_through()
     }
 
-    /// What was taken last is stored. Outputs are appended to `out`: from now on a leader's own
-    /// copy of these entries counts (rule R35).
+    /// Reports that the last write is synced. A leader's own copy of its entries counts from now on
+    /// (rule R35).
     pub fn on_stored(&mut self, now: Micros, out: &mut Vec<Output>) {
         let Raft { core, role } = self;
         let is_news = core.storing.as_mut().is_some_and(Storing::finish);
@@ -115,43 +111,55 @@ impl Raft {
             leader.on_own_copy(&mut Context { core, now, out });
         }
     }
-}
 
-impl Raft {
-    /// `member` has begun a life, and its log ends where `asked` says. Outputs are appended to
-    /// `out`: what this one knows and that log does not, if there is anything.
-    pub(super) fn hear_of_life(
+    /// Makes a restored member ask the others whether its disk is outdated, before it votes (rule
+    /// R43). Call this before the first step. `life` counts its starts, `seed` must differ between
+    /// them, and `known` is the last stored value of [`Raft::lives`].
+    pub fn check_disk(&mut self, life: u32, seed: u64, known: Arc<[Life]>) {
+        let core = &mut self.core;
+        let own = Life { number: life, mark: (seed % (1 << 30)) as u32 };
+        let votes_from = core.silent_until + core.tuning.election_timeout_min();
+        core.lives = Lives::begin(own, known, core.peers(), core.silent_until, votes_from);
+    }
+
+    /// The latest known life of each member, by rank. Store it with each [`Unstored`] (rule R43).
+    pub fn lives(&self) -> &Arc<[Life]> {
+        &self.core.lives.known
+    }
+
+    /// Checks the life and log position that a restarted `member` reports. Sends an objection if
+    /// this member knows a later state.
+    pub(super) fn check_disk_of(
         &mut self,
         now: Micros,
         member: Member,
-        asked: PreVote,
+        life: Life,
+        last: Index,
         out: &mut Vec<Output>,
     ) {
         let Raft { core, role } = self;
-        let is_peer = core.peers().contains(member);
-        let Some(life) = Life::of_question(asked.question).filter(|_| is_peer) else {
+        if !core.peers().contains(member) {
             return;
-        };
+        }
         let held = match role {
             Role::Leader(leader) => leader.progress[member.rank()].matched.min(core.commit),
             _ => 0,
         };
         let known = core.lives.of(member);
-        let since = core.log.configuration(Index::MAX).map_or(0, |(_, said)| said.since(member));
+        let since = core.log.members().map_or(0, |members| members.since(member));
         let objection = if life == known {
-            // It is asked again, or the question comes again.
+            // The request is a repeat or a duplicate.
             None
         } else if life.number <= known.number || life.number < since {
             Some(Objection::Lived { life: known.number.max(since), asked: life.mark })
         } else {
             core.lives.note(member, life);
-            // A cluster that begins has nothing yet that its members could forget. First lives are
-            // stored with its first entries.
+            // A new cluster has nothing to lose yet. First lives are synced with the first entries.
             let is_first = life.number == 1;
             core.storing.iter_mut().for_each(|storing| storing.has_news |= !is_first);
             None
         };
-        let objection = objection.or((asked.last.index < held).then_some(Objection::Held(held)));
+        let objection = objection.or((last < held).then_some(Objection::Held(held)));
         if let Some(objection) = objection {
             core.marks.add(Mark::OldDiskObjectedTo);
             let (term, leader) = (core.term, core.leader);
@@ -162,19 +170,18 @@ impl Raft {
         }
     }
 
-    /// Whether this member may neither vote nor stand at `now`.
+    /// Whether this member must not vote or start an election at `now`.
     pub(super) fn is_bound(&self, now: Micros) -> bool {
         self.core.is_promised(now) || !self.core.may_vote()
     }
 
-    /// Whether some others have not said yet whether the disk of this member is its latest.
+    /// Whether some member has not confirmed this member's disk yet.
     pub(super) fn asks_for_its_life(&self) -> bool {
         !self.core.lives.silent.is_empty()
     }
 
-    /// Who knows more of this member than it found on its disk, and the latest of its lives that
-    /// this one knows. Then its disk is an old copy, or has lost something, and the member must not
-    /// go on with it (rule R43).
+    /// The member that found this disk outdated, and the latest life that it knows. The disk is
+    /// then an old copy or damaged, and this member must stop (rule R43).
     pub fn outdated(&self) -> Option<(Member, u32)> {
         self.core.lives.outdated
     }

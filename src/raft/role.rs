@@ -3,7 +3,7 @@
 use super::leader::Leader;
 use super::types::{Member, MemberSet, Micros};
 
-/// An election in which this replica stands.
+/// An election that this replica started.
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct Candidacy {
     /// Members that said yes, this replica included.
@@ -19,13 +19,13 @@ pub(super) struct Candidacy {
     pub retries: u8,
     /// When anyone was asked last.
     pub asked_at: Micros,
-    /// The others that had been met before it began, if an earlier one of this term found no quorum
-    /// and no leader was heard since; `None`: it is the first (rule R28).
+    /// The members that were reachable in a failed election of this term. `None`: this is the first
+    /// election since a leader was heard (rule R28).
     pub met_before: Option<MemberSet>,
-    /// The leader that was given up, or was just silent: it is asked at last (rule R25).
+    /// The silent previous leader. It is asked last (rule R25).
     pub spared: Option<Member>,
-    /// The leader that was given up, unless it has answered since: a suspect of this replica, if it
-    /// is elected (rules R16, R28).
+    /// The previous leader, unless it has replied since the inquiry. If this replica wins, it
+    /// starts as a suspect (rules R16, R28).
     pub suspect: Option<Member>,
 }
 

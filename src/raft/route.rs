@@ -1,4 +1,4 @@
-//! The way that an append takes from member to member.
+//! The path of an append along a chain.
 
 use std::fmt;
 
@@ -13,8 +13,8 @@ const HOP_BITS: usize = 6;
 /// The members that an append still has to visit, its receiver first (rule R14). It is empty only
 /// in a datagram to everyone.
 ///
-/// It is one number, since it is copied with every append: from the lowest bits on, the rank of
-/// each hop plus one, so that zero is no hop.
+/// It is packed into one number because every append copies it. Each hop is its rank plus one,
+/// starting at the lowest bits.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub struct Route(u64);
 

@@ -1,4 +1,4 @@
-//! The one place that branches: it hands each input to the code that handles it.
+//! The entry point of the core. It dispatches each input to the code that handles it.
 
 use super::configuration::Configuration;
 use super::core::{Context, Core};
@@ -16,38 +16,13 @@ use super::role::Role;
 use super::status::{FollowerStatus, RoleName, Status};
 use super::tuning::Tuning;
 use super::types::{Index, Member, MemberSet, Micros, Round, Term};
-use super::{election, follower, inquiry, joining, lives};
+use super::{coverage, disk_check, election, follower, inquiry, joining};
 
 /// A member of a Raft cluster: the protocol's state, and nothing else.
 ///
-/// The caller owns time and the network. Here three members elect a leader in memory:
+/// The caller owns time and the network. The [crate documentation](crate) has an example.
 ///
-/// ```
-/// use laconic_raft::{Input, Member, Output, Raft, To};
-///
-/// let tuning = laconic_raft::Tuning::default();
-/// let start = Default::default();
-/// let new = |rank| Raft::new(Member(rank), 3, tuning.clone(), 7, start);
-/// let mut cluster: Vec<Raft> = (0..3).map(new).collect();
-/// while !cluster.iter().any(Raft::is_leader) {
-///     // Whoever's deadline comes first is woken; what it sends arrives at once.
-///     let now = cluster.iter().map(Raft::deadline).min().unwrap_or_default();
-///     let first = cluster.iter().position(|raft| raft.deadline() == now).unwrap_or(0);
-///     let mut outputs = Vec::new();
-///     cluster[first].step(now, Input::Wake, &mut outputs);
-///     let mut under_way: Vec<(Member, Output)> =
-///         outputs.drain(..).map(|output| (Member(first as u8), output)).collect();
-///     while let Some((from, output)) = under_way.pop() {
-///         if let Output::Send { to: To::Member(to), message, .. } = output {
-///             cluster[to.rank()].step(now, Input::Message { from, message }, &mut outputs);
-///             under_way.extend(outputs.drain(..).map(|output| (to, output)));
-///         }
-///     }
-/// }
-/// ```
-///
-/// A copy goes on as the original would. [`Hash`] says what a state of the protocol is: see
-/// `fingerprint`.
+/// A clone behaves like the original. [`Hash`] covers the protocol state, for model checking.
 #[derive(Clone, Debug, Hash)]
 pub struct Raft {
     pub(super) core: Core,
@@ -60,8 +35,8 @@ impl Raft {
     pub fn new(me: Member, count: usize, tuning: Tuning, seed: u64, now: Micros) -> Raft {
         let mut random = Random::new(seed, me.0);
         let silent_until = now + Micros(tuning.startup_silence_us);
-        // Nobody leads yet, so nobody needs to be waited for: the first draw spreads the
-        // candidacies over one election timeout from the end of the silence.
+        // There is no leader to wait for yet. The first elections are spread over one election
+        // timeout after the startup silence.
         let first = random.between(1_000, tuning.election_timeout_min_us);
         let core = Core {
             me,
@@ -105,9 +80,9 @@ impl Raft {
         Raft { core, role: Role::Follower }
     }
 
-    /// Takes the round trip to `member` to be `took`, whatever was measured; `None`: not known. For
-    /// whoever explores all states: a measured time differs from state to state, and all that it
-    /// decides with fixed resend timeouts is who is slow (rule R26).
+    /// Overrides the measured round trip to `member`; `None`: unknown. The model checker uses this,
+    /// because measured times would multiply its states. With fixed resend timeouts they only
+    /// decide which followers are slow (rule R26).
     pub fn assume_round_trip(&mut self, member: Member, took: Option<Micros>) {
         let mut trip = RoundTrip::default();
         if let Some(took) = took {
@@ -116,10 +91,21 @@ impl Raft {
         self.core.round_trips[member.rank()] = trip;
     }
 
-    /// Handles one input at `now`, which never runs backwards. Outputs are appended to `out` in the
-    /// order in which they are to be done. Returns what became of a message, and of a put that was
-    /// taken; `None` for other inputs.
+    /// Handles one input at `now`, which must never decrease. The caller must perform the outputs
+    /// in the order of `out`. Returns the result of a message or of an accepted put, and `None` for
+    /// other inputs.
     pub fn step(&mut self, now: Micros, input: Input, out: &mut Vec<Output>) -> Option<Handled> {
+        let (first_output, commit) = (out.len(), self.core.commit);
+        let is_request = matches!(input, Input::Propose { .. } | Input::Read { .. });
+        coverage::before_step(&self.role, &mut self.core, now, &input);
+        let handled = self.dispatch(now, input, out);
+        if !is_request {
+            coverage::after_step(&self.role, &mut self.core, now, commit, &out[first_output..]);
+        }
+        handled
+    }
+
+    fn dispatch(&mut self, now: Micros, input: Input, out: &mut Vec<Output>) -> Option<Handled> {
         let Raft { core, role } = self;
         let mut context = Context { core, now, out };
         match input {
@@ -139,8 +125,6 @@ impl Raft {
                 _ => context.out.push(Output::Refused(ticket, context.core.leader)),
             },
             Input::Retune(tuning) => {
-                let is_shorter = context.core.is_promised(now + tuning.promise());
-                context.mark_if(is_shorter, Mark::RetunedUnderPromise);
                 *context.core.tuning = tuning;
             }
             Input::LeaderWanted => match role {
@@ -151,19 +135,19 @@ impl Raft {
         None
     }
 
-    /// Another member names `leader` as that of `term`. A follower that has heard of none in this
-    /// term believes it (rule R28).
-    pub fn hear_of(&mut self, now: Micros, (term, leader): (Term, Member)) {
+    /// Another member named `leader` as the leader of `term`. A follower that knows no leader in
+    /// this term adopts it (rule R28).
+    pub fn hear_of(&mut self, now: Micros, term: Term, leader: Member) {
         let Raft { core, role: Role::Follower } = self else {
             return;
         };
         if term == core.term {
-            inquiry::believe(&mut Context { core, now, out: &mut Vec::new() }, leader);
+            inquiry::adopt_leader(&mut Context { core, now, out: &mut Vec::new() }, leader);
         }
     }
 
-    /// Gives the office to another member, if this one leads and knows one that can take it (rule
-    /// R38). From then on it serves nobody as a leader.
+    /// Transfers leadership to a healthy follower, if this member leads and has one (rule R38).
+    /// This member steps down at once.
     pub fn hand_over(&mut self, now: Micros, out: &mut Vec<Output>) {
         let Raft { core, role } = self;
         let context = &mut Context { core, now, out };
@@ -171,7 +155,7 @@ impl Raft {
             return;
         };
         let healthy = leader.healthy(context.core);
-        if leader.take_leave(context, healthy) {
+        if leader.transfer_leadership(context, healthy) {
             step_down(role, context, Deposed::HandedOver);
             context.core.promise_until = context.core.promise_until.min(now);
         }
@@ -188,8 +172,8 @@ impl Raft {
         }
     }
 
-    /// Whether a put would be taken now (rule R6): this replica leads and is in touch with a
-    /// quorum.
+    /// Whether a put would be accepted now: this replica leads and is in touch with a quorum (rule
+    /// R6).
     pub fn accepts_proposals(&self, now: Micros) -> bool {
         match &self.role {
             Role::Leader(leader) => leader.is_in_touch(&self.core, now),
@@ -238,7 +222,7 @@ impl Raft {
         self.core.commit
     }
 
-    /// The rare branches that this replica has ever taken, but for those that its events tell.
+    /// The rare branches that this replica has taken, except those that its events show.
     pub fn marks(&self) -> Marks {
         *self.core.marks
     }
@@ -270,7 +254,7 @@ impl Raft {
         }
     }
 
-    /// What only a leader has; `None` if this member does not lead.
+    /// The leader's state; `None` if this member does not lead.
     const fn leadership(&self) -> Option<&Leader> {
         match &self.role {
             Role::Leader(leader) => Some(leader),
@@ -283,17 +267,17 @@ impl Raft {
         self.core.voted_for.is_some()
     }
 
-    /// Who belongs to the cluster, as far as this member knows it to be committed.
+    /// The latest configuration that this member knows to be committed.
     pub fn configuration(&self) -> Configuration {
         self.core.configuration(self.core.commit).1
     }
 
-    /// The members of which a majority decides, as far as this one knows.
+    /// The voters of the latest configuration.
     pub(super) fn voters(&self) -> MemberSet {
         self.core.voters()
     }
 
-    /// Whether it may vote: else it has a new disk, and is not taken in yet (rule R39).
+    /// Whether this member may vote. A member with a new disk must be readmitted first (rule R39).
     pub fn may_vote(&self) -> bool {
         self.core.may_vote()
     }
@@ -318,8 +302,8 @@ impl Raft {
         self.core.promised_round
     }
 
-    /// What this leader counts each other member for: up to where their logs agree, and the newest
-    /// round that it has accepted. Nothing if it does not lead.
+    /// The match index and newest accepted round of each follower. Empty if this member does not
+    /// lead.
     pub(super) fn counted(&self) -> impl Iterator<Item = (Member, Index, Round)> + '_ {
         self.leadership().into_iter().flat_map(|leader| {
             self.core.others().iter().map(|member| {
@@ -329,13 +313,13 @@ impl Raft {
         })
     }
 
-    /// What the loss of messages between this leader and the members that live is at most, as far
-    /// as can be told, in parts per million. `None` if it does not lead.
+    /// An upper estimate of the loss between this leader and its live followers, in parts per
+    /// million. `None` if this member does not lead.
     pub fn loss_at_most_ppm(&self) -> Option<u64> {
         self.leadership().map(|leader| leader.loss.at_most_ppm())
     }
 
-    /// The others as this leader sees them, by rank; nobody if it does not lead.
+    /// The followers as this leader sees them, by rank. Empty if this member does not lead.
     pub fn followers(&self) -> impl Iterator<Item = FollowerStatus> + '_ {
         self.leadership().into_iter().flat_map(|leader| {
             self.core.others().iter().map(|member| {
@@ -354,25 +338,27 @@ impl Raft {
 
 fn on_wake(role: &mut Role, context: &mut Context<'_>) {
     follower::acknowledge(context);
-    match role {
-        Role::Leader(leader) => {
-            let lost_at = leader.quorum_lost_at(context.core);
-            if context.now >= lost_at {
-                // Perhaps it is heard, and hears nobody: then those who ask their leader before
-                // they stand would believe in it for as long again (rule R38).
-                if context.core.tuning.inquiries > 0 {
-                    leader.take_leave(context, context.core.others());
-                }
-                step_down(role, context, Deposed::NoQuorum);
-            } else {
-                leader.on_wake(context, lost_at);
-            }
+    if let Role::Leader(leader) = role {
+        let lost_at = leader.quorum_lost_at(context.core);
+        if context.now < lost_at {
+            return leader.on_wake(context, lost_at);
         }
-        _ if context.now >= context.core.asks_others_at() => lives::ask(context),
-        _ if context.now >= context.core.asks_at => joining::ask(context),
-        _ if inquiry::is_due(context) => inquiry::go_on(role, context),
-        _ if context.now >= context.core.candidacy_at() => inquiry::ask_or_stand(role, context),
-        _ => election::maybe_ask_again(role, context),
+        // The followers may still hear this leader. Without a last append they would keep trusting
+        // it for another timeout (rule R38).
+        if context.core.tuning.inquiries > 0 {
+            leader.transfer_leadership(context, context.core.others());
+        }
+        step_down(role, context, Deposed::NoQuorum);
+    } else if context.now >= context.core.asks_others_at() {
+        disk_check::ask(context);
+    } else if context.now >= context.core.asks_at {
+        joining::ask(context);
+    } else if inquiry::is_due(context) {
+        inquiry::proceed(role, context);
+    } else if context.now >= context.core.candidacy_at() {
+        inquiry::on_election_timeout(role, context);
+    } else {
+        election::maybe_ask_again(role, context);
     }
 }
 
@@ -390,10 +376,10 @@ fn on_message(
     if let Message::PreVoteReply(reply) = &message
         && let Some(objection) = Objection::of_term(reply.campaign_term)
     {
-        lives::on_objection(context, from, objection);
+        disk_check::on_objection(context, from, objection);
         return Disposition::Accepted;
     }
-    lives::on_heard(context, from, &message);
+    disk_check::on_heard(context, from, &message);
     if matches!(message, Message::Vote(_)) {
         election::note_outsider(role, context.core, from);
     }
@@ -403,7 +389,7 @@ fn on_message(
             context.mark(Mark::VoteRefusedByPromise);
             return election::refuse_vote(context, from, request.cause);
         }
-        // Whoever answers a pre-vote stays in its own term, so a yes may come from any lower term.
+        // A pre-vote does not change the voter's term, so a grant may come from any lower term.
         Message::PreVoteReply(reply) if reply.term <= context.core.term => {
             if reply.cause == Cause::Inquiry {
                 return inquiry::on_refusal(context, from, *reply);
@@ -421,17 +407,16 @@ fn on_message(
         if let Message::PreVoteReply(reply) = &message {
             inquiry::on_named(context, *reply);
         }
-    } else if message.term() < context.core.term {
+    }
+    coverage::on_message(role, context.core, from, &message);
+    if message.term() < context.core.term {
         return on_lower_term(context, from, &message);
     }
     match message {
         Message::Append(append) => on_append(role, context, append),
         Message::AppendReply(reply) => match role {
             Role::Leader(leader) => leader.on_append_reply(context, from, &reply),
-            _ => {
-                context.mark(Mark::AnswerToOldLeadership);
-                Disposition::Stale
-            }
+            _ => Disposition::Stale,
         },
         Message::Vote(request) => election::on_vote(context, from, request),
         Message::VoteReply(reply) => election::on_vote_reply(role, context, from, reply),
@@ -444,36 +429,29 @@ fn on_message(
 fn on_lower_term(context: &mut Context<'_>, from: Member, message: &Message) -> Disposition {
     match message {
         Message::Append(append) => {
-            context.mark(Mark::AppendOfLowerTerm);
             follower::refuse_lower_term(context, append);
             Disposition::Rejected
         }
-        Message::Vote(request) => {
-            context.mark(Mark::VoteOfLowerTerm);
-            election::refuse_vote(context, from, request.cause)
-        }
+        Message::Vote(request) => election::refuse_vote(context, from, request.cause),
         _ => Disposition::Stale,
     }
 }
 
-/// An append of the current term. One that is news ends a candidacy (rule R21).
+/// Handles an append of the current term. A new round ends this member's election (rule R21).
 fn on_append(role: &mut Role, context: &mut Context<'_>, mut append: Append) -> Disposition {
     if matches!(role, Role::Leader(_)) {
         return Disposition::Implausible;
     }
-    let is_news = append.round > context.core.heard_round;
-    let takes_leave = is_news && append.cause == Cause::Campaign;
-    // Nobody is there any more to whom an answer would say something.
-    let stands = takes_leave && std::mem::take(&mut append.wants_answer);
-    if is_news {
-        context.mark_if(!matches!(role, Role::Follower), Mark::CampaignEndedByLeader);
+    let mut transfer = None;
+    if append.round > context.core.heard_round {
         *role = Role::Follower;
-    } else {
-        context.mark_if(!matches!(role, Role::Follower), Mark::CampaignOutlivedOldCopy);
+        transfer = append.transfer();
     }
+    // After a transfer the sender has stepped down, so it needs no reply.
+    append.wants_answer &= transfer.is_none();
     let disposition = follower::on_append(context, append);
-    if takes_leave {
-        follower::on_leave_taken(context, stands);
+    if let Some(transfer) = transfer {
+        follower::on_transfer(context, transfer);
     }
     disposition
 }
@@ -492,15 +470,15 @@ fn step_down(role: &mut Role, context: &mut Context<'_>, reason: Deposed) {
         return;
     };
     let reads: Vec<Ticket> = leader.waiting_reads().collect();
-    context.mark_if(!reads.is_empty(), Mark::ReadsReleasedAtStepDown);
     if reason == Deposed::NoQuorum {
-        // It has asked all the time, so only who has answered will say yes (rule R28).
+        // The leader kept asking all followers, so only those that replied are reachable (rule
+        // R28).
         context.core.met = Some(leader.healthy(context.core));
     }
     *role = Role::Follower;
     context.core.leader = None;
     context.core.reset_election(context.now);
-    context.tell(Event::SteppedDown { term: context.core.term, reason });
+    context.emit(Event::SteppedDown { term: context.core.term, reason });
     context.out.extend(reads.into_iter().map(|ticket| Output::Refused(ticket, None)));
 }
 

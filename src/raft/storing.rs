@@ -1,12 +1,11 @@
-//! What a member stores, and what it knows of its disk.
+//! A member's durable state, and how much of it is synced.
 
 use std::sync::Arc;
 
-use super::life::Life;
 use super::log::Log;
 use super::types::{Entry, Index, Member, Micros, Term};
 
-/// All that a member must find again when it comes back.
+/// The state that must survive a restart.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Stored {
     /// Latest term seen (§5.1).
@@ -19,33 +18,23 @@ pub struct Stored {
     pub commit: Index,
     /// The log.
     pub log: Log,
-    /// The life in which this was begun, of a member that had lost its disk and is to be taken in
-    /// anew (rule R39); 0: it was there from the beginning of the cluster.
+    /// The life in which the member joined with this disk (rule R39). 0: it is an initial member.
     pub joined_in: u32,
-    /// With how many members the cluster was begun; 0: with all that there are. Others come after
-    /// these.
+    /// The number of initial members, which have the lowest ranks. 0: all members are initial.
     pub begun_with: usize,
-    /// Which of its lives it begins; 0: it does not ask others whether that is the latest.
-    pub life: u32,
-    /// By rank, the latest life that was heard of each member (rule R43).
-    pub lives: Arc<[Life]>,
 }
 
 impl Stored {
-    /// What is left of a log that was cleaned (rule R37), to be followed by what was stored since
-    /// it began to be stored.
+    /// The state in a snapshot of a cleaned log (rule R37). Later writes are applied on top.
     pub fn of_cleaned(log: Log) -> Stored {
         Stored { commit: log.last_index(), log, ..Stored::default() }
     }
 
-    /// Takes in what was stored next.
+    /// Applies the next write.
     pub fn take_in(&mut self, next: &Unstored) {
-        let Unstored { term, voted_for, longest_promise, commit, after, entries, lives } = next;
+        let Unstored { term, voted_for, longest_promise, commit, after, entries } = next;
         (self.term, self.voted_for, self.longest_promise) = (*term, *voted_for, *longest_promise);
-        if !lives.is_empty() {
-            self.lives = lives.clone();
-        }
-        // What was cleaned is committed: nothing else can stand there.
+        // Cleaned entries are committed, so no write can replace them.
         let cleaned = self.log.cleaned_through();
         self.commit = (*commit).max(cleaned);
         let known = cleaned.saturating_sub(*after);
@@ -55,7 +44,7 @@ impl Stored {
     }
 }
 
-/// What a member has to store at once: its state, and the end of its log.
+/// One write: the member's state and the new end of its log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unstored {
     /// As in [`Stored`].
@@ -66,28 +55,26 @@ pub struct Unstored {
     pub longest_promise: Micros,
     /// As in [`Stored`].
     pub commit: Index,
-    /// The log goes on with `entries` after this index, whatever stood there before.
+    /// `entries` replace everything after this index.
     pub after: Index,
     /// The entries that follow.
     pub entries: Arc<[Entry]>,
-    /// As in [`Stored`]; none: as before.
-    pub lives: Arc<[Life]>,
 }
 
-/// What a member that stores its state knows of its disk.
+/// Tracks which state is synced, being written, or not written yet.
 #[derive(Clone, Debug, Hash)]
 pub(super) struct Storing {
     /// The longest promise that was ever given.
     longest_promise: Micros,
     /// Term, vote and longest promise as they were stored last, or are being stored.
     taken: (Term, Option<Member>, Micros),
-    /// The first entry that was not taken to be stored since it came into the log.
+    /// The first entry that no write has included.
     next: Index,
-    /// The last of the entries that are being stored; `None`: nothing is.
+    /// The last entry of the write in progress; `None`: there is no such write.
     under_way: Option<Index>,
     /// The log is stored up to here.
     through: Index,
-    /// Whether something was heard of another member's lives that was not taken to be stored.
+    /// Whether another member's new life still has to be written.
     pub has_news: bool,
 }
 
@@ -97,7 +84,7 @@ impl Storing {
         self.longest_promise = self.longest_promise.max(length);
     }
 
-    /// The log was cut off from `first` on. What is stored there counts no more.
+    /// The log was truncated from `first` on, so the synced entries there no longer count.
     pub fn truncate_from(&mut self, first: Index) {
         self.next = self.next.min(first);
         self.through = self.through.min(first - 1);
@@ -109,7 +96,7 @@ impl Storing {
         self.through
     }
 
-    /// A member that has found `stored`, whose log ends in `last`.
+    /// The state after reading `stored`, whose log ends at `last`.
     pub const fn of(stored: &Stored, last: Index) -> Storing {
         let Stored { term, voted_for, longest_promise, .. } = *stored;
         let taken = (term, voted_for, longest_promise);
@@ -122,20 +109,19 @@ impl Storing {
         self.under_way.is_some()
     }
 
-    /// Whether this state has something that was not taken to be stored.
+    /// Whether this state differs from the last write.
     pub fn lacks(&self, term: Term, voted_for: Option<Member>, last: Index) -> bool {
         self.next <= last || self.taken != (term, voted_for, self.longest_promise) || self.has_news
     }
 
-    /// This state is taken to be stored. Returns the first entry that goes with it, and the longest
-    /// promise.
+    /// Starts a write of this state. Returns its first entry and the longest promise.
     pub fn take(&mut self, term: Term, voted_for: Option<Member>, last: Index) -> (Index, Micros) {
         self.taken = (term, voted_for, self.longest_promise);
         (self.under_way, self.has_news) = (Some(last), false);
         (std::mem::replace(&mut self.next, last + 1), self.longest_promise)
     }
 
-    /// What was taken is stored. Returns false if nothing was.
+    /// Completes the write in progress. Returns false if there is none.
     pub fn finish(&mut self) -> bool {
         let stored = self.under_way.take();
         self.through = self.through.max(stored.unwrap_or(0));

@@ -5,8 +5,8 @@ use strum::VariantNames;
 
 use super::types::Micros;
 
-/// The election timeout that is stated to followers that are not to watch their leader. A follower
-/// that is told so in error, or by a leader that has died since, still asks in the end.
+/// The election timeout for followers that are not watchers. It is finite, so that such a follower
+/// eventually checks on its leader.
 pub(super) const NOT_WATCHING: Micros = Micros::from_seconds(120);
 
 /// Most inquiries that a member can be told to make (R28).
@@ -18,32 +18,33 @@ const LEAST_INQUIRY_GAP: Micros = Micros(3_000);
 /// No resend timeout is shorter.
 pub(super) const SHORTEST_RESEND: Micros = Micros(1_000);
 
-/// An inquiry waits for the leader no shorter than this: a busy one handles other messages first.
+/// The shortest wait for a reply to an inquiry. A busy leader handles other messages first.
 pub const LEAST_INQUIRY_TIMEOUT: Micros = Micros(1_500);
 
-/// Of so many inquiries the second one leaves soon, of more it leaves later.
+/// With at most this many inquiries, the second one is sent early.
 const FEW_INQUIRIES: u64 = 2;
 
-/// How long after the inquiry number `asked`, of `inquiries` in all, the next one leaves, if the
-/// leader has the time `timeout` to answer (R28). On a long way waiting for each answer would take
-/// too long; where answers come soon, asking twice at once would be waste. If there are many, a
-/// lot is lost, and most suspicions are wrong: the first is given the time in which an answer
-/// usually comes, and the others leave one soon after the other.
+/// The pause after inquiry number `asked` of `inquiries`, if the leader has `timeout` to reply
+/// (R28). Waiting for each reply would be too slow on a long link. Many inquiries imply high loss
+/// and mostly false suspicions. The first one then gets the usual reply time, and the rest follow
+/// quickly.
 pub fn inquiry_gap(timeout: Micros, inquiries: u64, asked: u64) -> Micros {
-    let gap = match asked {
-        _ if inquiries <= FEW_INQUIRIES => timeout.0 / 4,
-        1 => timeout.0 * 7 / 10,
-        _ => (timeout.0 / 6 / (inquiries - 2)).min(timeout.0 / 16),
+    let gap = if inquiries <= FEW_INQUIRIES {
+        timeout.0 / 4
+    } else if asked == 1 {
+        timeout.0 * 7 / 10
+    } else {
+        (timeout.0 / 6 / (inquiries - 2)).min(timeout.0 / 16)
     };
     Micros(gap).max(LEAST_INQUIRY_GAP).min(timeout)
 }
 
-/// How long so many inquiries take until the last one counts as unanswered (R28).
+/// The time until the last of `inquiries` times out (R28).
 pub fn inquiries_take(timeout: Micros, inquiries: u64) -> Micros {
     (1..inquiries).fold(timeout, |sum, asked| sum + inquiry_gap(timeout, inquiries, asked))
 }
 
-/// Who sets the knobs while a replica runs.
+/// How the knobs are set while a replica runs.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, VariantNames,
 )]
@@ -91,7 +92,7 @@ pub enum Reads {
     Confirm,
 }
 
-/// Who is asked to answer a heartbeat.
+/// Which followers reply to a heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, VariantNames)]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
@@ -102,7 +103,7 @@ pub enum HeartbeatAnswers {
     Quorum,
 }
 
-/// Who is kept hearing from a leader that has nothing to send.
+/// Which followers get heartbeats from an idle leader.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, VariantNames,
 )]
@@ -112,8 +113,8 @@ pub enum HeartbeatTo {
     /// Every follower: each notices the leader's death by itself.
     #[default]
     Everyone,
-    /// f followers, in a chain: f + 1 messages an interval. The leader and they are a majority, so
-    /// one of them is left to notice the leader's death, if at most f members die in all.
+    /// f followers in a chain: f + 1 messages an interval. With the leader they are a majority, so
+    /// one of them survives f crashes and notices a crashed leader.
     Watchers,
 }
 
@@ -133,13 +134,13 @@ pub enum ResendFrom {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Tuning {
-    /// Who sets the knobs while a replica runs.
+    /// How the knobs are set while a replica runs.
     #[serde(default)]
     pub control: Control,
-    /// What a message costs, in microseconds that a client waits. Only a controller asks.
+    /// The price of a message, in microseconds of client latency. Only the controller uses it.
     #[serde(default)]
     pub message_price_us: u64,
-    /// Within which time a controller's heartbeats are to notice a dead leader.
+    /// The time within which the controller aims to detect a crashed leader.
     #[serde(default = "usual::<1_300_000>")]
     pub detection_target_us: u64,
     /// How many elections a day a controller's heartbeats may start although the leader lives.
@@ -161,20 +162,19 @@ pub struct Tuning {
     pub heartbeat_interval_us: u64,
     /// Send heartbeats at this interval even to those who got entries within it, as the paper does.
     pub heartbeat_always: bool,
-    /// Who is asked to answer heartbeats.
+    /// Which followers reply to heartbeats.
     pub heartbeat_answers: HeartbeatAnswers,
-    /// Who is kept hearing from a leader that has nothing to send (rule R30).
+    /// Which followers get heartbeats from an idle leader (rule R30).
     #[serde(default)]
     pub heartbeat_to: HeartbeatTo,
     /// Whether a leader sends nothing at all while nothing is asked (rule R30).
     #[serde(default)]
     pub quiet: bool,
-    /// How often a follower asks its silent leader whether it lives, before it stands for election
-    /// (rule R28). 0: it does not ask.
+    /// How often a follower asks its silent leader before it starts an election (rule R28). 0:
+    /// never.
     #[serde(default)]
     pub inquiries: u64,
-    /// Shortest silence of a leader after which a follower stands for election. A leader that hears
-    /// from no quorum for this long steps down.
+    /// The minimum election timeout. A leader that hears from no quorum for this long steps down.
     pub election_timeout_min_us: u64,
     /// Longest such silence; each wait is drawn between the two.
     pub election_timeout_max_us: u64,
@@ -184,7 +184,7 @@ pub struct Tuning {
     pub pre_vote: bool,
     /// Whether to step down when no quorum answers for `election_timeout_min_us`.
     pub check_quorum: bool,
-    /// For how long a member that accepts an append neither votes nor stands. 0: no promises.
+    /// How long a member that accepts an append must not vote or start an election. 0: no promises.
     pub promise_us: u64,
     /// The promise that batches ask for, instead of `promise_us`. Under load each batch renews it,
     /// so it can be short. 0: the same.
@@ -201,8 +201,7 @@ pub struct Tuning {
     pub lease_margin_us: u64,
     /// How long a batch's first entry waits for more entries. 0: only until the socket is drained.
     pub linger_us: u64,
-    /// How many entries go out at once, however short they have waited. 0: only
-    /// `batch_most_entries` do.
+    /// A batch with this many entries is sent at once. 0: only `batch_most_entries` applies.
     #[serde(default)]
     pub linger_enough_entries: u64,
     /// How long the entries of a batch wait in sum, at most. 0: as long as `linger_us` says.
@@ -212,8 +211,8 @@ pub struct Tuning {
     /// `linger_us` says.
     #[serde(default)]
     pub linger_pause_us: u64,
-    /// With which entry of a burst a batch goes out at once. A burst has ended when nothing has
-    /// come for `linger_us`. 0: bursts are not counted.
+    /// The expected size of a burst. Its last entry sends the batch at once. A pause of `linger_us`
+    /// ends a burst. 0: bursts are not counted.
     #[serde(default)]
     pub linger_burst_entries: u64,
     /// Most new entries in a batch.
@@ -232,8 +231,8 @@ pub struct Tuning {
     pub resend_from: ResendFrom,
     /// How batches reach their quorum.
     pub fan_out: FanOut,
-    /// How many followers more than f a batch goes to at first, where it goes to each directly
-    /// (R16). Where messages are lost, one of them answers sooner than a resend.
+    /// How many followers beyond f get a batch that is sent directly (R16). Under loss, a spare
+    /// replies sooner than a resend.
     #[serde(default)]
     pub quorum_spares: u64,
     /// Most followers in one chain; several chains run side by side. 0: all f in one chain.
@@ -242,8 +241,8 @@ pub struct Tuning {
     /// one several clients wait, so it goes to each follower directly. 0: no limit.
     #[serde(default)]
     pub chain_most_entries: u64,
-    /// Above this estimated loss (in thousandths of all messages) silence is taken for loss, not
-    /// for death: chains become direct sends (R16), and a first timeout brings in no substitute.
+    /// Above this loss, in thousandths, a timeout counts as loss and not as a crash. Chains then
+    /// become direct sends (R16), and a first timeout adds no substitute.
     pub silence_is_loss_above_per_mille: u64,
     /// Whether one message acknowledges all appends that one drain of the socket brought (rule
     /// R13).
@@ -323,7 +322,7 @@ impl Default for Tuning {
     }
 }
 
-/// The default of a knob that came later: with it a replica does what it did before.
+/// The default of a knob that older profiles lack. It keeps their behaviour.
 const fn usual<const VALUE: u64>() -> u64 {
     VALUE
 }
@@ -387,7 +386,7 @@ impl Tuning {
     /// it as `heartbeat_interval_us` is of `election_timeout_min_us`.
     pub const fn heartbeat_within(&self, timeout: Micros) -> Micros {
         if timeout.0 == self.election_timeout_min_us {
-            // Nearly always; this is asked at every wake, and a division takes long.
+            // Fast path: every wake calls this, and a division is slow.
             return Micros(self.heartbeat_interval_us);
         }
         Micros(self.heartbeat_interval_us * timeout.0 / self.election_timeout_min_us)

@@ -88,7 +88,7 @@ impl fmt::Display for Member {
     }
 }
 
-/// Most members that a cluster can have: a [`MemberSet`] has one bit for each.
+/// The largest cluster: a [`MemberSet`] has one bit for each member.
 pub const MOST_MEMBERS: usize = 32;
 
 /// A set of members, one bit each.
@@ -105,8 +105,8 @@ impl MemberSet {
     }
 
     /// All members of a cluster of `count`.
-    pub fn all(count: usize) -> MemberSet {
-        (0..count as u8).map(Member).collect()
+    pub const fn all(count: usize) -> MemberSet {
+        MemberSet(((1u64 << count) - 1) as u32)
     }
 
     /// Adds `member`.
@@ -179,14 +179,14 @@ impl FromIterator<Member> for MemberSet {
 /// An entry of the replicated log (§5.3).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Entry {
-    /// Term of the leader that took the command in.
+    /// Term of the leader that appended the entry.
     pub term: Term,
     /// The command; the core does not look into it. Empty: the entry with which a leader opens its
     /// term (§8).
     pub command: Arc<[u8]>,
 }
 
-/// Some rounds: the newest of them, and which of the 64 before it.
+/// A set of recent rounds: the newest one, and any of the 64 before it.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RecentRounds {
     newest: Round,
@@ -195,8 +195,7 @@ pub struct RecentRounds {
 }
 
 impl RecentRounds {
-    /// Adds `round`. Returns whether it is new here; one that is older than all that can be
-    /// remembered is not.
+    /// Adds `round` and returns whether it is new. A round that is too old to remember is not new.
     pub const fn insert(&mut self, round: Round) -> bool {
         if round > self.newest {
             let ahead = round - self.newest;

@@ -28,7 +28,7 @@ impl MonotonicClock {
     }
 }
 
-/// On Linux `CLOCK_MONOTONIC` stands still while the machine sleeps; elsewhere it is the only one.
+/// On Linux, `CLOCK_MONOTONIC` stops during suspend. Other systems have no alternative.
 #[cfg(target_os = "linux")]
 const CLOCK: ClockId = ClockId::Boottime;
 #[cfg(not(target_os = "linux"))]

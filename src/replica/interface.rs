@@ -1,5 +1,4 @@
-//! The words of the course simulator's interface that replica, wire and simulator share: IDs of
-//! four hex digits, what clients ask, and what they are answered (interface §1 and §2).
+//! The types of the course's interface: IDs, requests and answers (interface §1 and §2).
 
 use std::fmt;
 use std::str::FromStr;

@@ -43,8 +43,7 @@ impl<'a> Command<'a> {
         Command::plain(bytes).or_else(|| serde_json::from_slice(bytes).ok())
     }
 
-    /// Decodes a command as `encode` writes it if nothing in it is escaped: then its strings stand
-    /// between quotes as they are. Every replica decodes every put.
+    /// Fast path for a command without escapes. Every replica decodes every put.
     fn plain(bytes: &'a [u8]) -> Option<Command<'a>> {
         let is_escaped = |byte: u8| byte == b'\\' || byte < b' ';
         if bytes.iter().fold(false, |found, byte| found | is_escaped(*byte)) {
@@ -81,8 +80,7 @@ impl<'a> Command<'a> {
     }
 }
 
-/// A put whose value stands. The log keeps its command, in which key and value are, so they are not
-/// copied.
+/// The latest put of a key. Key and value point into the log's command, so they are not copied.
 #[derive(Clone, Debug)]
 struct Put {
     command: Arc<[u8]>,
@@ -92,7 +90,7 @@ struct Put {
     unescaped: Option<Box<(Text, Text)>>,
 }
 
-/// What a command has between key and value, and behind the value: quotes, a comma, a bracket.
+/// The lengths of the punctuation between key and value, and after the value.
 const BETWEEN: usize = 3;
 const END: usize = 2;
 
@@ -112,7 +110,7 @@ impl Put {
         put
     }
 
-    /// Key and value as they stand in the command; `None`: it is too short for them.
+    /// Key and value as slices of the command; `None` if it is too short.
     fn texts(&self) -> Option<(&[u8], &[u8])> {
         let (rest, _) = self.command.split_at_checked(self.command.len().checked_sub(END)?)?;
         let (rest, value) = rest.split_at(rest.len().checked_sub(self.value_bytes as usize)?);
@@ -130,7 +128,7 @@ impl Put {
     fn value(&self) -> Text {
         match &self.unescaped {
             Some(texts) => texts.1.clone(),
-            // A text was found there, so there is one.
+            // These bytes were compared with a string, so they are valid UTF-8.
             None => str::from_utf8(self.texts().unwrap_or_default().1).unwrap_or_default().into(),
         }
     }
@@ -149,7 +147,7 @@ pub struct Store {
 }
 
 impl Store {
-    /// Makes room for so many keys at once: it grows faster so.
+    /// Reserves memory for `keys` keys.
     pub fn make_room(&mut self, keys: usize) {
         self.puts.reserve(keys, |put| hash(put.key()));
     }
@@ -163,8 +161,8 @@ impl Store {
         self.find(key).map(Put::value).unwrap_or_default()
     }
 
-    /// Whether the command that `bytes` encode put a value that still stands. It must have been
-    /// applied with these very bytes.
+    /// Whether `bytes` hold the latest put of their key. They must be the same allocation that was
+    /// applied.
     pub fn needs(&self, bytes: &Arc<[u8]>) -> bool {
         let put = Command::decode(bytes).and_then(|command| self.find(command.key()));
         put.is_some_and(|put| Arc::ptr_eq(&put.command, bytes))

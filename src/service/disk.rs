@@ -105,7 +105,8 @@ pub(super) fn begin(
             "{file}: the last batch, at byte {at}, was not whole: it was not acknowledged"
         );
     }
-    let replica = Replica::restore(members, tuning, seed, now, (stored, life));
+    let mut replica = Replica::restore(members, tuning, seed, now, (stored, life));
+    replica.check_disk(life, seed, store.lives());
     replica.tell_begin(now, life, instruments);
     Ok((replica, Some(Disk { store, writing: None, unwritten: None, is_warned: false })))
 }
@@ -118,9 +119,11 @@ impl Disk {
     pub fn store(
         &mut self,
         unstored: &Unstored,
+        replica: &Replica,
         clock: &MonotonicClock,
     ) -> Result<Written, StoreError> {
         let began_at = clock.now();
+        self.store.set_lives(replica.raft().lives());
         let bytes = self.store.write(unstored)?;
         self.store.sync()?;
         Ok(Written { bytes, took: clock.now().since(began_at) })
@@ -150,8 +153,9 @@ impl Disk {
             return None;
         }
         let unwritten = self.unwritten.take().map(|(_, snapshot)| snapshot);
-        let snapshot = unwritten
-            .or_else(|| self.store.snapshot(replica.clean_log(CLEANED_AFTER, MOST_RECALLED)?))?;
+        let snapshot = unwritten.or_else(|| {
+            self.store.snapshot(replica.clean_log_keeping(CLEANED_AFTER, MOST_RECALLED)?)
+        })?;
         match self.store.files().beside() {
             Ok(mut folder) => Some(thread::spawn(move || {
                 let written = snapshot.write(&mut folder);

@@ -405,7 +405,7 @@ impl Service<'_> {
         while let Some(disk) = &mut self.disk
             && let Some(unstored) = self.replica.take_unstored()
         {
-            let written = disk.store(&unstored, &self.clock)?;
+            let written = disk.store(&unstored, self.replica, &self.clock)?;
             let now = self.clock.now();
             self.replica.on_stored(now, written, &mut self.outgoing, self.instruments);
             self.send_all();

@@ -88,7 +88,7 @@ fn named_from(module: &[String], children: &BTreeSet<String>, text: &str) -> Vec
 }
 
 /// Adds to `uses` what `file`, the module `module`, uses of `folder`. The user is named `node`.
-fn note(uses: &mut Uses, folder: &[String], node: &str, (file, module): (&Path, &[String])) {
+fn note(uses: &mut Uses, folder: &[String], node: &str, file: &Path, module: &[String]) {
     let is_folder = node == FOLDER;
     let nodes: BTreeSet<String> = uses.keys().cloned().collect();
     let children = if is_folder { nodes.clone() } else { BTreeSet::new() };
@@ -122,7 +122,7 @@ fn files(place: &Path, module: &[String], found: &mut Vec<(PathBuf, Vec<String>)
         if is_test(&name) || !is_source {
             continue;
         }
-        let own = if stem == "mod" { Vec::new() } else { vec![stem.to_owned()] };
+        let own = if ["mod", "lib"].contains(&stem) { Vec::new() } else { vec![stem.to_owned()] };
         files(&entry.path(), &[module, &own].concat(), found);
     }
 }
@@ -139,7 +139,7 @@ pub fn uses_within(sources: &Path, path: &[String]) -> Uses {
     let node = |module: &[String]| module.get(path.len()).cloned().unwrap_or(FOLDER.to_owned());
     let mut uses: Uses = below.iter().map(|(_, module)| (node(module), BTreeSet::new())).collect();
     for (file, module) in &below {
-        note(&mut uses, path, &node(module), (file, module));
+        note(&mut uses, path, &node(module), file, module);
     }
     uses
 }

@@ -1,7 +1,9 @@
 //! One replica alone, with a disk.
 
+use std::sync::Arc;
+
 use laconic::interface::Address;
-use laconic::raft::{Stored, Tuning};
+use laconic::raft::{Life, Stored, Tuning};
 use laconic::replica::{Replica, Written};
 use laconic::wire::{Datagram, Membership};
 
@@ -13,6 +15,7 @@ pub struct Durable {
     pub solo: Solo,
     disk: Stored,
     life: u32,
+    lives: Arc<[Life]>,
 }
 
 impl Durable {
@@ -23,9 +26,16 @@ impl Durable {
 
     /// One of three that finds this.
     pub fn finding(tuning: Tuning, disk: Stored) -> Durable {
-        let mut durable = Durable { solo: Solo::new(3, tuning), disk, life: 0 };
+        let mut durable =
+            Durable { solo: Solo::new(3, tuning), disk, life: 0, lives: Arc::default() };
         durable.begin_again();
         durable
+    }
+
+    /// Makes the replica ask the others whether its disk from `life` is outdated.
+    pub fn checking(mut self, life: u32) -> Durable {
+        self.solo.replica.check_disk(life, 7, self.lives.clone());
+        self
     }
 
     /// The replica dies, and begins at once with what was stored.
@@ -35,6 +45,7 @@ impl Durable {
         let members = Membership::new(Address(0), &[Address(1), Address(2)]).unwrap();
         let found = (self.disk.clone(), self.life);
         self.solo.replica = Replica::restore(members, tuning, 7, self.solo.now, found);
+        self.solo.replica.check_disk(0, 7, self.lives.clone());
     }
 
     /// Stores what the replica has to store. Returns what it sends then.
@@ -42,6 +53,7 @@ impl Durable {
         let mut out = Vec::new();
         while let Some(unstored) = self.solo.replica.take_unstored() {
             self.disk.take_in(&unstored);
+            self.lives = self.solo.raft().lives().clone();
             let Solo { replica, now, records } = &mut self.solo;
             replica.on_stored(*now, Written::default(), &mut out, records);
         }

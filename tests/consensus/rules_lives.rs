@@ -37,7 +37,7 @@ fn beginning(life: u32) -> Durable {
     before.solo.hear(1, Message::Append(append(1, 1, (0, 0), &[1, 1])));
     before.store();
     let log = before.solo.raft().log().clone();
-    Durable::finding(each_answered(), Stored { term: 1, log, life, ..Stored::default() })
+    Durable::finding(each_answered(), Stored { term: 1, log, ..Stored::default() }).checking(life)
 }
 
 #[test]
@@ -114,7 +114,7 @@ fn r43_who_lacks_what_it_has_acknowledged_is_told_so() {
     let whole = begins(2, 5, (last.term, last.index));
     assert_eq!(objection(&leader.hear(1, whole)), None);
     let objects = objection(&leader.hear(1, begins(3, 6, (0, 0)))).expect("it had more");
-    let mut lacking = Durable::finding(each_answered(), Stored { life: 3, ..Stored::default() });
+    let mut lacking = Durable::new(each_answered()).checking(3);
     lacking.solo.hear(1, objects.clone());
     assert!(lacking.solo.raft().outdated().is_some());
     let mut whole = beginning(3);

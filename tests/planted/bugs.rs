@@ -94,7 +94,7 @@ impl Edit {
     /// bug, so several can change the same place.
     fn around(&self, bug: &str, source: &str) -> Result<Around, String> {
         let bytes = self.place(source)?;
-        let choice = format!("if crate::planted::is({bug:?}) {{ {} }} else {{ ", self.new);
+        let choice = format!("if laconic_raft::planted::is({bug:?}) {{ {} }} else {{ ", self.new);
         let is_statement = self.old.ends_with(';');
         let (before, after) =
             if is_statement { (choice, " }") } else { (format!("({choice}"), " })") };
@@ -158,16 +158,21 @@ pub fn write_copy(changed: &BTreeMap<&str, String>) {
     let mut files: BTreeMap<PathBuf, String> =
         paths.map(|path| (path.clone(), read(&path))).collect();
     files.extend(changed.iter().map(|(path, text)| (path.into(), text.clone())));
-    let library = read(Path::new("src/lib.rs"));
-    files.insert("src/lib.rs".into(), format!("#![allow(warnings)]\n{library}\nmod planted;\n"));
-    files.insert("src/planted.rs".into(), include_str!("switch.rs").to_owned());
+    let switch = "extern crate self as laconic_raft;\npub mod planted;\n";
+    for (root, more) in [("src/raft/lib.rs", switch), ("src/replica/lib.rs", "")] {
+        files.insert(root.into(), format!("#![allow(warnings)]\n{}{more}", read(Path::new(root))));
+    }
+    files.insert("src/raft/planted.rs".into(), include_str!("switch.rs").to_owned());
     files.insert(".cargo/config.toml".into(), include_str!("config.toml").to_owned());
     // What is of another version is kept apart from what cargo builds of the project.
-    let version = concat!("name = \"laconic\"\nversion = \"", env!("CARGO_PKG_VERSION"));
-    for name in ["Cargo.toml", "Cargo.lock"] {
-        let text = read(Path::new(name)).replace(version, &format!("{version}+planted"));
-        files.insert(name.into(), text);
-    }
+    let version = concat!("\nversion = \"", env!("CARGO_PKG_VERSION"));
+    let planted = |text: &str| text.replace(version, &format!("{version}+planted"));
+    files.insert("Cargo.toml".into(), planted(&read(Path::new("Cargo.toml"))));
+    let lock = read(Path::new("Cargo.lock"));
+    let packages = lock.split_inclusive("[[package]]\n").map(|package| {
+        if package.starts_with("name = \"laconic") { planted(package) } else { package.to_owned() }
+    });
+    files.insert("Cargo.lock".into(), packages.collect());
     for path in files_below(&copy, Path::new("src")) {
         if !files.contains_key(&path) {
             fs::remove_file(copy.join(path)).unwrap();

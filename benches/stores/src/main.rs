@@ -79,7 +79,6 @@ impl Log for Ours {
             commit: 0,
             after: first - 1,
             entries: (0..count).map(entry).collect(),
-            lives: Arc::default(),
         })?;
         Ok(self.0.sync()?)
     }

@@ -1,4 +1,4 @@
-//! The controller of a replica: what it has learned, and what it would have the knobs be.
+//! A replica's controller, which chooses knobs from measurements.
 
 use laconic_raft::tuning::{Control, FanOut, HeartbeatAnswers, HeartbeatTo, ResendFrom};
 use laconic_raft::{Event, Micros, Raft, Tuning};
@@ -8,21 +8,21 @@ use super::linger::Linger;
 use super::spending::Spending;
 use crate::record::{Decision, Fact, Knob, KnobChange, Reason, Record, changed_knobs};
 
-/// A decision is made no sooner than this after the one before.
+/// The minimum time between two decisions.
 const INTERVAL: Micros = Micros::from_millis(100);
-/// A time that would change by less than one part in so many stays as it is.
+/// A time is kept if it would change by less than 1/`HYSTERESIS`.
 const HYSTERESIS: u64 = 8;
-/// The average time of a sync goes by about so many.
+/// The window of the average sync time, in syncs.
 const SYNCS: u64 = 16;
-/// A resend timeout is no longer than the time in which a death is to be noticed, divided by this.
+/// The resend timeout is at most the detection target divided by this.
 const RESENDS_IN_DETECTION: u64 = 32;
-/// Heartbeats that serve stay while they cost no more than so many times what the best would.
+/// Adequate heartbeat settings are kept while they cost at most this multiple of the best.
 const MOST_EXTRA_COST: f64 = 1.1;
-/// A resend timeout is no shorter, in microseconds: a busy process answers no sooner.
+/// The minimum resend timeout. A busy process cannot reply faster.
 const LEAST_RESEND_US: u64 = 2_000;
-/// The same where much is lost: a needless resend now and then costs less than the waits.
+/// The minimum on a lossy network, where a needless resend costs less than waiting.
 const LEAST_RESEND_WHEN_LOSSY_US: u64 = 1_200;
-/// Above this loss much is lost.
+/// Above this loss the network counts as lossy.
 const MOST_PATIENT_LOSS_PPM: u64 = 25_000;
 /// Above this loss one follower more than f gets a batch.
 const MOST_BARE_LOSS_PPM: u64 = 150_000;
@@ -113,7 +113,8 @@ impl Controller {
         after
     }
 
-    /// What is better whatever the load, and what would stand in for a price of messages.
+    /// Sets the knobs that are best at any load, and disables those that the message price
+    /// replaces.
     fn settle_once(&self, tuning: &mut Tuning) {
         tuning.heartbeat_always = false;
         tuning.heartbeat_answers = HeartbeatAnswers::Quorum;
@@ -127,8 +128,8 @@ impl Controller {
         tuning.silence_is_loss_above_per_mille = 40;
     }
 
-    /// Sets price and detection target so that the profile's limits are kept. A value that somebody
-    /// else has set is the profile's own from then on.
+    /// Adjusts price and detection target to keep the profile's limits. A value set from outside
+    /// becomes the new base.
     fn keep_limits(&mut self, tuning: &mut Tuning, now: Micros, leads: bool) {
         let found = [tuning.message_price_us, tuning.detection_target_us];
         for (place, value) in found.into_iter().enumerate() {
@@ -144,14 +145,14 @@ impl Controller {
         }
     }
 
-    /// A chain saves f − 1 messages a batch and takes as many half round trips longer. With disks
-    /// its members also wait for each other's, of which half a round trip has half: the others'
-    /// are taken to be as fast as the own. It saves as much under loss, up to where the core sends
-    /// directly by itself (rules R16, R32).
+    /// Chooses between a chain and direct sends. A chain saves f − 1 messages a batch and adds as
+    /// many half round trips. Its hops also wait for each other's syncs, which are assumed to take
+    /// as long as the local ones. The saving holds under loss too, until the core switches to
+    /// direct sends (rules R16, R32).
     fn choose_fan_out(&mut self, tuning: &mut Tuning, link: Link) {
         let longer = link.round_trip.map_or(0, |trip| (trip + self.sync).0 / 2);
         let is_chain = tuning.fan_out == FanOut::Chain;
-        // Each way by a quarter only, so that the choice does not swing.
+        // A margin of a quarter in each direction prevents oscillation.
         let quarters = if is_chain { 5 } else { 3 };
         let pays = longer <= tuning.message_price_us * quarters / 4;
         tuning.fan_out = if pays { FanOut::Chain } else { FanOut::Thrifty };
@@ -168,8 +169,8 @@ impl Controller {
     /// Heartbeats for the detection that is wanted. From where the knobs are, the timeout at most
     /// doubles or halves at once.
     ///
-    /// What serves stays while it costs little more than the best would: the measured loss is never
-    /// still. Who does not lead knows no loss, and keeps the knobs of the last leader.
+    /// Adequate settings are kept while they cost little more than the best, because measured loss
+    /// fluctuates. A follower measures no loss and keeps its last settings.
     fn choose_heartbeats(&self, tuning: &mut Tuning, before: &Tuning, link: Link, leads: bool) {
         if !leads && before.inquiries > 0 {
             return;
@@ -185,7 +186,7 @@ impl Controller {
         let resend_timeout = Micros(before.resend_timeout_us);
         let cost = |plan: &Plan| plan.messages_per_second(self.count, link, resend_timeout);
         let latest = plan.detection(link, resend_timeout).max(goal.detection);
-        // Round trips are never still either.
+        // Round trips fluctuate too.
         let latest = latest + Micros(latest.0 / PARTS_OF_LATENESS);
         // A heartbeat may be late by two resends (rule R28), which may have become longer.
         let late = Micros(tuning.resend_timeout_us * 2);

@@ -1,31 +1,31 @@
-//! How few heartbeats notice a dead leader in time, without deposing one that lives.
+//! Plans the fewest heartbeats that detect a crashed leader in time without deposing a live one.
 //!
-//! The base is the procedure of Chen, Toueg and Aguilera (*On the Quality of Service of Failure
-//! Detectors*, IEEE Transactions on Computers 51(5), 2002): from the loss of messages and the time
-//! in which a death must be noticed follows how many heartbeats must fit into that time, so that
-//! wrong suspicions are rare enough. What differs here is who decides. A follower that suspects
-//! its leader asks it, and so does each that it asks for a pre-vote (rule R28). An election is
-//! wrong only if f + 1 followers at once get no answer. That is so rare that one lost heartbeat may
-//! raise a suspicion, and questions, which are asked only then, do what heartbeats did.
+//! This follows Chen, Toueg and Aguilera (*On the Quality of Service of Failure Detectors*, IEEE
+//! Transactions on Computers 51(5), 2002). The loss rate and the detection time determine how many
+//! heartbeats keep false suspicions rare.
+//!
+//! Here a suspicion only starts an inquiry (rule R28). A needless election requires the inquiries
+//! of f + 1 followers to fail at once. That is so rare that a single lost heartbeat may raise a
+//! suspicion.
 
 use laconic_raft::Micros;
 use laconic_raft::tuning::{LEAST_INQUIRY_TIMEOUT, MOST_INQUIRIES, inquiries_take, inquiry_gap};
 
-/// What is wanted.
+/// The goal of a plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Goal {
     /// A dead leader is given up within this time.
     pub detection: Micros,
-    /// At most so many elections a day while the leader lives.
+    /// The most elections a day while the leader is alive.
     pub wrong_elections_per_day: u64,
 }
 
-/// What is known of the links.
+/// The measurements of the links.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Link {
     /// The share of messages that were lost lately, in parts per million.
     pub loss_ppm: u64,
-    /// What that share is at most, as far as can be told.
+    /// An upper estimate of that share.
     pub loss_at_most_ppm: u64,
     /// How long an answer takes; `None`: nothing is known yet.
     pub round_trip: Option<Micros>,
@@ -38,7 +38,7 @@ impl Link {
     }
 }
 
-/// What serves the goal.
+/// Heartbeat settings that meet a goal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Plan {
     /// How often a leader is asked before it is given up.
@@ -53,8 +53,8 @@ pub struct Plan {
 
 const DAY_US: f64 = 86_400e6;
 
-/// A few milliseconds are not worth a message: plans that are late by the same one of so many parts
-/// of the goal are chosen by their cost.
+/// Lateness is rounded to this many parts of the goal, because a few milliseconds are not worth a
+/// message.
 pub const PARTS_OF_LATENESS: u64 = 64;
 
 /// `base` to the power of `exponent`, the same on every machine.
@@ -69,9 +69,9 @@ fn patience(link: Link, resend_timeout: Micros) -> Micros {
     measured.unwrap_or(resend_timeout).max(Micros(resend_timeout.0 / 2)).max(LEAST_INQUIRY_TIMEOUT)
 }
 
-/// The plan with the fewest messages for a cluster of `count`, of those that serve the goal. Where
-/// none does, wrong elections stay rare and a death is noticed later. The core's resend timeout is
-/// the wait for an answer while no round trip is known.
+/// The cheapest plan that meets the goal in a cluster of `count`. If none does, the plan keeps
+/// needless elections rare and detects a crash later. The resend timeout applies while no round
+/// trip is known.
 pub fn plan(goal: Goal, count: usize, link: Link, resend_timeout: Micros) -> Plan {
     let plans = (1..=MOST_INQUIRIES).map(|inquiries| asking(goal, link, resend_timeout, inquiries));
     let rare = plans.filter(|plan| plan.is_seldom_wrong(goal, count, link));
@@ -88,9 +88,9 @@ pub fn plan(goal: Goal, count: usize, link: Link, resend_timeout: Micros) -> Pla
     best.map_or_else(most, |(_, _, plan)| plan)
 }
 
-/// The plan that asks so often: suspicion and the follower's own inquiries follow each other within
-/// the goal's time, if they can. A leader that has lost an answer or two must still hear from its
-/// quorum within an election timeout, so that is four round trips at least.
+/// The plan for a given number of inquiries. If possible, timeout and inquiry both fit into the
+/// goal. The timeout is at least four round trips, so that a leader survives one or two lost
+/// replies.
 fn asking(goal: Goal, link: Link, resend_timeout: Micros, inquiries: u64) -> Plan {
     let asking = asking_time(link, resend_timeout, inquiries);
     let trips = link.round_trip.map_or(0, |trip| trip.0 * 4);
@@ -105,7 +105,7 @@ fn asking(goal: Goal, link: Link, resend_timeout: Micros, inquiries: u64) -> Pla
     }
 }
 
-/// How long so many inquiries take until the last one counts as unanswered.
+/// The time until the last of these inquiries times out.
 fn asking_time(link: Link, resend_timeout: Micros, inquiries: u64) -> Micros {
     inquiries_take(patience(link, resend_timeout), inquiries)
 }

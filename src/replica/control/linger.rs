@@ -39,28 +39,28 @@ const AT_ONCE: usize = 0;
 /// Where the grid has the balance rule.
 const BALANCE: usize = 1;
 
-/// How many batches of the balance rule the long memory holds: it forgets one part in so many with
-/// each.
+/// The window of the long memory, in batches of the balance rule.
 const LONG_MEMORY: u64 = 128;
 
-/// How many of the leader's own batches the short memory holds, in the same way. When the rate
-/// rises these are still small, and soon tell.
+/// The window of the short memory, in the leader's own batches. These are small when the rate
+/// rises, so the change shows soon.
 const SHORT_MEMORY: u64 = 9;
 
-/// The load has changed when the chosen rule lately costs so many percent of what another would.
+/// The load has changed when the chosen rule's recent cost reaches this percentage of another
+/// rule's.
 const CHANGE_PERCENT: u64 = 140;
 
-/// Another rule must be cheaper by one part in so many.
+/// Another rule must be cheaper by at least the reciprocal of this.
 const HYSTERESIS: u64 = 32;
 
 /// How many prices the chosen rules may have cost more than balance.
 const MOST_DEBT_PRICES: i64 = 2;
 
-/// How many prices they can save up against it. With so much credit, failures are forgotten.
+/// The most credit against the balance rule, in prices. At this credit, failures are forgotten.
 const MOST_CREDIT_PRICES: i64 = 16;
 
-/// How many batches go by the balance rule after the first failure. Four times as many after each
-/// more, so that whoever provokes failures gains less and less.
+/// How many batches use the balance rule after the first failure. Each further failure quadruples
+/// it, so an adversary gains less and less.
 const FIRST_PENALTY_BATCHES: u64 = 16;
 
 /// How often the penalty grows.
@@ -187,7 +187,7 @@ impl Linger {
         }
     }
 
-    /// What the leader applies until the next batch has gone.
+    /// The rule to apply until the next batch is sent.
     pub fn rule(&self) -> LingerRule {
         self.shadows[self.chosen].rule
     }

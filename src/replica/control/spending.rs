@@ -1,11 +1,9 @@
-//! What a leader's cluster spends, against what its profile allows: messages a commit, and
-//! messages a minute while nothing is asked, each with a most and a least. A cluster can also say
-//! too little. What is left of an allowance is spent where it helps most: on answers that wait
-//! less, and on deaths that are noticed sooner.
+//! Compares a cluster's messages with its profile's limits: messages per commit and idle messages
+//! per minute, each with a minimum and a maximum. Spare budget buys lower latency and faster crash
+//! detection.
 //!
-//! The controller weighs messages against waits by a price, and heartbeats by the time in which a
-//! death is to be noticed. Both move in small steps while a limit is broken, and back towards what
-//! the profile says once there is room.
+//! The controller sets batching by a message price, and heartbeats by a detection target. Both move
+//! in small steps while a limit is exceeded, and return to the profile's values when there is room.
 
 use laconic_raft::message::Why;
 use laconic_raft::tuning::FanOut;
@@ -13,18 +11,18 @@ use laconic_raft::{Cause, Kind, Micros, To, Tuning};
 
 use crate::record::{Fact, Record};
 
-/// So many puts are enough to judge what one costs.
+/// The number of puts needed to estimate the cost of one.
 const ENOUGH_PUTS: u64 = 32;
 /// So long an idle stretch is enough to judge what it costs.
 const ENOUGH_IDLE: Micros = Micros::from_seconds(5);
-/// A step makes a price or a time a quarter more, or a fifth less. So many at most, each way.
+/// The most steps in each direction. A step adds a quarter or removes a fifth.
 const MOST_STEPS: i32 = 20;
-/// A step back towards the profile's own value is made only if there is so much room, in percent.
+/// The room needed for a step back to the profile's value, in percent.
 const ROOM_PERCENT: u64 = 25;
-/// It is made after so many judgements with room in a row: the load answers to a price with delay.
+/// A step back needs this many consecutive periods with room, because the load reacts slowly.
 const PATIENCE: u32 = 8;
 
-/// What the steps have led to: how far a value is from the profile's own.
+/// How many steps a value is from the profile's own.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Steps {
     taken: i32,
@@ -63,7 +61,7 @@ impl Steps {
     }
 }
 
-/// What is spent, and what follows from it.
+/// The measured spending and the resulting adjustments.
 #[derive(Clone, Debug, Default)]
 pub struct Spending {
     count: u64,
@@ -130,7 +128,7 @@ impl Spending {
         self.price.apply(own).min(1_000_000)
     }
 
-    /// The time in which a death is to be noticed that keeps the limits, given the profile's own.
+    /// The detection target that keeps the limits, given the profile's own.
     pub fn detection_us(&self, own: u64) -> u64 {
         self.detection.apply(own).clamp(50_000, 60_000_000)
     }

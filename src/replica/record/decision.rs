@@ -1,10 +1,14 @@
 //! What a controller decides about a knob, and how the knobs of two tunings differ.
 
-use laconic_raft::Tuning;
-use laconic_raft::tuning::{FanOut, HeartbeatAnswers, HeartbeatTo, ResendFrom};
+use std::sync::LazyLock;
+
+use laconic_raft::{Tuning, choices_of};
 use serde::Serialize;
 use serde_json::{Value, json};
-use strum::{EnumString, IntoStaticStr, VariantArray, VariantNames};
+use strum::{EnumString, IntoStaticStr, VariantArray};
+
+/// The default value of each knob, which shows its type.
+static DEFAULTS: LazyLock<Value> = LazyLock::new(|| json!(Tuning::default()));
 
 /// A knob with a value in two tunings.
 #[derive(Clone, Debug, PartialEq)]
@@ -82,14 +86,8 @@ impl Knob {
     }
 
     /// The names of the choices that the knob has; none if its value is a number, or on or off.
-    const fn choices(self) -> &'static [&'static str] {
-        match self {
-            Knob::HeartbeatAnswers => HeartbeatAnswers::VARIANTS,
-            Knob::HeartbeatTo => HeartbeatTo::VARIANTS,
-            Knob::ResendFrom => ResendFrom::VARIANTS,
-            Knob::FanOut => FanOut::VARIANTS,
-            _ => &[],
-        }
+    fn choices(self) -> &'static [&'static str] {
+        choices_of(self.name()).unwrap_or_default()
     }
 
     /// A value of the knob in a profile as the number that records have. A choice is the number of
@@ -105,17 +103,9 @@ impl Knob {
 
     /// The value that profiles have for a number of the records.
     pub fn of_number(self, number: u64) -> Value {
-        let is_switch = matches!(
-            self,
-            Knob::HeartbeatAlways
-                | Knob::PreVote
-                | Knob::CheckQuorum
-                | Knob::SharedAcknowledgements
-                | Knob::EagerCommit
-        );
         match self.choices().get(number as usize) {
             Some(name) => json!(name),
-            None if is_switch => json!(number == 1),
+            None if DEFAULTS[self.name()].is_boolean() => json!(number == 1),
             None => json!(number),
         }
     }
@@ -197,6 +187,7 @@ pub struct Decision {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use laconic_raft::tuning::FanOut;
 
     fn profile(name: &str) -> Tuning {
         crate::test_profiles::load(name)

@@ -79,7 +79,7 @@ impl Fate {
     pub const ROUTED: [Fate; 5] =
         [Fate::Delivered, Fate::Dropped, Fate::CutOff, Fate::Dead, Fate::Blocked];
 
-    /// The fate of a message that its receiver took in.
+    /// The fate of a received message.
     pub const fn of(disposition: Disposition) -> Fate {
         match disposition {
             Disposition::Accepted | Disposition::Rejected => Fate::Delivered,
@@ -99,7 +99,7 @@ impl Fate {
         !matches!(self, Fate::UnreadBySimulator | Fate::LostInSocket)
     }
 
-    /// Whether its receiver took it in.
+    /// Whether the receiver read it.
     pub const fn is_received(self) -> bool {
         matches!(self, Fate::Delivered | Fate::Stale | Fate::Duplicate | Fate::Implausible)
     }
@@ -131,7 +131,7 @@ pub enum Fact {
         /// Length of the datagram, in bytes.
         bytes: u32,
     },
-    /// A replica took in a message: a step begins.
+    /// A replica received a message. This starts a step.
     Received {
         /// The sender.
         from: Member,
@@ -157,16 +157,16 @@ pub enum Fact {
     },
     /// A replica's controller turned a knob (design §3).
     Decided(Decision),
-    /// A replica began with what its disk had: a step begins.
+    /// A replica started from its disk. This starts a step.
     Began {
-        /// How often it has begun, this time included.
+        /// How often it has started, including this time.
         life: u32,
         /// The term that it found.
         term: Term,
         /// The last index of the log that it found.
         last: Index,
     },
-    /// What a replica had to store would survive a crash now: a step begins.
+    /// A replica's write was synced. This starts a step.
     Stored {
         /// How many entries of the log were among it.
         entries: u32,
@@ -201,7 +201,7 @@ pub enum Fact {
         #[serde(serialize_with = "hexadecimal::serialize")]
         request: RequestId,
     },
-    /// The put is in the leader's log now. Whether it takes effect, later commits tell.
+    /// The put is in the leader's log. It takes effect only if that entry is committed.
     Taken {
         /// The client's ID.
         client: Address,

@@ -1,5 +1,4 @@
-//! Keys of JSON output that have got another name. What reads the former one goes on to find it
-//! (`docs/promises.md`); no page lists it.
+//! Renamed JSON keys. The old name is still written (`docs/promises.md`), but not documented.
 
 use serde::{Serialize, Serializer};
 

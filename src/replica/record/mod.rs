@@ -1,6 +1,6 @@
 //! Records: the one schema of facts (design §5). Replica and simulator emit each fact once. Tables,
-//! traces, metrics and checks are folds over the stream of records. Nothing here touches a disk;
-//! [`laconic_archive`] does that.
+//! traces, metrics and checks are computed from the stream of records. The `archive` crate writes
+//! them to disk.
 //!
 //! - `fact`: what can be recorded, and where it goes; `ends`: what is recorded about one message;
 //! - `decision`: what a controller decides about a knob, and how two tunings differ;

@@ -1,13 +1,13 @@
-//! Records of version 3 as today's. Their frames are laid out as today's, but
+//! Upgrades records of version 3. Their frames have today's layout, with these differences:
 //!
-//! - what a message did stood before its `received`, which begins the step now;
-//! - nothing told that a step was a wake-up;
-//! - a message that made no sense was told a second time, as garbage;
+//! - The effects of a message came before its `received`, which now starts the step.
+//! - Wake-ups were not recorded.
+//! - An implausible message was recorded a second time, as garbage.
 //! - `became_leader` did not name the entry that opens the term: it is the next one appended;
-//! - nothing told which entry a put became. All later entries of a leader are puts, and those that
-//!   were held came into its log in order of arrival.
+//! - The entry of a put was not recorded. All later entries of a leader are puts, and held puts
+//!   entered its log in order of arrival.
 //!
-//! What version 3 did not tell at all stays unknown, as why a request was refused.
+//! Facts that version 3 lacks stay unknown, such as why a request was refused.
 
 use std::collections::VecDeque;
 

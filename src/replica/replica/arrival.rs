@@ -1,4 +1,4 @@
-//! What comes to a replica, and how a datagram's bytes become that.
+//! The inputs of a replica, and how a datagram becomes one.
 
 use laconic_raft::message::{AppendReply, VoteReply};
 use laconic_raft::{Member, Message, Term, Tuning};
@@ -6,19 +6,19 @@ use laconic_raft::{Member, Message, Term, Tuning};
 use crate::interface::{Address, Request};
 use crate::wire::{BadRequest, Datagram, Garbage, Membership, Payload, decode, decode_bad_request};
 
-/// What comes to a replica.
+/// An input of a replica.
 #[derive(Clone, Debug)]
 pub enum Arrival {
     /// Its deadline has come.
     Wake,
-    /// The system has looked into its socket at the simulator (rule R27), when all that it had sent
-    /// was on its way.
+    /// The kernel reported the queue of this replica's socket at the simulator, after all datagrams
+    /// were sent (rule R27).
     Unread {
-        /// What the socket is charged for what lies unread in it, in bytes; `None`: the system
-        /// cannot tell, now and later.
+        /// The buffer space that unread datagrams use, in bytes. `None`: the kernel can never
+        /// report it.
         bytes: Option<u64>,
     },
-    /// Its knobs are to be these from now on. They must have been checked.
+    /// New knobs, which must have been checked.
     Retune(Box<Tuning>),
     /// A datagram from another replica.
     Peer {
@@ -41,7 +41,7 @@ pub enum Arrival {
         /// Length of the datagram, in bytes.
         bytes: usize,
     },
-    /// Bytes that are no datagram this replica can use.
+    /// An unusable datagram.
     Garbage {
         /// Why they cannot be used.
         reason: Garbage,
@@ -53,8 +53,8 @@ pub enum Arrival {
 /// A term and its leader, as the answer of another member names them.
 pub type Named = (Term, Member);
 
-/// Whom `datagram` names as the leader of the term that it answers in. An append and the answer to
-/// a pre-vote say it themselves.
+/// The term and leader that a reply names in its header. Appends and pre-vote replies carry the
+/// leader in the message itself.
 pub fn named_by(members: &Membership, datagram: &Datagram) -> Option<Named> {
     match &datagram.payload {
         Payload::Peer { message: Message::AppendReply(AppendReply { term, .. }), .. }
@@ -66,16 +66,15 @@ pub fn named_by(members: &Membership, datagram: &Datagram) -> Option<Named> {
 }
 
 impl Arrival {
-    /// What `bytes` are, as [`Arrival::of`] says it, and whom they name as the leader.
+    /// Like [`Arrival::of`], and also returns the leader that the datagram names.
     pub fn and_named(members: &Membership, bytes: &[u8]) -> (Arrival, Option<Named>) {
         let datagram = decode(members, bytes);
         let named = datagram.as_ref().ok().and_then(|datagram| named_by(members, datagram));
         (Arrival::of_decoded(members, bytes, datagram), named)
     }
 
-    /// What `bytes` are for the replica `members.me()`: a message of another member, a client's
-    /// request, a request that can only be refused, or garbage. Datagrams that only the simulator
-    /// takes are garbage here.
+    /// Classifies a datagram for the replica `members.me()`. Datagrams meant for the simulator
+    /// count as garbage.
     pub fn of(members: &Membership, bytes: &[u8]) -> Arrival {
         Arrival::and_named(members, bytes).0
     }

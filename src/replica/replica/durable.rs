@@ -1,7 +1,9 @@
-//! A replica with a disk. What it tells others waits until all that it rests on is stored (rule
-//! R34); its caller writes, and says when that is done.
+//! A replica with a disk. It holds its messages back until the state behind them is synced (rule
+//! R34). The caller does the writing.
 
-use laconic_raft::{Entry, Index, Member, Micros, Output, Raft, Stored, Tuning, Unstored};
+use std::sync::Arc;
+
+use laconic_raft::{Entry, Index, Life, Member, Micros, Output, Raft, Stored, Tuning, Unstored};
 
 use super::taken::{self, Taken};
 use super::unsent::Written;
@@ -11,9 +13,9 @@ use crate::record::{Fact, Record, Sink, numbers_before};
 use crate::wire::{MeasuredDatagram, Membership};
 
 impl Replica {
-    /// A replica that has found what it had `stored` and begins its life number `life`, from 1.
-    /// After each step, when what may leave has left, its caller stores what
-    /// [`Replica::take_unstored`] gives and then calls [`Replica::on_stored`].
+    /// Restores a replica from `stored` for its life number `life`, from 1. After each step, the
+    /// caller sends the datagrams, writes what [`Replica::take_unstored`] returns, and then calls
+    /// [`Replica::on_stored`].
     pub fn restore(
         members: Membership,
         tuning: Tuning,
@@ -26,7 +28,7 @@ impl Replica {
         let mut replica = Replica::new(members, tuning, seed, now);
         replica.number = numbers_before(life);
         replica.store.make_room(raft.log().entries().len());
-        // These took effect before, and were answered then.
+        // These entries were applied and answered before the restart.
         for (_, entry) in raft.log().rows(raft.commit()) {
             if let Some(command) = Command::decode(&entry.command) {
                 replica.store.apply(&command, &entry.command);
@@ -39,7 +41,12 @@ impl Replica {
         replica
     }
 
-    /// Records what this replica has begun with. To be called before its first step.
+    /// See [`Raft::check_disk`].
+    pub fn check_disk(&mut self, life: u32, seed: u64, known: Arc<[Life]>) {
+        self.raft.check_disk(life, seed, known);
+    }
+
+    /// Records the restored state. Call this before the first step.
     pub fn tell_begin(&self, now: Micros, life: u32, sink: &mut impl Sink) {
         let (term, last) = (self.raft.term(), self.raft.log().last_index());
         let mut tell = |fact| sink.record(&Record { at: now, source: self.members.me(), fact });
@@ -48,36 +55,38 @@ impl Replica {
         said.into_iter().for_each(|(_, now_in)| tell(Fact::State(now_in.event())));
     }
 
-    /// Adds a datagram to other replicas to what leaves now, or to what waits. Only a leader's own
-    /// appends need not wait: that it leads is stored, and its own copy counts when it is (R35).
-    pub(super) fn let_out(
+    /// Sends a datagram to other replicas, or queues it until the next sync. A leader's own appends
+    /// need not wait: its term is synced, and its own copy counts only after the sync (R35).
+    pub(super) fn send_when_synced(
         &mut self,
         datagram: MeasuredDatagram,
         is_own_append: bool,
         out: &mut Vec<MeasuredDatagram>,
     ) {
-        // In the order of their numbers.
+        // Datagrams leave in the order of their numbers.
         let is_free = self.unsent.waiting.is_empty() && (is_own_append || self.raft.is_stored());
         if is_free { out.push(datagram) } else { self.unsent.waiting.push(datagram) }
     }
 
-    /// What is to be stored now, in one write and one sync; `None` if nothing is, or while
-    /// something is being stored.
+    /// The state to write and sync now. `None` if there is none, or while a write is in progress.
     pub fn take_unstored(&mut self) -> Option<Unstored> {
         let mut unstored = self.raft.take_unstored()?;
-        // Rule R3: whoever comes back takes for answered what lies up to there.
+        // After a restart, all puts up to the stored commit index count as answered (rule R3).
         unstored.commit = self.answered_through(unstored.commit);
         self.unsent.covered = self.unsent.waiting.len();
         self.unsent.entries = unstored.entries.len() as u32;
         Some(unstored)
     }
 
-    /// If the log has grown by `least` entries since it was cleaned, and by as many as were left
-    /// then, it is cleaned: what later puts have replaced is forgotten (rule R37). Its last entries
-    /// are kept, `most_kept` of them if they are not too long: a put that is asked for again is
-    /// found there (rule R42). Returns what is left, each entry with the last index for which it
-    /// stands.
-    pub fn clean_log(&mut self, least: u64, most_kept: u64) -> Option<Vec<(Index, Entry)>> {
+    /// Like [`Replica::clean_log_keeping`], but keeps no entries to detect repeated puts.
+    pub fn clean_log(&mut self, least: u64) -> Option<Vec<(Index, Entry)>> {
+        self.clean_log_keeping(least, 0)
+    }
+
+    /// Removes overwritten puts from the log (rule R37), once it has grown by `least` entries and
+    /// at least doubled. Up to `most_kept` recent entries stay, to detect repeated puts (rule R42).
+    /// Returns the remaining rows, each with its last index.
+    pub fn clean_log_keeping(&mut self, least: u64, most_kept: u64) -> Option<Vec<(Index, Entry)>> {
         let Replica { raft, store, .. } = self;
         let (before, left) = (raft.log().cleaned_through(), raft.log().cleaned().len() as u64);
         let kept_from = match most_kept {
@@ -93,8 +102,8 @@ impl Replica {
         (through > before).then(|| rows.collect())
     }
 
-    /// Gives the office to another replica, if this one leads and knows one that can take it (rule
-    /// R38). To be called before it ends; what it sends is appended to `out`.
+    /// Transfers leadership, if this replica leads and has a healthy follower (rule R38). Call this
+    /// before a clean exit.
     pub fn hand_over(
         &mut self,
         now: Micros,
@@ -104,8 +113,8 @@ impl Replica {
         self.order(now, out, sink, |raft, outputs| raft.hand_over(now, outputs));
     }
 
-    /// `member` is to belong to the cluster no more (rule R41). To be repeated until the core's
-    /// configuration says so; what this replica sends for it is appended to `out`.
+    /// Requests the removal of `member` (rule R41). Repeat the call until the core's configuration
+    /// shows it.
     pub fn take_out(
         &mut self,
         now: Micros,
@@ -116,7 +125,7 @@ impl Replica {
         self.order(now, out, sink, |raft, outputs| raft.take_out(now, member, outputs));
     }
 
-    /// Lets the core do what `order` says, and does what follows from it.
+    /// Runs an operator's command on the core and performs its outputs.
     fn order(
         &mut self,
         now: Micros,
@@ -133,8 +142,8 @@ impl Replica {
         self.end_step(&mut context);
     }
 
-    /// What was taken last would survive a crash: what has waited for that is appended to `out`,
-    /// and what follows from it.
+    /// Reports that the last write is synced. Appends the datagrams that waited for it, and any new
+    /// ones, to `out`.
     pub fn on_stored(
         &mut self,
         now: Micros,

@@ -1,5 +1,4 @@
-//! How committed entries take effect, and which clients are answered then (rules R1 to R3, R10,
-//! R22, R27).
+//! Applies committed entries and answers their clients (rules R1 to R3, R10, R22, R27).
 
 use laconic_raft::{Index, Output, Term};
 
@@ -10,7 +9,7 @@ use crate::kv::Command;
 use crate::record::{Sink, Work};
 use crate::wire::{Datagram, Payload};
 
-/// How many answers to work that was done go out for each refusal, as long as both wait.
+/// How many normal answers are sent for each overload refusal while both are waiting.
 const SERVED_PER_REFUSAL: u32 = 2;
 
 impl Replica {
@@ -29,9 +28,9 @@ impl Replica {
         }
     }
 
-    /// A leader has said that the log is committed up to `told`, and this replica's log agrees with
-    /// it that far. All puts up to there have been answered, by that leader or an earlier one. Only
-    /// this lets a deposed leader apply puts that it had committed and not answered.
+    /// A leader reported the commit index `told`, and this log matches up to there. So all those
+    /// puts have been answered. Only this lets a former leader apply puts that it committed but did
+    /// not answer.
     pub(super) fn follow_commit(&mut self, told: Index, context: &mut StepContext<'_, impl Sink>) {
         let through = told.min(self.raft.commit());
         if !self.raft.is_leader() {
@@ -52,14 +51,13 @@ impl Replica {
         }
     }
 
-    /// Up to where puts are known to be answered, by one that has heard of the commit index
-    /// `heard`. What this replica committed itself is answered only as far as it is applied (rule
-    /// R27).
+    /// The index up to which puts are known to be answered, given the commit index `heard`. This
+    /// replica's own commits are answered only when they are applied (rule R27).
     pub(super) fn answered_through(&self, heard: Index) -> Index {
         if heard > self.committed_as_leader { heard } else { self.applied }
     }
 
-    /// Does what the pacer has held back, as far as it allows that now.
+    /// Does the work that the pacer held back, as far as it allows now.
     pub(super) fn catch_up(&mut self, context: &mut StepContext<'_, impl Sink>) {
         if self.has_answers_to_make() {
             let mut outputs = std::mem::take(&mut self.scratch);
@@ -80,9 +78,8 @@ impl Replica {
         unapplied || owed || !self.turned_away.is_empty() || self.taken.owes_answer(self.applied)
     }
 
-    /// Works as far as the pacer allows: answers the clients of dead puts and the reads whose time
-    /// has come and, as the leader, applies what is committed up to `through`. Those who are turned
-    /// away for load are told in between (rule R33).
+    /// Works while the pacer allows it. Redirects lost puts, answers ready reads and, as the
+    /// leader, applies entries up to `through`. Overload refusals are interleaved (rule R33).
     pub(super) fn advance(
         &mut self,
         through: Index,
@@ -91,12 +88,12 @@ impl Replica {
     ) {
         while self.pacer.allows(context.now) {
             let is_their_turn = self.served_since_refusal >= SERVED_PER_REFUSAL;
-            if is_their_turn && self.tell_one_turned_away(context) {
+            if is_their_turn && self.send_overload_refusal(context) {
                 continue;
             }
             if let Some(Pending { client, mid, operation }) = self.dead.pop_front() {
                 if self.is_asked_again(client, &mid, &operation) {
-                    // It was taken in anew, and that one may take effect.
+                    // The put is in the log again, and that entry may be committed.
                     continue;
                 }
                 self.held.redirected.note(self.raft.times_heard(), context.now, client, operation);
@@ -107,7 +104,7 @@ impl Replica {
                 self.answer_ready_read(context);
             } else if self.raft.is_leader() && self.applied < through {
                 self.apply_next(outputs, context);
-            } else if self.tell_one_turned_away(context) {
+            } else if self.send_overload_refusal(context) {
                 continue;
             } else {
                 return;
@@ -165,7 +162,7 @@ impl Replica {
     ) {
         if term > self.applied_term {
             self.applied_term = term;
-            self.bury(index, term);
+            self.drop_lost_puts(index, term);
         }
         let own_term = term == self.raft.term();
         let mut accepted_here = None;
@@ -190,7 +187,7 @@ impl Replica {
                 self.taken.on_answered(index);
                 self.answer(pending.client, pending.mid, Outcome::Ok(None), place, context);
             }
-            // Rule R3: an earlier leader took this put in, and nobody is known to have answered it.
+            // An earlier leader appended this put and may not have answered it (rule R3).
             (_, Some(command)) if !own_term && index > self.answer_above => {
                 if let Some(client) = command.client() {
                     self.taken.on_answered(index);
@@ -203,7 +200,7 @@ impl Replica {
 
     /// Rule R22: terms never decrease along a log. A log that holds an entry of `term` at `index`
     /// holds no lower term from there on, so puts of lower terms there never take effect.
-    fn bury(&mut self, index: Index, term: Term) {
+    fn drop_lost_puts(&mut self, index: Index, term: Term) {
         let beyond = self.pending.range((index, 0)..).map(|(place, _)| *place);
         let dead: Vec<(Index, Term)> = beyond.filter(|place| place.1 < term).collect();
         self.dead.extend(dead.iter().filter_map(|place| self.pending.remove(place)));

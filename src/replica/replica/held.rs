@@ -1,4 +1,4 @@
-//! Requests that wait: puts for their commit, and requests that nobody could serve when they came.
+//! Waiting requests: uncommitted puts, and requests that no leader could serve yet.
 
 use std::collections::VecDeque;
 
@@ -7,8 +7,8 @@ use rustc_hash::FxHashMap;
 
 use crate::interface::{Address, Operation, Request, Text};
 
-/// A request that comes again so soon after its redirect may have been sent before the client read
-/// the redirect: the way through the simulator and back takes some 0.4 ms (interface §6).
+/// A repeat within this time may have been sent before the client read its redirect. A round trip
+/// through the simulator takes about 0.4 ms (interface §6).
 const UNDER_WAY: Micros = Micros::from_millis(1);
 
 /// A put in the log, and the client that waits for it.
@@ -22,7 +22,7 @@ pub(super) struct Pending {
     pub operation: Operation,
 }
 
-/// A request that nobody could serve when it came.
+/// A request that no leader could serve when it arrived.
 #[derive(Debug)]
 pub(super) struct Held {
     pub since: Micros,
@@ -31,7 +31,7 @@ pub(super) struct Held {
     pub request: Request,
 }
 
-/// Requests that nobody can serve now, in order of arrival.
+/// The requests that wait for a leader, in order of arrival.
 #[derive(Debug, Default)]
 pub(super) struct HeldRequests {
     pub queue: VecDeque<Held>,

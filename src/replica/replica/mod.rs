@@ -1,9 +1,9 @@
 //! A replica: the consensus core, the store, and the clients that wait. It is pure: arrivals come
 //! in with the time, datagrams are handed back, and facts go to a sink.
 //!
-//! No request is forgotten (design §4). It is answered, or kept until a leader is known, or sent on
-//! after the hold time. Rules R1 to R6 and R42 say which answer a request gets. Rule R27 says how
-//! fast answers may go out: work that leads to an answer waits while too many datagrams are unread.
+//! No request is dropped (design §4). It is answered, held until a leader is known, or redirected
+//! after the hold time. Rules R1 to R6 and R42 decide the answer. Rule R27 paces answers: work that
+//! produces one waits while too many datagrams are unread.
 
 mod arrival;
 mod durable;
@@ -41,7 +41,7 @@ pub use unsent::Written;
 
 /// A replica of the store.
 ///
-/// Nobody leads yet, so a request is kept until a leader is known, or sent on after the hold time:
+/// Here there is no leader yet, so the request is redirected after the hold time:
 ///
 /// ```
 /// use laconic_replica::interface::{Address, Operation, Outcome, Request};
@@ -79,25 +79,23 @@ pub struct Replica {
     writes: FxHashMap<Text, Index>,
     /// Reads that wait for such a write, by the write's index.
     blocked_reads: BTreeMap<Index, Vec<Request>>,
-    /// How many these are.
+    /// The number of blocked reads.
     blocked: usize,
     /// Reads for which the core was asked whether this replica still leads.
     reads: FxHashMap<Ticket, Request>,
     /// Reads whose leadership is proved, oldest first, each with the index that must be applied
     /// before.
     ready_reads: VecDeque<(Index, Request)>,
-    /// Puts that never take effect and whose clients have not been told yet.
+    /// Puts that can never be committed, and whose clients still need a redirect.
     dead: VecDeque<Pending>,
-    /// Clients and MIDs of requests that are refused for load (rule R33) and not told yet.
+    /// Client and MID of each request that still needs its overload refusal (rule R33).
     turned_away: VecDeque<(Address, Text)>,
-    /// How many others were answered since one of them was told.
+    /// Normal answers since the last overload refusal.
     served_since_refusal: u32,
-    /// When to ask the leader what became of the puts that this replica had taken in and could not
-    /// commit; [`Micros::NEVER`]: it has none.
+    /// When to ask the leader about puts that this replica appended but could not commit.
+    /// [`Micros::NEVER`]: there are none.
     ask_at: Micros,
-    /// A put that the core has been given and has not answered for yet.
-    proposed: Option<Request>,
-    /// The latest puts in the log, so that none gets into it twice (rule R42).
+    /// The latest puts in the log, to detect repeats (rule R42).
     taken: Taken,
     next_ticket: Ticket,
     held: HeldRequests,
@@ -108,7 +106,7 @@ pub struct Replica {
     /// The end of what this replica committed as a leader. Of this, only what is applied has been
     /// answered.
     committed_as_leader: Index,
-    /// What waits until something is stored (rule R34).
+    /// Datagrams that wait for a sync (rule R34).
     unsent: Unsent,
     pacer: Pacer,
     /// Sets the knobs, if the profile says so.
@@ -138,7 +136,6 @@ impl Replica {
             turned_away: VecDeque::new(),
             served_since_refusal: 0,
             ask_at: Micros::NEVER,
-            proposed: None,
             taken: Taken::default(),
             next_ticket: 0,
             held: HeldRequests::default(),
@@ -206,7 +203,7 @@ impl Replica {
                 bytes,
             } => {
                 context.begin(Fact::Asked { client, request: request_id(&mid), operation });
-                self.refuse(client, mid, (reason, bytes), &mut context);
+                self.refuse(client, mid, reason, bytes, &mut context);
             }
             Arrival::Garbage { reason, bytes } => {
                 context
@@ -216,7 +213,7 @@ impl Replica {
         self.end_step(&mut context);
     }
 
-    /// Does what has become possible.
+    /// Does the work that this step has unblocked.
     fn end_step(&mut self, context: &mut StepContext<'_, impl Sink>) {
         self.catch_up(context);
         self.serve_held(context);
@@ -224,8 +221,8 @@ impl Replica {
         self.plan_to_ask(context.now);
     }
 
-    /// Takes in whom a message named as the leader, after it was handled. Requests that are held go
-    /// there as soon as that is sure.
+    /// Notes the leader that a handled message named. Held requests are redirected once that leader
+    /// is confirmed.
     pub fn hear_of(
         &mut self,
         now: Micros,
@@ -233,7 +230,7 @@ impl Replica {
         out: &mut Vec<MeasuredDatagram>,
         sink: &mut impl Sink,
     ) {
-        self.raft.hear_of(now, named);
+        self.raft.hear_of(now, named.0, named.1);
         let me = self.members.me();
         self.serve_held(&mut StepContext { now, me, has_begun: false, out, sink });
     }
@@ -251,8 +248,8 @@ impl Replica {
         }
     }
 
-    /// What the last steps have made leaves at `now`. To be called before it is sent: who was held
-    /// up in between must not take the time for one in which the simulator has read (rule R27).
+    /// Call this just before sending the datagrams of the last steps. If the process was stalled,
+    /// the simulator cannot have read them in that time (rule R27).
     pub fn leave(&mut self, now: Micros) {
         self.pacer.on_left(now);
     }
@@ -269,14 +266,14 @@ impl Replica {
         self.pacer.allows(now)
     }
 
-    /// How many answers went out though the simulator's socket may have been full of messages to
-    /// other replicas (the last resort of rule R27). These may be lost there; of all others only
-    /// those with long values.
+    /// How many answers were sent although messages to other replicas may have filled the
+    /// simulator's socket (the last resort of rule R27). Only these, and answers with long values,
+    /// can be lost there.
     pub fn answers_at_risk(&self) -> u64 {
         self.pacer.at_risk()
     }
 
-    /// Whether something here goes on as soon as an answer may go out, which is not so at `now`.
+    /// Whether the pacer is holding back work at `now`.
     pub fn waits_for_room(&self, now: Micros) -> bool {
         self.waits_for_pacer() && !self.may_answer(now)
     }
@@ -323,7 +320,7 @@ impl Replica {
             self.raft.change_members(context.now, from, *asked, &mut outputs);
         }
         let input = Input::Message { from, message };
-        // Rule R39: what a member has said with a disk that it lost does not count.
+        // Ignore messages from before the sender lost its disk (rule R39).
         let counts = life >= self.raft.counts_since(from);
         let handled = counts.then(|| self.raft.step(context.now, input, &mut outputs)).flatten();
         let disposition = match handled {
@@ -341,7 +338,7 @@ impl Replica {
         }
     }
 
-    /// Hands `input`, which is no message, to the core and does what the core's outputs say.
+    /// Passes an input other than a message to the core, and performs the outputs.
     fn drive(&mut self, input: Input, context: &mut StepContext<'_, impl Sink>) -> Option<Handled> {
         let mut outputs = std::mem::take(&mut self.scratch);
         let handled = self.raft.step(context.now, input, &mut outputs);
@@ -350,15 +347,16 @@ impl Replica {
         handled
     }
 
-    /// Does all of `outputs`, also those that are appended meanwhile, and leaves the list empty.
+    /// Performs all `outputs`, including those appended meanwhile. Leaves the list empty.
     fn perform_all(&mut self, outputs: &mut Vec<Output>, context: &mut StepContext<'_, impl Sink>) {
-        let mut next = 0;
-        while next < outputs.len() {
-            let output = std::mem::replace(&mut outputs[next], Output::Commit { through: 0 });
-            next += 1;
-            self.perform(output, outputs, context);
+        // Performing an output can step the core again. Those outputs come after the current ones.
+        let mut later = Vec::new();
+        while !outputs.is_empty() {
+            for output in outputs.drain(..) {
+                self.perform(output, &mut later, context);
+            }
+            outputs.append(&mut later);
         }
-        outputs.clear();
     }
 
     /// Does one output of the core. Further steps of the core append to `outputs`.
@@ -431,7 +429,7 @@ impl Replica {
             To::Everyone => Address::EVERYONE,
         };
         let number = self.number;
-        // Who takes leave of its office (rule R38) leads no more when this is made.
+        // In a leadership transfer, the sender has already stepped down (rule R38).
         let leader = match &message {
             Message::Append(append) => Some(append.leader),
             _ => self.raft.leader(),
@@ -445,7 +443,7 @@ impl Replica {
         context.record(sent);
         self.observe(sent, context);
         let datagram = MeasuredDatagram { datagram, bytes: length };
-        self.let_out(datagram, is_own_append, context.out);
+        self.send_when_synced(datagram, is_own_append, context.out);
         self.pacer.on_sent(context.now, length);
         if let Some((term, round)) = own_round {
             self.pacer.on_append(context.now, term, round);

@@ -1,19 +1,17 @@
 //! How fast answers may go out (rule R27).
 //!
-//! All that a replica sends waits in one socket of the simulator. It holds some 250 small
-//! datagrams, or three of the longest, and loses what comes when it is full (interface §2). The
-//! simulator reads one datagram from it a turn (interface §4). A lost answer is never sent again.
-//! So answers go out only while little enough can be unread there, and the work that leads to them
-//! waits.
+//! Everything a replica sends is queued in one socket of the simulator. That socket holds about 250
+//! small datagrams or three of the largest, and drops more (interface §2). The simulator reads one
+//! datagram a turn (interface §4). A lost answer is never resent, so answers wait until there is
+//! room.
 //!
-//! Where the system can look into that socket, it says what lies unread, and nothing else counts
-//! (`on_look`): the replica looks when what it has sent since may fill the window.
+//! If the kernel can report that socket's queue, only its report counts (`on_look`). The replica
+//! asks whenever the window may be full.
 //!
-//! Elsewhere two signs tell what has been read. The first is proof: a socket is read in order, so
-//! an answer to an append of ours proves that all we sent up to that append has been read. The
-//! second is time: a busy simulator takes at most `answer_interval_us` for a turn. If it was proved
-//! to read faster, that rate is used while no proof is on its way, since a leader that only reads
-//! sends few appends.
+//! Otherwise the pacer uses two signs. First, a reply to an append proves that everything sent
+//! before that append was read. Second, a busy simulator reads at least one datagram every
+//! `answer_interval_us`. If replies show a faster rate, the pacer uses it while no reply is
+//! expected.
 //!
 //! If messages to other replicas alone keep the socket full, clients must not wait for ever. One
 //! answer goes out every interval all the same, or every 50 intervals while proofs are on their
@@ -33,8 +31,8 @@ const PROOF_COMES_WITHIN: Micros = Micros::from_millis(20);
 const MOST_INTERVALS: u64 = 50;
 /// The shortest time over which the rate of reading is measured: answers come in bursts.
 const RATE_TAKES: Micros = Micros::from_millis(100);
-/// What Linux lets a socket hold while some of it has just been read: it gives the room of what was
-/// read back in quarters of the whole, and does not show what it owes. In bytes.
+/// The capacity that a socket surely has while it is being read, in bytes. Linux frees buffer space
+/// in quarters and does not report the rest.
 const SURE_BYTES: u64 = SOCKET_BYTES / 4 * 3;
 /// How long a measured rate is used. It is longer than some heartbeat intervals.
 const RATE_LASTS: Micros = Micros::from_seconds(2);
@@ -79,9 +77,9 @@ pub(super) struct Pacer {
     /// Appends whose answers are on their way, by rising rounds.
     marks: VecDeque<Mark>,
     rate: Rate,
-    /// Whether the system looks into the socket. Then time tells nothing.
+    /// Whether the kernel reports the socket's queue. Time is then not used.
     looks: bool,
-    /// What was sent and has not left yet.
+    /// Datagrams that were produced but not yet sent.
     leaving: Leaving,
     /// How many answers went out though there may have been no room for them.
     at_risk: u64,
@@ -138,8 +136,8 @@ impl Pacer {
         let charge = socket_charge(bytes);
         self.unread.push_back(charge);
         self.charged += charge;
-        // The socket cannot hold more. So the oldest has been read, or what came last was lost, and
-        // the oldest is there yet. Who does not look cannot tell, and counts as much again.
+        // The socket cannot hold more. Either the oldest datagram was read or the newest was
+        // dropped. Without the kernel's report this is unknown, so allow twice the size.
         let most = SOCKET_BYTES.max(self.window) * if self.looks { 1 } else { 2 };
         while self.charged > most {
             self.read_one();
@@ -165,8 +163,8 @@ impl Pacer {
         self.marks.push_back(Mark { term, round, at: now, sent: self.sent });
     }
 
-    /// What was sent since the last call leaves only `now`, because the turn that made it took so
-    /// long: the simulator can have read nothing of it yet, but all that had left before.
+    /// The datagrams produced since the last call leave at `now`. After a long turn, the simulator
+    /// can only have read the earlier ones.
     pub fn on_left(&mut self, now: Micros) {
         let Leaving { count, since } = std::mem::take(&mut self.leaving);
         if count == 0 || now <= since {
@@ -210,8 +208,7 @@ impl Pacer {
         }
     }
 
-    /// The system says at `now` that all unread datagrams together are charged `bytes`; `None`: it
-    /// cannot tell, now and later.
+    /// The kernel reports that unread datagrams use `bytes`. `None`: it can never report this.
     pub fn on_look(&mut self, now: Micros, bytes: Option<u64>) {
         self.since = now;
         self.looks = bytes.is_some();
@@ -221,8 +218,8 @@ impl Pacer {
         while self.charged > bytes {
             self.read_one();
         }
-        // A part of the oldest is left. Or more lies there than was known of, from other replicas,
-        // and that counts as sent, too: no more can have been read than was sent.
+        // Either part of the oldest datagram is left, or other replicas added some. The latter
+        // counts as sent, so that reads never exceed sends.
         if self.charged < bytes {
             self.sent += u64::from(knows_more);
             self.unread.push_front(bytes - self.charged);
@@ -233,8 +230,8 @@ impl Pacer {
         }
     }
 
-    /// This replica leads no more at `now`. Answers to its appends may not come any more, but what
-    /// has just been sent is still unread, and gets as long as an answer would.
+    /// This replica stepped down, so replies to its appends may never come. Its last datagrams get
+    /// the same time to be read as before.
     pub fn on_stepped_down(&mut self, now: Micros) {
         if !self.marks.is_empty() {
             self.waiting_since = self.waiting_since.max(now + PROOF_COMES_WITHIN);
@@ -242,8 +239,8 @@ impl Pacer {
         self.marks.clear();
     }
 
-    /// How many answers went out, so that clients do not wait for ever, though messages to other
-    /// replicas may have kept the socket full.
+    /// How many answers were sent into a socket that may have been full, so that clients do not
+    /// wait forever.
     pub const fn at_risk(&self) -> u64 {
         self.at_risk
     }

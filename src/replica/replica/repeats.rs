@@ -1,4 +1,4 @@
-//! What becomes of a put that a client sends again (rule R42).
+//! Handles a put that a client sends again (rule R42).
 
 use laconic_raft::Entry;
 
@@ -9,9 +9,8 @@ use crate::kv::Command;
 use crate::record::Sink;
 
 impl Replica {
-    /// Whether the log has this very put, with the same client, MID, key and value, or may have it
-    /// again since it was cut off here and not everywhere. Its client is answered when that is
-    /// known.
+    /// Whether this exact put is in the log, or was truncated here but may survive elsewhere. Its
+    /// client is answered when the outcome is known.
     pub(super) fn is_asked_again(
         &mut self,
         client: Address,
@@ -25,14 +24,14 @@ impl Replica {
         if self.is_taken(&command) {
             return true;
         }
-        // What a leader has taken in in its own term is in its log.
+        // A leader's puts of its current term are all in its log.
         let oldest = self.pending.first_key_value().map(|((_, term), _)| *term);
         let may_come_back = !self.raft.is_leader() || oldest != Some(self.raft.term());
         let is_it = |one: &Pending| (one.client, &*one.mid) == (client, mid);
         may_come_back && self.pending.values().any(is_it)
     }
 
-    /// The same for the command that the put would be.
+    /// Whether `command` is in the log. If so, its client is answered again.
     pub(super) fn is_taken(&mut self, command: &[u8]) -> bool {
         let found = self.taken.find(self.raft.log(), command);
         found.into_iter().for_each(|index| self.taken.on_asked_again(index));

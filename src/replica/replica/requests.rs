@@ -1,4 +1,4 @@
-//! What becomes of a client's request before it is answered (design §4, rules R5 and R6).
+//! The path of a client's request until it is answered (design §4, rules R5 and R6).
 
 use laconic_raft::{Handled, Index, Input, Member, Micros, Output, Ticket};
 
@@ -36,16 +36,16 @@ impl Replica {
         puts + reads + self.held.queue.len()
     }
 
-    /// Refuses a request that is in no log yet, because too many wait (rule R33). If no answer may
-    /// go out now (rule R27), the refusal waits for room. If too many wait, the oldest gives way,
-    /// and its request counts as lost on its way: who hears, hears soon.
+    /// Refuses a new request because too many are waiting (rule R33). The refusal itself may wait
+    /// for the pacer (rule R27). If too many refusals wait, the oldest is dropped, so that the
+    /// others arrive soon.
     fn turn_away(&mut self, request: Request, context: &mut StepContext<'_, impl Sink>) {
         let Request { client, mid, operation, .. } = request;
         if self.is_asked_again(client, &mid, &operation) {
             return;
         }
         if self.turned_away.is_empty() && self.pacer.allows(context.now) {
-            self.refuse(client, mid, (Garbage::Overload, 0), context);
+            self.refuse(client, mid, Garbage::Overload, 0, context);
             return;
         }
         self.turned_away.push_back((client, mid));
@@ -55,8 +55,8 @@ impl Replica {
         }
     }
 
-    /// Refuses the oldest request that is to be turned away; `false`: there is none.
-    pub(super) fn tell_one_turned_away(
+    /// Sends the oldest overload refusal. Returns false if there is none.
+    pub(super) fn send_overload_refusal(
         &mut self,
         context: &mut StepContext<'_, impl Sink>,
     ) -> bool {
@@ -64,7 +64,7 @@ impl Replica {
             return false;
         };
         self.served_since_refusal = 0;
-        self.refuse(client, mid, (Garbage::Overload, 0), context);
+        self.refuse(client, mid, Garbage::Overload, 0, context);
         true
     }
 
@@ -91,7 +91,7 @@ impl Replica {
                     self.read(&key, request, context);
                     None
                 }
-                // Rule R6: a leader that is out of touch with its quorum takes in no put.
+                // A leader that is out of touch with its quorum accepts no put (rule R6).
                 Operation::Put { .. } if !self.raft.accepts_proposals(context.now) => Some(request),
                 Operation::Put { key, value } => {
                     let (key, value) = (key.clone(), value.clone());
@@ -116,9 +116,9 @@ impl Replica {
         }
     }
 
-    /// Whether `leader` sent the request back, as far as can be told. Then that leader is dead or
-    /// cut off, and the request is held until it is heard again (rule R5). The sign is that the
-    /// request names that leader, so it was there, or that it repeats a redirected request.
+    /// Whether the client seems to have tried `leader` already: the request names it, or repeats a
+    /// redirected one. That leader is then down or cut off, and the request is held until it is
+    /// heard again (rule R5).
     fn has_come_back(
         &self,
         request: &Request,
@@ -169,32 +169,36 @@ impl Replica {
     ) {
         let command = Command::put(request.client, &request.mid, key, value).encode();
         if command.len() > MOST_COMMAND_BYTES {
-            let why = (Garbage::LongCommand, command.len());
-            return self.refuse(request.client, request.mid, why, context);
+            let Request { client, mid, .. } = request;
+            return self.refuse(client, mid, Garbage::LongCommand, command.len(), context);
         }
         if self.is_taken(&command) {
             return;
         }
         self.writes.insert(key.clone(), self.raft.log().last_index() + 1);
-        self.proposed = Some(request);
         self.next_ticket += 1;
         let input = Input::Propose { ticket: self.next_ticket, command };
-        if let Some(Handled::Put(index)) = self.drive(input, context) {
-            self.on_taken(index, context);
+        match self.drive(input, context) {
+            Some(Handled::Put(index)) => self.on_taken(request, index, context),
+            _ => self.hold(request, context),
         }
     }
 
-    /// The put is in the log, so commits tell now what becomes of it.
-    fn on_taken(&mut self, index: Index, context: &mut StepContext<'_, impl Sink>) {
-        if let Some(Request { client, mid, operation, .. }) = self.proposed.take() {
-            let (request, term) = (request_id(&mid), self.raft.term());
-            let taken = Fact::Taken { client, request, index, term };
-            context.record(taken);
-            self.observe(taken, context);
-            // A copy of the request may wait to be refused.
-            self.turned_away.retain(|one| *one != (client, mid.clone()));
-            self.pending.insert((index, term), Pending { client, mid, operation });
-        }
+    /// Remembers the client of a put that is now in the log.
+    fn on_taken(
+        &mut self,
+        request: Request,
+        index: Index,
+        context: &mut StepContext<'_, impl Sink>,
+    ) {
+        let Request { client, mid, operation, .. } = request;
+        let (request, term) = (request_id(&mid), self.raft.term());
+        let taken = Fact::Taken { client, request, index, term };
+        context.record(taken);
+        self.observe(taken, context);
+        // A copy of the request may wait to be refused.
+        self.turned_away.retain(|one| *one != (client, mid.clone()));
+        self.pending.insert((index, term), Pending { client, mid, operation });
     }
 
     /// Queues a proved read. It is answered in turn, once all that is committed now has taken
@@ -224,8 +228,7 @@ impl Replica {
                     self.answer(request.client, request.mid, outcome, None, context);
                 }
                 Some(bytes) => {
-                    let why = (Garbage::LongAnswer, bytes);
-                    self.refuse(request.client, request.mid, why, context);
+                    self.refuse(request.client, request.mid, Garbage::LongAnswer, bytes, context);
                 }
             }
         }
@@ -248,7 +251,8 @@ impl Replica {
         &mut self,
         client: Address,
         mid: Text,
-        (reason, bytes): (Garbage, usize),
+        reason: Garbage,
+        bytes: usize,
         context: &mut StepContext<'_, impl Sink>,
     ) {
         let (request, bytes) = (request_id(&mid), bytes.try_into().unwrap_or(u32::MAX));
@@ -258,8 +262,7 @@ impl Replica {
 
     /// The core refused the request and has put it into no log: keeps it until a leader is known.
     pub(super) fn on_refused(&mut self, ticket: Ticket, context: &mut StepContext<'_, impl Sink>) {
-        let request = self.reads.remove(&ticket).or_else(|| self.proposed.take());
-        if let Some(request) = request {
+        if let Some(request) = self.reads.remove(&ticket) {
             self.hold(request, context);
         }
     }
@@ -296,9 +299,9 @@ impl Replica {
         }
     }
 
-    /// A deposed leader may owe redirects (rule R1). What became of its puts the next leader tells
-    /// with its commit index, but an idle one may have nothing to send (rule R30). A heartbeat
-    /// interval is how long it may take where heartbeats go to everyone.
+    /// Schedules an inquiry for a former leader that may owe redirects (rule R1). It needs the new
+    /// leader's commit index, but an idle leader may send nothing (rule R30). It waits one
+    /// heartbeat interval first.
     pub(super) fn plan_to_ask(&mut self, now: Micros) {
         if self.raft.is_leader() || self.pending.is_empty() {
             self.ask_at = Micros::NEVER;
@@ -315,8 +318,8 @@ impl Replica {
         }
     }
 
-    /// Sends on a request that was kept past the hold time, since this replica may be on the
-    /// minority side of a partition. The client then finds another replica.
+    /// Redirects requests that were held past the hold time. This replica may be on the minority
+    /// side of a partition.
     pub(super) fn send_on_expired(&mut self, context: &mut StepContext<'_, impl Sink>) {
         while self.held.expiry() <= context.now && self.pacer.allows(context.now) {
             let Some(held) = self.held.queue.pop_front() else {

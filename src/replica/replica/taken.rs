@@ -1,4 +1,4 @@
-//! Which puts the log has, so that none gets into it twice (rule R42).
+//! An index of the puts in the log, to detect repeats (rule R42).
 
 use std::collections::{BTreeSet, VecDeque};
 use std::hash::BuildHasher;
@@ -7,9 +7,9 @@ use laconic_raft::log::Log;
 use laconic_raft::{Entry, Index};
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
-/// In so many entries at the end of the log a put that comes again is found.
+/// A repeated put is detected within this many entries from the end of the log.
 pub const MOST_RECALLED: u64 = 65_536;
-/// They are kept when the log is cleaned, as long as they take no more bytes.
+/// Cleaning keeps at most this many bytes of these entries.
 pub(super) const MOST_BYTES: u64 = 8 << 20;
 
 /// The latest puts of the log, and which of them were asked for again.
@@ -20,8 +20,7 @@ pub(super) struct Taken {
     /// The hashes of the latest entries, the oldest first, and the index of the last.
     hashes: VecDeque<u64>,
     last: Index,
-    /// The entries whose clients have asked again and are to be answered when these have taken
-    /// effect.
+    /// Entries whose clients repeated the put. They are answered once the entries are applied.
     asked_again: BTreeSet<Index>,
 }
 
@@ -81,7 +80,7 @@ impl Taken {
         self.asked_again.insert(index);
     }
 
-    /// The oldest entry whose client has asked again. It is not told again.
+    /// Takes the oldest entry whose client repeated the put.
     pub fn next_asked_again(&mut self) -> Option<Index> {
         self.asked_again.pop_first()
     }
@@ -91,7 +90,7 @@ impl Taken {
         self.asked_again.remove(&index);
     }
 
-    /// Whether somebody who has asked again can be answered.
+    /// Whether a repeated put can be answered now.
     pub fn owes_answer(&self, applied: Index) -> bool {
         self.asked_again.first().is_some_and(|index| *index <= applied)
     }

@@ -1,4 +1,4 @@
-//! What waits for a replica's disk.
+//! Datagrams that wait for a disk sync.
 
 use laconic_raft::Micros;
 
@@ -8,17 +8,17 @@ use crate::wire::MeasuredDatagram;
 #[derive(Debug, Default)]
 pub(super) struct Unsent {
     pub waiting: Vec<MeasuredDatagram>,
-    /// So many of them wait only for what is being stored now.
+    /// How many of them wait only for the write in progress.
     pub covered: usize,
     /// How many entries are being stored.
     pub entries: u32,
 }
 
-/// What it took to store something.
+/// The cost of one write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Written {
     /// How much was written, in bytes.
     pub bytes: usize,
-    /// How long it took until it would survive a crash, in microseconds.
+    /// The time until the write was synced.
     pub took: Micros,
 }

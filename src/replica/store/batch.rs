@@ -1,4 +1,4 @@
-//! A batch as bytes: what a replica stores at once. All numbers are little-endian.
+//! The encoding of a batch, the unit of one write. All numbers are little-endian.
 //!
 //! | bytes | what |
 //! | --- | --- |
@@ -10,9 +10,9 @@
 //! | 32..80 | term, vote, longest promise, commit index, index before the entries, their number |
 //! | 80.. | of each entry its term, the length of its command (4 bytes) and the command |
 //!
-//! Behind that may stand, from a multiple of 8 on: 1 if the log goes on in the next segment, else
-//! 0; of how many members the latest life is known; and of each, by rank, the number of that life
-//! and its mark (4 bytes each).
+//! An optional trailer follows at a multiple of 8. It has a flag (1 if the log continues in the
+//! next segment) and the number of known lives. Then comes each member's life number and mark (4
+//! bytes each), by rank.
 
 use std::sync::Arc;
 
@@ -21,19 +21,19 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// Batches begin at multiples of this.
 pub const ALIGNED_BYTES: usize = 8;
-/// A batch without entries is so long.
+/// The length of a batch without entries.
 const LEAST_BYTES: usize = 80;
-/// Length of a batch that says that the log goes on in the next segment.
+/// The length of a batch that closes its segment.
 pub const CLOSING_BYTES: usize = LEAST_BYTES + 16;
 /// Most bytes that lives take.
 pub const MOST_LIVES_BYTES: usize = 16 + 8 * MOST_MEMBERS;
 /// The vote of a replica that has not voted.
 const NOBODY: u64 = u64::MAX;
 
-/// What is stored at once.
+/// The content of one write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Batch {
-    /// How often the replica had begun.
+    /// How often the replica had started.
     pub life: u32,
     /// Its place among all batches, from 1.
     pub number: u64,
@@ -41,6 +41,8 @@ pub struct Batch {
     pub before: u64,
     /// What it stores.
     pub unstored: Unstored,
+    /// The latest known life of each member. Empty: unchanged.
+    pub lives: Arc<[Life]>,
     /// Whether it is the last of its segment, and the next one is there.
     pub closes: bool,
     /// Its checksum, when it was read.
@@ -48,11 +50,10 @@ pub struct Batch {
 }
 
 impl Batch {
-    /// Writes the batch into `bytes`, in the place of what is there. Returns its checksum. Lives
-    /// are left out if there are none.
+    /// Replaces `bytes` with the encoded batch and returns its checksum.
     pub fn encode(&self, id: u64, bytes: &mut Vec<u8>) -> u64 {
-        let Unstored { term, voted_for, longest_promise, commit, after, entries, lives } =
-            &self.unstored;
+        let Unstored { term, voted_for, longest_promise, commit, after, entries } = &self.unstored;
+        let lives = &self.lives;
         let voted = voted_for.map_or(NOBODY, |member| u64::from(member.0));
         bytes.clear();
         bytes.extend([0; 8]);
@@ -99,23 +100,17 @@ fn whole(bytes: &[u8], id: u64) -> Option<&[u8]> {
 /// Whether `bytes` begin with a batch of the store `id` that is whole and has this number or a
 /// later one.
 pub fn is_later(bytes: &[u8], id: u64, number: u64) -> bool {
-    // Few places have a number that can be one, so few checksums are worked out.
+    // Check the number first, to avoid most checksums.
     let plausible = number..number + (1 << 32);
     plausible.contains(&word(bytes, 1)) && whole(bytes, id).is_some()
 }
 
-/// Batch `number` of the store `id`, which follows one with the checksum `before`, if `bytes` begin
-/// with it; and how many of them it takes.
+/// Decodes the batch at the start of `bytes` and returns it with its length. It must belong to
+/// store `id`, have this `number`, and follow the checksum `before`.
 pub fn decode(bytes: &[u8], id: u64, number: u64, before: u64) -> Option<(Batch, usize)> {
     let batch =
         whole(bytes, id).filter(|batch| (word(batch, 1), word(batch, 2)) == (number, before))?;
     let (life, checksum) = ((word(batch, 3) >> 32) as u32, word(batch, 0));
-    let (unstored, closes) = decode_body(batch)?;
-    Some((Batch { life, number, before, unstored, closes, checksum }, batch.len()))
-}
-
-/// What a batch stores, and whether it closes its segment.
-fn decode_body(batch: &[u8]) -> Option<(Unstored, bool)> {
     let [term, voted, promise, commit, after, count] = std::array::from_fn(|n| word(batch, n + 4));
     let mut rest = &batch[LEAST_BYTES..];
     let mut entries = Vec::new();
@@ -128,10 +123,11 @@ fn decode_body(batch: &[u8]) -> Option<(Unstored, bool)> {
     }
     // Up to the multiple of 8 there are zeros.
     let rest = &rest[rest.len() % ALIGNED_BYTES..];
-    let life = |life: u64| Life { number: life as u32, mark: (life >> 32) as u32 };
-    let lives = (0..word(rest, 1) as usize).map(|member| life(word(rest, member + 2))).collect();
+    let unpack = |life: u64| Life { number: life as u32, mark: (life >> 32) as u32 };
+    let lives = (0..word(rest, 1) as usize).map(|member| unpack(word(rest, member + 2))).collect();
     let (closes, entries) = (word(rest, 0) == 1, entries.into());
     let voted_for = (voted != NOBODY).then_some(Member(voted as u8));
     let longest_promise = Micros(promise);
-    Some((Unstored { term, voted_for, longest_promise, commit, after, entries, lives }, closes))
+    let unstored = Unstored { term, voted_for, longest_promise, commit, after, entries };
+    Some((Batch { life, number, before, unstored, lives, closes, checksum }, batch.len()))
 }

@@ -1,26 +1,26 @@
-//! Writing past the system's cache. Bytes that are synced at once have nothing from it, and with it
-//! a write and its sync take a tenth longer.
+//! Direct I/O. Data that is synced at once gains nothing from the page cache, which makes a write
+//! and its sync a tenth slower.
 
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 
-/// What goes past the cache begins and ends at multiples of this, in the file and in memory. No
-/// common disk or file system asks for more.
+/// The alignment of direct I/O, in the file and in memory. No common disk or file system needs
+/// more.
 const BLOCK_BYTES: usize = 4096;
 
-/// A file that is written a few bytes at a time, of which whole blocks go to the disk.
+/// A file that takes small appends and writes whole blocks.
 #[derive(Debug)]
 pub struct Blocks {
     file: File,
     /// Where the next byte goes.
     end: usize,
-    /// The block of the next byte, from the first place on that is aligned.
+    /// The current block, starting at the first aligned address.
     memory: Vec<u8>,
 }
 
-/// What is aligned of `memory`.
+/// The aligned part of `memory`.
 fn aligned(memory: &mut [u8]) -> &mut [u8] {
     let begin = memory.as_ptr().align_offset(BLOCK_BYTES);
     &mut memory[begin..]
@@ -30,12 +30,12 @@ impl Blocks {
     /// Opens the file `path`, to write on at the byte `end`.
     ///
     /// # Errors
-    /// If the file cannot be opened, or not so: [`is_refusal`] tells.
+    /// If the file cannot be opened. [`is_refusal`] shows whether direct I/O is the reason.
     pub fn open(path: &Path, end: usize) -> io::Result<Blocks> {
         let file = OpenOptions::new().read(true).write(true).custom_flags(flags()?).open(path)?;
         let mut memory = vec![0; 2 * BLOCK_BYTES];
         let block = &mut aligned(&mut memory)[..BLOCK_BYTES];
-        // Where the file ends there is less to read, and zeros stand for the rest.
+        // A short read at the end of the file leaves zeros.
         file.read_at(block, (end - end % BLOCK_BYTES) as u64)?;
         Ok(Blocks { file, end, memory })
     }
@@ -48,7 +48,7 @@ impl Blocks {
     /// Writes `bytes`, and zeros behind them up to the end of a block.
     ///
     /// # Errors
-    /// What the system says.
+    /// Any I/O error.
     pub fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
         let before = self.end % BLOCK_BYTES;
         let end = before + bytes.len();
@@ -68,19 +68,19 @@ impl Blocks {
     }
 }
 
-/// How a file is opened that is written past the cache.
+/// The flags for direct I/O.
 #[cfg(target_os = "linux")]
 fn flags() -> io::Result<i32> {
     Ok(rustix::fs::OFlags::DIRECT.bits() as i32)
 }
 
-/// Other systems have other ways, which are not used.
+/// Direct I/O is used only on Linux.
 #[cfg(not(target_os = "linux"))]
 fn flags() -> io::Result<i32> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
-/// Whether the system, the file system or its disk cannot write past the cache.
+/// Whether the error means that direct I/O is unsupported.
 pub fn is_refusal(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::InvalidInput | io::ErrorKind::Unsupported)
 }

@@ -5,18 +5,18 @@ use std::io;
 use super::owner::Owner;
 use crate::interface::Address;
 
-/// Version of the format. Another one has a step that brings it forward, or is refused.
+/// The format version. Any other version needs a migration or is refused.
 pub const VERSION: u32 = 1;
 
 /// Why a store cannot be used. Each prints as one line.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
-    /// The system refused.
+    /// An I/O error.
     #[error("{file}: {source}")]
     System {
         /// The file or folder.
         file: String,
-        /// What the system said.
+        /// The operating system's error.
         source: io::Error,
     },
     /// Another process has the folder.
@@ -25,7 +25,7 @@ pub enum StoreError {
         /// The folder.
         folder: String,
     },
-    /// What was whole once is not any more.
+    /// Synced data is corrupt.
     #[error(
         "{file}: damaged at byte {at}, with sound batches behind it: restore the folder from a \
              copy, or replace this replica"
@@ -49,7 +49,7 @@ pub enum StoreError {
         file: String,
         /// How many bytes it has.
         found: usize,
-        /// With how many it was made.
+        /// Its original size.
         made: usize,
     },
     /// Another version of the program wrote it.
@@ -65,10 +65,10 @@ pub enum StoreError {
     TooFewIds {
         /// The folder.
         folder: String,
-        /// How many there are, those included that were let go.
+        /// The number of members, including removed ones.
         known: usize,
     },
-    /// The cluster goes on without it (rule R41).
+    /// This replica was removed from the cluster (rule R41).
     #[error(
         "{folder}: the cluster has let this replica go: it comes back only with a new folder, and \
              --join"
@@ -77,7 +77,7 @@ pub enum StoreError {
         /// The folder.
         folder: String,
     },
-    /// Another replica knows more of this one than the folder has (rule R43).
+    /// Another replica knows a later state of this one than the folder has (rule R43).
     #[error(
         "{folder}: outdated: replica {by} knows more of this one than is stored here. Put back the \
              folder that it had last, or start it with --join"
@@ -93,15 +93,15 @@ pub enum StoreError {
     Foreign {
         /// The segment.
         file: String,
-        /// Whose it is.
+        /// The owner in its header.
         found: Owner,
-        /// Whose it should be.
+        /// The expected owner.
         expected: Owner,
     },
 }
 
 impl StoreError {
-    /// Whether something is lost that was stored once.
+    /// Whether synced data was lost.
     pub const fn is_loss(&self) -> bool {
         use StoreError::{Damaged, Missing, Shortened};
         matches!(self, Damaged { .. } | Missing { .. } | Shortened { .. })

@@ -1,4 +1,4 @@
-//! What a store asks of a file system.
+//! The file system operations that a store needs.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -13,22 +13,22 @@ use rustix::io::Errno;
 use super::blocks::{Blocks, is_refusal};
 use super::error::StoreError;
 
-/// The files of one folder. What a crash may take is all that was not synced, in any part and
-/// order, and the names of files if their folder was not.
+/// The files of one folder. A crash may lose any part of the unsynced data, in any order. It may
+/// also lose file names until the folder is synced.
 pub trait Files {
     /// The names of all files.
     ///
     /// # Errors
-    /// What the system says, as with all others here.
+    /// Any I/O error, as in all methods here.
     fn names(&mut self) -> io::Result<Vec<String>>;
 
-    /// What is in a file.
+    /// Reads a whole file.
     ///
     /// # Errors
     /// See [`Files::names`].
     fn read(&mut self, name: &str) -> io::Result<Vec<u8>>;
 
-    /// Makes a file of so many zeros, in the place of one that may be there.
+    /// Creates or replaces a file with `bytes` zeros.
     ///
     /// # Errors
     /// See [`Files::names`].
@@ -40,7 +40,7 @@ pub trait Files {
     /// See [`Files::names`].
     fn write(&mut self, name: &str, at: usize, bytes: &[u8]) -> io::Result<()>;
 
-    /// The same, where nothing but zeros stands behind, and for bytes that are synced next.
+    /// Like `write`, for data that is synced next and has only zeros after it.
     ///
     /// # Errors
     /// See [`Files::names`].
@@ -48,7 +48,7 @@ pub trait Files {
         self.write(name, at, bytes)
     }
 
-    /// Gives a file another name, in the place of one that may have had it.
+    /// Renames a file, replacing any file of that name.
     ///
     /// # Errors
     /// See [`Files::names`].
@@ -60,53 +60,53 @@ pub trait Files {
     /// See [`Files::names`].
     fn remove(&mut self, name: &str) -> io::Result<()>;
 
-    /// Returns when all that was written into a file would survive a crash.
+    /// Syncs a file's data to disk.
     ///
     /// # Errors
     /// See [`Files::names`].
     fn sync(&mut self, name: &str) -> io::Result<()>;
 
-    /// Returns when files would be found after a crash as they were made, renamed and removed.
+    /// Syncs the creation, renaming and removal of files to disk.
     ///
     /// # Errors
     /// See [`Files::names`].
     fn sync_folder(&mut self) -> io::Result<()>;
 
-    /// How people find the file.
+    /// The file's path, for messages.
     fn path(&self, name: &str) -> String;
 }
 
-/// How long a folder that another process has is waited for. One that ends lets go of it within
-/// some milliseconds, and so does a child of any process that has just been forked.
+/// How long to wait for the lock on a folder. An exiting process, or a freshly forked child,
+/// releases it within milliseconds.
 const IN_USE_FOR: Duration = Duration::from_secs(2);
 const LOOKED_AT_EVERY: Duration = Duration::from_millis(10);
 
 /// How much room a disk has, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Room {
-    /// What can still be written.
+    /// Free space.
     pub free: u64,
-    /// All that there is.
+    /// Total size.
     pub size: u64,
 }
 
-/// A folder of the machine, for one process.
+/// A real folder, locked by this process.
 #[derive(Debug)]
 pub struct Folder {
     path: PathBuf,
-    /// Keeps others out as long as it is open.
+    /// Holds the lock while it is open.
     folder: File,
     /// The file that was written last.
     open: Option<(String, File)>,
-    /// Its end, if that was written past the system's cache.
+    /// Its end, if it was written with direct I/O.
     blocks: Option<Blocks>,
-    /// Whether the system has refused that.
+    /// Whether direct I/O is unsupported here.
     needs_cache: bool,
 }
 
 impl Folder {
-    /// Takes the folder `path`, and makes it if there is none. If another process has it, waits
-    /// shortly for that one to end.
+    /// Locks the folder `path`, and creates it if needed. Waits briefly if another process has the
+    /// lock.
     ///
     /// # Errors
     /// If the system refuses, or another process keeps the folder.
@@ -125,7 +125,7 @@ impl Folder {
             }
         }
         if let Some(above) = path.parent().filter(|above| !above.as_os_str().is_empty()) {
-            // Its own name must survive, too.
+            // The folder's own name must survive a crash too.
             File::open(above).and_then(|above| above.sync_all()).map_err(failed)?;
         }
         Ok(Folder::new(path.to_owned(), folder))
@@ -138,18 +138,17 @@ impl Folder {
     /// The same folder for another thread of this process.
     ///
     /// # Errors
-    /// If the system refuses.
+    /// Any I/O error.
     pub fn beside(&self) -> Result<Folder, StoreError> {
         let failed = |source| StoreError::System { file: self.path.display().to_string(), source };
         let folder = self.folder.try_clone().map_err(failed)?;
         Ok(Folder::new(self.path.clone(), folder))
     }
 
-    /// Makes a new folder in this one, which is called `name` with a number. Returns what it is
-    /// called.
+    /// Creates a subfolder named `name` plus a free number, and returns its name.
     ///
     /// # Errors
-    /// If the system refuses.
+    /// Any I/O error.
     pub fn make_folder(&self, name: &str) -> io::Result<String> {
         let mut names = (1..).map(|number| format!("{name}-{number}"));
         let free = names.find(|name| !self.path.join(name).exists()).unwrap_or_default();
@@ -159,13 +158,13 @@ impl Folder {
     /// How much room the disk has.
     ///
     /// # Errors
-    /// If the system does not say.
+    /// Any I/O error.
     pub fn room(&self) -> io::Result<Room> {
         let disk = fstatvfs(&self.folder)?;
         Ok(Room { free: disk.f_bavail * disk.f_frsize, size: disk.f_blocks * disk.f_frsize })
     }
 
-    /// How people find the folder.
+    /// The folder's path, for messages.
     pub fn name(&self) -> String {
         self.path.display().to_string()
     }
@@ -178,7 +177,7 @@ impl Folder {
         self.open.as_ref().map(|(_, file)| file).ok_or_else(|| io::ErrorKind::NotFound.into())
     }
 
-    /// Appends past the system's cache.
+    /// Appends with direct I/O.
     fn append_blocks(&mut self, name: &str, at: usize, bytes: &[u8]) -> io::Result<()> {
         self.file(name)?;
         let blocks = match self.blocks.take() {
@@ -201,7 +200,7 @@ impl Files for Folder {
 
     fn create(&mut self, name: &str, bytes: usize) -> io::Result<()> {
         let mut file = File::create(self.path.join(name))?;
-        // Zeros that were written, not a hole: what takes up room now does not fail later.
+        // Write real zeros, not a hole, so that later writes cannot run out of space.
         let zeros = vec![0; bytes.min(1 << 20)];
         let mut left = bytes;
         while left > 0 {

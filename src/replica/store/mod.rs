@@ -1,29 +1,28 @@
-//! What a replica keeps on its disk, so that it may die and come back (rules R34 to R36).
+//! A replica's write-ahead log and snapshots (rules R34 to R36).
 //!
 //! # How to read it
 //!
 //! - [`Store`]: batches in segments, written in turn and read again at a start;
 //! - `batch`: a batch as bytes; `segment`: a segment's header;
-//! - [`Snapshot`]: what is left of the first segments when the log was cleaned (rule R37);
-//! - [`Files`]: the few things that are asked of a file system, and what a crash may do to
-//!   them; [`Folder`]: the machine's, with `blocks` to write past the system's cache. The virtual
-//!   engine has one of its own, which loses all that a crash may take.
+//! - [`Snapshot`]: replaces the first segments after the log was cleaned (rule R37);
+//! - [`Files`]: the file system operations. [`Folder`] is the real implementation, with direct I/O
+//!   in `blocks`. The simulator has one that loses everything a crash may lose.
 //!
-//! # What it rests on
+//! # Crash safety
 //!
-//! A batch is one write and one sync, and no batch is written before the sync of the last has
-//! returned. So of all batches a crash can hurt the last alone. Each names the checksum of the one
-//! before. A batch that is not whole with none behind it is *torn*: it was told to nobody, and is
-//! written over. With a good one behind it, it was whole once and has *rotted*: then nothing is
-//! changed, and the replica does not start.
+//! A batch is one write and one sync, and the next batch waits for that sync. So a crash can damage
+//! only the last batch. Each batch contains the checksum of the previous one.
 //!
-//! A segment is written through with zeros, and synced with its folder, before the first batch goes
-//! into it: to sync a file that does not grow costs less. Then the segment before is *closed*: its
-//! last batch says that there is another one. So a segment that is missing at the end, or has been
-//! cut off, is seen (rule R44), and is no segment that was being made when the power failed.
+//! An incomplete last batch is *torn*. It was never acknowledged, so it is overwritten. A bad batch
+//! followed by a good one is corruption: the replica changes nothing and does not start.
 //!
-//! After a sync that failed nobody knows what the disk holds, and a second one may say that all is
-//! well. So the store is never used again.
+//! A new segment is filled with zeros and synced before its first batch, because syncing a file
+//! that does not grow is cheaper. Then a last batch *closes* the previous segment. This
+//! distinguishes a deleted or truncated newest segment from one that a crash left half-made (rule
+//! R44).
+//!
+//! After a failed sync the disk's content is unknown, and a second sync may wrongly succeed. So the
+//! store is never used again.
 
 mod batch;
 mod blocks;
@@ -38,7 +37,7 @@ mod tests;
 use std::io;
 use std::sync::Arc;
 
-use laconic_raft::{Entry, Index, Stored, Unstored};
+use laconic_raft::{Entry, Index, Life, Stored, Unstored};
 
 use batch::Batch;
 use segment::Header;
@@ -54,11 +53,11 @@ pub const SEGMENT_BYTES: usize = 4 << 20;
 /// What was found when a store was opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Opened {
-    /// What the replica begins with.
+    /// The replica's restored state.
     pub stored: Stored,
-    /// How often the replica has begun, this time included.
+    /// How often the replica has started, including this time.
     pub life: u32,
-    /// Where the last batch began that a crash had torn; `None`: it was whole.
+    /// The file and offset of a torn last batch, if there was one.
     pub torn: Option<(String, usize)>,
 }
 
@@ -76,19 +75,22 @@ pub struct Store<F> {
     number: u64,
     before: u64,
     life: u32,
-    /// The last batch, its segment, and where it stands there.
+    /// The last batch, and its segment and offset.
     encoded: Vec<u8>,
     last: (u64, usize),
-    /// What that batch has left, without entries.
+    /// The state after that batch, without entries.
     state: Unstored,
+    /// The latest known life of each member, and the value that was last written.
+    lives: Arc<[Life]>,
+    written_lives: Arc<[Life]>,
     /// The segments that are needed, oldest first, each with the last index written into it.
     segments: Vec<(u64, Index)>,
 }
 
 impl<F: Files> Store<F> {
-    /// Opens the store of `owner`, or begins one. `id` is a random number that the batches of a new
-    /// store are known by. `joins_in` is the first life of a new store whose replica had another
-    /// one before, and is later than all that it lived then (rule R39); `None`: it had none.
+    /// Opens or creates the store of `owner`. `id` is a random number that identifies a new store.
+    /// For a replica that joins with a new disk, `joins_in` is its first life, which must exceed
+    /// all its earlier lives (rule R39).
     ///
     /// # Errors
     /// If the files are another's, damaged, or cannot be read or written.
@@ -113,6 +115,8 @@ impl<F: Files> Store<F> {
             encoded: Vec::new(),
             last: (0, 0),
             state: state_of(&Stored::default()),
+            lives: Arc::default(),
+            written_lives: Arc::default(),
             segments: Vec::new(),
         };
         let (mut stored, torn) = store.read()?;
@@ -128,32 +132,31 @@ impl<F: Files> Store<F> {
             return Err(StoreError::Dismissed { folder: store.files.path("") });
         }
         store.life += 1;
-        stored.life = store.life;
+        store.lives = store.written_lives.clone();
         if torn.is_some() {
-            // What is left of it would stand behind a shorter batch.
+            // Erase the torn batch, or its rest would remain after a shorter one.
             let rest = vec![0; store.size - store.end];
-            store.overwrite((store.header.segment, store.end), &rest)?;
+            store.overwrite(store.header.segment, store.end, &rest)?;
             store.sync()?;
         }
         if !store.encoded.is_empty() {
-            // The process alone may have failed. Then what was read may never have been synced; or
-            // a sync had failed, after which the system takes for written what is not. Only the
-            // last batch can be concerned, so it is written again.
+            // The last batch may exist only in the page cache, after a process crash or a failed
+            // sync. So write and sync it again.
             let last = std::mem::take(&mut store.encoded);
-            store.overwrite(store.last, &last)?;
+            store.overwrite(store.last.0, store.last.1, &last)?;
             store.sync_segment(store.last.0)?;
             store.files.sync_folder().map_err(|source| store.failed("", source))?;
         }
         store.tidy()?;
-        // The new life is known before it says anything.
+        // Sync the new life before the replica sends anything.
         store.write(&state_of(&stored))?;
         store.sync()?;
         let life = store.life;
         Ok((store, Opened { stored, life, torn }))
     }
 
-    /// Writes into a segment, from a place on, over what is there.
-    fn overwrite(&mut self, (segment, at): (u64, usize), bytes: &[u8]) -> Result<(), StoreError> {
+    /// Overwrites part of a segment, starting at `at`.
+    fn overwrite(&mut self, segment: u64, at: usize, bytes: &[u8]) -> Result<(), StoreError> {
         let name = segment::name(segment);
         self.files.write(&name, at, bytes).map_err(|source| self.failed(&name, source))
     }
@@ -166,7 +169,7 @@ impl<F: Files> Store<F> {
         Ok(numbers)
     }
 
-    /// The first segment that is needed, and what stands for those before it.
+    /// The first needed segment, and the snapshot that replaces the earlier ones.
     fn read_snapshot(&mut self) -> Result<(u64, Stored), StoreError> {
         let Some(segment) = self.numbers(snapshot::number)?.pop() else {
             return Ok((1, Stored::default()));
@@ -201,17 +204,20 @@ impl<F: Files> Store<F> {
             let has_batches = content.iter().skip(segment::HEADER_BYTES).any(|byte| *byte != 0);
             let may_be_new = !is_closed && (expected > first || first == 1);
             if is_last && !has_batches && may_be_new {
-                // It was being made, and is made again when it is needed.
+                // A crash interrupted its creation. It is created again when needed.
                 break;
             }
             if let Some((file, at)) = torn {
-                // Nothing is written behind a batch before that one is stored.
+                // Only the last batch can be torn.
                 return Err(StoreError::Damaged { file, at });
             }
             self.begin_reading(expected, expected == first, &path, &content)?;
             while let Some((batch, length)) = self.find(&content) {
                 stored.take_in(&batch.unstored);
                 self.note(&batch.unstored);
+                if !batch.lives.is_empty() {
+                    self.written_lives = batch.lives;
+                }
                 (self.life, self.before) = (batch.life, batch.checksum);
                 (self.last, is_closed) = ((expected, self.end), batch.closes);
                 self.number += 1;
@@ -222,7 +228,7 @@ impl<F: Files> Store<F> {
             if self.has_later(&content) {
                 return Err(StoreError::Damaged { file: path, at: self.end });
             }
-            // Also far behind, where what is left of a torn batch would stand in the way later.
+            // Check the whole rest, because any part of a torn batch may have reached the disk.
             let is_clean = content.iter().skip(self.end).all(|byte| *byte == 0);
             torn = (!is_clean).then_some((path, self.end));
         }
@@ -259,7 +265,7 @@ impl<F: Files> Store<F> {
         Ok(())
     }
 
-    /// Removes what nobody needs any more, and what was not finished.
+    /// Removes obsolete and unfinished files.
     fn tidy(&mut self) -> Result<(), StoreError> {
         let Some((first, _)) = self.segments.first().copied() else {
             return Ok(());
@@ -275,7 +281,7 @@ impl<F: Files> Store<F> {
         Ok(())
     }
 
-    /// The current segment has what `unstored` has.
+    /// Updates the last index of the current segment.
     fn note(&mut self, unstored: &Unstored) {
         let through = unstored.after + unstored.entries.len() as Index;
         if let Some((_, last)) = self.segments.last_mut().filter(|_| !unstored.entries.is_empty()) {
@@ -283,9 +289,8 @@ impl<F: Files> Store<F> {
         }
     }
 
-    /// What can stand for the first segments when the front of the log was cleaned, of which these
-    /// `rows` are left, each with the last index for which it stands; `None`: no segment would be
-    /// free. To be written by [`Snapshot::write`], and then to be told to [`Store::retire`].
+    /// A snapshot of the cleaned `rows`, each given with its last index. `None` if it would free no
+    /// segment. Write it with [`Snapshot::write`], then call [`Store::retire`].
     pub fn snapshot(&self, rows: Vec<(Index, Entry)>) -> Option<Snapshot> {
         let through = rows.last().map_or(0, |(through, _)| *through);
         let is_needed = |(_, last): &&(u64, Index)| *last > through;
@@ -295,35 +300,42 @@ impl<F: Files> Store<F> {
         is_news.then_some(Snapshot { header, rows })
     }
 
-    /// `snapshot` is written: removes what it stands for.
+    /// Removes the files that the written `snapshot` replaces.
     ///
     /// # Errors
-    /// If the system refuses.
+    /// Any I/O error.
     pub fn retire(&mut self, snapshot: &Snapshot) -> Result<(), StoreError> {
         self.segments.retain(|(segment, _)| *segment >= snapshot.header.segment);
         self.tidy()
     }
 
-    /// What stands where the next batch would.
+    /// Decodes the next batch.
     fn find(&self, content: &[u8]) -> Option<(Batch, usize)> {
         let rest = content.get(self.end..).unwrap_or_default();
         batch::decode(rest, self.header.id, self.number, self.before)
     }
 
-    /// Whether a batch that is whole stands anywhere behind the place of the next.
+    /// Whether a valid batch exists anywhere after the current position.
     fn has_later(&self, content: &[u8]) -> bool {
         let mut places = (self.end..content.len()).step_by(batch::ALIGNED_BYTES);
         places.any(|at| batch::is_later(&content[at..], self.header.id, self.number))
     }
 
+    /// The latest known life of each member (rule R43).
+    pub fn lives(&self) -> Arc<[Life]> {
+        self.lives.clone()
+    }
+
+    /// Sets the lives, which the next write stores.
+    pub fn set_lives(&mut self, lives: &Arc<[Life]>) {
+        self.lives.clone_from(lives);
+    }
+
     /// Writes a batch. It is stored when [`Store::sync`] has returned. Returns its length in bytes.
     ///
     /// # Errors
-    /// If the system refuses. Then this store must not be used again.
+    /// Any I/O error. Then this store must not be used again.
     pub fn write(&mut self, unstored: &Unstored) -> Result<usize, StoreError> {
-        let is_as_before = unstored.lives.is_empty();
-        let lives = if is_as_before { &self.state.lives } else { &unstored.lives }.clone();
-        let unstored = &Unstored { lives, ..unstored.clone() };
         let mut encoded = std::mem::take(&mut self.encoded);
         let mut checksum = self.encode(unstored, false, &mut encoded);
         if self.end + encoded.len() + batch::CLOSING_BYTES > self.size {
@@ -336,6 +348,7 @@ impl<F: Files> Store<F> {
         self.note(unstored);
         let after = unstored.after + unstored.entries.len() as Index;
         self.state = Unstored { after, entries: Arc::default(), ..unstored.clone() };
+        self.written_lives.clone_from(&self.lives);
         let bytes = encoded.len();
         (self.last, self.encoded) = ((self.header.segment, self.end), encoded);
         self.before = checksum;
@@ -344,22 +357,23 @@ impl<F: Files> Store<F> {
         Ok(bytes)
     }
 
-    /// The next batch as bytes. The lives of members are in it if they have changed, and in the
-    /// first of each segment, since those before are removed one day. Returns its checksum.
+    /// Encodes the next batch and returns its checksum. Lives are included when they change, and in
+    /// each segment's first batch because earlier segments are removed eventually.
     fn encode(&self, unstored: &Unstored, closes: bool, encoded: &mut Vec<u8>) -> u64 {
         let is_first = self.end == segment::HEADER_BYTES;
-        let is_told = !is_first && unstored.lives == self.state.lives;
-        let lives = if is_told { Arc::default() } else { unstored.lives.clone() };
-        let unstored = Unstored { lives, ..unstored.clone() };
+        let is_needed = is_first || (!closes && self.lives != self.written_lives);
+        let lives = if closes { &self.written_lives } else { &self.lives };
+        let lives = if is_needed { lives.clone() } else { Arc::default() };
         let (life, number, before) = (self.life, self.number, self.before);
-        let batch = Batch { life, number, before, unstored, closes, checksum: 0 };
+        let batch =
+            Batch { life, number, before, unstored: unstored.clone(), lives, closes, checksum: 0 };
         batch.encode(self.header.id, encoded)
     }
 
-    /// Returns when what was written would survive a crash.
+    /// Syncs the written batches to disk.
     ///
     /// # Errors
-    /// If the system refuses. Then this store must not be used again.
+    /// Any I/O error. Then this store must not be used again.
     pub fn sync(&mut self) -> Result<(), StoreError> {
         self.sync_segment(self.header.segment)
     }
@@ -392,7 +406,7 @@ impl<F: Files> Store<F> {
         });
         made.map_err(|source| self.failed(&name, source))?;
         if !closing.is_empty() {
-            self.overwrite((current, end), &closing)?;
+            self.overwrite(current, end, &closing)?;
             self.sync_segment(current)?;
         }
         (self.size, self.end) = (size, segment::HEADER_BYTES);
@@ -419,14 +433,14 @@ impl<F: Files> Store<F> {
 /// Returns where that is.
 ///
 /// # Errors
-/// If the system refuses.
+/// Any I/O error.
 pub fn set_aside(folder: &mut Folder) -> Result<String, StoreError> {
     let is_snapshot = |name: &str| snapshot::number(name).is_some();
     let moved = folder.make_folder("aside").and_then(|aside| {
         let mut names = folder.names()?;
         names.retain(|name| is_snapshot(name) || segment::number(name).is_some());
-        // First the snapshot, then the oldest segment: what is left if this is interrupted is no
-        // store that could begin.
+        // Move the snapshot first, then the oldest segment. After an interruption, the rest cannot
+        // be opened as a valid store.
         names.sort_by_key(|name| (!is_snapshot(name), name.clone()));
         names.iter().try_for_each(|name| folder.rename(name, &format!("{aside}/{name}")))?;
         folder.sync_folder()?;
@@ -435,7 +449,7 @@ pub fn set_aside(folder: &mut Folder) -> Result<String, StoreError> {
     moved.map_err(|source| StoreError::System { file: folder.name(), source })
 }
 
-/// What a batch has that stores nothing but the state in `stored`.
+/// A write of the state in `stored`, without entries.
 fn state_of(stored: &Stored) -> Unstored {
     Unstored {
         term: stored.term,
@@ -444,6 +458,5 @@ fn state_of(stored: &Stored) -> Unstored {
         commit: stored.commit,
         after: stored.log.last_index(),
         entries: Arc::default(),
-        lives: stored.lives.clone(),
     }
 }

@@ -1,4 +1,4 @@
-//! Whose a store is.
+//! The owner of a store.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use laconic_raft::Member;
 use crate::interface::Address;
 use crate::wire::Membership;
 
-/// Whose a store is: a replica of a cluster.
+/// The replica and cluster that a store belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Owner {
     /// The replica, and then the others in order.
@@ -28,8 +28,7 @@ impl Owner {
         Owner { ids }
     }
 
-    /// Whether this replica goes by the name `now`: its cluster may have got members since, whose
-    /// IDs come after those that there were.
+    /// Whether `now` is the same replica. Its cluster may have gained members with higher IDs.
     pub fn is_still(&self, now: &Owner) -> bool {
         let in_order = |owner: &Owner| {
             let mut ids = owner.ids.clone();

@@ -1,4 +1,4 @@
-//! A segment: a file of batches, with a header that says whose they are.
+//! A segment: a file of batches, with a header that names their owner.
 
 use laconic_raft::MOST_MEMBERS;
 use xxhash_rust::xxh3::xxh3_64;
@@ -15,7 +15,7 @@ const PREFIX: &str = "log-";
 /// What a segment's header says.
 #[derive(Clone, Debug)]
 pub struct Header {
-    /// Whose the store is.
+    /// The store's owner.
     pub owner: Owner,
     /// The store's own random number.
     pub id: u64,
@@ -25,7 +25,7 @@ pub struct Header {
     pub first: (u64, u64),
     /// As in [`laconic_raft::Stored`].
     pub joined_in: u32,
-    /// How many bytes the segment was made with; 0: its version did not say that.
+    /// The segment's original size in bytes. 0: an earlier version did not record it.
     pub size: u32,
 }
 

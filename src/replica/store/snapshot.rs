@@ -1,6 +1,5 @@
-//! What is left of the front of a log that was cleaned (rule R37), in a file that stands for all
-//! segments before one. After a header as a segment has it (with that segment's number), all
-//! numbers little-endian:
+//! A snapshot: the cleaned front of the log (rule R37), which replaces all segments before a given
+//! one. It starts with that segment's header. The rest is little-endian:
 //!
 //! | bytes | what |
 //! | --- | --- |
@@ -19,7 +18,7 @@ use super::files::Files;
 use super::segment::{HEADER_BYTES, Header};
 
 const PREFIX: &str = "snapshot-";
-/// What it is called until it is whole.
+/// The file's name until it is complete.
 pub const UNFINISHED: &str = "snapshot.new";
 
 /// Length of a row without a command.
@@ -30,15 +29,15 @@ const LEAST_ROW_BYTES: usize = 20;
 pub struct Snapshot {
     /// Names the first segment that is still needed.
     pub(super) header: Header,
-    /// What is left, each with the last index for which it stands.
+    /// The rows, each with its last index.
     pub(super) rows: Vec<(Index, Entry)>,
 }
 
 impl Snapshot {
-    /// Returns when the snapshot would survive a crash, and how long it is, in bytes.
+    /// Writes and syncs the snapshot. Returns its length in bytes.
     ///
     /// # Errors
-    /// If the system refuses. What the store has is as good as before.
+    /// Any I/O error. The store remains valid.
     pub fn write(&self, files: &mut impl Files) -> Result<usize, StoreError> {
         let content = self.encode();
         let made = files.create(UNFINISHED, 0).and_then(|()| {
@@ -48,7 +47,7 @@ impl Snapshot {
             files.sync_folder()
         });
         made.map(|()| content.len()).map_err(|source| {
-            // Its room may be needed for the log.
+            // The log may need the space.
             let _ = files.remove(UNFINISHED);
             StoreError::System { file: files.path(UNFINISHED), source }
         })
@@ -92,12 +91,12 @@ pub fn decode(content: &[u8], id: u64) -> Option<Log> {
     Some(log)
 }
 
-/// The file name of the snapshot that stands for all segments before `segment`.
+/// The file name of the snapshot that replaces all segments before `segment`.
 pub fn name(segment: u64) -> String {
     format!("{PREFIX}{segment:08}")
 }
 
-/// The segment before which the snapshot of this file name stands.
+/// The first segment after the snapshot with this file name.
 pub fn number(name: &str) -> Option<u64> {
     name.strip_prefix(PREFIX)?.parse().ok()
 }

@@ -29,7 +29,6 @@ fn entry(index: u64, term: u64) -> Unstored {
         commit: index - 1,
         after: index - 1,
         entries: Arc::from([Entry { term, command }]),
-        lives: Arc::default(),
     }
 }
 
@@ -48,7 +47,7 @@ fn fill(store: &mut Store<Folder>, entries: impl IntoIterator<Item = Unstored>) 
 fn what_was_stored_is_found_again_across_segments() {
     let folder = tempfile::tempdir().unwrap();
     let (mut store, opened) = open(folder.path()).unwrap();
-    let nothing = Stored { life: 1, ..Stored::default() };
+    let nothing = Stored::default();
     assert_eq!(opened, Opened { stored: nothing, life: 1, torn: None });
     let entries = (1..=200).map(|index| entry(index, 3)).chain([entry(150, 4)]);
     let expected = fill(&mut store, entries);
@@ -58,7 +57,7 @@ fn what_was_stored_is_found_again_across_segments() {
     assert!(segments > 5, "{segments}");
     for life in 2..5 {
         let (_, opened) = open(folder.path()).unwrap();
-        let stored = Stored { life, ..expected.clone() };
+        let stored = expected.clone();
         assert_eq!(opened, Opened { stored, life, torn: None });
     }
 }
@@ -72,7 +71,7 @@ fn a_long_batch_finds_room() {
     let long = Unstored { entries: Arc::from([Entry { term: 1, command }]), ..entry(1, 1) };
     let expected = fill(&mut store, [long, entry(2, 1)]);
     drop(store);
-    assert_eq!(open(folder.path()).unwrap().1.stored, Stored { life: 2, ..expected });
+    assert_eq!(open(folder.path()).unwrap().1.stored, expected);
 }
 
 /// However the two ways take turns, and wherever blocks begin.

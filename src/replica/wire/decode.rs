@@ -47,7 +47,7 @@ pub enum Garbage {
     /// The sender, or a replica that it names, is no member.
     #[error("names a replica that is no member")]
     Stranger = 3,
-    /// The type is none that a replica takes.
+    /// A replica does not accept this type.
     #[error("unknown type")]
     UnknownType = 4,
     /// A value that no correct replica sends.
@@ -59,7 +59,7 @@ pub enum Garbage {
     /// A get whose value, under its MID, no datagram can carry.
     #[error("a get whose answer is longer than a datagram can be")]
     LongAnswer = 7,
-    /// A request that came while as many as may wait did (rule R33).
+    /// A request that arrived while the queue was full (rule R33).
     #[error("too many requests wait")]
     Overload = 8,
 }
@@ -276,7 +276,7 @@ fn decode_append(
     })
 }
 
-/// Entries, each with its term and its command; a number stands for so many empty ones.
+/// Decodes entries. A number in place of a command means that many empty entries.
 fn decode_entries(raw: &[(u64, &RawValue)]) -> Result<Arc<[Entry]>, Garbage> {
     let row = |text: &str| text.parse().ok().filter(|length| (2..=MOST_IN_ROW).contains(length));
     let lengths = raw.iter().map(|(_, command)| row(command.get()).unwrap_or(1));

@@ -128,7 +128,7 @@ fn write_datagram(members: &Membership, datagram: &Datagram, out: &mut impl Writ
     out.raw(b"}");
 }
 
-/// What a client asks or is answered: the name of its type, the MID, and the texts that it has.
+/// Writes a request or an answer: its type, MID, key and value.
 fn write_texts(name: &str, mid: &str, texts: [Option<&str>; 2], out: &mut impl Writer) {
     out.raw(name.as_bytes());
     out.raw(b"\",\"MID\":");
@@ -199,7 +199,7 @@ fn write_append(members: &Membership, append: &Append, out: &mut impl Writer) {
     out.raw(b",\"accepted\":");
     write_members(members, append.accepted.iter(), out);
     out.raw(b",\"entries\":[");
-    // Of a log that was cleaned whole rows are empty: each is told by its number.
+    // A run of empty entries from a cleaned log is written as its length.
     let is_row = |one: &Entry, next: &Entry| one.command.is_empty() && one == next;
     let rows = append.entries.chunk_by(is_row).flat_map(|row| row.chunks(MOST_IN_ROW));
     for (place, row) in rows.enumerate() {

@@ -118,16 +118,41 @@ fn least_timeout_us(tuning: &Tuning) -> u64 {
     by_promise.max(2 * tuning.heartbeat_interval_us)
 }
 
+/// A knob that is a number and depends on no other.
+macro_rules! number {
+    ($field:ident, $spread:expr, $trade:expr) => {
+        Knob {
+            name: stringify!($field),
+            trade: $trade,
+            tied: None,
+            spread: $spread,
+            get: |tuning| tuning.$field as f64,
+            set: |tuning, value| tuning.$field = round(value),
+        }
+    };
+}
+
+/// A knob that is one of a few choices and depends on no other.
+macro_rules! choice {
+    ($field:ident, $choices:expr, $trade:expr) => {
+        Knob {
+            name: stringify!($field),
+            trade: $trade,
+            tied: None,
+            spread: Spread::Choice($choices.len()),
+            get: |tuning| number_of(&$choices, &tuning.$field),
+            set: |tuning, value| tuning.$field = $choices[value as usize],
+        }
+    };
+}
+
 /// The knobs, each after those that it is tied to.
 pub static KNOBS: [Knob; 20] = [
-    Knob {
-        name: "heartbeat_interval_us",
-        trade: "longer: fewer idle messages, later detection",
-        tied: None,
-        spread: Spread::Logarithm { low: 60_000.0, high: 1_600_000.0 },
-        get: |tuning| tuning.heartbeat_interval_us as f64,
-        set: |tuning, value| tuning.heartbeat_interval_us = round(value),
-    },
+    number!(
+        heartbeat_interval_us,
+        Spread::Logarithm { low: 60_000.0, high: 1_600_000.0 },
+        "longer: fewer idle messages, later detection"
+    ),
     Knob {
         name: "resend_timeout_us",
         trade: "shorter: losses cost less time, more resends",
@@ -216,62 +241,21 @@ pub static KNOBS: [Knob; 20] = [
             tuning.election_timeout_max_us = wanted.max(least);
         },
     },
-    Knob {
-        name: "fan_out",
-        trade: "chain: fewest messages, a delay for each hop",
-        tied: None,
-        spread: Spread::Choice(FAN_OUTS.len()),
-        get: |tuning| number_of(&FAN_OUTS, &tuning.fan_out),
-        set: |tuning, value| tuning.fan_out = FAN_OUTS[value as usize],
-    },
-    Knob {
-        name: "chain_length",
-        trade: "shorter: fewer delays, more messages",
-        tied: None,
-        spread: Spread::Choice(CHAINS.len()),
-        get: |tuning| number_of(&CHAINS, &tuning.chain_length),
-        set: |tuning, value| tuning.chain_length = CHAINS[value as usize],
-    },
-    Knob {
-        name: "chain_most_entries",
-        trade: "0: fewest messages, else several wait less",
-        tied: None,
-        spread: Spread::Choice(4),
-        get: |tuning| tuning.chain_most_entries as f64,
-        set: |tuning, value| tuning.chain_most_entries = value as u64,
-    },
-    Knob {
-        name: "heartbeat_answers",
-        trade: "everyone: silence is seen at once",
-        tied: None,
-        spread: Spread::Choice(ANSWERS.len()),
-        get: |tuning| number_of(&ANSWERS, &tuning.heartbeat_answers),
-        set: |tuning, value| tuning.heartbeat_answers = ANSWERS[value as usize],
-    },
-    Knob {
-        name: "linger_us",
-        trade: "longer: fewer batches, each put waits",
-        tied: None,
-        spread: Spread::LogarithmOrOff { low: 100.0, high: 30_000.0 },
-        get: |tuning| tuning.linger_us as f64,
-        set: |tuning, value| tuning.linger_us = round(value),
-    },
-    Knob {
-        name: "pipeline_window",
-        trade: "less: fewer batches, entries wait for others",
-        tied: None,
-        spread: Spread::Logarithm { low: 1.0, high: 64.0 },
-        get: |tuning| tuning.pipeline_window as f64,
-        set: |tuning, value| tuning.pipeline_window = round(value),
-    },
-    Knob {
-        name: "quorum_spares",
-        trade: "more: a lost answer costs no time",
-        tied: None,
-        spread: Spread::Choice(3),
-        get: |tuning| tuning.quorum_spares as f64,
-        set: |tuning, value| tuning.quorum_spares = value as u64,
-    },
+    choice!(fan_out, FAN_OUTS, "chain: fewest messages, a delay for each hop"),
+    choice!(chain_length, CHAINS, "shorter: fewer delays, more messages"),
+    number!(chain_most_entries, Spread::Choice(4), "0: fewest messages, else several wait less"),
+    choice!(heartbeat_answers, ANSWERS, "everyone: silence is seen at once"),
+    number!(
+        linger_us,
+        Spread::LogarithmOrOff { low: 100.0, high: 30_000.0 },
+        "longer: fewer batches, each put waits"
+    ),
+    number!(
+        pipeline_window,
+        Spread::Logarithm { low: 1.0, high: 64.0 },
+        "less: fewer batches, entries wait for others"
+    ),
+    number!(quorum_spares, Spread::Choice(3), "more: a lost answer costs no time"),
     Knob {
         name: "probe_interval_us",
         trade: "longer: fewer messages to the dead",
@@ -283,38 +267,22 @@ pub static KNOBS: [Knob; 20] = [
             tuning.probe_interval_us = wanted.max(tuning.heartbeat_interval_us);
         },
     },
-    Knob {
-        name: "resend_from",
-        trade: "round_trip: each follower has its own",
-        tied: None,
-        spread: Spread::Choice(RESENDS.len()),
-        get: |tuning| number_of(&RESENDS, &tuning.resend_from),
-        set: |tuning, value| tuning.resend_from = RESENDS[value as usize],
-    },
-    Knob {
-        name: "silence_is_loss_above_per_mille",
-        trade: "less: fewer substitutes where much is lost",
-        tied: None,
-        spread: Spread::Linear { low: 0.0, high: 400.0 },
-        get: |tuning| tuning.silence_is_loss_above_per_mille as f64,
-        set: |tuning, value| tuning.silence_is_loss_above_per_mille = round(value),
-    },
-    Knob {
-        name: "lag_most_entries",
-        trade: "more: fewer catch-ups, a longer way back",
-        tied: None,
-        spread: Spread::Logarithm { low: 4.0, high: 1_024.0 },
-        get: |tuning| tuning.lag_most_entries as f64,
-        set: |tuning, value| tuning.lag_most_entries = round(value),
-    },
-    Knob {
-        name: "hold_time_us",
-        trade: "longer: fewer clients are sent on, and later",
-        tied: None,
-        spread: Spread::Logarithm { low: 20_000.0, high: 3_000_000.0 },
-        get: |tuning| tuning.hold_time_us as f64,
-        set: |tuning, value| tuning.hold_time_us = round(value),
-    },
+    choice!(resend_from, RESENDS, "round_trip: each follower has its own"),
+    number!(
+        silence_is_loss_above_per_mille,
+        Spread::Linear { low: 0.0, high: 400.0 },
+        "less: fewer substitutes where much is lost"
+    ),
+    number!(
+        lag_most_entries,
+        Spread::Logarithm { low: 4.0, high: 1_024.0 },
+        "more: fewer catch-ups, a longer way back"
+    ),
+    number!(
+        hold_time_us,
+        Spread::Logarithm { low: 20_000.0, high: 3_000_000.0 },
+        "longer: fewer clients are sent on, and later"
+    ),
 ];
 
 /// A place in the search: a number from 0 to 1 for each knob.

@@ -274,7 +274,6 @@ mod tests {
             let command = Arc::from(vec![term as u8; length as usize]);
             Entry { term, command }
         };
-        let life = |number| Life { number: number as u32, mark: term as u32 };
         Unstored {
             term,
             voted_for: Some(Member(random.below(3) as u8)),
@@ -282,8 +281,13 @@ mod tests {
             commit: after,
             after,
             entries: (0..random.below(5)).map(|_| entry(random.below(700))).collect(),
-            lives: (0..random.below(3)).map(|_| life(random.below(9))).collect(),
         }
+    }
+
+    /// The lives that are stored with `term`. They change in every third term.
+    fn lives_in(term: u64) -> Arc<[Life]> {
+        let life = Life { number: term as u32 / 3, mark: 7 };
+        vec![life; (term as usize / 3).min(3)].into()
     }
 
     fn is_needed(entry: &Entry) -> bool {
@@ -292,9 +296,7 @@ mod tests {
 
     /// Whether all of `expected` was found, but for entries that a snapshot may leave out.
     fn is_like(found: &Stored, expected: &Stored) -> bool {
-        let state = |one: &Stored| {
-            (one.term, one.voted_for, one.longest_promise, one.commit, one.lives.clone())
-        };
+        let state = |one: &Stored| (one.term, one.voted_for, one.longest_promise, one.commit);
         let (last, cleaned) = (expected.log.last_index(), found.log.cleaned_through());
         let is_same = |index: u64| match (found.log.entry(index), expected.log.entry(index)) {
             (Some(one), Some(other)) => {
@@ -333,7 +335,8 @@ mod tests {
             let mut term = 0;
             for _ in 0..8 {
                 let found = Store::open(disk.clone(), &Owner::of(&members), (9, None), 2_048);
-                let (_, opened) = found.unwrap_or_else(|error| panic!("seed {seed}: {error}"));
+                let (store, opened) = found.unwrap_or_else(|error| panic!("seed {seed}: {error}"));
+                assert_eq!(store.lives(), lives_in(opened.stored.term), "seed {seed}");
                 let place = possible.iter().position(|one| is_like(&opened.stored, one));
                 assert!(place.is_some(), "seed {seed}: {:?}", opened.stored);
                 cleaned += usize::from(opened.stored.log.cleaned_through() > 0);
@@ -349,6 +352,7 @@ mod tests {
                     let unstored = draw(&mut random, term, &known);
                     let mut next = known.clone();
                     next.take_in(&unstored);
+                    store.set_lives(&lives_in(term));
                     if store.write(&unstored).and_then(|_| store.sync()).is_err() {
                         possible.push(next);
                         break;

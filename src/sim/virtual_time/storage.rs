@@ -1,6 +1,8 @@
 //! A virtual replica's store: the code that a real one has, on a disk that crashes.
 
-use laconic_raft::{Micros, Stored, Tuning, Unstored};
+use std::sync::Arc;
+
+use laconic_raft::{Life, Micros, Tuning, Unstored};
 use laconic_replica::store::{Opened, Owner, Snapshot, Store, StoreError};
 use laconic_replica::wire::Membership;
 use laconic_replica::{Arrival, Replica, Written};
@@ -14,6 +16,14 @@ use crate::scenario::Found;
 const SEGMENT_BYTES: usize = 8 << 10;
 /// A log is cleaned when it has grown by so many entries: few, so that many are.
 const CLEANED_AFTER: u64 = 24;
+
+/// What a starting replica reads from its disk.
+pub(super) struct Recovered {
+    opened: Opened,
+    lives: Arc<[Life]>,
+    /// How often it has really started. An old copy of its disk counts fewer.
+    life: u32,
+}
 
 /// A replica's disk, and what it writes there with while it runs.
 pub(super) struct Storage {
@@ -81,23 +91,27 @@ impl Storage {
     ///
     /// # Panics
     /// If the store refuses what a crash has left, or begins with something wrong. Both are bugs.
-    pub fn open(&mut self) -> Option<(Stored, u32)> {
+    pub fn open(&mut self) -> Option<Recovered> {
         let Some(disk) = self.disk.take() else {
             unreachable!("a replica begins after it has ended");
         };
         let before = disk.clone();
         match self.open_store(disk) {
-            Ok((store, Opened { stored, .. })) => {
+            Ok((store, opened)) => {
+                let lives = store.lives();
                 if let Some(sound) = self.sound.take() {
-                    let expected = self.open_store(sound).map(|(_, opened)| opened.stored);
-                    assert_eq!(Some(&stored), expected.as_ref().ok(), "with another bit");
+                    let expected = self
+                        .open_store(sound)
+                        .map(|(store, sound)| (sound.stored, sound.life, store.lives()));
+                    let found = (opened.stored.clone(), opened.life, lives.clone());
+                    assert_eq!(Some(found), expected.ok(), "with another bit");
                 }
                 (self.store, self.before) = (Some(store), before);
                 // As the store counts them, unless its disk was changed: a life's messages have
                 // numbers of their own.
                 self.life += 1;
                 (self.joins, self.was_cut) = (false, false);
-                Some((stored, self.life))
+                Some(Recovered { opened, lives, life: self.life })
             }
             Err(error) if self.was_cut && error.is_loss() => {
                 self.disk = Some(before);
@@ -158,10 +172,11 @@ impl Storage {
     ///
     /// # Panics
     /// If the disk refuses though it has room, which it never does.
-    pub fn write(&mut self, unstored: &Unstored) -> Micros {
+    pub fn write(&mut self, unstored: &Unstored, replica: &Replica) -> Micros {
         let Some(store) = &mut self.store else {
             unreachable!("only a replica that runs writes");
         };
+        store.set_lives(replica.raft().lives());
         let written = store.write(unstored);
         let Ok(bytes) = written else {
             assert!(store.files().is_full, "to write: {written:?}");
@@ -207,7 +222,7 @@ impl Storage {
         };
         match self.snapshot.take() {
             None => {
-                let rows = replica.clean_log(CLEANED_AFTER, self.most_kept);
+                let rows = replica.clean_log_keeping(CLEANED_AFTER, self.most_kept);
                 self.snapshot = rows.and_then(|rows| store.snapshot(rows));
             }
             Some(snapshot) if self.times.below(4) == 0 => {
@@ -238,15 +253,17 @@ pub(super) fn begin(
     tuning: &Tuning,
     seed: u64,
     now: Micros,
-    found: Option<(Stored, u32)>,
+    found: Option<Recovered>,
 ) -> Replica {
     let seed = scramble(seed ^ scramble(members.me().rank() as u64));
     let tuning = tuning.clone();
     let mut replica = match found {
         None => Replica::new(members, tuning, seed, now),
-        Some((stored, life)) => {
+        Some(Recovered { opened, lives, life }) => {
             let seed = seed.wrapping_add(u64::from(life) - 1);
-            Replica::restore(members, tuning, seed, now, (stored, life))
+            let mut replica = Replica::restore(members, tuning, seed, now, (opened.stored, life));
+            replica.check_disk(opened.life, seed, lives);
+            replica
         }
     };
     // From this on it knows that it will be told. There is nothing yet to record or to send.

@@ -41,7 +41,10 @@ impl Engine<'_> {
                 .take(1)
                 .for_each(|one| one.until = self.now);
             self.invariants.note_begin(self.nodes[rank].replica.raft());
-            self.grounds.note_begin(self.nodes[rank].replica.raft(), found == Found::Old);
+            self.grounds.note_begin(self.nodes[rank].replica.raft());
+            if found == Found::Old {
+                self.grounds.note_outdated(self.nodes[rank].replica.raft().member());
+            }
             self.check_step(rank);
             self.send(rank);
         }

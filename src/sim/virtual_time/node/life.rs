@@ -18,7 +18,7 @@ impl Node {
         if let Some(storage) = &mut self.storage
             && let Some(unstored) = self.replica.take_unstored()
         {
-            self.busy_until += storage.write(&unstored);
+            self.busy_until += storage.write(&unstored, &self.replica);
         }
     }
 

@@ -1,0 +1,78 @@
+//! The requests that a pre-vote message can carry.
+//!
+//! Released replicas read them from ranges of one number, the `question` field. Only this file
+//! knows those ranges. They must stay, so that a cluster can be upgraded one replica at a time.
+
+use super::life::Life;
+use super::types::{MOST_MEMBERS, Member};
+
+const JOIN: u64 = 1 << 32;
+const REMOVE: u64 = 1 << 33;
+const STARTED: u64 = 1 << 62;
+const MARKS: u64 = 1 << 30;
+
+/// What the sender of a pre-vote message asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Question {
+    /// Would you vote for me?
+    Vote,
+    /// Are you still the leader? The questions of one inquiry are numbered from 1 (rule R28).
+    Inquiry(u32),
+    /// Readmit me. I got a new disk in this life (rule R39).
+    Join(u32),
+    /// Remove this member (rule R41).
+    Remove(Member),
+    /// I started this life. Is my disk up to date (rule R43)?
+    Started(Life),
+}
+
+impl Question {
+    /// The value of the `question` field.
+    pub const fn encode(self) -> u64 {
+        match self {
+            Question::Vote => 0,
+            Question::Inquiry(number) => number as u64,
+            Question::Join(life) => JOIN + life as u64,
+            Question::Remove(member) => REMOVE + member.0 as u64,
+            Question::Started(life) => {
+                STARTED + life.number as u64 * MARKS + life.mark as u64 % MARKS
+            }
+        }
+    }
+
+    /// Decodes the `question` field; `None` for an unknown value.
+    pub fn decode(field: u64) -> Option<Question> {
+        match field {
+            0 => Some(Question::Vote),
+            1..JOIN => Some(Question::Inquiry(field as u32)),
+            JOIN..REMOVE => Some(Question::Join((field - JOIN) as u32)),
+            REMOVE..STARTED => {
+                let rank = field - REMOVE;
+                (rank < MOST_MEMBERS as u64).then_some(Question::Remove(Member(rank as u8)))
+            }
+            STARTED.. => {
+                let number = u32::try_from((field - STARTED) / MARKS).ok()?;
+                Some(Question::Started(Life { number, mark: (field % MARKS) as u32 }))
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn questions_keep_their_released_numbers() {
+        for (question, field) in [
+            (Question::Vote, 0),
+            (Question::Inquiry(2), 2),
+            (Question::Join(7), 4_294_967_303),
+            (Question::Remove(Member(3)), 8_589_934_595),
+            (Question::Started(Life { number: 2, mark: 5 }), 4_611_686_020_574_871_557),
+        ] {
+            assert_eq!((question.encode(), Question::decode(field)), (field, Some(question)));
+        }
+        assert_eq!([REMOVE + 32, u64::MAX].map(Question::decode), [None, None]);
+    }
+}
