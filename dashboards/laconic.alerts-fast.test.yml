@@ -103,7 +103,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: "warning", job: "laconic", cluster: "b", limit: "messages_per_commit" }
             exp_annotations:
-              summary: 'Cluster b, limit messages_per_commit: 150% of what is allowed is spent'
+              summary: 'Cluster b, limit messages_per_commit: 150% of the budget is used'
               runbook_url: 'docs/runbooks.md#laconicbudgetburn'
               __dashboardUid__: 'laconic-budget'
               __panelId__: '18'

@@ -1,5 +1,5 @@
-# Alerts for runs of the simulator, which last half a minute: `for` of seconds. For operations load
-# laconic.alerts.yml in place of this file, never both; what the annotations are stands there.
+# Alerts for simulator runs, which last half a minute. They fire within seconds. In production load
+# laconic.alerts.yml instead, never both. That file also explains the annotations.
 
 groups:
   - name: laconic-alerts
@@ -40,8 +40,8 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: >-
-            Cluster {{ $labels.cluster }}: {{ $value }} members follow the leader; with one less
-            nothing is committed
+            Cluster {{ $labels.cluster }}: {{ $value }} members follow the leader; after one more
+            failure nothing is committed
           runbook_url: docs/runbooks.md#laconicquorumatrisk
           __dashboardUid__: laconic-cluster
           __panelId__: '31'
@@ -118,7 +118,7 @@ groups:
         annotations:
           summary: >-
             Cluster {{ $labels.cluster }}, limit {{ $labels.limit }}:
-            {{ $value | humanizePercentage }} of what is allowed is spent
+            {{ $value | humanizePercentage }} of the budget is used
           runbook_url: docs/runbooks.md#laconicbudgetburn
           __dashboardUid__: laconic-budget
           __panelId__: '18'
@@ -128,7 +128,7 @@ groups:
         labels: { severity: info }
         annotations:
           summary: >-
-            Cluster {{ $labels.cluster }}: recording takes {{ $value | humanizeDuration }} a
+            Cluster {{ $labels.cluster }}: recording takes {{ $value | humanizeDuration }} per
             message
           runbook_url: docs/runbooks.md#laconictelemetrycost
           __dashboardUid__: laconic-budget

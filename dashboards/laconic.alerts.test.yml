@@ -1,5 +1,5 @@
-# promtool test rules laconic.alerts.test.yml: each alert for operations fires in one case and is silent in another, and no
-# cluster hides or moves another.
+# promtool test rules laconic.alerts.test.yml: each alert fires in one case and is silent in another. No
+# cluster affects the alerts of another.
 
 rule_files:
   - laconic.rules.yml
@@ -209,7 +209,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: "warning", job: "laconic", cluster: "b", limit: "messages_per_commit" }
             exp_annotations:
-              summary: 'Cluster b, limit messages_per_commit: 150% of what is allowed is spent'
+              summary: 'Cluster b, limit messages_per_commit: 150% of the budget is used'
               runbook_url: 'docs/runbooks.md#laconicbudgetburn'
               __dashboardUid__: 'laconic-budget'
               __panelId__: '18'
@@ -218,7 +218,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: "info", job: "laconic", cluster: "b" }
             exp_annotations:
-              summary: 'Cluster b: recording takes 50us a message'
+              summary: 'Cluster b: recording takes 50us per message'
               runbook_url: 'docs/runbooks.md#laconictelemetrycost'
               __dashboardUid__: 'laconic-budget'
               __panelId__: '23'
@@ -228,7 +228,7 @@ tests:
       - { alertname: LaconicMemberDown, eval_time: 4m, exp_alerts: [] }
       - { alertname: LaconicLag, eval_time: 4m, exp_alerts: [] }
 
-  - name: 'three of five follow, the leader among them: with one less nothing is committed'
+  - name: 'three of five follow, the leader among them: after one more failure nothing is committed'
     interval: 15s
     input_series:
       - series: 'laconic_replicas{job="laconic",cluster="c",replica="0000"}'
@@ -277,7 +277,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: "critical", job: "laconic", cluster: "c" }
             exp_annotations:
-              summary: 'Cluster c: 3 members follow the leader; with one less nothing is committed'
+              summary: 'Cluster c: 3 members follow the leader; after one more failure nothing is committed'
               runbook_url: 'docs/runbooks.md#laconicquorumatrisk'
               __dashboardUid__: 'laconic-cluster'
               __panelId__: '31'

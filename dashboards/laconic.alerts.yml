@@ -1,9 +1,9 @@
-# Alerts for operations: `for` of minutes, so that what heals by itself wakes nobody. For runs of
-# the simulator, which last half a minute, load laconic.alerts-fast.yml in place of this file, never
-# both. A test holds that nothing but times differs. They need laconic.rules.yml.
+# Alerts for production. They wait for minutes, so that brief problems do not page anyone. For
+# simulator runs, which last half a minute, load laconic.alerts-fast.yml instead, but never
+# both. A test checks that only the times differ. Both need laconic.rules.yml.
 #
 # runbook_url is relative to this repository, wherever you serve it. __dashboardUid__ and
-# __panelId__ are what Grafana links an alert to its panel by.
+# __panelId__ let Grafana link an alert to its panel.
 
 groups:
   - name: laconic-alerts
@@ -44,8 +44,8 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: >-
-            Cluster {{ $labels.cluster }}: {{ $value }} members follow the leader; with one less
-            nothing is committed
+            Cluster {{ $labels.cluster }}: {{ $value }} members follow the leader; after one more
+            failure nothing is committed
           runbook_url: docs/runbooks.md#laconicquorumatrisk
           __dashboardUid__: laconic-cluster
           __panelId__: '31'
@@ -122,7 +122,7 @@ groups:
         annotations:
           summary: >-
             Cluster {{ $labels.cluster }}, limit {{ $labels.limit }}:
-            {{ $value | humanizePercentage }} of what is allowed is spent
+            {{ $value | humanizePercentage }} of the budget is used
           runbook_url: docs/runbooks.md#laconicbudgetburn
           __dashboardUid__: laconic-budget
           __panelId__: '18'
@@ -132,7 +132,7 @@ groups:
         labels: { severity: info }
         annotations:
           summary: >-
-            Cluster {{ $labels.cluster }}: recording takes {{ $value | humanizeDuration }} a
+            Cluster {{ $labels.cluster }}: recording takes {{ $value | humanizeDuration }} per
             message
           runbook_url: docs/runbooks.md#laconictelemetrycost
           __dashboardUid__: laconic-budget

@@ -1,4 +1,4 @@
-# What the dashboards ask, where scrapes and steps do not fall together.
+# Tests of dashboard queries when scrapes and query steps are not aligned.
 rule_files: []
 evaluation_interval: 1s
 tests:
@@ -18,7 +18,7 @@ tests:
         eval_time: 15500ms
         exp_samples: []
   # The shortest window of a rate, at the slowest scrape that prometheus.yml advises. Grafana's
-  # $__rate_interval is four scrape intervals, of which the data source tells it the length.
+  # $__rate_interval is four times the scrape interval set in the data source.
   - interval: 15s
     input_series:
       - series: 'laconic_messages_sent_total{job="laconic",cluster="a",replica="0000"}'

@@ -1,6 +1,6 @@
 # Recording rules, for each cluster of each job. Panels and alerts use them; alerts are in
 # laconic.alerts.yml (operations) and laconic.alerts-fast.yml (simulator runs). Rates are over a
-# minute: scrape four times in it or more often.
+# minute, so scrape at least every 15 s.
 #
 # Targets must have a job whose name contains "laconic", and should have the label `cluster`, which
 # tells clusters of one job apart: a discovery file of `laconic sim --metrics` gives it. Each
@@ -9,7 +9,7 @@
 groups:
   - name: laconic-members
     rules:
-      # As long as one replica answers, it says how many there are; else targets are counted.
+      # The cluster size comes from any replica that answers. If none does, targets are counted.
       - record: laconic:members:count
         expr: >-
           max by (job, cluster) (laconic_replicas)
@@ -18,7 +18,7 @@ groups:
         expr: count by (job, cluster) (laconic_replicas) or 0 * laconic:members:count
       - record: laconic:leaders:count
         expr: sum by (job, cluster) (laconic_role{role="leader"}) or 0 * laconic:members:count
-      # The most members, itself included, that follow one and the same leader.
+      # The largest number of members that follow one leader, including that leader.
       - record: laconic:members_following:max
         expr: >-
           max by (job, cluster) (sum by (job, cluster, leader) (laconic_leader))

@@ -4,7 +4,7 @@
 #
 #   prometheus --config.file=prometheus.yml --enable-feature=exemplar-storage
 #
-# In operation: laconic.alerts.yml in place of laconic.alerts-fast.yml, a scrape every 5 to 15 s,
+# In production, use laconic.alerts.yml instead of the fast alerts, a scrape every 5 to 15 s,
 # and a target label `cluster` from your own discovery.
 
 global:

@@ -20,14 +20,14 @@ const MOVED: [(&str, &str); 14] = [
     ("Leader changes", "the leader is cut off, later killed"),
     ("Leaderships lost", "the leader is cut off"),
     ("Without a leader", "the leader is cut off, later killed"),
-    ("Requests kept for want of a leader", "the leader is cut off, later killed"),
-    ("Entries dropped at conflicts of terms", "the leader is cut off, with puts under way"),
+    ("Requests waiting for a leader", "the leader is cut off, later killed"),
+    ("Truncated entries", "the leader is cut off, with puts under way"),
     ("Lag by follower", "the leader is cut off"),
     ("Waste", "5 % of messages are lost"),
     ("Resend timeouts", "5 % of messages are lost"),
     ("Loss", "5 % of messages are lost"),
     ("Lag", "the leader is cut off"),
-    ("What came of messages", "the leader is cut off: it rejects, and is rejected"),
+    ("Results of received messages", "the leader is cut off: it rejects, and is rejected"),
     ("Requests answered", "clients are sent on"),
 ];
 
