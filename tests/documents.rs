@@ -1,6 +1,6 @@
 //! The tables of the documents match the code: knobs with their limits and values, scenarios and
 //! their keys, limits, environment, exit statuses and causes. Dependencies have their reasons, and
-//! every link leads to a file.
+//! every link leads to a file. The manual stays within its word limit.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -66,8 +66,9 @@ fn numbers_are_written_with_commas() {
 }
 
 #[test]
-fn the_page_on_profiles_has_every_knob_with_its_value_in_every_profile() {
-    let page = read("docs/profiles.md");
+fn the_table_of_knobs_has_every_knob_with_its_value_in_every_profile() {
+    let page = read("profiles/README.md");
+    let described = first_cells(&table(&read("docs/profiles.md"), "profile"));
     let rows = table(&page, "knob");
     let heads = page.lines().find(|line| line.starts_with("| knob |")).unwrap();
     let names: Vec<&str> = heads.trim_matches('|').split('|').skip(3).map(str::trim).collect();
@@ -79,16 +80,16 @@ fn the_page_on_profiles_has_every_knob_with_its_value_in_every_profile() {
         for row in &rows {
             assert_eq!(row[column], written(&knobs, &row[0]), "{name}: {}", row[0]);
         }
-        assert!(first_cells(&table(&page, "profile")).contains(name));
+        assert!(described.contains(name));
     }
 }
 
 /// A limit that is a plain number must be the one in the error for a value far above it.
 #[test]
-fn the_page_on_profiles_has_the_limits_of_every_knob() {
+fn the_table_of_knobs_has_the_limits_of_every_knob() {
     let course: toml::Table = toml::from_str(EMBEDDED[0].1).unwrap();
     let mut held = 0;
-    for row in table(&read("docs/profiles.md"), "knob") {
+    for row in table(&read("profiles/README.md"), "knob") {
         let (knob, limits) = (&row[0], row[2].replace(',', ""));
         let bounds = limits.trim_start_matches("0 or ").split_once(" to ");
         let Some((low, high)) =
@@ -203,12 +204,12 @@ fn variables(text: &str) -> BTreeSet<String> {
 }
 
 #[test]
-fn the_page_on_the_environment_has_every_variable_and_every_exit_status() {
-    let page = read("docs/environment.md");
+fn the_manual_has_every_variable_and_every_exit_status() {
+    let page = read("docs/instruments.md");
     let read_by_replicas = variables(&read("src/service/environment.rs"));
     assert!(read_by_replicas.len() >= 6, "{read_by_replicas:?}");
     assert_eq!(first_cells(&table(&page, "variable")), read_by_replicas);
-    let design = read("docs/design.md");
+    let design = read("docs/research/design.md");
     let house = design.split_once("\n## 8. ").unwrap().1.split_once("\n## 9. ").unwrap().0;
     assert_eq!(variables(house), read_by_replicas, "design section 8");
     let statuses = [
@@ -221,7 +222,7 @@ fn the_page_on_the_environment_has_every_variable_and_every_exit_status() {
     ];
     let statuses: BTreeSet<String> =
         statuses.into_iter().map(|status| (status as u8).to_string()).collect();
-    assert_eq!(first_cells(&table(&page, "status")), statuses);
+    assert_eq!(first_cells(&table(&read("docs/getting-started.md"), "status")), statuses);
 }
 
 /// Up to three that belong together share a reason.
@@ -244,7 +245,7 @@ fn every_dependency_stands_below_its_reason() {
 
 #[test]
 fn the_design_names_every_kind_and_every_cause() {
-    let design = read("docs/design.md");
+    let design = read("docs/research/design.md");
     let records = design.split_once("\n## 5. ").unwrap().1.split_once("\n## 6. ").unwrap().0;
     let causes: BTreeSet<String> = Cause::ALL.iter().map(|cause| cause.name().into()).collect();
     assert_eq!(first_cells(&table(records, "cause")), causes);
@@ -253,15 +254,39 @@ fn the_design_names_every_kind_and_every_cause() {
     }
 }
 
-/// The Markdown files at the root of the project, in `docs`, and beside tests.
+/// All Markdown files of the project.
 fn pages() -> Vec<PathBuf> {
-    let folders = ["", "docs", "tests/model", "tests/mutants", "tests/planted"];
-    let folders = folders.map(|folder| house().join(folder));
-    let files = folders.iter().flat_map(|folder| fs::read_dir(folder).unwrap());
+    pages_in(&[
+        "",
+        "dashboards",
+        "docs",
+        "docs/research",
+        "profiles",
+        "src/raft",
+        "tests/foreign/labelled",
+        "tests/model",
+        "tests/mutants",
+        "tests/planted",
+    ])
+}
+
+/// The Markdown files directly in `folders`.
+fn pages_in(folders: &[&str]) -> Vec<PathBuf> {
+    let files = folders.iter().flat_map(|folder| fs::read_dir(house().join(folder)).unwrap());
     let mut pages: Vec<PathBuf> = files.map(|file| file.unwrap().path()).collect();
     pages.retain(|path| path.extension().is_some_and(|ending| ending == "md"));
     pages.sort();
     pages
+}
+
+/// Counts like `wc -w README.md docs/*.md` in a UTF-8 locale.
+#[test]
+fn the_manual_has_at_most_15_000_words() {
+    let mut manual = pages_in(&["docs"]);
+    manual.push(house().join("README.md"));
+    let count = |page: &PathBuf| fs::read_to_string(page).unwrap().split_whitespace().count();
+    let words: usize = manual.iter().map(count).sum();
+    assert!(words <= 15_000, "the manual has {words} words");
 }
 
 /// A heading's name in links: small letters, digits, and hyphens instead of spaces.

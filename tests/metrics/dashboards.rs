@@ -169,8 +169,8 @@ fn every_query_speaks_of_what_there_is_and_every_family_is_on_a_panel() {
 
 #[test]
 fn the_page_on_metrics_lists_the_registry() {
-    let page = fs::read_to_string(folder().join("../docs/metrics.md")).unwrap();
-    assert!(page.contains(&markdown_table()), "docs/metrics.md lacks:\n{}", markdown_table());
+    let page = fs::read_to_string(folder().join("README.md")).unwrap();
+    assert!(page.contains(&markdown_table()), "dashboards/README.md lacks:\n{}", markdown_table());
 }
 
 #[test]
