@@ -1,6 +1,6 @@
 # `make` builds the replica under the name that the course's simulator looks for.
 
-.PHONY: all install test check bench clean
+.PHONY: all install dist test check bench clean
 
 all: 4730kvstore
 
@@ -14,7 +14,7 @@ program = target/$(PROFILE)/laconic
 
 FORCE:
 
-# Below PREFIX: the program, what bash, zsh and fish complete, and the manual.
+# Below PREFIX: the program, completions for bash, zsh and fish, and man pages.
 PREFIX ?= /usr/local
 share = $(DESTDIR)$(PREFIX)/share
 
@@ -26,6 +26,14 @@ install: all
 	$(program) completions zsh >$(share)/zsh/site-functions/_laconic
 	$(program) completions fish >$(share)/fish/vendor_completions.d/laconic.fish
 	$(program) man $(share)/man/man1
+
+# An archive for machines without Rust. Unpack it into a prefix: tar -C /usr/local -xzf FILE
+dist:
+	rm -rf target/dist
+	$(MAKE) install DESTDIR=target/dist/files PREFIX=
+	cd target/dist/files && strip bin/laconic && \
+	    tar -czf "../$$(bin/laconic --version | tr ' ' -)-$$(uname -s)-$$(uname -m).tar.gz" \
+	    --owner=0 --group=0 $$(find bin share -type f)
 
 # All tests that need nothing but Rust.
 test:

@@ -232,7 +232,7 @@ fn every_dependency_stands_below_its_reason() {
     let (mut is_dependency, mut explained, mut count) = (false, 0, 0);
     for line in manifest.lines() {
         if line.starts_with('[') {
-            (is_dependency, explained) = (line.ends_with("dependencies]"), 0);
+            (is_dependency, explained) = (line == "[workspace.dependencies]", 0);
         } else if line.starts_with('#') {
             explained = 3;
         } else if is_dependency && line.starts_with(|letter: char| letter.is_ascii_lowercase()) {
@@ -241,6 +241,61 @@ fn every_dependency_stands_below_its_reason() {
         }
     }
     assert!(count > 30, "{count}");
+    // No crate may declare an external dependency of its own.
+    for package in packages() {
+        let path = package["manifest_path"].as_str().unwrap();
+        let manifest: toml::Table = read(path).parse().unwrap();
+        for table in
+            ["dependencies", "dev-dependencies"].iter().filter_map(|key| manifest.get(*key))
+        {
+            for (name, source) in table.as_table().unwrap() {
+                assert!(source.get("workspace").or(source.get("path")).is_some(), "{path}: {name}");
+            }
+        }
+    }
+}
+
+/// The workspace's packages, from `cargo metadata`. All of them must be default members.
+fn packages() -> Vec<Value> {
+    let mut cargo = std::process::Command::new(env!("CARGO"));
+    cargo.args(["metadata", "--no-deps", "--format-version=1"]).current_dir(house());
+    let metadata: Value = serde_json::from_slice(&cargo.output().unwrap().stdout).unwrap();
+    let packages = metadata["packages"].as_array().unwrap();
+    assert_eq!(metadata["workspace_default_members"].as_array().unwrap().len(), packages.len());
+    packages.clone()
+}
+
+/// The graph includes the dependencies of tests, for which cargo would allow a cycle.
+#[test]
+fn the_crate_graph_is_documented_and_has_no_cycle() {
+    let name = |of: &Value| of["name"].as_str().unwrap().replace("laconic-", "");
+    let uses = |package: &Value| -> BTreeSet<String> {
+        let all = package["dependencies"].as_array().unwrap().iter();
+        all.filter(|used| used.get("path").is_some()).map(name).collect()
+    };
+    let (mut left, mut listed, mut graph) = (packages(), BTreeSet::new(), String::new());
+    left.sort_by_key(name);
+    while !left.is_empty() {
+        let next = left.iter().position(|package| uses(package).is_subset(&listed));
+        let package = left.remove(next.expect("the remaining crates form a cycle"));
+        let used = Vec::from_iter(uses(&package)).join(" & ");
+        if !used.is_empty() {
+            graph += &format!("  {} --> {used}\n", name(&package));
+        }
+        listed.insert(name(&package));
+    }
+    assert!(read("docs/research/build.md").contains(&graph), "the graph is now:\n{graph}");
+}
+
+#[test]
+fn the_default_tuning_of_the_core_is_the_profile_course() {
+    assert_eq!(laconic::raft::Tuning::default(), tuning_file::load("course").unwrap().tuning);
+}
+
+#[test]
+fn the_example_outside_the_workspace_is_that_of_the_cores_readme() {
+    let example = read("examples/core-only/cluster.rs");
+    assert!(read("src/raft/README.md").contains(example.split_once("\n\n").unwrap().1));
 }
 
 #[test]

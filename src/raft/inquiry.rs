@@ -265,7 +265,7 @@ impl Core {
         if inquiries == 0 {
             return Micros(0);
         }
-        self.others().iter().map(|member| self.inquiry_takes(member)).max().unwrap_or_default()
+        inquiries_take(self.slowest_inquiry_timeout(), inquiries)
     }
 
     /// How often this leader asks all followers before it steps down.
@@ -275,8 +275,11 @@ impl Core {
 
     /// The pause between two questions to all followers: half the timeout of the slowest link.
     pub fn everyone_gap(&self) -> Micros {
-        let timeout = |member| self.inquiry_timeout(member);
-        Micros(self.others().iter().map(timeout).max().unwrap_or_default().0 / 2)
+        Micros(self.slowest_inquiry_timeout().0 / 2)
+    }
+
+    fn slowest_inquiry_timeout(&self) -> Micros {
+        self.others().iter().map(|member| self.inquiry_timeout(member)).max().unwrap_or_default()
     }
 
     /// How long this leader keeps asking all followers before it steps down. If it sets no number

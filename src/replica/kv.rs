@@ -51,8 +51,9 @@ impl<'a> Command<'a> {
         }
         let mut rest = std::str::from_utf8(bytes).ok()?.strip_prefix('[')?;
         let mut string = |end: char| {
-            let (text, behind) = rest.strip_prefix('"')?.split_once('"')?;
-            rest = behind.strip_prefix(end)?;
+            let inside = rest.strip_prefix('"')?;
+            let (text, behind) = inside.split_at(memchr::memchr(b'"', inside.as_bytes())?);
+            rest = behind[1..].strip_prefix(end)?;
             Some(Cow::Borrowed(text))
         };
         let command = Command(string(',')?, string(',')?, string(',')?, string(']')?);

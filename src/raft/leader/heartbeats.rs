@@ -289,8 +289,9 @@ impl Leader {
             return asked_at + core.everyone_gap();
         }
         if core.tuning.is_sparse() {
-            let half = Micros(core.tuning.election_timeout_min_us / 2);
-            lost_at - half.max(core.asking_everyone_takes())
+            let timeout = core.tuning.election_timeout_min();
+            let at = |since: Micros| (since + timeout).min(lost_at - Micros(timeout.0 / 2));
+            self.waits_since.map_or(Micros::NEVER, at)
         } else {
             // Here the time counts from the last lease, as in `quorum_lost_at`, without inquiries.
             let timeout = core.tuning.election_timeout_min();

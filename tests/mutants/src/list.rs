@@ -105,7 +105,7 @@ fn bytes_of(text: &str, span: Span) -> Option<Bytes> {
 /// cargo-mutants is not there, fails, or names a place that a file does not have.
 pub fn list(house: &Path) -> Result<(Vec<Mutant>, HashMap<String, String>), Problem> {
     let mut command = Command::new("cargo");
-    command.args(["mutants", "--list", "--json"]).current_dir(house);
+    command.args(["mutants", "--workspace", "--list", "--json"]).current_dir(house);
     let listed: Vec<Listed> = serde_json::from_slice(&output_of(&mut command)?)
         .map_err(|error| Problem(format!("cargo mutants --list --json: {error}")))?;
     let mut texts = HashMap::new();

@@ -67,6 +67,13 @@ struct Said {
 const PROFILE: [&str; 5] =
     ["--locked", "--profile", "mutants", "--config", "profile.mutants.codegen-units=16"];
 
+/// The roots of the crates with mutants, and how each gets the switch.
+const ROOTS: [(&str, &str); 3] = [
+    ("src/raft/lib.rs", "pub mod mutant;"),
+    ("src/replica/lib.rs", "use laconic_raft::mutant;"),
+    ("src/budget/lib.rs", "use laconic_raft::mutant;"),
+];
+
 impl Tree {
     /// Copies the project at `house` to `root`: what git knows, and what it would add.
     ///
@@ -83,7 +90,7 @@ impl Tree {
         let names = output_of(command.current_dir(house))?;
         let names = String::from_utf8(names).map_err(|error| Problem(error.to_string()))?;
         for name in names.split_terminator('\0').filter(|name| house.join(name).is_file()) {
-            let changed = texts.contains_key(name) || name == "src/lib.rs";
+            let changed = texts.contains_key(name) || ROOTS.iter().any(|(root, _)| *root == name);
             if !changed {
                 let bytes = std::fs::read(house.join(name));
                 let bytes = bytes.map_err(|error| Problem(format!("{name}: {error}")))?;
@@ -91,10 +98,10 @@ impl Tree {
             }
         }
         let allowed = "#![allow(warnings, arithmetic_overflow, unconditional_panic)]";
-        let lib = read(&house.join("src/lib.rs"))?;
-        let lib = format!("{allowed}\n{lib}\npub mod mutant;\n");
-        write(&root.join("src/lib.rs"), lib.as_bytes())?;
-        // What earlier runs found: a file that is written twice is built again.
+        for (name, switch) in ROOTS {
+            let lib = format!("{allowed}\n{}\n{switch}\n", read(&house.join(name))?);
+            write(&root.join(name), lib.as_bytes())?;
+        }
         let path = root.with_file_name("constant.txt");
         let known = if path.exists() { read(&path)? } else { String::new() };
         let constant = known.lines().map(str::to_owned).collect();
@@ -124,7 +131,7 @@ impl Tree {
             write(&self.root.join(file), text.as_bytes())?;
         }
         let switch = include_str!("switch.rs").replace("MUTANTS]", &format!("{}]", mutants.len()));
-        write(&self.root.join("src/mutant.rs"), switch.as_bytes())
+        write(&self.root.join("src/raft/mutant.rs"), switch.as_bytes())
     }
 
     /// What cargo says of a build, and whether it succeeded.
