@@ -104,8 +104,8 @@ fn every_help_has_examples_and_fits_a_terminal() {
     }
     let narrow = desk.command("--help").env("COLUMNS", "40").output().unwrap();
     let narrow = String::from_utf8(narrow.stdout).unwrap();
-    let explained = "  laconic list\n      the scenarios and profiles there\n      are\n";
-    assert!(narrow.contains(explained), "{narrow}");
+    assert!(narrow.contains("  laconic list"), "{narrow}");
+    assert_eq!(narrow.lines().find(|line| line.chars().count() > 40), None);
     let sim = desk.run("sim --help").out;
     for key in KEYS {
         let word = key.rsplit('.').next().unwrap();

@@ -120,7 +120,7 @@ impl Analysis {
         *word |= bit;
     }
 
-    fn tell(&mut self, at: Micros, kind: &'static str, member: Option<Member>, text: String) {
+    fn add_event(&mut self, at: Micros, kind: &'static str, member: Option<Member>, text: String) {
         if self.events.len() < MOST_EVENTS {
             let member = member.map(|member| member.0);
             self.events.push(EventRow { at_us: at.0, kind, member, text });
@@ -132,42 +132,42 @@ impl Analysis {
         match record.fact {
             Fact::State(Event::BecameLeader { term, .. }) => {
                 let text = format!("{source} leads term {term}");
-                self.tell(at, "leader", Some(source), text);
+                self.add_event(at, "leader", Some(source), text);
             }
             Fact::State(Event::SteppedDown { term, reason: Deposed::Silent }) => {
                 let text = format!("{source} fell silent; it led term {term}");
-                self.tell(at, "silent", Some(source), text);
+                self.add_event(at, "silent", Some(source), text);
             }
             Fact::State(Event::SteppedDown { term, reason }) => {
                 let why = reason.name();
                 let text = format!("{source} leads term {term} no more ({why})");
-                self.tell(at, "stepped_down", Some(source), text);
+                self.add_event(at, "stepped_down", Some(source), text);
             }
             // All replicas are retuned at once; that is told once.
             Fact::Retuned { .. } => {
                 let told = self.events.iter().rev().take_while(|event| event.at_us == at.0);
                 if told.filter(|event| event.kind == "retuned").count() == 0 {
-                    self.tell(at, "retuned", None, "the replicas were retuned".to_owned());
+                    self.add_event(at, "retuned", None, "the replicas were retuned".to_owned());
                 }
             }
             Fact::Killed { member, by_itself: false } => {
                 let text = format!("{member} was killed");
-                self.tell(at, "killed", Some(member), text);
+                self.add_event(at, "killed", Some(member), text);
             }
             Fact::Began { life, .. } if life > 1 => {
-                self.tell(at, "began", Some(source), format!("{source} came back"));
+                self.add_event(at, "began", Some(source), format!("{source} came back"));
             }
             Fact::Killed { member, by_itself: true } => {
                 let text = format!("{member} ended by itself");
-                self.tell(at, "ended", Some(member), text);
+                self.add_event(at, "ended", Some(member), text);
             }
             Fact::Partitioned { majority: MemberSet::EMPTY } => {
-                self.tell(at, "healed", None, "the partition ended".to_owned());
+                self.add_event(at, "healed", None, "the partition ended".to_owned());
             }
             Fact::Partitioned { majority } => {
                 let side: Vec<String> = majority.iter().map(|member| member.to_string()).collect();
                 let text = format!("{} cut off from the others", side.join(" "));
-                self.tell(at, "partitioned", None, text);
+                self.add_event(at, "partitioned", None, text);
             }
             _ => {}
         }
@@ -183,7 +183,7 @@ impl Analysis {
     pub fn finish(mut self, requests: &[ClientRequest], mut problems: Vec<String>) -> BudgetReport {
         let end = self.info.ended_at.max(self.newest);
         let (durations, leaderless) = self.phases.finish(end);
-        let (latency, story, untraced) = self.requests.tell(requests, &self.disks);
+        let (latency, story, untraced) = self.requests.finish(requests, &self.disks);
         if untraced > 0 {
             problems.push(format!("{untraced} answered requests have no records of their answer"));
         }
@@ -237,13 +237,13 @@ impl Sink for Analysis {
         self.phases.record(record);
         self.idle.record(record, self.phases.now());
         self.on_event(record);
-        let told_by_replica = record.source != SIMULATOR;
-        if told_by_replica || matches!(record.fact, Fact::Killed { .. } | Fact::Partitioned { .. })
+        let is_from_replica = record.source != SIMULATOR;
+        if is_from_replica || matches!(record.fact, Fact::Killed { .. } | Fact::Partitioned { .. })
         {
             self.leaderships.record(record, self.info.replicas);
         }
         let delivery = self.ledger.record(record, self.phases.now());
-        if !told_by_replica {
+        if !is_from_replica {
             return;
         }
         self.decisions.record(record);
@@ -254,7 +254,7 @@ impl Sink for Analysis {
         // Most of the evidence is for findings about our own knobs.
         let has_knobs = self.program.is_none();
         match &delivery {
-            Some(Delivery::TakenIn(hop)) => {
+            Some(Delivery::Received(hop)) => {
                 self.leaderships.on_delivery(hop);
                 if has_knobs {
                     self.evidence.on_delivery(hop, &self.leaderships);

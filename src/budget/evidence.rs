@@ -48,7 +48,7 @@ pub struct NeededHeartbeats {
 }
 
 /// The models of the run and of its alternatives.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct HeartbeatModels([HeartbeatModel; 5]);
 
 impl HeartbeatModels {
@@ -77,7 +77,7 @@ impl HeartbeatModels {
 }
 
 /// What was seen in the run's records.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Evidence {
     heartbeat_interval: Micros,
     ample_lag: u64,
@@ -134,27 +134,8 @@ impl Evidence {
             others_needed: replicas / 2,
             replicas,
             models: HeartbeatModels::new(replicas, tuning.heartbeat_interval(), longer_interval_us),
-            needless: FxHashSet::default(),
-            resends: Vec::new(),
             answered: vec![vec![Micros(0); replicas]; replicas],
-            needless_catch_ups: 0,
-            needed_heartbeats: NeededHeartbeats::default(),
-            heartbeats: 0,
-            heartbeat_answers: 0,
-            surplus_answers: 0,
-            early_resends: 0,
-            early_resend_messages: 0,
-            needed_resends: 0,
-            long_round_trip_us: 0,
-            one_way_us: 0,
-            round_trips_us: Vec::new(),
-            one_ways_us: Vec::new(),
-            pre_candidacies: 0,
-            candidacies: 0,
-            elections: 0,
-            disrupted: 0,
-            entries_sent_again: 0,
-            sent_through: FxHashMap::default(),
+            ..Evidence::default()
         }
     }
 
@@ -165,7 +146,7 @@ impl Evidence {
                 let through = last_index(Kind::Append, first, entries);
                 let append = Append { number, why, term, through, entries };
                 for to in to.receivers(record.source, self.replicas).iter() {
-                    self.on_append(record.at, (record.source, to), &append, phases.now());
+                    self.on_append(record.at, record.source, to, &append, phases.now());
                 }
             }
             Fact::State(event) => self.on_state(record.source, event, phases),
@@ -173,13 +154,7 @@ impl Evidence {
         }
     }
 
-    fn on_append(
-        &mut self,
-        at: Micros,
-        (from, to): (Member, Member),
-        append: &Append,
-        phase: Phase,
-    ) {
+    fn on_append(&mut self, at: Micros, from: Member, to: Member, append: &Append, phase: Phase) {
         let Append { number, why, term, through, entries } = *append;
         match why {
             Why::Own(Cause::Heartbeat) => self.heartbeats += 1,
@@ -216,7 +191,7 @@ impl Evidence {
         }
         if why != Why::Own(Cause::Heartbeat) {
             let cause = why.cause();
-            self.models.each(|model| model.append(at, (from, to), term, cause));
+            self.models.each(|model| model.append(at, from, to, term, cause));
         }
     }
 

@@ -25,7 +25,7 @@ pub const LINGERS_US: [u64; 9] = [0, 1_000, 2_000, 5_000, 10_000, 20_000, 50_000
 pub fn figures(run: &RunData) -> Vec<Figure> {
     let mut figures = vec![a_commit(run), a_read(run), idle(run)];
     let (floor, copies) = (&run.floor, run.info.others_needed() + 1);
-    figures.extend(stored(&run.disks, run.puts, (floor.batches, floor.wait), copies));
+    figures.extend(stored(&run.disks, run.puts, floor.batches, floor.wait, copies));
     figures
 }
 
@@ -39,7 +39,8 @@ impl Figure {
     fn with(
         mut self,
         value: f64,
-        (floor, watched): (f64, f64),
+        floor: f64,
+        watched: f64,
         by_cause: [(f64, f64); Cause::ALL.len()],
     ) -> Figure {
         (self.value, self.floor, self.watched_floor) = (Some(value), Some(floor), Some(watched));
@@ -78,7 +79,7 @@ fn a_commit(run: &RunData) -> Figure {
         (run.ledger.charged(cause) as f64 / puts, least as f64 / puts)
     });
     let all = run.ledger.sum(|_| true).count as f64;
-    figure.with(all / puts, (floor as f64 / puts, watched_messages as f64 / puts), by_cause)
+    figure.with(all / puts, floor as f64 / puts, watched_messages as f64 / puts, by_cause)
 }
 
 fn a_read(run: &RunData) -> Figure {
@@ -92,7 +93,7 @@ fn a_read(run: &RunData) -> Figure {
         Cause::Confirm => (run.ledger.charged(cause) as f64 / reads, 0.0),
         _ => (0.0, 0.0),
     });
-    figure.with(run.ledger.charged(Cause::Confirm) as f64 / reads, (0.0, 0.0), by_cause)
+    figure.with(run.ledger.charged(Cause::Confirm) as f64 / reads, 0.0, 0.0, by_cause)
 }
 
 fn idle(run: &RunData) -> Figure {
@@ -111,7 +112,7 @@ fn idle(run: &RunData) -> Figure {
         (sent(cause) as f64 / seconds, least)
     });
     let value = shares.iter().map(|(sent, _)| sent).sum();
-    figure.with(value, (floor, watched), shares)
+    figure.with(value, floor, watched, shares)
 }
 
 /// What a commit costs the replicas' disks, if they have any. A put survives the loss of any f
@@ -119,7 +120,7 @@ fn idle(run: &RunData) -> Figure {
 /// may be held for a time the fewest batches need f + 1 syncs each, by the same proof as for
 /// messages ([`bounds`]). `puts` were answered, and need `batches` if each may wait so long;
 /// `copies` are f + 1.
-fn stored(disks: &Disks, puts: u64, (batches, wait): (u64, Micros), copies: u64) -> Vec<Figure> {
+fn stored(disks: &Disks, puts: u64, batches: u64, wait: Micros, copies: u64) -> Vec<Figure> {
     if disks.syncs == 0 || puts == 0 {
         return Vec::new();
     }
@@ -130,7 +131,7 @@ fn stored(disks: &Disks, puts: u64, (batches, wait): (u64, Micros), copies: u64)
     let least_bytes = format!("key and value of each put on {copies} disks, and nothing else");
     let a_commit = |figure: Figure, value: u64, floor: u64| {
         let floor = floor as f64 / puts as f64;
-        figure.with(value as f64 / puts as f64, (floor, floor), Default::default())
+        figure.with(value as f64 / puts as f64, floor, floor, Default::default())
     };
     let syncs = figure("syncs_per_commit", "Syncs per commit", least_syncs);
     let bytes = figure("stored_bytes_per_commit", "Bytes stored per commit", least_bytes);
@@ -347,12 +348,12 @@ mod tests {
     fn what_is_stored_stands_beside_the_least_that_would_do() {
         let mut disks = Disks::default();
         disks.put_bytes = 40;
-        assert!(stored(&disks, 4, (1, Micros(0)), 2).is_empty(), "nothing was stored");
+        assert!(stored(&disks, 4, 1, Micros(0), 2).is_empty(), "nothing was stored");
         for _ in 0..6 {
             let fact = Fact::Stored { entries: 1, bytes: 100, took: Micros(9) };
             disks.record(&Record { at: Micros(9), source: Member(0), fact }, false);
         }
-        let figures = stored(&disks, 4, (2, Micros(500)), 2);
+        let figures = stored(&disks, 4, 2, Micros(500), 2);
         let told = figures.iter().map(|one| (one.name, one.value, one.floor, one.ratio));
         let expected = [
             ("syncs_per_commit", Some(1.5), Some(1.0), Some(1.5)),

@@ -4,9 +4,10 @@
 use laconic_raft::{Cause, MOST_MEMBERS, Member, Micros, Term};
 
 /// What the model changes in the run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Variation {
     /// Nothing. The model then counts the heartbeats that the run should have sent.
+    #[default]
     Nothing,
     /// The heartbeat interval.
     Interval(Micros),
@@ -21,7 +22,7 @@ pub enum Variation {
 const TIMER_SLACK: Micros = Micros(100);
 
 /// Counts the heartbeats of one variation.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct HeartbeatModel {
     different: Variation,
     interval: Micros,
@@ -58,7 +59,7 @@ impl HeartbeatModel {
     }
 
     /// Notes that the run sent an append of this cause, no heartbeat, from `from` to `to`.
-    pub fn append(&mut self, at: Micros, (from, to): (Member, Member), term: Term, cause: Cause) {
+    pub fn append(&mut self, at: Micros, from: Member, to: Member, term: Term, cause: Cause) {
         if term < self.term {
             return;
         }
@@ -158,7 +159,7 @@ mod tests {
     fn heartbeats(different: Variation, appends: &[(u64, u8, Cause)], end_ms: u64) -> u64 {
         let mut model = HeartbeatModel::new(5, INTERVAL, different);
         for (at_ms, to, cause) in appends {
-            model.append(Micros::from_millis(*at_ms), (Member(0), Member(*to)), 1, *cause);
+            model.append(Micros::from_millis(*at_ms), Member(0), Member(*to), 1, *cause);
         }
         model.finish(Micros::from_millis(end_ms))
     }
@@ -190,7 +191,7 @@ mod tests {
         let mut model = HeartbeatModel::new(2, INTERVAL, Variation::Rotation);
         for turn in 0..10 {
             let at = Micros::from_millis(turn * 60);
-            model.append(at, (Member(0), Member(1)), 1, Cause::Replicate);
+            model.append(at, Member(0), Member(1), 1, Cause::Replicate);
         }
         assert_eq!(model.finish(Micros::from_millis(600)), 0);
     }
@@ -208,9 +209,9 @@ mod tests {
     #[test]
     fn a_new_term_begins_anew() {
         let mut model = HeartbeatModel::new(3, INTERVAL, Variation::Nothing);
-        let link = (Member(0), Member(1));
-        model.append(Micros(0), link, 1, Cause::Replicate);
-        model.append(Micros::from_millis(950), link, 2, Cause::Replicate);
+        let (from, to) = (Member(0), Member(1));
+        model.append(Micros(0), from, to, 1, Cause::Replicate);
+        model.append(Micros::from_millis(950), from, to, 2, Cause::Replicate);
         assert_eq!(model.finish(Micros::from_millis(1_000)), 0);
     }
 }

@@ -8,8 +8,8 @@ use super::blocks::{Block, heading, table};
 use super::charts::{self, chart};
 use super::diff::Difference;
 use super::document::{
-    Part, WITHOUT_SAVING, cost, findings_with, floor_means, judged, knobs, opening, parts,
-    sentences, spent, verdict,
+    WITHOUT_SAVING, cost, findings_with, floor_means, judged, knobs, opening, parts, sentences,
+    spent, verdict,
 };
 use super::page::{elements, escaped};
 use super::report::{BudgetReport, Figure, FindingVerdict, SCHEMA};
@@ -144,10 +144,10 @@ fn overview(reports: &[BudgetReport], names: &[String]) -> Vec<Block> {
 /// The parts of a report as sections, but for those with the IDs `without`.
 pub fn sections(report: &BudgetReport, without: &[&str]) -> String {
     let parts = parts(report, true).into_iter().filter(|(id, ..)| !without.contains(id));
-    let sections = parts.map(|part| match part.0 {
-        "headline" => section(part.0, &headline(report)),
-        "findings" => section(part.0, &findings(report)),
-        _ => section(part.0, &with_charts(report, &part)),
+    let sections = parts.map(|(id, charts, blocks)| match id {
+        "headline" => section(id, &headline(report)),
+        "findings" => section(id, &findings(report)),
+        _ => section(id, &with_charts(report, charts, &blocks)),
     });
     sections.collect()
 }
@@ -189,7 +189,7 @@ fn folded(title: &str, content: &str) -> String {
 }
 
 /// A part's first sentences, its charts, and behind a line the numbers that they show.
-fn with_charts(report: &BudgetReport, (_, names, told): &Part) -> String {
+fn with_charts(report: &BudgetReport, names: &[&str], told: &[Block]) -> String {
     let charts = names.iter().filter_map(|name| chart(report, name));
     let charts = charts.map(|chart| {
         format!("<div>{}{}</div>\n", text("p class=\"quiet\"", &chart.title), chart.html())

@@ -120,7 +120,7 @@ impl Requests {
 
     /// The stages of every answered request, the story of the one at the 99th percentile, and how
     /// many answered requests have no records.
-    pub fn tell(
+    pub fn finish(
         &self,
         requests: &[ClientRequest],
         disks: &Disks,

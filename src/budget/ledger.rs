@@ -7,8 +7,10 @@ mod seconds;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use laconic_raft::{Cause, Disposition, Kind, Member, MemberSet, Micros, To, Why};
-use laconic_replica::record::{Ends, Fact, Fate, MessageEnd, MessageId, Record, numbers_before};
+use laconic_raft::{Cause, Kind, Member, MemberSet, Micros, To, Why};
+use laconic_replica::record::{
+    Ends, Fact, Fate, MessageEnd, MessageId, Record, Trigger, numbers_before,
+};
 use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
 
@@ -16,15 +18,11 @@ use super::message::{Hop, Sending};
 use super::phases::Phase;
 pub use seconds::Seconds;
 
-/// A message whose fate is not known after this time never gets one: no network of ours holds a
-/// message back for a minute and a half.
-const FORGOTTEN_AFTER: Micros = Micros::from_seconds(90);
-
 /// What a record says of a message that its receiver got.
 #[derive(Clone, Debug)]
 pub enum Delivery {
     /// It was received. This is the hop, with the hops that led to it.
-    TakenIn(Rc<Hop>),
+    Received(Rc<Hop>),
     /// An answer or a relay was sent for it.
     SentFor(Rc<Hop>),
 }
@@ -51,12 +49,9 @@ struct Sender {
     base: u64,
     slots: VecDeque<Slot>,
     /// The last number in the sender's records, and the highest that the simulator read.
-    told: u64,
+    sent: u64,
     read: u64,
-    /// The message with which the current step began.
-    handling: Option<Rc<Hop>>,
-    /// The newest append received whose acknowledgement has not been sent.
-    unacknowledged: Option<Rc<Hop>>,
+    trigger: Trigger<Rc<Hop>>,
 }
 
 /// What messages are counted by.
@@ -112,19 +107,13 @@ pub struct Ledger {
 }
 
 /// Most contradictions that are listed one by one.
-const FAULTS_TOLD: usize = 20;
+const MOST_FAULTS: usize = 20;
 
 impl Ledger {
     /// For `replicas` replicas. The first `most_ended` messages are kept one by one.
     pub fn new(replicas: usize, most_ended: usize) -> Ledger {
-        let sender = Sender {
-            base: 1,
-            slots: VecDeque::new(),
-            told: 0,
-            read: 0,
-            handling: None,
-            unacknowledged: None,
-        };
+        let sender =
+            Sender { base: 1, slots: VecDeque::new(), sent: 0, read: 0, trigger: Trigger::NONE };
         Ledger {
             senders: vec![sender; replicas],
             cells: FxHashMap::default(),
@@ -141,7 +130,7 @@ impl Ledger {
         if record.fact.begins_step()
             && let Some(source) = self.senders.get_mut(record.source.rank())
         {
-            source.handling = None;
+            source.trigger.begin_step();
         }
         if let Fact::Began { life, .. } = record.fact {
             self.begin_life(record.source, life);
@@ -153,12 +142,8 @@ impl Ledger {
         }
         let (id, end) = MessageEnd::of(record)?;
         let hop = self.on_end(record.at, id, end)?;
-        let receiver = &mut self.senders[id.to.rank()];
-        receiver.handling = Some(hop.clone());
-        if hop.sending.kind == Kind::Append && end != MessageEnd::Received(Disposition::Rejected) {
-            receiver.unacknowledged = Some(hop.clone());
-        }
-        Some(Delivery::TakenIn(hop))
+        self.senders[id.to.rank()].trigger.on_received(hop.clone(), hop.sending.kind, end);
+        Some(Delivery::Received(hop))
     }
 
     /// `from` begins anew and numbers its messages from elsewhere on. What it had sent has arrived
@@ -168,8 +153,8 @@ impl Ledger {
             self.end_first(from);
         }
         if let Some(sender) = self.senders.get_mut(from.rank()) {
-            sender.told = numbers_before(life);
-            (sender.base, sender.read) = (sender.told + 1, 0);
+            sender.sent = numbers_before(life);
+            (sender.base, sender.read) = (sender.sent + 1, 0);
         }
     }
 
@@ -178,19 +163,15 @@ impl Ledger {
         let receivers = addressed.len() as u64;
         self.seconds.add(sending.at, sending.why.cause(), receivers);
         let sender = &mut self.senders[from.rank()];
-        let told = sender.told + receivers;
-        sender.told = sending.number;
-        if told != sending.number {
+        let sent = sender.sent + receivers;
+        sender.sent = sending.number;
+        if sent != sending.number {
             self.faults.push(format!(
-                "replica {from} counts {} messages, but its records tell {told}",
+                "replica {from} counts {} messages, but its records tell {sent}",
                 sending.number
             ));
         }
-        let before = match sending.why {
-            Why::Own(_) => None,
-            Why::Ack(_) => sender.handling.clone().or_else(|| sender.unacknowledged.take()),
-            Why::Relay(_) | Why::Reject(_) => sender.handling.clone(),
-        };
+        let before = sender.trigger.on_sent(sending.why);
         if let Some(slot) = sender.slot(sending.number) {
             (slot.sending, slot.addressed) = (Some(sending), addressed);
             slot.before.clone_from(&before);
@@ -229,11 +210,11 @@ impl Ledger {
     fn forget(&mut self, from: Member, now: Micros) {
         while let Some(slot) = self.senders[from.rank()].slots.front() {
             let sent_at = slot.sending.map(|sending| sending.at);
-            let old = sent_at.is_some_and(|at| now.since(at) > FORGOTTEN_AFTER);
+            let old = sent_at.is_some_and(|at| now.since(at) > Ends::TIMEOUT);
             let is_over = slot.sending.is_some() && slot.legs.iter().all(|leg| leg.ends.is_over());
             // A broadcast uses several numbers. All but the last stay empty.
             let skipped = slot.sending.is_none() && slot.legs.is_empty();
-            let passed = self.senders[from.rank()].base < self.senders[from.rank()].told;
+            let passed = self.senders[from.rank()].base < self.senders[from.rank()].sent;
             if !(old || is_over || (skipped && passed)) {
                 return;
             }
@@ -266,8 +247,7 @@ impl Ledger {
                 ));
                 continue;
             }
-            let untold = if number < read { Fate::LostInSocket } else { Fate::UnreadBySimulator };
-            let fate = leg.ends.fate().unwrap_or(untold);
+            let fate = leg.ends.final_fate(number, read);
             let Sending { kind, why, phase, .. } = sending;
             let cell = Cell { kind, why, from, to: leg.to, phase, fate };
             let tally = self.cells.entry(cell).or_default();
@@ -292,10 +272,10 @@ impl Ledger {
         }
         let mut cells: Vec<(Cell, MessageCount)> = self.cells.into_iter().collect();
         cells.sort_unstable_by_key(|(cell, _)| *cell);
-        let untold = self.faults.len().saturating_sub(FAULTS_TOLD);
-        self.faults.truncate(FAULTS_TOLD);
-        if untold > 0 {
-            self.faults.push(format!("and {untold} more"));
+        let omitted = self.faults.len().saturating_sub(MOST_FAULTS);
+        self.faults.truncate(MOST_FAULTS);
+        if omitted > 0 {
+            self.faults.push(format!("and {omitted} more"));
         }
         self.ended.sort_by_key(|ended| (ended.sending.at, ended.cell, ended.sending.number));
         Closed {

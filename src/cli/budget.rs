@@ -164,8 +164,8 @@ pub fn run(arguments: &BudgetArguments) -> Result<ExitStatus, Failure> {
         }
         reports.push(report);
     }
-    let told = tell(arguments.format, chart, &reports)?;
-    put_out(&told, arguments.format == Format::Text, arguments.output.as_deref())?;
+    let rendered = render(arguments.format, chart, &reports)?;
+    emit(&rendered, arguments.format == Format::Text, arguments.output.as_deref())?;
     arguments.output.iter().filter(|_| arguments.open).for_each(|path| open(path));
     Ok(status(&reports))
 }
@@ -213,18 +213,18 @@ fn run_diff(arguments: &DiffArguments) -> Result<ExitStatus, Failure> {
     check_output(arguments.form.output.as_deref(), &runs)?;
     let reports = [analyse(&arguments.before)?, analyse(&arguments.after)?];
     let difference = budget::diff(&reports[0], &reports[1]);
-    arguments.form.put_out(&reports, &difference)?;
+    arguments.form.emit(&reports, &difference)?;
     Ok(status(&reports))
 }
 
 impl DifferenceForm {
     /// Writes the difference of `reports` into the file, or prints it.
-    pub fn put_out(
+    pub fn emit(
         &self,
         reports: &[BudgetReport; 2],
         difference: &Difference,
     ) -> Result<(), Failure> {
-        let told = match self.format {
+        let rendered = match self.format {
             DiffFormat::Text => text(&difference.document()),
             DiffFormat::Markdown => markdown(&difference.document()),
             DiffFormat::Json => json(difference)?,
@@ -232,21 +232,21 @@ impl DifferenceForm {
                 budget::html_of_difference(reports, difference).map_err(Failure::environment)?
             }
         };
-        put_out(&told, self.format == DiffFormat::Text, self.output.as_deref())?;
+        emit(&rendered, self.format == DiffFormat::Text, self.output.as_deref())?;
         self.output.iter().filter(|_| self.open).for_each(|path| open(path));
         Ok(())
     }
 }
 
-/// Writes `told` into the file `output`, or prints it, with its styles if it `is_styled`.
-fn put_out(told: &str, is_styled: bool, output: Option<&Path>) -> Result<(), Failure> {
+/// Writes `rendered` into the file `output`, or prints it, with its styles if it `is_styled`.
+fn emit(rendered: &str, is_styled: bool, output: Option<&Path>) -> Result<(), Failure> {
     match output {
         Some(path) => {
-            write(path, &anstream::adapter::strip_str(told).to_string())?;
+            write(path, &anstream::adapter::strip_str(rendered).to_string())?;
             print(&format!("Written: {}\n", path.display()))
         }
-        None if is_styled => print_styled(told),
-        None => print(told),
+        None if is_styled => print_styled(rendered),
+        None => print(rendered),
     }
 }
 
@@ -254,7 +254,7 @@ fn put_out(told: &str, is_styled: bool, output: Option<&Path>) -> Result<(), Fai
 fn model_of(folder: &Path, report: &BudgetReport) -> Result<Model, Failure> {
     if report.run.engine != "imported" {
         let words = "--model is for imported runs: ours are repeated with --verify";
-        return Err(Failure::input(format!("{}: {words}", folder.display())));
+        return Err(Failure::input_at(folder, words));
     }
     let (_, facts) = read_facts(folder, &mut Vec::new())?;
     let requests = read_history(folder).map_err(Failure::input)?;
@@ -269,7 +269,7 @@ fn verify_by_rerun(
 ) -> Result<Verification, Failure> {
     if report.program.is_some() {
         let words = "--verify repeats runs of our own replicas, and this one is of another program";
-        return Err(Failure::input(format!("{}: {words}", folder.display())));
+        return Err(Failure::input_at(folder, words));
     }
     // The analysis has already reported if the run was killed.
     let (experiment, _) = experiment_of(folder, seeds)?;
@@ -329,8 +329,7 @@ fn read_facts(folder: &Path, problems: &mut Vec<String>) -> Result<(Value, RunIn
         let words = "the run was killed: its end is that of its records";
         problems.push(format!("{}: {words}", path.display()));
     }
-    let facts = RunInfo::from_json(&run)
-        .map_err(|reason| Failure::input(format!("{}: {reason}", path.display())))?;
+    let facts = RunInfo::from_json(&run).map_err(|reason| Failure::input_at(&path, reason))?;
     Ok((run, facts))
 }
 
@@ -348,7 +347,11 @@ fn complete(outcome: &mut Value, folder: &Path) -> Result<(), Failure> {
     Ok(())
 }
 
-fn tell(format: Format, chart: Option<&str>, reports: &[BudgetReport]) -> Result<String, Failure> {
+fn render(
+    format: Format,
+    chart: Option<&str>,
+    reports: &[BudgetReport],
+) -> Result<String, Failure> {
     let all = |render: fn(&[budget::Block]) -> String| {
         reports.iter().map(|report| render(&document(report))).collect::<Vec<_>>().join("\n")
     };

@@ -94,7 +94,7 @@ fn syncs() -> Result<Syncs, Failure> {
         (0..SYNCS).map(store).collect::<io::Result<Vec<u64>>>()
     };
     let times = Folder::take(&path).map_err(Failure::environment).and_then(|folder| {
-        let failed = |error| Failure::environment(format!("{}: {error}", path.display()));
+        let failed = |error| Failure::io(&path, error);
         measure(folder).map_err(failed)
     });
     // It may not even be there.

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
-use indicatif::{HumanCount, ProgressBar, ProgressStyle};
+use indicatif::{HumanCount, ProgressBar};
 use laconic_sim::campaign::results::{self, Block, ENOUGH_RUNS, Found, MergeError, Plan, merge};
 use laconic_sim::campaign::runner::{Watcher, run_all};
 use laconic_sim::campaign::shrink::Shrunk;
@@ -15,7 +15,7 @@ use laconic_tools::interrupt;
 use laconic_tools::journal::Shard;
 
 use super::failure::{ExitStatus, Failure};
-use super::output::{check_file, check_folder, complain, print};
+use super::output::{check_file, check_folder, complain, print, progress_bar};
 use super::shard::{AskedShard, parse_shard, shard_of};
 use super::sim::parse_seed;
 
@@ -134,11 +134,11 @@ pub fn run(arguments: &CampaignArguments) -> Result<ExitStatus, Failure> {
     let (journal, done) = opened.transpose().map_err(failure)?.unzip();
     interrupt::watch().map_err(Failure::environment)?;
     let options = Options::embedded();
-    let watcher = Bar::new(&plan, arguments, &options, done.as_deref().unwrap_or_default());
     let pool = rayon::ThreadPoolBuilder::new().num_threads(arguments.jobs.map_or(0, usize::from));
     let pool = pool.build().map_err(Failure::environment)?;
     let done: Vec<Block> = done.unwrap_or_default();
     let before = done.iter().map(|block| block.tally.runs + block.failures.len() as u64).sum();
+    let watcher = Bar::new(&plan, arguments, &options, before);
     let found = pool.install(|| run_all(&plan, &options, journal.as_ref(), done, &watcher));
     watcher.bar.finish_and_clear();
     let found = found.map_err(|error| Failure::journal(&error))?;
@@ -163,7 +163,7 @@ fn conclude(
 ) -> Result<ExitStatus, Failure> {
     let runs = found.tally.runs + found.failures.len() as u64;
     let seconds = watcher.start.elapsed().as_secs_f64();
-    tell(found)?;
+    print_results(found)?;
     let rate = (runs - before) as f64 / seconds.max(1e-9);
     print(&format!("{seconds:.1} s, {rate:.0} runs a second\n"))?;
     if interrupt::seen() && !watcher.is_out_of_time() {
@@ -186,7 +186,7 @@ fn status_of(found: &Found, is_whole: bool) -> ExitStatus {
 }
 
 /// Prints the table of marks, the failures and the sums.
-fn tell(found: &Found) -> Result<(), Failure> {
+fn print_results(found: &Found) -> Result<(), Failure> {
     let tally = &found.tally;
     let mut text = String::new();
     let columns = Columns::of(&[11, 0], 2);
@@ -227,7 +227,7 @@ fn failure(error: MergeError) -> Failure {
 
 fn merge_files(files: &[PathBuf]) -> Result<ExitStatus, Failure> {
     let (found, missing) = merge(files).map_err(failure)?;
-    tell(&found)?;
+    print_results(&found)?;
     if missing > 0 {
         print(&format!("Not tried: {} seeds\n", HumanCount(missing)))?;
     }
@@ -248,7 +248,7 @@ impl<'a> Bar<'a> {
         plan: &Plan,
         arguments: &'a CampaignArguments,
         options: &'a Options,
-        done: &[Block],
+        runs_before: u64,
     ) -> Bar<'a> {
         let endless = plan.seeds.end == u64::MAX;
         let template = if endless {
@@ -256,12 +256,8 @@ impl<'a> Bar<'a> {
         } else {
             "{bar:24} {human_pos}/{human_len} runs, {per_sec}, {eta} left"
         };
-        let style = ProgressStyle::with_template(template);
-        let style = style.unwrap_or_else(|_| ProgressStyle::default_bar());
-        let bar = ProgressBar::new(plan.count()).with_style(style.progress_chars("=> "));
-        let before: u64 =
-            done.iter().map(|block| block.tally.runs + block.failures.len() as u64).sum();
-        bar.set_position(before);
+        let bar = progress_bar(plan.count(), template);
+        bar.set_position(runs_before);
         bar.reset_eta();
         let until = arguments.minutes.map(|minutes| Duration::from_secs_f64(minutes * 60.0));
         Bar { bar, start: Instant::now(), until, stories: &arguments.stories, options }

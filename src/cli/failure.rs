@@ -1,6 +1,8 @@
 //! How a command ends, and what it says if it cannot do its work.
 
+use std::fmt::Display;
 use std::io;
+use std::path::Path;
 
 use laconic_tools::journal::JournalError;
 
@@ -34,6 +36,16 @@ impl Failure {
     /// The user's input is wrong.
     pub fn input(message: impl ToString) -> Failure {
         Failure { status: ExitStatus::BadInput, message: message.to_string() }
+    }
+
+    /// The user's file or folder `path` is wrong.
+    pub(super) fn input_at(path: &Path, reason: impl Display) -> Failure {
+        Failure::input(format!("{}: {reason}", path.display()))
+    }
+
+    /// An operation on the file or folder `path` failed.
+    pub(super) fn io(path: &Path, error: impl Display) -> Failure {
+        Failure::environment(format!("{}: {error}", path.display()))
     }
 
     /// The user has interrupted the command.

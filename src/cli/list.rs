@@ -1,7 +1,7 @@
 //! `laconic list`: the built-in scenarios and profiles.
 
 use clap::Args;
-use laconic_budget::tuning_file::{EMBEDDED, base_of};
+use laconic_budget::tuning_file::ExplainedProfile;
 use laconic_sim::scenario::{Scenario, names};
 use laconic_tools::columns::Columns;
 use serde_json::json;
@@ -26,11 +26,12 @@ pub struct ListArguments {
 pub fn run(arguments: &ListArguments) -> Result<ExitStatus, Failure> {
     let scenarios = names().into_iter().map(Scenario::load).collect::<Result<Vec<_>, _>>();
     let scenarios = scenarios.map_err(Failure::input)?;
-    print(&if arguments.json { as_json(&scenarios) } else { as_text(&scenarios) })?;
+    let format = if arguments.json { as_json } else { as_text };
+    print(&format(&scenarios, &super::profiles::built_in()?))?;
     Ok(ExitStatus::Good)
 }
 
-fn as_text(scenarios: &[Scenario]) -> String {
+fn as_text(scenarios: &[Scenario], profiles: &[ExplainedProfile]) -> String {
     let lost =
         |share: f64| if share > 0.0 { format!("{:.0} %", share * 100.0) } else { "-".into() };
     let scenario = |scenario: &Scenario| {
@@ -51,16 +52,17 @@ fn as_text(scenarios: &[Scenario]) -> String {
     let mut text = "Scenarios (laconic sim NAME)\n".to_owned();
     text.extend(lines.iter().map(|line| format!("  {}", columns.row(line))));
     text += "Profiles (--profile NAME)\n";
-    let profiles = EMBEDDED.map(|(name, file)| {
-        let base = base_of(file).map_or_else(String::new, |base| format!(" (base: {base})"));
-        [name.to_owned(), format!("{}{base}", about(file))]
-    });
+    let row = |profile: &ExplainedProfile| {
+        let base = profile.base.as_ref().map(|base| format!(" (base: {base})"));
+        [profile.name.clone(), format!("{}{}", summary(profile), base.unwrap_or_default())]
+    };
+    let profiles: Vec<_> = profiles.iter().map(row).collect();
     let columns = Columns::fitting(&profiles, 2);
     text.extend(profiles.iter().map(|line| format!("  {}", columns.row(line))));
     text
 }
 
-fn as_json(scenarios: &[Scenario]) -> String {
+fn as_json(scenarios: &[Scenario], profiles: &[ExplainedProfile]) -> String {
     let scenarios: Vec<_> = scenarios
         .iter()
         .map(|scenario| {
@@ -74,13 +76,12 @@ fn as_json(scenarios: &[Scenario]) -> String {
             })
         })
         .collect();
-    let profiles = EMBEDDED
-        .map(|(name, file)| json!({"name": name, "about": about(file), "base": base_of(file)}));
+    let row = |p: &ExplainedProfile| json!({"name": p.name, "about": summary(p), "base": p.base});
+    let profiles: Vec<_> = profiles.iter().map(row).collect();
     format!("{}\n", json!({"scenarios": scenarios, "profiles": profiles}))
 }
 
 /// What a profile is for: the first words of its file, up to the first punctuation mark.
-fn about(file: &str) -> &str {
-    let first = file.lines().next().unwrap_or_default().trim_start_matches("# ");
-    first.split([':', ',', '.']).next().unwrap_or(first)
+fn summary(profile: &ExplainedProfile) -> &str {
+    profile.about.split([':', ',', '.', '\n']).next().unwrap_or_default()
 }

@@ -58,6 +58,6 @@ pub fn write_pages(
     let folder = &arguments.folder;
     let written =
         std::fs::create_dir_all(folder).and_then(|()| clap_mangen::generate_to(command, folder));
-    written.map_err(|error| Failure::environment(format!("{}: {error}", folder.display())))?;
+    written.map_err(|error| Failure::io(folder, error))?;
     Ok(ExitStatus::Good)
 }

@@ -50,7 +50,7 @@ pub struct HandOverArguments {
 /// # Errors
 /// If no replica runs there, or it cannot be done.
 pub fn run(arguments: &MembersArguments) -> Result<ExitStatus, Failure> {
-    tell(&arguments.data, arguments.remove.map_or(Order::Members, Order::Remove))
+    send_order(&arguments.data, arguments.remove.map_or(Order::Members, Order::Remove))
 }
 
 /// Runs `laconic hand-over`.
@@ -58,10 +58,10 @@ pub fn run(arguments: &MembersArguments) -> Result<ExitStatus, Failure> {
 /// # Errors
 /// If no replica runs there, or no other can lead.
 pub fn hand_over(arguments: &HandOverArguments) -> Result<ExitStatus, Failure> {
-    tell(&arguments.data, Order::HandOver)
+    send_order(&arguments.data, Order::HandOver)
 }
 
-fn tell(data: &Path, order: Order) -> Result<ExitStatus, Failure> {
+fn send_order(data: &Path, order: Order) -> Result<ExitStatus, Failure> {
     let answer = give(data, order).map_err(|error| Failure::environment(error.to_string()))?;
     output::print(&answer)?;
     Ok(ExitStatus::Good)

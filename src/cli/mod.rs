@@ -6,7 +6,6 @@ mod calibrate;
 mod campaign;
 mod compare;
 mod failure;
-mod help;
 mod import;
 mod lab;
 mod lexicon;
@@ -190,7 +189,7 @@ fn with_negative_numbers(command: clap::Command) -> clap::Command {
 
 /// `arguments` as they are written today. `compare` compared the engines before it compared
 /// anything else, and goes on to do so if no subcommand follows (`docs/promises.md`).
-fn as_today(mut arguments: Vec<OsString>) -> Vec<OsString> {
+fn upgrade_legacy_arguments(mut arguments: Vec<OsString>) -> Vec<OsString> {
     let mut words = arguments.iter().skip(1).map(|word| word.to_string_lossy());
     let is_former = words.next().is_some_and(|command| command == "compare")
         && words
@@ -213,8 +212,8 @@ pub fn main(arguments: Vec<OsString>) -> ExitCode {
     if REPLICA_NAMES.iter().any(|replica| name == Some(replica.as_ref())) {
         return service::run(&arguments[1..]);
     }
-    let command = help::fitted(with_negative_numbers(Arguments::command()));
-    let matched = command.try_get_matches_from(as_today(arguments));
+    let command = with_negative_numbers(Arguments::command());
+    let matched = command.try_get_matches_from(upgrade_legacy_arguments(arguments));
     let parsed = match matched.and_then(|matches| Arguments::from_arg_matches(&matches)) {
         Ok(parsed) => parsed,
         Err(error) => {

@@ -6,6 +6,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use indicatif::{ProgressBar, ProgressStyle};
 use laconic_sim::folder::files_of_a_run;
 use laconic_tools::text_file::printable;
 use rustix::fs::{Access, access};
@@ -57,7 +58,7 @@ pub fn check_files(outputs: &[&Path], others: &[PathBuf]) -> Result<(), Failure>
         let place = place_of(path);
         if place.as_ref().is_some_and(|place| taken.contains(place)) {
             let words = "is an output and is named for something else too: one would be lost";
-            return Err(Failure::input(format!("{}: {words}", path.display())));
+            return Err(Failure::input_at(path, words));
         }
         taken.extend(place);
     }
@@ -91,7 +92,7 @@ pub fn check_file(path: &Path) -> Result<(), Failure> {
             check_access(folder.unwrap_or(Path::new(".")))
         }
     };
-    checked.map_err(|error| Failure::environment(format!("{}: {error}", path.display())))
+    checked.map_err(|error| Failure::io(path, error))
 }
 
 /// Checks that the folder `path` can be written into, or created, without touching it.
@@ -102,8 +103,7 @@ pub fn check_folder(path: &Path) -> Result<(), Failure> {
     let here = Path::new(".");
     let there = path.ancestors().find(|place| place.exists()).unwrap_or(here);
     let there = if there.as_os_str().is_empty() { here } else { there };
-    check_access(there)
-        .map_err(|error| Failure::environment(format!("{}: {error}", path.display())))
+    check_access(there).map_err(|error| Failure::io(path, error))
 }
 
 /// Checks, before anything runs, that a run can have the folder `out` to itself.
@@ -113,7 +113,7 @@ pub fn check_folder(path: &Path) -> Result<(), Failure> {
 pub fn claim(out: &Path, force: bool) -> Result<(), Failure> {
     if !files_of_a_run(out).map_err(Failure::environment)?.is_empty() && !force {
         let words = "holds a run: name another folder, or --force to have it replaced";
-        return Err(Failure::input(format!("{}: {words}", out.display())));
+        return Err(Failure::input_at(out, words));
     }
     check_folder(out)
 }
@@ -123,13 +123,23 @@ fn check_access(folder: &Path) -> io::Result<()> {
     access(folder.join("."), Access::WRITE_OK | Access::EXEC_OK).map_err(io::Error::from)
 }
 
+/// A progress bar on stderr. It is hidden unless stderr is a terminal.
+pub fn progress_bar(length: u64, template: &str) -> ProgressBar {
+    let style = ProgressStyle::with_template(template).unwrap_or(ProgressStyle::default_bar());
+    ProgressBar::new(length).with_style(style.progress_chars("=> "))
+}
+
+/// The last component of `path`. Runs and reports never contain the user's folders.
+pub fn file_name(path: &Path) -> String {
+    path.file_name().unwrap_or(path.as_os_str()).to_string_lossy().into_owned()
+}
+
 /// Writes `text` into the file `path`.
 ///
 /// # Errors
 /// If it cannot be written.
 pub fn write(path: &Path, text: &str) -> Result<(), Failure> {
-    std::fs::write(path, text)
-        .map_err(|error| Failure::environment(format!("{}: {error}", path.display())))
+    std::fs::write(path, text).map_err(|error| Failure::io(path, error))
 }
 
 /// Shows the file `path` in the program that the user has for it. If there is none, one line on

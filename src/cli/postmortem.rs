@@ -11,7 +11,7 @@ use laconic_instruments::recorder::{Postmortem, ReadBox, examine, read_box};
 
 use super::failure::{ExitStatus, Failure};
 use super::output::{complain, print};
-use from_records::{Told, collect};
+use from_records::{Recovered, collect};
 
 /// Say what black boxes or a kept run tell of a cluster's last failure: who led, how far each log
 /// was, which messages and requests were in flight and what became of them
@@ -87,7 +87,7 @@ impl BoxEvidence {
         });
         RunFiles::retain(of_run, &mut paths);
         if let Some(files) = of_run.filter(|files| !files.real || paths.is_empty()) {
-            let Told { boxes, simulator, problems } = collect(folder, files)?;
+            let Recovered { boxes, simulator, problems } = collect(folder, files)?;
             problems.iter().for_each(|problem| evidence.complain(problem));
             return Ok(BoxEvidence { boxes, simulator, ..evidence });
         }
@@ -162,7 +162,7 @@ impl BoxEvidence {
 }
 
 fn box_files(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
-    let failed = |error| Failure::input(format!("{}: {error}", folder.display()));
+    let failed = |error| Failure::input_at(folder, error);
     let entries = std::fs::read_dir(folder).map_err(failed)?;
     let mut files: Vec<PathBuf> = entries
         .filter_map(|entry| entry.ok().map(|entry| entry.path()))

@@ -58,8 +58,7 @@ pub fn run(arguments: &ProfilesArguments) -> Result<ExitStatus, Failure> {
         print(&if show.json { format!("{}\n", json!(profile)) } else { profile.toml() })?;
         return Ok(ExitStatus::Good);
     }
-    let profiles = EMBEDDED.iter().map(|(name, _)| explain(name).map_err(Failure::input));
-    let profiles: Vec<ExplainedProfile> = profiles.collect::<Result<_, _>>()?;
+    let profiles = built_in()?;
     if arguments.json {
         print(&format!("{}\n", json!(profiles)))?;
     } else {
@@ -67,6 +66,11 @@ pub fn run(arguments: &ProfilesArguments) -> Result<ExitStatus, Failure> {
         print_styled(&text(&blocks))?;
     }
     Ok(ExitStatus::Good)
+}
+
+/// The built-in profiles, the default first. `laconic list` prints the same list in short.
+pub(super) fn built_in() -> Result<Vec<ExplainedProfile>, Failure> {
+    EMBEDDED.iter().map(|(name, _)| explain(name).map_err(Failure::input)).collect()
 }
 
 /// What a profile is for, and where it differs from its base.

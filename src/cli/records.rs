@@ -6,7 +6,7 @@ use clap::{Args, ValueEnum};
 use laconic_archive::{RunFiles, RunRecords, read_history};
 use laconic_budget::{RunInfo, read_run};
 use laconic_foreign::log::{self, Line, Request};
-use laconic_foreign::observe::Observer;
+use laconic_foreign::observe::LogExporter;
 use laconic_instruments::metrics::KeptMetrics;
 use laconic_raft::Micros;
 use laconic_replica::record::Sink;
@@ -127,7 +127,7 @@ fn print_message_log(run: &Path, records: &mut RunRecords) -> Result<(), Failure
     print(&(log::header(replicas, described) + "\n"))?;
     let requests = read_history(run).map_err(Failure::input)?;
     let mut requests = requests.iter().map(Request::of_client).peekable();
-    let mut observer = Observer::new(replicas);
+    let mut exporter = LogExporter::new(replicas);
     let (mut lines, mut text) = (Vec::new(), String::new());
     let mut tell = |lines: &mut Vec<Line>, text: &mut String, until: Micros| {
         for line in lines.drain(..) {
@@ -142,10 +142,10 @@ fn print_message_log(run: &Path, records: &mut RunRecords) -> Result<(), Failure
         if text.len() >= CHUNK_BYTES { print(&std::mem::take(text)) } else { Ok(()) }
     };
     for record in records.by_ref() {
-        observer.record(&record, &mut lines);
+        exporter.record(&record, &mut lines);
         tell(&mut lines, &mut text, record.at)?;
     }
-    observer.finish(&mut lines);
+    exporter.finish(&mut lines);
     tell(&mut lines, &mut text, Micros::NEVER)?;
     print(&text)
 }

@@ -85,7 +85,7 @@ fn run_one(
     job: &mut Job,
 ) -> Result<ExitStatus, Failure> {
     let Some(output) = &arguments.trace else {
-        return tell(arguments, &engine.run(job)?);
+        return print_result(arguments, &engine.run(job)?);
     };
     // The trace is drawn from the files in the run's folder.
     let scratch = Scratch::unused();
@@ -93,11 +93,11 @@ fn run_one(
     let done = engine.run(job)?;
     let (_, problems) = draw_run(&folder, output, DrawingOptions::whole(output))?;
     problems.iter().for_each(complain);
-    tell(arguments, &done)
+    print_result(arguments, &done)
 }
 
 /// Reports a single run.
-fn tell(arguments: &SimArguments, done: &Done) -> Result<ExitStatus, Failure> {
+fn print_result(arguments: &SimArguments, done: &Done) -> Result<ExitStatus, Failure> {
     if let (Some(path), Some(report)) = (&arguments.report, &done.budget) {
         let page = budget::html(std::slice::from_ref(report)).map_err(Failure::environment)?;
         write(path, &page)?;

@@ -156,7 +156,7 @@ pub(super) fn draw_run(
         problems.push(problem.to_string());
         Vec::new()
     });
-    let failed = |error| Failure::environment(format!("{}: {error}", output.display()));
+    let failed = |error| Failure::io(output, error);
     let mut out = BufWriter::with_capacity(1 << 16, File::create(output).map_err(failed)?);
     let replicas = highest.saturating_add(1);
     let arrows = if drawing.gzip {

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use indicatif::{ProgressBar, ProgressStyle};
+use indicatif::ProgressBar;
 use laconic_budget::text;
 use laconic_budget::tuning_file;
 use laconic_sim::tune::{
@@ -17,7 +17,7 @@ use laconic_tools::text_file::shell_word;
 
 use super::compare::load_scenarios;
 use super::failure::{ExitStatus, Failure};
-use super::output::{check_files, check_folder, print, print_styled, write};
+use super::output::{check_files, check_folder, print, print_styled, progress_bar, write};
 use super::shard::{AskedShard, parse_shard, shard_of};
 use super::sim::parse_seed;
 
@@ -243,10 +243,8 @@ struct Bar {
 impl Bar {
     fn new(search: &Search) -> Bar {
         let template = "{bar:24} {pos}/{len} runs, {eta} left  {msg}";
-        let style = ProgressStyle::with_template(template);
-        let style = style.unwrap_or_else(|_| ProgressStyle::default_bar());
-        let bar = ProgressBar::new(search.runs / search.shard.of.max(1));
-        Bar { bar: bar.with_style(style.progress_chars("=> ")), weights: search.weights }
+        let bar = progress_bar(search.runs / search.shard.of.max(1), template);
+        Bar { bar, weights: search.weights }
     }
 
     fn end(&self) {

@@ -89,7 +89,7 @@ pub fn run(arguments: &WhatifArguments) -> Result<ExitStatus, Failure> {
     let fails = with.failed.iter().any(|name| !without.failed.contains(name));
     without.report.run.profile = facts.profile.clone();
     without.report.run.command = facts.command();
-    let from = format!("from {} s on {}", arguments.at.as_seconds(), told(arguments));
+    let from = format!("from {} s on {}", arguments.at.as_seconds(), describe_knobs(arguments));
     with.report.run.profile = format!("{}, {from}", facts.profile);
     with.report.run.command = format!("{}, {from}", facts.command());
     let reports = [without.report, with.report];
@@ -98,7 +98,7 @@ pub fn run(arguments: &WhatifArguments) -> Result<ExitStatus, Failure> {
     if arguments.form.format == DiffFormat::Text && arguments.form.output.is_none() {
         print_styled(&text(&heading(arguments)))?;
     }
-    arguments.form.put_out(&reports, &difference)?;
+    arguments.form.emit(&reports, &difference)?;
     Ok(if fails { ExitStatus::CheckFailed } else { ExitStatus::Good })
 }
 
@@ -117,7 +117,7 @@ fn turned(tuning: &Tuning, set: &[(String, Value)]) -> Result<Tuning, Failure> {
 }
 
 /// The knobs that are set, in words.
-fn told(arguments: &WhatifArguments) -> String {
+fn describe_knobs(arguments: &WhatifArguments) -> String {
     let each = arguments.set.iter().map(|(name, value)| match value {
         Value::String(word) => format!("{name} = {word}"),
         other => format!("{name} = {other}"),
@@ -128,7 +128,7 @@ fn told(arguments: &WhatifArguments) -> String {
 fn heading(arguments: &WhatifArguments) -> Vec<Block> {
     let (run, at) = (arguments.run.display(), arguments.at.as_seconds());
     vec![
-        Block::Heading(format!("{run}, and from {at} s on {}", told(arguments))),
+        Block::Heading(format!("{run}, and from {at} s on {}", describe_knobs(arguments))),
         Block::Paragraph("Before: as it was. After: the same run with these knobs.".to_owned()),
     ]
 }

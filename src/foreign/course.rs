@@ -15,7 +15,7 @@ use serde_json::Value;
 use super::lexicon::Lexicon;
 use super::lexicon::path::entries_at;
 use super::log::{Entry, Line, Request};
-use super::message::Message;
+use super::message::SeenMessage;
 use entries::Entries;
 pub use verdict::judge;
 
@@ -63,7 +63,7 @@ pub fn lines(datagrams: &[Datagram], lexicon: &Lexicon, replicas: usize) -> Vec<
             }
             (Some(from), receivers) if body["type"] != "hello" => {
                 for (to, fate) in receivers {
-                    let mut message = Message::new(datagram.at, from, *to);
+                    let mut message = SeenMessage::new(datagram.at, from, *to);
                     message.bytes = Some(datagram.bytes);
                     (message.fate, message.ended_at) = (Some(*fate), Some(datagram.at));
                     let name = body["type"].as_str().unwrap_or("(no type)");
@@ -86,7 +86,7 @@ pub fn lines(datagrams: &[Datagram], lexicon: &Lexicon, replicas: usize) -> Vec<
 }
 
 /// Notes which puts the entries `sent` with `message` are.
-fn note_entries(lines: &mut [Line], entries: &Entries, message: &Message, sent: &Value) {
+fn note_entries(lines: &mut [Line], entries: &Entries, message: &SeenMessage, sent: &Value) {
     for (entry, index) in entries_at(sent).into_iter().zip(message.index.unwrap_or_default() + 1..)
     {
         let place = entries.request(message.from, &entry);

@@ -12,7 +12,7 @@ use laconic_replica::record::{ClientRequest, Fact, Fate, Record, SIMULATOR, Sink
 
 use super::infer::{Inference, Inferred, Timing};
 use super::log::{Line, Request};
-use super::message::Message;
+use super::message::SeenMessage;
 use super::pace::Pace;
 use super::states::States;
 use super::symptoms::{Disease, Fields, Symptom, Symptoms};
@@ -44,7 +44,7 @@ pub struct Tally {
 /// Something that happens later than the line that tells of it.
 #[derive(Debug)]
 enum Later {
-    Ended { message: Message, sent_for: Inferred, number: u64 },
+    Ended { message: SeenMessage, sent_for: Inferred, number: u64 },
     Answered(Request),
 }
 
@@ -241,7 +241,7 @@ impl Importer {
 
     fn on_message(
         &mut self,
-        mut message: Message,
+        mut message: SeenMessage,
         cause: Option<Inferred>,
         records: &mut impl Sink,
     ) {
@@ -300,7 +300,7 @@ impl Importer {
 
     /// An answer without a term is of that of its receiver, who asked. Where no message names
     /// terms, each new leader begins one.
-    fn name_term(&mut self, message: &mut Message, kind: Kind) {
+    fn name_term(&mut self, message: &mut SeenMessage, kind: Kind) {
         if let Some(term) = message.term {
             let named = &mut self.named[message.from.rank()];
             *named = term.max(*named);
@@ -326,7 +326,7 @@ impl Importer {
     fn on_ended(
         &mut self,
         at: Micros,
-        message: &Message,
+        message: &SeenMessage,
         sent_for: Inferred,
         number: u64,
         records: &mut impl Sink,
@@ -374,7 +374,7 @@ impl Importer {
             if let Some(states) = &mut self.states
                 && operation == OperationKind::Put
             {
-                states.on_put(at, to, (client, told.request), request.entry.as_ref(), records);
+                states.on_put(at, to, client, told.request, request.entry.as_ref(), records);
             }
             if let Some((answered_at, _)) = request.answer {
                 self.later(answered_at, Later::Answered(request));

@@ -10,7 +10,7 @@ use laconic_archive::Ground;
 use laconic_raft::{Cause, Index, Kind, Member, MemberSet, Micros, Term, Why};
 use laconic_replica::interface::OperationKind;
 
-use super::message::Message;
+use super::message::SeenMessage;
 
 /// How many messages of each member are remembered until they are answered or passed on.
 const REMEMBERED: usize = 256;
@@ -29,7 +29,7 @@ pub struct Inferred {
 
 /// A message that a member took in.
 #[derive(Clone, Debug)]
-struct TakenIn {
+struct Received {
     from: Member,
     /// Who sent it first: the leader, if it was passed on.
     origin: Member,
@@ -51,7 +51,7 @@ struct Follower {
     /// Last index that it has confirmed.
     held: Index,
     /// The highest commit index that it was told.
-    told: Index,
+    commit: Index,
     /// When it was sent an append last.
     sent_at: Option<Micros>,
     /// When it was first sent something that it has not answered.
@@ -128,7 +128,7 @@ impl Reads {
 /// What is known of a member.
 #[derive(Clone, Debug, Default)]
 struct View {
-    taken_in: VecDeque<TakenIn>,
+    received: VecDeque<Received>,
     trigger: Option<(Micros, Trigger)>,
     /// Reads that were not answered at once wait for a proof of leadership, until one is asked for.
     reads: Reads,
@@ -171,7 +171,7 @@ impl Timing {
 /// After so many round trips without an answer a member is gone, and not only late.
 const GONE_AFTER: u64 = 15;
 /// How many round trips after its last request a candidate that asks again begins anew.
-const ANEW_AFTER: u64 = 60;
+const RESTART_AFTER: u64 = 60;
 /// The round trip before there was an answer, and the shortest to reckon with.
 const LEAST_TRIP: Micros = Micros::from_millis(1);
 
@@ -201,7 +201,7 @@ impl Inference {
     }
 
     /// The message was sent. Messages come in order of time.
-    pub fn on_sent(&mut self, message: &Message) -> Inferred {
+    pub fn on_sent(&mut self, message: &SeenMessage) -> Inferred {
         let found = match message.kind {
             Some(Kind::Append) | None => self.on_append(message),
             Some(Kind::PreVote | Kind::Vote) => self.on_candidacy(message),
@@ -214,9 +214,9 @@ impl Inference {
     }
 
     /// Its receiver took the message in, which was sent for `why`.
-    pub fn on_received(&mut self, at: Micros, message: &Message, sent_for: Inferred) {
+    pub fn on_received(&mut self, at: Micros, message: &SeenMessage, sent_for: Inferred) {
         let why = sent_for.why;
-        let Message { from, to, number, term, .. } = *message;
+        let SeenMessage { from, to, number, term, .. } = *message;
         let Some(kind) = message.kind else {
             return;
         };
@@ -236,27 +236,27 @@ impl Inference {
         view.trigger = Some((at, Trigger { kind, from }));
         let is_answered = false;
         let taken =
-            TakenIn { from, origin, kind, number, term, through, sent_for, visited, is_answered };
-        view.taken_in.push_back(taken);
-        if view.taken_in.len() > REMEMBERED {
-            view.taken_in.pop_front();
+            Received { from, origin, kind, number, term, through, sent_for, visited, is_answered };
+        view.received.push_back(taken);
+        if view.received.len() > REMEMBERED {
+            view.received.pop_front();
         }
     }
 
     /// The append that `message` passes on, if its sender took one in that says the same.
-    fn passed_on(&self, message: &Message) -> Option<&TakenIn> {
-        let same = |taken: &&TakenIn| {
+    fn passed_on(&self, message: &SeenMessage) -> Option<&Received> {
+        let same = |taken: &&Received| {
             taken.kind == Kind::Append
                 && taken.from != message.to
                 && taken.origin != message.from
                 && taken.term == message.term
                 && taken.through == message.through()
         };
-        self.members[message.from.rank()].taken_in.iter().rev().find(same)
+        self.members[message.from.rank()].received.iter().rev().find(same)
     }
 
-    fn on_append(&mut self, message: &Message) -> Inferred {
-        let Message { at, from, .. } = *message;
+    fn on_append(&mut self, message: &SeenMessage) -> Inferred {
+        let SeenMessage { at, from, .. } = *message;
         let term = message.term.unwrap_or_default();
         let is_led = self.terms.get(&term).is_some_and(|led| led.leader == from);
         let relay = if is_led { None } else { self.passed_on(message).map(|taken| taken.sent_for) };
@@ -298,20 +298,21 @@ impl Inference {
         found
     }
 
-    fn on_candidacy(&mut self, message: &Message) -> Inferred {
-        let Message { at, from, to, .. } = *message;
+    fn on_candidacy(&mut self, message: &SeenMessage) -> Inferred {
+        let SeenMessage { at, from, to, .. } = *message;
         let (kind, term) = (message.kind.unwrap_or(Kind::Vote), message.term.unwrap_or_default());
-        let (burst, anew_after) = (self.timing.burst, Micros(self.trip.0 * ANEW_AFTER));
+        let (burst, restart_after) = (self.timing.burst, Micros(self.trip.0 * RESTART_AFTER));
         let view = &mut self.members[from.rank()];
-        let goes_on = |stands: &Candidacy| {
-            (stands.term, stands.kind) == (term, kind) && at.since(stands.asked_at) <= anew_after
+        let goes_on = |current: &Candidacy| {
+            (current.term, current.kind) == (term, kind)
+                && at.since(current.asked_at) <= restart_after
         };
-        let stands = view.candidacy.filter(goes_on);
+        let current = view.candidacy.filter(goes_on);
         let is_leader = view.leader.is_some_and(|(leader, of)| leader == to && of < term);
-        if kind == Kind::PreVote && is_leader && stands.is_none() {
+        if kind == Kind::PreVote && is_leader && current.is_none() {
             return Inferred { why: Why::Own(Cause::Inquiry), ground: Ground::LeaderAsked };
         }
-        let since = stands.map_or(at, |stands| stands.since);
+        let since = current.map_or(at, |current| current.since);
         view.candidacy = Some(Candidacy { term, kind, since, asked_at: at });
         let (cause, ground) = if at.since(since) <= burst {
             (Cause::Campaign, Ground::FirstRequests)
@@ -322,21 +323,21 @@ impl Inference {
     }
 
     /// An answer is charged to the newest message that it can answer.
-    fn on_answer(&mut self, message: &Message, kind: Kind) -> Inferred {
+    fn on_answer(&mut self, message: &SeenMessage, kind: Kind) -> Inferred {
         let question = match kind {
             Kind::AppendReply => Kind::Append,
             Kind::PreVoteReply => Kind::PreVote,
             _ => Kind::Vote,
         };
         let view = &mut self.members[message.from.rank()];
-        let can_be = |taken: &TakenIn| taken.kind == question && taken.origin == message.to;
-        let named = |taken: &TakenIn| match message.answers {
+        let can_be = |taken: &Received| taken.kind == question && taken.origin == message.to;
+        let named = |taken: &Received| match message.answers {
             Some(number) => taken.number == Some(number),
             None => question != Kind::Append || taken.through == message.through(),
         };
         // The best is the newest of those that it names and that have no answer.
         let mut places = [None; 3];
-        for (here, taken) in view.taken_in.iter().enumerate().rev().filter(|taken| can_be(taken.1))
+        for (here, taken) in view.received.iter().enumerate().rev().filter(|taken| can_be(taken.1))
         {
             let place = match (named(taken), taken.is_answered) {
                 (true, false) => 0,
@@ -352,7 +353,7 @@ impl Inference {
         let place = places.into_iter().flatten().next();
         let is_yes = message.yes != Some(false);
         let form = if is_yes { Why::Ack } else { Why::Reject };
-        let Some(taken) = place.map(|place| &mut view.taken_in[place]) else {
+        let Some(taken) = place.map(|place| &mut view.received[place]) else {
             let cause = if question == Kind::Append { Cause::Heartbeat } else { Cause::Campaign };
             return Inferred { why: form(cause), ground: Ground::Unseen };
         };
@@ -362,9 +363,9 @@ impl Inference {
     }
 
     /// The leader learns what the answerer, and those before it in a chain, hold.
-    fn on_append_reply(&mut self, at: Micros, message: &Message, why: Why) {
-        let taken_in = &self.members[message.from.rank()].taken_in;
-        let answered = taken_in.iter().rev().find(|taken| {
+    fn on_append_reply(&mut self, at: Micros, message: &SeenMessage, why: Why) {
+        let received = &self.members[message.from.rank()].received;
+        let answered = received.iter().rev().find(|taken| {
             taken.kind == Kind::Append && taken.is_answered && taken.origin == message.to
         });
         let visited = answered.map_or(MemberSet::only(message.from), |taken| taken.visited);
@@ -399,7 +400,7 @@ impl Led {
     }
 
     /// Why the leader sent this append.
-    fn why(&self, message: &Message, seen: Seen) -> (Cause, Ground) {
+    fn why(&self, message: &SeenMessage, seen: Seen) -> (Cause, Ground) {
         let follower = &self.followers[message.to.rank()];
         let entries = message.entries.unwrap_or_default();
         let through = message.through().unwrap_or_default();
@@ -432,7 +433,7 @@ impl Led {
                 (Cause::CatchUp, Ground::Behind)
             };
         }
-        let is_told = message.commit.unwrap_or_default() <= follower.told;
+        let knows_commit = message.commit.unwrap_or_default() <= follower.commit;
         let since = follower.sent_at.map(|before| at.since(before).0);
         let is_on_time = since.is_none_or(|since| since * 4 >= seen.beat.0 * 3);
         // Where times are not exact a heartbeat that is due may follow a read by chance, and many
@@ -441,18 +442,20 @@ impl Led {
         let (has_reads, is_silent) =
             (seen.has_reads && is_special, follower.waits_since.is_some() && is_special);
         let is_gone = follower.owes_for(at) > Micros(seen.trip.0 * GONE_AFTER);
-        match seen.trigger {
-            _ if has_reads => (Cause::Confirm, Ground::ReadWaits),
-            Some(Trigger { kind: Kind::AppendReply, .. }) if !is_told && !is_gone => {
-                (Cause::Commit, Ground::CommitIndex)
-            }
-            _ if is_silent => (Cause::Probe, Ground::Silent),
-            _ => (Cause::Heartbeat, Ground::Nothing),
+        let follows_reply = seen.trigger.is_some_and(|trigger| trigger.kind == Kind::AppendReply);
+        if has_reads {
+            (Cause::Confirm, Ground::ReadWaits)
+        } else if follows_reply && !knows_commit && !is_gone {
+            (Cause::Commit, Ground::CommitIndex)
+        } else if is_silent {
+            (Cause::Probe, Ground::Silent)
+        } else {
+            (Cause::Heartbeat, Ground::Nothing)
         }
     }
 
     /// Notes what the receiver has been sent by now.
-    fn note(&mut self, message: &Message) {
+    fn note(&mut self, message: &SeenMessage) {
         let through = message.through().unwrap_or_default();
         let commit = message.commit.unwrap_or_default();
         if message.entries.unwrap_or_default() > 0 {
@@ -465,7 +468,7 @@ impl Led {
         }
         self.committed = self.committed.max(commit);
         let follower = &mut self.followers[message.to.rank()];
-        follower.told = follower.told.max(commit);
+        follower.commit = follower.commit.max(commit);
         follower.waits_since.get_or_insert(message.at);
         follower.sent_at = Some(message.at);
     }

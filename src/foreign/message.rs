@@ -6,7 +6,7 @@ use laconic_replica::record::Fate;
 
 /// A message to one receiver. What is not known is `None`: nothing is made up.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Message {
+pub struct SeenMessage {
     /// When it was sent.
     pub at: Micros,
     /// Sender.
@@ -42,10 +42,13 @@ pub struct Message {
     pub ended_at: Option<Micros>,
 }
 
-impl Message {
+#[doc(hidden)]
+pub type Message = SeenMessage;
+
+impl SeenMessage {
     /// A message of which nothing is known but its way.
-    pub const fn new(at: Micros, from: Member, to: Member) -> Message {
-        Message {
+    pub const fn new(at: Micros, from: Member, to: Member) -> SeenMessage {
+        SeenMessage {
             at,
             from,
             to,

@@ -3,21 +3,18 @@
 
 use std::collections::VecDeque;
 
-use laconic_raft::{Disposition, Event, Index, Kind, Micros, Why};
-use laconic_replica::record::{Ends, Fact, Fate, MessageEnd, MessageId, Record};
+use laconic_raft::{Event, Index, Kind, Micros, Why};
+use laconic_replica::record::{Ends, Fact, MessageEnd, MessageId, Record, Trigger};
 use rustc_hash::FxHashMap;
 
 use super::log::Line;
-use super::message::Message;
-
-/// A message of which nothing was heard for so long never ends.
-const FORGOTTEN_AFTER: Micros = Micros::from_seconds(90);
+use super::message::SeenMessage;
 
 /// A line that waits for its turn.
 #[derive(Debug)]
 enum Slot {
     /// A message whose end is not known yet.
-    Open(Message, Ends),
+    Open(SeenMessage, Ends),
     Ready(Line),
 }
 
@@ -27,7 +24,7 @@ type Handled = (u64, Index);
 
 /// Turns records, in order of time, into lines, in order of time.
 #[derive(Debug)]
-pub struct Observer {
+pub struct LogExporter {
     replicas: usize,
     slots: VecDeque<Slot>,
     /// How many lines have gone before the first slot.
@@ -37,31 +34,32 @@ pub struct Observer {
     /// The highest number of each sender that the simulator has read.
     read: Vec<u64>,
     commits: Vec<Index>,
-    handling: Vec<Option<Handled>>,
-    unacknowledged: Vec<Option<Handled>>,
+    triggers: Vec<Trigger<Handled>>,
 }
 
-impl Observer {
+#[doc(hidden)]
+pub type Observer = LogExporter;
+
+impl LogExporter {
     /// For a run of `replicas` replicas.
-    pub fn new(replicas: usize) -> Observer {
-        Observer {
+    pub fn new(replicas: usize) -> LogExporter {
+        LogExporter {
             replicas,
             slots: VecDeque::new(),
             gone: 0,
             open: FxHashMap::default(),
             read: vec![0; replicas],
             commits: vec![0; replicas],
-            handling: vec![None; replicas],
-            unacknowledged: vec![None; replicas],
+            triggers: vec![Trigger::NONE; replicas],
         }
     }
 
     /// Takes in a record. Lines that are complete go to `lines`.
     pub fn record(&mut self, record: &Record, lines: &mut Vec<Line>) {
-        if let Some(handling) = self.handling.get_mut(record.source.rank())
+        if let Some(trigger) = self.triggers.get_mut(record.source.rank())
             && record.fact.begins_step()
         {
-            *handling = None;
+            trigger.begin_step();
         }
         if let Some((id, end)) = MessageEnd::of(record) {
             self.on_end(record.at, id, end);
@@ -73,7 +71,7 @@ impl Observer {
             }
             self.slots.push_back(Slot::Ready(Line::Fact(*record)));
         }
-        self.let_go(record.at, lines);
+        self.release(record.at, lines);
     }
 
     /// The run is over: what is left goes to `lines`.
@@ -89,25 +87,21 @@ impl Observer {
         };
         let from = record.source;
         let rank = from.rank();
-        let handled = match why {
-            Why::Own(_) => None,
-            Why::Ack(_) => self.handling[rank].or_else(|| self.unacknowledged[rank].take()),
-            Why::Relay(_) | Why::Reject(_) => self.handling[rank],
-        };
+        let handled = self.triggers[rank].on_sent(why);
         let is_append = kind == Kind::Append;
-        let told = if let Why::Relay(_) = why {
+        let commit = if let Why::Relay(_) = why {
             handled.map(|(_, commit)| commit)
         } else {
             Some(self.commits[rank])
         };
-        for to in to.receivers(from, self.replicas).iter() {
-            let message = Message {
+        for id in MessageId::each(from, number, to, self.replicas) {
+            let message = SeenMessage {
                 kind: Some(kind),
                 number: Some(number),
                 term: Some(term),
                 index: Some(if is_append { first.saturating_sub(1) } else { first }),
                 entries: is_append.then_some(entries),
-                commit: told.filter(|_| is_append),
+                commit: commit.filter(|_| is_append),
                 yes: match why {
                     Why::Ack(_) => Some(true),
                     Why::Reject(_) => Some(false),
@@ -116,9 +110,9 @@ impl Observer {
                 answers: handled.map(|(number, _)| number).filter(|_| !is_append),
                 bytes: Some(bytes),
                 why: Some(why),
-                ..Message::new(record.at, from, to)
+                ..SeenMessage::new(record.at, from, id.to)
             };
-            self.open.insert(MessageId { from, number, to }, self.gone + self.slots.len() as u64);
+            self.open.insert(id, self.gone + self.slots.len() as u64);
             self.slots.push_back(Slot::Open(message, Ends::default()));
         }
     }
@@ -132,21 +126,18 @@ impl Observer {
         };
         if let Some(Slot::Open(message, ends)) = self.slots.get_mut(place) {
             ends.take_in(at, end);
-            if let MessageEnd::Received(disposition) = end {
+            if let (MessageEnd::Received(_), Some(kind)) = (end, message.kind) {
                 let handled = (id.number, message.commit.unwrap_or_default());
-                self.handling[id.to.rank()] = Some(handled);
-                if message.kind == Some(Kind::Append) && disposition != Disposition::Rejected {
-                    self.unacknowledged[id.to.rank()] = Some(handled);
-                }
+                self.triggers[id.to.rank()].on_received(handled, kind, end);
             }
         }
     }
 
-    fn let_go(&mut self, now: Micros, lines: &mut Vec<Line>) {
+    fn release(&mut self, now: Micros, lines: &mut Vec<Line>) {
         while let Some(slot) = self.slots.pop_front() {
             if let Slot::Open(message, ends) = &slot
                 && !ends.is_over()
-                && now.since(message.at) <= FORGOTTEN_AFTER
+                && now.since(message.at) <= Ends::TIMEOUT
             {
                 self.slots.push_front(slot);
                 return;
@@ -163,9 +154,7 @@ impl Observer {
                 let (from, to) = (message.from, message.to);
                 let number = message.number.unwrap_or_default();
                 self.open.remove(&MessageId { from, number, to });
-                let is_read = number < self.read[from.rank()];
-                let untold = if is_read { Fate::LostInSocket } else { Fate::UnreadBySimulator };
-                message.fate = Some(ends.fate().unwrap_or(untold));
+                message.fate = Some(ends.final_fate(number, self.read[from.rank()]));
                 message.ended_at = ends.last_seen_at();
                 Line::Message(message)
             }
@@ -175,17 +164,17 @@ impl Observer {
 
 /// The lines of a run whose `records` come in order of time.
 pub fn observe(replicas: usize, records: impl IntoIterator<Item = Record>) -> Vec<Line> {
-    let (mut observer, mut lines) = (Observer::new(replicas), Vec::new());
-    records.into_iter().for_each(|record| observer.record(&record, &mut lines));
-    observer.finish(&mut lines);
+    let (mut exporter, mut lines) = (LogExporter::new(replicas), Vec::new());
+    records.into_iter().for_each(|record| exporter.record(&record, &mut lines));
+    exporter.finish(&mut lines);
     lines
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use laconic_raft::{Cause, Member, To};
-    use laconic_replica::record::SIMULATOR;
+    use laconic_raft::{Cause, Disposition, Member, To};
+    use laconic_replica::record::{Fate, SIMULATOR};
 
     #[test]
     fn a_message_is_one_line_with_its_end_and_lines_keep_their_order() {

@@ -2,7 +2,7 @@
 
 use laconic_raft::{Cause, Kind, Micros, Why};
 
-use super::message::Message;
+use super::message::SeenMessage;
 
 /// Most samples that are kept of each.
 const MOST_SAMPLES: usize = 10_000;
@@ -38,8 +38,8 @@ impl Pace {
     }
 
     /// A message is sent for `why`.
-    pub fn on_sent(&mut self, message: &Message, why: Why) {
-        let Message { at, from, to, .. } = *message;
+    pub fn on_sent(&mut self, message: &SeenMessage, why: Why) {
+        let SeenMessage { at, from, to, .. } = *message;
         match message.kind {
             Some(Kind::Append) => {
                 let (append, heartbeat) =
@@ -64,7 +64,7 @@ impl Pace {
     }
 
     /// A message was taken in.
-    pub fn on_received(&mut self, at: Micros, message: &Message) {
+    pub fn on_received(&mut self, at: Micros, message: &SeenMessage) {
         if message.kind == Some(Kind::Append) {
             self.heard_at[message.to.rank()] = Some(at);
         }

@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use laconic_raft::Micros;
 
-use super::message::Message;
+use super::message::SeenMessage;
 use super::names::{Names, TooMany};
 
 pub use describe::Description;
@@ -38,7 +38,7 @@ pub struct Logs {
     /// place.
     open: BTreeMap<Description, VecDeque<(usize, u64)>>,
     /// The messages with their descriptions, and the place of the first.
-    waiting: VecDeque<(Description, Message)>,
+    waiting: VecDeque<(Description, SeenMessage)>,
     first: u64,
 }
 
@@ -58,7 +58,7 @@ impl Logs {
         log: usize,
         at: Micros,
         description: Description,
-    ) -> Result<Option<Message>, TooMany> {
+    ) -> Result<Option<SeenMessage>, TooMany> {
         if let Some(seen) = self.open.get_mut(&description)
             && let Some(place) = seen.iter().position(|(other, _)| *other != log)
             && let Some((_, place)) = seen.remove(place)
@@ -77,11 +77,11 @@ impl Logs {
         self.open.entry(description.clone()).or_default().push_back((log, place));
         let message = description.message(at, from, to);
         self.waiting.push_back((description, message));
-        Ok(if self.waiting.len() > MOST_WAITING { self.let_go() } else { None })
+        Ok(if self.waiting.len() > MOST_WAITING { self.release() } else { None })
     }
 
     /// The first message goes. Whoever else has logged it is too late.
-    fn let_go(&mut self) -> Option<Message> {
+    fn release(&mut self) -> Option<SeenMessage> {
         let (description, message) = self.waiting.pop_front()?;
         if let Some(seen) = self.open.get_mut(&description) {
             if seen.front().is_some_and(|(_, place)| *place == self.first) {
@@ -96,7 +96,7 @@ impl Logs {
     }
 
     /// The logs are over: the messages that are left.
-    pub fn rest(self) -> impl Iterator<Item = Message> {
+    pub fn rest(self) -> impl Iterator<Item = SeenMessage> {
         self.waiting.into_iter().map(|(_, message)| message)
     }
 }

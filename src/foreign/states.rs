@@ -9,7 +9,7 @@ use laconic_replica::record::{Fact, Record, RequestId, Sink};
 use rustc_hash::FxHashMap;
 
 use super::log::Entry;
-use super::message::Message;
+use super::message::SeenMessage;
 
 /// What is known of a replica.
 #[derive(Clone, Debug, Default)]
@@ -58,7 +58,7 @@ impl States {
     }
 
     /// The message is about to be sent for `why`.
-    pub fn before_sent(&mut self, message: &Message, why: Why, out: &mut impl Sink) {
+    pub fn before_sent(&mut self, message: &SeenMessage, why: Why, out: &mut impl Sink) {
         let (at, from, term) = (message.at, message.from, message.term.unwrap_or_default());
         let mut tell = |event| out.record(&Record { at, source: from, fact: Fact::State(event) });
         match (message.kind, why) {
@@ -92,7 +92,13 @@ impl States {
     }
 
     /// The message was taken in at `at`.
-    pub fn on_received(&mut self, at: Micros, message: &Message, why: Why, out: &mut impl Sink) {
+    pub fn on_received(
+        &mut self,
+        at: Micros,
+        message: &SeenMessage,
+        why: Why,
+        out: &mut impl Sink,
+    ) {
         let (from, to, term) = (message.from, message.to, message.term.unwrap_or_default());
         if let Some(led) = self.members[to.rank()].leads
             && (term > led || (term == led && message.kind == Some(Kind::Append)))
@@ -140,7 +146,8 @@ impl States {
         &mut self,
         at: Micros,
         to: Member,
-        (client, request): (Address, RequestId),
+        client: Address,
+        request: RequestId,
         entry: Option<&Entry>,
         out: &mut impl Sink,
     ) {

@@ -27,7 +27,7 @@ struct Part {
     share: f64,
     /// How strong the colour is: 1 is full, less is paler.
     density: f64,
-    told: String,
+    tooltip: String,
 }
 
 const ROW: f64 = 40.0;
@@ -57,7 +57,7 @@ fn draw(name: &'static str, title: &str, rows: &[Row]) -> Option<Chart> {
             if part.density < 1.0 {
                 mark = mark.set("fill-opacity", part.density);
             }
-            panel.add(mark.set("class", part.class.as_str()).add(tip(part.told.as_str())));
+            panel.add(mark.set("class", part.class.as_str()).add(tip(part.tooltip.as_str())));
             from += part.share;
         }
     }
@@ -65,16 +65,16 @@ fn draw(name: &'static str, title: &str, rows: &[Row]) -> Option<Chart> {
 }
 
 /// A part in `colour` that stands for a number of the report.
-fn mark(colour: &str, share: f64, told: String) -> Part {
-    Part { class: format!("mark fill-{colour}"), share, density: 1.0, told }
+fn mark(colour: &str, share: f64, tooltip: String) -> Part {
+    Part { class: format!("mark fill-{colour}"), share, density: 1.0, tooltip }
 }
 
 /// A part for each cause that has messages.
 fn by_cause(report: &BudgetReport, counts: &[u64], most: u64) -> Vec<Part> {
     let causes = report.causes.iter().zip(counts).filter(|(_, messages)| **messages > 0);
     let part = |(cause, messages): (&&str, &u64)| {
-        let told = format!("{}: {}", spaced(cause), counted(*messages, "message", "messages"));
-        mark(cause, *messages as f64 / most.max(1) as f64, told)
+        let tooltip = format!("{}: {}", spaced(cause), counted(*messages, "message", "messages"));
+        mark(cause, *messages as f64 / most.max(1) as f64, tooltip)
     };
     causes.map(part).collect()
 }
@@ -99,13 +99,14 @@ fn figure(figure: &Figure) -> Option<Row> {
     let whole = if whole > 0.0 { whole } else { 1.0 };
     let mut parts = Vec::new();
     if floor > 0.0 {
-        let told = format!("floor: {}", number(floor, 2));
+        let tooltip = format!("floor: {}", number(floor, 2));
         let share = floor / whole;
-        parts.push(Part { class: "fill-floor".to_owned(), share, density: 1.0, told });
+        parts.push(Part { class: "fill-floor".to_owned(), share, density: 1.0, tooltip });
     }
     parts.extend(excess().map(|share| {
-        let told = format!("{}: {} above the floor", spaced(share.cause), number(share.value, 2));
-        mark(share.cause, share.value / whole, told)
+        let tooltip =
+            format!("{}: {} above the floor", spaced(share.cause), number(share.value, 2));
+        mark(share.cause, share.value / whole, tooltip)
     }));
     let ratio = figure.ratio.map(|ratio| format!("{} × the floor", number(ratio, 2)));
     Some(Row {
@@ -132,8 +133,8 @@ pub fn references(report: &BudgetReport) -> Option<Chart> {
         let value = [Some(number(messages, 0)), per_put].into_iter().flatten();
         let ratio = ratio.map(|ratio| format!("the run says {} × of it", number(ratio, 2)));
         let name = capital(title);
-        let told = [Some(name.clone()), Some(counted(messages as u64, "message", "messages"))];
-        let told = told.into_iter().chain([ratio.clone()]).flatten().collect::<Vec<_>>();
+        let tooltip = [Some(name.clone()), Some(counted(messages as u64, "message", "messages"))];
+        let tooltip = tooltip.into_iter().chain([ratio.clone()]).flatten().collect::<Vec<_>>();
         Row {
             name,
             value: value.collect::<Vec<_>>().join(" · "),
@@ -141,7 +142,7 @@ pub fn references(report: &BudgetReport) -> Option<Chart> {
             parts: vec![mark(
                 if is_run { "accent" } else { "reference" },
                 messages / most,
-                told.join("\n"),
+                tooltip.join("\n"),
             )],
             is_strong: is_run,
         }
@@ -201,11 +202,11 @@ pub fn causes(report: &BudgetReport) -> Option<Chart> {
         let size = bytes(of_cause(cause).iter().map(|row| row.bytes).sum());
         let parts = of_cause(cause).into_iter().map(|row| {
             let messages = counted(row.count, "message", "messages");
-            let told =
+            let tooltip =
                 format!("{}: {}\n{messages}, {}", spaced(row.kind), row.words, bytes(row.bytes));
             let density = DENSITIES.iter().find(|(form, ..)| form.name() == row.form);
             let density = density.map_or(1.0, |(_, density, _)| *density);
-            Part { density, ..mark(cause, row.count as f64 / most, told) }
+            Part { density, ..mark(cause, row.count as f64 / most, tooltip) }
         });
         Row {
             name: spaced(cause),

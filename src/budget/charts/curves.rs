@@ -88,15 +88,15 @@ pub fn trade_off(report: &BudgetReport) -> Option<Chart> {
     for (hops, messages, batches) in &trade.points {
         let radius = 2.5 + (RADIUS - 2.5) * (*batches as f64 / many).sqrt();
         let point = disc(x.share(*hops as f64), plane.height(*messages as f64), radius);
-        let told = format!(
+        let tooltip = format!(
             "{}\n{} each, {} to the commit",
             counted(*batches, "batch", "batches"),
             counted(*messages, "message", "messages"),
             counted(*hops, "hop", "hops")
         );
-        plane
-            .panel
-            .add(point.set("class", "mark faint fill-replicate stroke-replicate").add(tip(told)));
+        plane.panel.add(
+            point.set("class", "mark faint fill-replicate stroke-replicate").add(tip(tooltip)),
+        );
     }
     let steps = trade.floor.iter().map(|(delays, messages)| (*delays as f64, *messages as f64));
     let steps: Vec<(f64, f64)> = steps.chain([(to, last.1 as f64)]).collect();
@@ -106,8 +106,8 @@ pub fn trade_off(report: &BudgetReport) -> Option<Chart> {
     }
     for (delays, messages) in &trade.floor {
         let point = disc(x.share(*delays as f64), plane.height(*messages as f64), 4.0);
-        let told = format!("floor: {messages} messages within {delays} delays");
-        plane.panel.add(point.set("class", "floor fill-ink").add(tip(told)));
+        let tooltip = format!("floor: {messages} messages within {delays} delays");
+        plane.panel.add(point.set("class", "floor fill-ink").add(tip(tooltip)));
     }
     let signs = [
         (
@@ -127,18 +127,19 @@ pub fn trade_off(report: &BudgetReport) -> Option<Chart> {
 /// Messages that a longer linger would have saved.
 pub fn linger_saved(report: &BudgetReport) -> Option<Chart> {
     let title = "Messages that a longer linger would save";
-    linger(report, ("linger_saved", title), |point| point.messages_saved, |saved| number(saved, 0))
+    linger(report, "linger_saved", title, |point| point.messages_saved, |saved| number(saved, 0))
 }
 
 /// The wait that a longer linger would have added to a put.
 pub fn linger_wait(report: &BudgetReport) -> Option<Chart> {
     let title = "Mean wait that it adds to a put";
-    linger(report, ("linger_wait", title), |point| point.added_wait_us, time)
+    linger(report, "linger_wait", title, |point| point.added_wait_us, time)
 }
 
 fn linger(
     report: &BudgetReport,
-    (name, title): (&'static str, &str),
+    name: &'static str,
+    title: &str,
     value: fn(&LingerPoint) -> f64,
     label: fn(f64) -> String,
 ) -> Option<Chart> {
@@ -164,14 +165,14 @@ fn linger(
     }
     for point in points {
         let mark = disc(x.share(point.linger_us as f64), plane.height(value(point)), 4.0);
-        let told = format!(
+        let tooltip = format!(
             "linger {}\n{}\n{} messages saved\n{} added to a put",
             time(point.linger_us as f64),
             counted(point.batches, "batch", "batches"),
             number(point.messages_saved, 0),
             time(point.added_wait_us)
         );
-        plane.panel.add(mark.set("class", "mark fill-accent").add(tip(told)));
+        plane.panel.add(mark.set("class", "mark fill-accent").add(tip(tooltip)));
     }
     Some(Chart::new(name, title, vec![plane.panel]))
 }

@@ -83,21 +83,21 @@ impl<'a> KnobPanel<'a> {
         members.sort_unstable();
         members.dedup();
         for member in members {
-            self.draw_steps(member, (0, life_end(report, member)), OTHERWISE);
+            self.draw_steps(member, 0, life_end(report, member), OTHERWISE);
             for led in leaderships(report).filter(|led| led.member == member) {
-                self.draw_steps(member, (led.from, led.to), WHILE_LEADING);
+                self.draw_steps(member, led.from, led.to, WHILE_LEADING);
             }
         }
         for row in &self.rows {
             let y = height(self.y, self.knob.to_number(&row.after));
             let mark = disc(self.x.share(at(row.at_us)), y, 3.5).set("class", "mark fill-accent");
-            self.panel.add(mark.add(tip(told(row))));
+            self.panel.add(mark.add(tip(tooltip(row))));
         }
         self.panel
     }
 
     /// Draws the part of a replica's line that is between two times.
-    fn draw_steps(&mut self, member: u8, (from, to): (u64, u64), class: &str) {
+    fn draw_steps(&mut self, member: u8, from: u64, to: u64, class: &str) {
         let own: Vec<&DecisionRow> =
             self.rows.iter().copied().filter(|row| row.member == member).collect();
         let Some(first) = own.first() else {
@@ -106,7 +106,7 @@ impl<'a> KnobPanel<'a> {
         let mut value = self.knob.to_number(&first.before);
         let mut since = 0;
         for row in own {
-            self.across((since.max(from), row.at_us.min(to)), value, class);
+            self.across(since.max(from), row.at_us.min(to), value, class);
             let after = self.knob.to_number(&row.after);
             if (from..=to).contains(&row.at_us) {
                 let before = self.knob.to_number(&row.before);
@@ -116,11 +116,11 @@ impl<'a> KnobPanel<'a> {
             }
             (value, since) = (after, row.at_us);
         }
-        self.across((since.max(from), to), value, class);
+        self.across(since.max(from), to, value, class);
     }
 
     /// A line at `value` between two times, if the first is the earlier one.
-    fn across(&mut self, (from, to): (u64, u64), value: u64, class: &str) {
+    fn across(&mut self, from: u64, to: u64, value: u64, class: &str) {
         if from < to {
             let [x1, x2] = [from, to].map(|time| self.x.percent(at(time)));
             let y = height(self.y, value);
@@ -134,7 +134,7 @@ fn height(y: Scale, value: u64) -> f64 {
     HEAD + HEIGHT * (1.0 - y.share(value as f64))
 }
 
-fn told(row: &DecisionRow) -> String {
+fn tooltip(row: &DecisionRow) -> String {
     let [before, after] = [&row.before, &row.after].map(|value| knob_value(row.knob, value));
     let (who, knob, when) = (Member(row.member), knob_in_words(row.knob), moment(row.at_us));
     format!("{when}: {who} turns {knob}\nfrom {before} to {after}\n{}", row.because)

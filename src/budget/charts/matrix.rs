@@ -36,7 +36,7 @@ pub fn matrix(report: &BudgetReport) -> Option<Chart> {
         let back = bar(from, to, y, side - 2.0).set("class", "fill-soft");
         panel.add(back);
         let cell = bar(from, to, y, side - 2.0).set("fill-opacity", number(shade(share), 2));
-        panel.add(cell.set("class", "mark fill-accent").add(tip(told(link))));
+        panel.add(cell.set("class", "mark fill-accent").add(tip(tooltip(link))));
         if !is_large {
             let x = percent(middle(link.to));
             let colour = if shade(share) > 0.6 { "on-accent" } else { "ink" };
@@ -67,7 +67,7 @@ fn scale(most: u64) -> Panel {
     panel
 }
 
-fn told(link: &LinkRow) -> String {
+fn tooltip(link: &LinkRow) -> String {
     format!(
         "{} to {}\nsent {}, {}\ncounted {}, received {}\nunread {}, lost {}",
         Member(link.from),

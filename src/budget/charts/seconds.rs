@@ -138,8 +138,8 @@ fn cluster(report: &BudgetReport, x: Scale) -> Panel {
     }
     for Led { member, from, to, text } in leaderships(report) {
         let led = bar(x.share(at(from)), x.share(at(to)), middle(member) - 4.0, 8.0);
-        let told = format!("{text}\nfrom {} to {}", moment(from), moment(to));
-        panel.add(led.set("class", "leadership fill-accent faint").add(tip(told)));
+        let tooltip = format!("{text}\nfrom {} to {}", moment(from), moment(to));
+        panel.add(led.set("class", "leadership fill-accent faint").add(tip(tooltip)));
     }
     for event in &report.events {
         add_event(&mut panel, event, x.share(at(event.at_us)), height, middle);
@@ -149,11 +149,11 @@ fn cluster(report: &BudgetReport, x: Scale) -> Panel {
 }
 
 fn add_event(panel: &mut Panel, event: &EventRow, x: f64, height: f64, y: impl Fn(u8) -> f64) {
-    let told = tip(format!("{}\n{}", moment(event.at_us), event.text));
+    let tooltip = tip(format!("{}\n{}", moment(event.at_us), event.text));
     let Some(member) = event.member else {
         let x = super::scale::percent(x);
         let edge = line((x.as_str(), 2.0), (x.as_str(), height + 6.0));
-        panel.add(edge.set("class", "event dashed stroke-resend").add(told));
+        panel.add(edge.set("class", "event dashed stroke-resend").add(tooltip));
         return;
     };
     let (symbol, class) = match event.kind {
@@ -163,7 +163,7 @@ fn add_event(panel: &mut Panel, event: &EventRow, x: f64, height: f64, y: impl F
         "began" => (Symbol::Diamond, "fill-accent faint"),
         _ => (Symbol::Cross, "stroke-ink no-fill"),
     };
-    panel.add(symbol.at(x, y(member), class).set("class", "event").add(told));
+    panel.add(symbol.at(x, y(member), class).set("class", "event").add(tooltip));
 }
 
 fn columns(report: &BudgetReport, x: Scale) -> Panel {
@@ -188,10 +188,11 @@ fn columns(report: &BudgetReport, x: Scale) -> Panel {
             below += messages;
         }
         if below > 0 {
-            panel.add(bar(from, to, 10.0, COLUMNS).set("class", "over").add(tip(told(
+            panel.add(bar(from, to, 10.0, COLUMNS).set("class", "over").add(tip(tooltip(
                 &report.causes,
                 counts,
-                (second, each),
+                second,
+                each,
             ))));
         }
     }
@@ -199,7 +200,7 @@ fn columns(report: &BudgetReport, x: Scale) -> Panel {
     panel
 }
 
-fn told(causes: &[&str], counts: &[u64], (second, each): (u64, u64)) -> String {
+fn tooltip(causes: &[&str], counts: &[u64], second: u64, each: u64) -> String {
     let all = counted(counts.iter().sum(), "message", "messages");
     let causes = causes.iter().zip(counts).filter(|(_, count)| **count > 0);
     let lines = causes.map(|(cause, messages)| format!("\n{} {}", spaced(cause), count(*messages)));

@@ -59,10 +59,10 @@ fn draw(spread: &SpreadPanel) -> Panel {
         let rail = bar(0.0, 1.0, y + 15.0, BAR);
         panel.add(rail.set("class", "fill-soft"));
         let range = bar(row.p10 / most, row.p90 / most, y + 15.0, BAR);
-        let told = || tip(format!("{}\n{} {}", row.name, row.value, row.more));
-        panel.add(range.set("class", "mark faint fill-accent").add(told()));
+        let tooltip = || tip(format!("{}\n{} {}", row.name, row.value, row.more));
+        panel.add(range.set("class", "mark faint fill-accent").add(tooltip()));
         let middle = disc(row.median / most, y + 15.0 + BAR / 2.0, BAR / 2.0);
-        panel.add(middle.set("class", "median fill-accent").add(told()));
+        panel.add(middle.set("class", "median fill-accent").add(tooltip()));
     }
     panel
 }

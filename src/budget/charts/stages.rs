@@ -16,7 +16,7 @@ const FULL: f64 = 0.78;
 struct Stage {
     name: String,
     lasted_us: f64,
-    told: String,
+    tooltip: String,
 }
 
 /// A panel with the rows of `stages` below its title, if it has one.
@@ -40,7 +40,7 @@ fn panel(title: Option<&str>, stages: &[Stage], class: &str) -> Panel {
         let to = scale.share(reached) * FULL;
         if stage.lasted_us > 0.0 {
             let colour = palette::stage(&stage.name);
-            let mark = bar(from, to, y + 2.0, ROW - 4.0).add(tip(stage.told.as_str()));
+            let mark = bar(from, to, y + 2.0, ROW - 4.0).add(tip(stage.tooltip.as_str()));
             panel.add(mark.set("class", format!("{class} fill-{colour}")));
         }
         let words =
@@ -58,7 +58,7 @@ pub fn latency(report: &BudgetReport) -> Option<Chart> {
         let stages = row.stages.iter().map(|stage| Stage {
             name: stage.stage.clone(),
             lasted_us: stage.time.mean_us,
-            told: format!(
+            tooltip: format!(
                 "{}: mean {}, p99 {}",
                 stage.stage,
                 time(stage.time.mean_us),
@@ -80,7 +80,7 @@ pub fn story(report: &BudgetReport) -> Option<Chart> {
     let stages = stages.map(|(name, lasted)| Stage {
         name: name.clone(),
         lasted_us: *lasted as f64,
-        told: format!("{name}: {} µs", count(*lasted as u64)),
+        tooltip: format!("{name}: {} µs", count(*lasted as u64)),
     });
     let title = format!("The request at the 99th percentile: {}", time(story.latency_us as f64));
     let stages: Vec<Stage> = stages.collect();

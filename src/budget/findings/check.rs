@@ -11,7 +11,7 @@ use crate::run_data::RunData;
 use crate::words::{measured, number};
 
 /// Savings below this share of all messages are not reported.
-const WORTH_A_WORD: f64 = 0.01;
+const SIGNIFICANT_SHARE: f64 = 0.01;
 
 /// Savings of fewer messages than this are not reported.
 const FEWEST: f64 = 5.0;
@@ -53,13 +53,13 @@ impl Found {
     }
 
     /// Something happened that no knob would have prevented.
-    pub fn told(summary: impl Into<String>) -> Found {
+    pub fn noted(summary: impl Into<String>) -> Found {
         Found { verdict: FindingVerdict::Found, ..Found::nothing(summary) }
     }
 
     /// Something happened that costs time or syncs, not messages, and this is what to do.
     pub fn advised(summary: impl Into<String>, advice: impl Into<String>) -> Found {
-        Found { advice: Some(advice.into()), ..Found::told(summary) }
+        Found { advice: Some(advice.into()), ..Found::noted(summary) }
     }
 
     /// `changes` would save `saving` of the run's messages: first the knob that does it, then those
@@ -71,7 +71,7 @@ impl Found {
         summary: String,
     ) -> Found {
         let changes: Vec<Change> = changes.into_iter().collect();
-        if changes.is_empty() || !is_worth_a_word(run, saving) {
+        if changes.is_empty() || !is_significant(run, saving) {
             return Found::nothing(summary);
         }
         if let Some(obstacle) = obstacle(&run.info.tuning, &changes) {
@@ -89,7 +89,7 @@ impl Found {
             return Found { too_quiet: true, ..Found::nothing(format!("{summary} {why}")) };
         }
         let expected_saving = saving;
-        Found { changes, expected_saving, ..Found::told(summary) }
+        Found { changes, expected_saving, ..Found::noted(summary) }
     }
 
     pub fn number(mut self, name: &'static str, value: f64, unit: &'static str) -> Found {
@@ -98,8 +98,8 @@ impl Found {
     }
 }
 
-pub(super) fn is_worth_a_word(run: &RunData, messages: f64) -> bool {
-    messages >= FEWEST.max(all_messages(run) as f64 * WORTH_A_WORD)
+pub(super) fn is_significant(run: &RunData, messages: f64) -> bool {
+    messages >= FEWEST.max(all_messages(run) as f64 * SIGNIFICANT_SHARE)
 }
 
 pub(super) fn all_messages(run: &RunData) -> u64 {

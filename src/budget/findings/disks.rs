@@ -16,7 +16,7 @@ const SLOW: u64 = 3;
 /// One that takes less than this is never slow.
 const SLOW_FROM: Micros = Micros(500);
 /// The share of a put's time that is worth a word if syncs take it.
-const WORTH_A_WORD: f64 = 0.2;
+const SIGNIFICANT_SHARE: f64 = 0.2;
 /// A longer linger must spare at least this share of the batches.
 const WORTH_A_WAIT: f64 = 1.0 / 3.0;
 
@@ -78,7 +78,7 @@ pub fn waits_for_disks(run: &RunData) -> Found {
         time(took_us),
         time(synced_us)
     );
-    if synced_us < WORTH_A_WORD * took_us {
+    if synced_us < SIGNIFICANT_SHARE * took_us {
         return Found::nothing(summary);
     }
     let (tuning, more) = (&run.info.tuning, run.info.others_needed() - 1);

@@ -62,6 +62,6 @@ pub fn disrupted_leaders(run: &RunData) -> Found {
         changes.into_iter().flatten().collect()
     };
     let found = Found::saving(run, saving, changes, summary);
-    let found = if found.changes.is_empty() { Found::told(found.summary) } else { found };
+    let found = if found.changes.is_empty() { Found::noted(found.summary) } else { found };
     found.number("disrupted", disrupted as f64, "leaders")
 }

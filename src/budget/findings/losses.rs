@@ -7,7 +7,7 @@ use super::super::knobs::{heartbeat_with_resend_us, longest_heartbeat_us, longes
 use super::super::report::Change;
 use super::super::run_data::RunData;
 use super::super::words::{counted, number, time};
-use super::check::{Found, is_worth_a_word, turn};
+use super::check::{Found, is_significant, turn};
 
 /// Finds resends whose first copy had arrived: the timeout is below the round trip.
 pub fn early_resends(run: &RunData) -> Found {
@@ -39,11 +39,11 @@ pub fn early_resends(run: &RunData) -> Found {
 /// Finds resends of lost messages, which cannot be avoided.
 pub fn needed_resends(run: &RunData) -> Found {
     let needed = run.evidence.needed_resends;
-    if !is_worth_a_word(run, needed as f64) {
+    if !is_significant(run, needed as f64) {
         let resends = counted(needed, "resend", "resends");
         return Found::nothing(format!("{resends} repeated what was lost."));
     }
-    Found::told(format!(
+    Found::noted(format!(
         "{} repeated what was lost, or whose answer was: {} % of all messages were; no knob \
          spares them.",
         counted(needed, "resend", "resends"),
@@ -65,7 +65,7 @@ pub fn dead_letters(run: &RunData) -> Found {
         counted(dead, "message", "messages"),
         counted(cut_off, "message", "messages")
     );
-    if !is_worth_a_word(run, in_vain as f64) {
+    if !is_significant(run, in_vain as f64) {
         return Found::nothing(summary);
     }
     let is_in_vain = |fate| matches!(fate, Fate::Dead | Fate::CutOff);
@@ -79,7 +79,7 @@ pub fn dead_letters(run: &RunData) -> Found {
     let changes = turn(tuning, "heartbeat_interval_us", longest_us);
     let found = Found::saving(run, saving, changes, summary);
     // These are reported even if no knob would prevent them.
-    let found = if found.changes.is_empty() { Found::told(found.summary) } else { found };
+    let found = if found.changes.is_empty() { Found::noted(found.summary) } else { found };
     found
         .number("to the dead", dead as f64, "messages")
         .number("cut off", cut_off as f64, "messages")
@@ -98,7 +98,7 @@ pub fn rejections(run: &RunData) -> Found {
         return Found::nothing(format!("No append was refused; {probes}."));
     }
     let appends = counted(refused, "append was", "appends were");
-    Found::told(format!(
+    Found::noted(format!(
         "{appends} refused, which conflict hints keep to one or two a follower and change of \
          leader; {probes}."
     ))

@@ -1,6 +1,6 @@
 //! Which message is over, when, and what was sent for which.
 
-use laconic_raft::Why;
+use laconic_raft::{Disposition, Why};
 use laconic_replica::record::SIMULATOR;
 
 use super::*;
@@ -132,12 +132,12 @@ fn a_message_of_unknown_fate_is_forgotten_after_a_while() {
     let mut ledger = Ledger::new(3, 10);
     sent(&mut ledger, 0, 1);
     for number in 2..=10 {
-        let at = FORGOTTEN_AFTER.0 / 10 * number;
+        let at = Ends::TIMEOUT.0 / 10 * number;
         sent(&mut ledger, at, number);
         routed(&mut ledger, at, number, Fate::Dropped);
     }
     assert_eq!(ledger.senders[0].slots.len(), 10, "its fate may still come");
-    sent(&mut ledger, FORGOTTEN_AFTER.0 + 1_000, 11);
+    sent(&mut ledger, Ends::TIMEOUT.0 + 1_000, 11);
     assert_eq!(ledger.senders[0].slots.len(), 1);
     let closed = ledger.finish();
     let wanted = [(Fate::Dropped, 9), (Fate::UnreadBySimulator, 1), (Fate::LostInSocket, 1)];
@@ -158,6 +158,6 @@ fn of_many_contradictions_the_first_are_listed_and_the_others_counted() {
     let mut ledger = Ledger::new(3, 10);
     (1..=30).for_each(|place| sent(&mut ledger, place, place * 2));
     let faults = ledger.finish().faults;
-    assert_eq!(faults.len(), FAULTS_TOLD + 1);
+    assert_eq!(faults.len(), MOST_FAULTS + 1);
     assert_eq!(faults.last().map(String::as_str), Some("and 10 more"));
 }

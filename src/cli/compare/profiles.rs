@@ -9,7 +9,7 @@ use laconic_sim::scenario::{COURSE, Scenario};
 use laconic_sim::tune::{ComparedProfile, Comparison, Experiment, compare};
 
 use crate::cli::failure::{ExitStatus, Failure};
-use crate::cli::output::{check_files, print, print_styled, write};
+use crate::cli::output::{check_files, file_name, print, print_styled, write};
 use crate::cli::sim::parse_seed;
 
 /// Put profiles side by side, on the same seeds, in virtual time
@@ -62,7 +62,7 @@ pub fn run(arguments: &ProfilesArguments) -> Result<ExitStatus, Failure> {
     check_files(arguments.output.as_deref().as_slice(), &inputs.collect::<Vec<_>>())?;
     let profiles = arguments.profiles.iter().map(|name| {
         let tuning = tuning_file::load(name).map_err(Failure::input)?.tuning;
-        Ok(ComparedProfile { name: short(name), tuning })
+        Ok(ComparedProfile { name: file_name(Path::new(name)), tuning })
     });
     let profiles: Vec<ComparedProfile> = profiles.collect::<Result<_, Failure>>()?;
     let scenarios = load_scenarios(&arguments.scenario)?;
@@ -89,12 +89,6 @@ pub fn run(arguments: &ProfilesArguments) -> Result<ExitStatus, Failure> {
         print(&format!("Written: {}\n", path.display()))?;
     }
     Ok(ExitStatus::Good)
-}
-
-/// A profile's name: of a file, that without the folder.
-fn short(name: &str) -> String {
-    let path = Path::new(name);
-    path.file_name().map_or_else(|| name.to_owned(), |name| name.to_string_lossy().into_owned())
 }
 
 /// The scenarios of these names; `all` stands for the course's seventeen.

@@ -34,10 +34,6 @@ pub(super) struct Captures<'a> {
     pub cut_off: Vec<String>,
 }
 
-fn wrong(path: &Path, error: &CaptureError) -> Failure {
-    Failure::input(format!("{}: {error}", path.display()))
-}
-
 impl Captures<'_> {
     /// Opens the captures at `paths`.
     ///
@@ -46,7 +42,7 @@ impl Captures<'_> {
     pub fn open(paths: &[PathBuf]) -> Result<Captures<'_>, Failure> {
         let open = |path: &'_ PathBuf| {
             let input = text_file::open(path).map_err(CaptureError::from);
-            input.and_then(Capture::open).map_err(|error| wrong(path, &error))
+            input.and_then(Capture::open).map_err(|error| Failure::input_at(path, error))
         };
         let sources =
             paths.iter().map(|path| Ok(Source { path, capture: open(path)?, next: None }));
@@ -71,7 +67,7 @@ impl Captures<'_> {
                 self.cut_off.push(format!("{name} {words} {packet}: what comes after is missing."));
                 Ok(None)
             }
-            read => read.map_err(|error| wrong(path, &error)),
+            read => read.map_err(|error| Failure::input_at(path, error)),
         }
     }
 

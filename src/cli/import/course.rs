@@ -34,7 +34,7 @@ pub(in crate::cli) struct LexiconFile {
 impl LexiconFile {
     /// Reads the lexicon in the file `path`.
     pub fn load(path: &Path) -> Result<LexiconFile, Failure> {
-        let wrong = |reason: String| Failure::input(format!("{}: {reason}", path.display()));
+        let wrong = |reason: String| Failure::input_at(path, reason);
         let text = text_file::read(path).map_err(|error| wrong(error.to_string()))?;
         let lexicon = Lexicon::parse(&text).map_err(wrong)?;
         Ok(LexiconFile { path: path.to_owned(), text, lexicon })
@@ -43,7 +43,7 @@ impl LexiconFile {
     /// The lexicon, if each of its paths leads to something in `datagrams`.
     fn fitting(&self, datagrams: &[Datagram]) -> Result<Lexicon, Failure> {
         match self.lexicon.unmatched(&self.text, datagrams) {
-            Some(reason) => Err(Failure::input(format!("{}: {reason}", self.path.display()))),
+            Some(reason) => Err(Failure::input_at(&self.path, reason)),
             None => Ok(self.lexicon.clone()),
         }
     }
@@ -66,16 +66,14 @@ pub(super) fn import(from: &Path, lexicon: Option<&Path>, out: &Path) -> Result<
     let run = read_run(from).map_err(Failure::input)?;
     let datagrams = datagram::read(from).map_err(Failure::input)?;
     let lexicon = lexicon.map(|file| file.fitting(&datagrams)).transpose()?;
-    std::fs::create_dir_all(out)
-        .map_err(|error| Failure::environment(format!("{}: {error}", out.display())))?;
+    std::fs::create_dir_all(out).map_err(|error| Failure::io(out, error))?;
     for name in ["history.jsonl", "simulator.bin", datagram::FILE] {
         let (source, copy): (PathBuf, PathBuf) = (from.join(name), out.join(name));
-        std::fs::copy(&source, &copy)
-            .map_err(|error| Failure::input(format!("{}: {error}", source.display())))?;
+        std::fs::copy(&source, &copy).map_err(|error| Failure::input_at(&source, error))?;
     }
     if from.join(PRINTED).exists() {
         std::fs::copy(from.join(PRINTED), out.join(PRINTED))
-            .map_err(|error| Failure::input(format!("{}: {error}", from.display())))?;
+            .map_err(|error| Failure::input_at(from, error))?;
     }
     write_run(out, &run)?;
     let command = run["program"]["command"].as_str().unwrap_or_default().to_owned();

@@ -24,7 +24,7 @@ use super::captures::Captures;
 use super::folder::{RunWriter, give_up, program, run_json};
 use super::live::Live;
 use crate::cli::failure::Failure;
-use crate::cli::output::complain;
+use crate::cli::output::{complain, file_name};
 
 /// Make a run of what etcd's members said to each other, from a packet capture
 #[derive(Args)]
@@ -187,7 +187,8 @@ fn write(
     inputs: &[PathBuf],
     out: &Path,
     members: &mut Members,
-    (sealed, is_whole): (&Sealed, bool),
+    sealed: &Sealed,
+    is_whole: bool,
 ) -> Result<Option<Imported>, Failure> {
     begin(out, &Value::Null).map_err(Failure::environment)?;
     let replicas = members.count();
@@ -200,8 +201,11 @@ fn write(
         // If not, all is read again.
         is_known &= is_whole || members.know(sighting);
         let at = Micros(sighting.at_us.saturating_sub(members.began_us));
-        let (from, to) = match members.way(sighting) {
-            _ if !is_known => return Ok(()),
+        let way = members.way(sighting);
+        if !is_known {
+            return Ok(());
+        }
+        let (from, to) = match way {
             Way::Between(from, to) => (from, to),
             Way::Beside => {
                 let message = beside(at, &sighting.found);
@@ -234,7 +238,7 @@ pub fn import(arguments: &EtcdArguments) -> Result<(Value, Option<Live>), Failur
     };
     if let Some(pipe) = inputs.iter().find(is_pipe) {
         let words = "is no file, and a capture is read twice: write it to one";
-        return Err(Failure::input(format!("{}: {words}", pipe.display())));
+        return Err(Failure::input_at(pipe, words));
     }
     let (mut survey, mut overview) = look(inputs, &Sealed::Ignored, false)?;
     let mut sealed = Sealed::Ignored;
@@ -244,13 +248,13 @@ pub fn import(arguments: &EtcdArguments) -> Result<(Value, Option<Live>), Failur
     }
     let mut members = self::members(survey, &overview, learners).map_err(wrong)?;
     members.rename(names).map_err(|error| wrong(error.to_string()))?;
-    let mut imported = write(inputs, out, &mut members, (&sealed, false))?;
+    let mut imported = write(inputs, out, &mut members, &sealed, false)?;
     if imported.is_none() {
         // A member came later.
         let (survey, overview) = look(inputs, &sealed, true)?;
         members = self::members(survey, &overview, learners).map_err(wrong)?;
         members.rename(names).map_err(|error| wrong(error.to_string()))?;
-        imported = write(inputs, out, &mut members, (&sealed, true))?;
+        imported = write(inputs, out, &mut members, &sealed, true)?;
     }
     let Some(imported) = imported else {
         return Err(wrong("shows members that come and go".to_owned()));
@@ -266,10 +270,7 @@ fn describe(inputs: &[PathBuf], members: &Members, imported: &Imported) -> Resul
     let shown = inputs[0].display();
     gaps.told.iter().chain(&doubts).for_each(|doubt| complain(format!("{shown}: {doubt}")));
     let replicas = members.count();
-    let name = |path: &PathBuf| {
-        path.file_name().unwrap_or(path.as_os_str()).to_string_lossy().into_owned()
-    };
-    let files: Vec<String> = inputs.iter().map(|path| shell_word(&name(path))).collect();
+    let files: Vec<String> = inputs.iter().map(|path| shell_word(&file_name(path))).collect();
     let mut program = program(learnt, format!("laconic import etcd {} -o RUN", files.join(" ")));
     program.names = members.names().to_vec();
     program.doubts = doubts;
@@ -282,7 +283,7 @@ fn describe(inputs: &[PathBuf], members: &Members, imported: &Imported) -> Resul
     let advice = timers.advice(learnt.pace.election_timeout(), learnt.tally.ended_at);
     program.symptoms.extend(advice.filter(|symptom| gaps.allow(symptom.disease)));
     program.missing.clone_from(&gaps.told);
-    let mut json = run_json(&name(&inputs[0]), replicas, learnt, &program)?;
+    let mut json = run_json(&file_name(&inputs[0]), replicas, learnt, &program)?;
     if let Some(interval) = timers.interval() {
         // Heartbeats go whatever else is sent, so they are as far apart as they are set.
         json["tuning"]["heartbeat_interval_us"] = interval.0.into();

@@ -50,10 +50,6 @@ impl Sink for Records {
     }
 }
 
-fn failed(path: &Path, error: &std::io::Error) -> Failure {
-    Failure::environment(format!("{}: {error}", path.display()))
-}
-
 impl RunWriter {
     /// Creates the files of a run of `replicas` replicas in `folder`, or empties them. `states`
     /// says whether the lines tell each change of state.
@@ -65,7 +61,7 @@ impl RunWriter {
     ) -> Result<RunWriter, Failure> {
         let writer = RunWriter::beside_history(folder, replicas, timing, states)?;
         let path = folder.join("history.jsonl");
-        let history = File::create(&path).map_err(|error| failed(&path, &error))?;
+        let history = File::create(&path).map_err(|error| Failure::io(&path, error))?;
         let silences = (!states).then(Silences::default);
         Ok(RunWriter { history: Some(BufWriter::new(history)), silences, ..writer })
     }
@@ -78,7 +74,7 @@ impl RunWriter {
         states: bool,
     ) -> Result<RunWriter, Failure> {
         let records = folder.join("records");
-        std::fs::create_dir_all(&records).map_err(|error| failed(&records, &error))?;
+        std::fs::create_dir_all(&records).map_err(|error| Failure::io(&records, error))?;
         let file = |source: Member, path: PathBuf| {
             RecordFile::create(&path, FileHeader { source, clock_start_us: 0 })
         };
@@ -140,7 +136,7 @@ impl RunWriter {
         let request = self.importer.take_in_explained(line, cause, &mut self.records);
         if let (Some(request), Some(history)) = (request, &mut self.history) {
             let written = writeln!(history, "{}", request.json_line());
-            written.map_err(|error| failed(&self.folder.join("history.jsonl"), &error))?;
+            written.map_err(|error| Failure::io(&self.folder.join("history.jsonl"), error))?;
             if let Some(live) = &mut self.records.live {
                 live.ask(request);
             }
@@ -156,7 +152,7 @@ impl RunWriter {
         let files = self.records.replicas.iter_mut().chain([&mut self.records.simulator]);
         files.into_iter().try_for_each(RecordFile::flush).map_err(Failure::environment)?;
         let history = self.history.as_mut().map_or(Ok(()), BufWriter::flush);
-        history.map_err(|error| failed(&self.folder.join("history.jsonl"), &error))?;
+        history.map_err(|error| Failure::io(&self.folder.join("history.jsonl"), error))?;
         Ok((learnt, self.records.live))
     }
 }

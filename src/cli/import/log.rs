@@ -14,7 +14,7 @@ use super::folder::{RunWriter, give_up, program, run_json};
 use super::in_order::InOrder;
 use super::live::Live;
 use crate::cli::failure::Failure;
-use crate::cli::output::complain;
+use crate::cli::output::{complain, file_name};
 
 /// A log, and what errors call it.
 struct Source<'a> {
@@ -149,7 +149,7 @@ pub fn import(input: &Path, out: &Path) -> Result<(Value, Option<Live>), Failure
     if let Some(run) = run {
         return Ok((run, live));
     }
-    let file = input.file_name().unwrap_or(input.as_os_str()).to_string_lossy().into_owned();
+    let file = file_name(input);
     let command = format!("laconic import {} -o RUN", shell_word(&file));
     let mut program = program(&learnt, command);
     let ids = (0..replicas as u8).map(|rank| Member(rank).to_string());

@@ -14,12 +14,10 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 use laconic_budget::{self as budget, BudgetReport};
 use laconic_tools::text_file::shell_word;
-use serde_json::Value;
 
 use super::failure::{ExitStatus, Failure};
 use super::output::{claim, print, print_styled};
 use folder::write_run;
-use live::Live;
 
 /// Make a run of messages that another program sent, for budget, trace, records and the others
 #[derive(Args)]
@@ -61,43 +59,36 @@ enum ProgramArguments {
 
 /// Makes the run.
 pub fn run(arguments: &ImportArguments) -> Result<ExitStatus, Failure> {
-    let ImportArguments { input, out, force, .. } = arguments;
-    match &arguments.program {
-        Some(ProgramArguments::Etcd(arguments)) => {
+    let (out, (json, live)) = match (&arguments.program, &arguments.input, &arguments.out) {
+        (Some(ProgramArguments::Etcd(arguments)), ..) => {
             claim(&arguments.out, arguments.force)?;
-            return finish(&arguments.out, etcd::import(arguments)?);
+            (&arguments.out, etcd::import(arguments)?)
         }
-        Some(ProgramArguments::RaftText(arguments)) => {
+        (Some(ProgramArguments::RaftText(arguments)), ..) => {
             claim(&arguments.out, arguments.force)?;
-            return finish(&arguments.out, raft_text::import(arguments)?);
+            (&arguments.out, raft_text::import(arguments)?)
         }
-        None => {}
-    }
-    let (Some(input), Some(out)) = (input, out) else {
-        return Err(Failure::input("FILE and --out are needed"));
+        (None, Some(input), Some(out)) => {
+            claim(out, arguments.force)?;
+            if input.is_dir() {
+                course::import(input, arguments.lexicon.as_deref(), out)?;
+                return print_summary(out, None);
+            } else if arguments.lexicon.is_some() {
+                let reason = "--lexicon is for a run's folder: a message log needs none";
+                return Err(Failure::input(reason));
+            }
+            (out, log::import(input, out)?)
+        }
+        _ => return Err(Failure::input("FILE and --out are needed")),
     };
-    claim(out, *force)?;
-    if input.is_dir() {
-        course::import(input, arguments.lexicon.as_deref(), out)?;
-        tell(out, &super::budget::analyse(out)?)
-    } else if arguments.lexicon.is_some() {
-        Err(Failure::input("--lexicon is for a run's folder: a message log needs none"))
-    } else {
-        finish(out, log::import(input, out)?)
-    }
-}
-
-/// Writes the new run's `run.json`, and prints its budget in short.
-fn finish(out: &Path, (json, live): (Value, Option<Live>)) -> Result<ExitStatus, Failure> {
     write_run(out, &json)?;
-    match live.and_then(|live| live.finish(&json)) {
-        Some(report) => tell(out, &report),
-        None => tell(out, &super::budget::analyse(out)?),
-    }
+    print_summary(out, live.and_then(|live| live.finish(&json)))
 }
 
-fn tell(out: &Path, report: &BudgetReport) -> Result<ExitStatus, Failure> {
-    print_styled(&budget::text(&budget::summary(report)))?;
+/// Prints a summary of the budget. Without a `report`, it first analyses the run in `out`.
+fn print_summary(out: &Path, report: Option<BudgetReport>) -> Result<ExitStatus, Failure> {
+    let report = report.map_or_else(|| super::budget::analyse(out), Ok)?;
+    print_styled(&budget::text(&budget::summary(&report)))?;
     let folder = shell_word(&out.to_string_lossy());
     print(&format!("Written: {} (next: laconic budget {folder})\n", out.display()))?;
     Ok(ExitStatus::Good)

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use laconic_foreign::infer::Timing;
 use laconic_foreign::log::Line;
-use laconic_foreign::message::Message;
+use laconic_foreign::message::SeenMessage;
 use laconic_foreign::names::Names;
 use laconic_foreign::raft_text::{Described, Log, Logs, TimeReader};
 use laconic_raft::{Member, Micros};
@@ -21,6 +21,7 @@ use super::folder::{RunWriter, program, run_json};
 use super::in_order::InOrder;
 use super::live::Live;
 use crate::cli::failure::Failure;
+use crate::cli::output::file_name;
 
 /// Messages that logs describe as etcd's Raft library does (raft.DescribeMessage)
 #[derive(Args)]
@@ -60,7 +61,7 @@ struct Source<'a> {
 
 impl Source<'_> {
     fn wrong(&self, error: &dyn Display) -> Failure {
-        Failure::input(format!("{}: {error}", self.path.display()))
+        Failure::input_at(self.path, error)
     }
 
     fn of(path: &Path) -> Result<Source<'_>, Failure> {
@@ -207,12 +208,9 @@ pub fn import(arguments: &RaftTextArguments) -> Result<(Value, Option<Live>), Fa
     begin(&arguments.out, &Value::Null).map_err(Failure::environment)?;
     let writer = RunWriter::create(&arguments.out, replicas, Timing::CAPTURED, false)?;
     let mut writer = writer.analysed()?;
-    merge(&sources, wanted, (&names, start), &mut writer)?;
+    merge(&sources, wanted, &names, start, &mut writer)?;
     let (learnt, live) = writer.finish()?;
-    let files = arguments
-        .logs
-        .iter()
-        .map(|path| shell_word(&path.file_name().unwrap_or(path.as_os_str()).to_string_lossy()));
+    let files = arguments.logs.iter().map(|path| shell_word(&file_name(path)));
     let files: Vec<String> = files.collect();
     let group = wanted.map_or(String::new(), |group| format!(" --group {}", shell_word(group)));
     let command = format!("laconic import raft-text {}{group} -o RUN", files.join(" "));
@@ -228,11 +226,12 @@ pub fn import(arguments: &RaftTextArguments) -> Result<(Value, Option<Live>), Fa
 fn merge(
     sources: &[Source<'_>],
     group: Option<&str>,
-    (names, start): (&Names, Micros),
+    names: &Names,
+    start: Micros,
     writer: &mut RunWriter,
 ) -> Result<(), Failure> {
     let mut order = InOrder::default();
-    let mut write = |mut message: Message| {
+    let mut write = |mut message: SeenMessage| {
         let since = |at: Micros| at.since(start);
         (message.at, message.ended_at) = (since(message.at), message.ended_at.map(since));
         let first = order.add(message.at, message);

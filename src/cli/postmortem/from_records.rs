@@ -68,7 +68,7 @@ fn last_failure(records: &mut RunRecords, has_silence: bool) -> Option<(Member, 
 }
 
 /// What records tell.
-pub(super) struct Told {
+pub(super) struct Recovered {
     /// As if each replica had left a black box.
     pub boxes: Vec<(String, ReadBox)>,
     /// The simulator's records.
@@ -78,16 +78,16 @@ pub(super) struct Told {
 }
 
 /// Collects what the records of the run in `folder` tell of its last failure.
-pub(super) fn collect(folder: &Path, files: RunFiles) -> Result<Told, Failure> {
+pub(super) fn collect(folder: &Path, files: RunFiles) -> Result<Recovered, Failure> {
     let open = || RunRecords::open(folder).map_err(Failure::input);
     let is_captured = files.foreign && !files.real;
     let mut records = open()?;
     let Some((failed, failed_at)) = last_failure(&mut records, is_captured) else {
         let words = "nobody failed: no replica was killed or fell silent";
-        return Err(Failure::input(format!("{}: {words}", folder.display())));
+        return Err(Failure::input_at(folder, words));
     };
     let problems = records.problems().to_vec();
-    let mut told = Told { boxes: Vec::new(), simulator: None, problems };
+    let mut recovered = Recovered { boxes: Vec::new(), simulator: None, problems };
     let mut logs = files.foreign.then(|| SeenLogs::new(files.replicas));
     let mut sources: BTreeMap<Member, Around> = BTreeMap::new();
     for record in open()? {
@@ -105,13 +105,13 @@ pub(super) fn collect(folder: &Path, files: RunFiles) -> Result<Told, Failure> {
     }
     for (source, around) in sources {
         if source == SIMULATOR {
-            told.simulator = Some((0, around.records()));
+            recovered.simulator = Some((0, around.records()));
             continue;
         }
         // Nothing is known of a program's state before its first message.
         let from_the_start = !around.is_cut && !files.foreign;
         let header = BoxHeader { source, replicas: files.replicas as u8, clock_start_us: 0 };
-        told.boxes.push((
+        recovered.boxes.push((
             source.to_string(),
             ReadBox {
                 header,
@@ -122,5 +122,5 @@ pub(super) fn collect(folder: &Path, files: RunFiles) -> Result<Told, Failure> {
             },
         ));
     }
-    Ok(told)
+    Ok(recovered)
 }

@@ -1,6 +1,6 @@
 //! Many runs: one line for each run or each scenario, and a summary.
 
-use indicatif::{ProgressBar, ProgressStyle};
+use indicatif::ProgressBar;
 use laconic_sim::outcome::RunOutcome;
 use laconic_sim::report::Line;
 use laconic_tools::columns::Columns;
@@ -10,7 +10,7 @@ use rayon::prelude::*;
 use super::arguments::Job;
 use super::engines::{Done, Engine};
 use crate::cli::failure::{ExitStatus, Failure};
-use crate::cli::output::{complain, print};
+use crate::cli::output::{complain, print, progress_bar};
 
 /// How many runs of a campaign are done in parallel before their lines are printed.
 const CHUNK: usize = 64;
@@ -60,7 +60,7 @@ impl Campaign {
         interrupt::watch().map_err(Failure::environment)?;
         // The runs in progress end first, and no other begins.
         if engine.is_parallel() {
-            self.bar = progress_bar(jobs.len());
+            self.bar = progress_bar(jobs.len() as u64, "{bar:30} {pos}/{len} runs, {eta} left");
         }
         let bar = self.bar.clone();
         let run = |job: &Job| {
@@ -175,13 +175,6 @@ impl Campaign {
             None => Ok(ExitStatus::Good),
         }
     }
-}
-
-/// A bar for this many runs. Real runs have a bar each, so they get none for all.
-fn progress_bar(runs: usize) -> ProgressBar {
-    let style = ProgressStyle::with_template("{bar:30} {pos}/{len} runs, {eta} left");
-    let style = style.unwrap_or_else(|_| ProgressStyle::default_bar());
-    ProgressBar::new(runs as u64).with_style(style.progress_chars("=> "))
 }
 
 /// The meaning of the columns of [`group_line`].

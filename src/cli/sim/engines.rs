@@ -24,7 +24,7 @@ use super::arguments::{Job, SimArguments};
 use crate::cli::budget::analyse;
 use crate::cli::failure::Failure;
 use crate::cli::import::course::{LexiconFile, explain};
-use crate::cli::output::write;
+use crate::cli::output::{file_name, write};
 
 /// How runs are done.
 pub struct Engine {
@@ -93,12 +93,12 @@ impl Engine {
             None if arguments.real => service::check_inherited().map_err(Failure::input)?,
             None => {}
         }
-        let foreign = arguments.replica.as_deref().map(name_of);
+        let foreign = arguments.replica.as_deref().map(file_name);
         let setup = Setup {
             engine: if arguments.real { "real" } else { "virtual" },
             timing: if arguments.precise { "precise" } else { "course" },
             foreign: foreign.is_some(),
-            profile: foreign.unwrap_or_else(|| name_of(Path::new(&arguments.profile))),
+            profile: foreign.unwrap_or_else(|| file_name(Path::new(&arguments.profile))),
         };
         let real = arguments.real.then(|| RealOptions {
             program: arguments.replica.clone(),
@@ -246,11 +246,6 @@ fn run_real(job: &Job, options: &RealOptions) -> Result<(RunMeasurements, Vec<Re
     let RealRun { conclusion, fold, balances, by_type, records, .. } = run;
     let by_type = if options.foreign { by_type } else { Vec::new() };
     Ok((RunMeasurements { conclusion, fold, balances, invariants: None, by_type }, records))
-}
-
-/// The last part of a path. The folder is the user's own matter and not kept with the run.
-fn name_of(path: &Path) -> String {
-    path.file_name().unwrap_or(path.as_os_str()).to_string_lossy().into_owned()
 }
 
 /// Checks that `program` exists and can be launched.

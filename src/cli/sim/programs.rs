@@ -185,7 +185,7 @@ fn programs(paths: &[PathBuf]) -> Result<Vec<Program>, Failure> {
             programs.push(program(path));
             continue;
         }
-        let wrong = |error| Failure::input(format!("{}: {error}", path.display()));
+        let wrong = |error| Failure::input_at(path, error);
         let entries: Result<Vec<PathBuf>, _> =
             std::fs::read_dir(path).map_err(wrong)?.map(|entry| entry.map(|e| e.path())).collect();
         let mut entries = entries.map_err(wrong)?;
@@ -199,7 +199,7 @@ fn programs(paths: &[PathBuf]) -> Result<Vec<Program>, Failure> {
         if programs.len() == before {
             let words = "holds no program: a file that can be executed (chmod +x), or a folder \
                          with a 4730kvstore";
-            return Err(Failure::input(format!("{}: {words}", path.display())));
+            return Err(Failure::input_at(path, words));
         }
     }
     name_apart(&mut programs);

@@ -5,7 +5,7 @@
 //!   and message. 1 is an append that goes on where the one before it ended: how many entries, each
 //!   with its length, and the commit index.
 
-use super::protobuf::{Entry, RaftMessage, Senseless};
+use super::protobuf::{Entry, Malformed, RaftMessage};
 
 /// No frame is longer: etcd takes requests of 1.5 MB, and its makers advise against 10 MB.
 const MOST_FRAME_BYTES: u64 = 1 << 25;
@@ -79,9 +79,9 @@ fn long(bytes: &[u8], place: usize) -> Option<u64> {
 }
 
 /// A message that etcd can have sent.
-pub fn decode(bytes: &[u8]) -> Result<RaftMessage, Senseless> {
+pub fn decode(bytes: &[u8]) -> Result<RaftMessage, Malformed> {
     let message = RaftMessage::decode(bytes)?;
-    if message.kind <= kind::LAST { Ok(message) } else { Err(Senseless) }
+    if message.kind <= kind::LAST { Ok(message) } else { Err(Malformed) }
 }
 
 impl Frames {
@@ -150,7 +150,7 @@ impl Frames {
     ///
     /// # Errors
     /// If they make no sense.
-    pub fn take_in(&mut self, bytes: &[u8], out: &mut impl FnMut(Found)) -> Result<(), Senseless> {
+    pub fn take_in(&mut self, bytes: &[u8], out: &mut impl FnMut(Found)) -> Result<(), Malformed> {
         if self.rest.is_empty() {
             let read = self.read_all(bytes, out)?;
             self.rest.extend_from_slice(&bytes[read..]);
@@ -166,7 +166,7 @@ impl Frames {
         Ok(())
     }
 
-    fn read_all(&mut self, bytes: &[u8], out: &mut impl FnMut(Found)) -> Result<usize, Senseless> {
+    fn read_all(&mut self, bytes: &[u8], out: &mut impl FnMut(Found)) -> Result<usize, Malformed> {
         let mut read = 0;
         while read < bytes.len() {
             let frame = match self.framing {
@@ -183,19 +183,19 @@ impl Frames {
     }
 
     /// A message with its length, after `before` bytes of its frame.
-    fn read_message(&mut self, bytes: &[u8], before: usize) -> Result<Read, Senseless> {
+    fn read_message(&mut self, bytes: &[u8], before: usize) -> Result<Read, Malformed> {
         let Some(length) = long(bytes, before) else {
             let high = bytes.get(before..).unwrap_or_default();
             let is_long = high.iter().take(4).any(|byte| *byte != 0);
-            return if is_long { Err(Senseless) } else { Ok(Read::Part) };
+            return if is_long { Err(Malformed) } else { Ok(Read::Part) };
         };
         if length == 0 || length > MOST_FRAME_BYTES {
-            return Err(Senseless);
+            return Err(Malformed);
         }
         let (start, end) = (before + 8, before + 8 + length as usize);
         // Every message begins with its type.
         if bytes.get(start).is_some_and(|tag| *tag != 0x08) {
-            return Err(Senseless);
+            return Err(Malformed);
         }
         let Some(body) = bytes.get(start..end) else {
             return Ok(Read::Part);
@@ -209,7 +209,7 @@ impl Frames {
         Ok(Read::Whole(end, Some(Found { message, bytes: end as u32, is_alone: false })))
     }
 
-    fn read_append(&mut self, bytes: &[u8]) -> Result<Read, Senseless> {
+    fn read_append(&mut self, bytes: &[u8]) -> Result<Read, Malformed> {
         match bytes[0] {
             0 => Ok(Read::Whole(1, None)),
             2 => {
@@ -221,16 +221,16 @@ impl Frames {
                 Ok(read)
             }
             1 => self.read_entries(bytes),
-            _ => Err(Senseless),
+            _ => Err(Malformed),
         }
     }
 
-    fn read_entries(&mut self, bytes: &[u8]) -> Result<Read, Senseless> {
+    fn read_entries(&mut self, bytes: &[u8]) -> Result<Read, Malformed> {
         let Some(entries) = long(bytes, 1) else {
             return Ok(Read::Part);
         };
         if entries > MOST_ENTRIES {
-            return Err(Senseless);
+            return Err(Malformed);
         }
         // What was passed over before is not read again with each segment.
         let (mut number, mut place) = self.passed;
@@ -240,7 +240,7 @@ impl Frames {
                 return Ok(Read::Part);
             };
             if length == 0 || length > MOST_FRAME_BYTES || place as u64 > MOST_FRAME_BYTES {
-                return Err(Senseless);
+                return Err(Malformed);
             }
             if bytes.len() < place + 8 + length as usize {
                 return Ok(Read::Part);

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use super::frames::{Found, Frames, Framing, decode};
-use super::protobuf::{RaftMessage, Senseless};
+use super::protobuf::{Malformed, RaftMessage};
 
 /// No head of ours is longer.
 const MOST_HEAD_BYTES: usize = 1 << 14;
@@ -40,7 +40,7 @@ struct Snapshot {
 }
 
 impl Snapshot {
-    fn take_in(&mut self, bytes: &[u8]) -> Result<(), Senseless> {
+    fn take_in(&mut self, bytes: &[u8]) -> Result<(), Malformed> {
         self.bytes += bytes.len() as u64;
         if self.message.is_some() {
             return Ok(());
@@ -50,7 +50,7 @@ impl Snapshot {
             return Ok(());
         };
         if length > MOST_ALONE_BYTES as u64 {
-            return Err(Senseless);
+            return Err(Malformed);
         }
         if let Some(message) = self.start.get(8..8 + length as usize) {
             self.message = Some(decode(message)?);
@@ -213,7 +213,7 @@ impl Talk {
             };
             match read {
                 Ok(read) => bytes = &bytes[read..],
-                Err(Senseless) => {
+                Err(Malformed) => {
                     self.lose();
                     // What is here has just been found senseless.
                     self.passed += bytes.len() as u64;
@@ -254,7 +254,7 @@ impl Talk {
     }
 
     /// Reads up to the end of a head, which `end` marks; `None`: it is not complete.
-    fn read_until(&mut self, bytes: &[u8], end: &[u8]) -> Result<(usize, bool), Senseless> {
+    fn read_until(&mut self, bytes: &[u8], end: &[u8]) -> Result<(usize, bool), Malformed> {
         let before = self.line.len();
         let room = MOST_HEAD_BYTES.saturating_sub(before).min(bytes.len());
         self.line.extend_from_slice(&bytes[..room]);
@@ -265,12 +265,12 @@ impl Talk {
                 self.line.truncate(whole);
                 Ok((whole - before, true))
             }
-            None if self.line.len() >= MOST_HEAD_BYTES => Err(Senseless),
+            None if self.line.len() >= MOST_HEAD_BYTES => Err(Malformed),
             None => Ok((room, false)),
         }
     }
 
-    fn read_head(&mut self, bytes: &[u8], asked: &mut VecDeque<Asked>) -> Result<usize, Senseless> {
+    fn read_head(&mut self, bytes: &[u8], asked: &mut VecDeque<Asked>) -> Result<usize, Malformed> {
         let (read, is_whole) = self.read_until(bytes, b"\r\n\r\n")?;
         let starts = [&b"GET /"[..], b"POST /", b"HTTP/1."];
         let length = self.line.len();
@@ -338,7 +338,7 @@ impl Talk {
         Ok(read)
     }
 
-    fn read_body(&mut self, bytes: &[u8], out: &mut impl FnMut(Found)) -> Result<usize, Senseless> {
+    fn read_body(&mut self, bytes: &[u8], out: &mut impl FnMut(Found)) -> Result<usize, Malformed> {
         let Stage::Body(body, left) = &mut self.stage else {
             return Ok(0);
         };
@@ -367,9 +367,9 @@ impl Talk {
                 }
                 let (read, is_whole) = self.read_until(bytes, b"\r\n")?;
                 if !is_whole {
-                    return if self.line.len() > 10 { Err(Senseless) } else { Ok(read) };
+                    return if self.line.len() > 10 { Err(Malformed) } else { Ok(read) };
                 }
-                let length = chunk_length(&self.line[..self.line.len() - 2]).ok_or(Senseless)?;
+                let length = chunk_length(&self.line[..self.line.len() - 2]).ok_or(Malformed)?;
                 self.line.clear();
                 if let Stage::Body(_, left) = &mut self.stage {
                     *left = if length == 0 { Left::Trailer } else { Left::Chunk(length + 2) };
@@ -393,19 +393,19 @@ impl Talk {
 }
 
 impl Body {
-    fn take_in(&mut self, bytes: &[u8], out: &mut impl FnMut(Found)) -> Result<(), Senseless> {
+    fn take_in(&mut self, bytes: &[u8], out: &mut impl FnMut(Found)) -> Result<(), Malformed> {
         match self {
             Body::Ignored => Ok(()),
             Body::Stream(frames) => frames.take_in(bytes, out),
             Body::Alone(message) => {
                 message.extend_from_slice(bytes);
-                if message.len() > MOST_ALONE_BYTES { Err(Senseless) } else { Ok(()) }
+                if message.len() > MOST_ALONE_BYTES { Err(Malformed) } else { Ok(()) }
             }
             Body::Snapshot(snapshot) => snapshot.take_in(bytes),
         }
     }
 
-    fn end(self, out: &mut impl FnMut(Found)) -> Result<(), Senseless> {
+    fn end(self, out: &mut impl FnMut(Found)) -> Result<(), Malformed> {
         match self {
             Body::Alone(message) => tell(&message, out),
             Body::Snapshot(mut snapshot) => {
@@ -418,7 +418,7 @@ impl Body {
 }
 
 /// Tells of a message that came alone.
-fn tell(bytes: &[u8], out: &mut impl FnMut(Found)) -> Result<(), Senseless> {
+fn tell(bytes: &[u8], out: &mut impl FnMut(Found)) -> Result<(), Malformed> {
     let message = decode(bytes)?;
     out(Found { message, bytes: bytes.len() as u32, is_alone: true });
     Ok(())

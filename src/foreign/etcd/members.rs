@@ -213,12 +213,13 @@ impl Survey {
         };
         let learners: Result<BTreeSet<u64>, _> = learners.iter().map(find).collect();
         let began_us = self.began_us.unwrap_or_default();
-        let span = (began_us, self.ended_us.max(began_us));
-        let (ranks, tenures) = tenures(&self.members, &learners?, &self.changes, span);
-        match ranks {
-            ..3 => return Err(MembersError::Few),
-            _ if ranks > MOST_REPLICAS => return Err(MembersError::Many(ranks)),
-            _ => {}
+        let ended_us = self.ended_us.max(began_us);
+        let (ranks, tenures) =
+            tenures(&self.members, &learners?, &self.changes, began_us, ended_us);
+        if ranks < 3 {
+            return Err(MembersError::Few);
+        } else if ranks > MOST_REPLICAS {
+            return Err(MembersError::Many(ranks));
         }
         let names = (0..ranks as u8).map(|rank| {
             let held = tenures.iter().filter(|tenure| tenure.rank == Member(rank));
@@ -248,8 +249,8 @@ impl Survey {
             }
         }
         unknown.sort_unstable();
-        for (stream, way) in unknown {
-            members.resolve(stream, way);
+        for (stream, (sender, receiver)) in unknown {
+            members.resolve(stream, sender, receiver);
         }
         Ok(members)
     }
@@ -292,7 +293,7 @@ impl Members {
         let said = Some((message.from, message.to)).filter(|(from, to)| *from > 0 && *to > 0);
         let ends = said
             .or_else(|| self.streams.get(&sighting.stream).copied())
-            .or_else(|| self.resolve(sighting.stream, sighting.way));
+            .or_else(|| self.resolve(sighting.stream, sighting.way.0, sighting.way.1));
         let Some((from, to)) = ends else {
             return Way::Unknown;
         };
@@ -304,7 +305,8 @@ impl Members {
     fn resolve(
         &mut self,
         stream: u64,
-        (sender, receiver): (SocketAddr, SocketAddr),
+        sender: SocketAddr,
+        receiver: SocketAddr,
     ) -> Option<(u64, u64)> {
         let from = *self.listeners.get(&sender)?;
         let others: Vec<u64> = self.ids.iter().copied().filter(|to| *to != from).collect();

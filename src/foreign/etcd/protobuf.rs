@@ -4,7 +4,7 @@ use super::tenures::{Change, Role};
 
 /// Bytes that are nothing that members say.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Senseless;
+pub struct Malformed;
 
 /// A value of a field.
 #[derive(Clone, Copy, Debug)]
@@ -57,7 +57,7 @@ impl<'a> Fields<'a> {
 }
 
 impl<'a> Iterator for Fields<'a> {
-    type Item = Result<(u64, Value<'a>), Senseless>;
+    type Item = Result<(u64, Value<'a>), Malformed>;
 
     fn next(&mut self) -> Option<Self::Item> {
         if self.0.is_empty() {
@@ -67,7 +67,7 @@ impl<'a> Iterator for Fields<'a> {
         if field.is_none() {
             self.0 = &[];
         }
-        Some(field.ok_or(Senseless))
+        Some(field.ok_or(Malformed))
     }
 }
 
@@ -116,7 +116,7 @@ impl Entry {
     ///
     /// # Errors
     /// If it is none.
-    pub fn decode(bytes: &[u8]) -> Result<Entry, Senseless> {
+    pub fn decode(bytes: &[u8]) -> Result<Entry, Malformed> {
         let mut entry = Entry::default();
         let (mut is_normal, mut is_change) = (true, false);
         for field in Fields(bytes) {
@@ -213,7 +213,7 @@ impl RaftMessage {
     ///
     /// # Errors
     /// If it is none.
-    pub fn decode(bytes: &[u8]) -> Result<RaftMessage, Senseless> {
+    pub fn decode(bytes: &[u8]) -> Result<RaftMessage, Malformed> {
         let mut message = RaftMessage::default();
         for field in Fields(bytes) {
             match field? {
@@ -230,7 +230,7 @@ impl RaftMessage {
                     let number = reads.iter().fold(0_u64, |sum, byte| sum << 8 | u64::from(*byte));
                     message.reads = Some(number);
                 }
-                (1..=6 | 8 | 10 | 11, Value::Bytes(_)) | (7 | 9 | 12, _) => return Err(Senseless),
+                (1..=6 | 8 | 10 | 11, Value::Bytes(_)) | (7 | 9 | 12, _) => return Err(Malformed),
                 _ => {}
             }
         }
@@ -249,7 +249,7 @@ impl RaftMessage {
 }
 
 /// The index in a snapshot's description of itself.
-fn snapshot_index(snapshot: &[u8]) -> Result<u64, Senseless> {
+fn snapshot_index(snapshot: &[u8]) -> Result<u64, Malformed> {
     for field in Fields(snapshot) {
         if let (2, Value::Bytes(place)) = field? {
             for field in Fields(place) {

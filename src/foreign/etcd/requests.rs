@@ -12,7 +12,7 @@ use laconic_replica::record::AnswerKind;
 
 use super::frames::{Found, kind};
 use crate::log::{Entry, Line, Request};
-use crate::message::Message;
+use crate::message::SeenMessage;
 
 /// Nobody knows which client asked.
 const CLIENT: Address = Address(0x100);
@@ -58,11 +58,11 @@ impl Requests {
     /// Takes in `message`, which `found` was. What is complete goes to `out`.
     pub fn take_in<E>(
         &mut self,
-        message: Message,
+        message: SeenMessage,
         found: &Found,
         out: &mut impl FnMut(Line) -> Result<(), E>,
     ) -> Result<(), E> {
-        let Message { at, from, to, .. } = message;
+        let SeenMessage { at, from, to, .. } = message;
         let etcd = &found.message;
         match etcd.kind {
             kind::APPEND => {
@@ -116,12 +116,12 @@ impl Requests {
     /// Takes in a message that no request waits for.
     pub fn pass<E>(
         &mut self,
-        message: Message,
+        message: SeenMessage,
         out: &mut impl FnMut(Line) -> Result<(), E>,
     ) -> Result<(), E> {
         let at = message.at;
         self.lines.push_back(Line::Message(message));
-        self.let_go(at, out)
+        self.release(at, out)
     }
 
     /// The capture is over: what is left goes to `out`.
@@ -177,7 +177,7 @@ impl Requests {
         }
     }
 
-    fn let_go<E>(
+    fn release<E>(
         &mut self,
         now: Micros,
         out: &mut impl FnMut(Line) -> Result<(), E>,

@@ -149,7 +149,7 @@ impl Order {
         if first == next {
             self.pass_on(data, cut, out);
             if !self.waiting.is_empty() {
-                self.let_go(out);
+                self.release(out);
             }
             return;
         }
@@ -201,7 +201,7 @@ impl Order {
         if let (Some((first, _)), Some(next)) = (self.waiting.first_key_value(), self.next) {
             out(Piece::Missing(first.saturating_sub(next)));
             self.next = Some(next.max(*first));
-            self.let_go(out);
+            self.release(out);
         }
     }
 
@@ -210,7 +210,7 @@ impl Order {
         self.waiting_bytes
     }
 
-    fn let_go(&mut self, out: &mut impl FnMut(Piece<'_>)) {
+    fn release(&mut self, out: &mut impl FnMut(Piece<'_>)) {
         while let (Some(entry), Some(next)) = (self.waiting.first_entry(), self.next) {
             if *entry.key() > next {
                 return;

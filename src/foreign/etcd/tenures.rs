@@ -65,7 +65,8 @@ pub fn tenures(
     members: &BTreeSet<u64>,
     learners: &BTreeSet<u64>,
     changes: &[(u64, Change)],
-    (began_us, ended_us): (u64, u64),
+    began_us: u64,
+    ended_us: u64,
 ) -> (usize, Vec<Tenure>) {
     let of = |member: &u64| {
         let votes = votes(*member, learners.contains(member), changes);
@@ -73,7 +74,7 @@ pub fn tenures(
     };
     let mut votes: Vec<_> = members.iter().flat_map(of).collect();
     votes.sort_unstable_by_key(|(from, _, member)| (*from, *member));
-    let ranks = usual_number(&votes, (began_us, ended_us));
+    let ranks = usual_number(&votes, began_us, ended_us);
     let mut free_from = vec![0; ranks];
     let mut tenures = Vec::new();
     for (from_us, until_us, member) in votes {
@@ -90,7 +91,7 @@ pub fn tenures(
 }
 
 /// How many had a vote for the longest time, of the numbers that a budget can be made for.
-fn usual_number(votes: &[(u64, u64, u64)], (began_us, ended_us): (u64, u64)) -> usize {
+fn usual_number(votes: &[(u64, u64, u64)], began_us: u64, ended_us: u64) -> usize {
     let turns = votes.iter().flat_map(|(from, until, _)| [*from, *until]);
     let turns = turns.chain([began_us, ended_us + 1]);
     let turns: BTreeSet<u64> = turns.filter(|at| (began_us..=ended_us + 1).contains(at)).collect();
@@ -120,7 +121,7 @@ mod tests {
         let changes: Vec<_> = changes.iter().map(change).collect();
         let (members, learners) = (members.iter().copied(), learners.iter().copied());
         let (ranks, tenures) =
-            tenures(&members.collect(), &learners.collect(), &changes, (100, 1_100));
+            tenures(&members.collect(), &learners.collect(), &changes, 100, 1_100);
         (ranks, tenures.iter().map(|one| (one.member, one.rank.0, one.from_us)).collect())
     }
 

@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use laconic_raft::{Cause, Index, Kind, Member, Micros, Term, Why};
 
 use super::frames::{Found, kind};
-use crate::message::Message;
+use crate::message::SeenMessage;
 
 /// What etcd calls its types, by number.
 const NAMES: [&str; kind::LAST as usize + 1] = [
@@ -85,7 +85,13 @@ impl Translator {
     }
 
     /// `found`, which `from` sent to `to`.
-    pub fn translate(&mut self, at: Micros, from: Member, to: Member, found: &Found) -> Message {
+    pub fn translate(
+        &mut self,
+        at: Micros,
+        from: Member,
+        to: Member,
+        found: &Found,
+    ) -> SeenMessage {
         let mut message = translate(at, from, to, found);
         self.term = self.term.max(found.message.term);
         if found.message.kind == kind::APPEND {
@@ -120,7 +126,7 @@ impl Translator {
 
 impl Link {
     /// Why an append was sent, if that is certain; `newest` is what anybody got.
-    fn why(&mut self, append: &Message, newest: &mut Newest) -> Option<Cause> {
+    fn why(&mut self, append: &SeenMessage, newest: &mut Newest) -> Option<Cause> {
         let entries = append.entries?;
         if append.through().is_none() && entries == 0 {
             return Some(Cause::Commit);
@@ -158,17 +164,17 @@ impl Link {
 
 /// A message to or from somebody who has no vote: it is none of those that elections and commits
 /// need.
-pub fn beside(at: Micros, found: &Found) -> Message {
-    let mut message = Message::new(at, Member(0), Member(1));
+pub fn beside(at: Micros, found: &Found) -> SeenMessage {
+    let mut message = SeenMessage::new(at, Member(0), Member(1));
     message.called = Some(format!("{} without a vote", name(found.message.kind)).into());
     message.bytes = Some(found.bytes);
     message
 }
 
 /// What `found` says by itself.
-fn translate(at: Micros, from: Member, to: Member, found: &Found) -> Message {
+fn translate(at: Micros, from: Member, to: Member, found: &Found) -> SeenMessage {
     let etcd = &found.message;
-    let mut message = Message::new(at, from, to);
+    let mut message = SeenMessage::new(at, from, to);
     message.bytes = Some(found.bytes);
     // A stream may be read from somewhere on, where its term and indexes are not named again.
     message.term = Some(etcd.term).filter(|term| *term > 0);

@@ -10,7 +10,7 @@ use laconic_raft::{Kind, Member, Micros};
 
 use super::contents::Content;
 use crate::log::Line;
-use crate::message::Message;
+use crate::message::SeenMessage;
 
 /// When two replicas have been silent for so long, all that was asked is answered.
 const SILENCE: Micros = Micros::from_millis(50);
@@ -43,7 +43,7 @@ pub(super) fn matched(lines: &[Line], contents: &[Option<Content>]) -> Vec<Optio
         let Line::Message(message) = line else {
             continue;
         };
-        let Message { at, from, to, .. } = *message;
+        let SeenMessage { at, from, to, .. } = *message;
         let reply = What::Reply { is_yes: message.yes != Some(false) };
         let (link, what) = match message.kind {
             Some(Kind::AppendReply) => ((to, from, Kind::Append), reply),

@@ -3,7 +3,7 @@
 use laconic_raft::{Index, Kind, Term};
 
 use crate::log::Line;
-use crate::message::Message;
+use crate::message::SeenMessage;
 
 /// What an append carries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,7 +33,7 @@ impl Content {
 pub(super) fn contents(lines: &[Line], replicas: usize) -> Vec<Option<Content>> {
     // By sender and receiver: the sender's term, and the last index that it sent in that.
     let mut sent: Vec<(Option<Term>, Index)> = vec![(None, 0); replicas * replicas];
-    let mut content = |message: &Message| {
+    let mut content = |message: &SeenMessage| {
         let (term, last) = &mut sent[message.from.rank() * replicas + message.to.rank()];
         if message.term.is_some() && message.term != *term {
             (*term, *last) = (message.term, 0);

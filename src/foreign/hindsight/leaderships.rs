@@ -6,7 +6,7 @@ use laconic_replica::record::AnswerKind;
 
 use super::contents::Content;
 use crate::log::Line;
-use crate::message::Message;
+use crate::message::SeenMessage;
 
 /// An append that a leader sent.
 #[derive(Clone, Copy, Debug)]
@@ -115,7 +115,7 @@ pub(super) fn read(
                 if let (Some(led), Some(question)) = (led, answers[place])
                     && let Line::Message(asked) = &lines[question]
                 {
-                    all[led].hear(message, (question, asked), replicas);
+                    all[led].hear(message, question, asked, replicas);
                 }
             }
             Line::Request(request) => {
@@ -150,8 +150,8 @@ impl Leadership {
         }
     }
 
-    fn send(&mut self, place: usize, message: &Message, content: Content) {
-        let Message { at, to, index, commit, .. } = *message;
+    fn send(&mut self, place: usize, message: &SeenMessage, content: Content) {
+        let SeenMessage { at, to, index, commit, .. } = *message;
         let round_at = self.round_at(at, to, content);
         let follower = &mut self.followers[to.rank()];
         let (refusals, refused) = &mut follower.refused;
@@ -193,7 +193,7 @@ impl Leadership {
         if round.any(|append| append.to == to) { at } else { last.round_at }
     }
 
-    fn hear(&mut self, reply: &Message, (place, asked): (usize, &Message), replicas: usize) {
+    fn hear(&mut self, reply: &SeenMessage, place: usize, asked: &SeenMessage, replicas: usize) {
         let question = self.appends.iter().rev().find(|append| append.place == place);
         let follows_cut = question.is_some_and(|append| append.follows_cut);
         let follower = &mut self.followers[reply.from.rank()];

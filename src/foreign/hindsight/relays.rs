@@ -3,7 +3,7 @@
 use laconic_raft::{Index, Kind, Member, Term};
 
 use crate::log::Line;
-use crate::message::Message;
+use crate::message::SeenMessage;
 
 /// How many appends that a replica got are remembered until it passes them on.
 const REMEMBERED: usize = 8;
@@ -15,7 +15,7 @@ type Got = (Member, Option<Term>, Option<Index>, Option<u32>);
 pub(super) fn are_a_rule(lines: &[Line], replicas: usize) -> bool {
     let mut got: Vec<Vec<Got>> = vec![Vec::new(); replicas];
     let (mut relays, mut all) = (0, 0);
-    let with_entries = |message: &&Message| {
+    let with_entries = |message: &&SeenMessage| {
         message.kind == Some(Kind::Append) && message.entries.unwrap_or_default() > 0
     };
     let messages = lines.iter().filter_map(|line| match line {
@@ -23,7 +23,7 @@ pub(super) fn are_a_rule(lines: &[Line], replicas: usize) -> bool {
         _ => None,
     });
     for message in messages.filter(with_entries) {
-        let Message { from, to, term, index, entries, .. } = *message;
+        let SeenMessage { from, to, term, index, entries, .. } = *message;
         let is_same =
             |known: &Got| known.0 != to && (known.1, known.2, known.3) == (term, index, entries);
         all += 1;

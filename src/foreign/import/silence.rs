@@ -8,7 +8,7 @@ use laconic_raft::{Cause, Deposed, Event, Kind, Member, Micros, Term, Why};
 use laconic_replica::record::{Fact, Record};
 
 use crate::log::Line;
-use crate::message::Message;
+use crate::message::SeenMessage;
 
 /// Most lines that wait.
 const MOST_WAITING: usize = 1 << 16;
@@ -40,7 +40,7 @@ impl Leader {
         Micros(interval.0 * HEARTBEATS).max(LEAST)
     }
 
-    fn beat(&mut self, message: &Message) {
+    fn beat(&mut self, message: &SeenMessage) {
         let is_heartbeat = message.kind == Some(Kind::Append)
             && message.entries.unwrap_or_default() == 0
             && message.why.is_none_or(|why| why == Why::Own(Cause::Heartbeat));
@@ -90,8 +90,8 @@ impl Silences {
     }
 
     /// Returns whether it is clear by now who led.
-    fn on_message(&mut self, message: &Message) -> bool {
-        let Message { at, from, .. } = *message;
+    fn on_message(&mut self, message: &SeenMessage) -> bool {
+        let SeenMessage { at, from, .. } = *message;
         // Who names no term speaks of the present one.
         let present = self.leader.as_ref().map_or(0, |leader| leader.term);
         let term = message.term.unwrap_or(present);
@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     fn message(at_ms: u64, from: u8, to: u8, kind: Kind, term: Term) -> Line {
-        let mut message = Message::new(Micros::from_millis(at_ms), Member(from), Member(to));
+        let mut message = SeenMessage::new(Micros::from_millis(at_ms), Member(from), Member(to));
         (message.kind, message.term) = (Some(kind), Some(term));
         Line::Message(message)
     }

@@ -8,7 +8,7 @@ use laconic_raft::{Kind, Member, Micros};
 use super::forms::{Form, Lexicon};
 use super::groups::Group;
 use super::path::{Path, entries, whole};
-use crate::message::Message;
+use crate::message::SeenMessage;
 
 /// An append with entries, as its program counts.
 #[derive(Clone, Copy)]
@@ -71,7 +71,7 @@ pub(super) fn answers_by_index(lexicon: &mut Lexicon, groups: &[Group<'_>], omit
             continue;
         };
         for (to, _) in &datagram.to {
-            let mut message = Message::new(datagram.at, from, *to);
+            let mut message = SeenMessage::new(datagram.at, from, *to);
             let fits = |form: &Form| form.fits(&datagram.body, *to);
             let Some(place) = known.message.iter().position(fits) else {
                 continue;

@@ -16,7 +16,8 @@ use super::words::{BEFORE, COMMIT, INDEX, NO, TERM, VOTE, YES, hints, words};
 pub(super) fn form(
     group: &Group<'_>,
     kind: Kind,
-    (shared, data): (&[String], &Data),
+    shared: &[String],
+    data: &Data,
     is_alone: bool,
 ) -> Form {
     let columns = Columns::of(group);

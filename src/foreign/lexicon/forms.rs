@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::path::{Path, entries, truth, whole};
-use crate::message::Message;
+use crate::message::SeenMessage;
 use crate::symptoms::Fields;
 
 /// What a value must be for a form to fit.
@@ -147,12 +147,17 @@ impl Lexicon {
     }
 
     /// Completes `message`, whose datagram says `body`. Returns whether a form fits.
-    pub fn read(&self, body: &Value, message: &mut Message) -> bool {
+    pub fn read(&self, body: &Value, message: &mut SeenMessage) -> bool {
         self.read_as(body, message, false)
     }
 
     /// The same; `omits_zeros` says whether a number that is not there is 0.
-    pub(crate) fn read_as(&self, body: &Value, message: &mut Message, omits_zeros: bool) -> bool {
+    pub(crate) fn read_as(
+        &self,
+        body: &Value,
+        message: &mut SeenMessage,
+        omits_zeros: bool,
+    ) -> bool {
         let to = message.to;
         let form = self.message.iter().find(|form| form.fits(body, to));
         let kind = form.and_then(|form| form.kind.parse().ok());

@@ -66,7 +66,7 @@ pub fn suggest(datagrams: &[Datagram], replicas: usize) -> Suggestion {
         let is_alone = !sorted.iter().any(carries);
         let form = Form {
             when: conditions(sorted_group, &sorted),
-            ..form(group, *kind, (&shared, &data), is_alone)
+            ..form(group, *kind, &shared, &data, is_alone)
         };
         // Of one type some messages lack keys that others have.
         let is_same = |known: &&mut Form| (&known.kind, &known.when) == (&form.kind, &form.when);

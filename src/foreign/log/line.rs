@@ -4,7 +4,7 @@ use laconic_raft::{Index, Member, Micros};
 use laconic_replica::interface::{Address, OperationKind, Text};
 use laconic_replica::record::{AnswerKind, ClientRequest, Record};
 
-use crate::message::Message;
+use crate::message::SeenMessage;
 
 /// A client's request, as its client saw it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,7 +72,7 @@ impl Entry {
 #[derive(Clone, Debug)]
 pub enum Line {
     /// A message.
-    Message(Message),
+    Message(SeenMessage),
     /// A client's request.
     Request(Request),
     /// Anything else: a fault, or a change of a replica's state.

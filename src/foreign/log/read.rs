@@ -14,7 +14,7 @@ use serde_json::{Map, Value};
 use super::keys::{Header, MESSAGE_KEYS, MessageLine, REQUEST_KEYS, RequestLine, VERSION};
 use super::line::{Line, Request};
 use super::words::{answer_called, fate, kind_called, micros, parse_word, short, why, word};
-use crate::message::Message;
+use crate::message::SeenMessage;
 use crate::names::{Names, TooMany};
 
 /// A line may be this long. A longer one is no line of a message log.
@@ -194,7 +194,7 @@ impl<R: BufRead> LogReader<R> {
         if from == to {
             return Err("from and to are the same replica".to_owned());
         }
-        Ok(Line::Message(Message {
+        Ok(Line::Message(SeenMessage {
             called: kind_called(&line.kind).is_none().then(|| line.kind.as_str().into()),
             kind: kind_called(&line.kind),
             number: line.n,
@@ -208,7 +208,7 @@ impl<R: BufRead> LogReader<R> {
             why,
             fate: line.fate.as_deref().map(fate).transpose()?,
             ended_at: line.ended_at_us.map(micros).transpose()?,
-            ..Message::new(micros(line.at_us)?, from, to)
+            ..SeenMessage::new(micros(line.at_us)?, from, to)
         }))
     }
 

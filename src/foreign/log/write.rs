@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 
 use super::keys::{Header, MessageLine, RequestLine, VERSION};
 use super::line::{Line, Request};
-use crate::message::Message;
+use crate::message::SeenMessage;
 
 /// The first line of a log of `replicas` replicas that tells each change of their states, made of
 /// the run that `run` describes.
@@ -43,12 +43,12 @@ fn name(member: Member) -> Value {
     member.to_string().into()
 }
 
-fn kind_name(message: &Message) -> String {
+fn kind_name(message: &SeenMessage) -> String {
     let called = message.called.as_deref().unwrap_or("other");
     message.kind.map_or(called, |kind| kind.name()).to_owned()
 }
 
-fn message_line(message: &Message) -> MessageLine {
+fn message_line(message: &SeenMessage) -> MessageLine {
     MessageLine {
         at_us: message.at.0 as f64,
         from: name(message.from),

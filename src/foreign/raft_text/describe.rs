@@ -2,7 +2,7 @@
 
 use laconic_raft::{Cause, Index, Kind, Member, Micros, Term, Why};
 
-use crate::message::Message;
+use crate::message::SeenMessage;
 
 /// Who is no member: parts of one, which messages go to as well.
 const LOCAL: [&str; 3] = ["AppendThread", "ApplyThread", "None"];
@@ -158,8 +158,8 @@ impl Description {
     }
 
     /// The message, sent at `at` between these replicas.
-    pub fn message(&self, at: Micros, from: Member, to: Member) -> Message {
-        let mut message = Message::new(at, from, to);
+    pub fn message(&self, at: Micros, from: Member, to: Member) -> SeenMessage {
+        let mut message = SeenMessage::new(at, from, to);
         (message.term, message.index, message.commit) = (self.term, self.index, self.commit);
         let is_yes = !self.is_rejected;
         let own = |cause| Some(Why::Own(cause));
@@ -194,7 +194,7 @@ impl Description {
 mod tests {
     use super::*;
 
-    fn read(line: &str) -> Message {
+    fn read(line: &str) -> SeenMessage {
         find(line).unwrap().description.message(Micros(0), Member(0), Member(1))
     }
 

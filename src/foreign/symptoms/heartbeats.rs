@@ -3,7 +3,7 @@
 use laconic_raft::Micros;
 
 use super::symptom::{Disease, Symptom, seconds};
-use crate::message::Message;
+use crate::message::SeenMessage;
 use crate::pace::Pace;
 
 /// An election timeout of this many heartbeats lets two be lost.
@@ -22,7 +22,7 @@ struct Sent {
 }
 
 /// The fold.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Heartbeats {
     replicas: usize,
     /// In order of time.
@@ -36,17 +36,11 @@ pub(super) struct Heartbeats {
 
 impl Heartbeats {
     pub fn new(replicas: usize) -> Heartbeats {
-        Heartbeats {
-            replicas,
-            sent: Vec::new(),
-            all: 0,
-            soonest: None,
-            append_at: vec![None; replicas * replicas],
-        }
+        Heartbeats { replicas, append_at: vec![None; replicas * replicas], ..Heartbeats::default() }
     }
 
-    pub fn on_append(&mut self, message: &Message, is_heartbeat: bool) {
-        let Message { at, from, to, .. } = *message;
+    pub fn on_append(&mut self, message: &SeenMessage, is_heartbeat: bool) {
+        let SeenMessage { at, from, to, .. } = *message;
         let link = from.rank() * self.replicas + to.rank();
         if self.sent.len() < MOST_SAMPLES {
             self.sent.push(Sent { link, at, is_heartbeat });

@@ -16,7 +16,7 @@ use laconic_raft::{Kind, Member, Micros, Term};
 
 use super::infer::Inferred;
 use super::log::Request;
-use super::message::Message;
+use super::message::SeenMessage;
 use super::pace::Pace;
 
 pub(super) use symptom::seconds;
@@ -45,7 +45,7 @@ impl Symptoms {
     }
 
     /// A message was sent.
-    pub fn on_sent(&mut self, message: &Message, sent_for: Inferred) {
+    pub fn on_sent(&mut self, message: &SeenMessage, sent_for: Inferred) {
         self.messages += 1;
         self.waste.on_sent(message, sent_for);
         self.trouble.on_sent(message, sent_for);
@@ -55,7 +55,7 @@ impl Symptoms {
     }
 
     /// A message was taken in.
-    pub fn on_received(&mut self, _: Micros, message: &Message, sent_for: Inferred) {
+    pub fn on_received(&mut self, _: Micros, message: &SeenMessage, sent_for: Inferred) {
         self.waste.on_received(message, sent_for);
     }
 

@@ -1,6 +1,6 @@
 //! Helpers for the text of a finding.
 
-use crate::message::Message;
+use crate::message::SeenMessage;
 pub use laconic_archive::{Disease, Symptom};
 use laconic_raft::Micros;
 
@@ -41,6 +41,6 @@ pub(crate) fn seconds(at: Micros) -> String {
 }
 
 /// A message with the name that its program gives it.
-pub(super) fn called(message: &Message) -> String {
+pub(super) fn called(message: &SeenMessage) -> String {
     message.called.as_ref().map_or("an append".to_owned(), |name| format!("`{name}`"))
 }

@@ -8,7 +8,7 @@ use laconic_tools::words::counted;
 use super::symptom::{Disease, Seen, Symptom, seconds};
 use crate::infer::Inferred;
 use crate::log::Request;
-use crate::message::Message;
+use crate::message::SeenMessage;
 use crate::pace::Pace;
 
 /// Two candidacies so soon after each other are about the same election.
@@ -17,7 +17,7 @@ const SAME_ELECTION: Micros = Micros::from_seconds(1);
 const LONG: Micros = Micros::from_seconds(3);
 
 /// The fold.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Trouble {
     living: MemberSet,
     leader: Option<Member>,
@@ -49,27 +49,13 @@ impl Trouble {
     pub fn new(replicas: usize) -> Trouble {
         Trouble {
             living: MemberSet::all(replicas),
-            leader: None,
-            led_last: None,
-            leaderless_since: None,
-            longest: (Micros(0), Micros(0)),
-            elections: 0,
-            candidacies: 0,
-            stood: None,
-            in_vain: Seen::default(),
-            needless: Seen::default(),
-            has_died: false,
-            has_losses: false,
-            fails: Seen::default(),
-            fails_of_followers: 0,
-            votes: 0,
             sent_on: vec![None; replicas],
-            circles: Seen::default(),
+            ..Trouble::default()
         }
     }
 
-    pub fn on_sent(&mut self, message: &Message, sent_for: Inferred) {
-        let Message { at, from, .. } = *message;
+    pub fn on_sent(&mut self, message: &SeenMessage, sent_for: Inferred) {
+        let SeenMessage { at, from, .. } = *message;
         self.has_losses |=
             message.fate.is_some_and(|fate| fate.is_counted() && !fate.is_received())
                 && self.living.contains(message.to);

@@ -6,7 +6,7 @@ use laconic_raft::{Cause, Index, Kind, Member, Micros, Why};
 use super::heartbeats::Heartbeats;
 use super::symptom::{Disease, Fields, Seen, Symptom, called, seconds};
 use crate::infer::Inferred;
-use crate::message::Message;
+use crate::message::SeenMessage;
 use crate::pace::Pace;
 
 /// Puts that come so soon after each other can go out together, and nobody notices the wait.
@@ -43,7 +43,7 @@ impl Traffic {
 }
 
 /// The fold.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Waste {
     traffic: Traffic,
     replicas: usize,
@@ -71,24 +71,10 @@ pub(super) struct Waste {
 impl Waste {
     pub fn new(replicas: usize) -> Waste {
         Waste {
-            traffic: Traffic::default(),
             replicas,
             links: vec![Link::default(); replicas * replicas],
             heartbeats: Heartbeats::new(replicas),
-            one_by_one: Seen::default(),
-            appends: 0,
-            hasty: Seen::default(),
-            to_others: Seen::default(),
-            commits: Seen::default(),
-            commits_called: String::new(),
-            reads: Seen::default(),
-            refused: Seen::default(),
-            answers: 0,
-            entries_sent: 0,
-            entries_new: 0,
-            longest: (0, Vec::new()),
-            from_start: 0,
-            newest: 0,
+            ..Waste::default()
         }
     }
 
@@ -96,7 +82,7 @@ impl Waste {
         &mut self.links[from.rank() * self.replicas + to.rank()]
     }
 
-    pub fn on_sent(&mut self, message: &Message, sent_for: Inferred) {
+    pub fn on_sent(&mut self, message: &SeenMessage, sent_for: Inferred) {
         match (message.kind, sent_for.why) {
             (Some(Kind::Append), Why::Own(cause)) => {
                 self.traffic.sent[cause as usize] += 1;
@@ -111,8 +97,8 @@ impl Waste {
         }
     }
 
-    fn on_reply(&mut self, message: &Message, sent_for: Inferred) {
-        let Message { at, from, to, .. } = *message;
+    fn on_reply(&mut self, message: &SeenMessage, sent_for: Inferred) {
+        let SeenMessage { at, from, to, .. } = *message;
         self.answers += 1;
         // Answers that went to somebody else answer nothing.
         let is_answer = sent_for.ground != Ground::Unseen;
@@ -131,8 +117,8 @@ impl Waste {
         }
     }
 
-    fn on_empty(&mut self, message: &Message, cause: Cause) {
-        let Message { at, from, to, .. } = *message;
+    fn on_empty(&mut self, message: &SeenMessage, cause: Cause) {
+        let SeenMessage { at, from, to, .. } = *message;
         let is_heartbeat = !matches!(cause, Cause::Commit | Cause::Confirm);
         self.heartbeats.on_append(message, is_heartbeat);
         let name = called(message);
@@ -150,8 +136,8 @@ impl Waste {
         }
     }
 
-    fn on_entries(&mut self, message: &Message, cause: Cause) {
-        let Message { at, from, to, .. } = *message;
+    fn on_entries(&mut self, message: &SeenMessage, cause: Cause) {
+        let SeenMessage { at, from, to, .. } = *message;
         self.heartbeats.on_append(message, false);
         let count = message.entries.unwrap_or_default();
         let through = message.through().unwrap_or_default();
@@ -194,7 +180,7 @@ impl Waste {
     }
 
     /// A reply came back.
-    pub fn on_received(&mut self, message: &Message, sent_for: Inferred) {
+    pub fn on_received(&mut self, message: &SeenMessage, sent_for: Inferred) {
         if message.kind == Some(Kind::AppendReply) && matches!(sent_for.why, Why::Ack(_)) {
             self.link(message.to, message.from).is_answered = true;
         }

@@ -20,7 +20,7 @@ struct Put {
 }
 
 /// The fold.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Wrong {
     others: usize,
     /// For each key the acknowledged puts, by the time of their answers.
@@ -34,14 +34,7 @@ pub(super) struct Wrong {
 
 impl Wrong {
     pub fn new(replicas: usize) -> Wrong {
-        Wrong {
-            others: replicas - 1,
-            puts: BTreeMap::new(),
-            turns: Vec::new(),
-            early: Seen::default(),
-            all: 0,
-            old: Seen::default(),
-        }
+        Wrong { others: replicas - 1, ..Wrong::default() }
     }
 
     pub fn on_leader(&mut self, at: Micros, leader: Member, term: Term) {

@@ -29,15 +29,15 @@ pub(super) struct Flights {
     closed: bool,
     /// The fate of a message about which nothing was recorded. A simulator records all that it
     /// read.
-    untold: Option<Fate>,
+    unrecorded: Option<Fate>,
 }
 
 impl Flights {
     /// For a cluster of `replicas`; `simulated` says whether there are a simulator's records.
     pub fn new(replicas: u8, simulated: bool) -> Flights {
-        let untold = simulated.then_some(Fate::UnreadBySimulator);
+        let unrecorded = simulated.then_some(Fate::UnreadBySimulator);
         let (open, newest) = (BTreeMap::new(), BTreeMap::new());
-        Flights { replicas, open, newest, closed: false, untold }
+        Flights { replicas, open, newest, closed: false, unrecorded }
     }
 
     /// From now on, new messages are ignored.
@@ -51,8 +51,8 @@ impl Flights {
             && !self.closed
         {
             let flight = Flight { kind, why, sent_us: at_us, ends: Ends::default() };
-            for to in to.receivers(record.source, self.replicas.into()).iter() {
-                self.open.insert(MessageId { from: record.source, number, to }, flight);
+            for id in MessageId::each(record.source, number, to, self.replicas.into()) {
+                self.open.insert(id, flight);
             }
         }
         let Some((id, end)) = MessageEnd::of(record) else {
@@ -73,7 +73,7 @@ impl Flights {
 
     /// The name of the fate of `flight`, for people and for JSON.
     pub fn fate_name(&self, flight: &Flight) -> &'static str {
-        match flight.ends.fate().or(self.untold) {
+        match flight.ends.fate().or(self.unrecorded) {
             None => "never taken in",
             Some(Fate::UnreadBySimulator | Fate::LostInSocket) => "never read by the simulator",
             Some(Fate::UnreadByReceiver) => "forwarded, not taken in",
@@ -92,9 +92,9 @@ impl Flights {
     pub fn at_failure(&self, at_us: u64) -> impl Iterator<Item = (&MessageId, &Flight)> {
         self.open.iter().filter(move |(key, flight)| {
             let newest = self.newest.get(&(key.from, key.to)).copied().unwrap_or(0);
-            let taken_in = flight.ends.fate().is_some_and(Fate::is_received);
+            let received = flight.ends.fate().is_some_and(Fate::is_received);
             let recent = flight.sent_us + LONGEST_FLIGHT_US >= at_us;
-            recent && (taken_in || key.number > newest)
+            recent && (received || key.number > newest)
         })
     }
 }

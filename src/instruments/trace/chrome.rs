@@ -425,7 +425,7 @@ impl<W: Write> ChromeFile<W> {
         let moments = self.moments;
         let place = moments.unwrap_or_else(|| self.new_network_place("moments"));
         self.moments = Some(place);
-        self.instant(at, place, ("moment", name), None);
+        self.instant(at, place, "moment", name, None);
     }
 
     /// Marks a moment at a place: a category and a name, and the details that viewers show.
@@ -433,7 +433,8 @@ impl<W: Write> ChromeFile<W> {
         &mut self,
         at: Micros,
         place: Place,
-        (category, name): (&'static str, &str),
+        category: &'static str,
+        name: &str,
         details: Option<&Value>,
     ) {
         if !self.window.has(at.0 * 1_000) {
@@ -454,7 +455,7 @@ impl<W: Write> ChromeFile<W> {
 
     /// Draws a counter's new value. In a window the counter begins with the value that it had
     /// before. Viewers show the unit after the name.
-    pub fn counter(&mut self, at: Micros, pid: u32, (name, unit): (&str, &str), value: u64) {
+    pub fn counter(&mut self, at: Micros, pid: u32, name: &str, unit: &str, value: u64) {
         let at_ns = at.0 * 1_000;
         if at_ns < self.window.from_ns {
             self.counted_before.insert((pid, name.to_owned()), (unit.to_owned(), value));
@@ -463,14 +464,14 @@ impl<W: Write> ChromeFile<W> {
         if !self.counted_before.is_empty()
             && let Some((_, before)) = self.counted_before.remove(&(pid, name.to_owned()))
         {
-            self.draw_counter(self.window.from_ns, pid, (name, unit), before);
+            self.draw_counter(self.window.from_ns, pid, name, unit, before);
         }
         if self.window.has(at_ns) {
-            self.draw_counter(at_ns, pid, (name, unit), value);
+            self.draw_counter(at_ns, pid, name, unit, value);
         }
     }
 
-    fn draw_counter(&mut self, at_ns: u64, pid: u32, (name, unit): (&str, &str), value: u64) {
+    fn draw_counter(&mut self, at_ns: u64, pid: u32, name: &str, unit: &str, value: u64) {
         self.event(&ChromeEvent {
             ph: "C",
             name,
@@ -483,9 +484,9 @@ impl<W: Write> ChromeFile<W> {
     }
 
     /// Sets a counter of the network's process to this value.
-    pub fn count(&mut self, at: Micros, (name, unit): (&'static str, &str), value: u64) {
+    pub fn count(&mut self, at: Micros, name: &'static str, unit: &str, value: u64) {
         if self.counters.insert(name, value) != Some(value) {
-            self.counter(at, NETWORK, (name, unit), value);
+            self.counter(at, NETWORK, name, unit, value);
         }
     }
 
@@ -509,7 +510,7 @@ impl<W: Write> ChromeFile<W> {
             track.lay_out(None, &mut self);
         }
         for ((pid, name), (unit, value)) in std::mem::take(&mut self.counted_before) {
-            self.draw_counter(self.window.from_ns, pid, (&name, &unit), value);
+            self.draw_counter(self.window.from_ns, pid, &name, &unit, value);
         }
         self.end_beyond();
         let summary = json!({"laconic_version": env!("CARGO_PKG_VERSION"), "messages": arrows});

@@ -116,8 +116,7 @@ impl Clients {
         let mut waiting = 0;
         for (at, change) in changes {
             waiting += change;
-            let counter = ("requests in flight", "requests");
-            chrome.counter(at, CLIENTS, counter, waiting.max(0) as u64);
+            chrome.counter(at, CLIENTS, "requests in flight", "requests", waiting.max(0) as u64);
         }
     }
 }
@@ -205,7 +204,7 @@ fn draw_client<W: Write>(
         }
         let until = until[moment.request];
         let next = moments.get(order + 1).map_or(end_ns, |next| next.begin);
-        draw_request(request, progress.asked.take(), (*moment, until, next), place, chrome);
+        draw_request(request, progress.asked.take(), *moment, until, next, place, chrome);
     }
 }
 
@@ -214,11 +213,13 @@ fn draw_client<W: Write>(
 fn draw_request<W: Write>(
     request: &ClientRequest,
     asked: Option<(Arrow, Micros)>,
-    (sending, until, next): (Moment, u64, u64),
+    sending: Moment,
+    until: u64,
+    next: u64,
     place: Place,
     chrome: &mut ChromeFile<W>,
 ) {
-    let (arrow, taken_in_at) = asked.unwrap_or_else(|| {
+    let (arrow, received_at) = asked.unwrap_or_else(|| {
         let arrow = chrome.new_arrow("request", &*request.mid);
         chrome.lose(LostArrow::Request, sending.at, sending.at, arrow.clone());
         (arrow, sending.at)
@@ -234,7 +235,7 @@ fn draw_request<W: Write>(
     let whole = SliceTime { begin, width: until - begin };
     let slice = Slice { category: "request", name, details, tips: Vec::new() };
     chrome.slice(place, whole, &slice);
-    let over = taken_in_at.max(sending.at + Micros(1)).0 * 1_000;
+    let over = received_at.max(sending.at + Micros(1)).0 * 1_000;
     let width = over.min(next).min(until) - begin;
     let tip = Some(Tip { arrow, starts: true });
     draw_stage("on its way", request, SliceTime { begin, width }, tip, place, chrome);

@@ -5,6 +5,7 @@
 use std::io::Write;
 
 use laconic_raft::{Member, Micros};
+use laconic_replica::record::{Fact, Record};
 use serde_json::json;
 
 use super::chrome::{ChromeFile, Place, REPLICAS, Slice, SliceTime, Tip, Track};
@@ -29,12 +30,10 @@ impl DiskTrack {
     }
 
     /// Draws a sync that ended at `at` and `took` so long.
-    pub fn on_stored<W: Write>(
-        &mut self,
-        (at, took): (Micros, Micros),
-        (entries, bytes): (u32, u32),
-        chrome: &mut ChromeFile<W>,
-    ) {
+    pub fn on_stored<W: Write>(&mut self, record: &Record, chrome: &mut ChromeFile<W>) {
+        let Record { at, fact: Fact::Stored { entries, bytes, took }, .. } = *record else {
+            return;
+        };
         if !std::mem::replace(&mut self.is_shown, true) {
             chrome.name_place(self.place, &format!("{} disk", self.member));
         }
@@ -50,9 +49,10 @@ impl DiskTrack {
 
 /// Moves the arrows that waited for a sync from the latest `handlings` to `stored`, the one that
 /// begins at `at` because the sync is over. An arrow leads there from each that was left.
-pub(super) fn let_leave<W: Write>(
+pub(super) fn move_delayed_arrows<W: Write>(
     handlings: &mut Track,
-    (at, stored): (Micros, &mut Slice),
+    at: Micros,
+    stored: &mut Slice,
     messages: &mut Messages,
     chrome: &mut ChromeFile<W>,
 ) {

@@ -20,7 +20,7 @@ struct Flight {
 }
 
 /// All messages of a run.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Messages {
     replicas: u8,
     flights: BTreeMap<MessageId, Flight>,
@@ -35,14 +35,7 @@ pub(super) struct Messages {
 impl Messages {
     /// Of `replicas` replicas.
     pub fn new(replicas: u8) -> Messages {
-        Messages {
-            replicas,
-            flights: BTreeMap::new(),
-            newest: BTreeMap::new(),
-            early: BTreeSet::new(),
-            killed: BTreeMap::new(),
-            arrows: Arrows::default(),
-        }
+        Messages { replicas, ..Messages::default() }
     }
 
     /// How many messages are on their way.
@@ -62,10 +55,9 @@ impl Messages {
         };
         let from = record.source;
         self.newest.insert(from, number);
-        for to in to.receivers(from, self.replicas.into()).iter() {
+        for id in MessageId::each(from, number, to, self.replicas.into()) {
             let arrow = chrome.new_arrow("message", format!("{} {}", kind.name(), why));
             slice.tips.push(Tip { arrow: arrow.clone(), starts: true });
-            let id = MessageId { from, number, to };
             if self.early.remove(&id) {
                 self.arrows.against_the_clock += 1;
                 chrome.lose(LostArrow::AgainstTheClock, record.at, record.at, arrow);

@@ -85,7 +85,7 @@ pub fn draw(
 }
 
 /// The counter of messages on their way, and its unit.
-const IN_FLIGHT: (&str, &str) = ("messages in flight", "messages");
+const IN_FLIGHT: &str = "messages in flight";
 
 /// A trace while it is drawn.
 struct Drawing<W: Write> {
@@ -141,17 +141,14 @@ impl<W: Write> Drawing<W> {
             // there.
             handling.complete(slice);
             handling.records.iter().for_each(|record| messages.on_sent(record, slice, chrome));
-            return chrome.count(handling.at, IN_FLIGHT, messages.in_flight());
+            return chrome.count(handling.at, IN_FLIGHT, "messages", messages.in_flight());
         }
         let mut slice = handling.slice();
         for record in &handling.records {
             match record.fact {
                 Fact::Sent { .. } => messages.on_sent(record, &mut slice, chrome),
                 Fact::Received { .. } => messages.on_end(record, Some(&mut slice), chrome),
-                Fact::Stored { entries, bytes, took } => {
-                    let sync = (record.at, took);
-                    replica.on_stored(sync, (entries, bytes), &mut slice, messages, chrome);
-                }
+                Fact::Stored { .. } => replica.on_stored(record, &mut slice, messages, chrome),
                 Fact::Asked { request, .. } => {
                     clients.on_asked(record.at, request, &mut slice, chrome);
                 }
@@ -162,7 +159,7 @@ impl<W: Write> Drawing<W> {
             }
         }
         replica.on_handling(handling, slice, chrome);
-        chrome.count(handling.at, IN_FLIGHT, messages.in_flight());
+        chrome.count(handling.at, IN_FLIGHT, "messages", messages.in_flight());
     }
 
     fn on_simulators(&mut self, record: &Record) {
@@ -170,7 +167,7 @@ impl<W: Write> Drawing<W> {
         match record.fact {
             Fact::Routed { .. } => {
                 messages.on_end(record, None, chrome);
-                chrome.count(record.at, IN_FLIGHT, messages.in_flight());
+                chrome.count(record.at, IN_FLIGHT, "messages", messages.in_flight());
             }
             Fact::Killed { member, by_itself } => {
                 messages.on_killed(record.at, member);

@@ -6,11 +6,11 @@ use std::io::Write;
 
 use laconic_raft::{Event, Index, Member, Micros, RoleName, Term};
 use laconic_replica::interface::Address;
-use laconic_replica::record::{Decision, Fact, RequestId};
+use laconic_replica::record::{Decision, Fact, Record, RequestId};
 use serde_json::json;
 
 use super::chrome::{Arrow, ChromeFile, LostArrow, Place, REPLICAS, Slice, SliceTime, Tip, Track};
-use super::disk::{DiskTrack, let_leave};
+use super::disk::{DiskTrack, move_delayed_arrows};
 use super::handling::Handling;
 use super::messages::Messages;
 
@@ -62,14 +62,13 @@ impl ReplicaTracks {
     /// Draws a sync. The handling that follows it has the slice `stored`.
     pub fn on_stored<W: Write>(
         &mut self,
-        (at, took): (Micros, Micros),
-        written: (u32, u32),
+        record: &Record,
         stored: &mut Slice,
         messages: &mut Messages,
         chrome: &mut ChromeFile<W>,
     ) {
-        self.disk.on_stored((at, took), written, chrome);
-        let_leave(&mut self.handlings, (at, stored), messages, chrome);
+        self.disk.on_stored(record, chrome);
+        move_delayed_arrows(&mut self.handlings, record.at, stored, messages, chrome);
     }
 
     /// Draws a handling of the replica, with all of its arrows.
@@ -155,7 +154,7 @@ impl ReplicaTracks {
     fn on_event<W: Write>(&mut self, at: Micros, event: Event, chrome: &mut ChromeFile<W>) {
         let (role, term) = match event {
             Event::Committed { through } => {
-                return self.count(at, ("commit index", "entries"), through, chrome);
+                return self.count(at, "commit index", "entries", through, chrome);
             }
             Event::TermStarted { term }
             | Event::LeaderHeard { term, .. }
@@ -169,7 +168,7 @@ impl ReplicaTracks {
             }
             _ => return,
         };
-        self.count(at, ("term", "number"), term, chrome);
+        self.count(at, "term", "number", term, chrome);
         if self.role.0 != role || self.role.1 != term {
             self.draw_role(at, chrome);
             self.role = (role, term, at);
@@ -182,24 +181,25 @@ impl ReplicaTracks {
         let Decision { knob, before, after, reason, .. } = decision;
         let (name, unit) = (knob.name(), if knob.is_time() { "µs" } else { "number" });
         if !self.counters.contains_key(name) {
-            self.count(Micros(0), (name, unit), before, chrome);
+            self.count(Micros(0), name, unit, before, chrome);
         }
-        self.count(at, (name, unit), after, chrome);
+        self.count(at, name, unit, after, chrome);
         let [from, to] = [before, after].map(|number| knob.word(number));
         let told = format!("{name} {from} to {to}: {}", reason.name());
-        chrome.instant(at, self.roles, ("decision", &told), Some(&json!(decision)));
+        chrome.instant(at, self.roles, "decision", &told, Some(&json!(decision)));
     }
 
     fn count<W: Write>(
         &mut self,
         at: Micros,
-        (name, unit): (&'static str, &str),
+        name: &'static str,
+        unit: &str,
         value: u64,
         chrome: &mut ChromeFile<W>,
     ) {
         if self.counters.insert(name, value) != Some(value) {
             let name = format!("{} {name}", self.member);
-            chrome.counter(at, REPLICAS, (&name, unit), value);
+            chrome.counter(at, REPLICAS, &name, unit, value);
         }
     }
 

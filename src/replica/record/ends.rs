@@ -1,7 +1,7 @@
 //! What is recorded about one message: its sender records the sending, the simulator the routing,
 //! its receiver the receipt, in any order. Together they tell its fate.
 
-use laconic_raft::{Disposition, Member, Micros};
+use laconic_raft::{Disposition, Kind, Member, Micros, To, Why};
 
 use super::fact::{Fact, Fate, Record, SIMULATOR};
 
@@ -14,6 +14,50 @@ pub struct MessageId {
     pub number: u64,
     /// Receiver.
     pub to: Member,
+}
+
+impl MessageId {
+    /// The messages of one datagram in a cluster of `replicas`: one for each receiver.
+    pub fn each(from: Member, number: u64, to: To, replicas: usize) -> impl Iterator<Item = Self> {
+        to.receivers(from, replicas).iter().map(move |to| MessageId { from, number, to })
+    }
+}
+
+/// Finds the received message that a replica's next message answers or relays. `T` is the
+/// caller's data about a received message.
+#[derive(Clone, Debug)]
+pub struct Trigger<T> {
+    /// The message that began the current step.
+    handling: Option<T>,
+    /// The newest append that was not rejected. A later step may acknowledge it.
+    unacknowledged: Option<T>,
+}
+
+impl<T: Clone> Trigger<T> {
+    /// The state of a replica that has received nothing.
+    pub const NONE: Self = Trigger { handling: None, unacknowledged: None };
+
+    /// The replica begins a new step.
+    pub fn begin_step(&mut self) {
+        self.handling = None;
+    }
+
+    /// The replica received `message`. `receipt` is its record of that.
+    pub fn on_received(&mut self, message: T, kind: Kind, receipt: MessageEnd) {
+        if kind == Kind::Append && receipt != MessageEnd::Received(Disposition::Rejected) {
+            self.unacknowledged = Some(message.clone());
+        }
+        self.handling = Some(message);
+    }
+
+    /// The replica sends a message because of `why`. Returns the message that triggered it.
+    pub fn on_sent(&mut self, why: Why) -> Option<T> {
+        match why {
+            Why::Own(_) => None,
+            Why::Ack(_) => self.handling.clone().or_else(|| self.unacknowledged.take()),
+            Why::Relay(_) | Why::Reject(_) => self.handling.clone(),
+        }
+    }
 }
 
 /// How many numbers a life of a replica has.
@@ -65,6 +109,16 @@ pub struct Ends {
 }
 
 impl Ends {
+    /// How long to wait for the records of a message. No simulated network delays one this long.
+    pub const TIMEOUT: Micros = Micros::from_seconds(90);
+
+    /// The final fate of message `number`, if the simulator has read its sender's messages up to
+    /// `last_read`. A gap below that number was lost in the socket.
+    pub fn final_fate(&self, number: u64, last_read: u64) -> Fate {
+        let unseen = if number < last_read { Fate::LostInSocket } else { Fate::UnreadBySimulator };
+        self.fate().unwrap_or(unseen)
+    }
+
     /// Takes in what a record of time `at` says. If several copies arrive, the first receipt
     /// counts.
     pub fn take_in(&mut self, at: Micros, end: MessageEnd) {

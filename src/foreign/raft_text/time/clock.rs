@@ -39,7 +39,7 @@ pub(super) fn at(text: &str, place: usize, from: usize) -> Option<(Stamp, usize)
     }
     let clock = (hour * 3_600 + minute * 60 + second) * 1_000_000 + micros(fraction);
     let (zone_us, end) = zone(text, end);
-    let (day, date, end) = date::around(text, (from, place), end);
+    let (day, date, end) = date::around(text, from, place, end);
     let has_date = date > Date::None;
     if !has_date && !has_seconds {
         // It may as well be a port or a line of code.

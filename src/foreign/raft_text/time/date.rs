@@ -9,7 +9,7 @@ const MONTHS: [&str; 12] =
 
 /// The day of the time that stands at `place`, counted from 1970 or, without a year, from January;
 /// and where the time ends if a year follows it. Its date comes after `from`.
-pub(super) fn around(text: &str, (from, place): (usize, usize), end: usize) -> (i64, Date, usize) {
+pub(super) fn around(text: &str, from: usize, place: usize, end: usize) -> (i64, Date, usize) {
     let before = text[from..place].trim_end_matches([' ', 'T', 't', '_', ':', ',']);
     if let Some(day) = in_digits(before) {
         return (day.0, day.1, end);
