@@ -91,7 +91,7 @@ impl Cluster {
 
     fn send(&self, to: usize, bytes: &[u8]) {
         let replica = &self.replicas[to];
-        // A dead replica takes nothing in.
+        // A dead replica receives nothing.
         let _ = replica.socket.send_to(bytes, replica.address);
     }
 
@@ -249,7 +249,7 @@ fn a_leader_killed_with_requests_in_flight_leaves_their_fate_in_the_boxes() {
         format!("{} (term {term})", index + 1),
         "3 requests waited for an answer".to_owned(),
         format!("answered ok by {}", IDS[holder]),
-        "lost with the replica: a read leaves no trace with others".to_owned(),
+        "lost with the replica: a read leaves no trace on other replicas".to_owned(),
         "was committed in its place".to_owned(),
         format!("Replica {} led next", IDS[holder]),
     ] {
@@ -392,7 +392,7 @@ fn missing_foreign_and_truncated_boxes_are_a_line_each_and_the_rest_is_told() {
     fs::write(folder.join("0002.box"), &whole[..100_000]).unwrap();
     assert!(refused(&["0002.box: 63975 slots are damaged or cut off"]).contains("\n0002 "));
     fs::write(folder.join("0002.box"), "something else").unwrap();
-    let lines = ["0002.box: no black box", "no black box of the replica of rank 2"];
+    let lines = ["0002.box: not a black box", "no black box of the replica of rank 2"];
     assert!(refused(&lines).contains("\n0001 "));
     fs::remove_file(folder.join("0002.box")).unwrap();
     assert!(refused(&["no black box of the replica of rank 2"]).contains("\n0000 "));

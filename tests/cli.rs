@@ -149,7 +149,7 @@ fn what_is_built_in_is_listed() {
 }
 
 #[test]
-fn a_value_that_is_none_is_refused_in_one_line() {
+fn an_invalid_value_is_refused_in_one_line() {
     let desk = Desk::new();
     let most = "must be a whole number from 0 to 18446744073709551615";
     for (words, named) in [
@@ -168,7 +168,7 @@ fn a_value_that_is_none_is_refused_in_one_line() {
     }
 }
 
-/// Usage of every wrong kind gets one line, like all that is refused.
+/// Every usage error is reported in one line.
 #[test]
 fn wrong_usage_is_refused_in_one_line_that_names_what_may_be_meant() {
     let desk = Desk::new();
@@ -186,7 +186,7 @@ fn wrong_usage_is_refused_in_one_line_that_names_what_may_be_meant() {
     }
 }
 
-/// An output that would take the place of another one, or of what the command reads.
+/// An output must not overwrite another output or an input.
 #[test]
 fn no_output_takes_the_place_of_another_file_of_the_command() {
     let desk = Desk::new();
@@ -209,7 +209,7 @@ fn no_output_takes_the_place_of_another_file_of_the_command() {
         ("tune simple-1 --profile mine.toml -o mine.toml", "mine.toml"),
     ] {
         let refused = desk.run(words);
-        refused.assert_refused(2, &[&format!("laconic: {named}: "), "one would be lost"]);
+        refused.assert_refused(2, &[&format!("laconic: {named}: "), "would overwrite"]);
     }
     assert_eq!(fs::read_to_string(desk.path().join("mine.json")).unwrap(), scenario);
     assert_eq!(fs::read(desk.path().join("run/run.json")).unwrap(), run);
@@ -231,7 +231,7 @@ fn text_files_may_begin_with_a_byte_order_mark_and_devices_are_refused() {
     desk.run("campaign --seeds 1..3 -o /dev/full").assert_refused(2, &["/dev/full: holds"]);
 }
 
-/// Keys of a file could else colour the terminal, or pass for lines of the program.
+/// Otherwise a file's keys could colour the terminal or imitate the program's output.
 #[test]
 fn what_a_file_says_cannot_control_the_terminal() {
     let desk = Desk::new();
@@ -255,9 +255,9 @@ fn a_record_file_that_is_missing_is_named_by_every_reader() {
             assert_eq!(done.err, format!("laconic: {name}: is missing\n"), "{words}");
         }
         let whatif = "whatif run --at 12 --set linger_us=2000";
-        desk.run(whatif).assert_refused(2, &[&format!("{name}: is missing: a run is repeated")]);
+        desk.run(whatif).assert_refused(2, &[&format!("{name}: is missing: only a run with")]);
         desk.write(name, &whole[..64 * 9 + 7]);
-        desk.run(whatif).assert_refused(2, &[name, "no whole records: a run is repeated"]);
+        desk.run(whatif).assert_refused(2, &[name, "not complete records: only a run with"]);
         desk.write(name, whole);
         assert_eq!(desk.run(whatif).err, "", "{name}");
     }
@@ -294,7 +294,7 @@ fn a_bad_scenario_is_refused_with_file_key_and_rule() {
 }
 
 #[test]
-fn what_only_virtual_time_has_is_refused_of_a_real_run() {
+fn a_real_run_refuses_virtual_only_keys() {
     let desk = Desk::new();
     let good = fs::read_to_string("scenarios/simple-1.json").unwrap();
     let tests = good.find("\"tests\"").unwrap();
@@ -531,12 +531,12 @@ fn of_damaged_records_what_can_be_read_is_printed() {
     desk.write("torn.bin", &whole[..64 * 5 + 40]);
     let torn = desk.run("records torn.bin");
     assert_eq!((torn.status, torn.out.lines().count()), (2, 4), "{torn:?}");
-    let line = "laconic: torn.bin: the last 40 bytes are no whole records\n";
+    let line = "laconic: torn.bin: the last 40 bytes are not complete records\n";
     assert_eq!(torn.err, line);
     desk.write("empty.bin", "");
-    desk.run("records empty.bin").assert_refused(2, &["empty.bin", "no record file"]);
+    desk.run("records empty.bin").assert_refused(2, &["empty.bin", "not a record file"]);
     desk.write("foreign.bin", "something else".repeat(20));
-    desk.run("records foreign.bin").assert_refused(2, &["foreign.bin", "no record file"]);
+    desk.run("records foreign.bin").assert_refused(2, &["foreign.bin", "not a record file"]);
     desk.run("records nowhere").assert_refused(2, &["nowhere: No such file"]);
     fs::create_dir(desk.path().join("hollow")).unwrap();
     desk.run("records hollow").assert_refused(2, &["hollow: holds no record files"]);
@@ -657,7 +657,7 @@ fn thresholds_that_do_not_rise_are_a_warning_and_an_error_if_strict() {
     }
 }
 
-/// Instruments only look on: with all of them on, a seed leaves exactly the same records.
+/// Instruments only observe: the same seed gives the same records with all of them on.
 #[test]
 fn every_lens_on_or_off_leaves_the_same_records() {
     let desk = Desk::new();

@@ -137,7 +137,7 @@ fn the_page_loads_nothing() {
 }
 
 #[test]
-fn no_text_leaves_its_place() {
+fn all_text_is_escaped() {
     let runs = Runs::of(&["simple-2"]);
     let before = runs.told("html");
     runs.spoil();
@@ -208,7 +208,7 @@ fn check_charts(runs: &Runs, missing: &[&str]) {
     }
 }
 
-/// The decisions that the records of a run tell: when, by whom, which knob, what was measured.
+/// The decisions in a run's records: time, replica, knob and measurement.
 fn decided(runs: &Runs) -> Vec<[Value; 4]> {
     let lines = laconic(&["records", runs.paths[0].to_str().unwrap()]).1;
     let facts = lines.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
@@ -229,7 +229,7 @@ fn each_decision_of_a_controller_is_told_with_its_reason_and_drawn_where_its_rep
     for row in rows {
         assert_eq!(row["led"], leaders.contains(&&row["member"]), "{row}");
     }
-    // The terminal has them in words, and the chart tells each under the pointer.
+    // The text lists them, and the chart has a tooltip for each.
     let run = runs.paths[0].to_str().unwrap();
     let text = runs.told("text");
     let chart = laconic(&["budget", run, "--format", "svg", "--chart", "knobs"]).1;
@@ -245,7 +245,7 @@ fn each_decision_of_a_controller_is_told_with_its_reason_and_drawn_where_its_rep
     assert!(table.lines().any(is_told), "{table}");
     let told = format!("{at}: {member:04X} turns linger\nfrom 0 µs to");
     assert!(chart.contains(&told) && chart.contains(because), "{told}: {chart}");
-    // Where no controller decides, nothing is said of one.
+    // Without a controller, the report does not mention one.
     let without = Runs::of(&["simple-2"]);
     assert_eq!(without.reports()[0]["decisions"], json!([]));
     assert!(!without.told("text").contains("controller decided"));
@@ -265,7 +265,7 @@ fn a_chart_that_is_unknown_or_missing_is_refused_in_a_line_with_the_list() {
         (vec!["--format", "svg"], format!("--format svg needs --chart NAME, one of {list}")),
         (
             vec!["--format", "svg", "--chart", "pie"],
-            format!("no chart is called pie; the charts are {list}"),
+            format!("unknown chart pie; the charts are {list}"),
         ),
         (vec!["--chart", "seconds"], "--chart is for --format svg".to_owned()),
         (

@@ -115,7 +115,7 @@ fn every_reader_takes_the_files_that_run_json_names() {
     assert_eq!(fs::read_dir(desk.path().join("run/records")).unwrap().count(), 21);
     assert!(told() == before && trace() == drawn);
     let refused = desk.run("postmortem run");
-    refused.assert_refused(2, &["run: nobody failed: no replica was killed or fell silent"]);
+    refused.assert_refused(2, &["run: no failure found: no replica was killed or fell silent"]);
 }
 
 #[test]
@@ -193,7 +193,7 @@ fn ctrl_c_in_a_real_run_leaves_all_that_happened_until_then() {
     assert_eq!((done.status, done.err.lines().count()), (130, 1), "{done:?}");
     assert!(done.err.starts_with("laconic: interrupted at "), "{done:?}");
     assert!(done.out.starts_with("simple-2, seed 1: interrupted at "), "{done:?}");
-    assert!(done.out.contains("Messages by kind and why"), "{done:?}");
+    assert!(done.out.contains("Messages by kind and cause"), "{done:?}");
     let told: Value =
         serde_json::from_str(&fs::read_to_string(desk.path().join("run/run.json")).unwrap())
             .unwrap();
@@ -227,10 +227,10 @@ fn after_sigkill_of_the_simulator_its_replicas_end_and_the_folder_is_read() {
     }
     // One second is promised, but a busy machine may take longer.
     println!("the last of them ended after {:?}", start.elapsed());
-    // They watch the simulator's process, and need no campaign without answers to find out.
+    // They watch the simulator's process, so they notice without a failed election.
     assert_eq!(campaigns(&desk), campaigns_before);
     for (words, lacks) in [
-        ("records run", "no whole records"),
+        ("records run", "not complete records"),
         ("trace run", "history.jsonl"),
         ("postmortem run", ""),
     ] {
@@ -243,9 +243,9 @@ fn after_sigkill_of_the_simulator_its_replicas_end_and_the_folder_is_read() {
     let read = desk.run("budget run");
     assert_eq!(read.status, 2, "{read:?}");
     assert!(read.err.contains("run.json: the run was killed"), "{read:?}");
-    assert!(read.out.contains("Messages by kind and why"), "{read:?}");
-    // What was sent later than the simulator's last record is no fault of the books.
-    assert!(!read.out.contains("do not balance"), "{read:?}");
+    assert!(read.out.contains("Messages by kind and cause"), "{read:?}");
+    // Messages sent after the simulator's last record are not an accounting error.
+    assert!(!read.out.contains("do not match"), "{read:?}");
 }
 
 /// The number of campaigns that the run's replicas have begun, by their black boxes.
@@ -268,7 +268,7 @@ fn children_of(parent: u32) -> Vec<String> {
     names.filter(is_child).collect()
 }
 
-/// Whether process `pid` runs, and is no zombie that nobody has collected yet.
+/// Whether process `pid` is running and not a zombie.
 fn is_running(pid: &str) -> bool {
     let state = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     !state.is_empty() && !state.contains(") Z ")
@@ -317,9 +317,9 @@ fn ctrl_c_in_a_real_run_ends_it_and_all_its_replicas() {
     }
 }
 
-/// A file that may grow no more is a failed write, not the end of the process.
+/// Reaching the file size limit fails the write but does not kill the process.
 #[test]
-fn a_limit_on_the_size_of_files_is_told_and_not_deadly() {
+fn a_file_size_limit_is_an_error_and_not_a_crash() {
     let desk = Desk::new();
     let limited = |words: &str| {
         let mut command = Command::new("sh");
@@ -334,7 +334,7 @@ fn a_limit_on_the_size_of_files_is_told_and_not_deadly() {
     assert!(done.out.ends_with("(next: laconic budget plain)\n"), "{}", done.out);
 }
 
-/// Of many runs each that spent too much is named, with what it spent.
+/// Each run that exceeded its budget is named, with its value.
 #[test]
 fn a_campaign_says_which_seed_exceeded_what() {
     let desk = Desk::new();

@@ -1,5 +1,5 @@
-//! What surrounds the commands: completions, the manual, a page that opens, a progress bar for many
-//! runs; and what people bring: files as they type and save them, programs that cannot be started.
+//! Shell integration (completions, man pages, opening a browser, progress bars) and imperfect input
+//! (hand-written files, programs that cannot start).
 
 mod desk;
 
@@ -124,7 +124,7 @@ fn a_program_that_cannot_be_started_is_told_with_what_to_do() {
     refused(Some("#!/no/python\n"), 0o755, &["its first line names /no/python"]);
 }
 
-/// Our own replica, as if it were somebody else's: what its messages are for is told from outside.
+/// Runs our own replica as a foreign program, so its causes are inferred.
 #[test]
 fn another_program_has_a_report_and_a_trace() {
     let desk = Desk::new();
@@ -142,7 +142,7 @@ fn another_program_has_a_report_and_a_trace() {
         "{told:?}"
     );
     let page = std::fs::read_to_string(desk.path().join("x.html")).unwrap();
-    assert!(page.contains("How sure the causes are"));
+    assert!(page.contains("Confidence in the causes"));
     let trace = std::fs::read_to_string(desk.path().join("x.json")).unwrap();
     assert!(trace.contains("replicate"));
     let lexicon = desk.run("lexicon suggest run").out;

@@ -57,11 +57,11 @@ impl Kept {
         assert_eq!(unread, number(&self.messages["unread"]) + number(&self.messages["lost"]));
         let lost = end("lost: dropped") + end("lost: cut off by a partition");
         assert_eq!(lost, number(&self.counts["dropped"]), "{ends:?}");
-        assert_eq!(end("lost: sent to the dead"), number(&self.counts["to_the_dead"]));
+        assert_eq!(end("lost: sent to a dead replica"), number(&self.counts["to_the_dead"]));
         let summary = &self.trace.summary;
         assert_eq!(number(&summary["taken_in"]), end("handling"), "{summary}");
         let against = number(&summary["against_the_clock"]);
-        assert_eq!(against, end("arrived against the clock"), "{summary}");
+        assert_eq!(against, end("arrived before it was sent (clock skew)"), "{summary}");
         assert_eq!(number(&summary["unread"]), unread);
     }
 }
@@ -439,8 +439,7 @@ fn kills_leave_arrows_to_the_dead_and_moments() {
     assert!(followed.by_followers * 2 > followed.puts, "{followed:?}");
 }
 
-/// Message, sync, message: each sync is drawn as long as it took, and what a replica says while one
-/// goes on are a leader's own appends.
+/// Each sync is drawn with its duration. Only a leader's own appends leave during a sync.
 #[test]
 fn syncs_are_slices_and_what_waited_for_them_leaves_at_their_end() {
     let scenario = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/restarts.json");
@@ -504,7 +503,7 @@ fn drops_partitions_copies_delays_and_clocks_that_drift_keep_the_rules_and_the_s
     let kept = Kept::of(path.to_str().unwrap());
     kept.assert_accounts();
     // Records are on the run's clock, whatever those of the replicas show.
-    assert_eq!(kept.trace.ends_of("message").get("arrived against the clock"), None);
+    assert_eq!(kept.trace.ends_of("message").get("arrived before it was sent (clock skew)"), None);
 }
 
 #[test]
@@ -513,7 +512,7 @@ fn a_real_run_keeps_the_rules_and_the_sum() {
     let kept = Kept::of(&format!("{} --real --seed 1 --profile fast", scenario.display()));
     kept.assert_accounts();
     let ends = kept.trace.ends_of("message");
-    assert_eq!(ends.get("arrived against the clock"), None, "{ends:?}");
+    assert_eq!(ends.get("arrived before it was sent (clock skew)"), None, "{ends:?}");
     for rank in 0..5 {
         let distances = kept.trace.distances(rank);
         assert!(

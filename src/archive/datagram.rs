@@ -1,6 +1,5 @@
-//! The datagrams of a run, as the simulator read and sent them: `datagrams.jsonl` in the run's
-//! folder, a line a datagram. From them a lexicon can be proposed, and a budget be made again with
-//! a corrected one.
+//! `datagrams.jsonl` in a run's folder: one line for each datagram that the simulator read or sent.
+//! It is used to infer a lexicon, and to repeat the analysis with a corrected one.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
@@ -26,7 +25,7 @@ pub struct Datagram {
     pub to: Vec<(Member, Fate)>,
     /// Its length, in bytes.
     pub bytes: u32,
-    /// What it says; null if that is no JSON.
+    /// Its content; null if it is not JSON.
     pub body: Value,
 }
 
@@ -73,10 +72,11 @@ pub enum DatagramsError {
         /// The error.
         source: io::Error,
     },
-    /// The folder is no run of a program that is not ours, or of a former version.
+    /// The folder has no datagrams: it is a run of Laconic's own replicas, or from an older
+    /// version.
     #[error("{0}: has no datagrams: only runs of other programs keep them (sim --real --replica)")]
     None(PathBuf),
-    /// A line is none of this file.
+    /// A line is malformed.
     #[error("{path}: line {line}: {reason}")]
     Line {
         /// The file's path.
@@ -91,7 +91,7 @@ pub enum DatagramsError {
 /// Reads the datagrams of the run in `folder`. If the last line was cut off, it is left out.
 ///
 /// # Errors
-/// If the file is missing, cannot be read, or is none.
+/// If the file is missing, unreadable or malformed.
 pub fn read(folder: &Path) -> Result<Vec<Datagram>, DatagramsError> {
     let path = folder.join(FILE);
     let file = match File::open(&path) {
@@ -124,7 +124,7 @@ pub fn read(folder: &Path) -> Result<Vec<Datagram>, DatagramsError> {
     Ok(datagrams)
 }
 
-/// Whether the program leaves out numbers that are 0, as Go's `omitempty` does: then no replica ever
+/// Whether the program omits numbers that are 0, as Go's `omitempty` does: then no replica ever
 /// says 0.
 pub fn omits_zeros(datagrams: &[Datagram]) -> bool {
     let between = datagrams.iter().filter(|sent| sent.from.is_some() && !sent.to.is_empty());

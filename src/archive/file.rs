@@ -32,7 +32,7 @@ pub enum RecordFileError {
         source: io::Error,
     },
     /// It is not a record file.
-    #[error("{0}: no record file (it does not start with LACONIC)")]
+    #[error("{0}: not a record file (it does not start with LACONIC)")]
     Foreign(PathBuf),
     /// The file has another version.
     #[error("{path}: record file of version {found}, this program reads 3 to {VERSION}")]
@@ -108,7 +108,7 @@ pub struct RecordReader {
     header: FileHeader,
 }
 
-/// The records of a file as it has them.
+/// The raw records of a file, before any upgrade.
 #[derive(Debug)]
 struct Frames {
     input: BufReader<File>,
@@ -121,7 +121,7 @@ impl RecordReader {
     /// Opens `path` and reads its header.
     ///
     /// # Errors
-    /// If the file cannot be read, is no record file, or is of another version.
+    /// If the file cannot be read, is not a record file, or is of another version.
     pub fn open(path: &Path) -> Result<RecordReader, RecordFileError> {
         let io = |source| RecordFileError::Io { path: path.to_owned(), source };
         let file = File::open(path).map_err(io)?;
@@ -157,7 +157,7 @@ impl RecordReader {
         &self.path
     }
 
-    /// Bytes that were not read: those after the last record that are no whole, sound frame.
+    /// The number of unread bytes after the last valid frame.
     pub const fn unread_bytes(&self) -> u64 {
         self.frames.remaining_bytes
     }
@@ -214,14 +214,14 @@ pub struct ReadRecords {
     pub header: FileHeader,
     /// The file's records, in order.
     pub records: Vec<Record>,
-    /// Bytes at the end that are no whole, sound frame: an interrupted last write, or damage.
+    /// The number of bytes after the last valid frame, from an interrupted write or damage.
     pub unread_bytes: u64,
 }
 
 /// Reads a record file up to its end or the first damaged frame.
 ///
 /// # Errors
-/// If the file cannot be read, is no record file, or is of another version.
+/// If the file cannot be read, is not a record file, or is of another version.
 pub fn read_records(path: &Path) -> Result<ReadRecords, RecordFileError> {
     let mut reader = RecordReader::open(path)?;
     let records = reader.by_ref().collect();

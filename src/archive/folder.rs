@@ -1,6 +1,5 @@
-//! Which files of a run's folder belong to the run. `run.json` says how many replicas there were
-//! and whether they were real processes. Other files in the folder, from another run or put there
-//! by hand, are not read, and files of the run that are not there are missed.
+//! Decides which files in a folder belong to the run. `run.json` gives the number of replicas and
+//! the engine. Other files are ignored, and missing files are reported.
 
 use std::path::{Path, PathBuf};
 

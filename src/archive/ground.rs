@@ -1,9 +1,9 @@
-//! On what it rests that a message was sent for a cause.
+//! The evidence for the inferred cause of a message.
 
 use serde::{Deserialize, Serialize};
 use strum::{EnumCount, IntoStaticStr, VariantArray};
 
-/// On what an inference rests.
+/// The evidence for an inference.
 #[derive(
     Clone,
     Copy,
@@ -24,25 +24,25 @@ use strum::{EnumCount, IntoStaticStr, VariantArray};
 pub enum Ground {
     /// Its sender says why.
     Stated,
-    /// The first append of a term tells who leads.
+    /// The first append of a term announces the leader.
     Opening,
-    /// It carries entries that nobody was sent before.
+    /// It carries entries that are sent for the first time.
     NewEntries,
     /// It carries entries that its receiver was sent before and has not confirmed.
     SentBefore,
-    /// It carries entries to one who has not had them, after others were silent about them.
+    /// It carries entries to another follower, after the first receivers did not reply.
     AnotherWay,
-    /// It carries entries to one who has refused an append.
+    /// It carries entries to a follower that rejected an append.
     Refused,
-    /// It carries entries to one who lacks what is committed.
+    /// It carries committed entries to a follower that lacks them.
     Behind,
-    /// It carries nothing but a commit index that its receiver had not been told.
+    /// It carries only a new commit index.
     CommitIndex,
     /// A read came to its sender, which then asked for answers.
     ReadWaits,
     /// It answers the question of a member that missed its leader.
     LifeAsked,
-    /// It carries nothing, to one who has not answered.
+    /// It is an empty append to a follower that has not replied.
     Silent,
     /// It carries nothing.
     Nothing,
@@ -60,7 +60,7 @@ impl Ground {
     /// Every ground, in the order that reports use.
     pub const ALL: [Ground; Ground::COUNT] = *Ground::VARIANTS.first_chunk().unwrap();
 
-    /// Whether nothing else could have been meant; otherwise it is what is likely.
+    /// Whether the cause is certain, and not only likely.
     pub const fn is_sure(self) -> bool {
         use Ground::{AnotherWay, LeaderAsked, Nothing, ReadWaits, Silent, Unseen};
         !matches!(self, AnotherWay | LeaderAsked | Nothing | ReadWaits | Silent | Unseen)
@@ -74,22 +74,22 @@ impl Ground {
     /// What was seen, in words.
     pub const fn words(self) -> &'static str {
         match self {
-            Ground::Stated => "its sender says why",
+            Ground::Stated => "the sender states the cause",
             Ground::Opening => "the first appends of a term",
-            Ground::NewEntries => "entries that nobody had been sent",
+            Ground::NewEntries => "entries sent for the first time",
             Ground::SentBefore => "entries that its receiver had been sent before",
-            Ground::AnotherWay => "entries to one more, after others were silent",
-            Ground::Refused => "entries to one that had refused",
-            Ground::Behind => "committed entries, to one that lacked them",
-            Ground::CommitIndex => "a commit index that was not told before",
-            Ground::ReadWaits => "nothing in it, while a get waited",
-            Ground::LifeAsked => "sent to one that missed its leader",
-            Ground::Silent => "nothing in it, to one that was silent",
-            Ground::Nothing => "nothing in it",
+            Ground::AnotherWay => "entries to another follower after a timeout",
+            Ground::Refused => "entries after a rejected append",
+            Ground::Behind => "committed entries to a lagging follower",
+            Ground::CommitIndex => "a new commit index",
+            Ground::ReadWaits => "an empty append, while a get waited",
+            Ground::LifeAsked => "a reply to a follower that timed out",
+            Ground::Silent => "an empty append to a silent follower",
+            Ground::Nothing => "an empty append",
             Ground::FirstRequests => "a candidate's first requests",
             Ground::LaterRequests => "a candidate's later requests",
             Ground::LeaderAsked => "a question to the leader alone",
-            Ground::Unseen => "an answer to nothing that was seen",
+            Ground::Unseen => "a reply to an unseen message",
         }
     }
 }

@@ -33,7 +33,7 @@ pub enum HistoryError {
 /// Reads `folder/history.jsonl`, in the order in which requests were sent.
 ///
 /// # Errors
-/// If the file cannot be read, or at the first line that is no attempt.
+/// If the file cannot be read or a line is malformed.
 pub fn read_history(folder: &Path) -> Result<Vec<ClientRequest>, HistoryError> {
     let path = folder.join("history.jsonl");
     let io = |source| HistoryError::Io { path: path.clone(), source };

@@ -1,6 +1,6 @@
 //! Records on disk: what a run leaves in its folder, and how it is read again, even if damaged.
 //!
-//! - `file`: one source's records, frame after frame; `run`: all records of a run in order of time;
+//! - `file`: one source's records, frame after frame; `run`: all records of a run in time order;
 //! - `folder`: which files of a folder belong to the run;
 //! - `history`: what the clients saw;
 //! - [`datagram`]: what another program sent; `program`, `symptom`, `ground`: what was learned from

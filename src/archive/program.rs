@@ -1,4 +1,4 @@
-//! What is kept in `run.json` of a program that is not ours, under the key `program`.
+//! The key `program` in the `run.json` of another program's run.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::ground::Ground;
 use super::symptom::Symptom;
 
-/// What was learnt of a program from its messages.
+/// The result of analysing a program's messages.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Program {
     /// The command line that repeats the run, or the import.
@@ -15,20 +15,20 @@ pub struct Program {
     /// The replicas' own names, by rank; empty if these are their IDs.
     #[serde(default)]
     pub names: Vec<String>,
-    /// How many messages rest on each ground.
+    /// The number of messages for each kind of evidence.
     pub grounds: BTreeMap<Ground, u64>,
-    /// Messages that are none of Raft's, by what the program calls them.
+    /// Messages that are not part of Raft, by what the program calls them.
     #[serde(default)]
     pub others: BTreeMap<String, u64>,
     /// Their bytes, as far as these are known.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub others_bytes: BTreeMap<String, u64>,
-    /// What is wrong with it, or costs messages, the worst first.
+    /// Its bugs and inefficiencies, worst first.
     pub symptoms: Vec<Symptom>,
-    /// What the messages' source lacks, one sentence each. No advice depends on it.
+    /// Gaps in the input, one sentence each. Findings that they could affect are left out.
     #[serde(default)]
     pub missing: Vec<String>,
-    /// What could not be told, one sentence each.
+    /// Warnings about uncertain results, one sentence each.
     #[serde(default)]
     pub doubts: Vec<String>,
 }
@@ -49,7 +49,7 @@ impl Program {
         counts
     }
 
-    /// Messages that are none of Raft's.
+    /// Messages that are not part of Raft.
     pub fn others(&self) -> u64 {
         self.others.values().sum()
     }

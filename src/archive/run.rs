@@ -1,4 +1,4 @@
-//! All record files of a run as one stream in order of time. Records are not kept, so a run of any
+//! All record files of a run as one stream in time order. Records are not kept, so a run of any
 //! length needs only the memory of the buffers.
 
 use std::cmp::Reverse;
@@ -28,7 +28,7 @@ pub struct RunRecords {
 impl RunRecords {
     /// Opens the record files of the run's folder `run`, or the one file that `run` names. In a
     /// folder with a `run.json`, only the files of the run's own replicas count. A file that is
-    /// missing, cannot be read, is no record file or is of another version is reported as a
+    /// missing, cannot be read, is not a record file or is of another version is reported as a
     /// problem.
     ///
     /// # Errors
@@ -92,7 +92,7 @@ impl RunRecords {
             self.problems.push(format!("{path}: {error}"));
         } else if reader.unread_bytes() > 0 {
             let bytes = reader.unread_bytes();
-            self.problems.push(format!("{path}: the last {bytes} bytes are no whole records"));
+            self.problems.push(format!("{path}: the last {bytes} bytes are not complete records"));
         }
     }
 }
@@ -104,8 +104,7 @@ impl Iterator for RunRecords {
         let Reverse((machine_us, place)) = *self.heads.peek()?;
         let record = self.next[place].take()?;
         let next = self.advance(place);
-        // The reader's next record takes the place of this one, which is quicker than to take one
-        // out and to put another in.
+        // Replacing the top of the heap is faster than a pop and a push.
         if let Some(mut head) = self.heads.peek_mut() {
             match next {
                 Some(next) => *head = next,
@@ -228,7 +227,7 @@ mod tests {
         assert_eq!(seen(&mut all), [(0, 1), (0, 1), (0, 2)]);
         let problems = all.problems().join("\n");
         assert!(
-            problems.contains("0001.bin: the last 22 bytes are no whole records"),
+            problems.contains("0001.bin: the last 22 bytes are not complete records"),
             "{problems}"
         );
         assert!(problems.contains("0002.bin: no record file"), "{problems}");

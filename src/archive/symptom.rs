@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use strum::{EnumString, IntoStaticStr, VariantArray};
 
-/// What can be found.
+/// The kinds of problem.
 #[derive(
     Clone,
     Copy,
@@ -22,13 +22,13 @@ use strum::{EnumString, IntoStaticStr, VariantArray};
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
 pub enum Disease {
-    /// The program ended or said nothing.
+    /// The program exited or never answered.
     Failed,
-    /// What clients have put never reaches the followers.
+    /// Keys and values never reach the followers.
     EmptyEntries,
     /// Followers delete entries that they have confirmed.
     ForgottenEntries,
-    /// A get told a value that an acknowledged put had replaced.
+    /// A get returned a value that an acknowledged put had replaced.
     OldValue,
     /// A put was answered `ok` before a majority had it.
     EarlyOk,
@@ -38,7 +38,7 @@ pub enum Disease {
     OneEntryAtATime,
     /// Puts died with the leader, which kept them until its timer fired.
     LostWaiting,
-    /// Clients are told `fail`, mostly while no replica leads.
+    /// Clients get `fail`, mostly while there is no leader.
     FailsWithoutLeader,
     /// Requests were never answered.
     Unanswered,
@@ -50,7 +50,7 @@ pub enum Disease {
     RedirectCircle,
     /// Candidates get into each other's way.
     ElectionStorm,
-    /// Nobody leads for long.
+    /// There is no leader for a long time.
     NoLeader,
     /// The whole log goes out each time.
     WholeLog,
@@ -72,9 +72,9 @@ pub enum Disease {
     FrequentHeartbeats,
     /// Some puts wait until a timer fires.
     WaitsForTimer,
-    /// Most puts do.
+    /// Most puts wait until a timer fires.
     MostWaitForTimer,
-    /// Messages that are none of Raft's.
+    /// Messages that are not part of Raft.
     OtherMessages,
 }
 
@@ -84,7 +84,7 @@ impl Disease {
         self.into()
     }
 
-    /// What it is called, for people.
+    /// Its title in reports.
     pub const fn title(self) -> &'static str {
         match self {
             Disease::Failed => "The program does not run",
@@ -95,7 +95,7 @@ impl Disease {
             Disease::LateAnswers => "Puts are answered only after the next put",
             Disease::OneEntryAtATime => "Puts queue: each append has one entry",
             Disease::LostWaiting => "Puts are lost while they wait for a timer",
-            Disease::FailsWithoutLeader => "Clients are told fail instead of being redirected",
+            Disease::FailsWithoutLeader => "Clients get fail instead of a redirect",
             Disease::Unanswered => "Requests are never answered",
             Disease::NeedlessElection => "Elections start although the leader is alive",
             Disease::AnsweredTwice => "Requests are answered twice",
@@ -117,8 +117,8 @@ impl Disease {
         }
     }
 
-    /// What comes first: programs that do not run, wrong answers, clients without an answer, then
-    /// messages, then latency.
+    /// The priority: programs that do not run, wrong answers, missing answers, then messages, then
+    /// latency.
     pub const fn rank(self) -> u8 {
         match self {
             Disease::Failed => 0,
@@ -146,7 +146,7 @@ impl Disease {
         self.rank() <= 4
     }
 
-    /// Whether it is told for the messages that it costs.
+    /// Whether the problem is wasted messages.
     pub const fn is_waste(self) -> bool {
         self.rank() == 6
     }

@@ -26,9 +26,9 @@ use super::run_data::{OwnFloor, RunData};
 use super::run_info::RunInfo;
 use super::space_time::space_time;
 
-/// Most messages that are kept one by one, for the space-time diagram.
+/// The maximum number of messages that are kept one by one, for the space-time diagram.
 const MOST_MESSAGES_KEPT: usize = 40_000;
-/// Most elections and faults that are kept for the report.
+/// The maximum number of elections and faults that are kept for the report.
 const MOST_EVENTS: usize = 1_000;
 
 /// The fold over a run's records, which ends in a report.
@@ -80,14 +80,13 @@ impl Analysis {
         }
     }
 
-    /// The replicas are a program that is not ours, of which this was learnt.
+    /// Marks the run as that of another program.
     pub fn of_program(self, program: Program) -> Analysis {
         Analysis { program: Some(program), ..self }
     }
 
-    /// The records are over, and only now it is known how the run was done and what was learnt of
-    /// the program. `None`: a dead leader is to be noticed sooner than the analysis began with, so
-    /// it has not kept all idle times.
+    /// Replaces the provisional run description after the last record. Returns `None` if the final
+    /// detection time is shorter than the provisional one, because idle times are missing then.
     pub fn settle(self, info: RunInfo, program: Program) -> Option<Analysis> {
         let is_known = premise::detection(&info.tuning) >= premise::detection(&self.info.tuning);
         is_known.then_some(Analysis { info, program: Some(program), ..self })
@@ -140,10 +139,10 @@ impl Analysis {
             }
             Fact::State(Event::SteppedDown { term, reason }) => {
                 let why = reason.name();
-                let text = format!("{source} leads term {term} no more ({why})");
+                let text = format!("{source} stepped down in term {term} ({why})");
                 self.add_event(at, "stepped_down", Some(source), text);
             }
-            // All replicas are retuned at once; that is told once.
+            // All replicas are retuned at once, so report one event.
             Fact::Retuned { .. } => {
                 let told = self.events.iter().rev().take_while(|event| event.at_us == at.0);
                 if told.filter(|event| event.kind == "retuned").count() == 0 {
@@ -155,10 +154,10 @@ impl Analysis {
                 self.add_event(at, "killed", Some(member), text);
             }
             Fact::Began { life, .. } if life > 1 => {
-                self.add_event(at, "began", Some(source), format!("{source} came back"));
+                self.add_event(at, "began", Some(source), format!("{source} restarted"));
             }
             Fact::Killed { member, by_itself: true } => {
-                let text = format!("{member} ended by itself");
+                let text = format!("{member} exited");
                 self.add_event(at, "ended", Some(member), text);
             }
             Fact::Partitioned { majority: MemberSet::EMPTY } => {
@@ -173,7 +172,7 @@ impl Analysis {
         }
     }
 
-    /// Takes in all `records` of a run. They may come in the order in which they were recorded.
+    /// Processes all `records` of a run. They may come in the order in which they were recorded.
     pub fn take_in(&mut self, mut records: Vec<Record>) {
         records.sort_by_key(|record| (record.at, record.source));
         records.into_iter().for_each(|record| self.record(&record));
@@ -280,7 +279,7 @@ impl Sink for Analysis {
     }
 }
 
-/// What the report takes over unchanged.
+/// Results that go into the report unchanged.
 struct Parts {
     durations: [Micros; 5],
     leaderless: Micros,
@@ -289,7 +288,7 @@ struct Parts {
     decisions: (Vec<DecisionRow>, u64),
     answers: Vec<(u64, u8, bool)>,
     problems: Vec<String>,
-    /// The messages of another program that are none of Raft's.
+    /// The number of non-Raft messages of another program.
     others: Option<u64>,
 }
 
@@ -300,7 +299,7 @@ impl RunData {
         let all = self.ledger.sum(|_| true);
         let books = self.books(all.count + parts.others.unwrap_or_default());
         let figures = figures::figures(&self);
-        // Those about another program come from its messages.
+        // The findings about another program are made when it is imported.
         let is_ours = parts.others.is_none();
         let mut findings = if is_ours { findings::findings(&self) } else { Vec::new() };
         let overall = self.latency.first().map(|row| row.total);
@@ -382,7 +381,7 @@ impl RunData {
         let mut faults = self.ledger.faults.clone();
         if sent != counted + unread + lost {
             faults.push(format!(
-                "sent {sent} is not counted {counted} + unread {unread} + lost {lost}"
+                "sent {sent} does not equal counted {counted} + unread {unread} + lost {lost}"
             ));
         }
         Books { sent, counted, unread, lost, faults }

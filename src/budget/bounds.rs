@@ -1,5 +1,5 @@
-//! The least that messages must cost, and what other protocols would have spent: pure arithmetic.
-//! Each bound has its proof (design §3 and §6, simulator interface §5).
+//! Lower bounds on messages, and the costs of other protocols. This is pure arithmetic, and each
+//! bound has its proof (design §3 and §6, simulator interface §5).
 
 use std::collections::BTreeMap;
 
@@ -118,7 +118,7 @@ pub struct Demand<'a> {
     pub leaderships: &'a [LedSpan],
     /// T: the time within which a failure must be noticed.
     pub detection: Micros,
-    /// When the leader took in each put that it committed, in order of time.
+    /// When the leader appended each put that it committed, in time order.
     pub arrivals: &'a [Micros],
     /// D: how long an arrival may wait before it is first sent.
     pub wait: Micros,
@@ -175,7 +175,7 @@ impl Window {
 pub fn fewest_messages(demand: &Demand) -> u64 {
     let others_needed = others_needed(demand.replicas);
     let mut missing = fewest_batches(demand.arrivals, demand.wait, demand.most_entries);
-    // What one more batch in a window would cost, and how often that is offered.
+    // For each cost of one more batch in a window, how many batches can be added at that cost.
     let mut cheap_steps: BTreeMap<u64, u64> = BTreeMap::new();
     let mut messages = 0;
     for led_span in demand.leaderships {

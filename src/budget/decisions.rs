@@ -6,7 +6,7 @@ use laconic_replica::record::{Decision, Fact, Reason, Record};
 use super::report::DecisionRow;
 use super::words::{percent, time};
 
-/// Most decisions that are kept for the report.
+/// The maximum number of decisions that are kept for the report.
 const MOST_DECISIONS: usize = 1_000;
 
 /// The fold over the decisions of a run.
@@ -14,7 +14,7 @@ const MOST_DECISIONS: usize = 1_000;
 pub struct Decisions {
     rows: Vec<DecisionRow>,
     left_out: u64,
-    /// Who has led so far.
+    /// The replicas that have led so far.
     led: MemberSet,
 }
 
@@ -24,7 +24,7 @@ impl Decisions {
         Decisions { rows: Vec::new(), left_out: 0, led: MemberSet::EMPTY }
     }
 
-    /// Takes in a record of a replica.
+    /// Processes a record of a replica.
     pub fn record(&mut self, record: &Record) {
         match record.fact {
             Fact::State(Event::BecameLeader { .. }) => self.led.insert(record.source),
@@ -57,10 +57,10 @@ impl Decisions {
 /// A reason and its number in words.
 fn because(reason: Reason, measured: u64) -> String {
     match reason {
-        Reason::Always => "better whatever the load".to_owned(),
-        Reason::Arrivals => format!("arrivals, at {} a message", time(measured as f64)),
+        Reason::Always => "better at any load".to_owned(),
+        Reason::Arrivals => format!("arrivals, at {} per message", time(measured as f64)),
         Reason::Loss => format!("{} lost", percent(measured as f64 / 1e6)),
-        Reason::Spending => format!("{measured} messages per 100 commits, or idle a minute"),
+        Reason::Spending => format!("{measured} messages per 100 commits, or per idle minute"),
         Reason::RoundTrip => format!("a round trip of {}", time(measured as f64)),
     }
 }

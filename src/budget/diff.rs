@@ -12,8 +12,7 @@ use super::words::spaced;
 pub struct Difference {
     /// Version of the schema, which is the report's.
     pub schema: u32,
-    /// From when on the second run differs, in microseconds, where it is the first one with other
-    /// knobs from there; otherwise absent.
+    /// For a what-if run, the time at which the knobs changed, in microseconds. Otherwise absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub forked_at_us: Option<u64>,
     /// The changes in sentences, largest first.
@@ -37,10 +36,10 @@ pub struct DifferenceRow {
 }
 
 impl DifferenceRow {
-    /// The change in whole hundredths: timers are late by some microseconds, which tells nothing.
+    /// The change, rounded to hundredths to hide timer jitter.
     fn change(&self) -> f64 {
         let change = self.after.unwrap_or_default() - self.before.unwrap_or_default();
-        // A zero with a sign would be printed with it.
+        // Adding zero turns -0 into 0.
         (change * 100.0).round() / 100.0 + 0.0
     }
 
@@ -115,12 +114,12 @@ fn words(
     let (one, other) = (&before.run, &after.run);
     if (&one.scenario, one.seed) != (&other.scenario, other.seed) {
         words.push(format!(
-            "They are runs of different kinds: {} seed {} and {} seed {}.",
+            "The runs differ in scenario or seed: {} seed {} and {} seed {}.",
             one.scenario, one.seed, other.scenario, other.seed
         ));
     }
     if one.puts != other.puts {
-        words.push(format!("Puts: {} and {}; compare the figures a put.", one.puts, other.puts));
+        words.push(format!("Puts: {} and {}; compare the figures per put.", one.puts, other.puts));
     }
     words
 }

@@ -28,7 +28,7 @@ pub struct DiskSync {
 }
 
 impl Disks {
-    /// Takes in what a replica has recorded that `leads` or does not.
+    /// Processes a replica's record. `leads` says whether the replica is a leader.
     pub fn record(&mut self, record: &Record, leads: bool) {
         if let Fact::Stored { entries, bytes, took } = record.fact {
             self.syncs += 1;
@@ -42,7 +42,7 @@ impl Disks {
         }
     }
 
-    /// Takes in what the clients saw.
+    /// Sums the sizes of the acknowledged puts.
     pub fn on_requests(&mut self, requests: &[ClientRequest]) {
         let length =
             |one: &ClientRequest| one.key.len() + one.value.as_ref().map_or(0, |v| v.len());
@@ -50,7 +50,7 @@ impl Disks {
             requests.iter().filter(|one| one.is_stored()).map(|one| length(one) as u64).sum();
     }
 
-    /// How many syncs each replica has done, and how long half of them took at least.
+    /// For each replica, the number of syncs and their median duration.
     pub fn typical(&self) -> Vec<(Member, usize, Micros)> {
         let typical = |(syncs, rank): (&Vec<DiskSync>, u8)| {
             let mut times: Vec<Micros> =
@@ -74,8 +74,8 @@ impl Disks {
         Micros(within.map(|sync| sync.to.min(to).since(sync.from.max(from)).0).sum())
     }
 
-    /// When all was stored that `member` had taken in at `at`; `None`: nothing was, later on. What
-    /// it said then had left by that time (rule R34).
+    /// The end of the first sync of `member` after `at`, if there is one. Messages that it produced
+    /// at `at` have left by then (rule R34).
     pub fn stored_at(&self, member: Member, at: Micros) -> Option<Micros> {
         self.after(member, at).first().map(|sync| sync.to)
     }

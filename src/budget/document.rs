@@ -24,7 +24,7 @@ pub fn document(report: &BudgetReport) -> Vec<Block> {
     parts(report, false).into_iter().flat_map(|(_, _, blocks)| blocks).collect()
 }
 
-/// The parts of the report that have something to say; with all decisions if it is `whole`.
+/// The non-empty parts of the report. `whole` includes all of the controller's decisions.
 pub(super) fn parts(report: &BudgetReport, whole: bool) -> Vec<Part> {
     let parts: [Part; 17] = [
         ("partial", &[], partial(report)),
@@ -185,7 +185,7 @@ fn headline(report: &BudgetReport) -> Vec<Block> {
     blocks
 }
 
-/// What ran and how, whether it passed, what it cost, and what to do next.
+/// The opening: the setup, the verdict, the cost, and the next step.
 pub(super) fn opening(report: &BudgetReport) -> Vec<Block> {
     let run = &report.run;
     let lost = match run.drops {
@@ -223,7 +223,7 @@ pub(super) fn opening(report: &BudgetReport) -> Vec<Block> {
     blocks
 }
 
-/// What the run did and took: each number, and what it counts.
+/// The run's totals, each with its label.
 pub(super) fn spent(run: &RunSummary) -> [(String, &'static str); 8] {
     let of = |value, one, many| (count(value), if value == 1 { one } else { many });
     [
@@ -234,20 +234,20 @@ pub(super) fn spent(run: &RunSummary) -> [(String, &'static str); 8] {
         of(run.batches, "batch", "batches"),
         of(run.elections, "election won", "elections won"),
         (time(run.leaderless_us as f64), "without a leader"),
-        (time(run.duration_us as f64), "in all"),
+        (time(run.duration_us as f64), "in total"),
     ]
 }
 
 fn books(report: &BudgetReport) -> Vec<Block> {
     let Books { sent, counted, unread, lost, faults } = &report.books;
     let [sent, counted, unread, lost] = [sent, counted, unread, lost].map(|number| count(*number));
-    let verdict = if faults.is_empty() { "They balance." } else { "They do not balance:" };
+    let verdict = if faults.is_empty() { "The counts match." } else { "The counts do not match:" };
     let mut blocks = vec![
-        heading("The books"),
+        heading("Message accounting"),
         Block::Paragraph(format!(
-            "What the replicas say they sent, against what the simulator counted by itself: {sent} \
-             sent = {counted} counted + {unread} unread in its sockets + {lost} lost by the \
-             kernel. {verdict}"
+            "The replicas' records are checked against the simulator's own count: {sent} sent = \
+             {counted} counted + {unread} unread in its sockets + {lost} lost by the kernel. \
+             {verdict}"
         )),
     ];
     if !faults.is_empty() {
@@ -281,18 +281,15 @@ pub(super) fn floor_means(figure: &Figure) -> String {
     let excess = figure.excess.iter();
     let excess: Vec<String> =
         excess.map(|share| format!("{} {:+.2}", spaced(share.cause), share.value)).collect();
-    let beyond = if excess.is_empty() {
-        String::new()
-    } else {
-        format!(" Beyond it: {}.", excess.join(", "))
-    };
+    let beyond =
+        if excess.is_empty() { String::new() } else { format!(" Excess: {}.", excess.join(", ")) };
     format!("Floor: {}.{beyond}", figure.floor_means)
 }
 
 fn from_the_floor(report: &BudgetReport) -> Vec<Block> {
     let premise = |each: &Reference| format!("{}: {}", capital(&each.title), each.premise);
     vec![
-        heading("From the floor to the textbook"),
+        heading("From the theoretical minimum (floor) to textbook Raft"),
         references(report),
         Block::List(report.references.iter().map(premise).collect()),
     ]
@@ -316,7 +313,7 @@ fn references(report: &BudgetReport) -> Block {
     rows.push(vec!["this run".to_owned(), count(run.messages), or_dash(per_put), two(1.0)]);
     bars.push(all);
     Block::Table(Table {
-        head: vec!["the same puts", "messages", "per put", "run over it"],
+        head: vec!["the same puts", "messages", "per put", "run / this"],
         rows,
         left: 1,
         bars: Some(bars),
@@ -331,7 +328,7 @@ fn limits(report: &BudgetReport) -> Vec<Block> {
         let verdict = match (limit.exceeded, limit.spent) {
             (true, _) => "EXCEEDED",
             (false, Some(_)) => "kept",
-            (false, None) => "too little to say",
+            (false, None) => "too little data",
         };
         vec![
             limit_in_words(limit.name),
@@ -353,9 +350,9 @@ pub fn changes(changes: &[Change]) -> String {
     changes.iter().map(one).collect::<Vec<_>>().join(", ")
 }
 
-/// What is said above the findings that have nothing to save.
+/// Headings for the findings without a saving.
 pub(super) const WITHOUT_SAVING: [(FindingVerdict, &str); 2] = [
-    (FindingVerdict::Nothing, "Nothing to save"),
+    (FindingVerdict::Nothing, "Checked, with nothing to save"),
     (FindingVerdict::TooLittle, "Too little data to say"),
 ];
 
@@ -367,7 +364,7 @@ pub(super) fn findings_with(
     report.findings.iter().filter(move |finding| finding.verdict == verdict)
 }
 
-/// What was found, the numbers behind it, and what to turn.
+/// A finding's summary, its numbers, and the suggested change.
 pub(super) fn sentences(report: &BudgetReport, finding: &Finding) -> Vec<String> {
     let numbers = finding.numbers.iter();
     let numbers: Vec<String> =
@@ -383,7 +380,7 @@ pub(super) fn sentences(report: &BudgetReport, finding: &Finding) -> Vec<String>
     } else {
         let share = percent(saving / report.run.messages.max(1) as f64);
         let saving = number(saving, 0);
-        format!("Turn {}: saves about {saving} messages ({share}).", changes(&finding.changes))
+        format!("Change {}: saves about {saving} messages ({share}).", changes(&finding.changes))
     };
     let numbers = (!numbers.is_empty()).then(|| format!("{}.", capital(&numbers.join("; "))));
     [Some(finding.summary.clone()), numbers, Some(turn)].into_iter().flatten().collect()
@@ -414,8 +411,8 @@ fn verification(report: &BudgetReport) -> Vec<Block> {
     let mut blocks = vec![
         heading("Verified by rerun"),
         Block::Paragraph(format!(
-            "{} runs in virtual time, seeds {first} on; as they were: {} messages, median latency \
-             {}, {passed} passed. Saved, over seeds:",
+            "{} runs in virtual time, starting at seed {first}. Unchanged: {} messages, median \
+             latency {}, {passed} passed. Messages saved per run:",
             seeds.len(),
             spread(messages, |messages| number(messages, 0)),
             spread(p50_latency_us, time)
@@ -432,7 +429,7 @@ fn verification(report: &BudgetReport) -> Vec<Block> {
             row.passed.to_string(),
         ]
     });
-    let head = ["finding", "expected", "seen", "least..most", "ratio", "p50, µs", "passed"];
+    let head = ["finding", "expected", "seen", "min..max", "ratio", "p50, µs", "passed"];
     blocks.push(table(&head, 1, cells.collect()));
     blocks.push(Block::Paragraph(recommendation(verification, recommended.as_ref())));
     blocks.extend(rows.iter().filter(|row| !row.failed_checks.is_empty()).map(failures));

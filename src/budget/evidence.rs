@@ -1,5 +1,5 @@
-//! What the findings need beyond the ledger: which heartbeats were needless, which resends came too
-//! early, which answers said nothing new. A fold over the same records, by link.
+//! Data for the findings that the ledger does not have: needless heartbeats, early resends and
+//! redundant replies. It is a fold over the same records, by link.
 
 use std::rc::Rc;
 
@@ -13,9 +13,9 @@ use super::leaderships::Leaderships;
 use super::message::{Hop, last_index};
 use super::phases::{Phase, Phases};
 
-/// A resend counts as needed or early after this time: whatever was on its way has come by then.
+/// A resend is classified as needed or early after this time. All replies have arrived by then.
 const SETTLED_AFTER: Micros = Micros::from_seconds(5);
-/// Most samples of delays that are kept.
+/// The maximum number of samples of delays that are kept.
 const MOST_SAMPLES: usize = 1 << 17;
 
 /// A resend of which it is not known yet whether it was needed.
@@ -32,7 +32,7 @@ struct Resend {
     early: bool,
 }
 
-/// How many heartbeats a run's appends leave to be sent: for the run, and with one knob changed.
+/// How many heartbeats are needed in addition to the appends: as run, and with one knob changed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NeededHeartbeats {
     /// With the run's knobs.
@@ -91,13 +91,13 @@ pub struct Evidence {
     answered: Vec<Vec<Micros>>,
     /// Catch-up messages for a lag that the rotation would have made up for, and their answers.
     pub needless_catch_ups: u64,
-    /// Heartbeats that the appends of the run, and of its alternatives, leave to be sent.
+    /// The heartbeats needed by the run and by its alternatives.
     pub needed_heartbeats: NeededHeartbeats,
     /// Heartbeats sent.
     pub heartbeats: u64,
     /// Answers to heartbeats.
     pub heartbeat_answers: u64,
-    /// Answers to heartbeats that told the leader nothing it needed.
+    /// Heartbeat replies that the leader did not need.
     pub surplus_answers: u64,
     /// Resends that were not needed: the first copy had arrived, and its answer came later.
     pub early_resends: u64,
@@ -105,8 +105,7 @@ pub struct Evidence {
     pub early_resend_messages: u64,
     /// Resends that were needed: the message or its answer was lost.
     pub needed_resends: u64,
-    /// Of 1,000 round trips, from a message's sending to its acknowledgement's arrival, 999 take no
-    /// longer, in microseconds.
+    /// The 99.9th percentile of the round-trip time, in microseconds.
     pub long_round_trip_us: u64,
     /// The median time from a message's sending to its arrival, in microseconds.
     pub one_way_us: u64,
@@ -118,7 +117,7 @@ pub struct Evidence {
     pub candidacies: u64,
     /// Elections won.
     pub elections: u64,
-    /// Leaders deposed by a higher term while nobody else led.
+    /// Leaders deposed by a higher term while there was no other leader.
     pub disrupted: u64,
     /// Entries sent again to a receiver that had been sent them before, in the same term.
     pub entries_sent_again: u64,
@@ -139,7 +138,7 @@ impl Evidence {
         }
     }
 
-    /// Takes in a record of a replica.
+    /// Processes a record of a replica.
     pub fn record(&mut self, record: &Record, phases: &Phases) {
         match record.fact {
             Fact::Sent { to, number, kind: Kind::Append, why, term, first, entries, .. } => {
@@ -232,7 +231,7 @@ impl Evidence {
         }
     }
 
-    /// Notes how long a message was on its way.
+    /// Samples a message's one-way delay.
     pub fn note_way(&mut self, hop: &Hop) {
         if self.one_ways_us.len() < MOST_SAMPLES {
             self.one_ways_us.push(hop.received_at.since(hop.sending.at).0);
@@ -277,8 +276,7 @@ impl Evidence {
         }
     }
 
-    /// Whether a quorum had answered `leader` so lately that with answers asked for in turn nobody
-    /// would have been asked at `at`.
+    /// Whether a quorum answered `leader` so recently that a heartbeat at `at` needed no reply.
     fn is_fresh(&self, leader: Member, at: Micros) -> bool {
         let mut newest = self.answered[leader.rank()].clone();
         newest.sort_unstable_by(|one, other| other.cmp(one));

@@ -21,7 +21,7 @@ use super::words::time;
 /// The lingers on the curve, in microseconds.
 pub const LINGERS_US: [u64; 9] = [0, 1_000, 2_000, 5_000, 10_000, 20_000, 50_000, 100_000, 200_000];
 
-/// The three published figures of messages, and where replicas have disks two of these.
+/// The three message figures, and two storage figures if the replicas have disks.
 pub fn figures(run: &RunData) -> Vec<Figure> {
     let mut figures = vec![a_commit(run), a_read(run), idle(run)];
     let (floor, copies) = (&run.floor, run.info.others_needed() + 1);
@@ -35,7 +35,7 @@ fn figure(name: &'static str, title: &'static str, floor_means: String) -> Figur
 }
 
 impl Figure {
-    /// With a value, the floor by the knobs' own premise, and that with f watchers.
+    /// Sets the value, the floor for the run's knobs, and the floor with f watchers.
     fn with(
         mut self,
         value: f64,
@@ -58,8 +58,8 @@ impl Figure {
 fn a_commit(run: &RunData) -> Figure {
     let OwnFloor { wait, batches, messages: floor, watched_messages } = run.floor;
     let means = format!(
-        "the fewest batches of the same puts, none held longer than {} at the leader or on its \
-         way, at {} messages each, and {}",
+        "the fewest batches that delay no put by more than {} in total, at {} messages each, \
+         assuming that {}",
         time(wait.0 as f64),
         run.least_a_batch(),
         noticed(&run.info)
@@ -115,17 +115,16 @@ fn idle(run: &RunData) -> Figure {
     figure.with(value, floor, watched, shares)
 }
 
-/// What a commit costs the replicas' disks, if they have any. A put survives the loss of any f
-/// machines only if f + 1 have synced it. A sync serves all puts that wait for it: so of puts that
-/// may be held for a time the fewest batches need f + 1 syncs each, by the same proof as for
-/// messages ([`bounds`]). `puts` were answered, and need `batches` if each may wait so long;
-/// `copies` are f + 1.
+/// The disk cost of a commit, if the replicas have disks. A put survives the loss of any f machines
+/// only if `copies` = f + 1 replicas have synced it. One sync serves a whole batch, so the floor is
+/// f + 1 syncs for each of the fewest `batches` that delay no put by more than `wait`. The proof is
+/// the same as for messages ([`bounds`]).
 fn stored(disks: &Disks, puts: u64, batches: u64, wait: Micros, copies: u64) -> Vec<Figure> {
     if disks.syncs == 0 || puts == 0 {
         return Vec::new();
     }
     let least_syncs = format!(
-        "each put on {copies} disks, the fewest syncs if none is held longer than {}",
+        "each put on {copies} disks, with the fewest syncs that delay no put by more than {}",
         time(wait.0 as f64)
     );
     let least_bytes = format!("key and value of each put on {copies} disks, and nothing else");
@@ -141,7 +140,7 @@ fn stored(disks: &Disks, puts: u64, batches: u64, wait: Micros, copies: u64) -> 
     ]
 }
 
-/// Who notices a dead leader of the run, and how soon.
+/// The run's assumption about failure detection, in words.
 fn noticed(info: &RunInfo) -> String {
     Hearing::of(&info.tuning).noticed(premise::detection(&info.tuning))
 }
@@ -163,7 +162,7 @@ pub fn references(run: &RunData) -> Vec<Reference> {
 /// A reference's name, its title, its messages and its premise.
 type Labelled = (&'static str, String, f64, String);
 
-/// What no plan undercuts, each with what it assumes (design §6).
+/// The lower bounds, each with its assumptions (design §6).
 fn floors(run: &RunData) -> Vec<Labelled> {
     let info = &run.info;
     let others_needed = info.others_needed();
@@ -175,11 +174,10 @@ fn floors(run: &RunData) -> Vec<Labelled> {
     let mut floors = vec![
         (
             "floor_wait",
-            format!("least, if no put waits over {wait}"),
+            format!("floor, if no put waits over {wait}"),
             floor as f64,
             format!(
-                "No put is held longer than {wait} anywhere, at the leader or on its way, transit \
-                 taken as nothing, and {}.",
+                "No put is delayed by more than {wait} in total, transit takes no time, and {}.",
                 noticed(info)
             ),
         ),
@@ -187,8 +185,8 @@ fn floors(run: &RunData) -> Vec<Labelled> {
             "floor_delay",
             "batches as sent, at their own delay".to_owned(),
             at_own_delay.sum::<u64>() as f64,
-            "The batches are those of the run, each committed within as many one-way delays as it \
-             was; resends and heartbeats are left out."
+            "The run's own batches, each committed within the same number of one-way delays; \
+             resends and heartbeats are left out."
                 .to_owned(),
         ),
     ];
@@ -196,10 +194,10 @@ fn floors(run: &RunData) -> Vec<Labelled> {
         let noticed = Hearing::Watchers.noticed(premise::detection(&info.tuning));
         let watched = (
             "floor_watchers",
-            "the least with f watchers".to_owned(),
+            "floor with f watchers".to_owned(),
             watched_messages as f64,
             format!(
-                "As the least, but {noticed}. One of them lives after f − 1 more failures, so an \
+                "Like the floor, but {noticed}. One of them survives f − 1 more failures, so an \
                  election still begins."
             ),
         );
@@ -209,7 +207,7 @@ fn floors(run: &RunData) -> Vec<Labelled> {
         let percent = info.drops * 100.0;
         floors.push((
             "floor_loss",
-            format!("least, with {percent:.0} % of messages lost"),
+            format!("floor, with {percent:.0} % of messages lost"),
             bounds::with_loss(floor as f64, info.drops),
             "On average, if each message is lost independently and no sender can foresee it."
                 .to_owned(),
@@ -218,7 +216,7 @@ fn floors(run: &RunData) -> Vec<Labelled> {
     floors
 }
 
-/// What others would have spent, and what the simulator demands.
+/// The costs of other protocols, and the simulator's required minimum.
 fn rivals(run: &RunData) -> [Labelled; 3] {
     let info = &run.info;
     let (replicas, others_needed) = (info.replicas as u64, info.others_needed());
@@ -231,7 +229,7 @@ fn rivals(run: &RunData) -> [Labelled; 3] {
             "floor_simulator",
             "the simulator's own floor".to_owned(),
             info.simulator_floor(),
-            "A run that says less is too quiet for the course's simulator, and fails.".to_owned(),
+            "The course's simulator fails a run that sends fewer messages.".to_owned(),
         ),
         (
             "thrifty_star",
@@ -244,8 +242,8 @@ fn rivals(run: &RunData) -> [Labelled; 3] {
             "textbook",
             "textbook Raft".to_owned(),
             textbook as f64,
-            "Each command to every other, a heartbeat to every other each 150 ms, and an answer \
-             to each."
+            "The leader sends each command to every follower, and a heartbeat every 150 ms. Each \
+             message gets a reply."
                 .to_owned(),
         ),
     ]

@@ -1,6 +1,5 @@
-//! What could be saved, and by which knob. A function looks for each finding. It says which numbers
-//! that depends on, which knob to turn to which value, and how many messages that is expected to
-//! save. `laconic budget --verify` compares the expectation with reruns.
+//! Findings: possible savings and the knobs that achieve them. Each check reports its numbers, a
+//! suggested change and the expected saving. `laconic budget --verify` compares that with reruns.
 
 mod batching;
 mod check;
@@ -21,31 +20,39 @@ use rounds::{
     commit_messages, confirm_rounds, frequent_heartbeats, needless_heartbeats, surplus_answers,
 };
 
-/// Every check: the finding's name in reports, its name for people, and what looks for it.
+/// Every check: its name in JSON, its title, and its function.
 const CHECKS: [(&str, &str, Check); 16] = [
-    ("needless_heartbeats", "Heartbeats to those who just got entries", needless_heartbeats),
-    ("frequent_heartbeats", "Heartbeats more often than the timeouts ask for", frequent_heartbeats),
-    ("surplus_answers", "Acknowledgements that moved nothing", surplus_answers),
-    ("confirm_rounds", "Rounds for reads that a lease would save", confirm_rounds),
-    ("commit_messages", "Messages for a commit index alone", commit_messages),
-    ("wide_fan_out", "Batches sent to more than a quorum", wide_fan_out),
-    ("chain_instead", "A chain would say less, later", chain_instead),
-    ("small_batches", "Batches cut short by their limit", small_batches),
-    ("short_linger", "Batches that a linger would have merged", short_linger),
-    ("catch_up", "Catch-up that the rotation would have carried", catch_up),
-    ("early_resends", "Resends of what had arrived", early_resends),
-    ("needed_resends", "Resends of what was lost", needed_resends),
-    ("dead_letters", "Messages to the dead and the cut off", dead_letters),
+    (
+        "needless_heartbeats",
+        "Heartbeats go to followers that just received entries",
+        needless_heartbeats,
+    ),
+    (
+        "frequent_heartbeats",
+        "Heartbeats are more frequent than the timeouts require",
+        frequent_heartbeats,
+    ),
+    ("surplus_answers", "More followers answer heartbeats than a quorum needs", surplus_answers),
+    ("confirm_rounds", "A lease would save the messages for reads", confirm_rounds),
+    ("commit_messages", "Some messages carry only a commit index", commit_messages),
+    ("wide_fan_out", "Batches go to more followers than a quorum needs", wide_fan_out),
+    ("chain_instead", "A chain would save messages but add latency", chain_instead),
+    ("small_batches", "The batch size limit splits batches", small_batches),
+    ("short_linger", "Waiting longer would merge batches", short_linger),
+    ("catch_up", "Catch-up messages are sent too early", catch_up),
+    ("early_resends", "Messages are resent too early", early_resends),
+    ("needed_resends", "Lost messages are resent", needed_resends),
+    ("dead_letters", "Messages go to dead or unreachable replicas", dead_letters),
     ("rejections", "Rejected appends and probes", rejections),
-    ("split_votes", "Campaigns that nobody won", split_votes),
-    ("disrupted_leaders", "Leaders deposed by a mere candidate", disrupted_leaders),
+    ("split_votes", "Elections end without a winner", split_votes),
+    ("disrupted_leaders", "Candidates disrupt a working leader", disrupted_leaders),
 ];
 
 /// Checks of runs whose replicas have disks.
 const DISK_CHECKS: [(&str, &str, Check); 3] = [
-    ("slow_disk", "A disk slower than the others", slow_disk),
-    ("shared_syncs", "Batches that a sync could have shared", shared_syncs),
-    ("waits_for_disks", "Syncs that puts waited for", waits_for_disks),
+    ("slow_disk", "One disk is slower than the others", slow_disk),
+    ("shared_syncs", "Larger batches would save syncs", shared_syncs),
+    ("waits_for_disks", "Puts wait for disk syncs", waits_for_disks),
 ];
 
 /// All findings except the budget's: the largest saving first, then what happened, then the rest in
@@ -76,7 +83,7 @@ pub fn exceeded(limits: &[LimitRow]) -> Finding {
     });
     let (verdict, summary) = match (over.is_empty(), limits.is_empty()) {
         (false, _) => (FindingVerdict::Found, words.collect::<Vec<String>>().join(" ")),
-        (true, false) => (FindingVerdict::Nothing, "All limits are kept.".to_owned()),
+        (true, false) => (FindingVerdict::Nothing, "No limit is exceeded.".to_owned()),
         (true, true) => (FindingVerdict::Nothing, "No limits are stated.".to_owned()),
     };
     let number = |limit: &&LimitRow| {

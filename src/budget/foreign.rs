@@ -1,5 +1,4 @@
-//! What differs in the report of a program that is not ours: its findings speak to the person who
-//! wrote it, and no knob of ours is named.
+//! Adapts a report to another program. The findings address its author and name none of our knobs.
 
 use laconic_archive::Program;
 use laconic_archive::Symptom;
@@ -14,7 +13,7 @@ pub fn report(mut report: BudgetReport, program: Program) -> BudgetReport {
     let symptoms = program.symptoms.iter().map(finding);
     report.findings.splice(0..0, symptoms);
     if report.run.engine == "imported" {
-        // No simulator of the course's demands anything of it.
+        // The course's minimum does not apply to an imported run.
         report.references.retain(|reference| reference.name != "floor_simulator");
     }
     // A floor assumes timers, which are only estimated here. If it is above what was spent, the
@@ -26,7 +25,7 @@ pub fn report(mut report: BudgetReport, program: Program) -> BudgetReport {
     }
     let spent = report.run.messages as f64;
     report.references.retain(|reference| {
-        // The simulator's is a demand, which a quiet program can miss.
+        // The simulator's floor is a requirement, not a bound, so a program can be below it.
         let is_floor = reference.name.starts_with("floor") && reference.name != "floor_simulator";
         !is_floor || reference.messages <= spent
     });
@@ -67,10 +66,10 @@ fn finding(symptom: &Symptom) -> Finding {
     }
 }
 
-/// Most silences that are told one by one.
+/// The maximum number of leader silences that are listed.
 const MOST_SILENCES: usize = 3;
 
-/// When leaders fell silent, and how long nobody led.
+/// When leaders fell silent, and how long there was no leader.
 pub(super) fn silences(report: &BudgetReport) -> Vec<Block> {
     let names = report.program.iter().flat_map(|program| &program.names).collect::<Vec<_>>();
     let name = |event: &EventRow| {
@@ -87,9 +86,9 @@ pub(super) fn silences(report: &BudgetReport) -> Vec<Block> {
         match report.events.iter().find(is_next) {
             Some(next) => {
                 let gap = time((next.at_us - event.at_us) as f64);
-                format!("{begin} Nobody led for {gap}, until {} did.", name(next))
+                format!("{begin} There was no leader for {gap}, until {} took over.", name(next))
             }
-            None => format!("{begin} Nobody led after that."),
+            None => format!("{begin} There was no leader after that."),
         }
     };
     let mut told: Vec<String> = silent().take(MOST_SILENCES).map(tell).collect();
@@ -104,7 +103,7 @@ pub(super) fn silences(report: &BudgetReport) -> Vec<Block> {
 pub(super) fn advice(program: &Program) -> String {
     match program.symptoms.len() {
         0 if !program.missing.is_empty() => "too much is missing for advice".to_owned(),
-        0 => "nothing was found that others do better".to_owned(),
+        0 => "no problems were found".to_owned(),
         _ => "the first finding says what to fix first".to_owned(),
     }
 }
@@ -133,8 +132,9 @@ pub(super) fn model(report: &BudgetReport) -> Vec<Block> {
     vec![
         heading("The same requests in the model"),
         Block::Paragraph(format!(
-            "Replicas of ours do here what etcd does: a star, heartbeats whatever else is sent, \
-             each commit told at once, reads by a round. Messages are {} under way.",
+            "In the model, Laconic's replicas behave like etcd: appends go to all followers, \
+             heartbeats are unconditional, each commit is announced at once, and reads need a \
+             round of messages. The one-way delay is {}.",
             time(*one_way_us as f64)
         )),
         table(
@@ -145,7 +145,7 @@ pub(super) fn model(report: &BudgetReport) -> Vec<Block> {
     ]
 }
 
-/// How sure the causes are, and what else the program said.
+/// The confidence in the inferred causes, and the program's non-Raft messages.
 pub(super) fn part(report: &BudgetReport) -> Vec<Block> {
     let Some(program) = &report.program else {
         return Vec::new();
@@ -154,23 +154,23 @@ pub(super) fn part(report: &BudgetReport) -> Vec<Block> {
     let all = (stated + sure + likely).max(1) as f64;
     let share = |count: u64| percent(count as f64 / all);
     let mut blocks = vec![
-        heading("How sure the causes are"),
+        heading("Confidence in the causes"),
         Block::Paragraph(format!(
-            "Why a message was sent follows from what it says and when: {} of the causes are \
-             stated, {} are sure, {} are likely.",
+            "The cause of a message is inferred from its content and timing: {} of the causes are \
+             stated, {} are certain, {} are likely.",
             share(stated),
             share(sure),
             share(likely)
         )),
     ];
     let rows = program.grounds.iter().map(|(ground, messages)| {
-        let sureness = if ground.is_sure() { "surely" } else { "probably" };
+        let sureness = if ground.is_sure() { "certain" } else { "likely" };
         vec![ground.words().to_owned(), sureness.to_owned(), count(*messages), share(*messages)]
     });
-    blocks.push(table(&["what was seen", "cause", "messages", "share"], 2, rows.collect()));
+    blocks.push(table(&["evidence", "cause", "messages", "share"], 2, rows.collect()));
     if program.others() > 0 {
         let others = counted(program.others(), "message is", "messages are");
-        blocks.push(Block::Paragraph(format!("{others} none of Raft's.")));
+        blocks.push(Block::Paragraph(format!("{others} not part of Raft.")));
     }
     if !program.doubts.is_empty() {
         blocks.push(Block::List(program.doubts.clone()));

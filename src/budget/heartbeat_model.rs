@@ -91,7 +91,7 @@ impl HeartbeatModel {
 
     /// Counts a batch, or a round, as sent to the f that have gone longest without hearing.
     fn turn(&mut self, at: Micros, leader: Member) {
-        // Who was never addressed comes first, and among equals the lower rank.
+        // Followers that were never addressed come first. Ties go to the lower rank.
         let mut others = [(None, 0_u8); MOST_MEMBERS];
         let mut count = 0;
         for (rank, addressed) in (0..).zip(&self.addressed) {
@@ -130,7 +130,7 @@ impl HeartbeatModel {
         self.due_at = Micros::NEVER;
         for last in self.addressed.iter_mut().flatten() {
             let silence = at.since(*last + TIMER_SLACK);
-            // Seldom is one due, and a division takes long.
+            // A heartbeat is rarely due, so skip the slow division.
             if silence >= self.interval {
                 let due = silence.0 / self.interval.0;
                 self.heartbeats += due;

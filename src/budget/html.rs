@@ -1,6 +1,5 @@
-//! The report as one HTML file that loads nothing: its parts in the words of every other form, with
-//! their charts, and the reports as JSON, from which a script draws the messages one by one. Every
-//! text is inserted as text, never as markup.
+//! The report as one self-contained HTML file: the same text as in the other formats, the charts,
+//! and the reports as JSON for the space-time diagram. All text is escaped.
 
 use serde::Serialize;
 
@@ -18,7 +17,7 @@ use super::words::{count, number};
 const PAGE: &str = include_str!("assets/page.html");
 const STYLE: &str = include_str!("assets/page.css");
 
-/// What shows reports in any page, each script before those that use it.
+/// The scripts that display reports, in dependency order.
 pub const SCRIPTS: [&str; 4] = [
     include_str!("assets/page.js"),
     include_str!("assets/space_time.js"),
@@ -26,7 +25,7 @@ pub const SCRIPTS: [&str; 4] = [
     include_str!("assets/report.js"),
 ];
 
-/// What lets a reader choose among the reports of a page.
+/// The script that switches between the reports of a page.
 const MAIN: &str = include_str!("assets/main.js");
 
 /// One HTML file that shows `reports`, at least one; the first is shown first.
@@ -119,7 +118,7 @@ fn names(reports: &[BudgetReport], is_difference: bool) -> Vec<String> {
     places.clone().map(shortest).collect()
 }
 
-/// The runs beside each other, each with its name, at which the script lets a reader choose it.
+/// A table of the runs. The script turns their names into buttons.
 fn overview(reports: &[BudgetReport], names: &[String]) -> Vec<Block> {
     let row = |(report, name): (&BudgetReport, &String)| {
         let figures = report.figures.iter().map(|Figure { value, floor, .. }| {
@@ -141,7 +140,7 @@ fn overview(reports: &[BudgetReport], names: &[String]) -> Vec<Block> {
     ]
 }
 
-/// The parts of a report as sections, but for those with the IDs `without`.
+/// The parts of a report as sections, except those whose IDs are in `without`.
 pub fn sections(report: &BudgetReport, without: &[&str]) -> String {
     let parts = parts(report, true).into_iter().filter(|(id, ..)| !without.contains(id));
     let sections = parts.map(|(id, charts, blocks)| match id {
@@ -163,7 +162,7 @@ fn shown(report: &BudgetReport, name: &str) -> String {
     let passed = report.run.verdict.as_ref().is_some_and(|verdict| verdict.passed);
     let badge = match passed {
         true => "span class=\"badge good\"",
-        // Nobody has judged it.
+        // An imported run has no verdict.
         false if report.run.engine == "imported" => "span class=\"badge\"",
         false => "span class=\"badge bad\"",
     };
@@ -188,7 +187,7 @@ fn folded(title: &str, content: &str) -> String {
     format!("<details>{}\n{content}</details>\n", text("summary", title))
 }
 
-/// A part's first sentences, its charts, and behind a line the numbers that they show.
+/// A part's introduction, its charts, and their numbers in a collapsed section.
 fn with_charts(report: &BudgetReport, names: &[&str], told: &[Block]) -> String {
     let charts = names.iter().filter_map(|name| chart(report, name));
     let charts = charts.map(|chart| {

@@ -1,4 +1,4 @@
-//! What a cluster sends while nothing is asked of it.
+//! The messages that a cluster sends while it has no requests.
 
 use laconic_raft::{Cause, Micros, Why};
 use laconic_replica::record::{Fact, Record};
@@ -8,11 +8,11 @@ use super::phases::Phase;
 /// Messages by the cause that they are charged to, in the order of [`Cause::ALL`].
 type ByCause = [u64; Cause::ALL.len()];
 
-/// A time in which nothing was asked, and the messages sent in it.
+/// A period without requests, and the messages sent in it.
 ///
-/// It ends with its last heartbeat that was answered, and it begins with what the leader said an
-/// interval before the first one. So it holds whole intervals: a short run has few of them, and a
-/// part of one would count as none or as all. Without heartbeats it is the whole time.
+/// The period starts one interval before its first heartbeat and ends with the last answered one,
+/// so it contains whole intervals. Partial intervals would distort the rate of a short run. Without
+/// heartbeats it is the whole pause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IdleTime {
     /// Its beginning.
@@ -38,20 +38,20 @@ pub struct IdleTimes {
     least: Micros,
     /// When the leader last sent something that is a heartbeat too.
     heard_at: Micros,
-    /// Since when nothing is asked; `None` while the cluster is not steady.
+    /// The start of the current pause; `None` while the cluster is not steady.
     since: Option<Micros>,
     /// What was sent since then.
     sent: ByCause,
-    /// When the first interval began that has ended with a heartbeat since then.
+    /// The start of the first heartbeat interval in the pause.
     first_interval: Option<Micros>,
     /// The idle time up to the last heartbeat that was answered.
     measured: Option<IdleTime>,
-    /// With the length of the pause that each is in.
+    /// The idle times, each with the length of its pause.
     found: Vec<(Micros, IdleTime)>,
 }
 
 impl IdleTimes {
-    /// For `replicas` replicas. Pauses shorter than `least` are none.
+    /// For `replicas` replicas. Pauses shorter than `least` are ignored.
     pub fn new(replicas: usize, least: Micros) -> IdleTimes {
         IdleTimes {
             replicas,
@@ -65,7 +65,7 @@ impl IdleTimes {
         }
     }
 
-    /// Takes in a record, after which the cluster is in `phase`.
+    /// Processes a record, after which the cluster is in `phase`.
     pub fn record(&mut self, record: &Record, phase: Phase) {
         let at = record.at;
         match record.fact {
@@ -90,8 +90,8 @@ impl IdleTimes {
         }
     }
 
-    /// The idle times of a run that ended at `end`, and in which a dead leader is to be noticed
-    /// within `detection`. A shorter pause tells nothing.
+    /// The idle times of a run that ended at `end`. Pauses shorter than the failure `detection`
+    /// time are ignored.
     pub fn finish(mut self, end: Micros, detection: Micros) -> Vec<IdleTime> {
         self.end(end);
         let long = self.found.into_iter().filter(|(pause, _)| *pause >= detection);
@@ -101,7 +101,7 @@ impl IdleTimes {
     fn count(&mut self, why: Why, receivers: u64) {
         let is_own = matches!(why, Why::Own(_));
         if !is_own && self.sent == ByCause::default() {
-            // It answers a message of before.
+            // This answers a message from before the pause.
             return;
         }
         self.sent[why.cause() as usize] += receivers;
@@ -117,7 +117,7 @@ impl IdleTimes {
         }
     }
 
-    /// Something is asked at the time `at`, or the cluster is no longer steady.
+    /// Ends the pause at `at`, because of a request or because the cluster is no longer steady.
     fn end(&mut self, at: Micros) {
         let since = self.since.replace(at).unwrap_or(at);
         let (measured, by_cause) = (self.measured.take(), std::mem::take(&mut self.sent));

@@ -6,7 +6,8 @@
 //! - `batched`: until its batch is sent;
 //! - `hop 1` and so on: the way of the first acknowledgement that covers it, there and back;
 //! - `quorum wait`: until enough others have acknowledged, resends included;
-//! - `synced`, where replicas have disks: what all of these waited for syncs, and do not count;
+//! - `synced`, if replicas have disks: time spent waiting for syncs, subtracted from the stages
+//!   above;
 //! - `applied`: until it is answered. That happens in the step of the commit, so it takes 0 by that
 //!   step's clock, unless answers are paced (rule R27);
 //! - `answered`: until the client reads the answer.
@@ -27,10 +28,11 @@ use super::report::{Distribution, LatencyRow, RequestStory, StageRow};
 use super::words::time;
 use stages::{Stage, Stages, Trace};
 
-/// What is known of a request until it is told.
+/// The state of a request during the analysis.
 #[derive(Clone, Copy, Debug)]
 struct Request {
-    /// When and by whom it was received last. Of a request that only an answer names, the answer's.
+    /// When and where it was last received. If only its answer was recorded, the answer's time and
+    /// replica.
     asked: (Micros, Member),
     /// The place of the latest answer to it.
     latest: Option<usize>,
@@ -39,7 +41,7 @@ struct Request {
 /// Follows requests through the records.
 #[derive(Debug)]
 pub struct Requests {
-    /// One map, since a look into it is what costs most in a long run: the memory is far away.
+    /// A single map, because cache misses in lookups dominate the cost of a long run.
     requests: FxHashMap<RequestId, Request>,
     /// All answers, each with the place of the one before it to the same request.
     traces: Vec<(Trace, Option<usize>)>,
@@ -67,7 +69,7 @@ impl Requests {
         self.handling[hop.to.rank()] = Some(hop.clone());
     }
 
-    /// Takes in a record of a replica.
+    /// Processes a record of a replica.
     pub fn record(&mut self, record: &Record, leaderships: &Leaderships) {
         match record.fact {
             Fact::Asked { request, .. } => {
@@ -152,9 +154,8 @@ impl Requests {
         (rows, story, untraced)
     }
 
-    /// The records of the answer that the client read: the latest answer given before that. Where
-    /// one name stands for many requests, `reached` says until when the answers to it were looked
-    /// through, and where that ended, so that nobody looks through them all each time.
+    /// The trace of the answer that the client read: the latest one given until `by`. Many requests
+    /// may share an ID, so `reached` remembers where the last search for each ID ended.
     fn trace(
         &self,
         request: &ClientRequest,
@@ -199,14 +200,14 @@ impl TracedRequest<'_> {
         let told = |us: i64| time(us as f64);
         let mut lines = vec![
             format!(
-                "Client {} sent the {what} {:016x} at {} s and had its {} after {}.",
+                "Client {} sent the {what} {:016x} at {} s and got its {} after {}.",
                 request.client,
                 request.request,
                 request.invoked_at(),
                 trace.outcome.name(),
                 time(latency.0 as f64)
             ),
-            format!("Replica {} took it in after {}.", trace.asked_of, told(stages.request)),
+            format!("Replica {} received it after {}.", trace.asked_of, told(stages.request)),
         ];
         if stages.queued > 0 {
             lines.push(format!("It waited there {} to be served.", told(stages.queued)));
@@ -214,7 +215,7 @@ impl TracedRequest<'_> {
         if trace.place.1 > 0 {
             let (term, index) = trace.place;
             lines.push(format!(
-                "It stands at index {index}, term {term}, and waited {} for its batch.",
+                "It was appended at index {index}, term {term}, and waited {} for its batch.",
                 told(stages.batched)
             ));
         }
@@ -232,7 +233,7 @@ impl TracedRequest<'_> {
             lines.push(format!("The rest of the quorum took {}.", told(stages.quorum_wait)));
         }
         if let Some(synced @ 1..) = stages.synced {
-            lines.push(format!("Disks that had to sync kept it waiting for {}.", told(synced)));
+            lines.push(format!("Disk syncs delayed it by {}.", told(synced)));
         }
         let by = trace.answered_by;
         let answered = told(stages.answered);

@@ -15,7 +15,7 @@ use super::message::{Hop, Sending, last_index};
 /// still name them.
 const REMEMBERED: usize = 1 << 16;
 
-/// What is known of an entry.
+/// The tracked state of an entry.
 #[derive(Clone, Debug)]
 pub struct EntryTrack {
     /// Its place in the list of all arrivals.
@@ -28,11 +28,11 @@ pub struct EntryTrack {
     pub first_answer: Option<Rc<Hop>>,
     /// When the leader committed it.
     pub committed_at: Option<Micros>,
-    /// The acknowledgement with which it did; `None` if a sync of its own was what was lacking.
+    /// The acknowledgement that committed it; `None` if the leader's own sync did.
     pub committing: Option<Rc<Hop>>,
 }
 
-/// What is known of a batch.
+/// The tracked state of a batch.
 #[derive(Clone, Debug)]
 struct BatchTrack {
     last: Index,
@@ -41,14 +41,14 @@ struct BatchTrack {
     messages: u64,
     /// Number of hops to its first acknowledgement.
     delays: Option<u64>,
-    /// The ways on which others acknowledged it, until f had, and the members on them.
+    /// The paths of the acknowledgements from the first f followers, and the members on them.
     ways: Vec<Rc<Hop>>,
     acknowledged_by: MemberSet,
     committed_at: Option<Micros>,
     proof: Option<Proof>,
 }
 
-/// What committed a batch: the ways on which f others acknowledged it.
+/// The acknowledgement paths that committed a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Proof {
     /// Number of hops of the longest way, there and back.
@@ -124,7 +124,7 @@ impl Leaderships {
         }
     }
 
-    /// Takes in a record of a replica.
+    /// Processes a record of a replica.
     pub fn record(&mut self, record: &Record, replicas: usize) {
         match record.fact {
             Fact::State(event) => self.on_state(record.at, record.source, event),
@@ -160,7 +160,7 @@ impl Leaderships {
         self.leaderships.get(&term).map_or(0, |leadership| leadership.committed_through)
     }
 
-    /// What is known of an entry.
+    /// The tracked state of an entry.
     pub fn entry(&self, term: Term, index: Index) -> Option<&EntryTrack> {
         let leadership = self.leaderships.get(&term)?;
         leadership.entries.get(index.checked_sub(leadership.base)? as usize)
@@ -326,9 +326,9 @@ impl Leaderships {
         PastLeaderships { spans: self.spans(end), arrivals: self.arrivals, batches: self.batches }
     }
 
-    /// The times in which one leader led and nobody died or was cut off. A leadership is cut where
-    /// somebody died or was cut off, and ends where the next one begins, even if its leader does
-    /// not know yet that it is deposed.
+    /// The periods with one leader and a fixed set of reachable replicas. A crash or partition
+    /// splits a period. A leadership ends when the next one begins, even if its leader does not
+    /// know that yet.
     fn spans(&self, end: Micros) -> Vec<LedSpan> {
         let mut spans = Vec::new();
         let mut leaderships = self.leaderships.values().peekable();
@@ -388,8 +388,8 @@ impl Leadership {
         }
     }
 
-    /// What is known of the entries from index `first` to `last`. Others may be far more: a log
-    /// can be old.
+    /// The tracked entries from index `first` to `last`. The range may be much larger than the
+    /// tracked part.
     fn tracked(&mut self, first: Index, last: Index) -> impl Iterator<Item = &mut EntryTrack> {
         let known = self.entries.len();
         let place = |index: Index| (index.saturating_sub(self.base) as usize).min(known);

@@ -1,6 +1,6 @@
 //! The ledger: every message from its sending to its end, matched by (sender, number), and the
 //! sums. A message is dropped as soon as its fate is known, so the memory needed is that of the
-//! messages on their way, however long the run.
+//! messages in flight, however long the run.
 
 mod seconds;
 
@@ -18,7 +18,7 @@ use super::message::{Hop, Sending};
 use super::phases::Phase;
 pub use seconds::Seconds;
 
-/// What a record says of a message that its receiver got.
+/// An event that concerns a received message.
 #[derive(Clone, Debug)]
 pub enum Delivery {
     /// It was received. This is the hop, with the hops that led to it.
@@ -43,7 +43,7 @@ struct Slot {
     before: Option<Rc<Hop>>,
 }
 
-/// A sender's datagrams on their way. The first slot is that of number `base`.
+/// A sender's datagrams in flight. The first slot is that of number `base`.
 #[derive(Clone, Debug)]
 struct Sender {
     base: u64,
@@ -54,7 +54,7 @@ struct Sender {
     trigger: Trigger<Rc<Hop>>,
 }
 
-/// What messages are counted by.
+/// The key by which messages are counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Cell {
     /// The message's kind.
@@ -67,7 +67,7 @@ pub struct Cell {
     pub to: Member,
     /// The cluster's phase when it was sent.
     pub phase: Phase,
-    /// What became of it.
+    /// Its fate.
     pub fate: Fate,
 }
 
@@ -106,7 +106,7 @@ pub struct Ledger {
     left_out: u64,
 }
 
-/// Most contradictions that are listed one by one.
+/// The maximum number of contradictions that are listed one by one.
 const MOST_FAULTS: usize = 20;
 
 impl Ledger {
@@ -125,7 +125,7 @@ impl Ledger {
         }
     }
 
-    /// Takes in a record. Returns what it says of a message that was received.
+    /// Processes a record. Returns the received message that it concerns, if any.
     pub fn record(&mut self, record: &Record, phase: Phase) -> Option<Delivery> {
         if record.fact.begins_step()
             && let Some(source) = self.senders.get_mut(record.source.rank())
@@ -146,8 +146,8 @@ impl Ledger {
         Some(Delivery::Received(hop))
     }
 
-    /// `from` begins anew and numbers its messages from elsewhere on. What it had sent has arrived
-    /// by now, or never does.
+    /// `from` has restarted and uses a new range of message numbers. Its earlier messages have
+    /// arrived or are lost.
     fn begin_life(&mut self, from: Member, life: u32) {
         while self.senders.get(from.rank()).is_some_and(|sender| !sender.slots.is_empty()) {
             self.end_first(from);
@@ -167,7 +167,7 @@ impl Ledger {
         sender.sent = sending.number;
         if sent != sending.number {
             self.faults.push(format!(
-                "replica {from} counts {} messages, but its records tell {sent}",
+                "replica {from} counts {} messages, but its records show {sent}",
                 sending.number
             ));
         }
@@ -233,8 +233,8 @@ impl Ledger {
         let Some(sending) = slot.sending else {
             if !slot.legs.is_empty() {
                 self.faults.push(format!(
-                    "the simulator read message {number} of replica {from}, whose records do not \
-                     tell of it"
+                    "the simulator read message {number} of replica {from}, which has no record \
+                     of sending it"
                 ));
             }
             return;
@@ -242,7 +242,8 @@ impl Ledger {
         for leg in slot.legs {
             if !slot.addressed.contains(leg.to) {
                 self.faults.push(format!(
-                    "message {number} of replica {from} reached {}, which it does not name",
+                    "message {number} of replica {from} reached {}, which was not one of its \
+                     receivers",
                     leg.to
                 ));
                 continue;

@@ -1,9 +1,9 @@
-//! The message budget: where every message went, what it should have cost, what to do (design §6).
+//! The message budget: a run's messages by cause, their floors, and suggested changes (design §6).
 //!
 //! # How to read it
 //!
-//! `Analysis` is one fold over a run's records, in order of time. Besides them it needs only what
-//! the run's folder says about the clients and the simulator's own count. In reading order:
+//! `Analysis` is one fold over a run's records, in time order. Besides them it needs only what the
+//! run's folder says about the clients and the simulator's own count. In reading order:
 //!
 //! - `run_info`: how the run was done, from `run.json`; `message`: a message and the hops that led
 //!   to it;
@@ -19,7 +19,7 @@
 //! - [`bounds`]: the floors, pure arithmetic, each with its proof; `premise`: who is to notice a
 //!   dead leader, which they assume;
 //! - `knobs`: what the knobs allow each other;
-//! - `foreign`: what differs in a report if the replicas are a program that is not ours;
+//! - `foreign`: what differs in a report if the replicas are another program;
 //! - `figures`: the published figures beside their floors, and the tables; `findings`: what could
 //!   be saved, and by which knob; `limits`: the limits that a scenario or a profile states;
 //!   `space_time`: messages one by one;

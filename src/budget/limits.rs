@@ -23,7 +23,7 @@ pub struct Limits {
     /// 99th percentile of the latency of answered requests, in microseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub p99_latency_us: Option<f64>,
-    /// Time in which nobody led, the start included, in microseconds.
+    /// Time without a leader, including the start, in microseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub leaderless_us: Option<f64>,
 }
@@ -37,7 +37,7 @@ pub enum StatedBy {
     Profile,
 }
 
-/// What a run spent; `None` where there is too little to say.
+/// What a run spent; `None` if there is too little data.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Spent {
     /// As in [`Limits`].

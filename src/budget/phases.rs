@@ -81,7 +81,7 @@ impl Phases {
         self.leaders.iter().any(|leader| leader != member)
     }
 
-    /// Takes in a record, which may change the phase.
+    /// Processes a record, which may change the phase.
     pub fn record(&mut self, record: &Record) {
         match record.fact {
             Fact::State(event) if record.source != SIMULATOR => {

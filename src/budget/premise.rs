@@ -1,5 +1,5 @@
-//! Who is to notice a dead leader, and how soon. A floor assumes it, so it follows the knobs of the
-//! run (design §6).
+//! The failure detection that a floor assumes: which followers must notice a dead leader, and how
+//! soon. It follows from the run's knobs (design §6).
 
 use laconic_raft::tuning::{Control, HeartbeatTo};
 use laconic_raft::{Micros, Tuning};
@@ -7,14 +7,14 @@ use laconic_raft::{Micros, Tuning};
 use super::bounds::{LedSpan, others_needed};
 use super::words::time;
 
-/// Who is kept hearing from an idle leader.
+/// The followers that an idle leader sends heartbeats to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Hearing {
-    /// Everyone who lives.
+    /// All live followers.
     Everyone,
     /// f watchers (R30).
     Watchers,
-    /// Nobody: the first request notices a dead leader (R30).
+    /// None: a dead leader is noticed at the next request (R30).
     Nobody,
 }
 
@@ -51,15 +51,13 @@ impl Hearing {
         spans.iter().map(heard).collect()
     }
 
-    /// Who notices a dead leader within `detection`, as the end of a sentence.
+    /// This assumption in words, as the end of a sentence.
     pub fn noticed(self, detection: Micros) -> String {
         let within = time(detection.0 as f64);
         match self {
-            Hearing::Everyone => format!("everyone notices a dead leader within {within}"),
+            Hearing::Everyone => format!("all followers notice a dead leader within {within}"),
             Hearing::Watchers => format!("f watchers notice a dead leader within {within}"),
-            Hearing::Nobody => {
-                "nobody is kept hearing: the first request notices a dead leader".to_owned()
-            }
+            Hearing::Nobody => "a dead leader is noticed only at the next request".to_owned(),
         }
     }
 }
@@ -74,7 +72,7 @@ pub fn detection(tuning: &Tuning) -> Micros {
     }
 }
 
-/// Most entries of a batch; `None` where a controller may raise it.
+/// The maximum number of entries of a batch; `None` where a controller may raise it.
 pub fn most_entries(tuning: &Tuning) -> Option<u64> {
     (tuning.control == Control::Static).then_some(tuning.batch_most_entries)
 }

@@ -60,7 +60,7 @@ pub struct BudgetReport {
     pub decisions_left_out: u64,
     /// Where the time of answered requests went, for each kind of request.
     pub latency: Vec<LatencyRow>,
-    /// The request at the 99th percentile, told as a story; none if nothing was answered.
+    /// The timeline of the request at the 99th percentile; none if nothing was answered.
     pub story: Option<RequestStory>,
     /// Messages of a batch against its delay.
     pub trade_off: TradeOff,
@@ -77,7 +77,7 @@ pub struct BudgetReport {
     /// What the same requests cost in the model, if that was asked for.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub model: Option<Model>,
-    /// What was learnt of the replicas' program, if it is not ours.
+    /// What was learned of the replicas' program, if it is not ours.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub program: Option<Program>,
 }
@@ -167,12 +167,12 @@ pub struct Figure {
     pub name: &'static str,
     /// The figure's name for people.
     pub title: &'static str,
-    /// The measured value; none where there is too little to say.
+    /// The measured value; none if there is too little data.
     pub value: Option<f64>,
-    /// The provable least, if those notice a dead leader in time whom the run's knobs keep hearing;
-    /// none where `value` is none.
+    /// The theoretical minimum for the failure detection that the run's knobs select; none if
+    /// `value` is none.
     pub floor: Option<f64>,
-    /// The provable least, if f watchers do, which is enough; none where `value` is none.
+    /// The theoretical minimum if only f watchers detect a failure; none if `value` is none.
     pub watched_floor: Option<f64>,
     /// `value` over `floor`; none where the floor is 0.
     pub ratio: Option<f64>,
@@ -448,10 +448,9 @@ pub struct Finding {
     pub summary: String,
     /// The numbers that it depends on.
     pub numbers: Vec<Number>,
-    /// What to turn, if a knob helps: one knob, and others that must change with it because of
-    /// limits.
+    /// The suggested changes: the main knob, and others that must change with it.
     pub changes: Vec<Change>,
-    /// What to do, where it is not messages that can be saved.
+    /// Advice for a finding that saves something other than messages.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub advice: Option<String>,
     /// Messages that the change is expected to save in this run; 0 if nothing can be saved.
@@ -483,7 +482,7 @@ pub struct LimitRow {
     pub stated_by: &'static str,
     /// The limit's value.
     pub allowed: f64,
-    /// What the run spent; none where there is too little to say, and then it exceeds nothing.
+    /// What the run spent; none if there is too little data, and then it exceeds nothing.
     pub spent: Option<f64>,
     /// Whether more was spent than is allowed.
     pub exceeded: bool,

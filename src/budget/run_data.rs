@@ -47,9 +47,9 @@ impl RunData {
         bounds::messages_per_batch(others_needed, others_needed + 1)
     }
 
-    /// The fewest messages of the idle times, if `hearing` says who is to notice a dead leader: in
-    /// each window as long as that may take all of them hear from the leader, and it from one
-    /// ([`bounds::fewest_messages`]). A part of a window counts as a part.
+    /// The floor for the idle times. In each detection window, the followers selected by `hearing`
+    /// hear from the leader, and the leader hears from one ([`bounds::fewest_messages`]). A partial
+    /// window counts proportionally.
     pub fn idle_floor(&self, hearing: Hearing) -> f64 {
         let spans = hearing.of_spans(&self.led.spans, self.info.replicas as u64);
         let window = premise::detection(&self.info.tuning).0 as f64;
@@ -72,9 +72,9 @@ pub struct OwnFloor {
     pub wait: Micros,
     /// The fewest batches.
     pub batches: u64,
-    /// The fewest messages, if those notice a dead leader within T whom the knobs keep hearing.
+    /// The floor for the failure detection that the run's knobs select.
     pub messages: u64,
-    /// The fewest messages, if f watchers do.
+    /// The floor if f watchers detect a failure.
     pub watched_messages: u64,
 }
 

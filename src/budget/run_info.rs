@@ -220,8 +220,8 @@ impl RunInfo {
         let own: Vec<&str> = own.filter(|name| name.contains('.')).collect();
         match own.as_slice() {
             [] => command,
-            [file] => format!("{command} (your file {file}, wherever it is)"),
-            files => format!("{command} (your files {}, wherever they are)", files.join(" and ")),
+            [file] => format!("{command} (your file {file})"),
+            files => format!("{command} (your files {})", files.join(" and ")),
         }
     }
 
@@ -304,10 +304,10 @@ mod tests {
         assert_eq!(command("virtual", "course", "fast"), format!("{usual} --profile fast"));
         let all = format!("{usual} --real --precise --profile wan");
         assert_eq!(command("real", "precise", "wan"), all);
-        let own = format!("{usual} --profile my.toml (your file my.toml, wherever it is)");
+        let own = format!("{usual} --profile my.toml (your file my.toml)");
         assert_eq!(command("virtual", "course", "my.toml"), own);
         let own = "laconic sim simple-1.json --seed 7 --profile my.toml (your files simple-1.json \
-                   and my.toml, wherever they are)";
+                   and my.toml)";
         assert_eq!(told(true, "virtual", "course", "my.toml"), own);
     }
 }

@@ -6,7 +6,7 @@ use super::blocks::{Block, heading, or_dash, table, two};
 use super::report::{BudgetReport, DecisionRow, Distribution, EventRow};
 use super::words::{count, counted, knob_value, limit as limit_in_words, moment, number, time};
 
-/// Most decisions of a controller in the document.
+/// The maximum number of decisions of a controller in the document.
 const MOST_DECISIONS: usize = 40;
 
 pub fn messages(report: &BudgetReport) -> Vec<Block> {
@@ -21,9 +21,9 @@ pub fn messages(report: &BudgetReport) -> Vec<Block> {
         ]
     });
     let head = ["kind", "why", "count", "bytes", "%", "per put"];
-    let words = "An answer is charged to the cause of what it answers.";
+    let words = "A reply is charged to the cause of the message that it answers.";
     vec![
-        heading("Messages by kind and why"),
+        heading("Messages by kind and cause"),
         Block::Paragraph(words.to_owned()),
         table(&head, 2, rows.collect()),
     ]
@@ -40,8 +40,8 @@ pub fn phases_and_fates(report: &BudgetReport) -> Vec<Block> {
         .iter()
         .map(|row| vec![row.fate.to_owned(), count(row.count), count(row.bytes)]);
     vec![
-        heading("When, and what became of them"),
-        table(&["phase", "messages", "seconds", "a second"], 1, phases.collect()),
+        heading("Messages by phase and outcome"),
+        table(&["phase", "messages", "seconds", "per second"], 1, phases.collect()),
         table(&["fate", "count", "bytes"], 1, fates.collect()),
     ]
 }
@@ -66,14 +66,14 @@ pub fn latency(report: &BudgetReport) -> Vec<Block> {
     let words = "The stages of a request follow each other and add up to its latency.";
     let words = if report.latency.is_empty() { "No request was answered." } else { words };
     let mut blocks =
-        vec![heading("Where the time of requests went, in µs"), Block::Paragraph(words.to_owned())];
+        vec![heading("Request latency by stage, in µs"), Block::Paragraph(words.to_owned())];
     let cells = |name: String, of: &Distribution| {
         let quantiles = [of.p50_us, of.p90_us, of.p99_us, of.max_us].map(count);
         [vec![name, format!("{:.1}", of.mean_us)], quantiles.to_vec()].concat()
     };
     for row in &report.latency {
         let stages = row.stages.iter().map(|stage| cells(stage.stage.clone(), &stage.time));
-        let all = cells(format!("{}, {} in all", row.kind, count(row.count)), &row.total);
+        let all = cells(format!("{}, {} in total", row.kind, count(row.count)), &row.total);
         let head = ["stage", "mean", "p50", "p90", "p99", "max"];
         blocks.push(table(&head, 1, stages.chain([all]).collect()));
     }
@@ -104,21 +104,23 @@ pub fn delays(report: &BudgetReport) -> Vec<Block> {
     vec![
         heading("Messages against delay"),
         Block::Paragraph(format!(
-            "To commit within d one-way delays takes at least f + ⌈f/(d−1)⌉ messages, here {}. A \
-             delay is a hop of the longest way on which f = {} others acknowledged; it took {} in \
-             the median. A message that served several batches counts for each, so no batch lies \
-             below the floor.",
+            "To commit within d one-way delays takes at least f + ⌈f/(d−1)⌉ messages, here {}. d \
+             counts the hops on the longest path by which f = {} followers acknowledged a batch. \
+             The median hop took {}. A message that served several batches counts for each, so no \
+             batch lies below the floor.",
             floor.join(", "),
             trade.others_needed,
             time(trade.one_way_us as f64)
         )),
-        Block::Paragraph("Linger is how long a leader waits for company for a batch.".to_owned()),
+        Block::Paragraph(
+            "Linger is how long a leader waits for more puts before it sends a batch.".to_owned(),
+        ),
         table(&["linger, µs", "batches", "messages saved", "added wait, µs"], 0, points.collect()),
     ]
 }
 
-/// What controllers decided. Unless the `whole` is asked for, that is what the first decisions of
-/// those were that led at some time, if any did.
+/// The controllers' decisions. Unless `whole` is set, only the first decisions are shown, and only
+/// those of leaders if there are any.
 pub fn decisions(report: &BudgetReport, whole: bool) -> Vec<Block> {
     if report.decisions.is_empty() {
         return Vec::new();

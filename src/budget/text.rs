@@ -7,7 +7,7 @@ use super::blocks::{Block, Table};
 
 /// Columns that every terminal has.
 const WIDTH: usize = 80;
-/// Most columns of a bar.
+/// The maximum number of columns of a bar.
 const WIDEST_BAR: usize = 20;
 
 /// The blocks as text, with ANSI styles.

@@ -235,8 +235,8 @@ impl Layers {
         Ok(Profile { tuning, budget: budget.unwrap_or_default() })
     }
 
-    /// The error for `tuning`, where `key` breaks `rule`. If a base sets that knob, the base may be
-    /// right by itself: then the first knob laid over it is named without which the rule is kept.
+    /// The error for a `key` that breaks `rule`. If a valid base sets that key, the error points to
+    /// the first override that causes the conflict.
     fn violation(
         &self,
         places: &Places,
@@ -291,9 +291,10 @@ impl Layers {
     fn malformed_by(&self, error: &toml::de::Error) -> TuningFileError {
         let message = error.message();
         if message.starts_with("missing field") {
-            // No line lacks it, but the file.
+            // A missing key has no line, so report the first one.
             let (file, line, _) = self.line(0);
-            let rule = format!("{message}; with base = \"course\" only what differs is needed");
+            let rule =
+                format!("{message}; with base = \"course\" you only need the values that differ");
             return TuningFileError::Malformed { file, line, rule };
         }
         let place = error.span().map_or(0, |span| span.start);
@@ -304,8 +305,8 @@ impl Layers {
         self.malformed(place, message)
     }
 
-    /// The error that the value at `place` is none of TOML or of the wrong type, with what to
-    /// write if that can be told.
+    /// The error for a value that is invalid TOML or has the wrong type, with a correction if
+    /// possible.
     fn mistyped(&self, place: Place, message: &str) -> TuningFileError {
         let (file, line, said) = self.line(place);
         let told = said.split_once('=').and_then(|(key, value)| {
@@ -477,7 +478,10 @@ mod tests {
         write("b.toml", "linger_us = 0\n").unwrap();
         let error = load();
         assert!(error.contains("a.toml:1: missing field `"), "{error}");
-        assert!(error.ends_with("; with base = \"course\" only what differs is needed"), "{error}");
+        assert!(
+            error.ends_with("; with base = \"course\" you only need the values that differ"),
+            "{error}"
+        );
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! `laconic budget`: where a run's messages went, what they should have cost, what to do.
+//! `laconic budget`: a run's messages by cause, their floors, and suggested changes.
 
 use std::path::{Path, PathBuf};
 
@@ -21,7 +21,7 @@ use serde_json::{Value, json};
 use super::failure::{ExitStatus, Failure};
 use super::output::{check_files, complain, open, print, print_styled, write};
 
-/// Say where a run's messages went, what they should have cost, and what to do
+/// Analyse a run's messages, compare them with the minimum, and suggest changes
 #[derive(Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 #[command(after_help = "\
@@ -30,57 +30,56 @@ Examples:
   laconic budget run                        the report, in the terminal
   laconic budget run --format html -o run.html
   laconic budget run --format svg --chart seconds -o seconds.svg
-  laconic budget run --verify               turn each knob and run again
-  laconic budget imported --model           etcd beside a model of it, by cause
+  laconic budget run --verify               rerun with each suggested change
+  laconic budget imported --model           compare etcd with a model of it
   laconic budget diff run other             what changed, by cause
 
 Charts: figures references limits seconds knobs causes fates phases matrix
 trade_off latency story linger_saved linger_wait.
 
-A run folder that is damaged is analysed as far as it can be read; the report
-says so, and the exit status is 2.
+A damaged run folder is analysed as far as it can be read; the report says so,
+and the exit status is 2.
 
-Exit status: 0 good, 1 the books do not balance, 2 bad input or usage, 3 only a
-budget exceeded, 4 the environment failed.")]
+Exit status: 0 success, 1 the message counts do not add up, 2 bad input or
+usage, 3 only a budget exceeded, 4 the environment failed.")]
 pub struct BudgetArguments {
     #[command(subcommand)]
     command: Option<BudgetCommand>,
-    /// Run folders, as `laconic sim ... --out` makes them
+    /// Run folders, as written by `laconic sim ... --out`
     #[arg(required = true, value_name = "RUN")]
     runs: Vec<PathBuf>,
-    /// Run again in virtual time with each finding's change: expected against seen
+    /// Rerun in virtual time with each suggested change, and compare expected and actual savings
     #[arg(long)]
     verify: bool,
-    /// How many seeds to verify on, from the run's own on
+    /// Number of seeds to verify on, starting with the run's seed
     #[arg(
         long, value_name = "N", default_value_t = 10, requires = "verify",
         value_parser = clap::value_parser!(u64).range(1..=10_000)
     )]
     seeds: u64,
-    /// Of an imported run: what the same requests cost replicas of ours that do what etcd does
+    /// Replay an imported run's requests on Laconic replicas that behave like etcd
     #[arg(long, conflicts_with = "verify")]
     model: bool,
-    /// Form of the output
+    /// Output format
     #[arg(long, value_enum, default_value_t = Format::Text)]
     format: Format,
-    /// With --format svg: which chart of the one run; the names are listed below
+    /// The chart to draw with --format svg; the names are listed below
     #[arg(long, value_name = "NAME")]
     chart: Option<String>,
     /// Write to this file instead of standard output
     #[arg(long, short, value_name = "FILE")]
     output: Option<PathBuf>,
-    /// Show that file in the program that you have for it
+    /// Open the output file in its default application
     #[arg(long, requires = "output")]
     open: bool,
 }
 
 #[derive(Subcommand)]
 enum BudgetCommand {
-    /// Say what changed from one run to another, by cause, in words first
     Diff(DiffArguments),
 }
 
-/// Say what changed from one run to another, by cause, in words first
+/// Compare two runs, by cause
 #[derive(Args)]
 #[command(after_help = "\
 Example:
@@ -97,16 +96,16 @@ struct DiffArguments {
     form: DifferenceForm,
 }
 
-/// How a difference of two runs is put out.
+/// Output options for the difference between two runs.
 #[derive(Args)]
 pub(super) struct DifferenceForm {
-    /// Form of the output; html: both runs side by side
+    /// Output format; html shows both runs side by side
     #[arg(long, value_enum, default_value_t = DiffFormat::Text)]
     pub format: DiffFormat,
     /// Write to this file instead of standard output
     #[arg(long, short, value_name = "FILE")]
     pub output: Option<PathBuf>,
-    /// Show that file in the program that you have for it
+    /// Open the output file in its default application
     #[arg(long, requires = "output")]
     open: bool,
 }
@@ -120,7 +119,7 @@ pub(super) enum DiffFormat {
     Json,
     /// For pages and pull requests
     Markdown,
-    /// One page that loads nothing, with both runs
+    /// One self-contained page with both runs
     Html,
 }
 
@@ -129,11 +128,11 @@ pub(super) enum DiffFormat {
 enum Format {
     /// For the terminal, 80 columns
     Text,
-    /// The documented schema (src/budget/report.rs), an object a run in a list
+    /// A list with one object per run (schema: src/budget/report.rs)
     Json,
     /// For pages and pull requests
     Markdown,
-    /// One page that loads nothing, with charts
+    /// One self-contained page with charts
     Html,
     /// One chart of one run as a picture: --chart NAME
     Svg,
@@ -185,7 +184,7 @@ fn chart_of(arguments: &BudgetArguments) -> Result<Option<&str>, Failure> {
         }
         (Some(name), true) if chart_names().any(|(known, _)| known == name) => Ok(Some(name)),
         (Some(name), true) => {
-            Err(Failure::input(format!("no chart is called {name}; the charts are {}", known())))
+            Err(Failure::input(format!("unknown chart {name}; the charts are {}", known())))
         }
     }
 }
@@ -203,7 +202,7 @@ fn draw(reports: &[BudgetReport], name: Option<&str>) -> Result<String, Failure>
 /// Checks that the file `output`, if there is to be one, can be written and belongs to none of
 /// `runs`.
 pub(super) fn check_output(output: Option<&Path>, runs: &[PathBuf]) -> Result<(), Failure> {
-    // A folder that cannot be read is named when the run in it is read.
+    // An unreadable folder is reported later, when the run is read.
     let files = runs.iter().flat_map(|run| files_of_a_run(run).unwrap_or_default());
     check_files(output.as_slice(), &files.collect::<Vec<_>>())
 }
@@ -238,7 +237,7 @@ impl DifferenceForm {
     }
 }
 
-/// Writes `rendered` into the file `output`, or prints it, with its styles if it `is_styled`.
+/// Writes `rendered` into the file `output`, or prints it.
 fn emit(rendered: &str, is_styled: bool, output: Option<&Path>) -> Result<(), Failure> {
     match output {
         Some(path) => {
@@ -250,10 +249,10 @@ fn emit(rendered: &str, is_styled: bool, output: Option<&Path>) -> Result<(), Fa
     }
 }
 
-/// Lets the requests of the run in `folder` go through the model.
+/// Replays the requests of the run in `folder` on the model of etcd.
 fn model_of(folder: &Path, report: &BudgetReport) -> Result<Model, Failure> {
     if report.run.engine != "imported" {
-        let words = "--model is for imported runs: ours are repeated with --verify";
+        let words = "--model is for imported runs: use --verify for Laconic's own runs";
         return Err(Failure::input_at(folder, words));
     }
     let (_, facts) = read_facts(folder, &mut Vec::new())?;
@@ -268,7 +267,7 @@ fn verify_by_rerun(
     seeds: u64,
 ) -> Result<Verification, Failure> {
     if report.program.is_some() {
-        let words = "--verify repeats runs of our own replicas, and this one is of another program";
+        let words = "--verify cannot repeat a run of another program";
         return Err(Failure::input_at(folder, words));
     }
     // The analysis has already reported if the run was killed.
@@ -276,14 +275,14 @@ fn verify_by_rerun(
     let again = experiment.measure(&experiment.tuning, report.run.seed);
     let again = again.map_err(Failure::environment)?;
     if report.run.engine == "virtual" && again.messages != report.run.messages {
-        let words = "this version of the program does not repeat the run; what is verified is what \
-                     today's replicas do with its knobs";
+        let words = "this version of the program does not repeat the run exactly; verifying its \
+                     knobs with the current replicas";
         complain(format!("{}: {words}", folder.display()));
     }
     verify(&experiment, report).map_err(Failure::environment)
 }
 
-/// The run in `folder` as an experiment on `seeds` seeds, from its own on, and its facts.
+/// The run in `folder` as an experiment with `seeds` seeds, starting with the run's seed.
 pub(super) fn experiment_of(folder: &Path, seeds: u64) -> Result<(Experiment, RunInfo), Failure> {
     let path = folder.join("run.json").display().to_string();
     let (run, facts) = read_facts(folder, &mut Vec::new())?;
@@ -301,7 +300,7 @@ pub(super) fn experiment_of(folder: &Path, seeds: u64) -> Result<(Experiment, Ru
 pub(super) fn analyse(folder: &Path) -> Result<BudgetReport, Failure> {
     let mut problems = Vec::new();
     let (run, facts) = read_facts(folder, &mut problems)?;
-    // The replicas of a killed run went on for a moment, in which no simulator counted anything.
+    // The replicas of a killed run outlive the simulator briefly. Ignore those records.
     let end = if problems.is_empty() { Micros::NEVER } else { facts.ended_at };
     let mut records = RunRecords::open(folder).map_err(Failure::input)?;
     let requests = read_history(folder).unwrap_or_else(|error| {
@@ -326,7 +325,7 @@ fn read_facts(folder: &Path, problems: &mut Vec<String>) -> Result<(Value, RunIn
     let path = folder.join("run.json");
     if run["outcome"].is_object() && run["outcome"]["ended_at_us"].is_null() {
         complete(&mut run["outcome"], folder)?;
-        let words = "the run was killed: its end is that of its records";
+        let words = "the run was killed: using its last record as its end";
         problems.push(format!("{}: {words}", path.display()));
     }
     let facts = RunInfo::from_json(&run).map_err(|reason| Failure::input_at(&path, reason))?;

@@ -32,18 +32,18 @@ const SYNCS: usize = 500;
 const BATCH_BYTES: usize = 4 << 10;
 const BATCHES: &str = "batches";
 
-/// Measure delays in real runs (two minutes) and write the model for virtual ones.
+/// Measure this machine's delays for use in virtual runs (takes two minutes)
 #[derive(Args)]
 #[command(after_help = "\
 Examples:
   laconic calibrate --out mine.json
   laconic compare engines --delays mine.json
                         how well virtual runs with these delays fit real ones
-How long syncs take is measured on the disk of the current folder.
-In the source tree, where the model becomes part of the program:
+Sync times are measured on the disk of the current folder.
+To build the measured delays into the program, run this in the source tree:
   laconic calibrate --out src/sim/delays.json && cargo build --release")]
 pub struct CalibrateArguments {
-    /// File to write; not given: standard output
+    /// File to write [default: standard output]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
 }
@@ -56,7 +56,7 @@ pub fn run(arguments: &CalibrateArguments) -> Result<ExitStatus, Failure> {
     let mut samples = Samples::default();
     for name in RUNS {
         let mut scenario = Scenario::load(name).map_err(Failure::input)?;
-        // What the simulator is made to wait for is no delay of this machine.
+        // The simulator's deliberate pauses would distort the measurement.
         scenario.pace = false;
         let options = RealOptions { seed: 1, progress: true, ..RealOptions::default() };
         let run = whole_real_run(&scenario, &options)?;
@@ -97,7 +97,7 @@ fn syncs() -> Result<Syncs, Failure> {
         let failed = |error| Failure::io(&path, error);
         measure(folder).map_err(failed)
     });
-    // It may not even be there.
+    // The folder may not exist.
     let _ = fs::remove_dir_all(&path);
     times.map(Syncs::of)
 }

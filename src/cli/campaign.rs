@@ -19,79 +19,78 @@ use super::output::{check_file, check_folder, complain, print, progress_bar};
 use super::shard::{AskedShard, parse_shard, shard_of};
 use super::sim::parse_seed;
 
-/// Look for a fault in thousands of random clusters with random faults
+/// Search for bugs in thousands of random clusters with random faults
 #[derive(Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 #[command(after_help = "\
 Examples:
   laconic campaign                      10,000 seeds
   laconic campaign --minutes 1          as many as a minute allows
-  laconic campaign --seed 4711          one, that has failed before
+  laconic campaign --seed 4711          reproduce one failure
   laconic campaign --seeds 1..1000001 -o found.jsonl
-                                        a million; Ctrl-C and the same command
-                                        goes on from there
+                                        a million; after Ctrl-C the same command
+                                        resumes the work
   laconic campaign --seeds 1..1000001 --shard 2/8 -o found.jsonl
                                         an eighth, into found.2-of-8.jsonl
   laconic campaign merge found.*.jsonl  all of them in one table
 
-Each seed draws a cluster in virtual time: replicas, knobs, clocks, clients, and
-faults. After the faults everything must be answered. Checked are Raft's
-invariants after every step, whether the clients' answers are linearizable, the
-books, and that logs agree in the end. The table says in how many runs each rare
-branch of the core was taken. docs/campaigns.md tells more.
+Each seed generates a cluster in virtual time: replicas, knobs, clocks, clients
+and faults. Every run checks Raft's invariants after each step, linearizability,
+the message counts, and that the logs agree in the end. Once the faults stop,
+every request must be answered. The table shows how many runs took each rare
+branch of the core. See docs/campaigns.md.
 
-A run that fails is made smaller and told as a text in --stories.
+A failing run is shrunk and described in a text file in --stories.
 
-Shards: as in laconic tune --help; Slurm's and Kubernetes' numbers are taken by
-themselves.
+Shards: see laconic tune --help. Slurm and Kubernetes jobs are detected
+automatically.
 
-Exit status: 0 good; 1 a run was wrong, or one branch was never taken in 10,000
-runs and more; 2 bad input or usage; 4 the environment failed; 130 interrupted.")]
+Exit status: 0 success; 1 a run failed, or a branch was never taken in 10,000 or
+more runs; 2 bad input or usage; 4 the environment failed; 130 interrupted.")]
 pub struct CampaignArguments {
     #[command(subcommand)]
     command: Option<CampaignCommand>,
-    /// The seeds to try, the last one left out [default: 1..10001; with --minutes, 1 and on]
+    /// The seeds to run, excluding B [default: 1..10001; unlimited with --minutes]
     #[arg(long, value_name = "A..B", value_parser = parse_seeds)]
     seeds: Option<Range<u64>>,
-    /// One seed alone
+    /// Run only this seed
     #[arg(
         long, value_name = "N", conflicts_with_all = ["seeds", "minutes", "shard"],
         value_parser = parse_seed
     )]
     seed: Option<u64>,
-    /// Stop after so many minutes
+    /// Stop after this many minutes
     #[arg(long, value_name = "M", value_parser = parse_minutes)]
     minutes: Option<f64>,
-    /// Runs at the same time; by default as many as there are cores
+    /// Number of parallel runs [default: one per core]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=4_096))]
     jobs: Option<u16>,
     /// Which part of the seeds to try: I/N, or /N in an indexed job of Kubernetes
     #[arg(long, value_name = "I/N", value_parser = parse_shard)]
     shard: Option<AskedShard>,
-    /// Keep what is found there, a line for every 250 seeds, and go on from what it holds
+    /// Save results to this file every 250 seeds, and resume from it
     #[arg(long, short, value_name = "FILE.jsonl")]
     output: Option<PathBuf>,
-    /// Replace what another campaign has left in --output
+    /// Overwrite another campaign's results in --output
     #[arg(long)]
     force: bool,
-    /// The folder for the stories of runs that fail
+    /// The folder for descriptions of failing runs
     #[arg(long, value_name = "DIR", default_value = "stories")]
     stories: PathBuf,
 }
 
 #[derive(Subcommand)]
 enum CampaignCommand {
-    /// Bring the results of a campaign's shards together
     Merge(MergeArguments),
 }
 
-/// Bring the results of a campaign's shards together
+/// Merge the results of a campaign's shards
 #[derive(Args)]
 #[command(after_help = "\
 Example:
   laconic campaign merge found.*.jsonl
 
-Exit status: as of laconic campaign, over all that the files hold.")]
+Exit status: as for laconic campaign, over all results in the files.")]
 struct MergeArguments {
     /// The results of the shards
     #[arg(required = true, value_name = "FILE.jsonl")]
@@ -145,7 +144,7 @@ pub fn run(arguments: &CampaignArguments) -> Result<ExitStatus, Failure> {
     conclude(&plan, &found, &watcher, before)
 }
 
-/// The file for the results of a shard: its number stands before the ending.
+/// The results file of a shard, with the shard's number before the extension.
 fn path_of_shard(path: &Path, shard: Shard) -> PathBuf {
     if shard == Shard::WHOLE {
         return path.to_owned();
@@ -154,7 +153,7 @@ fn path_of_shard(path: &Path, shard: Shard) -> PathBuf {
     path.with_extension(format!("{}-of-{}.{ending}", shard.number, shard.of))
 }
 
-/// Tells what was found by a campaign that has ended.
+/// Prints the results of a finished campaign.
 fn conclude(
     plan: &Plan,
     found: &Found,
@@ -165,9 +164,9 @@ fn conclude(
     let seconds = watcher.start.elapsed().as_secs_f64();
     print_results(found)?;
     let rate = (runs - before) as f64 / seconds.max(1e-9);
-    print(&format!("{seconds:.1} s, {rate:.0} runs a second\n"))?;
+    print(&format!("{seconds:.1} s, {rate:.0} runs per second\n"))?;
     if interrupt::seen() && !watcher.is_out_of_time() {
-        // Only the time would have ended a campaign of all seeds.
+        // A campaign with unlimited seeds has no planned number of runs.
         let planned = if plan.seeds.end == u64::MAX {
             String::new()
         } else {
@@ -179,7 +178,7 @@ fn conclude(
     Ok(status_of(found, plan.shard == Shard::WHOLE))
 }
 
-/// The exit status. A shard alone is not weak for a branch that it did not take.
+/// The exit status. A branch that was never taken fails only a whole campaign, not a shard.
 fn status_of(found: &Found, is_whole: bool) -> ExitStatus {
     let fails = !found.failures.is_empty() || (is_whole && found.is_too_weak());
     if fails { ExitStatus::CheckFailed } else { ExitStatus::Good }
@@ -212,7 +211,7 @@ fn print_results(found: &Found) -> Result<(), Failure> {
         HumanCount(tally.messages)
     ))?;
     print(&format!(
-        "Old reads in {} runs whose clocks or turns leave leases no ground\n",
+        "Stale reads in {} runs whose clocks or knob changes make leases unsafe\n",
         HumanCount(tally.stale_reads)
     ))
 }
@@ -234,7 +233,7 @@ fn merge_files(files: &[PathBuf]) -> Result<ExitStatus, Failure> {
     Ok(status_of(&found, true))
 }
 
-/// Shows on stderr how far a campaign is, tells of failures at once, and stops it.
+/// Shows a campaign's progress on stderr, reports failures at once, and decides when to stop.
 struct Bar<'a> {
     bar: ProgressBar,
     start: Instant,
@@ -291,7 +290,7 @@ impl Watcher for Bar<'_> {
                 Some(Ok(path)) => {
                     let left = failure.smallest.unwrap_or_default();
                     let path = path.display();
-                    complain(format!("  {path}: {left} requests and faults are left of it"));
+                    complain(format!("  {path}: shrunk to {left} requests and faults"));
                 }
                 Some(Err(error)) => complain(format!("  {}: {error}", self.stories.display())),
                 None => {}

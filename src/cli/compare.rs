@@ -10,7 +10,7 @@ use super::failure::{ExitStatus, Failure};
 pub use engines::machine;
 pub(super) use profiles::load_scenarios;
 
-/// Put profiles side by side on the same seeds, or hold virtual runs against real ones
+/// Compare profiles, or compare virtual runs with real ones
 #[derive(Args)]
 #[command(after_help = "\
 Examples:
@@ -23,9 +23,7 @@ pub struct CompareArguments {
 
 #[derive(Subcommand)]
 enum What {
-    /// Put profiles side by side, on the same seeds, in virtual time
     Profiles(profiles::ProfilesArguments),
-    /// Run five scenarios in both engines and say how far they agree
     Engines(engines::EnginesArguments),
 }
 

@@ -1,4 +1,4 @@
-//! How a command ends, and what it says if it cannot do its work.
+//! Exit statuses and errors of commands.
 
 use std::fmt::Display;
 use std::io;
@@ -58,9 +58,8 @@ impl Failure {
         Failure { status: ExitStatus::Environment, message: message.to_string() }
     }
 
-    /// The file in which long work keeps what it has found cannot be used. That is the user's
-    /// input, unless another process has it, or the system cannot read or write a file that is
-    /// there.
+    /// A journal cannot be used. This counts as bad input, unless another process has locked it or
+    /// an I/O error occurred.
     pub fn journal(error: &JournalError) -> Failure {
         use io::ErrorKind::{InvalidData, NotFound};
         match error {

@@ -1,4 +1,4 @@
-//! `laconic lab`: a page on which a knob is turned and the cluster is seen.
+//! `laconic lab`: the simulator as an interactive web page.
 
 use std::path::PathBuf;
 
@@ -6,19 +6,19 @@ use clap::Args;
 
 use super::failure::{ExitStatus, Failure};
 
-/// Turn a knob and watch the cluster, in a page of your own browser
+/// Change knobs and watch a simulated cluster in your browser
 #[derive(Args)]
 #[command(after_help = "\
 Examples:
   laconic lab --open
-  laconic lab run       a run that was kept, ours or an imported one
+  laconic lab run       view a saved or imported run
 
-The page's address holds all that is set: a link is a run. Only browsers on this
-machine can open it. Ctrl-C ends it.
+The page's URL contains all settings, so a link reproduces a run. Only browsers
+on this machine can open it. Ctrl-C ends it.
 
 Exit status: 2 bad input, 4 the environment failed (the port is in use).")]
 pub struct LabArguments {
-    /// A kept run to look at, as `laconic sim ... --out` and `laconic import` make them
+    /// A run to view, as saved by `laconic sim ... --out` or `laconic import`
     #[arg(value_name = "RUN")]
     run: Option<PathBuf>,
     /// The port on 127.0.0.1; 0: any free one

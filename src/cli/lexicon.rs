@@ -8,7 +8,7 @@ use super::failure::{ExitStatus, Failure};
 use super::import::course::suggest_for;
 use super::output::print;
 
-/// Say how a program writes Raft's messages into its datagrams
+/// Describe how another program encodes Raft's messages
 #[derive(Args)]
 pub struct LexiconArguments {
     #[command(subcommand)]
@@ -17,11 +17,10 @@ pub struct LexiconArguments {
 
 #[derive(Subcommand)]
 enum LexiconCommand {
-    /// Propose a lexicon from a run's datagrams, as a file to correct
     Suggest(SuggestArguments),
 }
 
-/// Propose a lexicon from a run's datagrams, as a file to correct
+/// Infer a lexicon from a run's datagrams, and print it for editing
 #[derive(Args)]
 #[command(after_help = "\
 Example:
@@ -33,7 +32,7 @@ struct SuggestArguments {
     run: PathBuf,
 }
 
-/// Does what is asked.
+/// Prints the suggested lexicon.
 pub fn run(arguments: &LexiconArguments) -> Result<ExitStatus, Failure> {
     let LexiconCommand::Suggest(SuggestArguments { run }) = &arguments.command;
     print(&suggest_for(run)?.toml())?;

@@ -9,7 +9,7 @@ use serde_json::json;
 use super::failure::{ExitStatus, Failure};
 use super::output::print;
 
-/// List the scenarios and profiles that are built in
+/// List the built-in scenarios and profiles
 #[derive(Args)]
 #[command(after_help = "\
 Examples:

@@ -12,7 +12,7 @@ use super::output::print;
 /// The program's name in both.
 const NAME: &str = "laconic";
 
-/// Print what completes laconic's commands and flags in a shell
+/// Print a shell completion script
 #[derive(Args)]
 #[command(after_help = "\
 Examples:
@@ -20,21 +20,21 @@ Examples:
   laconic completions zsh > ~/.zfunc/_laconic
   laconic completions fish > ~/.config/fish/completions/laconic.fish
 
-`make install` puts those of these three where they belong.")]
+`make install` installs the completions for these three shells.")]
 pub struct CompletionsArguments {
     /// Which shell
     shell: Shell,
 }
 
-/// Write the manual, one page for each command
+/// Write the man pages, one for each command
 #[derive(Args)]
 #[command(after_help = "\
 Example:
   laconic man ~/.local/share/man/man1    then: man laconic-sim
 
-`make install` puts the pages where they belong.")]
+`make install` installs the pages.")]
 pub struct ManArguments {
-    /// The folder for laconic.1, laconic-sim.1 and so on, made if it is not there
+    /// The folder for laconic.1, laconic-sim.1 and so on; created if missing
     #[arg(value_name = "DIR")]
     folder: PathBuf,
 }

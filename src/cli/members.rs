@@ -1,4 +1,4 @@
-//! `laconic members` and `laconic hand-over`: what is told to replicas that run with a folder.
+//! `laconic members` and `laconic hand-over`: operator commands for replicas with a data folder.
 
 use std::path::{Path, PathBuf};
 
@@ -9,38 +9,36 @@ use laconic_service::{Order, give};
 use super::failure::{ExitStatus, Failure};
 use super::output;
 
-/// Say who belongs to a cluster that runs, or let a replica go
+/// List the members of a running cluster, or remove one
 #[derive(Args)]
 #[command(after_help = "\
-Asks a replica that runs on this machine with `--data`. Any one of the cluster
-will do.
-
-A replica that is let go ends, and the others go on without it: it counts for no
-majority any more. One that is dead is let go too. Status 4 if no majority
-answers within ten seconds.
+Contacts any one replica that runs on this machine with `--data`. A removed
+replica exits and no longer counts towards a majority. A dead replica can be
+removed too. The exit status is 4 if no majority answers within ten seconds.
 
 Examples:
   laconic members /var/lib/laconic
   laconic members /var/lib/laconic --remove 0003")]
 pub struct MembersArguments {
-    /// The folder that the replica was given with --data, or its own below that
+    /// The replica's --data folder, or its own subfolder in it
     #[arg(value_name = "DIR")]
     data: PathBuf,
-    /// Let the replica with this ID go
+    /// Remove the replica with this ID
     #[arg(long, value_name = "ID")]
     remove: Option<Address>,
 }
 
-/// Let another replica lead
+/// Transfer leadership to another replica
 #[derive(Args)]
 #[command(after_help = "\
-For a replica that runs on this machine with `--data`. Those that do not lead
-say who does. A replica that is stopped with SIGTERM hands over by itself.
+Contacts a replica that runs on this machine with `--data`. A follower only
+reports the current leader. A leader also transfers leadership when it is
+stopped with SIGTERM.
 
 Example:
   laconic hand-over /var/lib/laconic")]
 pub struct HandOverArguments {
-    /// The folder that the replica was given with --data, or its own below that
+    /// The replica's --data folder, or its own subfolder in it
     #[arg(value_name = "DIR")]
     data: PathBuf,
 }

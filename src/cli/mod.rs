@@ -39,20 +39,20 @@ pub use failure::{ExitStatus, Failure};
 #[command(
     name = "laconic",
     version,
-    about = "A Raft key-value replica that knows what every one of its messages was for",
+    about = "A Raft key-value replica that records why it sent each message",
     after_help = "\
 Examples:
-  laconic list                    the scenarios and profiles there are
+  laconic list                    the built-in scenarios and profiles
   laconic sim simple-2            one scenario in virtual time, and its messages
   laconic sim all --repeat 20     the course's seventeen, 20 seeds each
   laconic sim crash-3 --real      over real UDP, with child processes
-  laconic sim simple-2 --out run  keep the run, then: laconic budget run
+  laconic sim simple-2 --out run  save the run, then: laconic budget run
   laconic trace run -o x.json     the same as arrows and slices, for Perfetto
-  laconic postmortem run          what a real run's black boxes tell
+  laconic postmortem run          analyse the last failure of a run
   laconic tune simple-2 -o my.toml
                                   a search for a better profile
 
-Exit status: 0 good, 1 a check failed, 2 bad input or usage, 3 only a budget
+Exit status: 0 success, 1 a check failed, 2 bad input or usage, 3 only a budget
 exceeded, 4 the environment failed (port, child, disk), 130 interrupted."
 )]
 struct Arguments {
@@ -62,87 +62,64 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Run a scenario, or all seventeen of the course, and say where the messages went
     Sim(sim::SimArguments),
-    /// Say where a run's messages went, what they should have cost, and what to do
     Budget(budget::BudgetArguments),
-    /// Make a run of messages that another program sent
     Import(import::ImportArguments),
-    /// Say how a program writes Raft's messages into its datagrams
     Lexicon(lexicon::LexiconArguments),
-    /// Print the records of a run as JSON lines
     Records(records::RecordsArguments),
-    /// Draw a kept run as a Chrome trace file, for Perfetto
     Trace(trace::TraceArguments),
-    /// Say what black boxes tell of a cluster's last failure
     Postmortem(postmortem::PostmortemArguments),
-    /// Watch what a cluster that is not ours spends, from packets as they come
     Watch(watch::WatchArguments),
-    /// Watch a running cluster in the terminal
     Top(top::TopArguments),
-    /// Measure this machine's delays in real runs, for virtual ones
     Calibrate(calibrate::CalibrateArguments),
-    /// Explain the profiles that are built in, or one in full
     Profiles(profiles::ProfilesArguments),
-    /// List the scenarios and profiles that are built in
     List(list::ListArguments),
-    /// Put profiles side by side on the same seeds, or hold virtual runs against real ones
     Compare(compare::CompareArguments),
-    /// Search for better knobs, by thousands of runs in virtual time
     Tune(tune::TuneArguments),
-    /// Look for a fault in thousands of random clusters with random faults
     Campaign(campaign::CampaignArguments),
-    /// Say what would have come of a kept run with other knobs from a moment on
     Whatif(whatif::WhatifArguments),
-    /// Turn a knob and watch the cluster, in a page of your own browser
     Lab(lab::LabArguments),
-    /// Print what completes laconic's commands and flags in a shell
     Completions(manual::CompletionsArguments),
-    /// Write the manual, one page for each command
     Man(manual::ManArguments),
-    /// Say who belongs to a cluster that runs, or let a replica go
     Members(members::MembersArguments),
-    /// Let another replica lead
     HandOver(members::HandOverArguments),
-    /// Be a replica, as the course's simulator launches one
     Replica(ReplicaArguments),
 }
 
-/// Be a replica, as the course's simulator launches one; also under the name 4730kvstore.
+/// Run one replica (also available as 4730kvstore)
 #[derive(Args)]
 #[command(after_help = "\
 Environment (nothing set: no files, only warnings printed, profile course):
   LACONIC_PROFILE    one that `laconic profiles` lists, or a TOML file
-  LACONIC_LOG        what is told on stderr: info, laconic=debug; else warn
-  LACONIC_OUT        folder for records/ID.bin, the facts of this replica, and
-                     for ID.prom, its last metrics
-  LACONIC_BLACK_BOX  folder for ID.box: the last 65,536 facts, even if killed
-  LACONIC_DATA       folder for ID/, where the replica stores what it must find
-                     again if it dies and comes back; else it must not
-  LACONIC_JOIN       1: if that folder is empty, damaged or old, ask the others
-                     for the log; else start only with the latest one
-  LACONIC_SPANS      1/100: times what carries one request in 100, and one other
-                     step in 100, in LACONIC_OUT's spans/ID.json; 1: everything
+  LACONIC_LOG        log filter for stderr: info, laconic=debug; default warn
+  LACONIC_OUT        folder for records/ID.bin, this replica's records, and for
+                     ID.prom, its last metrics
+  LACONIC_BLACK_BOX  folder for ID.box: the last 65,536 records, even if killed
+  LACONIC_DATA       folder for ID/, the replica's persistent state; without it,
+                     never restart a replica under the same ID
+  LACONIC_JOIN       1: if that folder is empty, damaged or old, fetch the log
+                     from the cluster; otherwise the folder must be up to date
+  LACONIC_SPANS      1/100: time one request in 100 and one other step in 100,
+                     into LACONIC_OUT's spans/ID.json; 1: time everything
   LACONIC_METRICS_ADDRESS
                      PORT on 127.0.0.1, IP:PORT or HOST:PORT, that serves
                      /metrics, /status and /healthz; port 0 is any free one,
                      then named in ID.address
 
-A replica that cannot store what it must ends with status 4. What else cannot be
-had (a port in use, a disk that is full, a host that is not
-known) is said in one line, and the replica serves on without it. A value that
-makes no sense (a profile, filter, address or number that is none) ends it with
+A replica that cannot persist its state exits with status 4. If an optional
+feature fails (port in use, full disk, unknown host), the replica logs one line
+and continues without it. An invalid profile, filter, address or number gives
 status 2.
 
 Example:
   LACONIC_LOG=info laconic replica --data data 4000 0000 0001 0002")]
 struct ReplicaArguments {
-    /// Folder for ID/, where the replica stores what it must find again if it dies and comes back;
-    /// as LACONIC_DATA
+    /// Folder for ID/, the replica's persistent state; same as LACONIC_DATA
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
 
-    /// If that folder is empty, damaged or old, ask the others for the log; as LACONIC_JOIN
+    /// If that folder is empty, damaged or old, fetch the log from the cluster; same as
+    /// LACONIC_JOIN
     #[arg(long)]
     join: bool,
 
@@ -155,7 +132,7 @@ struct ReplicaArguments {
 /// Prints what is wrong with the arguments, in one line.
 fn refuse(error: &clap::Error) -> ExitCode {
     match error.kind() {
-        // These are no errors. If the reader has closed the pipe, nothing is printed.
+        // These are not errors. If the reader has closed the pipe, nothing is printed.
         ErrorKind::DisplayHelp
         | ErrorKind::DisplayVersion
         | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => drop(error.print()),
@@ -164,7 +141,7 @@ fn refuse(error: &clap::Error) -> ExitCode {
     ExitCode::from(error.exit_code() as u8)
 }
 
-/// What clap says of bad usage: its first paragraph, and the word that may have been meant.
+/// Shortens a clap error to its first paragraph and its spelling suggestion.
 fn in_one_line(told: &str) -> String {
     let first = told.split("\n\n").next().unwrap_or(told);
     let first = first.strip_prefix("error: ").unwrap_or(first);
@@ -177,8 +154,8 @@ fn in_one_line(told: &str) -> String {
     line.replace("invalid digit found in string", "must be a whole number without a sign")
 }
 
-/// `command` and those below it, taking a negative number for a value, not for a flag: so it is
-/// refused with the rule that it breaks.
+/// Makes all commands parse a negative number as a value instead of a flag, so that the error names
+/// the valid range.
 fn with_negative_numbers(command: clap::Command) -> clap::Command {
     let takes = |argument: clap::Arg| {
         let has_value = argument.get_action().takes_values();
@@ -187,8 +164,8 @@ fn with_negative_numbers(command: clap::Command) -> clap::Command {
     command.mut_args(takes).mut_subcommands(with_negative_numbers)
 }
 
-/// `arguments` as they are written today. `compare` compared the engines before it compared
-/// anything else, and goes on to do so if no subcommand follows (`docs/promises.md`).
+/// Rewrites `compare` without a subcommand to `compare engines`, which it meant in earlier releases
+/// (`docs/promises.md`).
 fn upgrade_legacy_arguments(mut arguments: Vec<OsString>) -> Vec<OsString> {
     let mut words = arguments.iter().skip(1).map(|word| word.to_string_lossy());
     let is_former = words.next().is_some_and(|command| command == "compare")
@@ -251,6 +228,23 @@ pub fn main(arguments: Vec<OsString>) -> ExitCode {
         Err(failure) => {
             output::complain(&failure.message);
             ExitCode::from(failure.status as u8)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// clap wraps longer lines, which would break the tables of examples.
+    #[test]
+    fn every_command_has_a_summary_and_notes_that_fit_80_columns() {
+        let mut commands = vec![Arguments::command()];
+        while let Some(command) = commands.pop() {
+            let notes = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+            assert_eq!(notes.lines().find(|line| line.chars().count() > 80), None);
+            assert!(command.get_about().is_some(), "{}", command.get_name());
+            commands.extend(command.get_subcommands().cloned());
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Standard output, which a reader may close at any time, lines on stderr, and output files, which
-//! are checked before the work whose result goes into them.
+//! Output to stdout, stderr and files. Stdout may be closed at any time. Output files are checked
+//! before the work starts.
 
 use std::fmt::Display;
 use std::io::{self, Write};
@@ -38,15 +38,14 @@ pub fn print_styled(text: &str) -> Result<(), Failure> {
     }
 }
 
-/// Prints one line on stderr, under the program's name. What files and arguments say may be in it.
+/// Prints one line on stderr, after the program's name. The line may contain untrusted text.
 pub fn complain(line: impl Display) {
     // If stderr is closed, the line is lost.
     let _ = writeln!(io::stderr(), "laconic: {}", printable(&line.to_string()));
 }
 
-/// Checks, before anything runs, that the files `outputs` can be written, and that none is a file
-/// which the command writes or reads besides: one of the two would be lost. `others` are such
-/// files, as far as they are there.
+/// Checks that `outputs` are writable and overwrite neither each other nor one of `others`, the
+/// other files that the command reads or writes.
 ///
 /// # Errors
 /// The first that cannot be written, or that is named twice.
@@ -57,7 +56,7 @@ pub fn check_files(outputs: &[&Path], others: &[PathBuf]) -> Result<(), Failure>
         check_file(path)?;
         let place = place_of(path);
         if place.as_ref().is_some_and(|place| taken.contains(place)) {
-            let words = "is an output and is named for something else too: one would be lost";
+            let words = "this output would overwrite another input or output";
             return Err(Failure::input_at(path, words));
         }
         taken.extend(place);
@@ -65,8 +64,8 @@ pub fn check_files(outputs: &[&Path], others: &[PathBuf]) -> Result<(), Failure>
     Ok(())
 }
 
-/// Where the file `path` is or would be, whatever links lead there. `None` for a device: it takes
-/// any number of outputs.
+/// The canonical path of a file that need not exist yet. `None` for a device, which several outputs
+/// may share.
 fn place_of(path: &Path) -> Option<PathBuf> {
     match path.metadata() {
         Ok(found) if found.is_file() => path.canonicalize().ok(),
@@ -109,16 +108,16 @@ pub fn check_folder(path: &Path) -> Result<(), Failure> {
 /// Checks, before anything runs, that a run can have the folder `out` to itself.
 ///
 /// # Errors
-/// If it holds a run that `force` does not give up, or cannot be written into.
+/// If it holds a run and `force` is not set, or if it is not writable.
 pub fn claim(out: &Path, force: bool) -> Result<(), Failure> {
     if !files_of_a_run(out).map_err(Failure::environment)?.is_empty() && !force {
-        let words = "holds a run: name another folder, or --force to have it replaced";
+        let words = "holds a run: name another folder, or use --force to replace it";
         return Err(Failure::input_at(out, words));
     }
     check_folder(out)
 }
 
-/// Whether files can be created in `folder`. In a file of that name they cannot.
+/// Checks that `folder` is a folder in which files can be created.
 fn check_access(folder: &Path) -> io::Result<()> {
     access(folder.join("."), Access::WRITE_OK | Access::EXEC_OK).map_err(io::Error::from)
 }
@@ -142,8 +141,7 @@ pub fn write(path: &Path, text: &str) -> Result<(), Failure> {
     std::fs::write(path, text).map_err(|error| Failure::io(path, error))
 }
 
-/// Shows the file `path` in the program that the user has for it. If there is none, one line on
-/// stderr says so; the file is there all the same.
+/// Opens `path` in its default application. A failure is only a warning.
 pub fn open(path: &Path) {
     let program = if cfg!(target_os = "macos") { "open" } else { "xdg-open" };
     let mut command = Command::new(program);

@@ -1,4 +1,4 @@
-//! `laconic postmortem`: what black boxes, or a run's records, tell of a cluster's last failure.
+//! `laconic postmortem`: analyses a cluster's last failure from black boxes or records.
 
 mod from_records;
 
@@ -13,25 +13,24 @@ use super::failure::{ExitStatus, Failure};
 use super::output::{complain, print};
 use from_records::{Recovered, collect};
 
-/// Say what black boxes or a kept run tell of a cluster's last failure: who led, how far each log
-/// was, which messages and requests were in flight and what became of them
+/// Analyse a cluster's last failure: leader, logs, and messages and requests in flight
 #[derive(Args)]
 #[command(after_help = "\
-The failure is the last replica that the simulator killed or saw end, if its
-records (simulator.bin) lie beside the boxes; else the end of the box that ends
-first. Times are relative to it. `last n` is the number of the replica's last
-message. A message sent more than a second before counts as lost, not as in
-flight. A box keeps 65,536 records: what it no longer knows is shown as `?`.
-A run without boxes, virtual or imported, is read from its records. In a capture
-a member failed that said nothing in the last three seconds.
+If simulator.bin is next to the boxes, the failure is the last time a replica
+was killed or exited. Otherwise it is the end of the box that ends first. Times
+are relative to it. `last n` is the number of the replica's last message. A
+message sent more than a second before counts as lost, not as in flight. A box
+keeps 65,536 records: overwritten values are shown as `?`. A run without boxes,
+virtual or imported, is read from its records. In a capture, a member counts as
+failed if it sent nothing in the last three seconds.
 
 JSON (--json): failure (replica, at_us, kind, silent_for_us), leaders,
 replicas (role, term, last, commit, last_sent, box_ends_us, records, torn),
 in_flight (from, to, n, kind, why, sent_us, fate), requests (request, client,
 operation, replica, asked_us, state, entry, holders, later), next_leader.
 
-Exit status: 0 good; 2 if a box is missing, foreign or damaged (the rest is
-reported), there is none, or nobody failed.
+Exit status: 0 success; 2 if a box is missing, foreign or damaged (the rest is
+reported), there are no boxes, or no replica failed.
 
 Examples:
   laconic sim crash-4 --real --out run
@@ -151,7 +150,9 @@ impl BoxEvidence {
             Ok(read) => {
                 if read.unread_bytes > 0 {
                     let (path, bytes) = (path.display(), read.unread_bytes);
-                    self.complain(format!("{path}: the last {bytes} bytes are no whole records"));
+                    self.complain(format!(
+                        "{path}: the last {bytes} bytes are not complete records"
+                    ));
                 }
                 self.simulator = Some((read.header.clock_start_us, read.records));
             }

@@ -8,17 +8,17 @@ use serde_json::json;
 use super::failure::{ExitStatus, Failure};
 use super::output::{print, print_styled};
 
-/// Explain the profiles that are built in, or one in full
+/// Explain the built-in profiles, or show one in full
 #[derive(Args)]
 #[command(args_conflicts_with_subcommands = true)]
 #[command(after_help = "\
 Examples:
   laconic profiles
   laconic profiles show quiet
-  laconic profiles show quiet > mine.toml    a profile of your own to begin with
+  laconic profiles show quiet > mine.toml    a starting point for your own
 
-JSON (--json): of each profile name, about, base, knobs and limits (name, value,
-reason, from: the profile that says so).")]
+JSON (--json): for each profile: name, about, base, knobs and limits (name,
+value, reason, from: the profile that sets it).")]
 pub struct ProfilesArguments {
     #[command(subcommand)]
     command: Option<ProfilesCommand>,
@@ -29,7 +29,6 @@ pub struct ProfilesArguments {
 
 #[derive(Subcommand)]
 enum ProfilesCommand {
-    /// Print a profile in full: every value, its reason, and the base that it comes from
     Show(ShowArguments),
 }
 
@@ -40,8 +39,8 @@ Examples:
   laconic profiles show quiet
   laconic profiles show mine.toml --json
 
-What is printed is a profile without a base. A bad file is refused with its
-line, the key and the rule.")]
+The output is a complete profile that needs no base. An error in a file is
+reported with the line, the key and the rule.")]
 struct ShowArguments {
     /// A profile that is built in, or a TOML file
     #[arg(value_name = "PROFILE")]
@@ -87,7 +86,7 @@ fn explained(profile: &ExplainedProfile) -> Vec<Block> {
             blocks.push(Block::Paragraph(words));
         }
         Some(base) => {
-            blocks.push(Block::Paragraph(format!("As {base}, but:")));
+            blocks.push(Block::Paragraph(format!("Differences from {base}:")));
             blocks.push(Block::List(own.collect()));
         }
     }

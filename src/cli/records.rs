@@ -17,11 +17,11 @@ use super::output::{complain, print};
 /// Lines are printed in pieces of about this many bytes.
 const CHUNK_BYTES: usize = 1 << 16;
 
-/// Print the records of a run as JSON lines, or as a story, in order of time
+/// Print the records of a run in time order, as JSON lines or text
 #[derive(Args)]
 #[command(after_help = "\
 Each line is an object: at_us (microseconds since the start of the run), source
-(a replica's rank, or \"simulator\"), fact, and what belongs to the fact:
+(a replica's rank, or \"simulator\"), fact, and the fields of that fact:
   sent         to, n, kind, why, term, first, entries, bytes
   received     from, n, kind, why, term, disposition
   asked        client, request, operation
@@ -64,12 +64,12 @@ Examples:
   laconic records run --as open-metrics > run.om
   laconic records run/records/0002.bin | grep '\"became_leader\"'")]
 pub struct RecordsArguments {
-    /// The run's folder, as `laconic sim ... --out` made it, or one record file
+    /// A run folder from `laconic sim ... --out`, or one record file
     run: PathBuf,
-    /// Print a sentence a record instead: who did what, step by step
+    /// Print one sentence per record instead of JSON
     #[arg(long, conflicts_with = "form")]
     text: bool,
-    /// Print the run in another form
+    /// Export the run in another format
     #[arg(long = "as", value_enum, value_name = "FORM")]
     form: Option<RecordsForm>,
 }
@@ -77,7 +77,7 @@ pub struct RecordsArguments {
 /// Another form of a run's records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum RecordsForm {
-    /// What somebody outside sees, for laconic import and other programs
+    /// The messages as seen on the network, for laconic import and other programs
     MessageLog,
     /// Metrics, second by second, for promtool tsdb create-blocks-from openmetrics
     OpenMetrics,
@@ -104,7 +104,7 @@ pub fn run(arguments: &RecordsArguments) -> Result<ExitStatus, Failure> {
     Ok(if records.problems().is_empty() { ExitStatus::Good } else { ExitStatus::BadInput })
 }
 
-/// Prints the metrics that the records tell.
+/// Prints the metrics computed from the records.
 fn print_metrics(run: &Path, records: &mut RunRecords) -> Result<(), Failure> {
     let described = read_run(run).map_err(Failure::input)?;
     let is_ours = described["outcome"]["foreign"] != true;
@@ -116,12 +116,11 @@ fn print_metrics(run: &Path, records: &mut RunRecords) -> Result<(), Failure> {
     print(&metrics.finish())
 }
 
-/// Prints the run as a message log: its clients' requests, then all that happened, in order of
-/// time.
+/// Prints the run as a message log: its clients' requests, then all that happened, in time order.
 fn print_message_log(run: &Path, records: &mut RunRecords) -> Result<(), Failure> {
     let replicas = RunFiles::of(run).map_err(Failure::input)?.map(|files| files.replicas);
     let replicas = replicas.ok_or_else(|| {
-        Failure::input(format!("{}: needs run.json, which says who took part", run.display()))
+        Failure::input(format!("{}: needs run.json, which lists the replicas", run.display()))
     })?;
     let described = read_run(run).map_err(Failure::input)?;
     print(&(log::header(replicas, described) + "\n"))?;

@@ -1,9 +1,9 @@
-//! `--shard`: which part of some work a process does, by its arguments or by what the scheduler of
-//! a cluster says.
+//! `--shard`: which part of the work this process does. It comes from the arguments or from a job
+//! scheduler.
 
 use laconic_tools::journal::Shard;
 
-/// A shard as it was asked for: without a number, the environment has it.
+/// The value of `--shard`. A missing number is read from the environment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AskedShard {
     number: Option<u64>,
@@ -23,7 +23,7 @@ pub fn parse_shard(text: &str) -> Result<AskedShard, String> {
     is_one.then_some(AskedShard { number: Some(number), of }).ok_or_else(rule)
 }
 
-/// The shard to do, by the arguments, else by what a cluster's scheduler says of this job.
+/// The shard to run, from the arguments or else from the scheduler's variables.
 pub fn shard_of(
     asked: Option<AskedShard>,
     variable: impl Fn(&str) -> Option<String>,
@@ -33,13 +33,15 @@ pub fn shard_of(
     let shard = match (asked, SlurmArray::read(&variable)?) {
         (Some(AskedShard { number: Some(number), of }), _) => Shard { number, of },
         (Some(AskedShard { number: None, of }), array) => {
-            let words = "--shard /N: neither JOB_COMPLETION_INDEX nor SLURM_ARRAY_TASK_ID says I";
+            let words = "--shard /N: neither JOB_COMPLETION_INDEX nor SLURM_ARRAY_TASK_ID is set";
             let number = index.or_else(|| array.map(|array| array.number_of(of))).ok_or(words)?;
             Shard { number, of }
         }
         (None, Some(array)) => array.shard()?,
         (None, None) if index.is_some() => {
-            return Err("JOB_COMPLETION_INDEX says I; --shard /N must say of how many".to_owned());
+            return Err(
+                "JOB_COMPLETION_INDEX is set: give the number of shards with --shard /N".to_owned()
+            );
         }
         (None, None) => Shard::WHOLE,
     };
@@ -51,12 +53,12 @@ pub fn shard_of(
 /// The whole number in the environment variable `name`, if it is set.
 fn number(name: &str, variable: &impl Fn(&str) -> Option<String>) -> Result<Option<u64>, String> {
     let read =
-        |text: String| text.parse().map_err(|_| format!("{name}: {text:?} is no whole number"));
+        |text: String| text.parse().map_err(|_| format!("{name}: {text:?} is not a whole number"));
     variable(name).map(read).transpose()
 }
 
-/// What Slurm says of an array job. All but `task` describe what was submitted, which is not always
-/// a row without gaps: `--array=1,3,5,7` has a `step` of 1, and `--array=3` is an array of one.
+/// The variables of a Slurm array job. The array may have gaps: `--array=1,3,5,7` has a `step` of
+/// 1, and `--array=3` is an array of one.
 struct SlurmArray {
     task: u64,
     count: u64,
@@ -85,20 +87,20 @@ impl SlurmArray {
         is_row.then(|| (self.task.saturating_sub(self.min) / self.step).saturating_add(1))
     }
 
-    /// The task as one shard of as many as there are tasks.
+    /// The task's shard, with one shard per task.
     fn shard(&self) -> Result<Shard, String> {
         let number = self.place().ok_or_else(|| {
             let tasks = if self.count == 1 { "one task" } else { "tasks with gaps" };
             format!(
-                "the Slurm array has {tasks}, which does not say of how many shards: write \
-                 --shard /N, and N for how many there are in all, or --shard 1/1 for all seeds"
+                "the Slurm array has {tasks}, so the number of shards is unknown: give it with \
+                 --shard /N, or --shard 1/1 for all seeds"
             )
         })?;
         Ok(Shard { number, of: self.count })
     }
 
-    /// Which of `of` shards the task is: its place, if the array has a task for each; else some are
-    /// done again, and the task's ID says which.
+    /// The task's shard number. This is its position if the array has one task per shard. Otherwise
+    /// the array reruns some shards, and the task ID is the shard number.
     fn number_of(&self, of: u64) -> u64 {
         self.place().filter(|_| self.count == of).unwrap_or(self.task)
     }
@@ -159,7 +161,11 @@ mod tests {
             ("", &kubernetes[..], "--shard /N must say of how many"),
             ("/2", &[][..], "neither JOB_COMPLETION_INDEX nor SLURM_ARRAY_TASK_ID"),
             ("/2", &slurm, "there is no shard 7 of 2"),
-            ("", &[("SLURM_ARRAY_TASK_ID", "x")], "SLURM_ARRAY_TASK_ID: \"x\" is no whole number"),
+            (
+                "",
+                &[("SLURM_ARRAY_TASK_ID", "x")],
+                "SLURM_ARRAY_TASK_ID: \"x\" is not a whole number",
+            ),
             ("/2", &[("JOB_COMPLETION_INDEX", "18446744073709551615")], "there is no shard"),
             ("0/2", &[], "must be I/N"),
             ("2", &[], "must be I/N"),

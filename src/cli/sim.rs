@@ -33,11 +33,12 @@ pub fn run(arguments: &SimArguments) -> Result<ExitStatus, Failure> {
     let asked = [(&arguments.report, "--report"), (&arguments.trace, "--trace")];
     if let Some((_, flag)) = asked.into_iter().find(|(file, _)| file.is_some() && !single) {
         return Err(Failure::input(format!(
-            "{flag} is of one run: keep them all with --out DIR, for laconic budget and trace"
+            "{flag} needs a single run: save several runs with --out DIR, for laconic budget and \
+             trace"
         )));
     }
     if !single && (arguments.metrics.is_some() || arguments.open_metrics.is_some()) {
-        return Err(Failure::input("--metrics and --open-metrics tell of one run, not of all"));
+        return Err(Failure::input("--metrics and --open-metrics need a single run"));
     }
     let engine = Engine::new(arguments, single)?;
     check_outputs(arguments)?;
@@ -72,7 +73,7 @@ fn check_outputs(arguments: &SimArguments) -> Result<(), Failure> {
     let mut others = vec![PathBuf::from(&arguments.profile)];
     others.extend(arguments.scenarios.iter().map(PathBuf::from));
     others.extend(arguments.replica.clone());
-    // What --force removes from the folder is written there again.
+    // The run rewrites the files that --force removes.
     let kept = arguments.out.as_ref().map(|out| folder::files_of_a_run(out));
     others.extend(kept.transpose().map_err(Failure::environment)?.into_iter().flatten());
     check_files(&files, &others)
@@ -169,7 +170,7 @@ fn jobs(arguments: &SimArguments) -> Result<Vec<Job>, Failure> {
             return Err(Failure::input(format!("{name}: {key}: {words}")));
         }
         if arguments.real && arguments.replica.is_none() && scenario.has_disks() {
-            // A process that is killed without a word leaves holes in its records.
+            // A process that is killed without warning leaves gaps in its records.
             let words = "its replicas are killed and launched again: name their program with \
                          --replica, and set LACONIC_DATA if it is 4730kvstore";
             return Err(Failure::input(format!("{name}: {words}")));

@@ -10,11 +10,10 @@ use super::failure::{ExitStatus, Failure};
 /// Watch a running cluster in the terminal
 #[derive(Args)]
 #[command(after_help = "\
-Asks each replica for /metrics and /status once an interval; q or Escape quits,
-? explains the keys and columns, arrows and PgUp/PgDn scroll.
-SIGTERM and SIGHUP end it too, with status 130 and the terminal as it was.
-Needs a program built with the feature `top`: make, or
-cargo build --release --features top.
+Asks each replica for /metrics and /status at each interval; q or Escape quits,
+? explains the keys and columns, arrows and PgUp/PgDn scroll. SIGTERM and SIGHUP
+end it too, with status 130, and restore the terminal. Needs a program built
+with the feature `top`: make, or cargo build --release --features top.
 
 Examples:
   laconic sim simple-2 --real --metrics targets.json &
@@ -27,7 +26,7 @@ pub struct TopArguments {
     /// Take the addresses from this Prometheus service discovery file
     #[arg(long, value_name = "FILE", conflicts_with = "addresses")]
     discovery: Option<PathBuf>,
-    /// Time between two looks, in milliseconds
+    /// Refresh interval, in milliseconds
     #[arg(
         long, value_name = "MS", default_value_t = 1_000,
         value_parser = clap::value_parser!(u64).range(100..=60_000)
@@ -71,7 +70,7 @@ mod with_terminal {
                 .collect(),
         };
         if !stdout().is_terminal() {
-            return Err(Failure::input("top draws on a terminal, and standard output is none"));
+            return Err(Failure::input("top needs a terminal as its standard output"));
         }
         interrupt::watch().map_err(Failure::environment)?;
         // After a panic the terminal is restored before the message is printed.

@@ -17,29 +17,28 @@ use laconic_sim::folder::files_of_a_run;
 use super::failure::{ExitStatus, Failure};
 use super::output::{check_files, complain, print};
 
-/// Draw a kept run as one Chrome trace file, for ui.perfetto.dev or chrome://tracing: tracks for
-/// every client and every replica, an arrow for each message
+/// Export a saved run as a Chrome trace, for ui.perfetto.dev or chrome://tracing
 #[derive(Args)]
 #[command(after_help = "\
-A slice is what one datagram or wake-up made a replica do; records tell when it
-began, not how long it took, so it is drawn up to the next, at most 10 µs wide.
-Arrows, by category: message (one for each receiver; a lost one ends on a track
-of the network's that says how), request and answer (client and replica), batch
-(an entry waits for the batch that carries it), wait (a request waits for its
-answer). Select `on its way` in a client's request and follow the arrows: to the
-leader, to the followers, and back. Counters: term and commit index, messages
-and requests in flight. Instants: kills, partitions, new leaders. With --from or
---to, arrows that end later end on a track that says so.
+A slice shows how a replica handled one datagram or wake-up. Records have its
+start but not its duration, so it extends to the next slice, at most 10 µs wide.
+Arrows, by category: message (one for each receiver; a lost one ends on a
+network track that names the reason), request and answer (client and replica),
+batch (an entry waits for the batch that carries it), wait (a request waits for
+its answer). Select `on its way` in a client's request and follow the arrows: to
+the leader, to the followers, and back. Counters: term and commit index,
+messages and requests in flight. Instants: kills, partitions, new leaders. With
+--from or --to, arrows that end later end on a track that says so.
 
 A real run under LACONIC_SPANS (see laconic replica --help) has span files too:
-each replica then has a track of spans, which tells how long things took in it:
-receive (decode, step (apply, answer)), encode, send.
+each replica then has a track of spans, with the measured time of receive
+(decode, step (apply, answer)), encode, send.
 
-The replicas of a run on one machine share its clock. For one over several
-machines their clocks' offsets would have to be measured first.
+The replicas of a run on one machine share its clock. For a run on several
+machines, the clock offsets would have to be measured first.
 
-Exit status: 0 good; 2 if a file of the run cannot be read in full (the rest is
-drawn) or there is none; 4 if the trace cannot be written.
+Exit status: 0 success; 2 if a file of the run cannot be read in full (the rest
+is drawn) or there is none; 4 if the trace cannot be written.
 
 Examples:
   laconic sim crash-4 --seed 1 --out run
@@ -47,18 +46,18 @@ Examples:
   laconic trace run --from 12 --to 15 -o kill.json.gz
   LACONIC_SPANS=1/10 laconic sim simple-2 --real --trace trace.json")]
 pub struct TraceArguments {
-    /// The run's folder, as `laconic sim ... --out` made it
+    /// A run folder from `laconic sim ... --out`
     run: PathBuf,
     /// The file to write
     #[arg(short, long, value_name = "FILE", default_value = "trace.json")]
     output: PathBuf,
-    /// Compress it, a tenth of the size; so is a FILE that ends in .gz. Perfetto opens it
+    /// Compress the trace to about a tenth (implied if FILE ends in .gz); Perfetto still opens it
     #[arg(long)]
     gzip: bool,
-    /// Begin the drawing there, in seconds of the run, as in 12.5
+    /// Start the trace at this second of the run, such as 12.5
     #[arg(long, value_name = "T", value_parser = parse_moment)]
     from: Option<Micros>,
-    /// End the drawing there, in seconds of the run
+    /// End the trace at this second of the run
     #[arg(long, value_name = "T", value_parser = parse_moment)]
     to: Option<Micros>,
 }
@@ -142,7 +141,7 @@ pub(super) fn draw_run(
     let Some(highest) = ranks.max() else {
         let is_foreign = RunFiles::of(run).ok().flatten().is_some_and(|files| files.foreign);
         let left = if is_foreign {
-            "are a foreign program, which leaves deliveries alone: laconic records prints them"
+            "are a foreign program, so only deliveries were recorded: laconic records prints them"
         } else {
             "have left no records"
         };
@@ -199,13 +198,13 @@ fn open_spans(run: &Path, run_start_us: u64, problems: &mut Vec<String>) -> Vec<
 
 fn summary(arrows: &Arrows) -> String {
     let parts = [
-        (arrows.taken_in, "taken in"),
-        (arrows.not_taken_in, "forwarded and not taken in"),
+        (arrows.taken_in, "received"),
+        (arrows.not_taken_in, "forwarded and not received"),
         (arrows.dropped, "dropped"),
         (arrows.cut_off, "cut off"),
-        (arrows.dead, "to the dead"),
+        (arrows.dead, "to dead replicas"),
         (arrows.blocked, "refused"),
-        (arrows.against_the_clock, "against the clock"),
+        (arrows.against_the_clock, "with clock skew"),
     ];
     let parts: Vec<String> = parts
         .iter()

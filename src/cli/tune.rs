@@ -21,13 +21,13 @@ use super::output::{check_files, check_folder, print, print_styled, progress_bar
 use super::shard::{AskedShard, parse_shard, shard_of};
 use super::sim::parse_seed;
 
-/// Search for better knobs, by thousands of runs in virtual time
+/// Search for better knob values with thousands of runs in virtual time
 #[derive(Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 #[command(after_help = "\
 Examples:
-  laconic tune simple-2                 2,000 runs, and the front they found
-  laconic tune simple-2 -o mine.toml    what it picked, as a profile
+  laconic tune simple-2                 2,000 runs, and their Pareto front
+  laconic tune simple-2 -o mine.toml    save the best result as a profile
   laconic tune all --runs 20000 --out all --objective \\
     messages_per_commit=2,p50_latency_us=1
                                         the course's seventeen, messages first
@@ -36,76 +36,77 @@ Examples:
   laconic tune merge shared/shard-* --out shared -o mine.toml
 
 Objectives: messages_per_commit, p50_latency_us, p99_latency_us, leaderless_us,
-failed_checks, unanswered, second_answers. Latency is what a client waits from
-when it first asks until its ok, however often it is sent on. A weight is for
-the value as a multiple of the base profile's; of the last three, for each one
-in a run. Who fails more checks than the base profile is never picked.
+failed_checks, unanswered, second_answers. Latency is the time from a client's
+first attempt to its ok, including redirects. A weight applies to the value
+relative to the base profile; for the last three objectives it applies to each
+occurrence in a run. A candidate that fails more checks than the base profile is
+never picked.
 
-Ctrl-C ends it, and what is done is kept in --out: the same command goes on
-from there, and gives what it would have given in one go. --out holds
-journal.jsonl (a line a run), front.csv, front.json, front.svg and front.html.
+After Ctrl-C, the same command resumes from the state in --out and gives the
+same result as an uninterrupted search. --out contains journal.jsonl (one line
+per run), front.csv, front.json, front.svg and front.html.
 
 Shards: --shard I/N, I from 1, takes its part of the search and of --runs, in
-the folder --out/shard-I-of-N. An array job of Slurm is taken as such a search
-by itself (SLURM_ARRAY_TASK_ID, _MIN, _MAX, _STEP, _COUNT); an indexed job of
-Kubernetes too (JOB_COMPLETION_INDEX), with --shard /N to say of how many.
+the folder --out/shard-I-of-N. A Slurm array job is sharded automatically
+(SLURM_ARRAY_TASK_ID, _MIN, _MAX, _STEP, _COUNT); so is an indexed Kubernetes
+job (JOB_COMPLETION_INDEX), if --shard /N gives the number of shards.
 
-Exit status: 0 good; 1 if nothing was found that is better than the base
-profile, also on seeds that were not searched on: then no profile is written; 2
-bad input or usage; 4 the environment failed; 130 interrupted.")]
+Exit status: 0 success; 1 if no candidate beats the base profile on both the
+search seeds and the validation seeds (no profile is written); 2 bad input or
+usage; 4 the environment failed; 130 interrupted.")]
 pub struct TuneArguments {
     #[command(subcommand)]
     command: Option<TuneCommand>,
-    /// Scenarios to be good in: names, JSON files, or `all`
+    /// Scenarios to optimise for: names, JSON files, or `all`
     #[arg(required = true, value_name = "SCENARIO")]
     scenarios: Vec<String>,
-    /// How much each objective counts; what is not named counts nothing, but for failed checks
+    /// The weight of each objective; omitted ones have weight 0, except failed checks
     #[arg(long, value_name = "NAME=WEIGHT,...", value_parser = Weights::parse)]
     objective: Option<Weights>,
-    /// Runs to spend on the search; some more go into the validation
+    /// Number of runs for the search; validation needs some more
     #[arg(
         long, value_name = "N", default_value_t = 2_000,
         value_parser = clap::value_parser!(u64).range(1..=100_000_000)
     )]
     runs: u64,
-    /// The first seed of the runs, and that of all that is drawn
+    /// The first seed of the runs, which also seeds the search
     #[arg(
         long, value_name = "N", default_value_t = 1,
         value_parser = parse_seed
     )]
     seed: u64,
-    /// The profile to begin with, and to be better than
+    /// The base profile to improve on
     #[arg(long, value_name = "BASE", default_value = "course")]
     profile: String,
-    /// Fire requests and faults when they are due, not at the course's 100 ms edges
+    /// Use exact times for requests and faults instead of rounding to 100 ms
     #[arg(long)]
     precise: bool,
     /// Which part of the search to do: I/N, or /N in an indexed job of Kubernetes
     #[arg(long, value_name = "I/N", value_parser = parse_shard)]
     shard: Option<AskedShard>,
-    /// Replace what another search has left in --out
+    /// Overwrite another search's results in --out
     #[arg(long)]
     force: bool,
     #[command(flatten)]
     ending: Ending,
 }
 
-/// What is common to a search and to the merging of one.
+/// Options shared by `tune` and `tune merge`.
 #[derive(Args)]
 struct Ending {
     /// The folder for the state and the results
     #[arg(long, value_name = "DIR", default_value = "tuned")]
     out: PathBuf,
-    /// Write what was picked there, as a profile
+    /// Write the chosen profile to this file
     #[arg(long, short, value_name = "FILE.toml")]
     output: Option<PathBuf>,
-    /// Seeds to validate on, none of which is searched on
+    /// Number of validation seeds; the search does not use them
     #[arg(
         long, value_name = "N", default_value_t = 20,
         value_parser = clap::value_parser!(u64).range(1..=100_000)
     )]
     validate: u64,
-    /// Runs at the same time; by default as many as there are cores
+    /// Number of parallel runs [default: one per core]
     #[arg(
         long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=4_096)
     )]
@@ -114,18 +115,17 @@ struct Ending {
 
 #[derive(Subcommand)]
 enum TuneCommand {
-    /// Bring the shards of a search together
     Merge(MergeArguments),
 }
 
-/// Bring the shards of a search together
+/// Merge the shards of a search
 #[derive(Args)]
 #[command(after_help = "\
 Example:
   laconic tune merge shared/shard-* --out shared -o mine.toml
 
-All shards must be there. They are checked to belong to one search; what they
-found is validated here, and one profile is picked.")]
+All shards must be present and belong to the same search. Their results are
+validated, and one profile is picked.")]
 struct MergeArguments {
     /// The folders of all shards
     #[arg(required = true, value_name = "FOLDER")]
@@ -163,7 +163,7 @@ pub fn run(arguments: &TuneArguments) -> Result<ExitStatus, Failure> {
     })
 }
 
-/// Does one shard, and leaves what it found for the others.
+/// Searches one shard and saves its finalists for the merge.
 fn search_shard(
     search: &Search,
     shard: Shard,
@@ -184,8 +184,7 @@ fn search_shard(
 }
 
 impl Ending {
-    /// Checks, before anything runs, what will be written. The profile takes the place of none of
-    /// the `inputs`.
+    /// Checks that the outputs are writable and that the profile overwrites none of the `inputs`.
     fn check(&self, inputs: impl Iterator<Item = PathBuf>) -> Result<(), Failure> {
         check_folder(&self.out)?;
         let others: Vec<PathBuf> = inputs.chain(files_of_a_search(&self.out)).collect();
@@ -203,8 +202,8 @@ impl Ending {
         pool.map_err(Failure::environment)?.install(work)
     }
 
-    /// Validates the finalists, those of this search if there are none yet, writes the front and
-    /// the profile, and tells what was found.
+    /// Validates the finalists, writes the front and the profile, and prints the result. Without
+    /// `of_shards`, it runs the search first.
     fn conclude(
         &self,
         search: &Search,
@@ -265,7 +264,7 @@ impl Watcher for Bar {
             (told(Objective::MessagesPerCommit), told(Objective::P50LatencyUs));
         let front = progress.front;
         self.bar.set_message(format!(
-            "front of {front}, best {:+.1} %: {messages} a commit, {median}",
+            "front of {front}, best {:+.1} %: {messages} per commit, {median}",
             gain * 100.0
         ));
     }

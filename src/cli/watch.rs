@@ -1,4 +1,4 @@
-//! `laconic watch`: what a cluster that is not ours spends, while it runs.
+//! `laconic watch`: live message counts of another program's cluster.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -19,10 +19,10 @@ use laconic_tools::text_file;
 use super::failure::{ExitStatus, Failure};
 use super::output::print;
 
-/// Members that can be read say something within this time, in microseconds.
+/// Unencrypted members send a readable message within this time, in microseconds.
 const ENCRYPTED_US: u64 = 500_000;
 
-/// Watch what a cluster that is not ours spends, while it runs
+/// Watch the messages of another program's cluster live
 #[derive(Args)]
 pub struct WatchArguments {
     #[command(subcommand)]
@@ -34,29 +34,29 @@ enum ProgramArguments {
     Etcd(EtcdArguments),
 }
 
-/// Watch what etcd's members say to each other, from packets as they come
+/// Watch the messages between etcd members in a live packet capture
 #[derive(Args)]
 #[command(after_help = "\
 Example:
   tcpdump -i any -U -w - 'tcp port 2380' | laconic watch etcd --metrics 9100
   curl http://127.0.0.1:9100/metrics
 
-A line says what was spent since the one before it.
-Exit status: 0 the packets are over, 2 bad input, 4 the environment failed.")]
+Each line shows the traffic since the previous line.
+Exit status: 0 end of input, 2 bad input, 4 the environment failed.")]
 struct EtcdArguments {
-    /// A capture, - standard input
+    /// A capture file, or - for standard input
     #[arg(value_name = "CAPTURE", default_value = "-")]
     input: PathBuf,
-    /// Serve /metrics for Prometheus there: PORT on 127.0.0.1, or IP:PORT
+    /// Serve /metrics for Prometheus at this address: PORT on 127.0.0.1, or IP:PORT
     #[arg(long, value_name = "ADDRESS")]
     metrics: Option<String>,
-    /// Seconds from line to line
+    /// Seconds between output lines
     #[arg(long, value_name = "SECONDS", default_value_t = 5)]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=86_400))]
     every: u64,
 }
 
-/// What was counted since the beginning.
+/// Totals since the start.
 #[derive(Clone, Copy, Debug, Default)]
 struct Counts {
     /// Messages, in the order of [`Cause::ALL`].
@@ -67,7 +67,7 @@ struct Counts {
     leader: Option<(Member, Term)>,
 }
 
-/// What is made of the records.
+/// Counts and metrics computed from the records.
 #[derive(Default)]
 struct Watched {
     names: Vec<String>,
@@ -105,7 +105,7 @@ impl Watched {
         }
     }
 
-    /// What was spent in `seconds` since `before`, in a line.
+    /// One line about the traffic in the `seconds` since `before`.
     fn line(&self, before: &Counts, seconds: f64) -> String {
         let now = &self.counts;
         let spent = |of: fn(Cause) -> bool| {
@@ -118,7 +118,7 @@ impl Watched {
         };
         let is_beat = |cause| matches!(cause, Cause::Heartbeat | Cause::Probe);
         let (writes, reads) = (now.writes - before.writes, now.reads - before.reads);
-        let mut line = format!("{:.1} messages a second", spent(|_| true) as f64 / seconds);
+        let mut line = format!("{:.1} messages per second", spent(|_| true) as f64 / seconds);
         let _ = write!(line, ", {:.1} of them heartbeats", spent(is_beat) as f64 / seconds);
         let for_writes =
             spent(|cause| !matches!(cause, Cause::Heartbeat | Cause::Probe | Cause::Confirm));
@@ -163,7 +163,7 @@ pub fn run(arguments: &WatchArguments) -> Result<ExitStatus, Failure> {
     loop {
         let packet = match capture.next_packet() {
             Ok(Some(packet)) => packet,
-            // Whoever captures was ended in the middle of a packet.
+            // The capturing process may be stopped in the middle of a packet.
             Ok(None) | Err(CaptureError::Truncated(_)) => break,
             Err(error) => return Err(wrong(error.to_string())),
         };

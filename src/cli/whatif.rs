@@ -16,7 +16,7 @@ use super::failure::{ExitStatus, Failure};
 use super::output::print_styled;
 use super::trace::parse_moment;
 
-/// Say what would have come of a kept run with other knobs from a moment on
+/// Replay a saved run with different knobs from a given time on
 #[derive(Args)]
 #[command(after_help = "\
 Examples:
@@ -25,20 +25,18 @@ Examples:
   laconic whatif run --at 12.5 --set fan_out=chain --set lag_most_entries=128 \\
     --format html -o whatif.html
 
-The run is repeated in virtual time, with its scenario, seed and knobs, and
-checked to be the same up to that moment, record by record. Then it is repeated
-once more, and all replicas that live get the knobs at that moment. What is
-shown is the difference, as of laconic budget diff; the page has the space-time
-diagrams of both, one below the other, from that moment on.
+The run is repeated in virtual time with its scenario, seed and knobs, and must
+match the saved records up to the given time. It is then repeated again, and all
+live replicas get the new knobs at that time. The output is the difference, as
+in laconic budget diff. The HTML page shows both space-time diagrams from that
+time on. Both runs use the floors of the original knobs.
 
-The figures' floors are those of the knobs that the run began with, for both.
-
-Exit status: 0 good; 1 if the run fails a check with the knobs that it passes
-without; 2 bad input or usage, and a run that cannot be repeated.")]
+Exit status: 0 success; 1 if the new knobs make a check fail; 2 bad input or
+usage, or a run that cannot be repeated.")]
 pub struct WhatifArguments {
-    /// The run's folder, as `laconic sim ... --out` made it, in virtual time
+    /// The folder of a virtual run from `laconic sim ... --out`
     run: PathBuf,
-    /// The moment, in seconds of the run, as in 12.5 or 12.5s
+    /// When to change the knobs, in seconds of the run, such as 12.5 or 12.5s
     #[arg(long, value_name = "T", value_parser = parse_seconds)]
     at: Micros,
     /// A knob and its value from then on; can be given several times
@@ -77,9 +75,9 @@ pub fn run(arguments: &WhatifArguments) -> Result<ExitStatus, Failure> {
     let mut kept = RunRecords::open(&arguments.run).map_err(Failure::input)?;
     let forked = fork(&experiment, facts.seed, &retuning, kept.by_ref());
     let forked = forked.map_err(|error| match (error, kept.problems().first()) {
-        // What cannot be read is no difference.
+        // Report unreadable records as damage, not as a difference.
         (ForkError::Differs { .. }, Some(problem)) => {
-            Failure::input(format!("{problem}: a run is repeated only if its records are whole"))
+            Failure::input(format!("{problem}: only a run with complete records can be repeated"))
         }
         (error @ ForkError::Differs { .. }, None) => Failure::input(format!("{folder}: {error}")),
         (error, _) => Failure::environment(error),
@@ -129,6 +127,8 @@ fn heading(arguments: &WhatifArguments) -> Vec<Block> {
     let (run, at) = (arguments.run.display(), arguments.at.as_seconds());
     vec![
         Block::Heading(format!("{run}, and from {at} s on {}", describe_knobs(arguments))),
-        Block::Paragraph("Before: as it was. After: the same run with these knobs.".to_owned()),
+        Block::Paragraph(
+            "Before: the original run. After: the same run with these knobs.".to_owned(),
+        ),
     ]
 }

@@ -1,4 +1,4 @@
-//! The datagrams of a program of the course's, as lines of a message log.
+//! Converts the datagrams of a course program to lines of a message log.
 
 mod entries;
 mod printed;
@@ -19,8 +19,8 @@ use super::message::SeenMessage;
 use entries::Entries;
 pub use verdict::judge;
 
-/// The lines that `datagrams` of a run with `replicas` replicas make, in order of time. What no
-/// form of `lexicon` fits is a message of unknown kind.
+/// Converts `datagrams` to lines, in time order. A datagram that matches no form of `lexicon`
+/// becomes a message of unknown kind.
 pub fn lines(datagrams: &[Datagram], lexicon: &Lexicon, replicas: usize) -> Vec<Line> {
     let mut lines: Vec<Line> = Vec::new();
     let mut asked: BTreeMap<Text, usize> = BTreeMap::new();
@@ -85,7 +85,7 @@ pub fn lines(datagrams: &[Datagram], lexicon: &Lexicon, replicas: usize) -> Vec<
     lines
 }
 
-/// Notes which puts the entries `sent` with `message` are.
+/// Links the entries `sent` in `message` to their puts.
 fn note_entries(lines: &mut [Line], entries: &Entries, message: &SeenMessage, sent: &Value) {
     for (entry, index) in entries_at(sent).into_iter().zip(message.index.unwrap_or_default() + 1..)
     {

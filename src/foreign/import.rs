@@ -1,4 +1,4 @@
-//! The lines of a log as records, so that all that reads a run of ours reads any other.
+//! Converts log lines to records, so that every command can read another program's run.
 
 mod silence;
 
@@ -19,13 +19,13 @@ use super::symptoms::{Disease, Fields, Symptom, Symptoms};
 
 pub use silence::Silences;
 
-/// Most names of other messages that are told one by one.
+/// The maximum number of non-Raft message types that are counted separately.
 const MOST_NAMES: usize = 50;
 
-/// What the messages of a log were.
+/// Totals of a log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
-    /// Messages of Raft, by the ground on which their causes rest.
+    /// Raft messages, by the evidence for their causes.
     pub grounds: BTreeMap<Ground, u64>,
     /// Other messages that the network saw, by what their program calls them.
     pub others: BTreeMap<String, u64>,
@@ -41,7 +41,7 @@ pub struct Tally {
     pub gets: u64,
 }
 
-/// Something that happens later than the line that tells of it.
+/// An event that happens after the time of its line.
 #[derive(Debug)]
 enum Later {
     Ended { message: SeenMessage, sent_for: Inferred, number: u64 },
@@ -67,17 +67,17 @@ impl PartialOrd for Pending {
     }
 }
 impl Ord for Pending {
-    /// The earliest is the greatest, as a heap wants it.
+    /// Reversed, so that the max-heap returns the earliest event.
     fn cmp(&self, other: &Pending) -> Ordering {
         (other.at, other.sequence).cmp(&(self.at, self.sequence))
     }
 }
 
-/// Turns lines, in order of time, into records, in order of time.
+/// Turns lines, in time order, into records, in time order.
 #[derive(Debug)]
 pub struct Importer {
     inference: Inference,
-    /// Unless the log tells each change of state.
+    /// `None` if the log includes every state change.
     states: Option<States>,
     pending: BinaryHeap<Pending>,
     sequence: u64,
@@ -94,10 +94,10 @@ pub struct Importer {
     reign: Reign,
 }
 
-/// So long a time without a leader is no ordinary election.
+/// An ordinary election is shorter than this.
 const LONG: Micros = Micros::from_seconds(3);
 
-/// Who leads, and the longest time in which nobody did.
+/// The current leader, and the longest time without one.
 #[derive(Clone, Copy, Debug, Default)]
 struct Reign {
     leader: Option<Member>,
@@ -127,18 +127,18 @@ impl Reign {
     }
 }
 
-/// What was learnt of a program from its messages.
+/// The result of analysing a program's messages.
 #[derive(Clone, Debug)]
 pub struct Learnt {
-    /// What its messages were.
+    /// Its message totals.
     pub tally: Tally,
     /// Its timers.
     pub pace: Pace,
-    /// What is wrong with it, or costs messages, the worst first.
+    /// Its bugs and inefficiencies, worst first.
     pub symptoms: Vec<Symptom>,
 }
 
-/// Lets the symptoms see who leads.
+/// A sink that also reports leader changes to the symptom checks.
 struct Watched<'a, S> {
     records: &'a mut S,
     symptoms: &'a mut Symptoms,
@@ -156,7 +156,7 @@ impl<S: Sink> Sink for Watched<'_, S> {
 }
 
 impl Importer {
-    /// For `replicas` replicas; `states` says whether the log tells each change of state.
+    /// For `replicas` replicas. `states` is true if the log includes every state change.
     pub fn new(replicas: usize, timing: Timing, states: bool) -> Importer {
         Importer {
             inference: Inference::new(replicas, timing),
@@ -181,13 +181,13 @@ impl Importer {
         Importer { fields, ..self }
     }
 
-    /// Takes in a line. What replicas did goes to `records`; the client's view of a request is
-    /// returned. A line that is earlier than the one before it counts as of the same time.
+    /// Converts a line to `records`. For a request, returns the client's view of it. An
+    /// out-of-order line gets the time of the previous line.
     pub fn take_in(&mut self, line: Line, records: &mut impl Sink) -> Option<ClientRequest> {
         self.take_in_explained(line, None, records)
     }
 
-    /// The same for a line whose cause is known, as [`hindsight`](super::hindsight) tells it.
+    /// The same for a line whose cause [`hindsight`](super::hindsight) has found.
     pub fn take_in_explained(
         &mut self,
         line: Line,
@@ -212,12 +212,12 @@ impl Importer {
         let others = tally.others.values().sum();
         let mut symptoms = symptoms.finish_in_words_of(&fields, tally.ended_at, &pace, others);
         reign.turn(tally.ended_at, None);
-        // Who asks for votes in vain, or too late, has not ended a leadership.
+        // A failed or late vote request does not end a leadership.
         symptoms.retain(|found| found.disease != Disease::NoLeader || reign.longest > LONG);
         Learnt { tally, pace, symptoms }
     }
 
-    /// Lets happen what happens up to `at`.
+    /// Processes the pending events up to `at`.
     fn until(&mut self, at: Micros, records: &mut impl Sink) {
         while self.pending.peek().is_some_and(|pending| pending.at <= at) {
             let Some(Pending { at, what, .. }) = self.pending.pop() else {
@@ -290,7 +290,7 @@ impl Importer {
         if fate.is_counted() {
             let ended_at = message.ended_at.unwrap_or(message.at);
             if ended_at <= self.now {
-                // Most arrive at once, as far as anybody saw. Nothing else happens before that.
+                // Most messages have no separate arrival time, so they skip the queue.
                 self.on_ended(self.now, &message, sent_for, number, records);
             } else {
                 self.later(ended_at, Later::Ended { message, sent_for, number });
@@ -298,8 +298,8 @@ impl Importer {
         }
     }
 
-    /// An answer without a term is of that of its receiver, who asked. Where no message names
-    /// terms, each new leader begins one.
+    /// Fills in a missing term. A reply gets the term of its receiver. If no message has a term,
+    /// each new leader begins one.
     fn name_term(&mut self, message: &mut SeenMessage, kind: Kind) {
         if let Some(term) = message.term {
             let named = &mut self.named[message.from.rank()];

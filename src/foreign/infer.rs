@@ -1,8 +1,8 @@
-//! Why a message was sent, from what somebody outside sees: kinds, terms, indexes and times.
+//! Infers why a message was sent from its kind, term, indexes and time.
 //!
-//! [`Inference`] is a fold over what happens, in order of time. It keeps what a leader can know of
-//! each follower, and what each member has taken in lately, since an answer and a relay are charged
-//! to the message that they answer or pass on.
+//! [`Inference`] is a fold over events in time order. It tracks the leader's view of each follower.
+//! It also keeps each member's recently received messages, because a reply or relay is charged to
+//! the message that triggered it.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -17,21 +17,21 @@ const REMEMBERED: usize = 256;
 /// How many terms are remembered. Late messages still name them.
 const TERMS: usize = 8;
 
-/// Why a message was sent, and on what that rests. An answer and a relay rest on the same as what
-/// they answer or pass on.
+/// The cause of a message, and the evidence for it. A reply or relay inherits both from the message
+/// that triggered it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Inferred {
     /// Why it was sent.
     pub why: Why,
-    /// On what that rests.
+    /// The evidence.
     pub ground: Ground,
 }
 
-/// A message that a member took in.
+/// A message that a member received.
 #[derive(Clone, Debug)]
 struct Received {
     from: Member,
-    /// Who sent it first: the leader, if it was passed on.
+    /// The original sender: the leader, if the message was relayed.
     origin: Member,
     kind: Kind,
     number: Option<u64>,
@@ -43,14 +43,14 @@ struct Received {
     is_answered: bool,
 }
 
-/// What a leader can know of a follower in its term.
+/// A leader's view of a follower in its term.
 #[derive(Clone, Copy, Debug, Default)]
 struct Follower {
-    /// Last index that it was sent, by anybody.
+    /// The last index sent to it, directly or by a relay.
     sent: Index,
     /// Last index that it has confirmed.
     held: Index,
-    /// The highest commit index that it was told.
+    /// The highest commit index sent to it.
     commit: Index,
     /// When it was sent an append last.
     sent_at: Option<Micros>,
@@ -67,10 +67,10 @@ impl Follower {
     }
 }
 
-/// What else is known when an append is sent.
+/// The context in which an append is sent.
 #[derive(Clone, Copy, Debug)]
 struct Seen {
-    /// What came in just before.
+    /// The message received just before.
     trigger: Option<Trigger>,
     /// Whether reads wait for a proof of leadership.
     has_reads: bool,
@@ -81,14 +81,14 @@ struct Seen {
     beat: Micros,
 }
 
-/// What is known of a term's leader.
+/// The tracked state of a term's leader.
 #[derive(Clone, Debug)]
 struct Led {
     leader: Member,
     since: Micros,
-    /// The highest index that anybody was sent, and when that was.
+    /// The highest index sent to any follower, and when.
     newest: (Index, Micros),
-    /// The highest commit index that the leader has told.
+    /// The highest commit index that the leader has announced.
     committed: Index,
     followers: Vec<Follower>,
 }
@@ -112,20 +112,20 @@ struct Trigger {
 /// The reads that wait at a member.
 #[derive(Clone, Copy, Debug, Default)]
 struct Reads {
-    /// When the newest came that nobody was asked for.
+    /// The arrival of the newest read that has no confirmation round yet.
     since: Option<Micros>,
-    /// When others were asked last because of reads.
+    /// When the last confirmation round began.
     asked_at: Option<Micros>,
 }
 
 impl Reads {
-    /// Whether what is sent at `at` asks for them.
+    /// Whether a message sent at `at` belongs to a confirmation round.
     fn are_asked_for(&self, at: Micros, burst: Micros) -> bool {
         self.since.is_some() || self.asked_at.is_some_and(|asked| at.since(asked) <= burst)
     }
 }
 
-/// What is known of a member.
+/// The tracked state of a member.
 #[derive(Clone, Debug, Default)]
 struct View {
     received: VecDeque<Received>,
@@ -137,7 +137,7 @@ struct View {
     leader: Option<(Member, Term)>,
 }
 
-/// The fold.
+/// Infers causes from a stream of events.
 #[derive(Clone, Debug)]
 pub struct Inference {
     replicas: usize,
@@ -153,9 +153,9 @@ pub struct Inference {
 /// How exact the times of messages are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timing {
-    /// How soon after something came in a message may be sent because of it.
+    /// The longest delay between an input and a message that it triggers.
     pub reaction: Micros,
-    /// How long it takes until all messages were seen that were sent at once.
+    /// The longest spread in the timestamps of messages that were sent together.
     pub burst: Micros,
 }
 
@@ -168,11 +168,11 @@ impl Timing {
     pub const READ_IN_TURN: Timing = Timing { reaction: Micros(3_000), burst: Micros(15_000) };
 }
 
-/// After so many round trips without an answer a member is gone, and not only late.
+/// After this many round trips without a reply, a member counts as down.
 const GONE_AFTER: u64 = 15;
-/// How many round trips after its last request a candidate that asks again begins anew.
+/// A vote request this many round trips after the previous one starts a new campaign.
 const RESTART_AFTER: u64 = 60;
-/// The round trip before there was an answer, and the shortest to reckon with.
+/// The initial and minimum estimate of the round-trip time.
 const LEAST_TRIP: Micros = Micros::from_millis(1);
 
 impl Inference {
@@ -200,7 +200,7 @@ impl Inference {
         }
     }
 
-    /// The message was sent. Messages come in order of time.
+    /// The message was sent. Messages come in time order.
     pub fn on_sent(&mut self, message: &SeenMessage) -> Inferred {
         let found = match message.kind {
             Some(Kind::Append) | None => self.on_append(message),
@@ -213,7 +213,7 @@ impl Inference {
         }
     }
 
-    /// Its receiver took the message in, which was sent for `why`.
+    /// The message was received. `sent_for` is its inferred cause.
     pub fn on_received(&mut self, at: Micros, message: &SeenMessage, sent_for: Inferred) {
         let why = sent_for.why;
         let SeenMessage { from, to, number, term, .. } = *message;
@@ -243,7 +243,7 @@ impl Inference {
         }
     }
 
-    /// The append that `message` passes on, if its sender took one in that says the same.
+    /// The matching append that the sender of `message` received, if `message` is a relay.
     fn passed_on(&self, message: &SeenMessage) -> Option<&Received> {
         let same = |taken: &&Received| {
             taken.kind == Kind::Append
@@ -335,7 +335,7 @@ impl Inference {
             Some(number) => taken.number == Some(number),
             None => question != Kind::Append || taken.through == message.through(),
         };
-        // The best is the newest of those that it names and that have no answer.
+        // Prefer the newest unanswered message that the reply names.
         let mut places = [None; 3];
         for (here, taken) in view.received.iter().enumerate().rev().filter(|taken| can_be(taken.1))
         {

@@ -1,17 +1,17 @@
-//! Messages of programs that are not ours.
+//! Analyses the messages of other programs.
 //!
-//! - `message`: a message as somebody outside sees it; [`log`]: the open format, a line a message;
-//!   `names`: what its replicas are called;
+//! - `message`: a message as seen on the network; [`log`]: the open format, one line per message;
+//!   `names`: replica names;
 //! - `observe`: our own records in that form;
-//! - `infer`: why each message was sent, from what it says and when; `ground`: on what that rests;
-//!   `states`: what the replicas must have gone through; `pace`: their timers;
-//! - [`hindsight`]: the same, told when a whole run is over;
-//! - `datagram`: what the simulator read of a program of the course's; [`lexicon`]: how that one
-//!   writes; `course`: its datagrams as lines;
-//! - [`etcd`]: what etcd's members say, from a packet capture; `raft_text`: messages as etcd's
-//!   library describes them in logs;
-//! - [`symptoms`]: what is wrong with a program, or costs it messages;
-//! - `import`: lines as records, for all that reads a run; `program`: what was learnt on the way.
+//! - `infer`: the cause of each message, from its content and time; `states`: the replicas'
+//!   inferred state changes; `pace`: their timers;
+//! - [`hindsight`]: causes inferred from a complete run;
+//! - `datagram`: the saved datagrams of a course program; [`lexicon`]: its message format;
+//!   `course`: its datagrams as lines;
+//! - [`etcd`]: etcd's messages from a packet capture; `raft_text`: messages logged by etcd's Raft
+//!   library;
+//! - [`symptoms`]: a program's bugs and inefficiencies;
+//! - `import`: converts lines to records.
 
 pub mod course;
 pub mod etcd;

@@ -1,10 +1,10 @@
-//! A message between replicas, as somebody sees it who knows nothing of the program that sent it.
+//! A message between replicas, as seen on the network.
 
 use laconic_raft::{Index, Kind, Member, Micros, Term, Why};
 use laconic_replica::interface::Text;
 use laconic_replica::record::Fate;
 
-/// A message to one receiver. What is not known is `None`: nothing is made up.
+/// A message to one receiver. Unknown fields are `None`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SeenMessage {
     /// When it was sent.
@@ -13,9 +13,9 @@ pub struct SeenMessage {
     pub from: Member,
     /// Receiver.
     pub to: Member,
-    /// What Raft calls it; `None`: it is none of Raft's messages.
+    /// Its Raft message type; `None` for a non-Raft message.
     pub kind: Option<Kind>,
-    /// What its program calls it, if it is none of Raft's.
+    /// The program's own name for its type.
     pub called: Option<Text>,
     /// The sender's number for it. Answers can name it.
     pub number: Option<u64>,
@@ -36,9 +36,9 @@ pub struct SeenMessage {
     pub bytes: Option<u32>,
     /// Why it was sent, if its sender says so.
     pub why: Option<Why>,
-    /// What became of it.
+    /// Its fate.
     pub fate: Option<Fate>,
-    /// When its receiver took it in, or when it was lost.
+    /// When it was received or lost.
     pub ended_at: Option<Micros>,
 }
 
@@ -46,7 +46,7 @@ pub struct SeenMessage {
 pub type Message = SeenMessage;
 
 impl SeenMessage {
-    /// A message of which nothing is known but its way.
+    /// A message with only a time, a sender and a receiver.
     pub const fn new(at: Micros, from: Member, to: Member) -> SeenMessage {
         SeenMessage {
             at,
@@ -74,7 +74,7 @@ impl SeenMessage {
         Some(self.index? + Index::from(entries))
     }
 
-    /// Whether its receiver took it in.
+    /// Whether it was received.
     pub fn is_received(&self) -> bool {
         self.fate.is_none_or(Fate::is_received)
     }

@@ -2,17 +2,17 @@
 
 use laconic_raft::Member;
 
-/// Most replicas that a budget is made for.
+/// The maximum number of replicas that a budget supports.
 pub const MOST_REPLICAS: usize = 21;
 
-/// More replicas than can be.
+/// Why a replica name is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TooMany {
     /// A name that the header does not list.
     #[error("no replica is called {0:?}")]
     Unknown(String),
     /// More names than there can be replicas.
-    #[error("{0:?} would be the 22nd replica, and 21 is the most")]
+    #[error("{0:?} would be the 22nd replica, and the limit is 21")]
     Replicas(String),
 }
 
@@ -27,7 +27,7 @@ impl Names {
     /// The replica called `name`.
     ///
     /// # Errors
-    /// If there are too many, or the names are known and this is none of them.
+    /// If there are too many names, or the list is closed and lacks this one.
     pub fn add(&mut self, name: &str) -> Result<Member, TooMany> {
         if let Some(rank) = self.names.iter().position(|known| known == name) {
             return Ok(Member(rank as u8));
@@ -42,12 +42,12 @@ impl Names {
         Ok(Member(self.names.len() as u8 - 1))
     }
 
-    /// No more names are taken, if there are any.
+    /// Closes the list, unless it is empty.
     pub fn close_if_any(&mut self) {
         self.is_closed = !self.names.is_empty();
     }
 
-    /// Whether these are all that there are.
+    /// Whether the list is complete.
     pub const fn are_known(&self) -> bool {
         self.is_closed
     }

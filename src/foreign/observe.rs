@@ -1,5 +1,4 @@
-//! The records of a run as somebody outside would have seen it: one message after the other, each
-//! with its end.
+//! Converts a run's records to a message log: one line per message, with its fate.
 
 use std::collections::VecDeque;
 
@@ -18,16 +17,15 @@ enum Slot {
     Ready(Line),
 }
 
-/// What a message was sent for: the number of the message that a member handles, and the commit
-/// index that this one told.
+/// The number and commit index of a received message.
 type Handled = (u64, Index);
 
-/// Turns records, in order of time, into lines, in order of time.
+/// Turns records, in time order, into lines, in time order.
 #[derive(Debug)]
 pub struct LogExporter {
     replicas: usize,
     slots: VecDeque<Slot>,
-    /// How many lines have gone before the first slot.
+    /// The number of lines already emitted.
     gone: u64,
     /// The place of each message that has not ended.
     open: FxHashMap<MessageId, u64>,
@@ -54,7 +52,7 @@ impl LogExporter {
         }
     }
 
-    /// Takes in a record. Lines that are complete go to `lines`.
+    /// Processes a record. Lines that are complete go to `lines`.
     pub fn record(&mut self, record: &Record, lines: &mut Vec<Line>) {
         if let Some(trigger) = self.triggers.get_mut(record.source.rank())
             && record.fact.begins_step()
@@ -162,7 +160,7 @@ impl LogExporter {
     }
 }
 
-/// The lines of a run whose `records` come in order of time.
+/// The lines of a run whose `records` come in time order.
 pub fn observe(replicas: usize, records: impl IntoIterator<Item = Record>) -> Vec<Line> {
     let (mut exporter, mut lines) = (LogExporter::new(replicas), Vec::new());
     records.into_iter().for_each(|record| exporter.record(&record, &mut lines));

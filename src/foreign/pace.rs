@@ -1,10 +1,10 @@
-//! How often a program's leader speaks, and how long its followers wait for that.
+//! Estimates a program's heartbeat interval and election timeout.
 
 use laconic_raft::{Cause, Kind, Micros, Why};
 
 use super::message::SeenMessage;
 
-/// Most samples that are kept of each.
+/// The maximum number of samples that are kept of each.
 const MOST_SAMPLES: usize = 10_000;
 
 /// What was seen of a program's timers.
@@ -51,7 +51,7 @@ impl Pace {
                 }
             }
             Some(Kind::PreVote | Kind::Vote) if why == Why::Own(Cause::Campaign) => {
-                // The first leader is awaited for longer: programs start one after the other.
+                // Ignore the first election: replicas start at different times.
                 let before = self.stood_at[from.rank()].replace(at);
                 if let Some(heard) = self.heard_at[from.rank()]
                     && before.is_none_or(|before| before < heard)
@@ -63,15 +63,15 @@ impl Pace {
         }
     }
 
-    /// A message was taken in.
+    /// A message was received.
     pub fn on_received(&mut self, at: Micros, message: &SeenMessage) {
         if message.kind == Some(Kind::Append) {
             self.heard_at[message.to.rank()] = Some(at);
         }
     }
 
-    /// The interval of the heartbeat timer; `None` without any. A timer that begins anew with each
-    /// append shows between an append and the next heartbeat, any other between two heartbeats.
+    /// The heartbeat interval; `None` without heartbeats. If appends reset the timer, it is the
+    /// time from an append to the next heartbeat. Otherwise it is the time between heartbeats.
     pub fn heartbeat_interval(&self) -> Option<Micros> {
         let after_append = Steady::of(&self.after_append_us)?;
         let after_heartbeat = Steady::of(&self.after_heartbeat_us).unwrap_or(after_append);
@@ -83,7 +83,7 @@ impl Pace {
         Some(steadier.median)
     }
 
-    /// The shortest silence after which a replica stood for election; `None`: nobody did.
+    /// The shortest silence after which a replica started an election, if any did.
     pub fn election_timeout(&self) -> Option<Micros> {
         self.silences_us.iter().min().copied().map(Micros)
     }
@@ -93,7 +93,7 @@ impl Pace {
 #[derive(Clone, Copy, Debug)]
 struct Steady {
     median: Micros,
-    /// How many of a hundred are near the median.
+    /// The percentage of samples near the median.
     share: usize,
 }
 

@@ -5,8 +5,8 @@
 //! entry before those sent or, in an answer, of the last that it confirms. Since version 3.6
 //! several entries have a line each.
 //!
-//! - `describe`: the description itself; `unwrap`: what loggers put around it; `time`: the time of
-//!   a line; `groups`: whose group of members it is; `read`: a log, message by message.
+//! - `describe`: parses a description; `unwrap`: strips a logger's quoting; `time`: timestamps;
+//!   `groups`: the Raft group of a line; `read`: reads a log.
 
 mod describe;
 mod groups;
@@ -25,12 +25,11 @@ pub use describe::Description;
 pub use read::{Described, Log};
 pub use time::TimeReader;
 
-/// So many messages wait for the other member that may have logged them too.
+/// The maximum number of messages that wait for a duplicate in another log.
 const MOST_WAITING: usize = 1 << 16;
 
-/// Puts together what several members have logged, in order of time. Sender and receiver both log a
-/// message, which counts once: of the same description in two logs the first of one is the first of
-/// the other.
+/// Merges the logs of several members in time order. A message logged by both sender and receiver
+/// counts once. Equal descriptions in two logs are paired in order.
 #[derive(Debug)]
 pub struct Logs {
     names: Names,
@@ -48,11 +47,10 @@ impl Logs {
         Logs { names, open: BTreeMap::new(), waiting: VecDeque::new(), first: 0 }
     }
 
-    /// Takes in what log number `log` says at `at`. Returns the first message that waits, if enough
-    /// others do.
+    /// Adds a message from log number `log`. Returns the oldest message if the buffer is full.
     ///
     /// # Errors
-    /// If there are more members than a budget is made for.
+    /// If there are more members than a budget supports.
     pub fn take_in(
         &mut self,
         log: usize,
@@ -80,7 +78,7 @@ impl Logs {
         Ok(if self.waiting.len() > MOST_WAITING { self.release() } else { None })
     }
 
-    /// The first message goes. Whoever else has logged it is too late.
+    /// Removes the oldest message. A later duplicate is no longer matched with it.
     fn release(&mut self) -> Option<SeenMessage> {
         let (description, message) = self.waiting.pop_front()?;
         if let Some(seen) = self.open.get_mut(&description) {

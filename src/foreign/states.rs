@@ -1,5 +1,4 @@
-//! What replicas must have gone through for their messages to be what they are: who led, which
-//! entries went out as a batch, what was committed.
+//! Infers state changes from messages: leaders, batches and commits.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +10,7 @@ use rustc_hash::FxHashMap;
 use super::log::Entry;
 use super::message::SeenMessage;
 
-/// What is known of a replica.
+/// The tracked state of a replica.
 #[derive(Clone, Debug, Default)]
 struct State {
     leads: Option<Term>,
@@ -29,10 +28,10 @@ struct State {
     given_at: Micros,
 }
 
-/// So long after the last put all that a leader has in its log went out.
+/// This long after the last put, a leader has sent its whole log.
 const ALL_SENT: Micros = Micros::from_millis(500);
 
-/// Most puts whose places are remembered.
+/// The maximum number of puts whose places are remembered.
 const MOST_PLACES: usize = 1 << 20;
 
 /// Infers the changes of state.
@@ -41,7 +40,7 @@ pub struct States {
     others_needed: usize,
     members: Vec<State>,
     votes: BTreeMap<(Term, Member), MemberSet>,
-    /// Where each put stands in the log.
+    /// The log position of each put.
     places: FxHashMap<RequestId, (Term, Index)>,
 }
 
@@ -91,7 +90,7 @@ impl States {
         }
     }
 
-    /// The message was taken in at `at`.
+    /// The message was received at `at`.
     pub fn on_received(
         &mut self,
         at: Micros,
@@ -141,7 +140,7 @@ impl States {
         }
     }
 
-    /// A put came to `to`: if that one leads, it takes it into its log.
+    /// A put arrived at `to`, which appends it if it is the leader.
     pub fn on_put(
         &mut self,
         at: Micros,
@@ -154,7 +153,7 @@ impl States {
         let state = &mut self.members[to.rank()];
         if let Some(term) = state.leads {
             if at.since(state.given_at) > ALL_SENT {
-                // A put that was never put into the log shifts no others for long.
+                // Resynchronise, in case an earlier put was never appended.
                 state.given = state.batched;
             }
             let next = entry.map_or(state.given + 1, |entry| entry.index);
@@ -171,8 +170,7 @@ impl States {
         }
     }
 
-    /// Where a put that `by` answers stands in the log. One that was taken in unseen gets the next
-    /// place.
+    /// The log position of a put that `by` answers. A put that was not seen gets the next position.
     pub fn place_of(&mut self, request: RequestId, by: Member) -> (Term, Index) {
         let state = &mut self.members[by.rank()];
         *self.places.entry(request).or_insert_with(|| {

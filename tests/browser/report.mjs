@@ -142,7 +142,7 @@ async function steer(page) {
 /** The story that the first arrow of a window that can be pointed at tells then. */
 async function point(page) {
   await page.evaluate(() => document.getElementById("space_time").scrollIntoView({ block: "end" }));
-  // What is told goes away as the page scrolls.
+  // Scrolling hides the tooltip.
   await page.waitForTimeout(200);
   const place = await page.evaluate(() => {
     const arrows = document.querySelectorAll("[data-chart=space_time] .message .reach");

@@ -1,5 +1,4 @@
-//! Kept runs with other records or other numbers: what the report of such a run must say is known
-//! without another run.
+//! Saved runs with altered records or numbers, for which the correct report is known.
 
 use laconic::budget::{BudgetReport, FrontPlot, FrontPoint, Standing, chart, diff, document, text};
 use laconic::raft::{Event, Member, MemberSet, Micros};
@@ -53,7 +52,7 @@ fn the_books_have_a_place_for_what_the_simulator_never_read() {
 }
 
 #[test]
-fn a_run_without_a_record_is_told() {
+fn a_run_without_records_has_a_report() {
     let mut kept = Kept::read("plain");
     kept.records.clear();
     let report = kept.report();
@@ -78,9 +77,9 @@ fn requests_whose_answer_no_replica_recorded_are_counted() {
     assert_eq!(problems, ["3 answered requests have no records of their answer"]);
 }
 
-/// A long run has more to tell than anybody reads. What is left out is counted.
+/// Long lists are truncated, and the omitted items are counted.
 #[test]
-fn of_very_many_decisions_and_events_the_first_are_told() {
+fn long_lists_of_decisions_and_events_are_truncated() {
     let with_decisions = |count: u64| {
         let mut kept = Kept::read("plain");
         let led = |record: &Record| matches!(record.fact, Fact::State(Event::BecameLeader { .. }));
@@ -100,7 +99,7 @@ fn of_very_many_decisions_and_events_the_first_are_told() {
     assert_eq!((few.decisions.len(), few.decisions_left_out), (3, 0));
     assert!(few.decisions.iter().all(|row| !row.led));
     let words = told(&few);
-    assert_eq!(words.matches("better whatever the load").count(), 3, "nobody's are left out");
+    assert_eq!(words.matches("better at any load").count(), 3, "nobody's are left out");
     assert!(!words.contains("not shown here"), "{words}");
     let many = with_decisions(1_250);
     assert_eq!((many.decisions.len(), many.decisions_left_out), (1_000, 250));
@@ -114,8 +113,8 @@ fn of_very_many_decisions_and_events_the_first_are_told() {
     assert_eq!(kept.report().events.len(), 1_000);
 }
 
-/// The simulator fails a run that says too little. The finding must warn of that exactly where a
-/// chain would bring the run below that floor.
+/// The simulator fails a run with too few messages. The finding must warn exactly when a chain
+/// would bring the run below that minimum.
 #[test]
 fn a_chain_is_not_praised_where_the_simulator_would_fail_the_run() {
     let mut kept = Kept::read("thrifty");
@@ -145,7 +144,7 @@ fn runs_that_differ_in_one_sort_of_numbers_differ() {
     let mut longer = one.clone();
     longer.run.messages += 10;
     assert!(words(&longer).contains("all +10"), "{}", words(&longer));
-    // What one of the runs cannot tell has not changed by anything.
+    // A figure that one run lacks has no difference.
     let mut unknown = one.clone();
     unknown.figures[0].value = None;
     let told = text(&diff(&one, &unknown).document());
@@ -177,8 +176,7 @@ fn the_bars_of_limits_show_what_was_spent_of_them() {
     }
 }
 
-/// Where the slowest commit takes many hops, equal factors get equal room, and the discs of the
-/// first and the last batch still lie within.
+/// With many hops the scale is logarithmic, and the first and last discs still fit.
 #[test]
 fn a_trade_off_with_many_hops_is_drawn_by_factors() {
     let mut report = Kept::read("thrifty").report();
@@ -200,12 +198,12 @@ fn a_plot_explains_only_what_it_shows() {
     let plot = FrontPlot { title: "One".to_owned(), points: vec![base], floors: Vec::new() };
     let picture = plot.chart().unwrap().picture();
     assert!(picture.contains("the base profile"), "{picture}");
-    for absent in ["picked by", "tried", "none is better", "not drawn", "own floor"] {
+    for absent in ["picked by", "tried", "Pareto front", "not drawn", "own floor"] {
         assert!(!picture.contains(absent), "{absent}: {picture}");
     }
 }
 
-/// Where no put was answered nothing can be said of a put, and no number is divided by none.
+/// Without answered puts there are no per-put figures and no division by zero.
 #[test]
 fn a_run_without_puts_says_nothing_of_a_put() {
     let mut kept = Kept::read("reads");
@@ -234,9 +232,8 @@ fn a_run_without_puts_says_nothing_of_a_put() {
     }
 }
 
-/// Four others hear from an idle leader within 1.3 s, and it hears from one of them. A cut, however
-/// short, parts an idle time in two, and what is left of it must be as long as a death may go
-/// unnoticed to tell something.
+/// Four followers hear from an idle leader every 1.3 s, and it hears from one. Any partition splits
+/// an idle time. A part counts only if it is as long as the detection time.
 #[test]
 fn a_cut_ends_an_idle_time() {
     let mut kept = Kept::read("reads");

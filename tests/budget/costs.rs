@@ -99,8 +99,8 @@ fn no_run_undercuts_its_floor() {
     }
 }
 
-/// What an idle cluster says follows from its knobs. A run of half a minute has a few seconds of
-/// it, and these must tell the same on every seed, or nobody could state a limit.
+/// The idle message rate follows from the knobs. It must be the same on every seed, even with only
+/// a few idle seconds, or it could not have a limit.
 #[test]
 fn idle_messages_are_those_of_the_knobs_on_every_seed() {
     // Three messages each 1.27 s; to four followers each 433 ms, of whom two answer; and so on.

@@ -34,7 +34,7 @@ fn assert_partial(run: &str, words: &str) {
     assert_eq!(output.status.code(), Some(2), "{errors}");
     assert!(errors.lines().any(|line| line.contains(words)), "{errors}");
     assert!(told.contains("Partial: not all of the run could be read."), "{told}");
-    assert!(told.contains("Messages by kind and why"), "{told}");
+    assert!(told.contains("Messages by kind and cause"), "{told}");
 }
 
 #[test]
@@ -47,18 +47,18 @@ fn a_whole_run_is_analysed_and_its_books_balance() {
 }
 
 #[test]
-fn of_truncated_empty_foreign_and_other_versions_files_the_rest_is_told() {
+fn unreadable_record_files_give_a_partial_report() {
     let folder = tempfile::tempdir().unwrap();
     let run = keep(folder.path());
     let path = Path::new(&run).join("records/0001.bin");
     let whole = fs::read(&path).unwrap();
     fs::write(&path, &whole[..whole.len() - 100]).unwrap();
-    assert_partial(&run, "0001.bin: the last 28 bytes are no whole records");
+    assert_partial(&run, "0001.bin: the last 28 bytes are not complete records");
     fs::write(&path, "").unwrap();
-    assert_partial(&run, "0001.bin: no record file");
+    assert_partial(&run, "0001.bin: not a record file");
     fs::write(&path, "{\"some\": \"other file, longer than the header of one of ours\"}\n\n\n")
         .unwrap();
-    assert_partial(&run, "0001.bin: no record file");
+    assert_partial(&run, "0001.bin: not a record file");
     let mut other = whole.clone();
     other[8] = 7;
     fs::write(&path, other).unwrap();
@@ -67,7 +67,7 @@ fn of_truncated_empty_foreign_and_other_versions_files_the_rest_is_told() {
     let mut flipped = whole.clone();
     flipped[64 * 50 + 9] ^= 4;
     fs::write(&path, flipped).unwrap();
-    assert_partial(&run, "bytes are no whole records");
+    assert_partial(&run, "bytes are not complete records");
     fs::remove_file(&path).unwrap();
     assert_partial(&run, "records/0001.bin: is missing");
     fs::write(&path, whole).unwrap();
@@ -76,7 +76,7 @@ fn of_truncated_empty_foreign_and_other_versions_files_the_rest_is_told() {
 }
 
 #[test]
-fn what_is_no_run_is_refused_with_one_line() {
+fn an_invalid_run_is_refused_in_one_line() {
     let folder = tempfile::tempdir().unwrap();
     let run = keep(folder.path());
     let refused = |run: &str, words: &str| {

@@ -1,4 +1,4 @@
-//! What a report says of disks: only where replicas have some.
+//! Reports mention disks only if the replicas have them.
 
 use laconic::budget::BudgetReport;
 use laconic::raft::tuning::FanOut;
@@ -38,7 +38,7 @@ fn what_puts_wait_for_syncs_is_a_stage_and_latencies_add_up() {
     }
 }
 
-/// What the finding on syncs that puts waited for advises.
+/// Checks the advice of the finding `waits_for_disks`.
 #[test]
 fn followers_that_sync_at_the_same_time_keep_puts_waiting_less() {
     let scenario = with_disks(scenario("simple-2"));

@@ -1,12 +1,11 @@
-//! Reports of kept runs. A report is a function of a run's files, and small runs are kept here as
-//! files, so a report changes only if the analysis does: then `UPDATE=1 cargo test --test budget
-//! kept` writes the reports anew, and the change is seen in what git shows of them. How they were
-//! done is in `runs`; if the format of records changes,
-//! `UPDATE=runs` does the runs again, before the reports.
+//! Snapshot tests of reports. Small runs are stored here as files, so a report changes only if the
+//! analysis does. `UPDATE=1 cargo test --test budget kept` regenerates the reports; review the
+//! diff. `runs` defines the runs. If the record format changes, regenerate them first with
+//! `UPDATE=runs`.
 //!
-//! That what is kept is right is held by counting the same records in another way, and by other
-//! tests: `books.rs` balances the books, `costs.rs` and `verification.rs` hold the figures against
-//! theory and reruns.
+//! The snapshots are checked by counting the same records independently. In addition, `books.rs`
+//! checks the accounting, and `costs.rs` and `verification.rs` compare the figures with theory and
+//! reruns.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -124,7 +123,7 @@ fn keep(name: &str) {
     fs::write(place(&format!("{name}.run.gz")), packed(&Value::from(files).to_string())).unwrap();
 }
 
-/// Holds the report's counts against the records, each counted by itself.
+/// Compares the report's counts with an independent count of the records.
 fn assert_counted(report: &BudgetReport, records: &[Record]) {
     let others = report.run.replicas as u64 - 1;
     let mut sent: BTreeMap<&str, u64> = BTreeMap::new();
@@ -150,7 +149,7 @@ fn assert_counted(report: &BudgetReport, records: &[Record]) {
     assert_eq!((report.run.elections, report.run.puts), (elections, puts.len() as u64));
 }
 
-/// A kept run, as its folder tells it.
+/// A saved run, read from its folder.
 pub struct Kept {
     /// How it was done.
     pub info: RunInfo,
@@ -211,7 +210,7 @@ fn lines_of(report: &BudgetReport) -> String {
     lines
 }
 
-/// Compares a text line by line with what is kept, or keeps it.
+/// Compares a text with its snapshot, or updates the snapshot.
 fn assert_kept(path: &Path, is: &str) {
     let is_packed = path.extension().is_some_and(|ending| ending == "gz");
     if std::env::var_os("UPDATE").is_some() {
@@ -225,7 +224,7 @@ fn assert_kept(path: &Path, is: &str) {
     assert_eq!(was.lines().count(), is.lines().count(), "{}: lines", path.display());
 }
 
-/// Whether runs are done again, and no reports yet.
+/// Whether the runs are being regenerated instead of the reports.
 fn does_runs() -> bool {
     std::env::var_os("UPDATE").is_some_and(|what| what == "runs")
 }
@@ -249,7 +248,7 @@ fn assert_report_is_kept(name: &str) {
     assert_kept(&place(&format!("{name}.page.gz")), &(drawn + &whole + &words));
 }
 
-/// The page without what is the same in every page: its program. Other tests run that in a browser.
+/// The page without its scripts, which other tests run in a browser.
 fn without_program(page: &str) -> String {
     let mut parts = page.split("<script>");
     let before = parts.next().unwrap_or_default().to_owned();
@@ -379,7 +378,7 @@ fn records_of_other_runs_change_nothing() {
     let ended = Fact::Killed { member: own, by_itself: true };
     let with = report_with("plain", &[Record { at, source: SIMULATOR, fact: ended }]);
     let lines = lines_of(&with);
-    assert!(lines.lines().any(|line| line.contains("ended by itself")), "{lines}");
+    assert!(lines.lines().any(|line| line.contains("exited")), "{lines}");
 }
 
 /// What reruns have shown, in words.

@@ -49,8 +49,8 @@ fn five_savings_on_textbook_raft_are_as_expected() {
 
 #[test]
 fn commit_messages_and_chains_save_what_is_expected() {
-    // With its 100 ms, heartbeats fall on the edges of the simulator, a hair before or after the
-    // puts. Which it is depends on every microsecond, and decides whether they are sent at all.
+    // At 100 ms, heartbeats coincide with the simulator's ticks. Microseconds then decide whether
+    // they come before the puts, and so whether they are sent at all.
     let eager = Tuning { heartbeat_interval_us: 130_000, ..tuning("eager") };
     let bursts = verified(in_bursts(), eager.clone(), false);
     assert_holds(&bursts, &["commit_messages", "wide_fan_out"]);
@@ -115,7 +115,7 @@ fn what_finds_nothing_expects_nothing() {
     }
 }
 
-/// Whoever follows a finding must not be refused, or find that a controller turns the knob back.
+/// A suggested change must be valid, and a controller must not undo it.
 #[test]
 fn what_a_finding_recommends_can_be_done() {
     for name in COURSE.into_iter().chain(["wan", "lossy"]) {
@@ -134,7 +134,7 @@ fn what_a_finding_recommends_can_be_done() {
     }
 }
 
-/// These need other knobs, or less than would be best, and then save what they say.
+/// These need further knobs or a smaller change, and then save the expected amount.
 #[test]
 fn a_change_goes_as_far_as_the_other_knobs_allow_and_takes_along_what_it_needs() {
     let cases = [

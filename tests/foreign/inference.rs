@@ -1,12 +1,9 @@
-//! Causes that are inferred from what somebody outside sees, held against those that our replicas
-//! recorded: in all scenarios of the course, with every profile.
+//! Compares inferred causes with those that our replicas recorded, in all course scenarios and with
+//! every profile.
 //!
 //! Three pairs of causes cannot be told apart from outside, and count as one:
-//! - an empty append to a silent member asks whether it lives (`probe`) or tells that the leader
-//!   does (`heartbeat`), and both say the same;
-//! - an empty append that goes again after silence repeats one that was lost (`resend`) or asks
-//!   anew
-//!   (`probe`);
+//! - an empty append to a silent member can be a `probe` or a `heartbeat`;
+//! - an empty append repeated after a silence can be a `resend` or a `probe`;
 //! - after a silence entries go to a member that has not had them: as a substitute for the silent
 //!   one
 //!   (`replicate`), or because a chain that should have reached it broke (`resend`).
@@ -27,7 +24,7 @@ use laconic::sim::scenario::{COURSE, Scenario};
 use laconic::sim::virtual_time::{Keep, VirtualOptions, run};
 use laconic::tuning_file;
 
-/// The rules were found on seed 1, so they are held on another.
+/// The rules were developed on seed 1, so they are tested on another.
 const SEED: u64 = 4242;
 
 /// How many messages of one cause were taken for another.
@@ -41,7 +38,7 @@ fn is_one(truth: Cause, found: Inferred) -> bool {
         || matches!((truth, guess, found.ground), (Replicate, Resend, Ground::AnotherWay))
 }
 
-/// Infers the causes of `lines` without what they say of them. Returns how many are right.
+/// Infers the causes of `lines`, ignoring their stated causes. Returns how many are right.
 fn infer(lines: &[Line], replicas: usize, matrix: &mut Matrix) -> u64 {
     let mut inference = Inference::new(replicas, Timing::EXACT);
     let mut under_way = BinaryHeap::new();
@@ -114,9 +111,9 @@ fn show(matrix: &Matrix) {
     }
 }
 
-/// Of a hundred messages 99 get their cause back where nothing fails, and 95 elsewhere.
+/// 99 % of the causes are right without faults, and 95 % with faults.
 #[test]
-fn causes_are_told_from_outside() {
+fn causes_are_inferred_from_messages() {
     let mut matrix = Matrix::new();
     for profile in ["course", "fast", "textbook", "eager", "quiet", "lossy", "wan", "adaptive"] {
         let (mut all_well, mut right_well) = (0, 0);

@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use super::learn::{REPLICAS, datagrams_in, explained, unpacked};
 
-/// Each run, and what the author should mend first of what it shows.
+/// Each run, and the problem that its author should fix first.
 const RUNS: [(&str, Disease); 18] = [
     ("p01-run", Disease::CommitAlone),
     ("p01-crash", Disease::CommitAlone),
@@ -35,7 +35,7 @@ const RUNS: [(&str, Disease); 18] = [
     ("p18-crash", Disease::NeedlessElection),
 ];
 
-/// What tells a delivery from others: when, from whom, to whom, and how long.
+/// Identifies a delivery: time, sender, receiver and length.
 type Delivery = (Micros, Member, Member, u32);
 
 /// Of all messages whose cause is known: how many got the right one.
@@ -72,7 +72,7 @@ fn share_right(run: &str, explained: &[(Line, Option<Inferred>)]) -> f64 {
 }
 
 #[test]
-fn causes_are_right_and_the_first_finding_is_what_to_mend_first() {
+fn causes_are_right_and_the_worst_finding_comes_first() {
     for (run, disease) in RUNS {
         let datagrams = datagrams_in(&format!("labelled/{run}.jsonl.gz"));
         let lexicon = suggest(&datagrams, REPLICAS).lexicon;
@@ -100,5 +100,5 @@ fn findings_name_the_types_and_fields_of_the_program() {
     let lexicon = suggest(&datagrams, REPLICAS).lexicon;
     let (_, learnt) = explained(&datagrams, &lexicon, &[]);
     let first = &learnt.symptoms[0];
-    assert!(first.what.contains("(`append`) tell a new `leader_commit`"), "{}", first.what);
+    assert!(first.what.contains("(`append`) carry a new `leader_commit`"), "{}", first.what);
 }

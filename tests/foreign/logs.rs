@@ -1,4 +1,4 @@
-//! Message logs as people write them, and what is none.
+//! Hand-written message logs, and invalid ones.
 
 mod raft_text;
 
@@ -78,7 +78,7 @@ fn a_few_keys_are_enough_for_a_budget() {
 }
 
 #[test]
-fn what_is_no_message_log_is_refused_in_one_line() {
+fn an_invalid_message_log_is_refused_in_one_line() {
     let folder = tempfile::tempdir().unwrap();
     let run = folder.path().join("run");
     let good = log_of(3);
@@ -90,7 +90,7 @@ fn what_is_no_message_log_is_refused_in_one_line() {
         ("[1]\n".to_owned(), "line 1: not an object"),
         (long, "line 1: longer than 1 MB"),
         (with("{\"at_us\":1,\"from\":\"a\"}"), "line 16: missing field `to`"),
-        (with("{\"at_us\":-5,\"from\":\"a\",\"to\":\"b\",\"kind\":\"x\"}"), "-5 is no time"),
+        (with("{\"at_us\":-5,\"from\":\"a\",\"to\":\"b\",\"kind\":\"x\"}"), "-5 is not a time"),
         (with("{\"at_us\":1,\"from\":\"a\",\"to\":\"a\",\"kind\":\"x\"}"), "the same replica"),
         (with("{\"at_us\":1,\"event\":\"kiled\",\"replica\":\"a\"}"), "did you mean killed?"),
         (
@@ -115,8 +115,8 @@ fn what_is_no_message_log_is_refused_in_one_line() {
     assert_eq!(budget(&run)["program"]["others"], serde_json::json!({"gossip": 1}));
 }
 
-/// A line that is a little late gets its place, a file is read as a pipe is, and a header with
-/// names lets a pipe be read as it comes.
+/// Slightly late lines are reordered. Files and pipes give the same result, and a pipe with a
+/// header is streamed.
 #[test]
 fn a_log_is_the_same_run_in_whatever_way_it_comes() {
     let folder = tempfile::tempdir().unwrap();
@@ -152,12 +152,12 @@ fn a_log_is_the_same_run_in_whatever_way_it_comes() {
         assert!(command.output().unwrap().status.success());
         assert!(is_same(told()));
     }
-    // What is wrong within a pipe leaves no half run.
+    // An error in piped input leaves no partial run.
     let output = import((header.to_owned() + &in_order + "{}\n").as_bytes(), &run);
     assert_eq!((output.status.code(), run.join("run.json").exists()), (Some(2), false));
 }
 
-/// Of a program that is not ours its messages tell who led, who had what, and when that ended.
+/// Another program's messages show its leader, its logs, and the time of the failure.
 #[test]
 fn an_imported_run_tells_of_its_last_failure_and_has_metrics() {
     let folder = tempfile::tempdir().unwrap();
@@ -204,7 +204,7 @@ fn an_imported_run_tells_of_its_last_failure_and_has_metrics() {
     assert_eq!(of("laconic_client_requests_total", answered).as_deref(), Some("40"));
     assert_eq!(of("laconic_commit_index", "").as_deref(), Some("40"));
     assert_eq!(of("laconic_term", "").as_deref(), Some("3"));
-    // Nobody outside can see these.
+    // These are not visible on the network.
     for name in ["laconic_tuning", "laconic_peer_lag", "laconic_elections"] {
         assert!(!metrics.contains(name), "{name}");
     }
@@ -250,7 +250,7 @@ fn the_logs_of_members_make_one_run() {
     assert_eq!(report["program"]["names"], serde_json::json!(["1", "2", "3"]));
 }
 
-/// What a replica sent beside Raft's messages is in the books, and what its records lack is missed.
+/// Non-Raft messages are counted, and missing records are reported.
 #[test]
 fn books_hold_every_message_and_tell_what_is_missing() {
     let folder = tempfile::tempdir().unwrap();
@@ -271,7 +271,7 @@ fn books_hold_every_message_and_tell_what_is_missing() {
     std::fs::write(&answers, &whole[..whole.len() - 64]).unwrap();
     let found = budget(&run)["books"].take();
     let told = found["faults"].as_array().unwrap();
-    let wanted = "sent 160 is not counted 161 + unread 0 + lost 0";
+    let wanted = "sent 160 does not equal counted 161 + unread 0 + lost 0";
     assert!(told.iter().any(|fault| fault == wanted), "{found}");
 }
 
@@ -321,7 +321,7 @@ fn times_from_1970_and_clocks_that_jump_cost_nothing() {
             &["records", "--as", "message-log"],
             &["postmortem"],
         ] {
-            // What takes more than this cannot start.
+            // An allocation beyond this limit fails.
             let limited = format!("ulimit -v 2000000; exec \"$0\" {} {}", words[0], run.display());
             let mut command = Command::new("sh");
             command.args(["-c", &(limited + " \"$@\""), env!("CARGO_BIN_EXE_laconic")]);

@@ -1,6 +1,5 @@
-//! Small programs, each with a dialect and a disease of its own (`replicas/`): what their datagrams
-//! show, without a word about them. `kept/` has the datagrams of one run of each, and the lexicon
-//! that is right for it.
+//! Small programs, each with its own message format and flaw (`replicas/`), analysed from their
+//! datagrams alone. `kept/` has the datagrams of one run of each, and its correct lexicon.
 
 use std::process::Command;
 
@@ -65,8 +64,8 @@ fn the_first_finding_names_the_disease() {
     }
 }
 
-/// No more is promised than was sent for it: what nobody answers saves no answers, and a shorter
-/// append is an append.
+/// A saving counts only messages that were sent and would disappear: no replies that were never
+/// sent, and no appends that only get shorter.
 #[test]
 fn savings_are_messages_that_were_sent() {
     let found = |program: &str, disease: Disease| {
@@ -119,7 +118,7 @@ fn verify_refuses_the_run_of_another_program() {
     assert_eq!(laconic(&[&"import", &run, &"-o", &out]).2, Some(0));
     let (said, told, status) = laconic(&[&"budget", &out, &"--verify"]);
     assert_eq!((said.as_str(), status), ("", Some(2)));
-    assert!(told.contains("this one is of another program") && told.lines().count() == 1, "{told}");
+    assert!(told.contains("a run of another program") && told.lines().count() == 1, "{told}");
 }
 
 #[test]
@@ -182,6 +181,6 @@ fn many_programs_make_one_table() {
         assert!(index.contains(&format!("\">{program}</a>")), "{program}");
     }
     print!("{table}");
-    // A busy machine makes diseases of its own.
+    // A busy machine can cause additional findings.
     assert!(named >= PROGRAMS.len() - 2, "{named} named");
 }

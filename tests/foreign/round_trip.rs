@@ -38,7 +38,7 @@ fn a_run_comes_back_from_its_message_log_with_all_its_figures() {
         good(&["import", "-", "--force", "-o", &back], Some(Path::new(&log)));
         let (mut before, mut after) = (budget(&run), budget(&back));
         for report in [&mut before, &mut after] {
-            // What a controller decided about its knobs is nothing that messages show.
+            // Messages do not show a controller's decisions.
             report["decisions"].take();
             report["events"].as_array_mut().unwrap().retain(|event| event["kind"] != "retuned");
         }

@@ -1,5 +1,5 @@
 "use strict";
-// Shows the run that is chosen, and what its words and charts do when they are used.
+// Shows the selected run and handles navigation.
 
 const runs = [...document.querySelectorAll("template.run")];
 const contents = document.getElementById("contents");

@@ -1,5 +1,5 @@
 "use strict";
-// What the other scripts use: the data, elements, numbers for people, what is told at the pointer.
+// Shared helpers: the data, element builders, number formats and the tooltip.
 
 const [reports, difference] = ["reports", "difference"].map((id) =>
   JSON.parse(document.getElementById(id).textContent),

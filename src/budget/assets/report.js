@@ -1,7 +1,7 @@
 "use strict";
-// What the sections of a report do when they are used.
+// Makes the sections of a report interactive.
 
-/** What chooses the numbers in the cells of the matrix. */
+/** The menu that selects which numbers the matrix shows. */
 function choiceOfLinks(report, figure) {
   const [cells, numbers, scale] = [".mark", ".aside", ".scale"].map((name) => [
     ...figure.querySelectorAll(name),
@@ -28,9 +28,9 @@ function choiceOfLinks(report, figure) {
   return h("div", { class: "controls" }, h("label", {}, "show", choice));
 }
 
-/** Lets the charts of a report's sections tell what they show, and offers what can be chosen there. */
+/** Adds tooltips and controls to the charts of a report. */
 function enliven(report, sections) {
-  // What a mark tells is shown at once, not after the browser's delay.
+  // Show tooltips at once, without the browser's delay.
   for (const title of sections.querySelectorAll("figure title")) {
     title.parentNode.dataset.tip = title.textContent;
     title.remove();

@@ -1,5 +1,5 @@
 "use strict";
-// The space-time diagram: a line a replica, an arrow a message, a window of the run at a time.
+// The space-time diagram: one line per replica and one arrow per message, for a window of the run.
 
 const SIZES_US = [1_000_000, 100_000, 10_000, 2_000];
 const LEAST_US = 40;
@@ -19,7 +19,7 @@ function windowOfAddress() {
   );
 }
 
-/** The run that the address names is shown at its window; any other address is a section's. */
+/** Scrolls to the diagram if the URL names a window, or else to the section that it names. */
 function showWindowOfAddress() {
   const place = windowOfAddress();
   if (place) document.getElementById("space_time").scrollIntoView();
@@ -52,7 +52,7 @@ function messageOf(report, at) {
 
 const effects = new WeakMap();
 
-/** By its place in the report, the places of what each message led to. */
+/** Maps the index of each message to the indexes of the messages that it caused. */
 function effectsOf(report) {
   if (!effects.has(report)) {
     const after = new Map();
@@ -66,7 +66,7 @@ function effectsOf(report) {
   return effects.get(report);
 }
 
-/** Who led when: from its election until it ceased, died, or the run ended. */
+/** Each leadership: from the election until the leader stepped down, died, or the run ended. */
 function leaderships(report) {
   const ends = ["stepped_down", "killed", "ended", "leader"];
   return report.events
@@ -291,7 +291,7 @@ function drawWindow(report, seen, { from, to }, width) {
   );
 }
 
-/** What a message was for, what it carried, what became of it, what caused it and what it led to. */
+/** The tooltip of a message: its purpose, content, outcome, cause and effects. */
 function tell(report, message) {
   const name = (one) =>
     `${replica(one.from)} → ${replica(one.to)}: ${words(one.kind)}, ${one.purpose}`;
@@ -359,7 +359,7 @@ function sampleKey(report) {
     mark("M3 3l8 8m-8 0l8-8", "stroke-bad no-fill thick", "lost"),
     mark("M7 2l5 9h-10z", "fill-good", "answers a client"),
     report.space_time.answers.some(([, , ok]) => !ok) &&
-      mark("M7 2l5 9h-10z", "fill-bad", "sends a client elsewhere"),
+      mark("M7 2l5 9h-10z", "fill-bad", "redirects a client"),
     mark("M0 3h14v8h-14z", "fill-accent faint", "leads"),
     report.causes
       .filter((cause) => charged.has(cause))

@@ -2,8 +2,8 @@
 // The space-time diagram's section: which window is shown, and what moves it.
 
 /**
- * The diagram of a report. A twin moves as its peers do, has a window, id and title of its own, and leaves the page's
- * address alone. If it has a `room`, whose width is that of an earlier one, it is drawn before it has a place.
+ * The diagram of a report. A twin pans and zooms with its peers, has a window, id and title of its own, and leaves the page's
+ * URL alone. With a `room` (the width of an earlier diagram), it is drawn before it is inserted into the page.
  */
 function spaceTime(report, twin) {
   const { messages, left_out } = report.space_time;
@@ -146,7 +146,7 @@ function spaceTime(report, twin) {
     drag = { x: event.clientX, ...state };
   });
   figure.addEventListener("pointermove", (event) => {
-    // The button may have been let go elsewhere.
+    // The button may have been released elsewhere.
     if (event.buttons !== 1) drag = null;
     if (drag) {
       const moved = ((drag.x - event.clientX) / (drawing.clientWidth - 52)) * (drag.to - drag.from);
@@ -185,7 +185,7 @@ function spaceTime(report, twin) {
     h(
       "p",
       {},
-      "A line a replica, an arrow a message. Point at an arrow for its story: what it was for, what caused it, what became of it.",
+      "Each line is a replica and each arrow a message. Hover over an arrow to see its purpose, cause and outcome.",
     ),
     h(
       "div",
@@ -204,7 +204,7 @@ function spaceTime(report, twin) {
     h(
       "p",
       { class: "quiet wide" },
-      "Drag to move. Once the diagram is chosen: the wheel, ",
+      "Drag to move. When the diagram has the focus: the wheel, ",
       h("kbd", {}, "+"),
       " and ",
       h("kbd", {}, "−"),
@@ -217,7 +217,7 @@ function spaceTime(report, twin) {
       " and ",
       h("kbd", {}, "p"),
       " go to the next and the previous event. ",
-      twin ? "Both diagrams move together." : "The address names the window.",
+      twin ? "Both diagrams move together." : "The URL links to this time window.",
     ),
     left_out > 0 &&
       h(

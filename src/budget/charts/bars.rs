@@ -88,7 +88,7 @@ pub fn figures(report: &BudgetReport) -> Option<Chart> {
     };
     let key = [("floor".to_owned(), "floor".to_owned())];
     let key = key.into_iter().chain(cause_key(report).into_iter().filter(seen));
-    draw("figures", "Seen, beside the provable least", &rows).map(|chart| chart.colours(key))
+    draw("figures", "Measured values and their floors", &rows).map(|chart| chart.colours(key))
 }
 
 fn figure(figure: &Figure) -> Option<Row> {
@@ -131,7 +131,7 @@ pub fn references(report: &BudgetReport) -> Option<Chart> {
         let is_run = ratio.is_none() && title == "This run";
         let per_put = per_put.map(|per_put| format!("{} per put", number(per_put, 2)));
         let value = [Some(number(messages, 0)), per_put].into_iter().flatten();
-        let ratio = ratio.map(|ratio| format!("the run says {} × of it", number(ratio, 2)));
+        let ratio = ratio.map(|ratio| format!("the run sent {} × as many", number(ratio, 2)));
         let name = capital(title);
         let tooltip = [Some(name.clone()), Some(counted(messages as u64, "message", "messages"))];
         let tooltip = tooltip.into_iter().chain([ratio.clone()]).flatten().collect::<Vec<_>>();
@@ -157,7 +157,7 @@ pub fn limits(report: &BudgetReport) -> Option<Chart> {
         let ratio = limit.spent.unwrap_or_default() / limit.allowed;
         let share = if limit.allowed > 0.0 { ratio } else { 1.0 };
         let spent = limit.spent.map(|spent| limited(limit.name, spent));
-        let spent = spent.unwrap_or_else(|| "too little to say".to_owned());
+        let spent = spent.unwrap_or_else(|| "too little data".to_owned());
         let value = format!("{spent} of {}", limited(limit.name, limit.allowed));
         let over = if limit.exceeded { ", exceeded" } else { "" };
         Row {
@@ -178,8 +178,8 @@ pub fn limits(report: &BudgetReport) -> Option<Chart> {
 /// How strong a cause's colour is, by the form of its messages. An answer has the colour of what it
 /// answers, but paler.
 const DENSITIES: [(Form, f64, &str); Form::COUNT] = [
-    (Form::Own, 1.0, "sent on one's own account"),
-    (Form::Relay, 0.75, "passed on"),
+    (Form::Own, 1.0, "initiated"),
+    (Form::Relay, 0.75, "relayed"),
     (Form::Ack, 0.5, "yes"),
     (Form::Reject, 0.25, "no"),
 ];
@@ -217,7 +217,7 @@ pub fn causes(report: &BudgetReport) -> Option<Chart> {
         }
     });
     let rows: Vec<Row> = rows.collect();
-    let chart = draw("causes", "Messages by cause, and in what form they serve it", &rows)?;
+    let chart = draw("causes", "Messages by cause and form", &rows)?;
     let used = |form: &Form| report.table.iter().any(|row| row.form == form.name());
     let shades = DENSITIES.into_iter().filter(|(form, ..)| used(form));
     Some(chart.shades(shades.map(|(_, density, words)| (density, words.to_owned()))))
@@ -234,7 +234,7 @@ pub fn fates(report: &BudgetReport) -> Option<Chart> {
         parts: by_cause(report, &row.by_cause, most),
         is_strong: false,
     });
-    draw("fates", "What became of the messages, by cause", &rows.collect::<Vec<_>>())
+    draw("fates", "Message outcomes, by cause", &rows.collect::<Vec<_>>())
         .map(|chart| chart.colours(cause_key(report)))
 }
 
@@ -245,7 +245,7 @@ pub fn phases(report: &BudgetReport) -> Option<Chart> {
         let seconds = row.duration_us as f64 / 1e6;
         let rate = row.messages as f64 / seconds;
         let rate =
-            if seconds > 0.0 { format!("{} a second", number(rate, 1)) } else { String::new() };
+            if seconds > 0.0 { format!("{} per second", number(rate, 1)) } else { String::new() };
         Row {
             name: format!("{}, {}", row.phase, time(row.duration_us as f64)),
             value: count(row.messages),

@@ -76,7 +76,7 @@ pub fn trade_off(report: &BudgetReport) -> Option<Chart> {
         if far { (least * 0.85, furthest * 1.15) } else { (least - 0.5, furthest + 0.5) };
     let x = Scale::new(spacing, from, to);
     let y = Scale::new(Spacing::Linear, 0.0, highest * 1.12);
-    let mut plane = Plane::new(x, y, ("one-way delays (hops) to the commit", "messages a batch"));
+    let mut plane = Plane::new(x, y, ("one-way delays (hops) to the commit", "messages per batch"));
     let whole = |ticks: Vec<f64>| ticks.into_iter().filter(|tick| tick.fract() == 0.0).collect();
     let ticks: Vec<f64> = whole(y.ticks(6));
     plane.left_ticks(&ticks, |messages| count(messages as u64));
@@ -113,7 +113,7 @@ pub fn trade_off(report: &BudgetReport) -> Option<Chart> {
         (
             Symbol::Disc,
             "faint fill-replicate stroke-replicate",
-            "batches, as many as the disc is large",
+            "batches (a larger disc means more)",
         ),
         (Symbol::Line, "stroke-ink", "the provable floor"),
     ];

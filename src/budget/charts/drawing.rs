@@ -300,7 +300,7 @@ pub fn text(x: &str, y: f64, words: &str) -> Text {
     Text::new(words).set("x", x).set("y", coordinate(y))
 }
 
-/// What a mark shows under the pointer.
+/// The tooltip of a mark.
 pub fn tip(words: impl Into<String>) -> Title {
     Title::new(words)
 }

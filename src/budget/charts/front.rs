@@ -1,17 +1,16 @@
-//! Messages against latency of many profiles, those that none is better than in everything, and the
-//! floors.
+//! A plot of messages against latency for many profiles, with their Pareto front and the floors.
 
 use super::super::words::{number, time};
 use super::curves::Plane;
 use super::drawing::{Chart, Symbol, disc, line, tip};
 use super::scale::{Scale, Spacing};
 
-/// What a point is, the least important first: the later ones are drawn above.
+/// The role of a point. Later variants are drawn on top.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Standing {
-    /// Another one is better in everything.
+    /// Another profile dominates it.
     Tried,
-    /// None is better in everything.
+    /// It is on the Pareto front.
     Front,
     /// The profile that the search began with.
     Base,
@@ -31,7 +30,7 @@ pub struct FrontPoint {
     /// The least that its own puts could have cost, if everyone is to notice a dead leader within
     /// its own time; `None` if that is not known.
     pub floor: Option<f64>,
-    /// What it shows under the pointer.
+    /// Its tooltip.
     pub told: String,
 }
 
@@ -58,7 +57,7 @@ impl Standing {
     const fn drawn(self) -> (&'static str, &'static str) {
         match self {
             Standing::Tried => ("fill-reference", "tried"),
-            Standing::Front => ("fill-replicate", "none is better in everything"),
+            Standing::Front => ("fill-replicate", "Pareto front"),
             Standing::Base => ("fill-resend", "the base profile"),
             Standing::Picked => ("fill-good", "picked by the weights"),
         }

@@ -42,7 +42,7 @@ pub fn knobs(report: &BudgetReport) -> Option<Chart> {
     };
     let panels = turned.into_iter().map(draw).collect();
     let signs = [
-        (Symbol::Line, WHILE_LEADING, "the knob of a replica that leads"),
+        (Symbol::Line, WHILE_LEADING, "while the replica leads"),
         (Symbol::Line, OTHERWISE, "before and after it leads"),
         (Symbol::Disc, "fill-accent", "a decision"),
     ];
@@ -137,5 +137,5 @@ fn height(y: Scale, value: u64) -> f64 {
 fn tooltip(row: &DecisionRow) -> String {
     let [before, after] = [&row.before, &row.after].map(|value| knob_value(row.knob, value));
     let (who, knob, when) = (Member(row.member), knob_in_words(row.knob), moment(row.at_us));
-    format!("{when}: {who} turns {knob}\nfrom {before} to {after}\n{}", row.because)
+    format!("{when}: {who} changes {knob}\nfrom {before} to {after}\n{}", row.because)
 }

@@ -30,8 +30,8 @@ pub fn seconds(report: &BudgetReport) -> Option<Chart> {
         ("stepped_down", Symbol::Diamond, "fill-surface stroke-bad", "stepped down"),
         ("silent", Symbol::Cross, "stroke-bad no-fill", "fell silent"),
         ("killed", Symbol::Cross, "stroke-bad no-fill", "killed"),
-        ("ended", Symbol::Cross, "stroke-ink no-fill", "ended by itself"),
-        ("began", Symbol::Diamond, "fill-accent faint", "came back"),
+        ("ended", Symbol::Cross, "stroke-ink no-fill", "exited"),
+        ("began", Symbol::Diamond, "fill-accent faint", "restarted"),
         ("partitioned", Symbol::Square, "fill-cut", "partitioned"),
     ];
     let seen = |kind| report.events.iter().any(|event| event.kind == kind);
@@ -44,7 +44,7 @@ pub fn seconds(report: &BudgetReport) -> Option<Chart> {
     let signs = signs
         .into_iter()
         .map(|(symbol, class, words)| (symbol, class.to_owned(), words.to_owned()));
-    let title = "Messages a second by cause, below each replica's life";
+    let title = "Messages per second by cause, with each replica's timeline";
     Some(Chart::new("seconds", title, panels).signs(signs).colours(cause_key(report)))
 }
 
@@ -95,7 +95,7 @@ pub(super) struct Led<'a> {
     text: &'a str,
 }
 
-/// Who led when.
+/// All leaderships of the run.
 pub(super) fn leaderships(report: &BudgetReport) -> impl Iterator<Item = Led<'_>> {
     let elected = report.events.iter().filter(|event| event.kind == "leader");
     elected.filter_map(|leader| {

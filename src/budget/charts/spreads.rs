@@ -1,5 +1,5 @@
-//! Spreads side by side: for each number a panel, and in it a row for each profile with a bar from
-//! the tenth to nine tenths and a mark at the median.
+//! Compares distributions: one panel per figure and one row per profile, with a bar from the 10th
+//! to the 90th percentile and a mark at the median.
 
 use svg::node::element::TSpan;
 
@@ -19,11 +19,11 @@ pub struct SpreadPanel {
 pub struct SpreadRow {
     /// Its name.
     pub name: String,
-    /// A tenth of the values are less.
+    /// The 10th percentile.
     pub p10: f64,
     /// The median.
     pub median: f64,
-    /// A tenth of the values are more.
+    /// The 90th percentile.
     pub p90: f64,
     /// The median in words.
     pub value: String,
@@ -40,7 +40,7 @@ pub fn spreads(title: &str, panels: &[SpreadPanel]) -> Option<Chart> {
     let drawn: Vec<Panel> =
         panels.iter().filter(|panel| !panel.rows.is_empty()).map(draw).collect();
     let signs = [
-        (Symbol::Bar, "fill-accent faint", "from the tenth to nine tenths of the runs"),
+        (Symbol::Bar, "fill-accent faint", "10th to 90th percentile"),
         (Symbol::Disc, "fill-accent", "the median"),
     ];
     let signs = signs.map(|(symbol, class, words)| (symbol, class.to_owned(), words.to_owned()));

@@ -61,8 +61,8 @@ fn led_by(leader: Member, term: Term) -> Leaderships {
 
 const SECOND: u64 = 1_000_000;
 
-/// How many resends were early, and how many needed: one of message 20 of the leader of term 2 at
-/// the first second, and what else is told.
+/// Counts early and needed resends. The leader of term 2 resends as message 20 after one second,
+/// and `tell` adds further events.
 fn judged(tell: impl FnOnce(&mut Evidence, &Phases)) -> (u64, u64) {
     let (mut evidence, phases) = (evidence(), Phases::new(5));
     let why = Why::Own(Cause::Resend);

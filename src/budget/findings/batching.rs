@@ -12,7 +12,7 @@ use super::super::words::{count, counted, number, time};
 use super::check::{Found, turn};
 use super::rounds::added_heartbeats;
 
-/// With fewer batches than this a check says too little.
+/// A check needs at least this many batches.
 const LEAST_BATCHES: usize = 10;
 /// A limit of entries for each batch that is enough for everyone.
 const AMPLE_ENTRIES: u64 = 256;
@@ -41,8 +41,8 @@ pub fn wide_fan_out(run: &RunData) -> Found {
     let added = added_heartbeats(run, run.evidence.needed_heartbeats.rotation);
     let saving = (spent.saturating_sub(quorum)) as f64 + rounds * spared - added;
     let summary = format!(
-        "A batch cost {} messages; at the same delay, sent to a quorum in rotation, it costs \
-         {}.",
+        "A batch cost {} messages. Sending it to a rotating quorum would cost {}, with the same \
+         latency.",
         number(spent as f64 / batches as f64, 2),
         2 * run.info.others_needed()
     );
@@ -67,7 +67,7 @@ pub fn chain_instead(run: &RunData) -> Found {
     let added_us = run.evidence.one_way_us * (others_needed - 1);
     let saving = ((others_needed - 1) * batches) as f64;
     let summary = format!(
-        "Along a chain a batch costs {} messages instead of {}, and some {} more.",
+        "Along a chain a batch costs {} messages instead of {}, and takes about {} longer.",
         others_needed + 1,
         2 * others_needed,
         time(added_us as f64)
@@ -93,8 +93,7 @@ pub fn small_batches(run: &RunData) -> Found {
     let spared = limited.saturating_sub(merged);
     let saving = spared as f64 * figures::messages_per_batch(&run.ledger, &run.led);
     let summary = format!(
-        "{} held entries that came together with those of the batch before; at most {} may \
-         share one.",
+        "{} could have been merged with the previous one, but a batch is limited to {}.",
         counted(spared, "batch", "batches"),
         counted(tuning.batch_most_entries, "entry", "entries")
     );
@@ -122,11 +121,11 @@ pub fn short_linger(run: &RunData) -> Found {
     let most = allowed.clone().map(|point| point.messages_saved).fold(0.0, f64::max);
     // Takes the shortest linger that saves nearly as much as the longest.
     let Some(point) = allowed.clone().find(|point| point.messages_saved >= 0.8 * most) else {
-        return Found::nothing("The linger is as long as is worth the wait.");
+        return Found::nothing("A longer linger would not be worth the delay.");
     };
     let all = run.ledger.count(|_| true) as f64;
     let summary = format!(
-        "A linger of {} would have made {} of {}, and each put {} later.",
+        "Waiting {} would give {} instead of {}, and delay each put by {} on average.",
         time(point.linger_us as f64),
         counted(point.batches, "batch", "batches"),
         count(run.led.batches.len() as u64),
@@ -150,8 +149,8 @@ pub fn catch_up(run: &RunData) -> Found {
     let tuning = &run.info.tuning;
     let needless = run.evidence.needless_catch_ups;
     let summary = format!(
-        "{} brought followers up to date that lagged more than {}, in a healthy cluster: the \
-         next batches would have carried that.",
+        "{} updated healthy followers that were more than {} behind. The next batches would have \
+         carried those entries anyway.",
         counted(needless, "message", "messages"),
         counted(tuning.lag_most_entries, "entry", "entries")
     );

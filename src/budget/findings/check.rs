@@ -16,7 +16,7 @@ const SIGNIFICANT_SHARE: f64 = 0.01;
 /// Savings of fewer messages than this are not reported.
 const FEWEST: f64 = 5.0;
 
-/// With fewer messages than this a run says too little.
+/// A check needs at least this many messages.
 const LEAST_MESSAGES: u64 = 50;
 
 /// Looks for one kind of waste.
@@ -62,8 +62,8 @@ impl Found {
         Found { advice: Some(advice.into()), ..Found::noted(summary) }
     }
 
-    /// `changes` would save `saving` of the run's messages: first the knob that does it, then those
-    /// that must go along. Small savings are reported as nothing, and so is what nobody can turn.
+    /// `changes` would save `saving` messages. The first change is the main one, and the others are
+    /// required by it. A small saving or an impossible change is reported as nothing.
     pub fn saving(
         run: &RunData,
         saving: f64,
@@ -80,7 +80,7 @@ impl Found {
         let floor = run.info.simulator_floor();
         let all = all_messages(run) as f64;
         if all >= floor && all - saving < floor {
-            // A change that makes the run fail is no advice.
+            // Never suggest a change that makes the run fail.
             let floor = number(floor, 0);
             let why = format!(
                 "Do not change that here: the run would send fewer messages than the simulator \
@@ -132,7 +132,7 @@ fn obstacle(tuning: &Tuning, changes: &[Change]) -> Option<String> {
     Some(format!("The other knobs do not let {first} change: {rule}."))
 }
 
-/// That a controller sets `knob`, as a sentence; `None` if who runs the replicas does.
+/// A sentence that says that the controller sets `knob`; `None` if the operator does.
 pub(super) fn controlled(tuning: &Tuning, knob: &str) -> Option<String> {
     let is_controlled = tuning.control == Control::Adaptive && knob.parse::<Knob>().is_ok();
     is_controlled.then(|| format!("The controller sets {knob}."))

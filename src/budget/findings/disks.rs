@@ -1,4 +1,4 @@
-//! What disks cost. A sync costs no message, so what is found here has advice in place of a saving.
+//! Findings about disks. Syncs cost no messages, so these give advice instead of a saving.
 
 use laconic_raft::Micros;
 use laconic_raft::tuning::FanOut;
@@ -15,7 +15,7 @@ const LEAST_SYNCS: usize = 20;
 const SLOW: u64 = 3;
 /// One that takes less than this is never slow.
 const SLOW_FROM: Micros = Micros(500);
-/// The share of a put's time that is worth a word if syncs take it.
+/// Syncs are reported if they take at least this share of a put's latency.
 const SIGNIFICANT_SHARE: f64 = 0.2;
 /// A longer linger must spare at least this share of the batches.
 const WORTH_A_WAIT: f64 = 1.0 / 3.0;
@@ -38,7 +38,10 @@ pub fn slow_disk(run: &RunData) -> Found {
     if took < Micros(SLOW * others.0).max(SLOW_FROM) {
         return Found::nothing(summary);
     }
-    Found::advised(summary, "Give it a disk like theirs, or one that nothing else writes to.")
+    Found::advised(
+        summary,
+        "Give it a disk as fast as the others, or one that nothing else writes to.",
+    )
 }
 
 /// Finds followers that synced batch after batch, where a linger would have made fewer batches.
@@ -50,11 +53,11 @@ pub fn shared_syncs(run: &RunData) -> Found {
     let point = longer_lingers(run).find(|point| spared(point) >= 0.8 * most);
     let worth = most >= WORTH_A_WAIT * batches as f64 && batches >= LEAST_SYNCS as u64;
     let Some(point) = point.filter(|_| worth) else {
-        return Found::nothing("A longer linger would hardly have spared a sync.");
+        return Found::nothing("A longer linger would save few syncs.");
     };
     let summary = format!(
-        "Followers synced entries {} times, for {}. A linger of {} would have made {} of them, and \
-         each put {} later.",
+        "Followers synced entries {} times, for {}. Waiting {} would reduce the batches to {}, \
+         and delay each put by {} on average.",
         count(run.disks.by_followers),
         counted(batches, "batch", "batches"),
         time(point.linger_us as f64),
@@ -85,12 +88,12 @@ pub fn waits_for_disks(run: &RunData) -> Found {
     let advice = match tuning.fan_out {
         FanOut::Chain if more > 0 => controlled(tuning, "fan_out").unwrap_or_else(|| {
             format!(
-                "Along a chain one follower syncs after the other. With fan_out = \"thrifty\" they \
-                 do at the same time, for {} more a batch.",
+                "Along a chain one follower syncs after the other. With fan_out = \"thrifty\" \
+                 they sync in parallel, for {} more per batch.",
                 counted(more, "message", "messages")
             )
         }),
-        _ => "Only faster disks make that less.".to_owned(),
+        _ => "Only faster disks would help.".to_owned(),
     };
     Found::advised(summary, advice)
 }

@@ -16,7 +16,7 @@ fn campaign_messages(run: &RunData) -> u64 {
     run.ledger.charged(Cause::Campaign) + run.ledger.charged(Cause::Retry)
 }
 
-/// Finds campaigns that nobody won because several ran at once.
+/// Finds elections that failed because several candidates ran at once.
 pub fn split_votes(run: &RunData) -> Found {
     let (tuning, evidence) = (&run.info.tuning, &run.evidence);
     let stood = if tuning.pre_vote { evidence.pre_candidacies } else { evidence.candidacies };
@@ -25,7 +25,7 @@ pub fn split_votes(run: &RunData) -> Found {
     let saving = spent.saturating_sub(evidence.elections * messages_an_election(run)) as f64;
     let spread_us = tuning.election_timeout_max_us - tuning.election_timeout_min_us;
     let summary = format!(
-        "{} for {} won; timeouts are drawn from a span of {}.",
+        "{} for {} won; election timeouts vary by up to {}.",
         counted(stood, "campaign", "campaigns"),
         counted(evidence.elections, "election", "elections"),
         time(spread_us as f64)
@@ -40,11 +40,11 @@ pub fn split_votes(run: &RunData) -> Found {
         .number("messages for elections", spent as f64, "messages")
 }
 
-/// Finds leaders that were deposed though nobody else led.
+/// Finds leaders that were deposed although there was no other leader.
 pub fn disrupted_leaders(run: &RunData) -> Found {
     let (tuning, disrupted) = (&run.info.tuning, run.evidence.disrupted);
     let leaders = counted(disrupted, "leader was", "leaders were");
-    let summary = format!("{leaders} deposed by a higher term that led nobody.");
+    let summary = format!("{leaders} deposed by a higher term that had no leader.");
     if disrupted == 0 {
         return Found::nothing(summary);
     }

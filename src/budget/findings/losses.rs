@@ -1,4 +1,4 @@
-//! What was sent again, sent without use, or refused.
+//! Findings about resent, undeliverable and rejected messages.
 
 use laconic_raft::{Cause, Why};
 use laconic_replica::record::Fate;
@@ -17,8 +17,8 @@ pub fn early_resends(run: &RunData) -> Found {
     let wanted_us = (long * 3 / 2).div_ceil(1_000) * 1_000;
     let to = wanted_us.min(longest_resend_us(tuning)).max(tuning.resend_timeout_us);
     let summary = format!(
-        "{} crossed the answer to what was repeated; 999 of 1,000 round trips take up to {}, \
-         the timeout is {}.",
+        "{} went out while the reply to the original was still in flight; 999 of 1,000 round \
+         trips take up to {}, the timeout is {}.",
         counted(evidence.early_resends, "resend", "resends"),
         time(long as f64),
         time(tuning.resend_timeout_us as f64)
@@ -41,11 +41,11 @@ pub fn needed_resends(run: &RunData) -> Found {
     let needed = run.evidence.needed_resends;
     if !is_significant(run, needed as f64) {
         let resends = counted(needed, "resend", "resends");
-        return Found::nothing(format!("{resends} repeated what was lost."));
+        return Found::nothing(format!("{resends} replaced lost messages."));
     }
     Found::noted(format!(
-        "{} repeated what was lost, or whose answer was: {} % of all messages were; no knob \
-         spares them.",
+        "{} followed a lost message or reply. {} % of all messages were lost, and no knob avoids \
+         these resends.",
         counted(needed, "resend", "resends"),
         number(run.loss * 100.0, 1)
     ))
@@ -60,8 +60,8 @@ pub fn dead_letters(run: &RunData) -> Found {
     let cut_off = run.ledger.count(|cell| cell.fate == Fate::CutOff);
     let in_vain = dead + cut_off;
     let summary = format!(
-        "{} went to dead replicas and {} into a partition: as many as it takes to notice, \
-         and then one a heartbeat interval.",
+        "{} went to dead replicas and {} across a partition. After the leader notices the \
+         failure, it sends one per heartbeat interval.",
         counted(dead, "message", "messages"),
         counted(cut_off, "message", "messages")
     );
@@ -99,8 +99,8 @@ pub fn rejections(run: &RunData) -> Found {
     }
     let appends = counted(refused, "append was", "appends were");
     Found::noted(format!(
-        "{appends} refused, which conflict hints keep to one or two a follower and change of \
-         leader; {probes}."
+        "{appends} refused; {probes}. Conflict hints limit refusals to one or two per follower \
+         and leader change."
     ))
     .number("refused", refused as f64, "messages")
     .number("probes, with answers", probed as f64, "messages")

@@ -16,8 +16,7 @@ pub fn heartbeat_with_answers(run: &RunData) -> f64 {
     1.0 + evidence.heartbeat_answers as f64 / (evidence.heartbeats as f64).max(1.0)
 }
 
-/// How many messages in heartbeats are added by sending fewer appends, if `needed` heartbeats are
-/// then left to be sent.
+/// The extra heartbeats and replies if fewer appends make `needed` heartbeats necessary.
 pub fn added_heartbeats(run: &RunData, needed: u64) -> f64 {
     if run.info.tuning.heartbeat_always {
         return 0.0;
@@ -61,8 +60,8 @@ pub fn frequent_heartbeats(run: &RunData) -> Found {
     };
     let saving = spared * heartbeat_with_answers(run);
     let summary = format!(
-        "A heartbeat is due each {}; with the other knobs as they are {} would do: two a \
-         promise and three an election timeout.",
+        "The heartbeat interval is {}. The other knobs allow {}: two heartbeats per promise and \
+         three per election timeout.",
         time(tuning.heartbeat_interval_us as f64),
         time(longest_us as f64)
     );
@@ -78,8 +77,8 @@ pub fn frequent_heartbeats(run: &RunData) -> Found {
 pub fn surplus_answers(run: &RunData) -> Found {
     let surplus = run.evidence.surplus_answers;
     let summary = format!(
-        "{} to heartbeats came when a quorum had answered one as new, or begun less than \
-         half an interval before: neither a commit nor the lease needed them.",
+        "{} to heartbeats came after a quorum had answered a heartbeat at most half an interval \
+         older. Neither a commit nor the lease needed them.",
         counted(surplus, "answer", "answers")
     );
     let quorum = json!(HeartbeatAnswers::Quorum);
@@ -94,8 +93,8 @@ pub fn confirm_rounds(run: &RunData) -> Found {
     let tuning = &run.info.tuning;
     let rounds = run.ledger.charged(Cause::Confirm);
     let summary = format!(
-        "{} asked whether the leader leads, for {}; a lease that batches and heartbeats \
-         renew would have known, if clocks keep their rates.",
+        "{} confirmed leadership for {}. A lease, renewed by batches and heartbeats, would avoid \
+         them if clock drift is bounded.",
         counted(rounds, "message", "messages"),
         counted(run.reads, "read", "reads")
     );
@@ -128,8 +127,8 @@ pub fn confirm_rounds(run: &RunData) -> Found {
 pub fn commit_messages(run: &RunData) -> Found {
     let commits = run.ledger.charged(Cause::Commit);
     let summary = format!(
-        "{} said nothing but a new commit index, or answered that; it rides on the next \
-         append or heartbeat.",
+        "{} only announced a new commit index or acknowledged one. The next append or heartbeat \
+         could carry it.",
         counted(commits, "message", "messages")
     );
     let changes = turn(&run.info.tuning, "eager_commit", false);

@@ -17,7 +17,7 @@ pub struct Trace {
     pub answered_at: Micros,
     pub answered_by: Member,
     pub outcome: AnswerKind,
-    /// Term and index of the put's entry; (0, 0) if it is no put that was answered `ok`.
+    /// Term and index of the put's entry; (0, 0) if it is not a put that was answered `ok`.
     pub place: (Term, Index),
     /// When the put came into the log.
     pub taken_at: Option<Micros>,
@@ -38,7 +38,7 @@ pub enum Stage {
     /// A hop of the acknowledgement's way, counted from 1.
     Hop(u64),
     QuorumWait,
-    /// What the stages before would have taken longer: the disks' part is taken out of them.
+    /// Time spent waiting for syncs. It is subtracted from the earlier stages.
     Synced,
     Applied,
     Answered,
@@ -76,8 +76,8 @@ pub struct Stages {
 /// A replica that a request waits for, from when until when.
 type Wait = (Member, Micros, Micros);
 
-/// Who had to act before the message was received: its sender until it had left, then its receiver.
-/// A leader's own appends leave before it syncs (rule R35), so nobody waits for it.
+/// The replicas that a message waited for: its sender until it left, then its receiver. A leader's
+/// own appends leave before it syncs (rule R35), so they do not wait for the sender.
 fn waits(hop: &Hop, disks: &Disks) -> [Wait; 2] {
     let Hop { from, to, left_by, received_at, .. } = *hop;
     let since = hop.before.as_ref().map_or(hop.sending.at, |before| before.received_at);
@@ -89,9 +89,9 @@ fn waits(hop: &Hop, disks: &Disks) -> [Wait; 2] {
 }
 
 impl Stages {
-    /// Each stage begins where the one before it ends. A milestone that is not known, or is before
-    /// the one that it follows, takes no time. While a replica syncs it does nothing else, so if it
-    /// had to act next, that time is told as `synced` instead.
+    /// Each stage begins where the previous one ends. An unknown or out-of-order milestone takes no
+    /// time. A replica does nothing else while it syncs, so time spent waiting for a syncing
+    /// replica counts as `synced`.
     pub fn of(invoked_at: Micros, trace: &Trace, answered_at: Micros, disks: &Disks) -> Stages {
         let (mut reached, mut synced) = (invoked_at, 0);
         let mut until = |milestone: Option<Micros>, waits: &[Wait]| {

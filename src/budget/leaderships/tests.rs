@@ -1,4 +1,4 @@
-//! Who led when and who could hear, and what is remembered of entries and batches.
+//! Tests of leadership periods and of the tracking of entries and batches.
 
 use laconic_raft::{Deposed, Kind, To};
 use laconic_replica::interface::Address;
@@ -54,7 +54,7 @@ fn only_who_lives_and_is_on_the_leaders_side_can_hear_it() {
     assert_eq!(seen, wanted);
 }
 
-/// A span that would begin and end in one moment is none.
+/// An empty span is left out.
 #[test]
 fn a_leader_that_begins_when_something_changes_has_one_span() {
     let mut led = Leaderships::new(REPLICAS);
@@ -64,7 +64,7 @@ fn a_leader_that_begins_when_something_changes_has_one_span() {
     assert_eq!(spans, [LedSpan { from: Micros(100), to: Micros(300), listeners: 3 }]);
 }
 
-/// Records of a replica may be damaged. What it took in without leading is no arrival.
+/// Records may be damaged. A put appended by a non-leader does not count as an arrival.
 #[test]
 fn only_a_leader_takes_in_puts() {
     let mut led = Leaderships::new(REPLICAS);
@@ -88,7 +88,7 @@ fn an_entry_is_committed_once() {
     assert_eq!([2, 3, 4, 5].map(at), [Some(200), Some(200), Some(300), None]);
 }
 
-/// A leader that takes in very many puts: the latest are remembered, each under its own index.
+/// After very many puts, the latest ones are still found by their indexes.
 #[test]
 fn of_a_long_leadership_the_latest_entries_and_batches_are_remembered() {
     const ALL: Index = REMEMBERED as Index + 10;

@@ -1,4 +1,4 @@
-//! Which message is over, when, and what was sent for which.
+//! Tests of message fates and of matching replies to messages.
 
 use laconic_raft::{Disposition, Why};
 use laconic_replica::record::SIMULATOR;
@@ -24,7 +24,7 @@ fn sent_as(kind: Kind, ledger: &mut Ledger, at: u64, number: u64) {
     ledger.record(&record, Phase::Steady);
 }
 
-/// A record of member 1: it took in a message, or woke, or sent something.
+/// Feeds the ledger a record of member 1.
 fn by_receiver(ledger: &mut Ledger, at: u64, fact: Fact) -> Option<Delivery> {
     ledger.record(&Record { at: Micros(at), source: Member(1), fact }, Phase::Steady)
 }
@@ -66,7 +66,7 @@ fn a_number_that_is_skipped_or_never_told_of_is_a_fault() {
     sent(&mut skipped, 1, 1);
     sent(&mut skipped, 2, 3);
     let faults = skipped.finish().faults;
-    assert_eq!(faults, ["replica 0000 counts 3 messages, but its records tell 2"]);
+    assert_eq!(faults, ["replica 0000 counts 3 messages, but its records show 2"]);
     let mut untold = Ledger::new(3, 10);
     routed(&mut untold, 1, 1, Fate::Dropped);
     let faults = untold.finish().faults;
@@ -86,8 +86,8 @@ fn what_is_over_is_forgotten() {
     assert_eq!((closed.ended.len(), closed.left_out), (10, 9_990));
 }
 
-/// A follower that shares its acknowledgements answers when it wakes. What it answers is the last
-/// append that it took in, and not a vote request or an append that it has refused since.
+/// A follower may delay an acknowledgement until it wakes. It then answers the last accepted
+/// append, not a later vote request or rejected append.
 #[test]
 fn an_acknowledgement_of_a_later_step_is_sent_for_the_last_append_taken_in() {
     let mut ledger = Ledger::new(3, 10);

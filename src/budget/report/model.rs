@@ -2,8 +2,7 @@
 
 use serde::Serialize;
 
-/// What the requests of a run cost where replicas of ours do what its program does, in virtual
-/// time.
+/// The cost of a run's requests on Laconic replicas that imitate its program, in virtual time.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Model {
     /// How long each message was under way, in microseconds.

@@ -106,7 +106,7 @@ fn lay_over(values: &mut Vec<ExplainedKnob>, table: &DeTable<'_>, text: &str, fr
     }
 }
 
-/// The comments at the beginning of a file, line by line, up to the first line that is none.
+/// The comment lines at the beginning of a file.
 fn about(text: &str) -> String {
     let comments = text.lines().map_while(|line| line.strip_prefix('#'));
     comments.map(|line| line.strip_prefix(' ').unwrap_or(line)).collect::<Vec<_>>().join("\n")

@@ -1,5 +1,5 @@
-//! What to write in place of a value that people type and TOML does not know: `linger_us = 2ms`,
-//! `2,000`, `fan_out = chain`, `quiet = True`.
+//! Corrections for common values that are not valid TOML: `linger_us = 2ms`, `2,000`, `fan_out =
+//! chain`, `quiet = True`.
 
 /// The units of a time, by their size in microseconds, and those of a length, in bytes.
 const TIMES: [(&str, f64); 6] =
@@ -7,7 +7,7 @@ const TIMES: [(&str, f64); 6] =
 const SIZES: [(&str, f64); 5] =
     [("B", 1.0), ("kB", 1e3), ("KiB", 1024.0), ("MB", 1e6), ("MiB", 1_048_576.0)];
 
-/// What `key` takes in place of `value`, if that can be told.
+/// Suggests a valid form of `value` for `key`.
 pub(super) fn hint(key: &str, value: &str) -> Option<String> {
     let value = value.split('#').next()?.trim();
     number_hint(key, value.trim_matches(['"', '\''])).or_else(|| word_hint(value))
@@ -23,7 +23,8 @@ fn number_hint(key: &str, value: &str) -> Option<String> {
     let unit_at = value.find(char::is_alphabetic).unwrap_or(value.len());
     let (number, unit) = value.split_at(unit_at);
     let number = number.trim().replace('_', "");
-    // A comma may part thousands or begin a fraction: only in a row of threes the first is sure.
+    // A comma may be a decimal mark. Read it as a thousands separator only between groups of three
+    // digits.
     let groups: Vec<&str> = number.split(',').collect();
     let is_sure = groups.iter().skip(1).all(|group| group.len() == 3) && !number.contains('.');
     let number: f64 = match groups.as_slice() {

@@ -1,4 +1,4 @@
-//! The keys of a profile that are no knobs.
+//! The keys of a profile that are not knobs.
 
 /// The key that names the base, whose values hold where a file has none.
 pub const BASE: &str = "base";

@@ -29,7 +29,7 @@ const MOST_MESSAGES: f64 = 5.0;
 const MOST_MEDIAN: f64 = 25.0;
 const MOST_SHARE: f64 = 5.0;
 
-/// Run five scenarios in both engines and say how far they agree (ten minutes).
+/// Compare virtual and real runs of five scenarios (takes ten minutes)
 #[derive(Args)]
 #[command(after_help = "\
 Examples:
@@ -47,7 +47,7 @@ pub struct EnginesArguments {
         value_parser = parse_seed
     )]
     seed: u64,
-    /// Runs a scenario and engine; a real one takes 40 s
+    /// Runs per scenario and engine; a real run takes 40 s
     #[arg(
         long, value_name = "N", default_value_t = 3,
         value_parser = clap::value_parser!(u64).range(1..=100)
@@ -56,8 +56,7 @@ pub struct EnginesArguments {
     /// Tuning profile
     #[arg(long, default_value = "course")]
     profile: String,
-    /// Delays for the virtual runs, as `laconic calibrate` writes them; those of the program if not
-    /// given
+    /// Delays for the virtual runs, from `laconic calibrate` [default: built in]
     #[arg(long, value_name = "FILE.json")]
     delays: Option<PathBuf>,
 }

@@ -12,7 +12,7 @@ use crate::cli::failure::{ExitStatus, Failure};
 use crate::cli::output::{check_files, file_name, print, print_styled, write};
 use crate::cli::sim::parse_seed;
 
-/// Put profiles side by side, on the same seeds, in virtual time
+/// Compare profiles on the same seeds, in virtual time
 #[derive(Args)]
 #[command(after_help = "\
 Examples:
@@ -21,13 +21,13 @@ Examples:
   laconic compare profiles course quiet --scenario all --repeat 5
   laconic compare profiles course quiet -o profiles.html
 
-For each number the median over the seeds, and what a tenth of them is below
-and above. The first profile is what the others are held against, seed by seed.
+Shows the median and the 10th and 90th percentiles over the seeds. Each profile
+is compared with the first one, seed by seed.
 
 JSON (--json): seed, repeat, profiles, rows (scenario, objective, profile, p10,
 median, p90, change_percent, less_on, more_on).")]
 pub struct ProfilesArguments {
-    /// Profiles that are built in, or TOML files; the first is what the others are compared with
+    /// Built-in profiles or TOML files; the first is the baseline
     #[arg(required = true, num_args = 2.., value_name = "PROFILE")]
     profiles: Vec<String>,
     /// Name of a scenario, a JSON file, or `all`; can be given several times
@@ -45,13 +45,13 @@ pub struct ProfilesArguments {
         value_parser = parse_seed
     )]
     seed: u64,
-    /// Fire requests and faults when they are due, not at the course's 100 ms edges
+    /// Use exact times for requests and faults instead of rounding to 100 ms
     #[arg(long)]
     precise: bool,
     /// Print one JSON object
     #[arg(long)]
     json: bool,
-    /// Draw the spreads there: .svg is a picture, anything else a page with the tables
+    /// Write a chart to this file: an image if it ends in .svg, otherwise a page with the tables
     #[arg(long, short, value_name = "FILE")]
     output: Option<PathBuf>,
 }

@@ -1,5 +1,4 @@
-//! Packets of one capture, or of several that belong together: those that tcpdump has rotated, or
-//! of several machines.
+//! Merges the packets of several captures, such as rotated files or captures from several machines.
 
 use std::path::{Path, PathBuf};
 
@@ -25,12 +24,12 @@ struct Source<'a> {
     next: Option<Waiting>,
 }
 
-/// Captures, read side by side in order of time.
+/// Captures, read side by side in time order.
 pub(super) struct Captures<'a> {
     sources: Vec<Source<'a>>,
     /// The packet that was returned last, if there are several captures.
     present: Waiting,
-    /// What ended within a packet, one sentence each.
+    /// One warning for each capture that ends in the middle of a packet.
     pub cut_off: Vec<String>,
 }
 
@@ -38,7 +37,7 @@ impl Captures<'_> {
     /// Opens the captures at `paths`.
     ///
     /// # Errors
-    /// If one cannot be read or is none.
+    /// If a file cannot be read or is not a capture.
     pub fn open(paths: &[PathBuf]) -> Result<Captures<'_>, Failure> {
         let open = |path: &'_ PathBuf| {
             let input = text_file::open(path).map_err(CaptureError::from);
@@ -57,14 +56,14 @@ impl Captures<'_> {
         Ok(captures)
     }
 
-    /// The next packet of a capture. What ends within a packet is over before that one.
+    /// The next packet of a capture. A truncated last packet is dropped.
     fn read(&mut self, place: usize) -> Result<Option<Packet<'_>>, Failure> {
         let Source { path, capture, .. } = &mut self.sources[place];
         match capture.next_packet() {
             Err(CaptureError::Truncated(packet)) if packet > 1 => {
                 let name = path.file_name().unwrap_or(path.as_os_str()).to_string_lossy();
                 let words = "ends within packet";
-                self.cut_off.push(format!("{name} {words} {packet}: what comes after is missing."));
+                self.cut_off.push(format!("{name} {words} {packet}: the rest is missing."));
                 Ok(None)
             }
             read => read.map_err(|error| Failure::input_at(path, error)),

@@ -1,5 +1,4 @@
-//! A run of the course's simulator with a program that is not ours: its datagrams, read with a
-//! lexicon.
+//! A run of the course's simulator with another program: its datagrams, read with a lexicon.
 
 use std::path::{Path, PathBuf};
 
@@ -99,21 +98,20 @@ fn tell_tier(symptom: &mut Symptom, run: &Value) {
     }
 }
 
-/// What is missing where a program sent more than was kept of it. `read` messages were read of
-/// those that the simulator counted, up to `end`.
+/// A warning if only `read` of the counted messages were saved, up to the time `end`.
 fn cut(run: &Value, read: u64, end: Micros) -> Option<String> {
     let counted = run["outcome"]["messages"]["counted"].as_u64()?;
     (read < counted).then(|| {
         format!(
-            "Only the first {} of {} messages were kept, up to {end} s: what came after that is \
-             not explained.",
+            "Only the first {} of {} messages were kept, up to {end} s: later messages are not \
+             analysed.",
             count(read),
             count(counted)
         )
     })
 }
 
-/// Explains the run in `folder`: writes records of its messages there, and what was learnt of the
+/// Explains the run in `folder`: writes records of its messages there, and what was learned of the
 /// program into `run.json`. `command` repeats the run.
 pub(in crate::cli) fn explain(
     folder: &Path,
@@ -123,9 +121,9 @@ pub(in crate::cli) fn explain(
     let run = read_run(folder).map_err(Failure::environment)?;
     let datagrams = datagram::read(folder).map_err(Failure::environment)?;
     let fitting = lexicon.map(|file| file.fitting(&datagrams)).transpose();
-    // The run has been done, and is explained all the same.
+    // The run is already done, so a bad lexicon should not prevent its analysis.
     let lexicon = fitting.unwrap_or_else(|failure| {
-        complain(format!("{}; going by the datagrams instead", failure.message));
+        complain(format!("{}; inferring the lexicon from the datagrams instead", failure.message));
         None
     });
     explain_with(folder, run, &datagrams, lexicon, command.to_owned())
@@ -146,14 +144,14 @@ fn explain_with(
             (lexicon, doubts)
         }
     };
-    // Faults are the simulator's own knowledge.
+    // Only the simulator's records contain the faults.
     let records = RunRecords::open(folder).map_err(Failure::environment)?;
     let faults = records
         .filter(|record| matches!(record.fact, Fact::Killed { .. } | Fact::Partitioned { .. }));
     let mut all: Vec<Line> = faults.map(Line::Fact).collect();
     all.extend(lines(datagrams, &lexicon, replicas));
     all.sort_by_key(Line::at);
-    // The simulator's own history has what each client was answered, to the letter.
+    // The simulator's history already has the exact answers to clients.
     let mut writer = RunWriter::beside_history(folder, replicas, Timing::READ_IN_TURN, false)?
         .in_words_of(lexicon.fields());
     let Explained { causes, symptoms } = hindsight::explain(&all, replicas);
@@ -162,7 +160,7 @@ fn explain_with(
         .try_for_each(|(line, cause)| writer.take_in_explained(line, cause))?;
     let (mut learnt, _) = writer.finish()?;
     learnt.symptoms.extend(symptoms);
-    // Programs print what they like, and many nothing.
+    // The output may be missing or invalid UTF-8.
     let printed = std::fs::read(folder.join(PRINTED)).unwrap_or_default();
     let printed = String::from_utf8_lossy(&printed);
     let judged = judge(&run["outcome"], &printed, datagrams, &lexicon, &learnt.symptoms);

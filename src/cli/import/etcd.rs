@@ -26,7 +26,7 @@ use super::live::Live;
 use crate::cli::failure::Failure;
 use crate::cli::output::{complain, file_name};
 
-/// Make a run of what etcd's members said to each other, from a packet capture
+/// Import the messages between etcd members from a packet capture
 #[derive(Args)]
 #[command(after_help = "\
 Capture the peer port (2380) on the machine of the leader, or on all:
@@ -38,32 +38,31 @@ Examples:
   laconic import etcd etcd.pcap --members a=10.0.0.1:2380,b=10.0.0.2:2380 -o run
   laconic budget run --format html -o run.html
 
-docs/etcd.md says what the report tells of etcd.
-Exit status: 0 good, 2 bad input or usage, 4 the environment failed.")]
+docs/other-programs.md explains the report for etcd.
+Exit status: 0 success, 2 bad input or usage, 4 the environment failed.")]
 pub struct EtcdArguments {
-    /// Packet captures, pcap or pcapng, packed with gzip or not; several are read as one
+    /// Packet captures: pcap or pcapng, optionally gzipped; several are merged
     #[arg(value_name = "CAPTURE", required = true)]
     inputs: Vec<PathBuf>,
-    /// The run's folder to make
+    /// The run folder to create
     #[arg(long, short = 'o', value_name = "RUN")]
     pub(super) out: PathBuf,
-    /// What members are called, by the address of their peer port or by their ID
+    /// Names for members, identified by peer address or ID
     #[arg(long, value_name = "NAME=HOST:PORT", value_delimiter = ',', value_parser = name)]
     members: Vec<(String, String)>,
-    /// Members that have no vote, by address or ID; those added within the capture are known
+    /// Non-voting members, by address or ID; those added during the capture are detected
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     learners: Vec<String>,
-    /// Remove the run that RUN holds, and nothing else there
+    /// Replace the run in RUN; other files there are kept
     #[arg(long)]
     pub(super) force: bool,
 }
 
-/// So many messages go from thread to thread at once, and so many times that may be on their way.
+/// Messages per batch between the threads, and the channel's capacity in batches.
 const BATCH: usize = 128;
 const BATCHES: usize = 64;
 
-/// Reads the captures at `paths` and hands on the messages that it holds. A thread of its own reads
-/// while they are worked on.
+/// Reads the captures at `paths` on a separate thread and calls `each` for every message.
 fn read(
     paths: &[PathBuf],
     sealed: Sealed,
@@ -77,7 +76,7 @@ fn read(
             tap.take_in(&packet, &mut batch);
             let is_full = batch.len() >= BATCH;
             if is_full && sender.send(replace(&mut batch, Vec::with_capacity(BATCH))).is_err() {
-                // Nobody listens any more, and says why.
+                // The receiver has stopped and reports its own error.
                 break;
             }
         }
@@ -93,11 +92,10 @@ fn read(
     })
 }
 
-/// So long members are looked for at first: each of them speaks more often.
+/// The first pass looks for members for this long. Every member sends within that time.
 const LOOK_US: u64 = 10_000_000;
 
-/// Learns who the members are, from all that was captured or from its beginning, if that shows
-/// enough.
+/// Finds the members. Unless `whole` is set, it stops as soon as it has seen enough.
 fn look(paths: &[PathBuf], sealed: &Sealed, whole: bool) -> Result<(Survey, Overview), Failure> {
     let mut captures = Captures::open(paths)?;
     let (mut survey, mut found) = (Survey::default(), Vec::new());
@@ -114,8 +112,7 @@ fn look(paths: &[PathBuf], sealed: &Sealed, whole: bool) -> Result<(Survey, Over
     Ok((survey, tap.finish()))
 }
 
-/// How to read members that speak TLS: by the lengths of what they say. Nothing is learnt where
-/// there is no such cluster.
+/// Prepares to classify TLS messages by length. Returns `Ignored` if it finds no encrypted cluster.
 fn unseal(paths: &[PathBuf]) -> Result<Sealed, Failure> {
     let mut captures = Captures::open(paths)?;
     let mut tap = Tap::new(Sealed::Surveyed(SealedSurvey::default()));
@@ -128,14 +125,14 @@ fn unseal(paths: &[PathBuf]) -> Result<Sealed, Failure> {
     Ok(survey.finish().map_or(Sealed::Ignored, |unsealer| Sealed::Read(Box::new(unsealer))))
 }
 
-/// A member's name, and where it is.
+/// Parses `NAME=HOST:PORT`.
 fn name(text: &str) -> Result<(String, String), String> {
     let named = text.split_once('=').filter(|(name, at)| !name.is_empty() && !at.is_empty());
-    let (name, at) = named.ok_or("NAME=HOST:PORT is awaited")?;
+    let (name, at) = named.ok_or("expected NAME=HOST:PORT")?;
     Ok((name.to_owned(), at.to_owned()))
 }
 
-/// Who the members are; if that cannot be told, why.
+/// The members, or the reason why they cannot be identified.
 fn members(survey: Survey, overview: &Overview, learners: &[String]) -> Result<Members, String> {
     survey.finish(learners).map_err(|error| match error {
         MembersError::None => nobody(overview),
@@ -143,7 +140,7 @@ fn members(survey: Survey, overview: &Overview, learners: &[String]) -> Result<M
     })
 }
 
-/// What could not be told, one sentence each.
+/// Warnings about uncertain results, one sentence each.
 fn doubts(members: &Members, overview: &Overview) -> Vec<String> {
     let mut doubts = Vec::new();
     if overview.under_way > 0 {
@@ -155,7 +152,7 @@ fn doubts(members: &Members, overview: &Overview) -> Vec<String> {
     }
     if members.guessed > 0 {
         doubts.push(format!(
-            "Which follower got the appends of {} was guessed: members share a machine, and the \
+            "The receiver of the appends on {} was guessed: members share a machine, and the \
              capture began after they had connected.",
             counted(members.guessed as u64, "connection", "connections")
         ));
@@ -170,7 +167,7 @@ fn doubts(members: &Members, overview: &Overview) -> Vec<String> {
     doubts
 }
 
-/// What an import leaves besides records.
+/// The results of an import, apart from the records.
 struct Imported {
     learnt: Learnt,
     live: Option<Live>,
@@ -181,8 +178,8 @@ struct Imported {
     writes: (u64, u64),
 }
 
-/// Writes the run's records into `out`, and says what was learnt; `None`: somebody speaks who is
-/// none of `members`, or the cluster changes, and `members` is not from the whole capture.
+/// Writes the run's records into `out`. Returns `None` if `members` covers only the start of the
+/// capture, and an unknown member or a membership change appears later.
 fn write(
     inputs: &[PathBuf],
     out: &Path,
@@ -198,7 +195,7 @@ fn write(
     let mut requests = Requests::new(replicas);
     let (mut is_known, mut unplaced) = (true, 0);
     let read = read(inputs, sealed.clone(), |sighting| {
-        // If not, all is read again.
+        // If a member is unknown, the caller reads the capture again.
         is_known &= is_whole || members.know(sighting);
         let at = Micros(sighting.at_us.saturating_sub(members.began_us));
         let way = members.way(sighting);
@@ -228,7 +225,7 @@ fn write(
     Ok(is_known.then_some(Imported { learnt, live, timers, overview, gaps, writes }))
 }
 
-/// Makes the run, but for its `run.json`. Returns the content of that, and the analysis.
+/// Writes the run except `run.json`. Returns the content for that file, and the analysis.
 pub fn import(arguments: &EtcdArguments) -> Result<(Value, Option<Live>), Failure> {
     let EtcdArguments { inputs, out, members: names, learners, .. } = arguments;
     let shown = inputs[0].display();
@@ -237,7 +234,7 @@ pub fn import(arguments: &EtcdArguments) -> Result<(Value, Option<Live>), Failur
         std::fs::metadata(input).is_ok_and(|found| !found.is_file()) || *input == Path::new("-")
     };
     if let Some(pipe) = inputs.iter().find(is_pipe) {
-        let words = "is no file, and a capture is read twice: write it to one";
+        let words = "a capture is read twice, so save it to a regular file first";
         return Err(Failure::input_at(pipe, words));
     }
     let (mut survey, mut overview) = look(inputs, &Sealed::Ignored, false)?;
@@ -257,13 +254,13 @@ pub fn import(arguments: &EtcdArguments) -> Result<(Value, Option<Live>), Failur
         imported = write(inputs, out, &mut members, &sealed, true)?;
     }
     let Some(imported) = imported else {
-        return Err(wrong("shows members that come and go".to_owned()));
+        return Err(wrong("the membership changes in a way that cannot be followed".to_owned()));
     };
     let json = describe(inputs, &members, &imported)?;
     Ok((json, imported.live))
 }
 
-/// The content of `run.json`: what was learnt, and what to do about it.
+/// The content of `run.json`: what was learned, and what to do about it.
 fn describe(inputs: &[PathBuf], members: &Members, imported: &Imported) -> Result<Value, Failure> {
     let Imported { learnt, timers, overview, gaps, writes, .. } = imported;
     let doubts = doubts(members, overview);
@@ -285,11 +282,11 @@ fn describe(inputs: &[PathBuf], members: &Members, imported: &Imported) -> Resul
     program.missing.clone_from(&gaps.told);
     let mut json = run_json(&file_name(&inputs[0]), replicas, learnt, &program)?;
     if let Some(interval) = timers.interval() {
-        // Heartbeats go whatever else is sent, so they are as far apart as they are set.
+        // etcd sends heartbeats unconditionally, so their spacing is the configured interval.
         json["tuning"]["heartbeat_interval_us"] = interval.0.into();
     }
     if learnt.pace.election_timeout().is_none() {
-        // Nobody stood for election: then it is what etcd has if nobody sets it.
+        // No election was seen, so assume etcd's default.
         let timeout = USUAL_TIMEOUT.0;
         json["tuning"]["election_timeout_min_us"] = timeout.into();
         json["tuning"]["election_timeout_max_us"] = (timeout * LONGEST_WAIT).into();

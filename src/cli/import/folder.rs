@@ -23,11 +23,11 @@ use crate::cli::output::write;
 /// A run's folder that lines are written into.
 pub(in crate::cli) struct RunWriter {
     folder: PathBuf,
-    /// What waits until it is clear who led, unless the lines tell that.
+    /// Buffers lines until the leader is known. `None` if the lines include state changes.
     silences: Option<Silences>,
     importer: Importer,
     records: Records,
-    /// What clients saw, unless somebody else has written it.
+    /// The client history; `None` if the simulator has already written it.
     history: Option<BufWriter<File>>,
 }
 
@@ -36,7 +36,7 @@ struct Records {
     /// The record files, by source.
     replicas: Vec<RecordFile>,
     simulator: RecordFile,
-    /// The analysis that goes on, if there is one.
+    /// The concurrent analysis, if there is one.
     live: Option<Live>,
 }
 
@@ -51,8 +51,8 @@ impl Sink for Records {
 }
 
 impl RunWriter {
-    /// Creates the files of a run of `replicas` replicas in `folder`, or empties them. `states`
-    /// says whether the lines tell each change of state.
+    /// Creates or truncates the files of a run in `folder`. `states` is true if the lines include
+    /// every state change.
     pub fn create(
         folder: &Path,
         replicas: usize,
@@ -66,7 +66,7 @@ impl RunWriter {
         Ok(RunWriter { history: Some(BufWriter::new(history)), silences, ..writer })
     }
 
-    /// The same where clients have their history already.
+    /// Like `create`, but keeps the existing client history.
     pub fn beside_history(
         folder: &Path,
         replicas: usize,
@@ -110,7 +110,7 @@ impl RunWriter {
         Ok(self)
     }
 
-    /// Takes in a line. Lines come in order of time.
+    /// Processes a line. Lines come in time order.
     pub fn take_in(&mut self, line: Line) -> Result<(), Failure> {
         let Some(silences) = &mut self.silences else {
             return self.take_in_explained(line, None);
@@ -127,7 +127,7 @@ impl RunWriter {
         Ok(())
     }
 
-    /// Takes in a line whose cause may be known.
+    /// Processes a line whose cause may be known.
     pub fn take_in_explained(
         &mut self,
         line: Line,
@@ -144,7 +144,7 @@ impl RunWriter {
         Ok(())
     }
 
-    /// Writes out what is left. Returns what was learnt, and the analysis.
+    /// Writes out what is left. Returns what was learned, and the analysis.
     pub fn finish(mut self) -> Result<(Learnt, Option<Live>), Failure> {
         self.silences.iter_mut().for_each(Silences::finish);
         self.put_certain()?;
@@ -157,14 +157,14 @@ impl RunWriter {
     }
 }
 
-/// Removes what was written of a run that could not be read to its end: half a run is none.
+/// Removes the partial output of a failed import.
 pub(super) fn give_up(out: &Path) {
-    // What went wrong is told already. A folder that holds something else stays.
+    // The import error is reported elsewhere. A folder with other files stays.
     let _ = clear(out);
     let _ = std::fs::remove_dir(out);
 }
 
-/// What `learnt` says of a program, for `run.json`.
+/// What `learned` says of a program, for `run.json`.
 pub(in crate::cli) fn program(learnt: &Learnt, command: String) -> Program {
     Program {
         command,
@@ -178,8 +178,8 @@ pub(in crate::cli) fn program(learnt: &Learnt, command: String) -> Program {
     }
 }
 
-/// The knobs that a program's timers amount to. Where nothing was seen they are textbook Raft's.
-/// Floors assume them: how soon a dead leader is to be noticed.
+/// Knobs that match a program's observed timers, with textbook Raft as the default. Floors take
+/// their failure detection time from them.
 pub(in crate::cli) fn assumed_knobs(learnt: &Learnt) -> Result<Tuning, Failure> {
     let mut tuning = tuning_file::load("textbook").map_err(Failure::environment)?.tuning;
     if let Some(timeout) = learnt.pace.election_timeout().filter(|timeout| *timeout > Micros(0)) {

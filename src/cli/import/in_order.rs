@@ -1,17 +1,17 @@
-//! Puts what comes a little late in its place, in bounded memory.
+//! Sorts a nearly sorted stream in bounded memory.
 
 use std::collections::VecDeque;
 
 use laconic_raft::Micros;
 
-/// Who is later than so many others is too late.
+/// The buffer size. An item that is further out of order counts as late.
 const MOST_WAITING: usize = 1 << 16;
 
-/// What waits for others that may be earlier.
+/// A buffer that holds items back in case earlier ones follow.
 #[derive(Debug)]
 pub struct InOrder<T> {
     waiting: VecDeque<(Micros, T)>,
-    /// The time of the last that went.
+    /// The time of the last item released.
     gone: Micros,
     late: u64,
 }
@@ -23,8 +23,8 @@ impl<T> Default for InOrder<T> {
 }
 
 impl<T> InOrder<T> {
-    /// Adds what happened at `at`. Returns the earliest, if enough others wait. Of the same time,
-    /// who came first goes first.
+    /// Adds an item with the time `at`. Returns the earliest item if the buffer is full. Items with
+    /// equal times keep their order.
     pub fn add(&mut self, at: Micros, what: T) -> Option<T> {
         self.late += u64::from(at < self.gone);
         if self.waiting.back().is_none_or(|(last, _)| *last <= at) {
@@ -41,12 +41,12 @@ impl<T> InOrder<T> {
         Some(first)
     }
 
-    /// How many came after later ones had gone.
+    /// How many items arrived after later ones were released.
     pub fn late(&self) -> u64 {
         self.late
     }
 
-    /// Nothing more comes: the rest, in order.
+    /// The remaining items, in order.
     pub fn rest(self) -> impl Iterator<Item = T> {
         self.waiting.into_iter().map(|(_, what)| what)
     }

@@ -1,5 +1,5 @@
-//! The analysis of a run while it is imported, on a thread of its own: its records, which are many,
-//! need not be read again for the budget that is printed at the end.
+//! Analyses a run on a separate thread during the import, so that the records need not be read
+//! again.
 
 use std::mem::{replace, take};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
@@ -11,25 +11,26 @@ use laconic_replica::record::{ClientRequest, Record, Sink};
 use serde::Deserialize;
 use serde_json::Value;
 
-/// So many records go to the thread at once, and so many times that may be on their way.
+/// Records per batch for the thread, and the channel's capacity in batches.
 const BATCH: usize = 512;
 const BATCHES: usize = 64;
-/// What is quieter for a shorter time is no idle time, whatever the program's timers are. If they
-/// turn out shorter, the records are read again.
+/// The shortest pause that is tracked as idle time. If the program's timers turn out to be shorter,
+/// the records are read again.
 const LEAST_DETECTION_US: u64 = 50_000;
 
-/// What the thread is told.
+/// A message to the analysis thread.
 enum Part {
-    /// What happened next, and what clients asked.
+    /// The next records and client requests.
     Batch(Vec<Record>, Vec<ClientRequest>),
-    /// That was all: how the run was done, and what was learnt of the program.
+    /// The end of the input, with the final description of the run and the program.
     End(Box<(RunInfo, Program)>),
 }
 
-/// An analysis that goes on.
+/// A running analysis.
 pub(in crate::cli) struct Live {
     records: Vec<Record>,
-    /// Where those of the present moment begin. Sources come in the order that record files have.
+    /// Index of the first record with the current time. Those records are sorted by source, as when
+    /// reading record files.
     moment: usize,
     requests: Vec<ClientRequest>,
     parts: SyncSender<Part>,
@@ -37,8 +38,8 @@ pub(in crate::cli) struct Live {
 }
 
 impl Live {
-    /// For a run that `run.json` will describe as `json` does, but for what is learnt meanwhile.
-    /// `None`: the system gives no thread, or no budget can be made of such a run.
+    /// Starts the analysis with `json` as a provisional `run.json`. Returns `None` if that is
+    /// invalid or the thread cannot start.
     pub fn begin(json: &Value) -> Option<Live> {
         let mut info = RunInfo::from_json(json).ok()?;
         info.tuning.election_timeout_min_us = LEAST_DETECTION_US;
@@ -49,7 +50,7 @@ impl Live {
         Some(Live { records, moment: 0, requests, parts, thread })
     }
 
-    /// Takes in what a client asked.
+    /// Adds a client request.
     pub fn ask(&mut self, request: ClientRequest) {
         self.requests.push(request);
     }
@@ -102,6 +103,6 @@ fn analyse(info: RunInfo, parts: Receiver<Part>) -> Option<BudgetReport> {
             }
         }
     }
-    // Nobody wants to know any more.
+    // The import was abandoned.
     None
 }

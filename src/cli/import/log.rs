@@ -1,5 +1,5 @@
-//! `laconic import FILE`: a message log, line by line. A file is read twice: only its last line
-//! shows who took part. What comes through a pipe is kept, unless its header names the replicas.
+//! `laconic import FILE`: imports a message log. A file is read twice, because any line may name a
+//! new replica. Piped input is buffered, unless its header lists the replicas.
 
 use std::path::Path;
 
@@ -16,21 +16,21 @@ use super::live::Live;
 use crate::cli::failure::Failure;
 use crate::cli::output::{complain, file_name};
 
-/// A log, and what errors call it.
+/// A log, and its name in errors.
 struct Source<'a> {
     path: &'a Path,
     name: String,
     is_pipe: bool,
 }
 
-/// A log that begins later counts its times from elsewhere, such as 1970 or its machine's start.
-/// Then they are told from its first line on.
+/// A log that starts later than this uses another epoch, such as 1970 or boot time. Its times are
+/// made relative to its first line.
 const LATEST_START: Micros = Micros::from_seconds(60);
 
-/// Writes lines that come in order of time.
+/// Writes lines that come in time order.
 struct Writer {
     run: RunWriter,
-    /// From when on times count, once a line has come.
+    /// The time origin, known after the first line.
     start: Option<Micros>,
 }
 
@@ -56,7 +56,7 @@ impl Source<'_> {
         LogReader::new(input).map_err(|error| self.wrong(&error))
     }
 
-    /// Hands on the rest of `log`, line by line.
+    /// Calls `act` for each remaining line of `log`.
     fn each(
         &self,
         log: &mut Log,
@@ -68,8 +68,8 @@ impl Source<'_> {
         Ok(())
     }
 
-    /// Reads `log` to its end: then its names are known. Returns its lines if they cannot be read
-    /// again, or are in no order.
+    /// Reads `log` to its end to learn the replicas' names. Returns its lines if it is a pipe or
+    /// too far out of order to stream.
     fn look(&self, log: &mut Log) -> Result<Vec<Line>, Failure> {
         let (mut kept, mut order) = (Vec::new(), InOrder::default());
         self.each(log, |line| {
@@ -89,8 +89,8 @@ impl Source<'_> {
         Ok(kept)
     }
 
-    /// Writes the rest of `log`. Returns how many lines were so late that they count as later than
-    /// they say.
+    /// Writes the rest of `log`. Returns how many lines were too far out of order to keep their
+    /// times.
     fn write(&self, log: &mut Log, writer: &mut Writer) -> Result<u64, Failure> {
         let mut order = InOrder::default();
         self.each(log, |line| {
@@ -102,7 +102,7 @@ impl Source<'_> {
     }
 }
 
-/// Makes the run, but for its `run.json`. Returns the content of that, and the analysis.
+/// Writes the run except `run.json`. Returns the content for that file, and the analysis.
 pub fn import(input: &Path, out: &Path) -> Result<(Value, Option<Live>), Failure> {
     let is_pipe = !std::fs::metadata(input).is_ok_and(|found| found.is_file());
     let name =
@@ -117,7 +117,7 @@ pub fn import(input: &Path, out: &Path) -> Result<(Value, Option<Live>), Failure
     remark(&log);
     let replicas = log.names().all().len();
     if replicas < 3 {
-        let words = "a budget is made for 3 to 21";
+        let words = "but a budget needs 3 to 21";
         return Err(Failure::input(format!("{}: names {replicas} replicas, {words}", source.name)));
     }
     begin(out, &Value::Null).map_err(Failure::environment)?;
@@ -125,7 +125,7 @@ pub fn import(input: &Path, out: &Path) -> Result<(Value, Option<Live>), Failure
     let mut writer = RunWriter::create(out, replicas, timing, log.tells_states())?;
     let run = log.run();
     if run.is_none() {
-        // A run of ours has knobs that matter from the beginning.
+        // A Laconic run is analysed afterwards, because that needs its knobs from the start.
         writer = writer.analysed()?;
     }
     let start = run.as_ref().map(|_| Micros(0));
@@ -138,8 +138,8 @@ pub fn import(input: &Path, out: &Path) -> Result<(Value, Option<Live>), Failure
         let late = written.inspect_err(|_| give_up(out))?;
         remark(&log);
         if late > 0 {
-            let words = "lines came so late that they count as later than they say: write the log \
-                         to a file first";
+            let words = "lines arrived too far out of order and were given later times: write the \
+                         log to a file first";
             complain(format!("{}: {late} {words}", source.name));
         }
     } else {

@@ -1,4 +1,4 @@
-//! `laconic import`: messages of programs that are not ours, as a run that all other commands read.
+//! `laconic import`: messages of other programs, as a run that all other commands read.
 
 mod captures;
 pub(super) mod course;
@@ -19,12 +19,13 @@ use super::failure::{ExitStatus, Failure};
 use super::output::{claim, print, print_styled};
 use folder::write_run;
 
-/// Make a run of messages that another program sent, for budget, trace, records and the others
+/// Import another program's messages as a run
 #[derive(Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 #[command(after_help = "\
-FILE is a message log, JSON a line (docs/message-log.md), - standard input, or
-the folder of a run of another program, which is read again with a lexicon.
+FILE is a message log in JSON Lines (docs/other-programs.md), or - for standard
+input. It can also be the run folder of another program, which is then analysed
+again with a lexicon.
 
 Examples:
   laconic import messages.jsonl -o run
@@ -32,25 +33,25 @@ Examples:
   laconic records run --as message-log | laconic import - -o again
   laconic import run --lexicon mine.toml -o corrected
 
-Exit status: 0 good, 2 bad input or usage, 4 the environment failed.")]
+Exit status: 0 success, 2 bad input or usage, 4 the environment failed.")]
 pub struct ImportArguments {
     /// A message log, or a run's folder with datagrams
     #[arg(value_name = "FILE", required = true)]
     input: Option<PathBuf>,
-    /// The run's folder to make
+    /// The run folder to create
     #[arg(long, short = 'o', value_name = "RUN", required = true)]
     out: Option<PathBuf>,
     /// How the program writes its messages, if FILE is a folder (laconic lexicon suggest)
     #[arg(long, value_name = "FILE.toml")]
     lexicon: Option<PathBuf>,
-    /// Remove the run that RUN holds, and nothing else there
+    /// Replace the run in RUN; other files there are kept
     #[arg(long)]
     force: bool,
     #[command(subcommand)]
     program: Option<ProgramArguments>,
 }
 
-/// Messages that are no message log.
+/// Input formats other than the message log.
 #[derive(Subcommand)]
 enum ProgramArguments {
     Etcd(etcd::EtcdArguments),

@@ -23,14 +23,14 @@ use super::live::Live;
 use crate::cli::failure::Failure;
 use crate::cli::output::file_name;
 
-/// Messages that logs describe as etcd's Raft library does (raft.DescribeMessage)
+/// Import logs in the format of etcd's Raft library (raft.DescribeMessage)
 #[derive(Args)]
 #[command(after_help = "\
-A line may have anything around the description: a time, fields, JSON, what a
-collector adds. Logs may be packed with gzip. The logs of several members make
-one run: what sender and receiver both log counts once. CockroachDB and others
-print these lines when asked; they have many groups of members, of which a run
-shows one.
+Other text on a line is allowed: timestamps, fields, JSON, or a log collector's
+prefix. Logs may be compressed with gzip. The logs of several members form one
+run, and a message logged by both sender and receiver counts once. CockroachDB
+and others can log these lines. They have many Raft groups, and a run shows one
+of them.
 
 Examples:
   laconic import raft-text node1.log node2.log node3.log -o run
@@ -39,13 +39,13 @@ pub struct RaftTextArguments {
     /// The members' logs
     #[arg(required = true, value_name = "LOG")]
     logs: Vec<PathBuf>,
-    /// The run's folder to make
+    /// The run folder to create
     #[arg(long, short = 'o', value_name = "RUN")]
     pub out: PathBuf,
-    /// Of several groups in the logs, the one to read: r70, or what region_id=, group= ... says
+    /// The Raft group to import: r70, or the value of a field such as region_id= or group=
     #[arg(long, value_name = "NAME")]
     group: Option<String>,
-    /// Remove the run that RUN holds, and nothing else there
+    /// Replace the run in RUN; other files there are kept
     #[arg(long)]
     pub force: bool,
 }
@@ -53,9 +53,9 @@ pub struct RaftTextArguments {
 /// A member's log.
 struct Source<'a> {
     path: &'a Path,
-    /// What came through a pipe, which cannot be read again.
+    /// The buffered input of a pipe, which cannot be read twice.
     kept: Option<Vec<u8>>,
-    /// What its times look like.
+    /// The timestamp format of this log.
     times: TimeReader,
 }
 
@@ -116,7 +116,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// What a first reading learns of a group.
+/// The result of the first pass for one group.
 #[derive(Default)]
 struct Group {
     names: Names,
@@ -124,7 +124,7 @@ struct Group {
     messages: u64,
 }
 
-/// Reads all logs once: who took part, and when that began, by group.
+/// The first pass: finds the members and the start time of each group.
 fn look(sources: &mut [Source<'_>]) -> Result<BTreeMap<Option<String>, Group>, Failure> {
     let mut groups: BTreeMap<Option<String>, Group> = BTreeMap::new();
     for source in sources {
@@ -142,7 +142,7 @@ fn look(sources: &mut [Source<'_>]) -> Result<BTreeMap<Option<String>, Group>, F
     Ok(groups)
 }
 
-/// The group to read, with its name if others are passed over.
+/// Selects the group to import.
 fn choose(
     mut groups: BTreeMap<Option<String>, Group>,
     wanted: Option<&str>,
@@ -174,7 +174,7 @@ fn choose(
             "has messages of several groups: {known}. A run shows one: add --group {most}"
         ));
     }
-    // What names no group is of the only one.
+    // Lines without a group belong to the only group.
     let mut all = Group::default();
     for group in groups.into_values() {
         for name in group.names.all() {
@@ -186,7 +186,7 @@ fn choose(
     Ok(all)
 }
 
-/// Makes the run, but for its `run.json`. Returns the content of that, and the analysis.
+/// Writes the run except `run.json`. Returns the content for that file, and the analysis.
 pub fn import(arguments: &RaftTextArguments) -> Result<(Value, Option<Live>), Failure> {
     let sources: Result<Vec<_>, _> = arguments.logs.iter().map(|path| Source::of(path)).collect();
     let mut sources = sources?;
@@ -195,15 +195,15 @@ pub fn import(arguments: &RaftTextArguments) -> Result<(Value, Option<Live>), Fa
     let wanted = arguments.group.as_deref();
     let groups = look(&mut sources)?;
     if groups.is_empty() {
-        let words = "describes no message (1->2 MsgApp Term:6 Log:6/49 ...): have \
-                     raft.DescribeMessage logged";
+        let words = "describes no message (1->2 MsgApp Term:6 Log:6/49 ...): log the output of \
+                     raft.DescribeMessage";
         return Err(wrong(words.to_owned()));
     }
     let Group { names, start, .. } = choose(groups, wanted).map_err(wrong)?;
     let start = start.unwrap_or_default();
     let replicas = names.all().len();
     if replicas < 3 {
-        return Err(wrong(format!("names {replicas} members, a budget is made for 3 to 21")));
+        return Err(wrong(format!("names {replicas} members, but a budget needs 3 to 21")));
     }
     begin(&arguments.out, &Value::Null).map_err(Failure::environment)?;
     let writer = RunWriter::create(&arguments.out, replicas, Timing::CAPTURED, false)?;
@@ -240,7 +240,7 @@ fn merge(
     let readers: Result<Vec<_>, _> =
         sources.iter().map(|source| Reader::open(source, group)).collect();
     let (mut readers, mut both) = (readers?, Logs::new(names.clone()));
-    // Logs without times go side by side.
+    // Logs without timestamps are interleaved.
     let earliest = |readers: &[Reader<'_>]| {
         let heads = readers.iter().enumerate();
         let heads =

@@ -11,8 +11,8 @@ use laconic_replica::record::{Fact, Record, SIMULATOR};
 
 use crate::cli::failure::Failure;
 
-/// A member that says nothing for so long before the end is gone: heartbeats are answered more
-/// often.
+/// A member that is silent for this long before the end counts as failed. A live member answers
+/// heartbeats more often.
 const SILENCE: Micros = Micros::from_seconds(3);
 
 /// The records of one source around the failure.
@@ -44,8 +44,8 @@ impl Around {
     }
 }
 
-/// Who failed last, and when. A simulator knows who died. Where there was none, `has_silence`, a
-/// member counts that fell silent for good, or as a leader until another was elected.
+/// The last replica to fail, and the time. A simulator records kills. With `has_silence`, a member
+/// that stays silent also counts, as does a leader that is silent until it is replaced.
 fn last_failure(records: &mut RunRecords, has_silence: bool) -> Option<(Member, Micros)> {
     let (mut killed, mut heard, mut end) = (None, BTreeMap::new(), Micros(0));
     let mut deposed = None;
@@ -67,7 +67,7 @@ fn last_failure(records: &mut RunRecords, has_silence: bool) -> Option<(Member, 
     killed.or_else(|| silent.into_iter().chain(deposed).max_by_key(|(_, at)| *at))
 }
 
-/// What records tell.
+/// The input of a postmortem, recovered from records.
 pub(super) struct Recovered {
     /// As if each replica had left a black box.
     pub boxes: Vec<(String, ReadBox)>,
@@ -77,13 +77,13 @@ pub(super) struct Recovered {
     pub problems: Vec<String>,
 }
 
-/// Collects what the records of the run in `folder` tell of its last failure.
+/// Collects the records around the last failure of the run in `folder`.
 pub(super) fn collect(folder: &Path, files: RunFiles) -> Result<Recovered, Failure> {
     let open = || RunRecords::open(folder).map_err(Failure::input);
     let is_captured = files.foreign && !files.real;
     let mut records = open()?;
     let Some((failed, failed_at)) = last_failure(&mut records, is_captured) else {
-        let words = "nobody failed: no replica was killed or fell silent";
+        let words = "no failure found: no replica was killed or fell silent";
         return Err(Failure::input_at(folder, words));
     };
     let problems = records.problems().to_vec();
@@ -94,7 +94,8 @@ pub(super) fn collect(folder: &Path, files: RunFiles) -> Result<Recovered, Failu
         let is_end =
             matches!(record.fact, Fact::State(Event::SteppedDown { reason: Deposed::Silent, .. }));
         if record.source == failed && (record.at > failed_at || is_end) {
-            // Of a capture nobody knows what no longer arrived. Until then it led.
+            // A capture does not show what a failed member still received. Keep its state as it was
+            // at the failure.
             continue;
         }
         let source = sources.entry(record.source).or_default();

@@ -152,8 +152,7 @@ impl Campaign {
             }
             if !self.by_chance.is_empty() {
                 print(
-                    "Failed by chance alone: the clients' requests leave no replica a way to \
-                     pass:\n",
+                    "Failed by chance alone: no replica could pass with these client requests:\n",
                 )?;
                 print(&self.by_chance.iter().map(|run| format!("  {run}\n")).collect::<String>())?;
             }
@@ -178,7 +177,7 @@ impl Campaign {
 }
 
 /// The meaning of the columns of [`group_line`].
-const LEGEND: &str = "Spreads: least/median/most. t0, t1: runs at tier 0, at tier 1 or better.\n\
+const LEGEND: &str = "Spreads: min/median/max. t0, t1: runs at tier 0, at tier 1 or better.\n\
                       lost: requests without an answer; twice: second answers.\n";
 
 fn group_header() -> String {
@@ -237,7 +236,7 @@ fn spread(values: impl Iterator<Item = u64>) -> String {
     let Some((least, most)) = values.first().zip(values.last()) else {
         return "-/-/-".to_owned();
     };
-    // Of an even number, what lies between the two in the middle.
+    // For an even count, the mean of the two middle values.
     let median = (values[(values.len() - 1) / 2] + values[values.len() / 2]) / 2;
     format!("{least}/{median}/{most}")
 }

@@ -124,7 +124,7 @@ impl Engine {
     /// Does one run, judges it, writes its folder and analyses its budget.
     pub fn run(&self, job: &Job) -> Result<Done, Failure> {
         if self.setup.foreign && job.out.is_none() {
-            // What another program sent is explained from its datagrams, which are in the folder.
+            // Another program is analysed from its saved datagrams, so it needs a folder.
             let scratch = Scratch::unused();
             let out = Some(scratch.path().to_owned());
             return self.run(&Job { scenario: job.scenario.clone(), out, ..*job });
@@ -212,7 +212,7 @@ impl Engine {
     }
 }
 
-/// Hands the records to the analysis in order of time, from memory or, if the run wrote files, from
+/// Hands the records to the analysis in time order, from memory or, if the run wrote files, from
 /// its folder. Returns what could not be read.
 fn feed(
     analysis: &mut Analysis,

@@ -1,4 +1,4 @@
-//! Many programs, one after the other, in one table: for whoever teaches the course.
+//! Runs many programs and compares them in one table, for course instructors.
 
 use std::fs::File;
 use std::io::Read;
@@ -16,7 +16,7 @@ use super::engines::{Done, Engine};
 use crate::cli::failure::{ExitStatus, Failure};
 use crate::cli::output::{complain, print, print_styled, write};
 
-/// Programs that the course's simulator starts have one of these names, whoever wrote them.
+/// The executable names that the course requires.
 const USUAL_NAMES: [&str; 2] = ["4730kvstore", "3700kvstore"];
 
 /// The columns of the table.
@@ -29,7 +29,7 @@ struct Program {
     path: PathBuf,
 }
 
-/// Runs each program that the arguments name in all of `jobs`, and tells of them in one table.
+/// Runs all `jobs` with each program, and prints one table.
 pub fn run(arguments: &SimArguments, jobs: &[Job]) -> Result<ExitStatus, Failure> {
     let programs = programs(&arguments.replicas)?;
     interrupt::watch().map_err(Failure::environment)?;
@@ -87,7 +87,7 @@ pub fn run(arguments: &SimArguments, jobs: &[Job]) -> Result<ExitStatus, Failure
     })
 }
 
-/// What was written; `None`: it could not be, and the first reason is kept in `unwritten`.
+/// Returns the value of `result`. On failure, keeps the first error in `unwritten`.
 fn written<T>(result: Result<T, Failure>, unwritten: &mut Option<Failure>) -> Option<T> {
     match result {
         Ok(value) => Some(value),
@@ -131,7 +131,7 @@ fn row(program: &Program, job: &Job, done: &Done) -> Vec<String> {
     let symptoms = done.budget.iter().filter_map(|report| report.program.as_ref());
     let first = symptoms.flat_map(|program| &program.symptoms).next();
     let first = first.map_or("nothing".to_owned(), |symptom| match symptom.disease {
-        // Why it does not run says more than that it does not.
+        // The error is more useful than the generic title.
         Disease::Failed => symptom.example.first().unwrap_or(&symptom.what).clone(),
         disease => disease.title().to_owned(),
     });
@@ -158,7 +158,7 @@ fn keep(out: &Path, table: &Table, pages: &[Option<String>]) -> Result<(), Failu
     write(&out.join("table.csv"), &lines.collect::<String>())
 }
 
-/// A row as CSV. What a spreadsheet would take for a formula stays text.
+/// A row as CSV. Cells that look like spreadsheet formulas are escaped.
 fn csv_line(row: &[String]) -> String {
     let cell = |cell: &String| {
         let is_number = cell.parse::<f64>().is_ok();
@@ -169,15 +169,15 @@ fn csv_line(row: &[String]) -> String {
     row.iter().map(cell).collect::<Vec<_>>().join(",") + "\r\n"
 }
 
-/// A name that is a file's everywhere.
+/// A portable file name.
 fn plain(name: &str) -> String {
     let plain = |letter: char| if letter.is_ascii_alphanumeric() { letter } else { '-' };
     name.chars().take(40).map(plain).collect()
 }
 
-/// The programs in these files and folders. In a folder each file that can be executed counts, and
-/// each folder with a program of the usual name. One that lacks only the permission counts too: its
-/// row says so.
+/// Finds the programs in these files and folders: executables, and subfolders that contain a
+/// program with the usual name. A program without execute permission is included, so that its row
+/// shows the error.
 fn programs(paths: &[PathBuf]) -> Result<Vec<Program>, Failure> {
     let mut programs = Vec::new();
     for path in paths {
@@ -216,7 +216,7 @@ fn is_program(path: &Path) -> bool {
     path.is_file() && (access(path, Access::EXEC_OK).is_ok() || is_usual || has_runner())
 }
 
-/// Programs of one name are told apart by their folders.
+/// Programs with the same name are named after their folders.
 fn name_apart(programs: &mut [Program]) {
     let names: Vec<String> = programs.iter().map(|program| program.name.clone()).collect();
     for program in programs {
@@ -228,7 +228,7 @@ fn name_apart(programs: &mut [Program]) {
     }
 }
 
-/// A program of the usual name is called as its folder is.
+/// A program with the usual name is named after its folder.
 fn program(path: &Path) -> Program {
     let name = |path: &Path| path.file_name().map(|name| name.to_string_lossy().into_owned());
     let own = name(path).unwrap_or_default();

@@ -35,8 +35,8 @@ pub fn warning(jobs: &[Job], real: bool) -> Option<String> {
         let runs = kept.count();
         let runs = if runs == 1 { "1 run".to_owned() } else { format!("{runs} runs") };
         format!(
-            "--out: some {gigabytes:.1} GB will be written for {runs}, by the scenarios' requests, \
-             replicas and lifetimes"
+            "--out: about {gigabytes:.1} GB will be written for {runs}, estimated from the \
+             scenarios' requests, replicas and lifetimes"
         )
     })
 }

@@ -1,4 +1,4 @@
-//! Which client's request each entry of a program's log is.
+//! Matches a program's log entries to client requests.
 
 use laconic_raft::{Index, Member};
 use laconic_replica::interface::Text;
@@ -7,12 +7,12 @@ use serde_json::Value;
 
 use crate::lexicon::path::{entries_at, texts};
 
-/// What tells an entry from all others.
+/// Identifies an entry.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Identity {
     /// The place of its request among the lines.
     Request(usize),
-    /// What it says, where that names no request.
+    /// Its content, if it names no request.
     Text(String),
 }
 
@@ -23,7 +23,7 @@ pub(super) struct Entries {
     by_mid: FxHashMap<Text, usize>,
     /// For programs that do not keep the MID: the newest put that a replica got on a key.
     by_key: FxHashMap<(Member, Text), usize>,
-    /// The same for the newest put on a key that anybody got.
+    /// The newest put on a key at any replica.
     by_key_alone: FxHashMap<Text, usize>,
     /// Indexes for programs that send none.
     indexes: FxHashMap<Identity, Index>,
@@ -39,7 +39,7 @@ impl Entries {
         }
     }
 
-    /// The place of the request that `entry`, which `from` sent, is.
+    /// The line index of the request in `entry`, which `from` sent.
     pub fn request(&self, from: Member, entry: &Value) -> Option<usize> {
         let texts: Vec<Text> = texts(entry).iter().map(|text| Text::from(text.as_str())).collect();
         let by_mid = texts.iter().find_map(|text| self.by_mid.get(text));
@@ -48,8 +48,7 @@ impl Entries {
         by_mid.or_else(by_key).or_else(by_key_alone).copied()
     }
 
-    /// The index before the first of the entries `sent` by `from`. What is sent again has the index
-    /// that it had.
+    /// The index before the first of the entries `sent` by `from`. A resent entry keeps its index.
     pub fn index_before(&mut self, from: Member, sent: &Value) -> Index {
         let mut first = None;
         for entry in entries_at(sent) {

@@ -1,7 +1,7 @@
 //! What a replica printed before it ended.
 
-/// The error that `replica` printed last, with its place in the source if that is told; `None`: it
-/// printed nothing. Each line of `printed` begins with the ID of its replica.
+/// The last error that `replica` printed, with its source location if available; `None` if it
+/// printed nothing. Each line of `printed` begins with a replica ID.
 pub(super) fn last_error(printed: &str, replica: &str) -> Option<String> {
     let own = |line: &'_ str| line.strip_prefix(replica)?.strip_prefix(": ").map(str::to_owned);
     let lines: Vec<String> = printed.lines().filter_map(own).collect();
@@ -15,7 +15,7 @@ pub(super) fn last_error(printed: &str, replica: &str) -> Option<String> {
     Some(place.map_or(told.clone(), |place| format!("{told} ({place})")))
 }
 
-/// Whether `line` is how a language tells of an error that nobody handled.
+/// Whether `line` looks like an unhandled error in a common language.
 fn names_error(line: &str) -> bool {
     let first = line.split([':', ' ']).next().unwrap_or_default();
     let is_exception = ["Error", "Exception", "Interrupt", "Exit", "Iteration"]
@@ -37,7 +37,7 @@ fn python_place(line: &str) -> Option<String> {
     Some(format!("{file}, {number}"))
 }
 
-/// Most letters of a line that are told.
+/// The maximum length of a quoted line, in characters.
 const MOST_LETTERS: usize = 200;
 
 fn short(line: &str) -> String {
@@ -57,7 +57,8 @@ mod tests {
         assert_eq!(last_error(python, "0001").unwrap(), "KeyError: 'term' (raft.py, line 7)");
         assert_eq!(last_error(python, "0002").unwrap(), "other");
         assert_eq!(last_error(python, "0003"), None);
-        let syntax = "0000:   File \"./4730kvstore\", line 3\n0000:     def f(:\n0000:           ^\n\
+        let syntax = "0000:   File \"./4730kvstore\", line 3\n0000:     def f(:\n\
+                      0000:           ^\n\
                       0000: SyntaxError: invalid syntax\n";
         assert_eq!(
             last_error(syntax, "0000").unwrap(),

@@ -1,4 +1,4 @@
-//! What the simulator's judgement of a run says of the program.
+//! Findings derived from the simulator's verdict.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -46,7 +46,7 @@ fn symptom(disease: Disease, what: String, example: Option<String>, change: &str
     Symptom { disease, what, example, change, saving: 0 }
 }
 
-/// Replicas that ended though nobody killed them.
+/// Replicas that exited without being killed.
 fn ended(outcome: &Value, printed: &str, datagrams: &[Datagram]) -> Option<Symptom> {
     let ends: Vec<&Value> =
         list(outcome, "ends").iter().filter(|end| end["by_itself"] == true).collect();
@@ -59,7 +59,7 @@ fn ended(outcome: &Value, printed: &str, datagrams: &[Datagram]) -> Option<Sympt
             format!("{count} counted as dead from the beginning."),
             Some(format!(
                 "{sender} sent {replica} a message of type {kind:?} before {replica} had said \
-                 hello, and the simulator takes a replica for dead that it cannot deliver to."
+                 hello, and the simulator treats an unreachable replica as dead."
             )),
             "Say hello first of all, before the program loads or prepares anything. Start the \
              first election only after the election timeout.",
@@ -77,9 +77,9 @@ fn ended(outcome: &Value, printed: &str, datagrams: &[Datagram]) -> Option<Sympt
     Some(symptom(Disease::Failed, what, Some(why), change))
 }
 
-/// Who sent something to `replica` before its hello, and of which type.
+/// The sender and type of the first message sent to `replica` before its hello.
 fn before_hello(datagrams: &[Datagram], replica: &str) -> Option<(Member, String)> {
-    // The run's clock begins after the hellos: only their order tells.
+    // The run's clock starts after the hellos, so compare order instead of time.
     let is_own = |sent: &Datagram| sent.from.is_some_and(|from| from.to_string() == replica);
     let hello = datagrams.iter().position(is_own).unwrap_or(datagrams.len());
     let is_to_it = |sent: &&Datagram| sent.to.iter().any(|(to, _)| to.to_string() == replica);
@@ -111,7 +111,8 @@ fn silent(printed: &str, datagrams: &[Datagram]) -> Option<Symptom> {
         ),
         _ => (
             "The replicas talk to each other, but not to clients.",
-            "Answer each get and put with ok, fail or redirect: the client's ID as dst, and its MID.",
+            "Answer each get and put with ok, fail or redirect: the client's ID as dst, and its \
+             MID.",
         ),
     };
     let what = format!("None of {requests} requests was answered. {state}");
@@ -124,11 +125,10 @@ fn is_answer(datagram: &Datagram) -> bool {
         && datagram.body["type"].as_str().is_some_and(|kind| kinds.contains(&kind))
 }
 
-/// So many entries show whether anything is in them.
+/// The number of empty entries needed for a finding.
 const ENOUGH_ENTRIES: usize = 10;
 
-/// Entries in which no key and no value of any put is, nor anything that could be one in another
-/// form.
+/// Finds entries that contain no key or value of any put, even in an encoded form.
 fn empty_entries(datagrams: &[Datagram], lexicon: &Lexicon) -> Option<Symptom> {
     let puts = datagrams.iter().filter(|sent| sent.from.is_none());
     let data: HashSet<&str> = puts
@@ -157,7 +157,7 @@ fn empty_entries(datagrams: &[Datagram], lexicon: &Lexicon) -> Option<Symptom> {
         symptom(
             Disease::EmptyEntries,
             format!(
-                "None of {entries} entries that were sent has a key or a value in it. When the leader \
+                "None of {entries} entries that were sent has a key or a value. When the leader \
                  dies, the next one knows nothing of what clients have put."
             ),
             example,
@@ -167,7 +167,7 @@ fn empty_entries(datagrams: &[Datagram], lexicon: &Lexicon) -> Option<Symptom> {
     })
 }
 
-/// A new leader may answer again what was under way when the last one died, but no more.
+/// A new leader may repeat this many answers, for requests in flight at the crash.
 const UNDER_WAY: usize = 3;
 
 fn answered_twice(outcome: &Value) -> Option<Symptom> {
@@ -201,7 +201,7 @@ fn answered_twice(outcome: &Value) -> Option<Symptom> {
     Some(symptom(Disease::AnsweredTwice, what, Some(example), change))
 }
 
-/// Requests without an answer, but for those that died with their replica.
+/// Unanswered requests, except those lost with their replica.
 fn unanswered(outcome: &Value, datagrams: &[Datagram]) -> Option<Symptom> {
     let died_with_it = |request: &&Value| {
         let killed = request["killed_at_us"].as_u64();
@@ -214,7 +214,7 @@ fn unanswered(outcome: &Value, datagrams: &[Datagram]) -> Option<Symptom> {
     if open.len() < 3 {
         return None;
     }
-    // Whom the replica named as the leader before the request came to it.
+    // The replica's role, from the leader that it last named before the request.
     let named = |request: &Value| {
         let (to, at) = (request["sent_to"].as_str()?, time(request, "created_at_us"));
         let before = datagrams.partition_point(|sent| sent.at <= at);
@@ -233,8 +233,8 @@ fn unanswered(outcome: &Value, datagrams: &[Datagram]) -> Option<Symptom> {
     let (place, count) = places.into_iter().max_by_key(|(_, count)| *count)?;
     let change = match place {
         "the leader" => {
-            "Answer a put when its entry is committed, and a get at once or after a round. Look for \
-             requests that the leader drops, or keeps in a queue that nothing empties."
+            "Answer a put when its entry is committed, and a get at once or after a round. Look \
+             for requests that the leader drops, or keeps in a queue that nothing empties."
         }
         "a follower that knew the leader" => "Redirect each request that comes to a follower.",
         _ => "Keep requests while there is no leader, and redirect them as soon as there is one.",

@@ -1,4 +1,4 @@
-//! Findings in words for those who run etcd, and cannot change what it does.
+//! Rewrites findings as advice for etcd operators, who cannot change its code.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::symptoms::{Disease, Symptom};
 /// What else is known of a cluster's traffic.
 #[derive(Clone, Copy, Debug)]
 pub struct Traffic<'a> {
-    /// The messages that are none of Raft's, by what etcd calls them.
+    /// The messages that are not part of Raft, by what etcd calls them.
     pub others: &'a BTreeMap<String, u64>,
     /// All messages.
     pub messages: u64,
@@ -17,28 +17,28 @@ pub struct Traffic<'a> {
     pub writes: (u64, u64),
 }
 
-/// Says in `symptom` what an operator can do. Returns whether that is anything, and certain.
+/// Puts advice for an operator into `symptom`. Returns false if there is no reliable advice.
 pub fn advise(symptom: &mut Symptom, traffic: Traffic<'_>) -> bool {
     let change = match symptom.disease {
         Disease::CommitAlone => {
-            "etcd tells every follower at once what is committed, and no flag changes that. Puts \
-             that go together cost it once: write keys that belong together in one transaction \
+            "etcd announces each commit to every follower at once, and no flag changes that. Puts \
+             in one batch share this cost: write keys that belong together in one transaction \
              (etcdctl txn), or from several clients at the same time."
         }
         Disease::OneByOne => {
             let (writes, together) = traffic.writes;
             if together * 10 < writes {
-                // A client that waits for each answer has nothing that could go together.
+                // A client that waits for each answer cannot batch its writes.
                 return false;
             }
             symptom.saving = symptom.saving * together / writes.max(1);
-            "etcd sends what has come by then. One transaction (etcdctl txn, up to \
+            "etcd does not wait to fill a batch. One transaction (etcdctl txn, up to \
              --max-txn-ops=128 operations) is one entry, and costs as much as one put."
         }
         Disease::ReadRounds => {
-            "A linearizable get, which is the usual one, asks all members who leads. Gets that \
-             come at the same time share a round. Where a value may be a little old, ask for a \
-             serializable one (etcdctl get --consistency=s): it costs no message."
+            "A linearizable get, the default, confirms leadership with all members. Gets that \
+             come at the same time share a round. If a slightly stale value is acceptable, use a \
+             serializable get (etcdctl get --consistency=s): it costs no message."
         }
         Disease::OtherMessages => {
             let count = |name: &str| traffic.others.get(name).copied().unwrap_or_default();
@@ -53,20 +53,20 @@ pub fn advise(symptom: &mut Symptom, traffic: Traffic<'_>) -> bool {
                 counted(puts, "write", "writes"),
                 counted(reads, "linearizable read", "linearizable reads")
             );
-            "Let clients that ask much talk to the leader: name its endpoint alone to them, or \
-             move the leader to the member that they use (etcdctl move-leader)."
+            "Connect busy clients to the leader: give them only its endpoint, or move the leader \
+             to the member that they use (etcdctl move-leader)."
         }
         Disease::ElectionStorm | Disease::NoLeader => {
             "Look for slow disks and pauses first (etcd_disk_wal_fsync_duration_seconds). If they \
-             stay, a longer --election-timeout lets the leader keep its place; members need the \
-             same one, and --pre-vote keeps those who return from calling elections."
+             persist, set a longer --election-timeout on all members. --pre-vote stops rejoining \
+             members from disrupting the leader."
         }
         Disease::HastyResends => {
             "etcd sends entries again to a follower that has refused some, or has returned. Look \
              for lost connections in its log, and for slow disks there."
         }
-        // Timers have advice of their own, with what was measured. The rest is not how etcd
-        // behaves: packets are missing, or came in another order.
+        // Timer advice comes from `timers`. etcd has none of the other problems, so they point to
+        // missing or reordered packets.
         _ => return false,
     };
     change.clone_into(&mut symptom.change);

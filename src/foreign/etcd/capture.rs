@@ -1,4 +1,4 @@
-//! A packet capture, packet by packet: pcap and pcapng, from a file or a pipe, in flat memory.
+//! Reads pcap and pcapng captures from a file or pipe, in constant memory.
 
 use std::io::{self, BufRead, Read};
 
@@ -17,20 +17,18 @@ pub enum CaptureError {
     /// The system reported an error.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// It is no capture.
-    #[error("is no packet capture, but {0}")]
+    /// The input is not a capture.
+    #[error("is not a packet capture, but {0}")]
     Other(&'static str),
     /// It ends within a packet.
-    #[error(
-        "is cut off in packet {0}: tcpdump -r FILE -w whole.pcap keeps the packets that are whole"
-    )]
+    #[error("is cut off in packet {0}: tcpdump -r FILE -w whole.pcap keeps the complete packets")]
     Truncated(u64),
-    /// A packet's head says what cannot be.
+    /// A packet header is invalid.
     #[error("packet {packet} {reason}: the file is damaged")]
     Damaged {
         /// The packet's number, from 1.
         packet: u64,
-        /// What cannot be.
+        /// The invalid part.
         reason: String,
     },
 }
@@ -40,9 +38,9 @@ pub enum CaptureError {
 pub struct Packet<'a> {
     /// When, in microseconds since 1970.
     pub at_us: u64,
-    /// What its first header is: a number of the registry of link types.
+    /// Its pcap link type.
     pub link: u32,
-    /// What was kept of it.
+    /// The captured bytes.
     pub data: &'a [u8],
     /// Whether the capture kept only its beginning.
     pub is_cut: bool,
@@ -71,11 +69,11 @@ pub struct Capture<R> {
     packets: u64,
     /// A packet or block that reaches beyond what is buffered.
     data: Vec<u8>,
-    /// So many buffered bytes are those of the last packet.
+    /// The number of buffered bytes that belong to the last packet.
     used: usize,
 }
 
-/// What a file is that begins so and is no capture.
+/// Guesses the type of a file that is not a capture, from its first bytes.
 fn other_kind(start: &[u8]) -> &'static str {
     let is_text = |byte: &u8| matches!(byte, b'\t' | b'\n' | b'\r' | b' '..=b'~' | 0x80..);
     match start {
@@ -103,7 +101,7 @@ impl<R: BufRead> Capture<R> {
     /// Reads the head of a capture.
     ///
     /// # Errors
-    /// If it is none.
+    /// If the input is not a capture.
     pub fn open(mut input: R) -> Result<Capture<R>, CaptureError> {
         let mut start = Vec::with_capacity(24);
         input.by_ref().take(24).read_to_end(&mut start)?;
@@ -152,7 +150,7 @@ impl<R: BufRead> Capture<R> {
         let [seconds, part, kept, length] =
             [0, 4, 8, 12].map(|place| number(&head, place, self.is_big));
         if u64::from(part) >= interface.units {
-            return Err(self.damaged(format!("came {part} parts of a second after a full one")));
+            return Err(self.damaged(format!("has an invalid timestamp fraction ({part})")));
         }
         let at_us = u64::from(seconds) * 1_000_000 + u64::from(part) * 1_000_000 / interface.units;
         let (link, is_cut) = (interface.link, kept < length);
@@ -219,8 +217,8 @@ impl<R: BufRead> Capture<R> {
         Ok(None)
     }
 
-    /// A section begins, whose length and mark of byte order were read as if the lowest byte came
-    /// first, `read` bytes in all.
+    /// Starts a section, of which `read` bytes were consumed. Its length and byte-order mark were
+    /// read as little-endian.
     fn begin_section(&mut self, [length, order]: [u32; 2], read: u32) -> Result<(), CaptureError> {
         self.is_big = match order {
             0x1a2b_3c4d => false,
@@ -231,11 +229,11 @@ impl<R: BufRead> Capture<R> {
         self.format = Format::Ng(Vec::new());
         match length.checked_sub(read) {
             Some(rest) if length % 4 == 0 => self.skip(rest),
-            _ => Err(self.damaged(format!("comes after a section's head of {length} bytes"))),
+            _ => Err(self.damaged(format!("comes after a section header of {length} bytes"))),
         }
     }
 
-    /// What begins the next packet or block; `None`: the capture is over.
+    /// The header of the next packet or block; `None` at the end.
     fn head<const N: usize>(&mut self) -> Result<Option<[u8; N]>, CaptureError> {
         self.input.consume(std::mem::take(&mut self.used));
         let mut head = [0; N];
@@ -281,7 +279,7 @@ impl<R: BufRead> Capture<R> {
 }
 
 impl Interface {
-    /// Of a block that describes one: its link type, and options with the unit of times.
+    /// Parses an interface description block: the link type and the timestamp options.
     fn of_block(block: &[u8], is_big: bool) -> Interface {
         let short = |place: usize| {
             let two = block[place..].first_chunk().copied().unwrap_or_default();

@@ -1,17 +1,16 @@
-//! The time of a capture, which never goes back.
+//! A monotonic clock for a capture.
 
-/// Packets are captured on several processors, and may be noted so much out of order.
+/// Packets captured on different CPUs may be this far out of order.
 const DISORDER_US: u64 = 1_000_000;
-/// A connection that goes on after so long a pause as if nothing had happened was not used in it:
-/// the clock was set, or the machine slept. Members speak several times in each election timeout,
-/// which is 50 s at most.
+/// If a connection continues seamlessly after this long a pause, the clock was set or the machine
+/// slept. Members send several messages per election timeout, which is at most 50 s.
 const PAUSE_US: u64 = 50_000_000;
 
 /// Follows the clock of the machine that captured.
 #[derive(Debug, Default)]
 pub struct Clock {
     last_us: u64,
-    /// What is added to the times of packets since the clock was set.
+    /// The offset that compensates for clock steps.
     shift_us: i64,
     /// How often the clock was set.
     pub steps: u64,

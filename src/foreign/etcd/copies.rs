@@ -13,22 +13,21 @@ use super::tcp::Segment;
 /// Sender and receiver.
 type Way = (SocketAddr, SocketAddr);
 
-/// So many segments are remembered. The copy of a packet comes within microseconds.
+/// The number of segments remembered. A copy arrives within microseconds.
 const REMEMBERED: usize = 256;
-/// Most ways that are known to be copies.
+/// The maximum number of address pairs remembered as copies.
 const MOST_COPIES: usize = 1 << 16;
 
 /// Finds copies by what they carry.
 #[derive(Debug, Default)]
 pub struct Copies {
-    /// The latest segments with data: what tells each from others, and its way.
+    /// The fingerprints and addresses of the latest data segments.
     latest: VecDeque<(u64, Way)>,
-    /// For each way that is a copy, the way that was seen first.
+    /// Maps the addresses of a copy to those of the original.
     originals: FxHashMap<Way, Way>,
 }
 
-/// What two segments of different connections never share: their numbers, which begin at random,
-/// and their bytes.
+/// A fingerprint of a segment's data and its sequence numbers, which start at random values.
 fn print(segment: &Segment<'_>) -> u64 {
     let acknowledged = u64::from(segment.acknowledged.unwrap_or_default());
     xxh3_64_with_seed(segment.data, u64::from(segment.sequence) << 32 | acknowledged)
@@ -50,8 +49,8 @@ impl Copies {
         }
     }
 
-    /// Notes a segment with data. If `may_be_copy`, the way is returned by which the same segment
-    /// came just before. Both ways of that connection are known from then on.
+    /// Remembers a data segment. If `may_be_copy` and the same segment was just seen, returns the
+    /// original's addresses and maps both directions to them.
     pub fn note(&mut self, segment: &Segment<'_>, may_be_copy: bool) -> Option<Way> {
         let (print, way) = (print(segment), (segment.from, segment.to));
         let seen = self.latest.iter().rev().filter(|_| may_be_copy);

@@ -1,15 +1,15 @@
-//! What members say to each other within HTTP: Raft's messages, framed in one of two ways.
+//! Raft messages inside etcd's HTTP streams. There are two framings:
 //!
 //! - Stream `message`: eight bytes of length and a message.
-//! - Stream `msgapp`: a byte of type. 0 says that the connection lives. 2 is followed by length
-//!   and message. 1 is an append that goes on where the one before it ended: how many entries, each
-//!   with its length, and the commit index.
+//! - Stream `msgapp`: one type byte. 0 is a keep-alive. 2 is followed by a length and a message. 1
+//!   is an append that continues the previous one: the entry count, each entry with its length, and
+//!   the commit index.
 
 use super::protobuf::{Entry, Malformed, RaftMessage};
 
 /// No frame is longer: etcd takes requests of 1.5 MB, and its makers advise against 10 MB.
 const MOST_FRAME_BYTES: u64 = 1 << 25;
-/// So much room is kept for the next frame.
+/// The buffer capacity kept for the next frame.
 const MOST_ROOM: usize = 1 << 14;
 /// Where the first entry of an append begins.
 const FIRST_ENTRY: (u64, usize) = (0, 9);
@@ -60,17 +60,17 @@ pub struct Frames {
     /// Of the last append: its term, and its last index.
     term: u64,
     index: u64,
-    /// What came of a frame that is not complete.
+    /// The bytes of an incomplete frame.
     rest: Vec<u8>,
     /// How many of its entries were passed over, and where the next begins.
     passed: (u64, usize),
 }
 
-/// How a frame reads at the beginning of some bytes.
+/// The result of parsing a frame.
 enum Read {
     /// It needs more bytes.
     Part,
-    /// It has so many bytes, and may be a message.
+    /// A complete frame: its length, and its message if it has one.
     Whole(usize, Option<Found>),
 }
 
@@ -95,14 +95,14 @@ impl Frames {
         self.framing
     }
 
-    /// The next bytes do not follow on the ones before.
+    /// Discards the incomplete frame after a gap.
     pub fn forget_rest(&mut self) {
         self.rest = Vec::new();
         self.passed = FIRST_ENTRY;
     }
 
-    /// The next `missing` bytes were not captured. Returns the message that had begun, as far as
-    /// its beginning tells what it is.
+    /// The next `missing` bytes were not captured. Returns the interrupted message if its beginning
+    /// identifies it.
     pub fn cut(&mut self, missing: u64) -> Option<Found> {
         let rest = std::mem::take(&mut self.rest);
         self.forget_rest();
@@ -123,7 +123,7 @@ impl Frames {
             (message.term, message.index) = (self.term, entry.index - 1);
             message.entries = entries as u32;
             if entry.is_write {
-                // What follows the first is most likely the same.
+                // Assume that the other entries are writes too.
                 message.writes = (entry.index..entry.index + entries).collect();
             }
             message
@@ -141,15 +141,15 @@ impl Frames {
         Some(Found { message, bytes, is_alone: false })
     }
 
-    /// How many bytes wait for others.
+    /// The number of buffered bytes.
     pub fn held(&self) -> usize {
         self.rest.capacity()
     }
 
-    /// Takes in bytes; the messages that are complete go to `out`.
+    /// Processes bytes; the messages that are complete go to `out`.
     ///
     /// # Errors
-    /// If they make no sense.
+    /// If the bytes are malformed.
     pub fn take_in(&mut self, bytes: &[u8], out: &mut impl FnMut(Found)) -> Result<(), Malformed> {
         if self.rest.is_empty() {
             let read = self.read_all(bytes, out)?;
@@ -160,7 +160,7 @@ impl Frames {
         rest.extend_from_slice(bytes);
         let read = self.read_all(&rest, out)?;
         rest.drain(..read);
-        // Few frames are long: their room is given back.
+        // Long frames are rare, so release their memory.
         rest.shrink_to(rest.len().max(MOST_ROOM));
         self.rest = rest;
         Ok(())
@@ -202,7 +202,7 @@ impl Frames {
         };
         let message = decode(body)?;
         if message.from == 0 && message.to == 0 {
-            // It says that the connection lives.
+            // A keep-alive.
             return Ok(Read::Whole(end, None));
         }
         self.ends = (message.from, message.to);
@@ -232,7 +232,7 @@ impl Frames {
         if entries > MOST_ENTRIES {
             return Err(Malformed);
         }
-        // What was passed over before is not read again with each segment.
+        // Resume after the entries that were already scanned.
         let (mut number, mut place) = self.passed;
         while number < entries {
             self.passed = (number, place);
@@ -259,7 +259,7 @@ impl Frames {
             let length = long(bytes, next).unwrap_or_default() as usize;
             let entry = Entry::decode(&bytes[next + 8..next + 8 + length])?;
             if message.entries == 0 {
-                // A capture may begin where the terms and indexes are known already.
+                // The capture may have missed the frame that set the term and index.
                 self.index = entry.index.saturating_sub(1);
                 self.term = self.term.max(entry.term);
             }

@@ -1,4 +1,4 @@
-//! What a capture lacks, and which advice does not depend on it.
+//! Gaps in a capture, and the findings that remain valid despite them.
 
 use laconic_tools::words::counted;
 
@@ -6,17 +6,17 @@ use super::members::MembersError;
 use super::tap::Overview;
 use crate::symptoms::Disease;
 
-/// Why captures that hold `overview` show no members.
+/// Explains why a capture shows no members.
 pub fn nobody(overview: &Overview) -> String {
     if let Some((from, to)) = overview.encrypted {
         return format!(
-            "is encrypted ({from} to {to} speaks TLS), and its messages cannot be told: capture a \
-             cluster for tests whose peer URLs begin with http://, under the same load"
+            "is encrypted ({from} to {to} speaks TLS), and its messages cannot be identified: \
+             capture a test cluster whose peer URLs begin with http://, under the same load"
         );
     }
     match overview.unknown_link {
         Some(link) if overview.segments == 0 => {
-            format!("has link type {link}, which is not read: capture with tcpdump -i any")
+            format!("has link type {link}, which is not supported: capture with tcpdump -i any")
         }
         _ if overview.cut > 0 => {
             format!("has {} packets that were cut short: capture with tcpdump -s 0", overview.cut)
@@ -35,8 +35,8 @@ pub struct Gaps {
 }
 
 impl Gaps {
-    /// Of captures that hold `overview` and `unplaced` messages of which nobody knows between whom
-    /// they went. `cut_off` tells of those that end within a packet.
+    /// Describes the gaps. `unplaced` counts messages with an unknown sender or receiver. `cut_off`
+    /// has the warnings about truncated files.
     pub fn of(overview: &Overview, unplaced: u64, cut_off: Vec<String>) -> Gaps {
         let mut told = cut_off;
         let mut add = |count: u64, words: String| {
@@ -47,16 +47,16 @@ impl Gaps {
         let sealed = u64::from(overview.is_estimated);
         add(
             sealed,
-            "The members speak TLS: what each message was is estimated from its length, right for \
-             about 95 of 100. Indexes and terms are not known."
+            "The members speak TLS: message types are estimated from their lengths, with about 95 \
+             % accuracy. Indexes and terms are not known."
                 .to_owned(),
         );
         let cut = overview.cut_segments;
         add(
             cut,
             format!(
-                "{} captured only in part, and what the rest said is unknown: tcpdump -s 0 keeps \
-                 whole packets.",
+                "{} captured only in part, and the rest is unknown: tcpdump -s 0 keeps whole \
+                 packets.",
                 counted(cut, "packet was", "packets were")
             ),
         );
@@ -71,7 +71,7 @@ impl Gaps {
         add(
             unplaced,
             format!(
-                "{} not counted, because nothing shows between which members they went.",
+                "{} not counted, because the sender or receiver is unknown.",
                 counted(unplaced, "message is", "messages are")
             ),
         );
@@ -79,8 +79,8 @@ impl Gaps {
         Gaps { told, are_wide }
     }
 
-    /// Whether a finding holds although something is missing: what each message shows by itself
-    /// does, what follows from one message after the other does not.
+    /// Whether a finding is valid despite the gaps. Findings about single messages tolerate small
+    /// gaps. Findings about sequences do not.
     pub fn allow(&self, disease: Disease) -> bool {
         let is_in_each =
             matches!(disease, Disease::CommitAlone | Disease::ReadRounds | Disease::OtherMessages);

@@ -5,15 +5,15 @@ use std::collections::VecDeque;
 use super::frames::{Found, Frames, Framing, decode};
 use super::protobuf::{Malformed, RaftMessage};
 
-/// No head of ours is longer.
+/// The maximum size of HTTP headers.
 const MOST_HEAD_BYTES: usize = 1 << 14;
-/// Nor is a message that comes alone.
+/// The maximum size of a message sent in its own request.
 const MOST_ALONE_BYTES: usize = 1 << 25;
 
-/// What a request asks for, and so what its answer is.
+/// The kind of request, which determines how its response is parsed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Asked {
-    /// A stream of messages from the one who answers to the one who asks.
+    /// A stream of messages from the server to the client.
     Stream(Framing, (u64, u64)),
     /// Anything else.
     Other,
@@ -33,7 +33,7 @@ enum Body {
 /// A snapshot that is under way.
 #[derive(Debug, Default)]
 struct Snapshot {
-    /// What came of the message.
+    /// The bytes of the message so far.
     start: Vec<u8>,
     message: Option<RaftMessage>,
     bytes: u64,
@@ -72,7 +72,7 @@ enum Left {
     Bytes(u64),
     /// A chunk's length comes.
     ChunkHead,
-    /// So much of a chunk, with the line end after it.
+    /// The remaining bytes of a chunk, including its line end.
     Chunk(u64),
     /// What may follow the last chunk.
     Trailer,
@@ -86,7 +86,7 @@ enum Stage {
     Body(Body, Left),
     /// Somewhere within a stream.
     Lost,
-    /// It is none of etcd's.
+    /// The connection is not etcd's.
     Foreign,
 }
 
@@ -94,13 +94,13 @@ enum Stage {
 #[derive(Debug, Default)]
 pub struct Talk {
     stage: Stage,
-    /// What came of a head or a chunk's head.
+    /// An incomplete header or chunk header.
     line: Vec<u8>,
-    /// The stream that was lost, if one was.
+    /// The stream whose position was lost, if any.
     lost: Option<Frames>,
-    /// Bytes that were passed over since it was.
+    /// Bytes skipped since the position was lost.
     passed: u64,
-    /// Whether something was missing, and not only the beginning.
+    /// Whether there was a gap after the capture began.
     has_missed: bool,
     /// Bytes of streams that could not be read.
     pub skipped: u64,
@@ -117,14 +117,14 @@ fn chunk_length(line: &[u8]) -> Option<u64> {
     u64::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()
 }
 
-/// Where a chunk begins whose head begins `bytes`, and its length.
+/// Parses the chunk header at the start of `bytes`. Returns the data's offset and length.
 fn chunk_at(bytes: &[u8]) -> Option<(usize, u64)> {
     let end = bytes.iter().take(9).position(|byte| *byte == b'\r')?;
     let length = chunk_length(&bytes[..end])?;
     (bytes.get(end + 1) == Some(&b'\n') && length > 0).then_some((end + 2, length))
 }
 
-/// How a chunk is framed that begins with a frame; `None`: it does not, or could be either.
+/// Guesses the framing of a chunk that begins with a frame; `None` if that is unclear.
 fn framing_of(chunk: &[u8]) -> Option<Framing> {
     let small = |place: usize| Some(chunk.get(place..place + 5)?.iter().all(|byte| *byte == 0));
     match (chunk.first()?, chunk.get(8)?) {
@@ -142,12 +142,12 @@ impl Talk {
         Talk { stage: Stage::Lost, ..Talk::default() }
     }
 
-    /// Whether nothing of Raft's can come any more.
+    /// Whether the connection cannot carry Raft messages.
     pub fn is_foreign(&self) -> bool {
         matches!(self.stage, Stage::Foreign)
     }
 
-    /// How many bytes wait for others.
+    /// The number of buffered bytes.
     pub fn held(&self) -> usize {
         let body = match &self.stage {
             Stage::Body(Body::Stream(frames), _) => frames.held(),
@@ -158,7 +158,7 @@ impl Talk {
         body + self.line.capacity()
     }
 
-    /// So many bytes are missing.
+    /// Handles a gap of `bytes` bytes.
     pub fn miss(&mut self, bytes: u64, out: &mut impl FnMut(Found)) {
         if !self.is_foreign() {
             match &mut self.stage {
@@ -190,8 +190,7 @@ impl Talk {
         self.stage = Stage::Lost;
     }
 
-    /// Takes in the next bytes. `asked` has what was asked for and not answered: requests add to
-    /// it, answers take from it.
+    /// Parses the next bytes. `asked` is the queue of requests without a response.
     pub fn take_in(
         &mut self,
         mut bytes: &[u8],
@@ -215,7 +214,7 @@ impl Talk {
                 Ok(read) => bytes = &bytes[read..],
                 Err(Malformed) => {
                     self.lose();
-                    // What is here has just been found senseless.
+                    // Skip the malformed bytes.
                     self.passed += bytes.len() as u64;
                     return;
                 }
@@ -253,7 +252,7 @@ impl Talk {
         None
     }
 
-    /// Reads up to the end of a head, which `end` marks; `None`: it is not complete.
+    /// Reads up to the delimiter `end`. Returns the bytes consumed and whether it was found.
     fn read_until(&mut self, bytes: &[u8], end: &[u8]) -> Result<(usize, bool), Malformed> {
         let before = self.line.len();
         let room = MOST_HEAD_BYTES.saturating_sub(before).min(bytes.len());
@@ -314,7 +313,7 @@ impl Talk {
                 _ => Body::Ignored,
             }
         } else if path.starts_with('1') {
-            // The answer proper comes after it.
+            // The final response follows a 1xx response.
             return Ok(read);
         } else {
             match asked.pop_front() {
@@ -361,7 +360,7 @@ impl Talk {
                 if self.line.is_empty()
                     && let Some((read, length)) = chunk_at(bytes)
                 {
-                    // It is whole, as nearly always.
+                    // Fast path: the chunk header is complete.
                     *left = Left::Chunk(length + 2);
                     return Ok(read);
                 }
@@ -417,14 +416,14 @@ impl Body {
     }
 }
 
-/// Tells of a message that came alone.
+/// Decodes and emits a message that came in its own request.
 fn tell(bytes: &[u8], out: &mut impl FnMut(Found)) -> Result<(), Malformed> {
     let message = decode(bytes)?;
     out(Found { message, bytes: bytes.len() as u32, is_alone: true });
     Ok(())
 }
 
-/// What headers say.
+/// The relevant HTTP headers.
 #[derive(Debug, Default)]
 struct Head {
     is_chunked: bool,

@@ -1,4 +1,4 @@
-//! Members of etcd, followed while packets come: the same as an import, in one reading.
+//! Analyses a live etcd capture in a single pass.
 
 use laconic_raft::Micros;
 use laconic_replica::record::{ClientRequest, Sink};
@@ -11,12 +11,12 @@ use crate::import::Importer;
 use crate::infer::Timing;
 use crate::log::Line;
 
-/// So long it takes until every member has been heard: heartbeats come more often.
+/// Every member sends at least one message within this time.
 const LEARNING_US: u64 = 2_000_000;
-/// Most messages that wait until the members are known.
+/// The maximum number of messages that wait until the members are known.
 const MOST_WAITING: usize = 1 << 16;
 
-/// What is known once the members are.
+/// The state after the members are known.
 #[derive(Debug)]
 struct Following {
     members: Members,
@@ -39,8 +39,8 @@ impl Live {
         self.following.as_ref().map(|following| &following.members)
     }
 
-    /// Takes in a message. Records go to `records`, and clients' requests are returned. A member
-    /// that was not heard before begins everything anew. `known` is told of the members then.
+    /// Converts a message to `records` and returns the client requests. A new member restarts the
+    /// analysis. `known` is called whenever the members have been identified.
     ///
     /// # Errors
     /// If there is no cluster after a long time.

@@ -1,4 +1,4 @@
-//! Who is who: etcd's members have numbers, and listen at addresses. People call them by names.
+//! Identifies etcd members by ID, address and name.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -11,7 +11,7 @@ use super::tap::Sighting;
 use super::tenures::{Change, Tenure, tenures};
 use crate::names::MOST_REPLICAS;
 
-/// Numbers of members are kept up to here, to say that there are too many.
+/// The maximum number of member IDs that are tracked.
 const MOST_MEMBERS: usize = 1_000;
 
 /// What a stream's messages say of its ends: the members' numbers, 0 if unknown, and addresses.
@@ -23,44 +23,44 @@ struct Ends {
     is_known: bool,
 }
 
-/// Why members cannot be told.
+/// Why the members cannot be identified.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MembersError {
-    /// Nobody spoke.
+    /// There are no messages.
     #[error("holds no messages between members of etcd: capture their peer port, which is 2380")]
     None,
     /// What was captured is not enough.
     #[error(
         "shows 2 members: capture where the leader runs (etcdctl endpoint status), or on all \
-         machines, since a budget is made for 3 to 21"
+         machines, since a budget needs 3 to 21"
     )]
     Few,
-    /// A member speaks to nobody here whom the others speak to.
+    /// The members form several unconnected groups.
     #[error("holds {0} clusters: tcpdump -r FILE -w one.pcap 'host ...' keeps the packets of one")]
     Several(usize),
-    /// More members than a budget is made for.
-    #[error("shows {0} members, and a budget is made for 3 to 21")]
+    /// More members than a budget supports.
+    #[error("shows {0} members, and a budget needs 3 to 21")]
     Many(usize),
-    /// A name that was given is none of theirs.
+    /// A given address or ID matches no member.
     #[error("no member is at {wanted}: there are {known}")]
     Unknown {
         /// What was given.
         wanted: String,
-        /// Who there is.
+        /// The known members.
         known: String,
     },
 }
 
-/// What a first reading of a capture learns.
+/// The result of the first pass over a capture.
 #[derive(Clone, Debug, Default)]
 pub struct Survey {
     members: BTreeSet<u64>,
-    /// Who spoke to whom.
+    /// The pairs of members that exchanged messages.
     pairs: BTreeSet<(u64, u64)>,
     /// Where each listens.
     addresses: BTreeMap<u64, SocketAddr>,
-    /// Whose messages came from an address, and whose went to a machine: a member may listen at
-    /// several addresses, and connects to others from any of its machine's.
+    /// The member behind each listening address, and the IP addresses that members dial from. A
+    /// member may have several of each.
     listeners: BTreeMap<SocketAddr, u64>,
     dialling: BTreeSet<(IpAddr, u64)>,
     streams: FxHashMap<u64, Ends>,
@@ -84,7 +84,7 @@ pub struct Members {
     names: Vec<String>,
     addresses: BTreeMap<u64, SocketAddr>,
     listeners: BTreeMap<SocketAddr, u64>,
-    /// Who connects to others from which machines.
+    /// The IP addresses that each member dials from.
     dialling: BTreeSet<(IpAddr, u64)>,
     /// Sender and receiver of each stream.
     streams: FxHashMap<u64, (u64, u64)>,
@@ -94,22 +94,22 @@ pub struct Members {
     pub began_us: u64,
     /// The term in which that was.
     pub began_in: Term,
-    /// The last entry when the members were learnt: a later change is not known.
+    /// The last entry when the members were learned: a later change is not known.
     newest: u64,
 }
 
-/// Between whom a message went.
+/// The sender and receiver of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Way {
     /// Between members that vote.
     Between(Member, Member),
     /// To or from a learner, or a member that comes or goes.
     Beside,
-    /// Nobody knows.
+    /// They are unknown.
     Unknown,
 }
 
-/// The last entry of which a message shows that the cluster has it.
+/// The highest log index that a message reveals.
 fn last_known(sighting: &Sighting) -> u64 {
     let message = &sighting.found.message;
     match message.kind {
@@ -120,7 +120,7 @@ fn last_known(sighting: &Sighting) -> u64 {
 }
 
 impl Survey {
-    /// Takes in a message.
+    /// Processes a message.
     pub fn take_in(&mut self, sighting: &Sighting) {
         self.began_us.get_or_insert(sighting.at_us);
         self.ended_us = sighting.at_us;
@@ -149,7 +149,7 @@ impl Survey {
         }
         self.members.extend([members.0, members.1]);
         self.pairs.insert((members.0.min(members.1), members.0.max(members.1)));
-        // A stream comes from the one who was dialled; a single message goes there.
+        // A stream flows from the listener to the dialler. A single message goes to the listener.
         let (listener, at, dialler, from) = if sighting.found.is_alone {
             (members.1, receiver, members.0, sender)
         } else {
@@ -165,7 +165,7 @@ impl Survey {
         self.began_us
     }
 
-    /// What rises when the cluster is another: how many members were heard, and how many changes.
+    /// The counts of members and membership changes. They grow whenever the cluster changes.
     pub fn stage(&self) -> (usize, usize) {
         (self.members.len(), self.changes.len())
     }
@@ -190,8 +190,7 @@ impl Survey {
         clusters.len()
     }
 
-    /// What was learnt. `learners` had no vote at the beginning: each is named with its address or
-    /// its number.
+    /// Identifies the members. `learners` has the addresses or IDs of the initial non-voters.
     ///
     /// # Errors
     /// If that is not one cluster that a budget can be made for.
@@ -256,7 +255,7 @@ impl Survey {
     }
 }
 
-/// What a member is called if nobody has named it.
+/// The default name of a member.
 fn name_of(addresses: &BTreeMap<u64, SocketAddr>, id: u64) -> String {
     addresses.get(&id).map_or_else(|| format!("{id:x}"), SocketAddr::to_string)
 }
@@ -287,7 +286,7 @@ impl Members {
             && message.changes.iter().all(|change| change.index <= self.newest)
     }
 
-    /// Between whom a message went.
+    /// The sender and receiver of a message.
     pub fn way(&mut self, sighting: &Sighting) -> Way {
         let message = &sighting.found.message;
         let said = Some((message.from, message.to)).filter(|(from, to)| *from > 0 && *to > 0);
@@ -329,7 +328,7 @@ impl Members {
         Some((from, to))
     }
 
-    /// What they are called, by rank: their addresses, if nobody has named them.
+    /// The members' names, by rank. The default is the address.
     pub fn names(&self) -> &[String] {
         &self.names
     }
@@ -355,7 +354,7 @@ impl Members {
         Ok(())
     }
 
-    /// `text` with names where it has IDs of replicas.
+    /// Replaces the replica IDs in `text` with names.
     pub fn named(&self, text: &str) -> String {
         let mut named = String::with_capacity(text.len());
         for word in text.split_inclusive(|letter: char| !letter.is_ascii_alphanumeric()) {

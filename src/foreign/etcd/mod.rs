@@ -3,12 +3,12 @@
 //! - `capture`: packets; `clock`: their times; `copies`: those that were captured twice; `tcp`:
 //!   their bytes in order; `http`: the streams of members to each other; `frames`, `protobuf`: the
 //!   messages in them; `tap`: all connections at once;
-//! - `members`: who is who; `tenures`: since when; `translate`: a message of etcd's in Raft's own
-//!   words; `requests`: what clients must have asked for;
+//! - `members`: identities; `tenures`: membership over time; `translate`: etcd's messages as
+//!   generic Raft messages; `requests`: inferred client requests;
 //! - `sealed`: messages of which only the length is known, since they are encrypted;
 //! - `gaps`: what a capture lacks;
-//! - `live`: all of it while packets come;
-//! - `advice`, `timers`: what those can do about it who run a cluster.
+//! - `live`: the same for a live capture;
+//! - `advice`, `timers`: advice for operators.
 
 pub mod advice;
 pub mod capture;

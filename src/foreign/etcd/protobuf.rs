@@ -2,7 +2,7 @@
 
 use super::tenures::{Change, Role};
 
-/// Bytes that are nothing that members say.
+/// The bytes are not a valid etcd message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Malformed;
 
@@ -78,9 +78,9 @@ pub struct Entry {
     pub term: u64,
     /// Its place in the log.
     pub index: u64,
-    /// Whether a client's request is in it, and no change of the cluster.
+    /// Whether it contains a client's write.
     pub is_write: bool,
-    /// The change of the cluster that is in it: whom it concerns, and what that one is then.
+    /// Its membership change: the member and its new role.
     pub change: Option<(u64, Role)>,
 }
 
@@ -106,7 +106,7 @@ fn change_in(data: &[u8]) -> Option<(u64, Role)> {
 
 /// Fields of a request in the log: put, delete, transaction, compaction, and what leases need.
 const WRITES: std::ops::RangeInclusive<u64> = 4..=9;
-/// What begins an entry's data: its field's number, and that bytes follow.
+/// The protobuf tag of an entry's data field.
 const DATA: u8 = 4 << 3 | 2;
 /// The field that every request of a client has.
 const HEADER: u64 = 100;
@@ -115,7 +115,7 @@ impl Entry {
     /// Reads an entry.
     ///
     /// # Errors
-    /// If it is none.
+    /// If the entry is malformed.
     pub fn decode(bytes: &[u8]) -> Result<Entry, Malformed> {
         let mut entry = Entry::default();
         let (mut is_normal, mut is_change) = (true, false);
@@ -125,7 +125,7 @@ impl Entry {
                 (2, Value::Number(term)) => entry.term = term,
                 (3, Value::Number(index)) => entry.index = index,
                 (4, Value::Bytes(data)) if is_normal => {
-                    // Members write of themselves too, in an older form that has no header.
+                    // Members also write their own attributes, in an older format without a header.
                     let numbers = || Fields(data).map_while(Result::ok).map(|(number, _)| number);
                     entry.is_write = numbers().any(|number| WRITES.contains(&number))
                         && numbers().any(|number| number == HEADER);
@@ -181,7 +181,8 @@ impl Entry {
                 _ => {}
             }
         }
-        // What stopped it is its data, cut off: tag and length, and then a request's first tag.
+        // Parsing stopped at the truncated data field. Read its tag, its length and the request's
+        // first tag.
         let mut data = Fields(bytes);
         while data.0.first().is_some_and(|tag| *tag != DATA) && data.field().is_some() {}
         let first = data.number().and(data.number()).and(data.number());
@@ -212,7 +213,7 @@ impl RaftMessage {
     /// Reads a message.
     ///
     /// # Errors
-    /// If it is none.
+    /// If the message is malformed.
     pub fn decode(bytes: &[u8]) -> Result<RaftMessage, Malformed> {
         let mut message = RaftMessage::default();
         for field in Fields(bytes) {

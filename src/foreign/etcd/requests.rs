@@ -1,8 +1,8 @@
-//! What clients must have asked for, from what members say to each other.
+//! Infers client requests from the messages between members.
 //!
-//! The leader's log has each write of a client, and heartbeats for reads number the rounds that
-//! reads wait for. So a write counts from the first append that carries it until the leader tells
-//! that it is committed, and a round of reads, as one get, until a majority has answered.
+//! A write lasts from the first append that carries it until the leader announces its commit.
+//! Heartbeats for reads carry a round number. Each round counts as one get, which lasts until a
+//! majority has replied.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -14,23 +14,23 @@ use super::frames::{Found, kind};
 use crate::log::{Entry, Line, Request};
 use crate::message::SeenMessage;
 
-/// Nobody knows which client asked.
+/// A placeholder: the real client is unknown.
 const CLIENT: Address = Address(0x100);
-/// What has no answer after so long gets none.
+/// After this time, a request counts as unanswered.
 const PATIENCE: Micros = Micros::from_seconds(5);
-/// Most lines that wait for answers.
+/// The maximum number of lines that wait for answers.
 const MOST_LINES: usize = 1 << 16;
 
 /// Where a request waits among the lines.
 type Place = u64;
 
-/// Adds requests to messages. Lines wait, in order of time, until the requests before them have
-/// their answers.
+/// Adds requests to messages. Lines wait, in time order, until the requests before them have their
+/// answers.
 #[derive(Debug)]
 pub struct Requests {
     others_needed: usize,
     lines: VecDeque<Line>,
-    /// How many lines have gone.
+    /// The number of lines already emitted.
     gone: Place,
     /// Writes that are not committed, by index.
     writes: BTreeMap<Index, Place>,
@@ -55,7 +55,7 @@ impl Requests {
         }
     }
 
-    /// Takes in `message`, which `found` was. What is complete goes to `out`.
+    /// Adds `message`, the translation of `found`. Complete lines go to `out`.
     pub fn take_in<E>(
         &mut self,
         message: SeenMessage,
@@ -113,7 +113,7 @@ impl Requests {
         self.pass(message, out)
     }
 
-    /// Takes in a message that no request waits for.
+    /// Processes a message that no request waits for.
     pub fn pass<E>(
         &mut self,
         message: SeenMessage,
@@ -167,7 +167,7 @@ impl Requests {
         }
     }
 
-    /// The leader tells that all up to `index` is committed.
+    /// The leader announces the commit index `index`.
     fn commit(&mut self, at: Micros, index: Index) {
         while let Some(first) = self.writes.first_entry()
             && *first.key() <= index

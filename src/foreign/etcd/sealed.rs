@@ -1,6 +1,5 @@
-//! What members say to each other over TLS, without its keys: only how long each record is, who
-//! sent it, and when. That is enough to tell most messages apart, since etcd sends each one as it
-//! comes and most have a length of their own.
+//! Classifies TLS traffic without its keys, from each record's length, sender and time. This works
+//! for most messages, because etcd sends each one at once and most types have a distinct length.
 //!
 //! - An append is a chunk of HTTP with type, number of entries, entries and commit index: 23 bytes
 //!   without entries, and more with them.
@@ -8,8 +7,8 @@
 //!   answer. Those for reads are ten bytes longer.
 //! - Answers come in the order of what they answer, heartbeats first: they wait for no disk.
 //!
-//! - `records`: the records in a stream of bytes; `survey`: the streams, which are found first;
-//!   `messages`: what is in them, with indexes of its own; `lengths`: what both know.
+//! - `records`: TLS records in a byte stream; `survey`: the first pass, which finds the streams;
+//!   `messages`: classifies records and assigns synthetic indexes; `lengths`: shared constants.
 
 mod lengths;
 mod messages;

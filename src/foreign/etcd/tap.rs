@@ -13,17 +13,17 @@ use super::http::{Asked, Talk};
 use super::sealed::{Records, SealedSurvey, Unsealer, is_record};
 use super::tcp::{Order, Piece, Segment, is_known, segment};
 
-/// Most connections that are followed at a time.
+/// The maximum number of connections that are followed at a time.
 const MOST_CONNECTIONS: usize = 1 << 16;
 
-/// Most bytes that wait for others, in all connections. They are counted each time that so many
-/// came.
+/// The maximum of buffered bytes over all connections. It is checked each time this many bytes have
+/// arrived.
 const MOST_HELD_BYTES: usize = 1 << 26;
 
-/// So many segments with data of a connection are held against those of others: is it a copy?
+/// This many data segments of a connection are checked for being copies.
 const LOOKED_AT: u32 = 64;
 
-/// Most messages of a direction that are on their way.
+/// The maximum number of messages of a direction that are in flight.
 const MOST_UNDER_WAY: usize = 1 << 12;
 
 /// A message that was seen.
@@ -39,24 +39,24 @@ pub struct Sighting {
     pub found: Found,
 }
 
-/// What a capture held besides.
+/// Statistics of a capture.
 #[derive(Clone, Debug, Default)]
 pub struct Overview {
     /// Packets.
     pub packets: u64,
     /// Those of which only the beginning was kept.
     pub cut: u64,
-    /// A link type that nobody here knows.
+    /// An unsupported link type.
     pub unknown_link: Option<u32>,
     /// Segments of TCP with data.
     pub segments: u64,
     /// How often the clock was set while packets were captured.
     pub clock_steps: u64,
-    /// Those of which only the beginning was captured.
+    /// The number of truncated segments.
     pub cut_segments: u64,
     /// A connection that is encrypted.
     pub encrypted: Option<(SocketAddr, SocketAddr)>,
-    /// Whether messages were told by their lengths, since they are encrypted.
+    /// Whether encrypted messages were classified by length.
     pub is_estimated: bool,
     /// Bytes of the messages that were read.
     pub read: u64,
@@ -83,7 +83,7 @@ struct Connection {
     records: Option<[Records; 2]>,
 }
 
-/// What is done with what is encrypted.
+/// How encrypted connections are handled.
 #[derive(Clone, Debug, Default)]
 pub enum Sealed {
     /// Nothing.
@@ -91,7 +91,7 @@ pub enum Sealed {
     Ignored,
     /// The streams are looked for.
     Surveyed(SealedSurvey),
-    /// Messages are told by their lengths.
+    /// Messages are classified by length.
     Read(Box<Unsealer>),
 }
 
@@ -103,13 +103,13 @@ pub struct Tap {
     clock: Clock,
     sealed: Sealed,
     begun: u64,
-    /// Bytes that came since those that wait were counted.
+    /// Bytes received since the buffers were last checked.
     uncounted: usize,
     overview: Overview,
 }
 
 impl Sealed {
-    /// Takes in a record. Returns the messages that it has, as far as their lengths tell.
+    /// Processes a TLS record. Returns the messages that its length suggests.
     fn take_in(&mut self, stream: u64, way: (SocketAddr, SocketAddr), length: u32) -> Vec<Found> {
         match self {
             Sealed::Ignored => Vec::new(),
@@ -156,13 +156,13 @@ impl Connection {
         self.talks.iter().any(|talk| talk.is_raft)
     }
 
-    /// How many bytes wait for others.
+    /// The number of buffered bytes.
     fn held(&self) -> usize {
         let in_order = self.talks.iter().map(Talk::held).sum::<usize>();
         in_order + self.orders.iter().map(Order::held).sum::<usize>()
     }
 
-    /// Takes in a segment from `side`. Returns whether the connection is over.
+    /// Processes a segment from `side`. Returns whether the connection is over.
     fn hear(
         &mut self,
         side: usize,
@@ -196,7 +196,7 @@ impl Connection {
         is_over
     }
 
-    /// The messages that end in the last segment are on their way, until they are acknowledged.
+    /// The messages that end in the last segment are in flight, until they are acknowledged.
     fn follow(&mut self, new: &[Sighting]) {
         for sighting in new {
             let side = (sighting.stream % 2) as usize;
@@ -219,7 +219,7 @@ impl Overview {
     fn close(&mut self, connection: &Connection) {
         self.skipped += connection.talks.iter().map(|talk| talk.skipped).sum::<u64>();
         for (order, under_way) in connection.orders.iter().zip(&connection.under_way) {
-            // Where only one direction was captured nobody can tell.
+            // This is unknown if only one direction was captured.
             if order.acknowledged().is_some() {
                 self.under_way += under_way.len() as u64;
             }
@@ -228,17 +228,17 @@ impl Overview {
 }
 
 impl Tap {
-    /// One that does this with what is encrypted.
+    /// A tap that handles encrypted connections as `sealed` says.
     pub fn new(sealed: Sealed) -> Tap {
         Tap { sealed, ..Tap::default() }
     }
 
-    /// What was learnt of what is encrypted.
+    /// Takes the state of the TLS analysis.
     pub fn sealed(&mut self) -> Sealed {
         std::mem::take(&mut self.sealed)
     }
 
-    /// Takes in a packet. The messages that are complete now go to `out`.
+    /// Processes a packet. The messages that are complete now go to `out`.
     pub fn take_in(&mut self, packet: &Packet<'_>, out: &mut Vec<Sighting>) {
         self.overview.packets += 1;
         self.overview.cut += u64::from(packet.is_cut);
@@ -308,8 +308,8 @@ impl Tap {
         self.clock.now_us()
     }
 
-    /// Whether `segment`, which has data, is of a connection that is over and was heard to its end.
-    /// If it is a copy of another connection's, it gets the addresses of that one.
+    /// Whether the data `segment` belongs to a connection that was already read to its end. A
+    /// copied segment gets the addresses of the original.
     fn was_heard(&mut self, segment: &mut Segment<'_>) -> bool {
         let (key, _) = place(segment.from, segment.to);
         let known = self.connections.get_mut(&key);
@@ -341,7 +341,7 @@ impl Tap {
         }
     }
 
-    /// Forgets connections that are over, as far as anybody can tell, if there are too many.
+    /// Drops idle and non-Raft connections if there are too many.
     fn make_room(&mut self, now_us: u64) {
         if self.connections.len() < MOST_CONNECTIONS {
             return;

@@ -7,12 +7,12 @@ use etherparse::{EtherType, LaxNetSlice, LaxSlicedPacket, TransportSlice};
 
 use super::capture::Packet;
 
-/// Most bytes that wait for earlier ones, and most pieces of them.
+/// The maximum number of bytes that wait for earlier ones, and of their segments.
 const MOST_WAITING_BYTES: usize = 1 << 22;
 const MOST_WAITING: usize = 1 << 12;
-/// An acknowledgement of bytes that were not captured may be captured so long before them.
+/// An acknowledgement may be captured this long before the bytes that it covers.
 const GRACE_US: u64 = 10_000;
-/// Bytes that nobody acknowledged may come so late.
+/// The longest wait for missing bytes that were not acknowledged.
 const LATE_US: u64 = 3_000_000;
 
 /// A TCP segment.
@@ -34,7 +34,7 @@ pub struct Segment<'a> {
     pub ends: bool,
     /// Its bytes, as far as they were captured.
     pub data: &'a [u8],
-    /// So many more followed, which a capture of the beginnings of packets leaves out.
+    /// The number of bytes that the capture cut off.
     pub cut: u64,
 }
 
@@ -104,7 +104,7 @@ pub fn segment<'a>(packet: &Packet<'a>) -> Option<Segment<'a>> {
 pub enum Piece<'a> {
     /// Bytes, right after the ones before.
     Bytes(&'a [u8]),
-    /// So many bytes were not captured.
+    /// This many bytes were not captured.
     Missing(u64),
 }
 
@@ -130,11 +130,11 @@ impl Order {
         next.wrapping_add_signed(i64::from(sequence.wrapping_sub(next as u32) as i32))
     }
 
-    /// Takes in a segment's bytes. What is in order by now goes to `out`.
+    /// Processes a segment's bytes. What is in order by now goes to `out`.
     pub fn take_in(&mut self, segment: &Segment<'_>, out: &mut impl FnMut(Piece<'_>)) {
         let mut first = self.long(segment.sequence);
         if segment.begins {
-            // The mark of the beginning has a number of its own.
+            // SYN takes one sequence number.
             first += 1;
         }
         let next = *self.next.get_or_insert(first);
@@ -184,7 +184,7 @@ impl Order {
         Some(self.acknowledged).filter(|acknowledged| *acknowledged > 0)
     }
 
-    /// Gives up what is missing if it cannot come any more.
+    /// Skips a gap if its bytes can no longer arrive.
     fn look(&mut self, at_us: u64, out: &mut impl FnMut(Piece<'_>)) {
         let waits_us = at_us.saturating_sub(self.waits_since_us);
         let next = self.next.unwrap_or_default();
@@ -196,7 +196,7 @@ impl Order {
         }
     }
 
-    /// What is missing before the first bytes that wait does not come.
+    /// Skips the gap before the first buffered bytes.
     pub fn give_up(&mut self, out: &mut impl FnMut(Piece<'_>)) {
         if let (Some((first, _)), Some(next)) = (self.waiting.first_key_value(), self.next) {
             out(Piece::Missing(first.saturating_sub(next)));
@@ -205,7 +205,7 @@ impl Order {
         }
     }
 
-    /// How many bytes wait for others.
+    /// The number of buffered bytes.
     pub fn held(&self) -> usize {
         self.waiting_bytes
     }

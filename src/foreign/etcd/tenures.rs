@@ -1,5 +1,5 @@
-//! Who belonged to a cluster when. A budget has a fixed number of replicas, so a member that takes
-//! the place of another takes its rank too, and who has no vote has no rank.
+//! Membership over time. A budget has a fixed number of replicas, so a replacement member inherits
+//! its predecessor's rank. Non-voters have no rank.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,7 @@ use laconic_raft::Member;
 
 use crate::names::MOST_REPLICAS;
 
-/// What a change makes of a member.
+/// A member's role after a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
     /// It votes.
@@ -23,9 +23,9 @@ pub enum Role {
 pub struct Change {
     /// Its place in the log.
     pub index: u64,
-    /// Whom it concerns.
+    /// The member's ID.
     pub member: u64,
-    /// What that one is from then on.
+    /// Its new role.
     pub role: Role,
 }
 
@@ -45,7 +45,7 @@ pub struct Tenure {
 /// From when until when `member` had a vote.
 fn votes(member: u64, is_learner: bool, changes: &[(u64, Change)]) -> Vec<(u64, u64)> {
     let own = || changes.iter().filter(|(_, change)| change.member == member);
-    // Who is made a voter was none before.
+    // A member that is added or promoted had no vote before.
     let is_new = own().next().is_some_and(|(_, first)| first.role != Role::Removed);
     let mut since = (!is_new && !is_learner).then_some(0);
     let mut votes = Vec::new();
@@ -59,8 +59,8 @@ fn votes(member: u64, is_learner: bool, changes: &[(u64, Change)]) -> Vec<(u64, 
     votes
 }
 
-/// The ranks of `members` from `began_us` to `ended_us`, in order, and how many ranks there are:
-/// as many as members voted for the longest time. `learners` had no vote at the beginning.
+/// Returns the number of ranks and their holders from `began_us` to `ended_us`. The number is the
+/// voter count that lasted longest. `learners` are the initial non-voters.
 pub fn tenures(
     members: &BTreeSet<u64>,
     learners: &BTreeSet<u64>,
@@ -78,7 +78,7 @@ pub fn tenures(
     let mut free_from = vec![0; ranks];
     let mut tenures = Vec::new();
     for (from_us, until_us, member) in votes {
-        // Who comes before another has gone waits for its rank.
+        // A member that joins before its predecessor leaves waits for the rank.
         let place = (0..ranks).min_by_key(|rank| free_from[*rank].max(from_us));
         let Some(place) = place.filter(|place| free_from[*place] < until_us) else {
             continue;
@@ -90,7 +90,7 @@ pub fn tenures(
     (ranks, tenures)
 }
 
-/// How many had a vote for the longest time, of the numbers that a budget can be made for.
+/// The voter count that lasted longest, preferring counts that a budget supports.
 fn usual_number(votes: &[(u64, u64, u64)], began_us: u64, ended_us: u64) -> usize {
     let turns = votes.iter().flat_map(|(from, until, _)| [*from, *until]);
     let turns = turns.chain([began_us, ended_us + 1]);

@@ -12,22 +12,22 @@ use crate::symptoms::{Disease, Symptom};
 
 /// Round trips in an election timeout, which leave room for a network that varies.
 const ROUND_TRIPS: u64 = 10;
-/// Its election timeout if nobody has set one.
+/// etcd's default election timeout.
 pub const USUAL_TIMEOUT: Micros = Micros::from_seconds(1);
-/// Followers stand for election after one to two timeouts.
+/// Followers start an election after one to two timeouts.
 pub const LONGEST_WAIT: u64 = 2;
-/// No timeout that etcd takes is longer.
+/// The longest election timeout that etcd accepts.
 const MOST_TIMEOUT: Micros = Micros::from_seconds(50);
-/// Most questions that wait for an answer.
+/// The maximum number of questions that wait for an answer.
 const MOST_ASKED: usize = 1_024;
-/// Fewer answers say nothing of a network.
+/// The minimum number of replies for a round-trip estimate.
 const LEAST_ANSWERS: u64 = 20;
-/// What a heartbeat or its answer costs etcd 3.4.23, sender and receiver together: what three
-/// members take more at a hundred heartbeats a second than at ten (`tests/etcd/clusters.py`
-/// measures it).
+/// CPU time of a heartbeat or reply in etcd 3.4.23, for sender and receiver together.
+/// `tests/etcd/clusters.py` measures it by comparing three members at 100 and 10 heartbeats per
+/// second.
 const PROCESSOR_US: f64 = 250.0;
 
-/// A question that its answer names, so that nobody takes the answer to another for it.
+/// A request that can be matched unambiguously with its reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Question {
     /// To take entries up to this index.
@@ -66,7 +66,7 @@ struct Link {
 pub struct Timers {
     replicas: usize,
     links: Vec<Link>,
-    /// How often two heartbeats were so many milliseconds apart.
+    /// A histogram of the gaps between heartbeats, in milliseconds.
     gaps: BTreeMap<u64, u64>,
     /// All heartbeats and answers, and their bytes.
     messages: u64,
@@ -80,7 +80,7 @@ impl Timers {
         Timers { replicas, links, gaps: BTreeMap::new(), messages: 0, bytes: 0 }
     }
 
-    /// Takes in a message. Messages come in order of time.
+    /// Processes a message. Messages come in time order.
     pub fn take_in(&mut self, at: Micros, from: Member, to: Member, found: &Found) {
         let place = |from: Member, to: Member| from.rank() * self.replicas + to.rank();
         if let Some(question) = question(found) {
@@ -107,7 +107,7 @@ impl Timers {
             kind::HEARTBEAT => {
                 if let Some(before) = self.links[place(from, to)].beat.replace(at) {
                     let gap = at.since(before);
-                    // After so long a silence another led in between, or the capture has a hole.
+                    // A longer gap means that another member led, or that the capture has a hole.
                     if gap < MOST_TIMEOUT {
                         *self.gaps.entry((gap.0 + 500) / 1_000).or_default() += 1;
                     }
@@ -119,7 +119,7 @@ impl Timers {
         (self.messages, self.bytes) = (self.messages + 1, self.bytes + u64::from(found.bytes));
     }
 
-    /// The heartbeat interval, to the millisecond, as etcd takes it: half of the gaps are longer.
+    /// The heartbeat interval: the median gap, in whole milliseconds.
     pub fn interval(&self) -> Option<Micros> {
         let half = self.gaps.values().sum::<u64>().div_ceil(2);
         let mut seen = 0;
@@ -137,8 +137,7 @@ impl Timers {
         known.map(|link| Micros(link.waited.0 / link.answers)).max()
     }
 
-    /// What to say of timers that do not fit. `timeout` is the election timeout that was seen in an
-    /// election.
+    /// Advice if the timers do not fit the network. `timeout` is the observed election timeout.
     pub fn advice(&self, timeout: Option<Micros>, ended_at: Micros) -> Option<Symptom> {
         let (interval, trip) = (self.interval()?, self.round_trip()?);
         let is_hasty = interval.0 * 2 < trip.0;
@@ -165,11 +164,11 @@ impl Timers {
             ),
             example: Vec::new(),
             change: format!(
-                "etcd's tuning guide asks for a heartbeat interval of about the round trip, and an \
-                 election timeout of at least ten: start all members with \
+                "etcd's tuning guide asks for a heartbeat interval of about the round trip, and \
+                 an election timeout of at least ten: start all members with \
                  --heartbeat-interval={} --election-timeout={}. That saves {} messages, {} bytes \
-                 and some {} ms of processor time a second. In return a dead leader is noticed \
-                 after {}, not after {}.",
+                 and about {} ms of CPU time per second. In return a dead leader is noticed after \
+                 {}, not after {}.",
                 heartbeat.0 / 1_000,
                 longer.0 / 1_000,
                 number(saved, 1),

@@ -1,8 +1,7 @@
-//! What a message of etcd's is in Raft's own words.
+//! Translates etcd's messages to generic Raft messages.
 //!
-//! Members speak over streams, which keep the order, and answer every append: so it is known which
-//! append an answer is for, however busy the machine was. Heartbeats have a type of their own, so
-//! an append without entries is none.
+//! Streams keep their order and every append gets a reply, so replies can be matched regardless of
+//! timing. Heartbeats have their own type, so an empty append is not a heartbeat.
 
 use std::collections::VecDeque;
 
@@ -44,15 +43,14 @@ pub fn name(kind: u64) -> &'static str {
     NAMES.get(kind as usize).copied().unwrap_or("other")
 }
 
-/// Appends that wait for an answer. A member that answers none of so many is gone.
+/// The maximum number of unanswered appends that are tracked per follower.
 const MOST_OPEN: usize = 4_096;
 
-/// Who gets entries so long after others had them lacked them. Streams are captured one after the
-/// other, so a little later is at the same time.
+/// Entries sent this long after their first sending count as catch-up. Shorter delays come from the
+/// order of capture.
 const LATE: Micros = Micros::from_millis(100);
 
-/// What a leader has sent anybody, last of all: the last index of each append that had newer
-/// entries, and when it went.
+/// The last index and time of a leader's recent appends with new entries.
 type Newest = VecDeque<(Index, Micros)>;
 
 /// What a leader has sent a follower in its term.
@@ -65,7 +63,7 @@ struct Link {
     open: VecDeque<(u64, Index)>,
 }
 
-/// Translates the messages of a cluster, in order of time.
+/// Translates the messages of a cluster, in time order.
 #[derive(Clone, Debug)]
 pub struct Translator {
     replicas: usize,
@@ -73,7 +71,7 @@ pub struct Translator {
     /// By leader.
     newest: Vec<Newest>,
     number: u64,
-    /// The latest term that was named. A stream that is read from somewhere on names none.
+    /// The latest term seen. A stream captured from the middle does not name its term.
     term: Term,
 }
 
@@ -125,7 +123,7 @@ impl Translator {
 }
 
 impl Link {
-    /// Why an append was sent, if that is certain; `newest` is what anybody got.
+    /// The cause of an append, if it is certain. `newest` covers all followers.
     fn why(&mut self, append: &SeenMessage, newest: &mut Newest) -> Option<Cause> {
         let entries = append.entries?;
         if append.through().is_none() && entries == 0 {
@@ -133,13 +131,13 @@ impl Link {
         }
         let (term, through) = (append.term?, append.through()?);
         if self.term != term {
-            // It tells who leads.
+            // The first append of a term announces the leader.
             *self = Link { term, sent: through, ..Link::default() };
             *newest = [(through, append.at)].into();
             return None;
         }
         let cause = if entries == 0 {
-            // It goes whenever more is committed, even if a heartbeat has told that first.
+            // etcd sends this after each commit, even if a heartbeat has already announced it.
             Some(Cause::Commit)
         } else if std::mem::take(&mut self.refused) {
             Some(Cause::CatchUp)
@@ -162,8 +160,7 @@ impl Link {
     }
 }
 
-/// A message to or from somebody who has no vote: it is none of those that elections and commits
-/// need.
+/// A message to or from a non-voter. Elections and commits do not need it.
 pub fn beside(at: Micros, found: &Found) -> SeenMessage {
     let mut message = SeenMessage::new(at, Member(0), Member(1));
     message.called = Some(format!("{} without a vote", name(found.message.kind)).into());
@@ -171,12 +168,12 @@ pub fn beside(at: Micros, found: &Found) -> SeenMessage {
     message
 }
 
-/// What `found` says by itself.
+/// Translates `found` without context.
 fn translate(at: Micros, from: Member, to: Member, found: &Found) -> SeenMessage {
     let etcd = &found.message;
     let mut message = SeenMessage::new(at, from, to);
     message.bytes = Some(found.bytes);
-    // A stream may be read from somewhere on, where its term and indexes are not named again.
+    // A stream captured from the middle does not repeat its term and indexes.
     message.term = Some(etcd.term).filter(|term| *term > 0);
     let kind = match etcd.kind {
         kind::APPEND | kind::HEARTBEAT | kind::SNAPSHOT => Kind::Append,

@@ -12,7 +12,7 @@ use super::contents::Content;
 use crate::log::Line;
 use crate::message::SeenMessage;
 
-/// When two replicas have been silent for so long, all that was asked is answered.
+/// After this long a silence between two replicas, no reply is outstanding.
 const SILENCE: Micros = Micros::from_millis(50);
 
 /// A message that was delivered, or a reply.
@@ -37,7 +37,7 @@ enum What {
 /// For each line that is a reply: the place of the message that it answers, if there is one.
 pub(super) fn matched(lines: &[Line], contents: &[Option<Content>]) -> Vec<Option<usize>> {
     let accepted = accepted(lines, contents);
-    // By who asks whom for what.
+    // By requester, responder and kind.
     let mut links: BTreeMap<(Member, Member, Kind), Vec<Event>> = BTreeMap::new();
     for (place, line) in lines.iter().enumerate() {
         let Line::Message(message) = line else {
@@ -52,7 +52,7 @@ pub(super) fn matched(lines: &[Line], contents: &[Option<Content>]) -> Vec<Optio
             Some(kind) if message.is_received() => {
                 let is_accepted = contents[place].is_none_or(|of| accepted.contains(&of));
                 if contents[place] == Some(Content::Stated) && !is_accepted {
-                    // It tells something, and cannot be refused.
+                    // This is a notification and cannot be rejected.
                     continue;
                 }
                 ((from, to, kind), What::Question { is_accepted })
@@ -69,8 +69,8 @@ pub(super) fn matched(lines: &[Line], contents: &[Option<Content>]) -> Vec<Optio
     answers
 }
 
-/// Matches what two replicas said without a longer silence. A message that is answered only to
-/// refuse has a reply only where there are more replies than the others need.
+/// Matches the replies in one burst between two replicas. A message that is answered only on
+/// rejection gets a reply only if the other messages leave one over.
 fn match_talk(talk: &[Event], answers: &mut [Option<usize>]) {
     let count = |is_such: fn(What) -> bool| talk.iter().filter(|event| is_such(event.what)).count();
     let mut due = count(|what| what == What::Question { is_accepted: true });
@@ -88,15 +88,15 @@ fn match_talk(talk: &[Event], answers: &mut [Option<usize>]) {
         let found = open.iter().position(|(_, is_accepted)| *is_accepted || (!is_yes && has_more));
         if let Some(found) = found.or_else(|| open.len().checked_sub(1)) {
             answers[event.place] = Some(open[found].0);
-            // What came before it and has no reply gets none.
+            // Earlier unanswered messages stay unanswered.
             due -= open.drain(..=found).filter(|(_, is_accepted)| *is_accepted).count();
         }
         replies -= 1;
     }
 }
 
-/// Which appends have a reply in any case, as the number of replies tells. One with entries can be
-/// refused too; one without them is often answered only then.
+/// Estimates from the reply counts which kinds of append are always answered. Many programs answer
+/// an empty append only to reject it.
 fn accepted(lines: &[Line], contents: &[Option<Content>]) -> Vec<Content> {
     let (mut yes, mut no) = (0, 0);
     let mut sent = [0; Content::ALL.len()];

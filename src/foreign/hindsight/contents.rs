@@ -19,7 +19,7 @@ pub(super) enum Content {
 }
 
 impl Content {
-    /// Each of them; programs answer the first ones rather than the last.
+    /// All variants, from the most to the least likely to be answered.
     pub const ALL: [Content; 4] =
         [Content::New, Content::Repeated, Content::Stated, Content::Nothing];
 

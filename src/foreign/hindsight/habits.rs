@@ -1,9 +1,8 @@
-//! What a program does as a rule, and with that the cause of each append.
+//! Detects a program's regular behaviour and uses it to find the cause of each append.
 //!
-//! An append without entries can tell a new commit index, prove for a get that its sender still
-//! leads, ask a follower that has refused where its log agrees, or only say that the leader lives.
-//! One such message does not show which. But who tells each commit at once does so after each, and
-//! a timer fires whether anything has happened or not.
+//! An empty append can announce a commit, confirm leadership for a get, probe a follower's log, or
+//! be a heartbeat. One message does not show which, but a whole run does: a program that announces
+//! commits does so after each one, while a timer fires regardless of events.
 
 use laconic_archive::Ground;
 use laconic_raft::{Cause, Micros, Why};
@@ -12,13 +11,13 @@ use super::contents::Content;
 use super::leaderships::{Append, Leadership};
 use crate::infer::Inferred;
 
-/// What is sent because something came is read by the simulator this soon after it.
+/// The simulator reads a reaction within this time after its trigger.
 const SOON: Micros = Micros::from_millis(10);
 
-/// What a program does as a rule.
+/// A program's regular behaviour.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Habits {
-    /// Once a majority has an entry it tells followers so at once.
+    /// It announces each commit at once.
     tells_commits: bool,
     /// It asks followers whether it still leads before it answers a get.
     confirms_reads: bool,
@@ -80,8 +79,7 @@ impl Links {
         }
     }
 
-    /// Whether a timer of `interval` explains the append: one that begins anew with each append,
-    /// or one that nothing puts off.
+    /// Whether a timer of `interval` explains the append, whether or not appends reset that timer.
     fn is_on_time(&self, append: &Append, interval: Option<Micros>) -> bool {
         let (any, empty) = self.of(append);
         interval.is_some_and(|interval| {
@@ -93,8 +91,7 @@ impl Links {
     }
 }
 
-/// The time from one append without entries to the next while nothing else happens; if something
-/// always does, the usual time.
+/// The median gap between empty appends in quiet periods, or in the whole run if it is never quiet.
 fn interval(leaderships: &[Leadership]) -> Option<Micros> {
     let (mut quiet, mut all) = (Vec::new(), Vec::new());
     for led in leaderships {
@@ -135,7 +132,7 @@ impl Leadership {
         let first = self.appends.partition_point(|append| append.at <= at);
         let mut next: Vec<&Append> = Vec::new();
         for append in self.appends[first..].iter().take_while(|append| append.at <= until) {
-            // The rest of a round that had begun is no reaction.
+            // The rest of a round that had begun is not a reaction.
             if append.round_at > at && next.iter().all(|known| known.to != append.to) {
                 next.push(append);
             }
@@ -143,8 +140,8 @@ impl Leadership {
         next
     }
 
-    /// Whether appends without entries follow the commit at `at`. Those with entries tell it too,
-    /// and show nothing.
+    /// Checks whether empty appends follow the commit at `at`. Appends with entries are no evidence
+    /// either way.
     fn try_commit(&self, at: Micros, commits: &mut Trials) {
         let next = self.next_appends(at, at + SOON);
         let empty = next.iter().filter(|append| append.content == Content::Nothing).count();

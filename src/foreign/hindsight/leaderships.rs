@@ -1,4 +1,4 @@
-//! What each leader sent to whom, and what it had learnt by then.
+//! Each leader's appends, with what it knew when it sent them.
 
 use laconic_raft::{Index, Kind, Member, Micros, Term, Why};
 use laconic_replica::interface::OperationKind;
@@ -18,7 +18,7 @@ pub(super) struct Append {
     pub round_at: Micros,
     pub to: Member,
     pub content: Content,
-    /// Whether it names a higher commit index than its receiver was told before.
+    /// Whether its commit index is new to the receiver.
     pub brings_commit: bool,
     /// Whether its receiver has refused an append that began later in the log.
     pub goes_back: bool,
@@ -50,13 +50,13 @@ pub(super) struct Read {
 #[derive(Clone, Debug)]
 pub(super) struct Leadership {
     term: Option<Term>,
-    /// Its appends, in order of time.
+    /// Its appends, in time order.
     pub appends: Vec<Append>,
     /// When a majority had confirmed more than before.
     pub commits: Vec<Micros>,
-    /// The gets that came to it, in order of time.
+    /// The gets that came to it, in time order.
     pub reads: Vec<Read>,
-    /// When clients' requests came to it, in order of time.
+    /// When clients' requests came to it, in time order.
     pub requests: Vec<Micros>,
     /// Entries that followers had confirmed and then lacked.
     pub forgotten: Vec<Forgotten>,
@@ -73,10 +73,10 @@ struct Follower {
     /// that was sent since.
     sent: Index,
     is_cut: bool,
-    /// It has refused what follows that. Unless it accepts more in the same term, it may have had
-    /// another reason, such as a new leader.
+    /// It rejected the append after its confirmed entry. This counts only if it later accepts one
+    /// in the same term, because a new leader also causes rejections.
     lacks: Option<Forgotten>,
-    /// The highest commit index that it was told.
+    /// The highest commit index sent to it.
     told: Option<Index>,
     /// How many appends it has refused since the leader last went back, and where the last of them
     /// began.

@@ -1,15 +1,16 @@
-//! Why each message of a run was sent, told when the run is over.
+//! Infers the cause of each message from a complete run.
 //!
-//! Much of what a program does shows only over a whole run: how often its timer fires, whether it
-//! tells followers each commit at once, which messages they answer. So the run is read several times:
+//! Some behaviour shows only over a whole run: the timer interval, whether commits are announced at
+//! once, and which messages get replies. So there are several passes:
 //!
 //! - `contents`: what each append carries, and whether its receiver was sent that before;
 //! - `answers`: which message each reply answers;
-//! - `leaderships`: what each leader sent to whom, and what it had learnt by then;
+//! - `leaderships`: what each leader sent to whom, and what it had learned by then;
 //! - `habits`: what the program does as a rule, and with that the cause of each append.
-//! - `relays`: whether followers pass appends on; `forgotten`: entries that followers had confirmed and then lacked.
+//! - `relays`: whether followers pass appends on;
+//! - `forgotten`: entries that followers had confirmed and then lacked.
 //!
-//! What comes while a run goes on is explained by [`Inference`](super::infer::Inference).
+//! [`Inference`](super::infer::Inference) handles streams, where the rest of the run is not known.
 
 mod answers;
 mod contents;
@@ -34,7 +35,7 @@ pub struct Explained {
     pub symptoms: Vec<Symptom>,
 }
 
-/// Explains the `lines` of a whole run of `replicas` replicas, which are in order of time.
+/// Explains the `lines` of a whole run of `replicas` replicas, which are in time order.
 ///
 /// Where followers pass appends on to each other no line gets a cause: that is for
 /// [`Inference`](super::infer::Inference).
@@ -67,11 +68,11 @@ pub fn explain(lines: &[Line], replicas: usize) -> Explained {
     Explained { causes, symptoms }
 }
 
-/// Requests for votes that name no term are of another campaign after so long.
+/// Vote requests without a term belong to a new campaign after this time.
 const SAME_CAMPAIGN: Micros = Micros::from_seconds(1);
 
-/// A candidate's first request to a replica in a term belongs to its campaign; later ones to the same
-/// replica repeat it.
+/// A candidate's first request to a replica in a term belongs to its campaign; later ones to the
+/// same replica repeat it.
 fn campaigns(lines: &[Line], replicas: usize, causes: &mut [Option<Inferred>]) {
     // By candidate and receiver: what was asked last, for which term, and when.
     let mut asked: Vec<Option<(Kind, Option<Term>, Micros)>> = vec![None; replicas * replicas];

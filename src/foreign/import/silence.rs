@@ -1,6 +1,5 @@
-//! A leader that falls silent. No message says so: the others notice after an election timeout, and
-//! stand for election. So what they say meanwhile waits until it is clear whether the leader still
-//! led then.
+//! Detects a leader that falls silent. This shows only later, when a follower starts an election.
+//! Lines are buffered until it is clear whether the leader was still active.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -10,11 +9,11 @@ use laconic_replica::record::{Fact, Record};
 use crate::log::Line;
 use crate::message::SeenMessage;
 
-/// Most lines that wait.
+/// The maximum number of lines that wait.
 const MOST_WAITING: usize = 1 << 16;
-/// A leader that misses so many heartbeats does not lead.
+/// A leader that misses this many heartbeats counts as down.
 const HEARTBEATS: u64 = 3;
-/// So many heartbeats say how far they are apart.
+/// The number of gaps used to estimate the heartbeat interval.
 const REMEMBERED: usize = 15;
 /// A shorter silence proves nothing.
 const LEAST: Micros = Micros::from_millis(100);
@@ -26,13 +25,13 @@ struct Leader {
     member: Member,
     term: Term,
     spoke_at: Micros,
-    /// When it sent each follower a heartbeat last, and how long before that the one before.
+    /// The time of the last heartbeat to each follower.
     beats: BTreeMap<Member, Micros>,
     gaps: VecDeque<Micros>,
 }
 
 impl Leader {
-    /// The longest time that it is silent if it leads.
+    /// The longest silence of an active leader.
     fn patience(&self) -> Micros {
         let mut gaps: Vec<Micros> = self.gaps.iter().copied().collect();
         gaps.sort_unstable();
@@ -53,17 +52,17 @@ impl Leader {
     }
 }
 
-/// Holds back what is said while a leader is silent.
+/// Buffers lines while a leader is silent.
 #[derive(Debug, Default)]
 pub struct Silences {
     leader: Option<Leader>,
     lines: VecDeque<Line>,
-    /// So many of them need not wait.
+    /// The number of lines that are ready.
     certain: usize,
 }
 
 impl Silences {
-    /// Adds the next line. Lines come in order of time.
+    /// Adds the next line. Lines come in time order.
     pub fn add(&mut self, line: Line) {
         let is_certain = match &line {
             Line::Message(message) => self.on_message(message),
@@ -92,7 +91,7 @@ impl Silences {
     /// Returns whether it is clear by now who led.
     fn on_message(&mut self, message: &SeenMessage) -> bool {
         let SeenMessage { at, from, .. } = *message;
-        // Who names no term speaks of the present one.
+        // A message without a term belongs to the current term.
         let present = self.leader.as_ref().map_or(0, |leader| leader.term);
         let term = message.term.unwrap_or(present);
         let is_append = message.kind == Some(Kind::Append);

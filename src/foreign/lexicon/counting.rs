@@ -19,9 +19,8 @@ struct Counted {
     entries: i64,
 }
 
-/// The first append with entries begins the log, so it tells how the program counts. When all is
-/// committed the highest commit index is that of the last entry: that tells whether an append names
-/// the index of its first entry or the one before, where its name leaves that open.
+/// Infers the program's index convention. The first append with entries shows the first index. The
+/// highest commit index shows whether an append names its first entry or the previous one.
 pub(super) fn first_index(lexicon: &mut Lexicon, groups: &[Group<'_>], omits_zeros: bool) {
     let appends = |form: &&Form| form.kind == Kind::Append.name();
     let (mut counted, mut committed) = (Vec::new(), None);
@@ -54,12 +53,12 @@ pub(super) fn first_index(lexicon: &mut Lexicon, groups: &[Group<'_>], omits_zer
         }
     }
     let names_before = lexicon.message.iter().filter(appends).any(|form| form.index.is_some());
-    // Others begin at -1, 0 or 1; anything else is no beginning.
+    // A log begins at -1, 0 or 1.
     lexicon.first_index = (first.index + i64::from(names_before)).clamp(-1, 1);
 }
 
-/// An answer's index can be the last that it confirms or the next that it wants: most answers tell,
-/// since they name what they have just got.
+/// Infers whether a reply names the last confirmed index or the next wanted one, by comparing
+/// replies with their appends.
 pub(super) fn answers_by_index(lexicon: &mut Lexicon, groups: &[Group<'_>], omits_zeros: bool) {
     let known = lexicon.clone();
     let mut newest: BTreeMap<Member, u64> = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! Where a program's messages have what Raft's messages say.
+//! Finds Raft's fields in a program's messages.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use super::groups::{Data, Group, fields, has_data, text_of};
 use super::path::{Path, entries, entries_at, truth, whole};
 use super::words::{BEFORE, COMMIT, INDEX, NO, TERM, VOTE, YES, hints, words};
 
-/// Where the group's messages have what Raft's messages say.
+/// Finds Raft's fields in the messages of a group.
 ///
 /// `is_alone` says whether no other sort of appends carries clients' data.
 pub(super) fn form(
@@ -21,7 +21,7 @@ pub(super) fn form(
     is_alone: bool,
 ) -> Form {
     let columns = Columns::of(group);
-    // Others are the terms of entries. The message's own stands in messages of all kinds.
+    // Skip the terms of entries. The message's own term appears in all kinds of message.
     let is_term = |name: &str| hints(name, &TERM) && !hints(name, &["prev", "last", "log", "entr"]);
     let is_own =
         |name: &str, _: &[Value]| (!shared.iter().any(|key| key == name), words(name).len());
@@ -42,7 +42,7 @@ pub(super) fn form(
     let is_taken = |name: &str| term.as_deref() == Some(name) || hints(name, &TERM);
     match kind {
         Kind::Append => {
-            // What tells of a commit has the entry in it that was sent before in another message.
+            // A commit notice may repeat an entry that another message already carried.
             let tells_commit = hints(&title, &["commit"]) && !is_alone;
             form.cause = tells_commit.then(|| Cause::Commit.name().to_owned());
             let sent = columns.entries(data).filter(|_| !tells_commit);
@@ -50,7 +50,7 @@ pub(super) fn form(
             let inside = |name: &str| {
                 sent.as_ref().is_some_and(|path| name.starts_with(&format!("{path}.")))
             };
-            // Some have a field for it in each message, and fill it in only in some.
+            // Some programs have the field in every message but fill it in only in some.
             let stands_still = |name: &str, values: &[Value]| {
                 let numbers: BTreeSet<i64> = values.iter().filter_map(whole).collect();
                 (numbers.len() < 2, words(name).len())
@@ -102,13 +102,13 @@ struct Columns {
     messages: usize,
 }
 
-/// Most messages of a group that are looked into.
+/// The maximum number of messages of a group that are looked into.
 const MOST_SAMPLES: usize = 400;
 
 impl Columns {
     fn of(group: &Group<'_>) -> Columns {
         let mut values: BTreeMap<String, Vec<Value>> = BTreeMap::new();
-        // Some from the whole run: the first ones carry nothing yet.
+        // Sample the whole run, because the first messages carry no entries.
         let step = (group.datagrams.len() / MOST_SAMPLES).max(1);
         let mut messages = 0;
         for datagram in group.datagrams.iter().step_by(step) {
@@ -143,8 +143,8 @@ impl Columns {
         found.min_by_key(least).map(|(path, _)| path.clone())
     }
 
-    /// The path that `fits` and whose values all mean yes or no. One that ever says yes comes
-    /// first: where all messages have the same fields, others say no for want of a meaning.
+    /// A matching path with only boolean values. Prefers one that is sometimes true, because an
+    /// unused field is always false.
     fn truth(&self, fits: impl Fn(&str) -> bool) -> Option<String> {
         let is_truth = |values: &[Value]| {
             values.iter().all(|value| !value.is_number() && truth(value).is_some())
@@ -155,8 +155,8 @@ impl Columns {
         found.min_by_key(|(_, values)| !says_yes(values)).map(|(path, _)| path.clone())
     }
 
-    /// A number in messages of all kinds that only rises, and seldom: the term, whatever it is
-    /// called. Of several the largest: others are terms of older entries.
+    /// Finds the term by its behaviour: a number in all kinds of message that rises rarely and
+    /// never falls. The largest wins, because the others are terms of older entries.
     fn rises_seldom(&self, shared: &[String]) -> Option<String> {
         let fits = |(path, values): &(&String, &Vec<Value>)| {
             let numbers: Vec<i64> = values.iter().filter_map(whole).collect();
@@ -171,7 +171,8 @@ impl Columns {
         found.map(|(path, _)| path.clone())
     }
 
-    /// Where the entries are: the shortest path below which clients' data is, or what is called so.
+    /// The path of the entries: the shortest one with client data, or else one with a suitable
+    /// name.
     fn entries(&self, data: &Data) -> Option<String> {
         let count = |values: &[Value]| values.iter().filter(|value| has_data(value, data)).count();
         let most = self.values.values().map(|values| count(values)).max().unwrap_or_default();
@@ -222,10 +223,10 @@ fn grows(group: &Group<'_>, path: &str) -> bool {
     longest >= 5 && same > 5 && same > other * 9
 }
 
-/// Most appends whose entries are looked at.
+/// The maximum number of appends whose entries are looked at.
 const MOST_APPENDS: usize = 2_000;
 
-/// The first entry of each append with its datagram, to hold an index against.
+/// The first entry of each append with its datagram, to check candidate index fields.
 #[derive(Default)]
 struct Places<'a>(Vec<(String, Member, &'a Value)>);
 
@@ -241,8 +242,8 @@ impl<'a> Places<'a> {
         Places(with_entries.take(MOST_APPENDS).collect())
     }
 
-    /// Whether the number at `path` can be an index of the log: that of an entry is always the
-    /// same, and others have others.
+    /// Whether the number at `path` behaves like a log index: equal for the same entry and
+    /// different for different entries.
     fn fit(&self, path: &str) -> bool {
         let path = Path(path.to_owned());
         let mut known: BTreeMap<&str, i64> = BTreeMap::new();

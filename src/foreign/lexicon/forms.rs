@@ -11,7 +11,7 @@ use super::path::{Path, entries, truth, whole};
 use crate::message::SeenMessage;
 use crate::symptoms::Fields;
 
-/// What a value must be for a form to fit.
+/// A condition on a value, for a form to match.
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
 #[serde(untagged)]
 pub enum Condition {
@@ -26,7 +26,7 @@ pub enum Condition {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         empty: Option<bool>,
     },
-    /// This.
+    /// Exactly this value.
     Is(Value),
 }
 
@@ -56,9 +56,9 @@ fn text(value: &Value) -> String {
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
 #[serde(untagged)]
 pub enum Yes {
-    /// Always so.
+    /// A constant.
     Always(bool),
-    /// As the value there says.
+    /// The value at this path.
     At(Path),
 }
 
@@ -119,7 +119,7 @@ impl Lexicon {
     /// Reads a lexicon from the text of a TOML file.
     ///
     /// # Errors
-    /// If it is no lexicon; one line, with the line in the file.
+    /// If the lexicon is invalid. The error is one line and includes the line number.
     pub fn parse(text: &str) -> Result<Lexicon, String> {
         let lexicon: Lexicon = toml::from_str(text).map_err(|error| {
             let line = error.span().map(|span| text[..span.start].matches('\n').count() + 1);
@@ -216,7 +216,7 @@ impl Lexicon {
 }
 
 impl Form {
-    /// Takes from `other` what this one does not say.
+    /// Fills in missing fields from `other`.
     pub(super) fn complete(&mut self, other: Form) {
         let Form { term, entries, index, next_index, commit, yes, whole_log, .. } = other;
         if self.index.is_none() && self.next_index.is_none() {

@@ -1,4 +1,4 @@
-//! A run's datagrams between replicas, sorted by what they look like, and how each sort behaves.
+//! Groups the datagrams between replicas by shape, and measures each group's behaviour.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -12,9 +12,9 @@ use super::words::{APPEND, REPLY, VOTE, hints};
 
 /// Keys that every datagram of the course has, or that name a client's request.
 const COMMON: [&str; 5] = ["src", "dst", "leader", "type", "MID"];
-/// An answer comes at most so long after its question.
+/// The longest delay of a reply.
 const PROMPT: Micros = Micros::from_millis(50);
-/// Most values of a key that tells sorts apart.
+/// The maximum number of values of a key that tells sorts apart.
 const MOST_SORTS: usize = 12;
 /// `leader` while none is known.
 const EVERYONE: &str = "FFFF";
@@ -30,7 +30,7 @@ pub struct Group<'a> {
     /// The keys that they have.
     pub keys: BTreeSet<String>,
     pub datagrams: Vec<&'a Datagram>,
-    /// Of each, the group of the message that its sender had got last from its receiver.
+    /// How often each group was the last message in the opposite direction.
     questions: BTreeMap<usize, usize>,
     /// How many came promptly after a message of one of their receivers.
     prompt: usize,
@@ -58,28 +58,27 @@ impl Group<'_> {
         count as f64 / self.datagrams.len().max(1) as f64
     }
 
-    /// How many of a hundred came promptly after a message of their receiver.
+    /// The share sent promptly after a message from their receiver.
     pub fn prompt(&self) -> f64 {
         self.share(self.prompt)
     }
 
-    /// How many of a hundred came when none of their receivers had said anything for a while. An
-    /// answer never does.
+    /// The share sent after all their receivers had been silent. Replies never are.
     pub fn opening(&self) -> f64 {
         self.share(self.opening)
     }
 
-    /// How many of a hundred name their sender as the leader.
+    /// The share that name their sender as the leader.
     pub fn by_leader(&self) -> f64 {
         self.share(self.by_leader)
     }
 
-    /// How many of a hundred carry what clients have put.
+    /// The share that carry client data.
     pub fn with_data(&self) -> f64 {
         self.share(self.with_data)
     }
 
-    /// How many of a hundred go to all others.
+    /// The share sent to all other replicas.
     pub fn to_all(&self) -> f64 {
         self.share(self.to_all)
     }
@@ -121,8 +120,8 @@ fn words_in(text: &str) -> impl Iterator<Item = &str> {
     text.split(|letter: char| !letter.is_alphanumeric())
 }
 
-/// The values in a datagram, each with its path, but for the common keys. An ID of a replica on the
-/// way is written `{to}`.
+/// The values in a datagram, each with its path, except for the common keys. An ID of a replica on
+/// the way is written `{to}`.
 pub fn fields(body: &Value) -> Vec<(String, Value)> {
     let mut found = Vec::new();
     if let Value::Object(object) = body {
@@ -143,7 +142,7 @@ fn collect(path: String, value: &Value, depth: usize, found: &mut Vec<(String, V
         };
         let by_receiver = !object.is_empty() && object.keys().all(is_id);
         if by_receiver {
-            // The part that says most stands for all.
+            // The largest part represents all.
             let most = object.values().max_by_key(|value| value.to_string().len());
             most.iter()
                 .for_each(|value| collect(format!("{path}.{{to}}"), value, depth - 1, found));
@@ -232,7 +231,7 @@ pub fn groups<'a>(datagrams: &'a [Datagram], replicas: usize, data: &Data) -> Ve
             group.prompt += 1;
             *group.questions.entry(question).or_default() += 1;
         }
-        // Who answers to everyone asks nobody: it knows another leader.
+        // A broadcast from a follower is a reply, not a request.
         let leader = body["leader"].as_str().unwrap_or(EVERYONE);
         let follows = leader != EVERYONE && leader != from.to_string();
         let asks = datagram.to.len() == 1 || !follows;

@@ -1,10 +1,9 @@
 //! A lexicon: how a program writes Raft's messages into its datagrams. A TOML file that a person
 //! can read and correct (`docs/other-programs.md`).
 //!
-//! - `forms`: the lexicon; `path`: where something stands, and what a value there means;
-//! - [`suggest`]: a lexicon from the datagrams of a run; `groups`: its datagrams sorted by what
-//!   they look like; `fields`: where a sort has what Raft's messages say; `counting`: how entries
-//!   are counted; `words`: what names hint at;
+//! - `forms`: the lexicon; `path`: locates and interprets values;
+//! - [`suggest`]: infers a lexicon from a run; `groups`: groups datagrams by shape; `fields`: finds
+//!   Raft's fields; `counting`: index conventions; `words`: hints in names;
 //! - `unmatched`: paths in a person's lexicon that lead nowhere.
 
 mod counting;

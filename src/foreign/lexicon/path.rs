@@ -1,4 +1,4 @@
-//! Where in a datagram something stands, and what the value there means.
+//! Locates values in a datagram and interprets them.
 
 use std::borrow::Cow;
 use std::fmt;

@@ -1,5 +1,5 @@
-//! Proposes a lexicon from the datagrams of a run: from what the messages do first, and from what
-//! they are called where that leaves a doubt.
+//! Infers a lexicon from a run's datagrams, mainly from their behaviour and otherwise from their
+//! names.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -19,9 +19,9 @@ use super::words::{APPEND, PRE, REPLY, VOTE, hints, words};
 pub struct Suggestion {
     /// The lexicon.
     pub lexicon: Lexicon,
-    /// What the messages of each form rest on, in the order of the lexicon.
+    /// The evidence for each form, in the order of the lexicon.
     pub reasons: Vec<String>,
-    /// What could not be told, one sentence each.
+    /// The messages that were not recognised, one sentence per type.
     pub doubts: Vec<String>,
     /// How many of the messages have a form, from 0 to 1.
     pub share_read: f64,
@@ -101,7 +101,8 @@ fn shared_keys(groups: &[Group<'_>]) -> Vec<String> {
     counts.into_iter().filter(is_shared).map(|(key, _)| key.clone()).collect()
 }
 
-/// The kind of each group, and why. Questions come first: an answer is told by what it answers.
+/// The kind of each group, with the reason. Requests come first, because a reply's kind follows
+/// from its request.
 fn kinds_of(groups: &[Group<'_>]) -> Vec<(Option<Kind>, String)> {
     let mut kinds: Vec<Option<(Option<Kind>, String)>> = groups
         .iter()
@@ -124,8 +125,8 @@ fn is_answer(group: &Group<'_>) -> bool {
     let named =
         hints(&title, &REPLY) || group.keys.iter().any(|key| hints(key, &["granted", "success"]));
     let asks = hints(&title, &["request", "req", "ask"]);
-    // A leader speaks by itself, also where it has just heard somebody. Answers follow a silence only
-    // where replicas are very busy.
+    // A leader's messages are not replies, even if they closely follow a received message. Replies
+    // follow a silence only if replicas are very busy.
     let score =
         2.0 * group.prompt() - group.opening() - 1.5 * group.by_leader() - 0.5 * group.to_all()
             + if named { 1.0 } else { 0.0 }
@@ -151,7 +152,7 @@ fn question_kind(group: &Group<'_>) -> (Option<Kind>, String) {
     let percent = |share: f64| format!("{:.0} %", share * 100.0);
     if named_vote && !(leads && group.with_data() > 0.1) {
         let kind = if hints(&title, &PRE) { Kind::PreVote } else { Kind::Vote };
-        return (Some(kind), "asks the others for something that is called a vote".to_owned());
+        return (Some(kind), "its name or fields suggest a vote request".to_owned());
     }
     if leads || (named_append && group.to_all() > 0.3) {
         let by = percent(group.by_leader());
@@ -162,9 +163,9 @@ fn question_kind(group: &Group<'_>) -> (Option<Kind>, String) {
         );
     }
     if group.to_all() > 0.5 && group.with_data() < 0.1 && !named_append {
-        return (Some(Kind::Vote), "goes to all others from one that does not lead".to_owned());
+        return (Some(Kind::Vote), "a non-leader sends it to all other replicas".to_owned());
     }
-    (None, "neither a leader's, nor a candidate's, nor an answer".to_owned())
+    (None, "not from a leader or a candidate, and not a reply".to_owned())
 }
 
 fn answer_kind(
@@ -200,12 +201,13 @@ fn answer_kind(
         names.iter().max_by_key(|(_, count)| **count).map(|(place, _)| groups[*place].title());
     let reason = match most {
         Some(name) => format!("comes promptly after {name:?}, to its sender"),
-        None => "is called an answer".to_owned(),
+        None => "its name suggests a reply".to_owned(),
     };
     (Some(kind), reason)
 }
 
-/// What tells the group from those of other kinds: its type, a sort, or a key that only it has.
+/// The conditions that distinguish the group from other kinds: its type, a subtype, or a unique
+/// key.
 fn conditions(of: &Sorted<'_, '_>, all: &[Sorted<'_, '_>]) -> BTreeMap<Path, Condition> {
     let group = of.group;
     let mut when = BTreeMap::new();
@@ -251,7 +253,7 @@ impl Suggestion {
         // Writing to a text never fails.
         let _ = writeln!(text, "# It reads {share:.1} % of the messages between replicas.");
         for doubt in &self.doubts {
-            let _ = writeln!(text, "# Not told: {doubt}");
+            let _ = writeln!(text, "# Not recognised: {doubt}");
         }
         let _ = writeln!(text, "\nfirst_index = {}", self.lexicon.first_index);
         for (form, reason) in self.lexicon.message.iter().zip(&self.reasons) {

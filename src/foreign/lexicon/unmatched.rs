@@ -14,7 +14,8 @@ impl Lexicon {
         self.message.iter().enumerate().find_map(|(place, form)| {
             let fits = |sent: &&&Datagram| form.fits(&sent.body, sent.to[0].0);
             let fitting: Vec<&&Datagram> = between.iter().filter(fits).collect();
-            // No election, no votes: only the conditions must make sense then.
+            // A form may be unused, such as votes in a run without elections. Then check only its
+            // conditions.
             let conditions = form.when.keys().map(|path| (path.0.as_str(), path));
             let (paths, among): (Vec<_>, Vec<&Datagram>) = match fitting.is_empty() {
                 true => (conditions.collect(), between.clone()),

@@ -90,7 +90,7 @@ pub const NO: [&str; 12] = [
     "false", "fail", "reject", "rej", "nack", "nak", "deny", "denied", "no", "refuse", "mismatch",
     "behind",
 ];
-/// A first round of votes that counts for nothing.
+/// Pre-votes.
 pub const PRE: [&str; 3] = ["pre", "prevote", "trial"];
 /// Terms.
 pub const TERM: [&str; 10] = [
@@ -128,7 +128,7 @@ pub const INDEX: [&str; 18] = [
     "count",
     "lastentry",
 ];
-/// What stands before an append's entries.
+/// The position before an append's entries.
 pub const BEFORE: [&str; 7] = ["prev", "previous", "pli", "before", "after", "preced", "pre"];
 /// Whether an answer says yes.
 pub const YES: [&str; 16] = [

@@ -9,7 +9,7 @@ use serde_json::Value;
 /// Version of the format.
 pub const VERSION: u32 = 1;
 
-/// The first line of a log, if its writer says anything about the whole.
+/// The optional first line of a log.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct Header {
@@ -98,16 +98,16 @@ pub(super) struct RequestLine {
     pub others: BTreeMap<String, Value>,
 }
 
-/// A number, which tables and other languages write as a text or, if it is whole, with a point.
+/// A number, which may also be written as a string or with a decimal point.
 fn number<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<f64>, D::Error> {
     match Value::deserialize(deserializer)? {
         Value::Null => Ok(None),
         Value::Number(number) => Ok(number.as_f64()),
         Value::String(text) => {
             let number = text.trim().parse::<f64>().ok().filter(|number| number.is_finite());
-            number.map(Some).ok_or_else(|| D::Error::custom(format!("{text:?} is no number")))
+            number.map(Some).ok_or_else(|| D::Error::custom(format!("{text:?} is not a number")))
         }
-        other => Err(D::Error::custom(format!("{other} is no number"))),
+        other => Err(D::Error::custom(format!("{other} is not a number"))),
     }
 }
 
@@ -119,18 +119,20 @@ fn count<'de, D: Deserializer<'de>, T: TryFrom<u64>>(
     deserializer: D,
 ) -> Result<Option<T>, D::Error> {
     let value = Value::deserialize(deserializer)?;
-    // Large ones are exact only as they are.
+    // Try integers first, because large ones lose precision as floats.
     let whole = value.as_u64().or_else(|| value.as_str()?.trim().parse().ok());
     let number = match whole {
         Some(whole) => whole,
         None => match number(value).map_err(D::Error::custom)? {
             None => return Ok(None),
             Some(number) if number >= 0.0 && number.fract() == 0.0 => number as u64,
-            Some(number) => return Err(D::Error::custom(format!("{number} is no whole number"))),
+            Some(number) => {
+                return Err(D::Error::custom(format!("{number} is not a whole number")));
+            }
         },
     };
     let fits = T::try_from(number).ok();
-    fits.map(Some).ok_or_else(|| D::Error::custom(format!("{number} is too much")))
+    fits.map(Some).ok_or_else(|| D::Error::custom(format!("{number} is too large")))
 }
 
 /// A time is read with a fraction and written as whole microseconds.

@@ -21,20 +21,20 @@ pub struct Request {
     pub key: Text,
     /// The value written, or the value read.
     pub value: Option<Text>,
-    /// The replica that it was sent to; `None`: the log's facts tell what replicas did with it.
+    /// The replica that it was sent to; `None` if separate events in the log describe its handling.
     pub to: Option<Member>,
     /// When it was answered, and how.
     pub answer: Option<(Micros, AnswerKind)>,
-    /// Who answered; `None`: the replica that it was sent to.
+    /// The replica that answered; `None` if it is the one that was asked.
     pub by: Option<Member>,
-    /// Whom that one took for the leader.
+    /// The leader that the answer named.
     pub leader: Option<Member>,
     /// Of a put: its entry, if it was seen in an append.
     pub entry: Option<Entry>,
 }
 
 impl Request {
-    /// A request of a kept run. What replicas did with it, their records tell.
+    /// A request of a saved run. The replicas' records describe its handling.
     pub fn of_client(request: &ClientRequest) -> Request {
         Request {
             at: request.invoked_at(),
@@ -57,7 +57,7 @@ impl Request {
 pub struct Entry {
     /// Its index.
     pub index: Index,
-    /// Who got it, and when, in order of time; each replica once.
+    /// The replicas that received it, each once, in time order.
     pub got: Vec<(Micros, Member)>,
 }
 

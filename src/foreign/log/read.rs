@@ -17,7 +17,7 @@ use super::words::{answer_called, fate, kind_called, micros, parse_word, short, 
 use crate::message::SeenMessage;
 use crate::names::{Names, TooMany};
 
-/// A line may be this long. A longer one is no line of a message log.
+/// The maximum length of a line.
 const MOST_LINE_BYTES: u64 = 1 << 20;
 
 /// Why a log cannot be read. Each prints as one line.
@@ -46,7 +46,7 @@ pub struct LogReader<R> {
     clients: BTreeMap<String, Address>,
     states: bool,
     run: Option<Value>,
-    /// Keys that mean nothing here, each with the line that had it first.
+    /// Unknown keys, each with the first line that has it.
     unknown: BTreeMap<String, u64>,
     /// What the first line says, unless it is a header.
     first: Option<Value>,
@@ -106,12 +106,12 @@ impl<R: BufRead> LogReader<R> {
         &self.names
     }
 
-    /// Keys that were left alone, one sentence each.
+    /// One warning for each unknown key.
     pub fn remarks(&self) -> Vec<String> {
         let known = || MESSAGE_KEYS.into_iter().chain(REQUEST_KEYS);
         let tell = |(key, line): (&String, &u64)| {
             let hint = did_you_mean(key, known());
-            format!("line {line}: the key {:?} means nothing here{hint}", printable(key))
+            format!("line {line}: unknown key {:?} is ignored{hint}", printable(key))
         };
         self.unknown.iter().map(tell).collect()
     }
@@ -151,14 +151,14 @@ impl<R: BufRead> LogReader<R> {
                 return Ok(None);
             }
             if read as u64 == MOST_LINE_BYTES {
-                return Err(self.wrong("longer than 1 MB: this is no message log"));
+                return Err(self.wrong("longer than 1 MB: this is not a message log"));
             }
             let text = self.text.trim_ascii();
             let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
             if !text.is_empty() {
                 let value = serde_json::from_slice(text);
                 let hint = match text {
-                    [b'[', ..] => "; a list is read if jq -c '.[]' puts each object on a line",
+                    [b'[', ..] => "; convert an array to one object per line with jq -c '.[]'",
                     _ => "",
                 };
                 return value.map(Some).map_err(|error| self.wrong(short(&error) + hint));
@@ -171,7 +171,7 @@ impl<R: BufRead> LogReader<R> {
     }
 
     fn member(&mut self, name: &Value) -> Result<Member, String> {
-        let name = word(name).ok_or("a replica's name is a text or a number")?;
+        let name = word(name).ok_or("a replica's name must be a string or a number")?;
         self.names.add(&name).map_err(|error: TooMany| error.to_string())
     }
 
@@ -215,7 +215,7 @@ impl<R: BufRead> LogReader<R> {
     fn request(&mut self, object: Map<String, Value>) -> Result<Line, String> {
         let line = RequestLine::deserialize(Value::Object(object)).map_err(|e| short(&e))?;
         self.note(line.others.into_keys());
-        let client = word(&line.client).ok_or("a client's name is a text or a number")?;
+        let client = word(&line.client).ok_or("a client's name must be a string or a number")?;
         let next = Address((self.clients.len() as u16).saturating_add(0x100));
         let client = match client.parse() {
             Ok(address) => address,
@@ -231,7 +231,7 @@ impl<R: BufRead> LogReader<R> {
         Ok(Line::Request(Request {
             at: micros(line.at_us)?,
             client,
-            mid: word(&line.request).ok_or("a request's name is a text or a number")?.into(),
+            mid: word(&line.request).ok_or("a request's name must be a string or a number")?.into(),
             operation,
             key: line.key.into(),
             value: line.value.map(Text::from),
@@ -243,10 +243,10 @@ impl<R: BufRead> LogReader<R> {
         }))
     }
 
-    /// A fault or a change of state. What says nothing to a budget is passed over.
+    /// Parses a fault or a state change.
     fn fact(&mut self, object: &Map<String, Value>) -> Result<Line, String> {
         let name = object.get("event").or(object.get("fact")).and_then(Value::as_str);
-        let name = name.ok_or("an event's name is a text")?;
+        let name = name.ok_or("an event's name must be a string")?;
         let number = |key: &str| object.get(key).and_then(Value::as_u64).unwrap_or_default();
         let at = object.get("at_us").and_then(Value::as_f64).ok_or("an event needs at_us")?;
         let at = micros(at)?;

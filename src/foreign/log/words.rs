@@ -23,7 +23,7 @@ pub(super) fn word(value: &Value) -> Option<String> {
 
 pub(super) fn micros(at: f64) -> Result<Micros, String> {
     let is_time = (0.0..1e18).contains(&at);
-    if is_time { Ok(Micros(at as u64)) } else { Err(format!("{at} is no time in microseconds")) }
+    if is_time { Ok(Micros(at as u64)) } else { Err(format!("{at} is not a time in microseconds")) }
 }
 
 pub(super) fn parse_word<T: std::str::FromStr>(
@@ -62,7 +62,7 @@ pub(super) fn why(cause: &str, form: Option<&str>) -> Result<Why, String> {
     })
 }
 
-/// The kind of message that is called so, however it is written; `None`: it is none of Raft's.
+/// The Raft message type for `name`, in any common spelling; `None` for other names.
 pub fn kind_called(name: &str) -> Option<Kind> {
     let letters = name.chars().filter(|letter| letter.is_ascii_alphanumeric());
     let plain: String = letters.collect::<String>().to_lowercase();

@@ -11,8 +11,7 @@ use super::keys::{Header, MessageLine, RequestLine, VERSION};
 use super::line::{Line, Request};
 use crate::message::SeenMessage;
 
-/// The first line of a log of `replicas` replicas that tells each change of their states, made of
-/// the run that `run` describes.
+/// The header of a log exported from the run `run`. Such a log includes every state change.
 pub fn header(replicas: usize, run: Value) -> String {
     let replicas = (0..replicas as u8).map(|rank| Member(rank).to_string().into());
     json(&Header {
@@ -87,7 +86,7 @@ fn request_line(request: &Request) -> RequestLine {
     }
 }
 
-/// A fact that is no message, with the names that the format has.
+/// A fact that is not a message, with the names that the format has.
 fn fact_line(record: &Record) -> Option<Value> {
     let mut line = Map::new();
     line.insert("at_us".into(), record.at.0.into());

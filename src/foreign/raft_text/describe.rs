@@ -4,7 +4,7 @@ use laconic_raft::{Cause, Index, Kind, Member, Micros, Term, Why};
 
 use crate::message::SeenMessage;
 
-/// Who is no member: parts of one, which messages go to as well.
+/// Local destinations that are not members.
 const LOCAL: [&str; 3] = ["AppendThread", "ApplyThread", "None"];
 
 /// What a log says of a message.
@@ -25,7 +25,7 @@ pub struct Description {
     pub entries: u32,
 }
 
-/// A description, and how it stands in its text.
+/// A description and its position in the text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Found {
     /// What it says.
@@ -34,7 +34,7 @@ pub struct Found {
     pub place: (usize, usize),
     /// Whether its entries have lines of their own, which come next.
     pub goes_on: bool,
-    /// Whether the next lines tell of answers that wait for a disk, and are not sent yet.
+    /// Whether the next lines list replies that wait for a disk and are not sent yet.
     pub has_answers: bool,
 }
 
@@ -109,8 +109,8 @@ fn is_place(word: &str) -> bool {
     word.split_once('/').is_some_and(|(term, index)| is_number(term) && is_number(index))
 }
 
-/// How many entries a list has, each `TERM/INDEX Entry...`, and where it ends; what is quoted is
-/// none of it. `None`: it does not end here.
+/// Counts the entries (`TERM/INDEX Entry...`) in a list, ignoring quoted text. Also returns the
+/// list's end, if it is on this line.
 fn entries(list: &str) -> (u32, Option<usize>) {
     let (mut count, mut depth) = (0, 0_u32);
     let (mut is_quoted, mut is_escaped) = (false, false);
@@ -142,7 +142,7 @@ fn entries(list: &str) -> (u32, Option<usize>) {
     (count, None)
 }
 
-/// Whether a line of its own tells of an entry.
+/// Whether a continuation line describes an entry.
 pub fn is_entry(line: &str) -> bool {
     memchr::memmem::find_iter(line.as_bytes(), " Entry").any(|place| {
         let is_other = |letter: char| !(letter.is_ascii_digit() || letter == '/');

@@ -1,7 +1,7 @@
 //! Which group of members a line is about: a process can be a member of many, as those of
 //! CockroachDB and TiKV are.
 
-/// What stands before a group's name, without the signs in it.
+/// Keys that name a group, without punctuation.
 const KEYS: [&str; 11] = [
     "range",
     "rangeid",

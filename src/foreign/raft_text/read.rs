@@ -32,7 +32,7 @@ pub struct Log<R> {
     times: TimeReader,
     /// The latest message, and whether its entries go on in the next lines.
     latest: Option<(Described, bool)>,
-    /// Since a line that said that answers follow which are not sent yet: how far it was indented.
+    /// The indentation of the line that began the current list of unsent replies.
     unsent: Option<usize>,
 }
 
@@ -42,7 +42,7 @@ impl<R: BufRead> Log<R> {
         Log { input, line: Vec::new(), times, latest: None, unsent: None }
     }
 
-    /// What is known of the log's times now.
+    /// The tracked state of the log's times now.
     pub fn times(self) -> TimeReader {
         self.times.anew()
     }

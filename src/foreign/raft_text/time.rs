@@ -76,7 +76,7 @@ impl TimeReader {
         self.last()
     }
 
-    /// The same reader for the log's beginning: it knows which of the times in a line counts.
+    /// Resets the reader for another pass. It remembers which timestamp of a line to use.
     pub fn anew(self) -> TimeReader {
         TimeReader { digits: self.digits, ..TimeReader::default() }
     }
@@ -93,7 +93,8 @@ impl TimeReader {
         Micros(self.last_us.max(0) as u64)
     }
 
-    /// After midnight an hour without a day begins anew, and after New Year a day without a year.
+    /// Handles wrap-around: at midnight for times without a date, and at New Year for dates without
+    /// a year.
     fn unwind(&mut self, stamp: Stamp) -> i64 {
         let round = match stamp.date {
             Date::None => DAY_US,

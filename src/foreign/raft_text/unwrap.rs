@@ -1,5 +1,5 @@
-//! What loggers and collectors have put around a text: quotes and escapes, fields before and after
-//! it, colours. A log often has several of these, one around the other.
+//! Strips what loggers and collectors add around a text: quotes, escapes, fields and colours. These
+//! layers are often nested.
 
 use std::borrow::Cow;
 
@@ -11,7 +11,7 @@ const MOST_LAYERS: usize = 6;
 pub struct Unwrapped<'a> {
     /// The text itself.
     pub text: Cow<'a, str>,
-    /// What stood around it, from the outside in.
+    /// The surrounding text, from the outside in.
     pub around: Vec<String>,
 }
 
@@ -124,7 +124,7 @@ fn unquote(text: &str) -> (String, &str) {
                         if code.is_some() {
                             letters.nth(digits - 1);
                         }
-                        // Half a letter can only be within the data of an entry.
+                        // A lone surrogate can occur only in an entry's data.
                         content.push(code.and_then(char::from_u32).unwrap_or('\u{fffd}'));
                     }
                     other => content.push(other),

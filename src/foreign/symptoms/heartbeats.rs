@@ -10,7 +10,7 @@ use crate::pace::Pace;
 const HEARTBEATS_ENOUGH: u64 = 4;
 /// The heartbeat interval that the Raft of the paper has on such a network.
 const USUAL_INTERVAL: Micros = Micros::from_millis(150);
-/// Most appends whose times are kept.
+/// The maximum number of appends whose times are kept.
 const MOST_SAMPLES: usize = 1 << 20;
 
 /// An append on its way from one replica to another.
@@ -21,16 +21,16 @@ struct Sent {
     is_heartbeat: bool,
 }
 
-/// The fold.
+/// Finds needless heartbeats.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Heartbeats {
     replicas: usize,
-    /// In order of time.
+    /// In time order.
     sent: Vec<Sent>,
     all: u64,
-    /// The heartbeat that came soonest after an append: how long after it, and how that is told.
+    /// The shortest gap from an append to a heartbeat, with its description.
     soonest: Option<(Micros, String)>,
-    /// By link: when an append that is no heartbeat went last.
+    /// By link: when an append that is not a heartbeat went last.
     append_at: Vec<Option<Micros>>,
 }
 
@@ -63,8 +63,7 @@ impl Heartbeats {
         }
     }
 
-    /// How many heartbeats a timer of `interval` that begins anew with each append would have left
-    /// out.
+    /// How many heartbeats would be saved if each append reset the timer.
     fn beside_appends(&self, interval: Micros) -> u64 {
         let mut links: Vec<(Option<Micros>, u64)> = vec![(None, 0); self.append_at.len()];
         let mut spared = 0;
@@ -84,7 +83,7 @@ impl Heartbeats {
         spared
     }
 
-    /// What was found. `with_answers` counts the replies to so many heartbeats as well.
+    /// The findings. `with_answers` adds the replies to a number of heartbeats.
     pub fn finish(&self, pace: &Pace, with_answers: impl Fn(u64) -> u64) -> Vec<Symptom> {
         let mut found = Vec::new();
         let Some(interval) = pace.heartbeat_interval().filter(|interval| interval.0 > 0) else {

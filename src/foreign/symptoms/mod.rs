@@ -1,8 +1,8 @@
-//! What is wrong with a program, or costs it messages that others do not need: a fold over its
-//! messages. What is found speaks to the person who wrote the program.
+//! Finds a program's bugs and inefficiencies in its messages. The findings address the program's
+//! author.
 //!
-//! - `symptom`: what can be found; `wrong`: answers that are not true; `trouble`: elections, and
-//!   redirects; `waiting`: puts that wait for nothing;
+//! - `symptom`: helpers for findings; `wrong`: incorrect answers; `trouble`: elections and
+//!   redirects; `waiting`: needless delays of puts;
 //! - `waste`: messages that could be left out; `heartbeats`: those among them that are heartbeats.
 
 mod heartbeats;
@@ -22,7 +22,7 @@ use super::pace::Pace;
 pub(super) use symptom::seconds;
 pub use symptom::{Disease, Fields, Symptom};
 
-/// The fold.
+/// Runs all checks over a stream of events.
 #[derive(Clone, Debug)]
 pub struct Symptoms {
     waste: waste::Waste,
@@ -54,7 +54,7 @@ impl Symptoms {
         }
     }
 
-    /// A message was taken in.
+    /// A message was received.
     pub fn on_received(&mut self, _: Micros, message: &SeenMessage, sent_for: Inferred) {
         self.waste.on_received(message, sent_for);
     }
@@ -118,7 +118,7 @@ impl Symptoms {
     }
 }
 
-/// Puts what was found in the order in which to mend it.
+/// Sorts findings in the order in which they should be fixed.
 pub fn worst_first(found: &mut [Symptom]) {
     found.sort_by_key(|found| (found.disease.rank(), std::cmp::Reverse(found.saving)));
 }

@@ -1,4 +1,4 @@
-//! What keeps a program's clients waiting.
+//! Finds problems with elections and redirects.
 
 use laconic_archive::Ground;
 use laconic_raft::{Kind, Member, MemberSet, Micros, Term};
@@ -11,24 +11,24 @@ use crate::log::Request;
 use crate::message::SeenMessage;
 use crate::pace::Pace;
 
-/// Two candidacies so soon after each other are about the same election.
+/// Two candidacies within this time belong to the same election.
 const SAME_ELECTION: Micros = Micros::from_seconds(1);
-/// So long a time without a leader is no ordinary election.
+/// An ordinary election is shorter than this.
 const LONG: Micros = Micros::from_seconds(3);
 
-/// The fold.
+/// Tracks elections and redirects.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Trouble {
     living: MemberSet,
     leader: Option<Member>,
-    /// Who led last, whatever became of that.
+    /// The last leader, even if it no longer leads.
     led_last: Option<Member>,
     leaderless_since: Option<Micros>,
     longest: (Micros, Micros),
     elections: u64,
     candidacies: u64,
     stood: Option<(Micros, Member, Term)>,
-    /// Candidacies soon after one that brought nobody into office.
+    /// Candidacies soon after a failed one.
     in_vain: Seen,
     /// Elections though the leader lived.
     needless: Seen,
@@ -61,7 +61,7 @@ impl Trouble {
                 && self.living.contains(message.to);
         let leads_on = self.led_last == Some(from) && self.living.contains(from);
         if message.kind == Some(Kind::Append) && leads_on {
-            // Somebody else stood, and did not win.
+            // Another replica started an election and lost.
             self.leader = Some(from);
             self.end_leaderless(at);
         }
@@ -82,8 +82,8 @@ impl Trouble {
             let ago = at.since(before).0 / 1_000;
             self.in_vain.note(|| {
                 format!(
-                    "At {} {from} stood for election, {ago} ms after {who} had, and nobody had \
-                     won.",
+                    "At {} {from} started an election, {ago} ms after {who} started one that had \
+                     no winner.",
                     seconds(at)
                 )
             });
@@ -131,7 +131,7 @@ impl Trouble {
         self.leaderless_since.get_or_insert(at);
     }
 
-    /// Whoever is sent on to a replica that sends it on as well may go in a circle.
+    /// Counts needless `fail` answers, and redirects to a replica that also redirects.
     pub fn on_answered(&mut self, at: Micros, by: Member, request: &Request) {
         let is_fail = request.answer.is_some_and(|(_, kind)| kind == AnswerKind::Fail);
         if is_fail && request.leader != Some(by) {
@@ -169,10 +169,13 @@ impl Trouble {
             let times = self.circles.times;
             found.push(Symptom {
                 disease: Disease::RedirectCircle,
-                what: format!("{times} clients were sent to a replica that sent them on as well."),
+                what: format!(
+                    "{times} clients were redirected to a replica that redirected them again."
+                ),
                 example: self.circles.example.clone(),
                 change: "Name a leader only after an append of its present term, forget it when \
-                         you stand for election, and answer fail (or wait) while you know none."
+                         you start an election, and answer fail (or wait) while no leader is \
+                         known."
                     .to_owned(),
                 saving: 0,
             });
@@ -186,7 +189,7 @@ impl Trouble {
             found.push(Symptom {
                 disease: Disease::ElectionStorm,
                 what: format!(
-                    "{} though the leader lived, and {} stood in vain; votes are {} of {} \
+                    "{} happened although the leader was alive, and {} failed; votes are {} of {} \
                      messages.",
                     counted(needless, "election", "elections"),
                     counted(in_vain, "candidate", "candidates"),
@@ -194,9 +197,9 @@ impl Trouble {
                     messages
                 ),
                 example,
-                change: "Draw the election timeout anew for each wait, from a range at least as \
-                         wide as it is long and of several heartbeats (say 500 to 1000 ms for one \
-                         each 150), and start it anew when you vote."
+                change: "Pick a new random election timeout each time, between T and at least 2T, \
+                         where T is several heartbeat intervals (say 500 to 1000 ms for a \
+                         heartbeat every 150 ms). Restart the timer when you vote."
                     .to_owned(),
                 saving: self.votes * (in_vain + needless) / self.candidacies.max(1),
             });
@@ -205,10 +208,10 @@ impl Trouble {
         if until.since(since) > LONG && self.living.len() * 2 > self.sent_on.len() {
             found.push(Symptom {
                 disease: Disease::NoLeader,
-                what: format!("For {:.1} s nobody led.", until.since(since).as_seconds()),
+                what: format!("For {:.1} s there was no leader.", until.since(since).as_seconds()),
                 example: vec![format!("From {} to {}.", seconds(since), seconds(until))],
-                change: "A follower that hears no leader for its election timeout must stand for \
-                         election, and again if nobody wins."
+                change: "A follower that hears no leader for its election timeout must start an \
+                         election, and retry if there is no winner."
                     .to_owned(),
                 saving: 0,
             });
@@ -248,8 +251,8 @@ impl Trouble {
         Symptom {
             disease: Disease::NeedlessElection,
             what: format!(
-                "{times} took place although the leader was alive and no message was lost. Puts that \
-                 are under way at that moment wait longer, or are answered twice."
+                "{times} took place although the leader was alive and no message was lost. Puts \
+                 in flight at that moment wait longer, or are answered twice."
             ),
             example: self.needless.example.clone(),
             change,

@@ -8,7 +8,7 @@ use laconic_tools::words::counted;
 use super::symptom::{Disease, Symptom, seconds};
 use crate::log::Request;
 
-/// Nothing takes so long on such a network but waiting.
+/// A delay this long cannot come from the network.
 const LONG: Micros = Micros::from_millis(50);
 /// A put is answered this soon after what it waited for.
 const AT_ONCE: Micros = Micros::from_millis(10);
@@ -36,7 +36,7 @@ impl Put {
     }
 }
 
-/// The fold.
+/// Tracks the delays of puts.
 #[derive(Clone, Debug)]
 pub(super) struct Waiting {
     others_needed: usize,
@@ -51,7 +51,7 @@ impl Waiting {
         Waiting { others_needed, puts: Vec::new(), killed: Vec::new(), most_entries: 0 }
     }
 
-    /// An append carries so many entries.
+    /// Notes the number of entries in an append.
     pub fn on_entries(&mut self, entries: u32) {
         self.most_entries = self.most_entries.max(entries);
     }
@@ -96,14 +96,14 @@ impl Waiting {
             found.push(self.one_at_a_time(count, median_ms));
             return found;
         }
-        // Whoever waits for a timer waits no longer than its interval.
+        // A wait for a timer is no longer than its interval.
         let longest = waits[waits.len() * 9 / 10];
         let Some(interval) = interval.filter(|interval| longest.0 * 8 <= interval.0 * 9) else {
             return found;
         };
         let what = format!(
-            "{count} of {all} puts waited for the next heartbeat, one each {} ms, before they were \
-             sent to the followers. The median wait was {median_ms} ms.",
+            "{count} of {all} puts waited for the next heartbeat, one every {} ms, before they \
+             were sent to the followers. The median wait was {median_ms} ms.",
             interval.0 / 1_000
         );
         let change =
@@ -117,7 +117,7 @@ impl Waiting {
                     counted(lost.len() as u64, "put", "puts")
                 ),
                 example: vec![format!(
-                    "At {} a put came to {}, which died before it sent the entry to anybody.",
+                    "At {} a put came to {}, which died before it sent the entry to any follower.",
                     seconds(put.at),
                     put.to
                 )],
@@ -175,7 +175,7 @@ impl Waiting {
         told.into_iter().collect()
     }
 
-    /// Puts that came to a leader shortly before its death and were sent to nobody.
+    /// Puts that a leader received but never sent before it died.
     fn lost_waiting(&self) -> Vec<&Put> {
         let died_with_it = |put: &&Put| {
             let killed = self.killed.iter().find(|(at, who)| *who == put.to && *at >= put.at);
@@ -212,7 +212,7 @@ impl Waiting {
         Some(Symptom {
             disease: Disease::LateAnswers,
             what: format!(
-                "{} of {} puts were answered only when a majority had the next entry as well.{never}",
+                "{} of {} puts were answered only when a majority had the next entry too.{never}",
                 late.len(),
                 answered.len()
             ),

@@ -9,9 +9,9 @@ use crate::infer::Inferred;
 use crate::message::SeenMessage;
 use crate::pace::Pace;
 
-/// Puts that come so soon after each other can go out together, and nobody notices the wait.
+/// Puts this close together can share a batch without a noticeable delay.
 const TOGETHER: Micros = Micros::from_millis(8);
-/// The same if the answer to the one before is still awaited, which would be no longer wait.
+/// The same limit while the previous append is unanswered, when batching adds no delay.
 const WHILE_WAITING: Micros = Micros::from_millis(50);
 /// Entries that go out again so soon can hardly have been lost.
 const HASTY: Micros = Micros::from_millis(50);
@@ -42,7 +42,7 @@ impl Traffic {
     }
 }
 
-/// The fold.
+/// Counts avoidable messages.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Waste {
     traffic: Traffic,
@@ -55,7 +55,7 @@ pub(super) struct Waste {
     hasty: Seen,
     to_others: Seen,
     commits: Seen,
-    /// What messages are called that tell a commit index alone.
+    /// The program's name for messages that carry only a commit index.
     commits_called: String,
     reads: Seen,
     refused: Seen,
@@ -100,7 +100,7 @@ impl Waste {
     fn on_reply(&mut self, message: &SeenMessage, sent_for: Inferred) {
         let SeenMessage { at, from, to, .. } = *message;
         self.answers += 1;
-        // Answers that went to somebody else answer nothing.
+        // A reply to a replica that did not ask is not counted as an answer.
         let is_answer = sent_for.ground != Ground::Unseen;
         self.traffic.answered[sent_for.why.cause() as usize] += u64::from(is_answer);
         if !is_answer {
@@ -125,7 +125,7 @@ impl Waste {
         match cause {
             Cause::Commit => {
                 self.commits.note(|| {
-                    format!("At {} {from} sent {to} {name} only to tell a commit.", seconds(at))
+                    format!("At {} {from} sent {to} {name} only to announce a commit.", seconds(at))
                 });
                 self.commits_called = name;
             }
@@ -188,7 +188,7 @@ impl Waste {
 
     pub fn finish(self, pace: &Pace, others: u64, fields: &Fields) -> Vec<Symptom> {
         let refusals = self.refusals_first();
-        // There heartbeats bring the entries about, and are not sent in vain.
+        // If rejected heartbeats trigger replication, they are not wasted.
         let heartbeats = if refusals.is_none() {
             let with_answers = |times| self.traffic.with_answers(times, Cause::Heartbeat);
             self.heartbeats.finish(pace, with_answers)
@@ -301,12 +301,12 @@ impl Waste {
         (times > 5).then(|| Symptom {
             disease: Disease::CommitAlone,
             what: format!(
-                "{times} messages ({}) tell a new {commit} and nothing else.",
+                "{times} messages ({}) carry a new {commit} and nothing else.",
                 self.commits_called
             ),
             example: self.commits.example.clone(),
             change: format!(
-                "Let the next append or heartbeat tell the {commit}. Followers do not answer \
+                "Let the next append or heartbeat carry the {commit}. Followers do not answer \
                  clients, so they need not know it at once."
             ),
             saving: self.traffic.with_answers(times, Cause::Commit),
@@ -333,7 +333,7 @@ fn other_messages(others: u64) -> Option<Symptom> {
         what: format!("{others} messages are neither appends nor votes nor replies to them."),
         example: Vec::new(),
         change: "See what they are for, and whether an append can carry it.".to_owned(),
-        // What they are for, nobody outside can know.
+        // Their purpose is unknown, so no saving is claimed.
         saving: 0,
     })
 }

@@ -1,4 +1,4 @@
-//! Answers that are not true, told as the story that led there.
+//! Finds incorrect answers, with the events that led to them.
 
 use std::collections::BTreeMap;
 
@@ -19,13 +19,13 @@ struct Put {
     holders: Option<usize>,
 }
 
-/// The fold.
+/// Checks answers against acknowledged puts.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Wrong {
     others: usize,
     /// For each key the acknowledged puts, by the time of their answers.
     puts: BTreeMap<Text, Vec<Put>>,
-    /// When somebody began to lead, or died.
+    /// Leader changes and crashes.
     turns: Vec<(Micros, String)>,
     early: Seen,
     all: u64,
@@ -38,7 +38,7 @@ impl Wrong {
     }
 
     pub fn on_leader(&mut self, at: Micros, leader: Member, term: Term) {
-        self.turns.push((at, format!("At {} {leader} led, in term {term}.", seconds(at))));
+        self.turns.push((at, format!("At {} {leader} became leader in term {term}.", seconds(at))));
     }
 
     pub fn on_killed(&mut self, at: Micros, member: Member) {
@@ -76,7 +76,7 @@ impl Wrong {
             });
         }
         if request.value.is_none() {
-            // No get can be held against it.
+            // Without a value, no get can be checked against it.
             return;
         }
         let put = Put {
@@ -89,8 +89,8 @@ impl Wrong {
         self.puts.entry(request.key.clone()).or_default().push(put);
     }
 
-    /// A get is wrong if another put than the latest acknowledged before it was sent is told, and
-    /// no later one can explain it.
+    /// A get is stale if it returns nothing, or a value older than the latest put acknowledged
+    /// before the get was sent.
     fn on_get(&mut self, at: Micros, by: Member, request: &Request) {
         let Some(puts) = self.puts.get(&request.key) else {
             return;
@@ -135,7 +135,10 @@ impl Wrong {
         if self.old.times > 0 {
             found.push(Symptom {
                 disease: Disease::OldValue,
-                what: format!("{} gets told a value that had been replaced.", self.old.times),
+                what: format!(
+                    "{} gets returned a value that had been overwritten.",
+                    self.old.times
+                ),
                 example: self.old.example,
                 change: "Answer a put only when a majority has its entry; vote only for a \
                          candidate whose log is at least as up to date; answer gets only as a \

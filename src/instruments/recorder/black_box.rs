@@ -41,7 +41,7 @@ pub enum BlackBoxError {
         source: io::Error,
     },
     /// It is not a black box.
-    #[error("{0}: no black box (it does not start with LACOBOX)")]
+    #[error("{0}: not a black box (it does not start with LACOBOX)")]
     Foreign(PathBuf),
     /// The box has another version.
     #[error("{path}: black box of version {found}, this program reads 3 to {VERSION}")]
@@ -157,7 +157,7 @@ pub struct ReadBox {
 /// Reads the box `path`, which may also be that of a living replica.
 ///
 /// # Errors
-/// If the file cannot be read, is no black box, or is of another version.
+/// If the file cannot be read, is not a black box, or is of another version.
 pub fn read_box(path: &Path) -> Result<ReadBox, BlackBoxError> {
     let mut bytes = Vec::new();
     File::open(path)
@@ -193,7 +193,7 @@ fn read_slots(header: BoxHeader, frames: &[[u8; FRAME_BYTES]], slots: u64) -> Re
     }
     sound.sort_unstable_by_key(|(number, _)| *number);
     let newest = sound.last().map_or(0, |(number, _)| *number);
-    // A record that is older than the ring is long cannot have stayed in the ring.
+    // A record more than one lap old should have been overwritten, so it counts as damage.
     let left = sound.partition_point(|(number, _)| number + slots <= newest);
     let torn = slots > 0 && unsound.contains(&(newest % slots));
     let missing = slots.saturating_sub(frames.len() as u64);

@@ -1,14 +1,14 @@
-//! Messages on their way: sent, and not received yet.
+//! Messages in flight: sent, and not received yet.
 
 use std::collections::BTreeMap;
 
 use laconic_raft::{Kind, Member, Why};
 use laconic_replica::record::{Ends, Fact, Fate, MessageEnd, MessageId, Record};
 
-/// A message sent longer ago than this is no longer on its way: no datagram takes a second.
+/// A message sent longer ago than this is no longer in flight: no datagram takes a second.
 const LONGEST_FLIGHT_US: u64 = 1_000_000;
 
-/// A message on its way.
+/// A message in flight.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Flight {
     /// The message's kind.
@@ -20,7 +20,7 @@ pub(super) struct Flight {
     ends: Ends,
 }
 
-/// All messages on their way. After the failure this is closed, and only notes their fates.
+/// All messages in flight. After the failure this is closed, and only notes their fates.
 pub(super) struct Flights {
     replicas: u8,
     open: BTreeMap<MessageId, Flight>,
@@ -45,7 +45,7 @@ impl Flights {
         self.closed = true;
     }
 
-    /// Takes in the next record, of any source.
+    /// Processes the next record, of any source.
     pub fn take_in(&mut self, at_us: u64, record: &Record) {
         if let Fact::Sent { to, number, kind, why, .. } = record.fact
             && !self.closed

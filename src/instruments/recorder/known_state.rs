@@ -108,7 +108,7 @@ impl KnownState {
         self.commit.is_some_and(|commit| commit >= index)
     }
 
-    /// Takes in the replica's next record.
+    /// Processes the replica's next record.
     pub fn take_in(&mut self, record: &Record) {
         match record.fact {
             Fact::State(event) => self.on_event(event, record.source),

@@ -20,8 +20,8 @@ pub struct Failure {
     pub replica: String,
     /// When it failed, in microseconds since the run began.
     pub at_us: u64,
-    /// How the failure is known. `killed` and `ended` come from the simulator. `silent` means that
-    /// nobody recorded it and this box ends first.
+    /// How the failure was detected. `killed` and `ended` come from the simulator. `silent` means
+    /// that no failure was recorded and this box ends first.
     pub kind: &'static str,
     /// The time between its last record and the failure, in microseconds.
     pub silent_for_us: u64,
@@ -85,7 +85,7 @@ pub struct InFlight {
     pub why: String,
     /// When it was sent, in microseconds relative to the failure.
     pub sent_us: i64,
-    /// What became of it.
+    /// Its fate.
     pub fate: &'static str,
 }
 
@@ -165,7 +165,7 @@ pub struct OpenRequest {
     /// How far it had come at the failure.
     #[serde(flatten)]
     pub at_failure: Where,
-    /// What became of it after the failure.
+    /// Its fate after the failure.
     pub later: Later,
 }
 
@@ -178,7 +178,7 @@ pub struct Postmortem {
     pub leaders: Vec<Leader>,
     /// The replicas whose boxes could be read.
     pub replicas: Vec<ReplicaState>,
-    /// Messages on their way.
+    /// Messages in flight.
     pub in_flight: Vec<InFlight>,
     /// Requests without an answer.
     pub requests: Vec<OpenRequest>,

@@ -7,7 +7,7 @@ use laconic_tools::columns::Columns;
 
 use super::postmortem::{Later, OpenRequest, Postmortem, Registered, ReplicaState, Where};
 
-/// Most lines about messages, and most about requests.
+/// The maximum number of lines about messages, and about requests.
 const MOST_LINES: usize = 40;
 
 impl Display for Postmortem {
@@ -25,7 +25,7 @@ impl Display for Postmortem {
                     next.replica, next.term
                 )
             }
-            None => writeln!(f, "\nNobody is known to have become leader after that."),
+            None => writeln!(f, "\nNo replica is known to have become leader after that."),
         }
     }
 }
@@ -35,8 +35,8 @@ impl Postmortem {
         let failure = &self.failure;
         let what = match failure.kind {
             "killed" => "was killed",
-            "ended" => "ended by itself",
-            _ => "fell silent first (no simulator tells of a kill)",
+            "ended" => "exited",
+            _ => "fell silent first (no kill was recorded)",
         };
         let at = failure.at_us as f64 / 1e6;
         writeln!(f, "Replica {} {what} at {at:.6} s of the run.", failure.replica)?;
@@ -52,7 +52,7 @@ impl Postmortem {
             }
         }
         if self.leaders.is_empty() {
-            writeln!(f, "Nobody led.")?;
+            writeln!(f, "There was no leader.")?;
         }
         Ok(())
     }
@@ -68,7 +68,7 @@ impl Postmortem {
     fn write_in_flight(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self.in_flight.len() {
             0 => return writeln!(f, "\nNo message was in flight."),
-            count => writeln!(f, "\nIn flight, sent and not taken in: {}", messages(count))?,
+            count => writeln!(f, "\nIn flight, sent and not received: {}", messages(count))?,
         }
         let mut groups: BTreeMap<_, usize> = BTreeMap::new();
         for flight in &self.in_flight {
@@ -140,10 +140,10 @@ impl Display for OpenRequest {
             return Ok(());
         };
         let reason = match &self.at_failure {
-            Where::Held | Where::Asked => "nobody else knew of it",
-            Where::Reading => "a read leaves no trace with others",
-            Where::Appended { .. } => "its entry was in no log but that one",
-            Where::Replicating { .. } | Where::Committed { .. } => "no other box tells of it",
+            Where::Held | Where::Asked => "no other replica knew of it",
+            Where::Reading => "a read leaves no trace on other replicas",
+            Where::Appended { .. } => "its entry was only in that replica's log",
+            Where::Replicating { .. } | Where::Committed { .. } => "no other box mentions it",
         };
         write!(f, ": {reason}")
     }
@@ -154,10 +154,10 @@ impl Display for Where {
         match self {
             Where::Held => write!(f, "kept until a leader is known, or until it may be answered"),
             Where::Reading => write!(f, "waiting to be read"),
-            Where::Asked => write!(f, "taken in"),
-            Where::Appended { entry } => write!(f, "appended at {entry}, sent to nobody yet"),
+            Where::Asked => write!(f, "received"),
+            Where::Appended { entry } => write!(f, "appended at {entry}, not sent yet"),
             Where::Replicating { entry, holders } if holders.is_empty() => {
-                write!(f, "appended at {entry} and sent, held by no other")
+                write!(f, "appended at {entry} and sent, held by no other replica")
             }
             Where::Replicating { entry, holders } => {
                 write!(f, "appended at {entry} and sent, held by {} too", holders.join(", "))
@@ -174,13 +174,13 @@ impl Display for Later {
                 write!(f, "answered {outcome} by {by} {}", Relative(*after_us))
             }
             Later::Committed { by } => {
-                write!(f, "committed, as {by} knows, but no answer is known of")
+                write!(f, "committed according to {by}, but no answer was recorded")
             }
             Later::Overwritten { by_term } => {
                 write!(f, "lost: an entry of term {by_term} was committed in its place")
             }
             Later::Lost => write!(f, "lost with the replica"),
-            Later::Undecided => write!(f, "never committed as far as the boxes tell: undecided"),
+            Later::Undecided => write!(f, "never committed as far as the boxes show: undecided"),
             Later::Waiting => write!(f, "not answered by the end of its box"),
         }
     }

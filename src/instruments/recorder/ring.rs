@@ -75,7 +75,7 @@ fn copies_on_write(file: &File) -> io::Result<bool> {
     Ok(KINDS.contains(&(rustix::fs::fstatfs(file)?.f_type as u32)))
 }
 
-/// APFS does.
+/// APFS copies on write.
 #[cfg(not(target_os = "linux"))]
 #[expect(clippy::unnecessary_wraps, reason = "as on Linux")]
 fn copies_on_write(_: &File) -> io::Result<bool> {

@@ -1,18 +1,17 @@
-//! What members have in their logs, from their messages: the records of a program that is not ours
-//! do not tell it.
+//! Infers the members' logs from their messages, because imported records do not describe logs.
 
 use std::collections::VecDeque;
 
 use laconic_raft::{Disposition, Event, Index, Kind, Member, Term};
 use laconic_replica::record::{Fact, Record};
 
-/// How many appends of each sender are remembered until they are taken in.
+/// How many appends of each sender are remembered until they are received.
 const REMEMBERED: usize = 4_096;
 
 /// An append with entries: its number, its first and last index, and its term.
 type Carried = (u64, Index, Index, Term);
 
-/// The fold.
+/// Tracks the inferred end of each member's log.
 #[derive(Debug)]
 pub struct SeenLogs {
     /// By sender.
@@ -27,8 +26,7 @@ impl SeenLogs {
         SeenLogs { sent: vec![VecDeque::new(); replicas], held: vec![0; replicas] }
     }
 
-    /// What `record` shows that its source has written into its log: who sends entries has them,
-    /// and so has who accepts them.
+    /// The log append that `record` implies. A replica that sends or accepts entries has them.
     pub fn shown_by(&mut self, record: &Record) -> Option<Record> {
         let carried = match record.fact {
             Fact::Sent { number, kind: Kind::Append, term, first, entries, .. } if entries > 0 => {

@@ -13,7 +13,7 @@ use super::arrows::Arrows;
 
 /// Largest width of a slice whose end is not recorded, in nanoseconds.
 const WIDEST_NS: u64 = 10_000;
-/// Most slices in the same microsecond. Further ones move into the next.
+/// The maximum number of slices in the same microsecond. Further ones move into the next.
 const MOST_IN_ONE: usize = 250;
 
 /// Number of the clients' process.
@@ -23,7 +23,7 @@ const NETWORK: u32 = 2;
 /// Number of the process for all replicas. Viewers sort processes by their content but keep the
 /// tracks of one process in the order in which they were made, so the replicas are in order.
 pub(super) const REPLICAS: u32 = 3;
-/// Most tracks of a process. Track IDs are unique in the file.
+/// The maximum number of tracks of a process. Track IDs are unique in the file.
 const TRACKS: u32 = 100_000;
 
 /// Where slices are drawn: a thread of a process, in the format's words.
@@ -83,16 +83,16 @@ impl LostArrow {
             LostArrow::Message(fate) => match fate {
                 Fate::Dropped => "lost: dropped",
                 Fate::CutOff => "lost: cut off by a partition",
-                Fate::Dead => "lost: sent to the dead",
+                Fate::Dead => "lost: sent to a dead replica",
                 Fate::Blocked => "lost: refused by a full socket",
-                Fate::UnreadByReceiver => "lost: forwarded, not taken in",
+                Fate::UnreadByReceiver => "lost: forwarded, not received",
                 Fate::UnreadBySimulator | Fate::LostInSocket => "lost: never read by the simulator",
-                Fate::Delivered | Fate::Stale | Fate::Duplicate | Fate::Implausible => "taken in",
+                Fate::Delivered | Fate::Stale | Fate::Duplicate | Fate::Implausible => "received",
             },
-            LostArrow::AgainstTheClock => "arrived against the clock",
-            LostArrow::Request => "lost: requests never taken in",
-            LostArrow::Answer => "lost: answers never taken in",
-            LostArrow::Waiting => "lost: waited in vain",
+            LostArrow::AgainstTheClock => "arrived before it was sent (clock skew)",
+            LostArrow::Request => "lost: requests never received",
+            LostArrow::Answer => "lost: answers never received",
+            LostArrow::Waiting => "lost: never completed",
         }
     }
 }
@@ -386,20 +386,18 @@ impl<W: Write> ChromeFile<W> {
         }
         let place = self.new_network_place("ends after the window");
         let begin = self.window.to_ns.saturating_add(WIDEST_NS);
-        let span = SliceTime { begin, width: WIDEST_NS };
-        let shown = ChromeEvent {
+        self.event(&ChromeEvent {
             ph: "X",
             name: "ends after the window",
             cat: Some("window"),
-            ts: Some(span.begin),
-            dur: Some(span.width),
+            ts: Some(begin),
+            dur: Some(WIDEST_NS),
             pid: place.pid,
             tid: place.tid,
             ..ChromeEvent::default()
-        };
-        self.event(&shown);
+        });
         for arrow in arrows {
-            self.draw_tip(place, span.begin, &Tip { arrow, starts: false });
+            self.draw_tip(place, begin, &Tip { arrow, starts: false });
         }
     }
 

@@ -1,6 +1,5 @@
-//! A replica's disk: a slice for each sync, on a track of its own. What the replica had to say
-//! before it had stored what that rests on (rule R34) leaves from the handling that follows the
-//! sync.
+//! A replica's disk track, with one slice per sync. Messages that must wait for a sync (rule R34)
+//! start from the handling after it.
 
 use std::io::Write;
 
@@ -29,7 +28,7 @@ impl DiskTrack {
         DiskTrack { member, place, is_shown: false, reached: Micros(0) }
     }
 
-    /// Draws a sync that ended at `at` and `took` so long.
+    /// Draws the sync in a `Stored` record.
     pub fn on_stored<W: Write>(&mut self, record: &Record, chrome: &mut ChromeFile<W>) {
         let Record { at, fact: Fact::Stored { entries, bytes, took }, .. } = *record else {
             return;
@@ -47,8 +46,8 @@ impl DiskTrack {
     }
 }
 
-/// Moves the arrows that waited for a sync from the latest `handlings` to `stored`, the one that
-/// begins at `at` because the sync is over. An arrow leads there from each that was left.
+/// Moves the arrows that waited for a sync from the latest `handlings` to `stored`, the handling at
+/// the end of the sync. A `sync` arrow links each original handling to it.
 pub(super) fn move_delayed_arrows<W: Write>(
     handlings: &mut Track,
     at: Micros,

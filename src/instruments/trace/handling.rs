@@ -1,4 +1,4 @@
-//! Which records make one handling: those of one step, which begins with a fact that says so.
+//! Groups records into handlings. A handling has the records of one step.
 
 use laconic_raft::{Kind, Member, Micros, Why};
 use laconic_replica::record::{Fact, Record};
@@ -25,7 +25,7 @@ impl Handling {
         Slice { category, name: self.name(), details, tips: Vec::new() }
     }
 
-    /// Whether the step only acknowledged what the drain before it had brought.
+    /// Whether the step only acknowledged appends that were received just before.
     pub fn is_acknowledgement(&self) -> bool {
         let is_part = |record: &Record| match record.fact {
             Fact::Woken => true,
@@ -61,7 +61,7 @@ impl Handling {
 pub(super) struct Handlings(Option<Handling>);
 
 impl Handlings {
-    /// Takes in the next record of a replica. Returns the handling before it, if that is complete.
+    /// Processes the next record of a replica. Returns the handling before it, if that is complete.
     pub fn take_in(&mut self, record: &Record) -> Option<Handling> {
         let (source, at) = (record.source, record.at);
         let goes_on = |handling: &&mut Handling| {

@@ -9,7 +9,7 @@ use laconic_replica::record::{Ends, Fact, Fate, MessageEnd, MessageId, Record};
 use super::arrows::Arrows;
 use super::chrome::{Arrow, ChromeFile, LostArrow, Slice, Tip};
 
-/// A message on its way.
+/// A message in flight.
 #[derive(Debug)]
 struct Flight {
     arrow: Arrow,
@@ -38,7 +38,7 @@ impl Messages {
         Messages { replicas, ..Messages::default() }
     }
 
-    /// How many messages are on their way.
+    /// How many messages are in flight.
     pub fn in_flight(&self) -> u64 {
         self.flights.len() as u64
     }
@@ -70,8 +70,8 @@ impl Messages {
         }
     }
 
-    /// Whether the message of `arrow` waited for the sync of its sender that ended at `at`. Then it
-    /// leaves only now. One that was seen before had not to wait.
+    /// If the message of `arrow` waited for the sync that ended at `at`, moves its send time there
+    /// and returns true. A message that was already routed or received did not wait.
     pub fn leaves_late(&mut self, arrow: &Arrow, at: Micros) -> bool {
         let waits = |flight: &&mut Flight| {
             flight.arrow == *arrow && !flight.is_own_append && flight.ends.last_seen_at().is_none()
@@ -100,7 +100,7 @@ impl Messages {
             return;
         };
         flight.ends.take_in(record.at, end);
-        // A message that was only forwarded so far is still on its way.
+        // A message that was only forwarded so far is still in flight.
         let fate = flight.ends.fate().filter(|fate| *fate != Fate::UnreadByReceiver);
         let Some(fate) = fate else {
             return;

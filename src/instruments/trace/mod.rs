@@ -30,10 +30,9 @@
 //! share it, in order.
 //!
 //! Times can be compared because the sources of a run share a clock: the virtual one, or the
-//! machine's monotonic clock. For a run over several machines, the offsets of their clocks would
-//! first have to be measured (to half a round trip at best). Until then arrows that seem to end
-//! before they begin are ended on the network's track `against the clock`. So are those of virtual
-//! runs whose clocks drift.
+//! machine's monotonic clock. A run on several machines would need measured clock offsets (accurate
+//! to half a round trip at best). An arrow that seems to end before it begins ends on the network's
+//! track for clock skew. This also happens in virtual runs with drifting clocks.
 
 mod arrows;
 mod chrome;
@@ -64,7 +63,7 @@ pub use chrome::Window;
 pub use spans::{BadSpans, SpanFile};
 
 /// Draws a run of `replicas` replicas into `out`. It needs the `records` on the run's clock, in
-/// order of time and then of source, the simulator last; the requests of the clients, in any order;
+/// time order and then of source, the simulator last; the requests of the clients, in any order;
 /// and the spans of those replicas that have left some. Only what is in `window` is drawn. The
 /// returned arrows are those of the whole run.
 ///
@@ -84,7 +83,7 @@ pub fn draw(
     drawing.finish()
 }
 
-/// The counter of messages on their way, and its unit.
+/// The name of the counter of messages in flight.
 const IN_FLIGHT: &str = "messages in flight";
 
 /// A trace while it is drawn.

@@ -84,7 +84,7 @@ impl ReplicaTracks {
             match record.fact {
                 Fact::Began { life, term, .. } => {
                     if life > 1 {
-                        chrome.moment(handling.at, &format!("replica {} came back", self.member));
+                        chrome.moment(handling.at, &format!("replica {} restarted", self.member));
                     }
                     (self.dead, self.role) = (false, (RoleName::Follower, term, handling.at));
                 }
@@ -216,7 +216,7 @@ impl ReplicaTracks {
 
     /// The replica is dead.
     pub fn on_killed<W: Write>(&mut self, at: Micros, by_itself: bool, chrome: &mut ChromeFile<W>) {
-        let how = if by_itself { "ended by itself" } else { "killed" };
+        let how = if by_itself { "exited" } else { "killed" };
         chrome.moment(at, &format!("replica {} {how}", self.member));
         self.draw_role(at, chrome);
         self.dead = true;

@@ -19,7 +19,7 @@ use super::chrome::{ChromeFile, REPLICAS, Slice, SliceTime};
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum BadSpans {
     /// It does not begin with anchors.
-    #[error("no span file (it does not begin with anchors)")]
+    #[error("not a span file (it does not begin with anchors)")]
     Foreign,
 }
 

@@ -1,4 +1,4 @@
-//! Ends of arrows that no run can be made to show.
+//! Tests of arrow endings that are hard to produce in a run.
 
 use laconic_raft::{Cause, Disposition, Kind, Member, To, Why};
 use laconic_replica::record::Fate;

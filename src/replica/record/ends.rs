@@ -1,5 +1,9 @@
-//! What is recorded about one message: its sender records the sending, the simulator the routing,
-//! its receiver the receipt, in any order. Together they tell its fate.
+//! Matches the records of a message. The sender records the sending, the simulator the routing, and
+//! the receiver the receipt, in any order.
+//!
+//! [`MessageId`] is the key that joins them, [`Ends`] combines them into a fate, and [`Trigger`]
+//! links a reply to the message that it answers. The ledger, the log exporter, traces and
+//! postmortems share these rules. They differ in how long they keep a message.
 
 use laconic_raft::{Disposition, Kind, Member, Micros, To, Why};
 
@@ -60,11 +64,11 @@ impl<T: Clone> Trigger<T> {
     }
 }
 
-/// How many numbers a life of a replica has.
+/// The range of message numbers between two restarts of a replica.
 const NUMBERS_PER_LIFE: u64 = 1 << 32;
 
-/// The number after which a replica counts its messages in its life number `life`, from 1. So no
-/// two of its messages have the same number, and a replica that never came back counts from 1.
+/// The base of a replica's message numbers in its `life` (1 for the first start). Numbers are thus
+/// unique across restarts, and the first life counts from 1.
 pub const fn numbers_before(life: u32) -> u64 {
     (life as u64).saturating_sub(1) * NUMBERS_PER_LIFE
 }
@@ -74,12 +78,12 @@ pub const fn life_of(number: u64) -> u32 {
     (number.saturating_sub(1) / NUMBERS_PER_LIFE) as u32 + 1
 }
 
-/// What one record says of a message after its sending.
+/// The routing or the receipt of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MessageEnd {
-    /// The simulator read it, and this became of it there.
+    /// The simulator read it, with this result.
     Routed(Fate),
-    /// Its receiver took it in.
+    /// Its receiver received it.
     Received(Disposition),
 }
 
@@ -119,7 +123,7 @@ impl Ends {
         self.fate().unwrap_or(unseen)
     }
 
-    /// Takes in what a record of time `at` says. If several copies arrive, the first receipt
+    /// Adds a routing or receipt at the time `at`. If several copies arrive, the first receipt
     /// counts.
     pub fn take_in(&mut self, at: Micros, end: MessageEnd) {
         match end {
@@ -139,8 +143,8 @@ impl Ends {
         }
     }
 
-    /// Its fate, if nothing more comes. `None`: nobody recorded it. The receiver's record counts
-    /// more than the simulator's.
+    /// Its fate according to the records so far, if there are any. The receiver's record overrides
+    /// the simulator's.
     pub fn fate(&self) -> Option<Fate> {
         match (self.received, self.routed) {
             (Some((_, disposition)), _) => Some(Fate::of(disposition)),

@@ -1,5 +1,5 @@
-//! Captures as they are made: of a part, twice, out of order, by a clock that is set; and what they
-//! must not make anybody believe.
+//! Imperfect captures must not cause false findings: partial, duplicated, reordered, or with clock
+//! steps.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -58,7 +58,7 @@ fn a_leader_that_was_killed_fell_silent_and_nobody_led_until_the_next() {
     let capture = unpacked(include_bytes!("leader-killed.pcap.gz"));
     let (told, report) = imported(&[&capture]);
     let told = told.split_whitespace().collect::<Vec<_>>().join(" ");
-    let words = "the leader 127.0.0.1:24020 fell silent. Nobody led for 1.21 s, until";
+    let words = "the leader 127.0.0.1:24020 fell silent. There was no leader for 1.21 s, until";
     assert!(told.contains(words), "{told}");
     let silent = [("leader", 0), ("silent", 4_699), ("leader", 5_909)];
     assert_eq!(events(&report), silent.map(|(kind, at)| (kind.to_owned(), at)));
@@ -96,7 +96,7 @@ fn packets_that_were_cut_short_make_no_elections_and_no_advice() {
     assert_eq!(events(&report), [("leader".to_owned(), 0)]);
     assert_eq!(findings(&report), [] as [String; 0]);
 
-    // What a message is, its beginning tells.
+    // The beginning of a message identifies it.
     let whole = packets();
     let cut: Vec<Packet> =
         whole.iter().map(|(at, data)| (*at, data[..data.len().min(128)].to_vec())).collect();
@@ -111,7 +111,7 @@ fn packets_that_were_cut_short_make_no_elections_and_no_advice() {
         known.filter(|(kind, _)| (3..=9).contains(kind)).collect::<Vec<_>>()
     };
     let [short, long] = [&bytes, &kept()].map(|capture| known(read(capture).unwrap().0));
-    // What came with another message in the same packet is lost.
+    // Later messages in the same packet are lost.
     assert!(short.len() * 100 > long.len() * 97, "{} of {}", short.len(), long.len());
     assert!(short.iter().all(|message| long.contains(message)));
 }
@@ -186,19 +186,19 @@ fn rotated_captures_are_read_as_one_packed_or_not_and_in_any_order() {
     for key in ["messages", "puts", "reads", "duration_us"] {
         assert_eq!(report["run"][key], expected["run"][key], "{key}");
     }
-    // What ends within a packet is read up to there.
+    // A truncated file is read up to its last complete packet.
     let (told, report) = imported(&[&kept()[..200_000]]);
     assert!(told.contains("ends within packet"), "{told}");
     assert!(report["run"]["messages"].as_u64().unwrap() > 600, "{report}");
 }
 
-/// Nine of ten messages at least are what they are without TLS.
+/// At least nine of ten messages are classified as they are without TLS.
 #[test]
-fn messages_of_members_that_speak_tls_are_told_by_their_lengths() {
+fn tls_messages_are_classified_by_length() {
     let causes = |report: &Value| {
         let mut counts = BTreeMap::new();
         for row in report["table"].as_array().unwrap() {
-            // What is passed on to the leader has names of its own.
+            // Forwarded requests have their own message types.
             let key = (row["kind"].to_string(), row["why"].to_string(), row["form"].to_string());
             *counts.entry(key).or_insert(0) += row["count"].as_u64().unwrap();
         }
@@ -231,6 +231,6 @@ fn timers_are_advised_only_where_the_network_is_too_slow_for_them() {
     };
     let told = delayed(265_000).split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(told.contains("--heartbeat-interval=270 --election-timeout=2700"), "{told}");
-    assert!(told.contains("bytes and some") && told.contains("not after 1 to 2 s"), "{told}");
+    assert!(told.contains("bytes and about") && told.contains("not after 1 to 2 s"), "{told}");
     assert!(!delayed(90_000).contains("--election-timeout="));
 }

@@ -1,4 +1,4 @@
-//! What etcd's members say, from a packet capture.
+//! Imports of etcd packet captures.
 
 mod forms;
 mod gaps;
@@ -35,7 +35,7 @@ fn heard(found: &[Sighting]) -> Vec<(u64, u64, u64, u64, u64, u32)> {
     found.iter().map(tell).collect()
 }
 
-/// What `tests/etcd/totals.py`, a decoder of its own, counts in the same capture.
+/// The counts of `tests/etcd/totals.py`, an independent decoder, for the same capture.
 #[test]
 fn a_capture_of_three_members_becomes_a_run() {
     let folder = tempfile::tempdir().unwrap();
@@ -48,11 +48,11 @@ fn a_capture_of_three_members_becomes_a_run() {
         String::from_utf8_lossy(&done.stdout).split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(text.contains("etcdctl txn"), "{text}");
     let per_read = text.split("Messages per read ").nth(1).unwrap().split(' ').next().unwrap();
-    // Two heartbeats and two answers; what came by chance with the timer names the reads too.
+    // Two heartbeats and two replies. A timer heartbeat during the round also names the reads.
     assert!((4.0..4.2).contains(&per_read.parse::<f64>().unwrap()), "{per_read}");
-    // The network is quick, and for that the defaults are made.
+    // The default timers suit this fast network.
     assert!(!text.contains("--election-timeout="), "{text}");
-    assert!(text.contains("b sent c an append only to tell a commit"), "{text}");
+    assert!(text.contains("b sent c an append only to announce a commit"), "{text}");
 
     let run: Value = serde_json::from_slice(&std::fs::read(out.join("run.json")).unwrap()).unwrap();
     let program = &run["program"];
@@ -226,7 +226,7 @@ fn messages_that_never_arrived_are_counted() {
     let packets = packets();
     let (_, overview) = read(&kept()).unwrap();
     assert!(overview.under_way <= 2, "{overview:?}");
-    // From the middle on nothing comes from the machine of those who dialled the leader.
+    // From the middle on, the followers' machine sends nothing.
     let mut silent = packets.clone();
     let since = packets[packets.len() / 2].0;
     let leader = 23_102_u16.to_be_bytes();
@@ -237,7 +237,7 @@ fn messages_that_never_arrived_are_counted() {
     assert!(sent > 100 && overview.under_way.abs_diff(sent) <= 4, "{sent}: {overview:?}");
 }
 
-/// Nobody restarts a cluster for a capture: it begins in the middle of every stream.
+/// A real capture begins in the middle of every stream.
 #[test]
 fn a_capture_can_begin_at_any_time() {
     let folder = tempfile::tempdir().unwrap();
@@ -262,7 +262,7 @@ fn a_capture_can_begin_at_any_time() {
 
 /// One line that says what is wrong, and exit status 2.
 #[test]
-fn what_is_no_capture_of_etcd_is_refused() {
+fn invalid_captures_are_refused() {
     let folder = tempfile::tempdir().unwrap();
     let (file, out) = (folder.path().join("file"), folder.path().join("run"));
     let whole = kept();
@@ -317,8 +317,8 @@ fn what_is_no_capture_of_etcd_is_refused() {
     assert!(done.status.code() == Some(2) && errors.contains("127.0.0.1:23101"), "{errors}");
 }
 
-/// Bytes that are wrong anywhere are an error or are skipped; nothing panics, and lengths that lie
-/// take no memory.
+/// Corrupt bytes cause an error or are skipped. Nothing panics, and false lengths allocate no
+/// memory.
 #[test]
 fn damaged_captures_do_no_harm() {
     let whole = kept();

@@ -1,8 +1,8 @@
 //! The lengths by which messages are known.
 
-/// What a chunk of HTTP adds to what is in it, if that is of usual length.
+/// The usual overhead of an HTTP chunk.
 pub const CHUNK: u32 = 6;
-/// A chunk that says that a connection lives, in a stream of appends and in one of messages.
+/// The length of a keep-alive chunk, in an append stream and in a message stream.
 pub const ALIVE: [u32; 2] = [6, 44];
 /// An append without entries, and two of them in one chunk.
 pub const NOTICES: [(u32, usize); 2] = [(23, 1), (40, 2)];

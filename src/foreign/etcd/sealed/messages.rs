@@ -1,4 +1,4 @@
-//! Tells the messages in records by their lengths and their order.
+//! Classifies the messages in TLS records by length and order.
 
 use std::collections::VecDeque;
 
@@ -8,7 +8,7 @@ use super::lengths::{ALIVE, CHUNK, NOTICES, Stream};
 use crate::etcd::frames::kind;
 use crate::etcd::protobuf::RaftMessage;
 
-/// Most questions that wait for an answer.
+/// The maximum number of questions that wait for an answer.
 const MOST_ASKED: usize = 4_096;
 
 /// What a leader has asked a follower.
@@ -17,7 +17,7 @@ enum Asked {
     /// To take entries up to this index.
     Append(u64),
     Heartbeat,
-    /// To confirm its office, for this round of reads.
+    /// To confirm leadership for this round of reads.
     Round(u64),
 }
 
@@ -30,7 +30,7 @@ struct Link {
     has_voted: bool,
 }
 
-/// Tells messages by their lengths.
+/// Classifies messages by length.
 #[derive(Clone, Debug)]
 pub struct Unsealer {
     /// What TLS adds to each record.
@@ -91,9 +91,9 @@ impl Unsealer {
         }
     }
 
-    /// Who sends appends leads.
+    /// Classifies a record of an append stream. Its sender is the leader.
     fn appends(&mut self, stream: Stream, length: u32) -> Vec<RaftMessage> {
-        // Two signs of life in one chunk.
+        // Two keep-alives in one chunk.
         if length < NOTICES[0].0 {
             return Vec::new();
         }
@@ -121,11 +121,11 @@ impl Unsealer {
         vec![append; count]
     }
 
-    /// What a leader says besides appends.
+    /// Classifies a leader's messages other than appends.
     fn questions(&mut self, stream: Stream, length: u32) -> Vec<RaftMessage> {
         let beat = |count: usize| vec![Asked::Heartbeat; count];
         let more = length.saturating_sub(stream.base);
-        // Who has had the latest round is asked for the next one.
+        // A follower that has received the latest round now gets the next one.
         let has_had = self.link(stream.from, stream.to).rounds == self.round;
         let round = self.round + u64::from(has_had);
         let is_answer = |more: u32| (14..30).contains(&more);
@@ -133,7 +133,7 @@ impl Unsealer {
         let questions = match more {
             0..6 => beat(1),
             6..14 => vec![Asked::Round(round)],
-            // To a read that the follower has passed on.
+            // The reply to a read that the follower forwarded.
             _ if is_answer(more) => Vec::new(),
             _ if is_answer(more.saturating_sub(stream.base + 10 - CHUNK)) => {
                 vec![Asked::Round(round)]
@@ -156,7 +156,7 @@ impl Unsealer {
         told
     }
 
-    /// What a follower says to its leader.
+    /// Classifies a follower's messages to its leader.
     fn answers(&mut self, stream: Stream, length: u32) -> Vec<RaftMessage> {
         let more = length.saturating_sub(stream.base);
         let is_round = |asked: &Asked| matches!(asked, Asked::Round(_));
@@ -194,7 +194,7 @@ impl Unsealer {
         let place = beat.or_else(|| fitting().next()).map(|(place, _)| place);
         let mut question = place.and_then(|place| asked.remove(place));
         if let Some(Asked::Round(_)) = question {
-            // Who confirms a round has confirmed those before it.
+            // Confirming a round also confirms the earlier ones.
             while let Some(place) = asked.iter().position(|one| matches!(one, Asked::Round(_))) {
                 question = asked.remove(place);
             }
@@ -209,7 +209,7 @@ impl Unsealer {
         }
     }
 
-    /// Members of which none leads speak of elections.
+    /// Messages between two non-leaders belong to an election.
     fn vote(&mut self, Stream { from, to, .. }: Stream) -> RaftMessage {
         let is_answer = std::mem::take(&mut self.link(to, from).has_voted);
         self.link(from, to).has_voted = !is_answer;

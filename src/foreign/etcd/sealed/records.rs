@@ -3,7 +3,7 @@
 /// Finds the records of TLS in one direction of a connection.
 #[derive(Clone, Debug, Default)]
 pub struct Records {
-    /// What came of a record's head.
+    /// An incomplete record header.
     head: Vec<u8>,
     /// How much of a record is still to come.
     left: u32,
@@ -11,13 +11,13 @@ pub struct Records {
     begin: Begin,
 }
 
-/// How far a connection is that was seen from its beginning.
+/// The progress of a connection's handshake.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Begin {
-    /// What comes is data.
+    /// The handshake is complete.
     #[default]
     Over,
-    /// Keys are agreed on. Since version 1.3 that looks like data, up to a record of known length.
+    /// The key exchange. In TLS 1.3 it looks like data, up to a record of known length.
     Keys,
     /// The next record is encrypted.
     Changed,
@@ -34,7 +34,7 @@ impl Records {
         *self = Records { is_lost: true, ..Records::default() };
     }
 
-    /// Takes in the next bytes. The length of each record with data, without its head, goes to
+    /// Processes the next bytes. The length of each record with data, without its head, goes to
     /// `out` when the record is complete.
     pub fn take_in(&mut self, mut bytes: &[u8], out: &mut impl FnMut(u32)) {
         if self.is_lost && !is_record(bytes) {
@@ -69,12 +69,12 @@ impl Records {
 }
 
 impl Records {
-    /// Whether a record carries what members say, and not how they begin.
+    /// Whether a record carries messages, and not the handshake or HTTP headers.
     fn is_message(&mut self, kind: u8, length: u32) -> bool {
         let (begin, is_message) = match (kind, self.begin) {
             (HANDSHAKE, _) if self.begin == Begin::Over => (Begin::Keys, false),
             (CHANGE, Begin::Keys) => (Begin::Changed, false),
-            // As version 1.2 ends it, and 1.3.
+            // The end of the handshake in TLS 1.2, then in 1.3.
             (HANDSHAKE, Begin::Changed) => (Begin::Head, false),
             (DATA, Begin::Keys | Begin::Changed) if FINISHED.contains(&length) => {
                 (Begin::Head, false)
@@ -92,7 +92,7 @@ impl Records {
 const CHANGE: u8 = 20;
 const HANDSHAKE: u8 = 22;
 const DATA: u8 = 23;
-/// The length of the record that ends the agreement on keys, with either of two digests.
+/// The length of the Finished record, for each of the two digest sizes.
 const FINISHED: [u32; 2] = [53, 69];
 
 /// Whether `data` begins with a record of TLS.

@@ -11,11 +11,11 @@ use crate::names::MOST_REPLICAS;
 
 /// What TLS adds to a record: in version 1.3, and in 1.2 with the usual ciphers.
 const OVERHEADS: [u32; 3] = [17, 24, 16];
-/// A message that is no append is at least so long, and the shortest of a member at most.
+/// The possible lengths of a member's shortest message, apart from appends.
 const SHORTEST: std::ops::RangeInclusive<u32> = 50..=90;
-/// More records than a connection has that is no stream.
+/// The minimum number of records of a busy stream.
 const LEAST_RECORDS: u64 = 5;
-/// Most lengths of a stream that are counted.
+/// The maximum number of lengths of a stream that are counted.
 const MOST_LENGTHS: usize = 1_000;
 
 /// How often each length came in a stream.
@@ -25,7 +25,7 @@ struct Seen {
     lengths: BTreeMap<u32, u64>,
 }
 
-/// What a first reading learns.
+/// The result of the first pass.
 #[derive(Clone, Debug, Default)]
 pub struct SealedSurvey {
     streams: BTreeMap<u64, Seen>,
@@ -36,7 +36,7 @@ impl Seen {
         lengths.iter().filter_map(|length| self.lengths.get(&(length + overhead))).sum()
     }
 
-    /// How many records say more than that the connection lives.
+    /// The number of records that are not keep-alives.
     fn load(&self, overhead: u32) -> u64 {
         self.lengths.values().sum::<u64>() - self.count(&ALIVE, overhead)
     }
@@ -61,7 +61,7 @@ impl SealedSurvey {
         }
     }
 
-    /// What was learnt; `None`: these are no members of one cluster.
+    /// The classifier for these streams; `None` if they do not form one cluster.
     pub fn finish(mut self) -> Option<Unsealer> {
         let known = [ALIVE[0], ALIVE[1], NOTICES[0].0];
         let fitting = |overhead: &u32| {
@@ -71,7 +71,7 @@ impl SealedSurvey {
         let has_appends = |seen: &Seen| {
             seen.count(&[ALIVE[0], NOTICES[0].0], overhead) > seen.count(&[ALIVE[1]], overhead)
         };
-        // Who asks for a stream says little on its own side.
+        // Drop the request direction of each stream, which carries almost nothing.
         self.streams.retain(|_, seen| {
             let is_busy = seen.load(overhead) >= LEAST_RECORDS && seen.base(overhead).is_some();
             has_appends(seen) || seen.count(&ALIVE, overhead) > 0 || is_busy

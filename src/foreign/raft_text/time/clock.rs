@@ -10,7 +10,7 @@ fn pair(text: &str, place: usize) -> Option<i64> {
     two.bytes().all(|byte| byte.is_ascii_digit()).then(|| two.parse().ok())?
 }
 
-/// The time whose hour is at `place`, and where it ends. Its date stands after `from`.
+/// The time whose hour is at `place`, and where it ends. Its date comes after `from`.
 pub(super) fn at(text: &str, place: usize, from: usize) -> Option<(Stamp, usize)> {
     let bytes = text.as_bytes();
     let is_colon = |place: usize| bytes.get(place) == Some(&b':');

@@ -2,13 +2,13 @@
 
 use super::stamp::Date;
 
-/// Days before each month of a year that is no leap year.
+/// Days before each month of a year that is not a leap year.
 const DAYS_BEFORE: [i64; 12] = [0, 31, 59, 90, 120, 151, 181, 212, 243, 273, 304, 334];
 const MONTHS: [&str; 12] =
     ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
 
-/// The day of the time that stands at `place`, counted from 1970 or, without a year, from January;
-/// and where the time ends if a year follows it. Its date comes after `from`.
+/// The day of the time at `place`, counted from 1970 or, without a year, from January; and where
+/// the time ends if a year follows it. Its date comes after `from`.
 pub(super) fn around(text: &str, from: usize, place: usize, end: usize) -> (i64, Date, usize) {
     let before = text[from..place].trim_end_matches([' ', 'T', 't', '_', ':', ',']);
     if let Some(day) = in_digits(before) {
@@ -43,7 +43,7 @@ fn in_digits(text: &str) -> Option<(i64, Date)> {
     let number = |part: &str| part.parse::<i64>().ok();
     let (year, month, day) = match parts[..] {
         [year, month, day] if year.len() == 4 => (number(year)?, number(month)?, number(day)?),
-        // Which of the first two is the month, nobody can know: days matter, months hardly do.
+        // The order of day and month is ambiguous. Assume that the day is first, if possible.
         [day, month, year] if year.len() == 4 && day.len() <= 2 => {
             let (day, month) = (number(day)?, number(month)?);
             let (day, month) = if month > 12 { (month, day) } else { (day, month) };

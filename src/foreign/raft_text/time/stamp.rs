@@ -1,20 +1,20 @@
-//! A time that stands in a line, and how exactly.
+//! A timestamp and its precision.
 
 /// A day, in microseconds.
 pub const DAY_US: i64 = 86_400_000_000;
 
-/// How exactly a time is known, from its own words.
+/// How much of the date a timestamp includes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Date {
     /// It names the hour, and no day.
     None,
     /// It names the day, and no year.
     Day,
-    /// Nothing is left open.
+    /// It names the full date.
     Full,
 }
 
-/// A time that stands in a line.
+/// A timestamp in a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stamp {
     /// In microseconds since 1970, or since the beginning of an unknown year or day.
