@@ -237,13 +237,13 @@ fn each_decision_of_a_controller_is_told_with_its_reason_and_drawn_where_its_rep
     let (_, table) = text.split_once("What the controller decided").unwrap();
     let [at, member] = ["at_us", "member"].map(|key| row[key].as_u64().unwrap());
     let at = format!("{:.3} s", at as f64 / 1e6);
-    let because = "arrivals, at 500 µs a message";
+    let because = "arrivals, at 500 µs per message";
     let is_told = |line: &str| {
         let start = format!("  {at}  {member:04X}     linger ");
         line.starts_with(&start) && line.contains("0 µs") && line.ends_with(because)
     };
     assert!(table.lines().any(is_told), "{table}");
-    let told = format!("{at}: {member:04X} turns linger\nfrom 0 µs to");
+    let told = format!("{at}: {member:04X} changes linger\nfrom 0 µs to");
     assert!(chart.contains(&told) && chart.contains(because), "{told}: {chart}");
     // Without a controller, the report does not mention one.
     let without = Runs::of(&["simple-2"]);

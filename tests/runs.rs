@@ -193,7 +193,7 @@ fn ctrl_c_in_a_real_run_leaves_all_that_happened_until_then() {
     assert_eq!((done.status, done.err.lines().count()), (130, 1), "{done:?}");
     assert!(done.err.starts_with("laconic: interrupted at "), "{done:?}");
     assert!(done.out.starts_with("simple-2, seed 1: interrupted at "), "{done:?}");
-    assert!(done.out.contains("Messages by kind and cause"), "{done:?}");
+    assert!(done.out.contains("Messages by kind and why"), "{done:?}");
     let told: Value =
         serde_json::from_str(&fs::read_to_string(desk.path().join("run/run.json")).unwrap())
             .unwrap();

@@ -35,7 +35,7 @@ fn the_manual_has_a_page_a_command_with_its_flags() {
     };
     assert!(page("laconic").contains("laconic\\-sim(1)"));
     assert!(page("laconic-sim").contains("\\-\\-open\\-metrics"));
-    assert!(page("laconic-sim").contains("Exit status: 0 good"));
+    assert!(page("laconic-sim").contains("Exit status: 0 success"));
     assert!(page("laconic-budget-diff").contains("second run"));
     desk.write("file", "");
     desk.run("man file").assert_refused(4, &["laconic: file: ", "exists"]);

@@ -230,7 +230,7 @@ mod tests {
             problems.contains("0001.bin: the last 22 bytes are not complete records"),
             "{problems}"
         );
-        assert!(problems.contains("0002.bin: no record file"), "{problems}");
+        assert!(problems.contains("0002.bin: not a record file"), "{problems}");
         assert!(problems.contains("0003.bin: record file of version 9"), "{problems}");
         let empty = tempfile::tempdir().unwrap();
         let error = RunRecords::open(empty.path()).unwrap_err().to_string();

@@ -49,8 +49,7 @@ Examples:
   laconic sim simple-2 --out run  save the run, then: laconic budget run
   laconic trace run -o x.json     the same as arrows and slices, for Perfetto
   laconic postmortem run          analyse the last failure of a run
-  laconic tune simple-2 -o my.toml
-                                  a search for a better profile
+  laconic tune simple-2           search for a better profile
 
 Exit status: 0 success, 1 a check failed, 2 bad input or usage, 3 only a budget
 exceeded, 4 the environment failed (port, child, disk), 130 interrupted."

@@ -177,7 +177,7 @@ mod tests {
             (&["new", "input"], &["link"]),
         ] {
             let refused = checked(outputs, others).unwrap_err();
-            assert!(refused.contains("one would be lost"), "{refused}");
+            assert!(refused.contains("would overwrite"), "{refused}");
         }
         assert_eq!(checked(&["new", "below/new", "input"], &["below", "simple-1"]), Ok(()));
         // A scenario that is built in has no file.

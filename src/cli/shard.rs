@@ -158,7 +158,7 @@ mod tests {
         assert_eq!(shard("/4", &slurm), Ok(Shard { number: 3, of: 4 }));
         assert_eq!(shard("/2", &kubernetes), Ok(Shard { number: 1, of: 2 }));
         for (asked, variables, rule) in [
-            ("", &kubernetes[..], "--shard /N must say of how many"),
+            ("", &kubernetes[..], "give the number of shards with --shard /N"),
             ("/2", &[][..], "neither JOB_COMPLETION_INDEX nor SLURM_ARRAY_TASK_ID"),
             ("/2", &slurm, "there is no shard 7 of 2"),
             (
