@@ -153,7 +153,8 @@ fn a_kept_run_has_the_metrics_that_it_had_while_it_went_on() {
     let told = desk.run("records run --as open-metrics");
     assert!(told.status == 0 && told.out.ends_with("# EOF\n"), "{}", told.err);
     let now = newest(&told.out);
-    for (series, value) in &now {
+    // The start time comes from the wall clock, so it differs between the two commands.
+    for (series, value) in now.iter().filter(|(name, _)| !name.starts_with("process_start_time")) {
         assert_eq!(then.get(series), Some(value), "{series}");
     }
     // What only the replica itself knows is left out.

@@ -126,7 +126,7 @@ fn a_chain_is_not_praised_where_the_simulator_would_fail_the_run() {
         kept.info.maximum_appends_batched_fraction = 1.0 - floor / (5.0 * puts);
         let report = kept.report();
         let finding = report.findings.iter().find(|finding| finding.name == "chain_instead");
-        finding.unwrap().summary.contains("less than the simulator's floor")
+        finding.unwrap().summary.contains("fewer messages than the simulator demands")
     };
     assert!(warns(all - batches / 2.0));
     assert!(!warns(all - batches * 2.0), "it would still say enough");

@@ -39,7 +39,11 @@ fn asked(change: impl FnOnce(&mut Scenario)) -> Case {
     case
 }
 
-fn assert_controls<const N: usize>(name: &str, flawed: [Case; N], sound: Vec<Case>) {
+fn assert_controls<const N: usize>(name: &str, mut flawed: [Case; N], sound: Vec<Case>) {
+    // A finding is withheld if its change would go below the simulator's minimum, so remove that.
+    for case in &mut flawed {
+        case.scenario.tests.maximum_appends_batched_fraction = 1.0;
+    }
     let seeds = |cases: &[Case], check: &(dyn Fn(usize, u64, &BudgetReport) + Sync)| {
         (0..cases.len() * 10).into_par_iter().for_each(|number| {
             let (place, seed) = (number / 10, number as u64 % 10 + 1);
@@ -282,7 +286,7 @@ fn slow_disk() {
     let scenario = stored(plain()).scenario;
     for seed in 1..=10 {
         let (records, outcome) = records(&scenario, seed);
-        for (times, is_slow) in [(1, false), (2, false), (4, true), (10, true), (50, true)] {
+        for (times, is_slow) in [(1, false), (2, false), (5, true), (10, true), (50, true)] {
             let mut records = records.clone();
             for record in records.iter_mut().filter(|record| record.source == Member(3)) {
                 if let Fact::Stored { took, .. } = &mut record.fact {

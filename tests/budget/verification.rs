@@ -57,7 +57,9 @@ fn commit_messages_and_chains_save_what_is_expected() {
     // At the pace a narrower fan-out saves more than expected (docs/reports.md).
     let paced = verified(scenario("simple-2"), eager, false);
     assert_holds(&paced, &["commit_messages"]);
-    for scenario in [scenario("simple-2"), in_bursts()] {
+    for mut scenario in [scenario("simple-2"), in_bursts()] {
+        // On some seeds a chain would go below the simulator's minimum and not be suggested.
+        scenario.tests.maximum_appends_batched_fraction = 1.0;
         let fast = verified(scenario, tuning("fast"), false);
         assert_holds(&fast, &["chain_instead"]);
     }
@@ -91,9 +93,8 @@ fn what_is_recommended_passes_and_what_fails_says_why() {
         assert!(recommended.row.seen.mean >= most, "{name} {profile}: {recommended:?}, {most}");
     }
     let floor = "enough messages for a replicated store";
-    let wanted =
-        [("simple-2", "fast", "together", floor), ("crash-1", "quiet", "short_linger", floor)];
-    assert_eq!(failing, wanted);
+    // A single change that would fail is never suggested. A combination still can fail.
+    assert_eq!(failing, [("simple-2", "fast", "together", floor)]);
 }
 
 #[test]
