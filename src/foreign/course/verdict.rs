@@ -92,7 +92,7 @@ fn silent(printed: &str, datagrams: &[Datagram]) -> Option<Symptom> {
     let said =
         |is_such: fn(&Datagram) -> bool| datagrams.iter().filter(|sent| is_such(sent)).count();
     let requests = said(|sent| sent.from.is_none());
-    if requests == 0 || said(|sent| is_answer(sent)) > 0 {
+    if requests == 0 || said(is_answer) > 0 {
         return None;
     }
     let hellos = said(|sent| sent.from.is_some() && sent.body["type"] == "hello");

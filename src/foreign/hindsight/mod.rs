@@ -89,9 +89,10 @@ fn campaigns(lines: &[Line], replicas: usize, causes: &mut [Option<Inferred>]) {
             (before, of) == (kind, term) && (term.is_some() || at.since(since) <= SAME_CAMPAIGN)
         };
         let is_again = asked[link].replace((kind, term, at)).is_some_and(is_same);
-        let (cause, ground) = match is_again {
-            false => (Cause::Campaign, Ground::FirstRequests),
-            true => (Cause::Retry, Ground::LaterRequests),
+        let (cause, ground) = if !is_again {
+            (Cause::Campaign, Ground::FirstRequests)
+        } else {
+            (Cause::Retry, Ground::LaterRequests)
         };
         causes[place] = Some(Inferred { why: Why::Own(cause), ground });
     }

@@ -17,9 +17,10 @@ impl Lexicon {
             // A form may be unused, such as votes in a run without elections. Then check only its
             // conditions.
             let conditions = form.when.keys().map(|path| (path.0.as_str(), path));
-            let (paths, among): (Vec<_>, Vec<&Datagram>) = match fitting.is_empty() {
-                true => (conditions.collect(), between.clone()),
-                false => (paths(form), fitting.into_iter().copied().collect()),
+            let (paths, among): (Vec<_>, Vec<&Datagram>) = if fitting.is_empty() {
+                (conditions.collect(), between.clone())
+            } else {
+                (paths(form), fitting.into_iter().copied().collect())
             };
             let is_nowhere = |(_, path): &(&str, &Path)| {
                 !among.is_empty()

@@ -221,12 +221,13 @@ impl Trouble {
 
     fn needless_fails(&self) -> Option<Symptom> {
         let (all, followers) = (self.fails.times, self.fails_of_followers);
-        let (by, change) = match followers * 2 > all {
-            true => ("followers that knew the leader", "Redirect them to the leader instead."),
-            false => (
+        let (by, change) = if followers * 2 > all {
+            ("followers that knew the leader", "Redirect them to the leader instead.")
+        } else {
+            (
                 "replicas that knew no leader",
                 "Keep such requests until there is a leader, then redirect them to it.",
-            ),
+            )
         };
         (all > 2).then(|| Symptom {
             disease: Disease::FailsWithoutLeader,

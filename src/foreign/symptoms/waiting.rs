@@ -125,9 +125,10 @@ impl Waiting {
                 saving: 0,
             },
             _ => Symptom {
-                disease: match count * 2 > all {
-                    true => Disease::MostWaitForTimer,
-                    false => Disease::WaitsForTimer,
+                disease: if count * 2 > all {
+                    Disease::MostWaitForTimer
+                } else {
+                    Disease::WaitsForTimer
                 },
                 what,
                 example: self.longest_wait(),
