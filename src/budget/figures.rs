@@ -21,11 +21,11 @@ use super::words::time;
 /// The lingers on the curve, in microseconds.
 pub const LINGERS_US: [u64; 9] = [0, 1_000, 2_000, 5_000, 10_000, 20_000, 50_000, 100_000, 200_000];
 
-/// The three published figures of messages, and where replicas have disks two of these.
+/// The three message figures, and two storage figures if the replicas have disks.
 pub fn figures(run: &RunData) -> Vec<Figure> {
     let mut figures = vec![a_commit(run), a_read(run), idle(run)];
     let (floor, copies) = (&run.floor, run.info.others_needed() + 1);
-    figures.extend(stored(&run.disks, run.puts, (floor.batches, floor.wait), copies));
+    figures.extend(stored(&run.disks, run.puts, floor.batches, floor.wait, copies));
     figures
 }
 
@@ -35,11 +35,12 @@ fn figure(name: &'static str, title: &'static str, floor_means: String) -> Figur
 }
 
 impl Figure {
-    /// With a value, the floor by the knobs' own premise, and that with f watchers.
+    /// Sets the value, the floor for the run's knobs, and the floor with f watchers.
     fn with(
         mut self,
         value: f64,
-        (floor, watched): (f64, f64),
+        floor: f64,
+        watched: f64,
         by_cause: [(f64, f64); Cause::ALL.len()],
     ) -> Figure {
         (self.value, self.floor, self.watched_floor) = (Some(value), Some(floor), Some(watched));
@@ -57,8 +58,8 @@ impl Figure {
 fn a_commit(run: &RunData) -> Figure {
     let OwnFloor { wait, batches, messages: floor, watched_messages } = run.floor;
     let means = format!(
-        "the fewest batches of the same puts, none held longer than {} at the leader or on its \
-         way, at {} messages each, and {}",
+        "the fewest batches that delay no put by more than {} in total, at {} messages each, \
+         assuming that {}",
         time(wait.0 as f64),
         run.least_a_batch(),
         noticed(&run.info)
@@ -78,7 +79,7 @@ fn a_commit(run: &RunData) -> Figure {
         (run.ledger.charged(cause) as f64 / puts, least as f64 / puts)
     });
     let all = run.ledger.sum(|_| true).count as f64;
-    figure.with(all / puts, (floor as f64 / puts, watched_messages as f64 / puts), by_cause)
+    figure.with(all / puts, floor as f64 / puts, watched_messages as f64 / puts, by_cause)
 }
 
 fn a_read(run: &RunData) -> Figure {
@@ -92,7 +93,7 @@ fn a_read(run: &RunData) -> Figure {
         Cause::Confirm => (run.ledger.charged(cause) as f64 / reads, 0.0),
         _ => (0.0, 0.0),
     });
-    figure.with(run.ledger.charged(Cause::Confirm) as f64 / reads, (0.0, 0.0), by_cause)
+    figure.with(run.ledger.charged(Cause::Confirm) as f64 / reads, 0.0, 0.0, by_cause)
 }
 
 fn idle(run: &RunData) -> Figure {
@@ -111,26 +112,25 @@ fn idle(run: &RunData) -> Figure {
         (sent(cause) as f64 / seconds, least)
     });
     let value = shares.iter().map(|(sent, _)| sent).sum();
-    figure.with(value, (floor, watched), shares)
+    figure.with(value, floor, watched, shares)
 }
 
-/// What a commit costs the replicas' disks, if they have any. A put survives the loss of any f
-/// machines only if f + 1 have synced it. A sync serves all puts that wait for it: so of puts that
-/// may be held for a time the fewest batches need f + 1 syncs each, by the same proof as for
-/// messages ([`bounds`]). `puts` were answered, and need `batches` if each may wait so long;
-/// `copies` are f + 1.
-fn stored(disks: &Disks, puts: u64, (batches, wait): (u64, Micros), copies: u64) -> Vec<Figure> {
+/// The disk cost of a commit, if the replicas have disks. A put survives the loss of any f machines
+/// only if `copies` = f + 1 replicas have synced it. One sync serves a whole batch, so the floor is
+/// f + 1 syncs for each of the fewest `batches` that delay no put by more than `wait`. The proof is
+/// the same as for messages ([`bounds`]).
+fn stored(disks: &Disks, puts: u64, batches: u64, wait: Micros, copies: u64) -> Vec<Figure> {
     if disks.syncs == 0 || puts == 0 {
         return Vec::new();
     }
     let least_syncs = format!(
-        "each put on {copies} disks, the fewest syncs if none is held longer than {}",
+        "each put on {copies} disks, with the fewest syncs that delay no put by more than {}",
         time(wait.0 as f64)
     );
     let least_bytes = format!("key and value of each put on {copies} disks, and nothing else");
     let a_commit = |figure: Figure, value: u64, floor: u64| {
         let floor = floor as f64 / puts as f64;
-        figure.with(value as f64 / puts as f64, (floor, floor), Default::default())
+        figure.with(value as f64 / puts as f64, floor, floor, Default::default())
     };
     let syncs = figure("syncs_per_commit", "Syncs per commit", least_syncs);
     let bytes = figure("stored_bytes_per_commit", "Bytes stored per commit", least_bytes);
@@ -140,7 +140,7 @@ fn stored(disks: &Disks, puts: u64, (batches, wait): (u64, Micros), copies: u64)
     ]
 }
 
-/// Who notices a dead leader of the run, and how soon.
+/// The run's assumption about failure detection, in words.
 fn noticed(info: &RunInfo) -> String {
     Hearing::of(&info.tuning).noticed(premise::detection(&info.tuning))
 }
@@ -162,7 +162,7 @@ pub fn references(run: &RunData) -> Vec<Reference> {
 /// A reference's name, its title, its messages and its premise.
 type Labelled = (&'static str, String, f64, String);
 
-/// What no plan undercuts, each with what it assumes (design §6).
+/// The lower bounds, each with its assumptions (design §6).
 fn floors(run: &RunData) -> Vec<Labelled> {
     let info = &run.info;
     let others_needed = info.others_needed();
@@ -174,11 +174,10 @@ fn floors(run: &RunData) -> Vec<Labelled> {
     let mut floors = vec![
         (
             "floor_wait",
-            format!("least, if no put waits over {wait}"),
+            format!("floor, if no put waits over {wait}"),
             floor as f64,
             format!(
-                "No put is held longer than {wait} anywhere, at the leader or on its way, transit \
-                 taken as nothing, and {}.",
+                "No put is delayed by more than {wait} in total, transit takes no time, and {}.",
                 noticed(info)
             ),
         ),
@@ -186,8 +185,8 @@ fn floors(run: &RunData) -> Vec<Labelled> {
             "floor_delay",
             "batches as sent, at their own delay".to_owned(),
             at_own_delay.sum::<u64>() as f64,
-            "The batches are those of the run, each committed within as many one-way delays as it \
-             was; resends and heartbeats are left out."
+            "The run's own batches, each committed within the same number of one-way delays; \
+             resends and heartbeats are left out."
                 .to_owned(),
         ),
     ];
@@ -195,10 +194,10 @@ fn floors(run: &RunData) -> Vec<Labelled> {
         let noticed = Hearing::Watchers.noticed(premise::detection(&info.tuning));
         let watched = (
             "floor_watchers",
-            "the least with f watchers".to_owned(),
+            "floor with f watchers".to_owned(),
             watched_messages as f64,
             format!(
-                "As the least, but {noticed}. One of them lives after f − 1 more failures, so an \
+                "Like the floor, but {noticed}. One of them survives f − 1 more failures, so an \
                  election still begins."
             ),
         );
@@ -208,7 +207,7 @@ fn floors(run: &RunData) -> Vec<Labelled> {
         let percent = info.drops * 100.0;
         floors.push((
             "floor_loss",
-            format!("least, with {percent:.0} % of messages lost"),
+            format!("floor, with {percent:.0} % of messages lost"),
             bounds::with_loss(floor as f64, info.drops),
             "On average, if each message is lost independently and no sender can foresee it."
                 .to_owned(),
@@ -217,7 +216,7 @@ fn floors(run: &RunData) -> Vec<Labelled> {
     floors
 }
 
-/// What others would have spent, and what the simulator demands.
+/// The costs of other protocols, and the simulator's required minimum.
 fn rivals(run: &RunData) -> [Labelled; 3] {
     let info = &run.info;
     let (replicas, others_needed) = (info.replicas as u64, info.others_needed());
@@ -230,7 +229,7 @@ fn rivals(run: &RunData) -> [Labelled; 3] {
             "floor_simulator",
             "the simulator's own floor".to_owned(),
             info.simulator_floor(),
-            "A run that says less is too quiet for the course's simulator, and fails.".to_owned(),
+            "The course's simulator fails a run that sends fewer messages.".to_owned(),
         ),
         (
             "thrifty_star",
@@ -243,8 +242,8 @@ fn rivals(run: &RunData) -> [Labelled; 3] {
             "textbook",
             "textbook Raft".to_owned(),
             textbook as f64,
-            "Each command to every other, a heartbeat to every other each 150 ms, and an answer \
-             to each."
+            "The leader sends each command to every follower, and a heartbeat every 150 ms. Each \
+             message gets a reply."
                 .to_owned(),
         ),
     ]
@@ -347,12 +346,12 @@ mod tests {
     fn what_is_stored_stands_beside_the_least_that_would_do() {
         let mut disks = Disks::default();
         disks.put_bytes = 40;
-        assert!(stored(&disks, 4, (1, Micros(0)), 2).is_empty(), "nothing was stored");
+        assert!(stored(&disks, 4, 1, Micros(0), 2).is_empty(), "nothing was stored");
         for _ in 0..6 {
             let fact = Fact::Stored { entries: 1, bytes: 100, took: Micros(9) };
             disks.record(&Record { at: Micros(9), source: Member(0), fact }, false);
         }
-        let figures = stored(&disks, 4, (2, Micros(500)), 2);
+        let figures = stored(&disks, 4, 2, Micros(500), 2);
         let told = figures.iter().map(|one| (one.name, one.value, one.floor, one.ratio));
         let expected = [
             ("syncs_per_commit", Some(1.5), Some(1.0), Some(1.5)),

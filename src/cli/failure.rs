@@ -1,6 +1,8 @@
-//! How a command ends, and what it says if it cannot do its work.
+//! Exit statuses and errors of commands.
 
+use std::fmt::Display;
 use std::io;
+use std::path::Path;
 
 use laconic_tools::journal::JournalError;
 
@@ -36,6 +38,16 @@ impl Failure {
         Failure { status: ExitStatus::BadInput, message: message.to_string() }
     }
 
+    /// The user's file or folder `path` is wrong.
+    pub(super) fn input_at(path: &Path, reason: impl Display) -> Failure {
+        Failure::input(format!("{}: {reason}", path.display()))
+    }
+
+    /// An operation on the file or folder `path` failed.
+    pub(super) fn io(path: &Path, error: impl Display) -> Failure {
+        Failure::environment(format!("{}: {error}", path.display()))
+    }
+
     /// The user has interrupted the command.
     pub fn interrupted(message: impl ToString) -> Failure {
         Failure { status: ExitStatus::Interrupted, message: message.to_string() }
@@ -46,9 +58,8 @@ impl Failure {
         Failure { status: ExitStatus::Environment, message: message.to_string() }
     }
 
-    /// The file in which long work keeps what it has found cannot be used. That is the user's
-    /// input, unless another process has it, or the system cannot read or write a file that is
-    /// there.
+    /// A journal cannot be used. This counts as bad input, unless another process has locked it or
+    /// an I/O error occurred.
     pub fn journal(error: &JournalError) -> Failure {
         use io::ErrorKind::{InvalidData, NotFound};
         match error {

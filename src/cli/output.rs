@@ -1,11 +1,12 @@
-//! Standard output, which a reader may close at any time, lines on stderr, and output files, which
-//! are checked before the work whose result goes into them.
+//! Output to stdout, stderr and files. Stdout may be closed at any time. Output files are checked
+//! before the work starts.
 
 use std::fmt::Display;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use indicatif::{ProgressBar, ProgressStyle};
 use laconic_sim::folder::files_of_a_run;
 use laconic_tools::text_file::printable;
 use rustix::fs::{Access, access};
@@ -37,15 +38,14 @@ pub fn print_styled(text: &str) -> Result<(), Failure> {
     }
 }
 
-/// Prints one line on stderr, under the program's name. What files and arguments say may be in it.
+/// Prints one line on stderr, after the program's name. The line may contain untrusted text.
 pub fn complain(line: impl Display) {
     // If stderr is closed, the line is lost.
     let _ = writeln!(io::stderr(), "laconic: {}", printable(&line.to_string()));
 }
 
-/// Checks, before anything runs, that the files `outputs` can be written, and that none is a file
-/// which the command writes or reads besides: one of the two would be lost. `others` are such
-/// files, as far as they are there.
+/// Checks that `outputs` are writable and overwrite neither each other nor one of `others`, the
+/// other files that the command reads or writes.
 ///
 /// # Errors
 /// The first that cannot be written, or that is named twice.
@@ -56,16 +56,16 @@ pub fn check_files(outputs: &[&Path], others: &[PathBuf]) -> Result<(), Failure>
         check_file(path)?;
         let place = place_of(path);
         if place.as_ref().is_some_and(|place| taken.contains(place)) {
-            let words = "is an output and is named for something else too: one would be lost";
-            return Err(Failure::input(format!("{}: {words}", path.display())));
+            let words = "this output would overwrite another input or output";
+            return Err(Failure::input_at(path, words));
         }
         taken.extend(place);
     }
     Ok(())
 }
 
-/// Where the file `path` is or would be, whatever links lead there. `None` for a device: it takes
-/// any number of outputs.
+/// The canonical path of a file that need not exist yet. `None` for a device, which several outputs
+/// may share.
 fn place_of(path: &Path) -> Option<PathBuf> {
     match path.metadata() {
         Ok(found) if found.is_file() => path.canonicalize().ok(),
@@ -91,7 +91,7 @@ pub fn check_file(path: &Path) -> Result<(), Failure> {
             check_access(folder.unwrap_or(Path::new(".")))
         }
     };
-    checked.map_err(|error| Failure::environment(format!("{}: {error}", path.display())))
+    checked.map_err(|error| Failure::io(path, error))
 }
 
 /// Checks that the folder `path` can be written into, or created, without touching it.
@@ -102,25 +102,35 @@ pub fn check_folder(path: &Path) -> Result<(), Failure> {
     let here = Path::new(".");
     let there = path.ancestors().find(|place| place.exists()).unwrap_or(here);
     let there = if there.as_os_str().is_empty() { here } else { there };
-    check_access(there)
-        .map_err(|error| Failure::environment(format!("{}: {error}", path.display())))
+    check_access(there).map_err(|error| Failure::io(path, error))
 }
 
 /// Checks, before anything runs, that a run can have the folder `out` to itself.
 ///
 /// # Errors
-/// If it holds a run that `force` does not give up, or cannot be written into.
+/// If it holds a run and `force` is not set, or if it is not writable.
 pub fn claim(out: &Path, force: bool) -> Result<(), Failure> {
     if !files_of_a_run(out).map_err(Failure::environment)?.is_empty() && !force {
-        let words = "holds a run: name another folder, or --force to have it replaced";
-        return Err(Failure::input(format!("{}: {words}", out.display())));
+        let words = "holds a run: name another folder, or use --force to replace it";
+        return Err(Failure::input_at(out, words));
     }
     check_folder(out)
 }
 
-/// Whether files can be created in `folder`. In a file of that name they cannot.
+/// Checks that `folder` is a folder in which files can be created.
 fn check_access(folder: &Path) -> io::Result<()> {
     access(folder.join("."), Access::WRITE_OK | Access::EXEC_OK).map_err(io::Error::from)
+}
+
+/// A progress bar on stderr. It is hidden unless stderr is a terminal.
+pub fn progress_bar(length: u64, template: &str) -> ProgressBar {
+    let style = ProgressStyle::with_template(template).unwrap_or(ProgressStyle::default_bar());
+    ProgressBar::new(length).with_style(style.progress_chars("=> "))
+}
+
+/// The last component of `path`. Runs and reports never contain the user's folders.
+pub fn file_name(path: &Path) -> String {
+    path.file_name().unwrap_or(path.as_os_str()).to_string_lossy().into_owned()
 }
 
 /// Writes `text` into the file `path`.
@@ -128,12 +138,10 @@ fn check_access(folder: &Path) -> io::Result<()> {
 /// # Errors
 /// If it cannot be written.
 pub fn write(path: &Path, text: &str) -> Result<(), Failure> {
-    std::fs::write(path, text)
-        .map_err(|error| Failure::environment(format!("{}: {error}", path.display())))
+    std::fs::write(path, text).map_err(|error| Failure::io(path, error))
 }
 
-/// Shows the file `path` in the program that the user has for it. If there is none, one line on
-/// stderr says so; the file is there all the same.
+/// Opens `path` in its default application. A failure is only a warning.
 pub fn open(path: &Path) {
     let program = if cfg!(target_os = "macos") { "open" } else { "xdg-open" };
     let mut command = Command::new(program);
@@ -169,7 +177,7 @@ mod tests {
             (&["new", "input"], &["link"]),
         ] {
             let refused = checked(outputs, others).unwrap_err();
-            assert!(refused.contains("one would be lost"), "{refused}");
+            assert!(refused.contains("would overwrite"), "{refused}");
         }
         assert_eq!(checked(&["new", "below/new", "input"], &["below", "simple-1"]), Ok(()));
         // A scenario that is built in has no file.

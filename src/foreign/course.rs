@@ -1,4 +1,4 @@
-//! The datagrams of a program of the course's, as lines of a message log.
+//! Converts the datagrams of a course program to lines of a message log.
 
 mod entries;
 mod printed;
@@ -15,12 +15,12 @@ use serde_json::Value;
 use super::lexicon::Lexicon;
 use super::lexicon::path::entries_at;
 use super::log::{Entry, Line, Request};
-use super::message::Message;
+use super::message::SeenMessage;
 use entries::Entries;
 pub use verdict::judge;
 
-/// The lines that `datagrams` of a run with `replicas` replicas make, in order of time. What no
-/// form of `lexicon` fits is a message of unknown kind.
+/// Converts `datagrams` to lines, in time order. A datagram that matches no form of `lexicon`
+/// becomes a message of unknown kind.
 pub fn lines(datagrams: &[Datagram], lexicon: &Lexicon, replicas: usize) -> Vec<Line> {
     let mut lines: Vec<Line> = Vec::new();
     let mut asked: BTreeMap<Text, usize> = BTreeMap::new();
@@ -63,7 +63,7 @@ pub fn lines(datagrams: &[Datagram], lexicon: &Lexicon, replicas: usize) -> Vec<
             }
             (Some(from), receivers) if body["type"] != "hello" => {
                 for (to, fate) in receivers {
-                    let mut message = Message::new(datagram.at, from, *to);
+                    let mut message = SeenMessage::new(datagram.at, from, *to);
                     message.bytes = Some(datagram.bytes);
                     (message.fate, message.ended_at) = (Some(*fate), Some(datagram.at));
                     let name = body["type"].as_str().unwrap_or("(no type)");
@@ -85,8 +85,8 @@ pub fn lines(datagrams: &[Datagram], lexicon: &Lexicon, replicas: usize) -> Vec<
     lines
 }
 
-/// Notes which puts the entries `sent` with `message` are.
-fn note_entries(lines: &mut [Line], entries: &Entries, message: &Message, sent: &Value) {
+/// Links the entries `sent` in `message` to their puts.
+fn note_entries(lines: &mut [Line], entries: &Entries, message: &SeenMessage, sent: &Value) {
     for (entry, index) in entries_at(sent).into_iter().zip(message.index.unwrap_or_default() + 1..)
     {
         let place = entries.request(message.from, &entry);

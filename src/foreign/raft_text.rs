@@ -5,8 +5,8 @@
 //! entry before those sent or, in an answer, of the last that it confirms. Since version 3.6
 //! several entries have a line each.
 //!
-//! - `describe`: the description itself; `unwrap`: what loggers put around it; `time`: the time of
-//!   a line; `groups`: whose group of members it is; `read`: a log, message by message.
+//! - `describe`: parses a description; `unwrap`: strips a logger's quoting; `time`: timestamps;
+//!   `groups`: the Raft group of a line; `read`: reads a log.
 
 mod describe;
 mod groups;
@@ -18,19 +18,18 @@ use std::collections::{BTreeMap, VecDeque};
 
 use laconic_raft::Micros;
 
-use super::message::Message;
+use super::message::SeenMessage;
 use super::names::{Names, TooMany};
 
 pub use describe::Description;
 pub use read::{Described, Log};
 pub use time::TimeReader;
 
-/// So many messages wait for the other member that may have logged them too.
+/// The maximum number of messages that wait for a duplicate in another log.
 const MOST_WAITING: usize = 1 << 16;
 
-/// Puts together what several members have logged, in order of time. Sender and receiver both log a
-/// message, which counts once: of the same description in two logs the first of one is the first of
-/// the other.
+/// Merges the logs of several members in time order. A message logged by both sender and receiver
+/// counts once. Equal descriptions in two logs are paired in order.
 #[derive(Debug)]
 pub struct Logs {
     names: Names,
@@ -38,7 +37,7 @@ pub struct Logs {
     /// place.
     open: BTreeMap<Description, VecDeque<(usize, u64)>>,
     /// The messages with their descriptions, and the place of the first.
-    waiting: VecDeque<(Description, Message)>,
+    waiting: VecDeque<(Description, SeenMessage)>,
     first: u64,
 }
 
@@ -48,17 +47,16 @@ impl Logs {
         Logs { names, open: BTreeMap::new(), waiting: VecDeque::new(), first: 0 }
     }
 
-    /// Takes in what log number `log` says at `at`. Returns the first message that waits, if enough
-    /// others do.
+    /// Adds a message from log number `log`. Returns the oldest message if the buffer is full.
     ///
     /// # Errors
-    /// If there are more members than a budget is made for.
+    /// If there are more members than a budget supports.
     pub fn take_in(
         &mut self,
         log: usize,
         at: Micros,
         description: Description,
-    ) -> Result<Option<Message>, TooMany> {
+    ) -> Result<Option<SeenMessage>, TooMany> {
         if let Some(seen) = self.open.get_mut(&description)
             && let Some(place) = seen.iter().position(|(other, _)| *other != log)
             && let Some((_, place)) = seen.remove(place)
@@ -77,11 +75,11 @@ impl Logs {
         self.open.entry(description.clone()).or_default().push_back((log, place));
         let message = description.message(at, from, to);
         self.waiting.push_back((description, message));
-        Ok(if self.waiting.len() > MOST_WAITING { self.let_go() } else { None })
+        Ok(if self.waiting.len() > MOST_WAITING { self.release() } else { None })
     }
 
-    /// The first message goes. Whoever else has logged it is too late.
-    fn let_go(&mut self) -> Option<Message> {
+    /// Removes the oldest message. A later duplicate is no longer matched with it.
+    fn release(&mut self) -> Option<SeenMessage> {
         let (description, message) = self.waiting.pop_front()?;
         if let Some(seen) = self.open.get_mut(&description) {
             if seen.front().is_some_and(|(_, place)| *place == self.first) {
@@ -96,7 +94,7 @@ impl Logs {
     }
 
     /// The logs are over: the messages that are left.
-    pub fn rest(self) -> impl Iterator<Item = Message> {
+    pub fn rest(self) -> impl Iterator<Item = SeenMessage> {
         self.waiting.into_iter().map(|(_, message)| message)
     }
 }

@@ -49,15 +49,17 @@ fn five_savings_on_textbook_raft_are_as_expected() {
 
 #[test]
 fn commit_messages_and_chains_save_what_is_expected() {
-    // With its 100 ms, heartbeats fall on the edges of the simulator, a hair before or after the
-    // puts. Which it is depends on every microsecond, and decides whether they are sent at all.
+    // At 100 ms, heartbeats coincide with the simulator's ticks. Microseconds then decide whether
+    // they come before the puts, and so whether they are sent at all.
     let eager = Tuning { heartbeat_interval_us: 130_000, ..tuning("eager") };
     let bursts = verified(in_bursts(), eager.clone(), false);
     assert_holds(&bursts, &["commit_messages", "wide_fan_out"]);
     // At the pace a narrower fan-out saves more than expected (docs/reports.md).
     let paced = verified(scenario("simple-2"), eager, false);
     assert_holds(&paced, &["commit_messages"]);
-    for scenario in [scenario("simple-2"), in_bursts()] {
+    for mut scenario in [scenario("simple-2"), in_bursts()] {
+        // On some seeds a chain would go below the simulator's minimum and not be suggested.
+        scenario.tests.maximum_appends_batched_fraction = 1.0;
         let fast = verified(scenario, tuning("fast"), false);
         assert_holds(&fast, &["chain_instead"]);
     }
@@ -91,9 +93,8 @@ fn what_is_recommended_passes_and_what_fails_says_why() {
         assert!(recommended.row.seen.mean >= most, "{name} {profile}: {recommended:?}, {most}");
     }
     let floor = "enough messages for a replicated store";
-    let wanted =
-        [("simple-2", "fast", "together", floor), ("crash-1", "quiet", "short_linger", floor)];
-    assert_eq!(failing, wanted);
+    // A single change that would fail is never suggested. A combination still can fail.
+    assert_eq!(failing, [("simple-2", "fast", "together", floor)]);
 }
 
 #[test]
@@ -115,7 +116,7 @@ fn what_finds_nothing_expects_nothing() {
     }
 }
 
-/// Whoever follows a finding must not be refused, or find that a controller turns the knob back.
+/// A suggested change must be valid, and a controller must not undo it.
 #[test]
 fn what_a_finding_recommends_can_be_done() {
     for name in COURSE.into_iter().chain(["wan", "lossy"]) {
@@ -134,7 +135,7 @@ fn what_a_finding_recommends_can_be_done() {
     }
 }
 
-/// These need other knobs, or less than would be best, and then save what they say.
+/// These need further knobs or a smaller change, and then save the expected amount.
 #[test]
 fn a_change_goes_as_far_as_the_other_knobs_allow_and_takes_along_what_it_needs() {
     let cases = [

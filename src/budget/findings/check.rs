@@ -11,12 +11,12 @@ use crate::run_data::RunData;
 use crate::words::{measured, number};
 
 /// Savings below this share of all messages are not reported.
-const WORTH_A_WORD: f64 = 0.01;
+const SIGNIFICANT_SHARE: f64 = 0.01;
 
 /// Savings of fewer messages than this are not reported.
 const FEWEST: f64 = 5.0;
 
-/// With fewer messages than this a run says too little.
+/// A check needs at least this many messages.
 const LEAST_MESSAGES: u64 = 50;
 
 /// Looks for one kind of waste.
@@ -53,17 +53,17 @@ impl Found {
     }
 
     /// Something happened that no knob would have prevented.
-    pub fn told(summary: impl Into<String>) -> Found {
+    pub fn noted(summary: impl Into<String>) -> Found {
         Found { verdict: FindingVerdict::Found, ..Found::nothing(summary) }
     }
 
     /// Something happened that costs time or syncs, not messages, and this is what to do.
     pub fn advised(summary: impl Into<String>, advice: impl Into<String>) -> Found {
-        Found { advice: Some(advice.into()), ..Found::told(summary) }
+        Found { advice: Some(advice.into()), ..Found::noted(summary) }
     }
 
-    /// `changes` would save `saving` of the run's messages: first the knob that does it, then those
-    /// that must go along. Small savings are reported as nothing, and so is what nobody can turn.
+    /// `changes` would save `saving` messages. The first change is the main one, and the others are
+    /// required by it. A small saving or an impossible change is reported as nothing.
     pub fn saving(
         run: &RunData,
         saving: f64,
@@ -71,7 +71,7 @@ impl Found {
         summary: String,
     ) -> Found {
         let changes: Vec<Change> = changes.into_iter().collect();
-        if changes.is_empty() || !is_worth_a_word(run, saving) {
+        if changes.is_empty() || !is_significant(run, saving) {
             return Found::nothing(summary);
         }
         if let Some(obstacle) = obstacle(&run.info.tuning, &changes) {
@@ -80,7 +80,7 @@ impl Found {
         let floor = run.info.simulator_floor();
         let all = all_messages(run) as f64;
         if all >= floor && all - saving < floor {
-            // A change that makes the run fail is no advice.
+            // Never suggest a change that makes the run fail.
             let floor = number(floor, 0);
             let why = format!(
                 "Do not change that here: the run would send fewer messages than the simulator \
@@ -89,7 +89,7 @@ impl Found {
             return Found { too_quiet: true, ..Found::nothing(format!("{summary} {why}")) };
         }
         let expected_saving = saving;
-        Found { changes, expected_saving, ..Found::told(summary) }
+        Found { changes, expected_saving, ..Found::noted(summary) }
     }
 
     pub fn number(mut self, name: &'static str, value: f64, unit: &'static str) -> Found {
@@ -98,8 +98,8 @@ impl Found {
     }
 }
 
-pub(super) fn is_worth_a_word(run: &RunData, messages: f64) -> bool {
-    messages >= FEWEST.max(all_messages(run) as f64 * WORTH_A_WORD)
+pub(super) fn is_significant(run: &RunData, messages: f64) -> bool {
+    messages >= FEWEST.max(all_messages(run) as f64 * SIGNIFICANT_SHARE)
 }
 
 pub(super) fn all_messages(run: &RunData) -> u64 {
@@ -132,7 +132,7 @@ fn obstacle(tuning: &Tuning, changes: &[Change]) -> Option<String> {
     Some(format!("The other knobs do not let {first} change: {rule}."))
 }
 
-/// That a controller sets `knob`, as a sentence; `None` if who runs the replicas does.
+/// A sentence that says that the controller sets `knob`; `None` if the operator does.
 pub(super) fn controlled(tuning: &Tuning, knob: &str) -> Option<String> {
     let is_controlled = tuning.control == Control::Adaptive && knob.parse::<Knob>().is_ok();
     is_controlled.then(|| format!("The controller sets {knob}."))

@@ -1,4 +1,4 @@
-//! What was sent again, sent without use, or refused.
+//! Findings about resent, undeliverable and rejected messages.
 
 use laconic_raft::{Cause, Why};
 use laconic_replica::record::Fate;
@@ -7,7 +7,7 @@ use super::super::knobs::{heartbeat_with_resend_us, longest_heartbeat_us, longes
 use super::super::report::Change;
 use super::super::run_data::RunData;
 use super::super::words::{counted, number, time};
-use super::check::{Found, is_worth_a_word, turn};
+use super::check::{Found, is_significant, turn};
 
 /// Finds resends whose first copy had arrived: the timeout is below the round trip.
 pub fn early_resends(run: &RunData) -> Found {
@@ -17,8 +17,8 @@ pub fn early_resends(run: &RunData) -> Found {
     let wanted_us = (long * 3 / 2).div_ceil(1_000) * 1_000;
     let to = wanted_us.min(longest_resend_us(tuning)).max(tuning.resend_timeout_us);
     let summary = format!(
-        "{} crossed the answer to what was repeated; 999 of 1,000 round trips take up to {}, \
-         the timeout is {}.",
+        "{} went out while the reply to the original was still in flight; 999 of 1,000 round \
+         trips take up to {}, the timeout is {}.",
         counted(evidence.early_resends, "resend", "resends"),
         time(long as f64),
         time(tuning.resend_timeout_us as f64)
@@ -39,13 +39,13 @@ pub fn early_resends(run: &RunData) -> Found {
 /// Finds resends of lost messages, which cannot be avoided.
 pub fn needed_resends(run: &RunData) -> Found {
     let needed = run.evidence.needed_resends;
-    if !is_worth_a_word(run, needed as f64) {
+    if !is_significant(run, needed as f64) {
         let resends = counted(needed, "resend", "resends");
-        return Found::nothing(format!("{resends} repeated what was lost."));
+        return Found::nothing(format!("{resends} replaced lost messages."));
     }
-    Found::told(format!(
-        "{} repeated what was lost, or whose answer was: {} % of all messages were; no knob \
-         spares them.",
+    Found::noted(format!(
+        "{} followed a lost message or reply. {} % of all messages were lost, and no knob avoids \
+         these resends.",
         counted(needed, "resend", "resends"),
         number(run.loss * 100.0, 1)
     ))
@@ -60,12 +60,12 @@ pub fn dead_letters(run: &RunData) -> Found {
     let cut_off = run.ledger.count(|cell| cell.fate == Fate::CutOff);
     let in_vain = dead + cut_off;
     let summary = format!(
-        "{} went to dead replicas and {} into a partition: as many as it takes to notice, \
-         and then one a heartbeat interval.",
+        "{} went to dead replicas and {} across a partition. After the leader notices the \
+         failure, it sends one per heartbeat interval.",
         counted(dead, "message", "messages"),
         counted(cut_off, "message", "messages")
     );
-    if !is_worth_a_word(run, in_vain as f64) {
+    if !is_significant(run, in_vain as f64) {
         return Found::nothing(summary);
     }
     let is_in_vain = |fate| matches!(fate, Fate::Dead | Fate::CutOff);
@@ -79,7 +79,7 @@ pub fn dead_letters(run: &RunData) -> Found {
     let changes = turn(tuning, "heartbeat_interval_us", longest_us);
     let found = Found::saving(run, saving, changes, summary);
     // These are reported even if no knob would prevent them.
-    let found = if found.changes.is_empty() { Found::told(found.summary) } else { found };
+    let found = if found.changes.is_empty() { Found::noted(found.summary) } else { found };
     found
         .number("to the dead", dead as f64, "messages")
         .number("cut off", cut_off as f64, "messages")
@@ -98,9 +98,9 @@ pub fn rejections(run: &RunData) -> Found {
         return Found::nothing(format!("No append was refused; {probes}."));
     }
     let appends = counted(refused, "append was", "appends were");
-    Found::told(format!(
-        "{appends} refused, which conflict hints keep to one or two a follower and change of \
-         leader; {probes}."
+    Found::noted(format!(
+        "{appends} refused; {probes}. Conflict hints limit refusals to one or two per follower \
+         and leader change."
     ))
     .number("refused", refused as f64, "messages")
     .number("probes, with answers", probed as f64, "messages")

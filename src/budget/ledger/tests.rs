@@ -1,6 +1,6 @@
-//! Which message is over, when, and what was sent for which.
+//! Tests of message fates and of matching replies to messages.
 
-use laconic_raft::Why;
+use laconic_raft::{Disposition, Why};
 use laconic_replica::record::SIMULATOR;
 
 use super::*;
@@ -24,7 +24,7 @@ fn sent_as(kind: Kind, ledger: &mut Ledger, at: u64, number: u64) {
     ledger.record(&record, Phase::Steady);
 }
 
-/// A record of member 1: it took in a message, or woke, or sent something.
+/// Feeds the ledger a record of member 1.
 fn by_receiver(ledger: &mut Ledger, at: u64, fact: Fact) -> Option<Delivery> {
     ledger.record(&Record { at: Micros(at), source: Member(1), fact }, Phase::Steady)
 }
@@ -66,7 +66,7 @@ fn a_number_that_is_skipped_or_never_told_of_is_a_fault() {
     sent(&mut skipped, 1, 1);
     sent(&mut skipped, 2, 3);
     let faults = skipped.finish().faults;
-    assert_eq!(faults, ["replica 0000 counts 3 messages, but its records tell 2"]);
+    assert_eq!(faults, ["replica 0000 counts 3 messages, but its records show 2"]);
     let mut untold = Ledger::new(3, 10);
     routed(&mut untold, 1, 1, Fate::Dropped);
     let faults = untold.finish().faults;
@@ -86,8 +86,8 @@ fn what_is_over_is_forgotten() {
     assert_eq!((closed.ended.len(), closed.left_out), (10, 9_990));
 }
 
-/// A follower that shares its acknowledgements answers when it wakes. What it answers is the last
-/// append that it took in, and not a vote request or an append that it has refused since.
+/// A follower may delay an acknowledgement until it wakes. It then answers the last accepted
+/// append, not a later vote request or rejected append.
 #[test]
 fn an_acknowledgement_of_a_later_step_is_sent_for_the_last_append_taken_in() {
     let mut ledger = Ledger::new(3, 10);
@@ -132,12 +132,12 @@ fn a_message_of_unknown_fate_is_forgotten_after_a_while() {
     let mut ledger = Ledger::new(3, 10);
     sent(&mut ledger, 0, 1);
     for number in 2..=10 {
-        let at = FORGOTTEN_AFTER.0 / 10 * number;
+        let at = Ends::TIMEOUT.0 / 10 * number;
         sent(&mut ledger, at, number);
         routed(&mut ledger, at, number, Fate::Dropped);
     }
     assert_eq!(ledger.senders[0].slots.len(), 10, "its fate may still come");
-    sent(&mut ledger, FORGOTTEN_AFTER.0 + 1_000, 11);
+    sent(&mut ledger, Ends::TIMEOUT.0 + 1_000, 11);
     assert_eq!(ledger.senders[0].slots.len(), 1);
     let closed = ledger.finish();
     let wanted = [(Fate::Dropped, 9), (Fate::UnreadBySimulator, 1), (Fate::LostInSocket, 1)];
@@ -158,6 +158,6 @@ fn of_many_contradictions_the_first_are_listed_and_the_others_counted() {
     let mut ledger = Ledger::new(3, 10);
     (1..=30).for_each(|place| sent(&mut ledger, place, place * 2));
     let faults = ledger.finish().faults;
-    assert_eq!(faults.len(), FAULTS_TOLD + 1);
+    assert_eq!(faults.len(), MOST_FAULTS + 1);
     assert_eq!(faults.last().map(String::as_str), Some("and 10 more"));
 }

@@ -9,10 +9,10 @@ use laconic_sim::scenario::{COURSE, Scenario};
 use laconic_sim::tune::{ComparedProfile, Comparison, Experiment, compare};
 
 use crate::cli::failure::{ExitStatus, Failure};
-use crate::cli::output::{check_files, print, print_styled, write};
+use crate::cli::output::{check_files, file_name, print, print_styled, write};
 use crate::cli::sim::parse_seed;
 
-/// Put profiles side by side, on the same seeds, in virtual time
+/// Compare profiles on the same seeds, in virtual time
 #[derive(Args)]
 #[command(after_help = "\
 Examples:
@@ -21,13 +21,13 @@ Examples:
   laconic compare profiles course quiet --scenario all --repeat 5
   laconic compare profiles course quiet -o profiles.html
 
-For each number the median over the seeds, and what a tenth of them is below
-and above. The first profile is what the others are held against, seed by seed.
+Shows the median and the 10th and 90th percentiles over the seeds. Each profile
+is compared with the first one, seed by seed.
 
 JSON (--json): seed, repeat, profiles, rows (scenario, objective, profile, p10,
 median, p90, change_percent, less_on, more_on).")]
 pub struct ProfilesArguments {
-    /// Profiles that are built in, or TOML files; the first is what the others are compared with
+    /// Built-in profiles or TOML files; the first is the baseline
     #[arg(required = true, num_args = 2.., value_name = "PROFILE")]
     profiles: Vec<String>,
     /// Name of a scenario, a JSON file, or `all`; can be given several times
@@ -45,13 +45,13 @@ pub struct ProfilesArguments {
         value_parser = parse_seed
     )]
     seed: u64,
-    /// Fire requests and faults when they are due, not at the course's 100 ms edges
+    /// Use exact times for requests and faults instead of rounding to 100 ms
     #[arg(long)]
     precise: bool,
     /// Print one JSON object
     #[arg(long)]
     json: bool,
-    /// Draw the spreads there: .svg is a picture, anything else a page with the tables
+    /// Write a chart to this file: an image if it ends in .svg, otherwise a page with the tables
     #[arg(long, short, value_name = "FILE")]
     output: Option<PathBuf>,
 }
@@ -62,7 +62,7 @@ pub fn run(arguments: &ProfilesArguments) -> Result<ExitStatus, Failure> {
     check_files(arguments.output.as_deref().as_slice(), &inputs.collect::<Vec<_>>())?;
     let profiles = arguments.profiles.iter().map(|name| {
         let tuning = tuning_file::load(name).map_err(Failure::input)?.tuning;
-        Ok(ComparedProfile { name: short(name), tuning })
+        Ok(ComparedProfile { name: file_name(Path::new(name)), tuning })
     });
     let profiles: Vec<ComparedProfile> = profiles.collect::<Result<_, Failure>>()?;
     let scenarios = load_scenarios(&arguments.scenario)?;
@@ -89,12 +89,6 @@ pub fn run(arguments: &ProfilesArguments) -> Result<ExitStatus, Failure> {
         print(&format!("Written: {}\n", path.display()))?;
     }
     Ok(ExitStatus::Good)
-}
-
-/// A profile's name: of a file, that without the folder.
-fn short(name: &str) -> String {
-    let path = Path::new(name);
-    path.file_name().map_or_else(|| name.to_owned(), |name| name.to_string_lossy().into_owned())
 }
 
 /// The scenarios of these names; `all` stands for the course's seventeen.

@@ -1,5 +1,4 @@
-//! A run of the course's simulator with a program that is not ours: its datagrams, read with a
-//! lexicon.
+//! A run of the course's simulator with another program: its datagrams, read with a lexicon.
 
 use std::path::{Path, PathBuf};
 
@@ -34,7 +33,7 @@ pub(in crate::cli) struct LexiconFile {
 impl LexiconFile {
     /// Reads the lexicon in the file `path`.
     pub fn load(path: &Path) -> Result<LexiconFile, Failure> {
-        let wrong = |reason: String| Failure::input(format!("{}: {reason}", path.display()));
+        let wrong = |reason: String| Failure::input_at(path, reason);
         let text = text_file::read(path).map_err(|error| wrong(error.to_string()))?;
         let lexicon = Lexicon::parse(&text).map_err(wrong)?;
         Ok(LexiconFile { path: path.to_owned(), text, lexicon })
@@ -43,7 +42,7 @@ impl LexiconFile {
     /// The lexicon, if each of its paths leads to something in `datagrams`.
     fn fitting(&self, datagrams: &[Datagram]) -> Result<Lexicon, Failure> {
         match self.lexicon.unmatched(&self.text, datagrams) {
-            Some(reason) => Err(Failure::input(format!("{}: {reason}", self.path.display()))),
+            Some(reason) => Err(Failure::input_at(&self.path, reason)),
             None => Ok(self.lexicon.clone()),
         }
     }
@@ -66,16 +65,14 @@ pub(super) fn import(from: &Path, lexicon: Option<&Path>, out: &Path) -> Result<
     let run = read_run(from).map_err(Failure::input)?;
     let datagrams = datagram::read(from).map_err(Failure::input)?;
     let lexicon = lexicon.map(|file| file.fitting(&datagrams)).transpose()?;
-    std::fs::create_dir_all(out)
-        .map_err(|error| Failure::environment(format!("{}: {error}", out.display())))?;
+    std::fs::create_dir_all(out).map_err(|error| Failure::io(out, error))?;
     for name in ["history.jsonl", "simulator.bin", datagram::FILE] {
         let (source, copy): (PathBuf, PathBuf) = (from.join(name), out.join(name));
-        std::fs::copy(&source, &copy)
-            .map_err(|error| Failure::input(format!("{}: {error}", source.display())))?;
+        std::fs::copy(&source, &copy).map_err(|error| Failure::input_at(&source, error))?;
     }
     if from.join(PRINTED).exists() {
         std::fs::copy(from.join(PRINTED), out.join(PRINTED))
-            .map_err(|error| Failure::input(format!("{}: {error}", from.display())))?;
+            .map_err(|error| Failure::input_at(from, error))?;
     }
     write_run(out, &run)?;
     let command = run["program"]["command"].as_str().unwrap_or_default().to_owned();
@@ -101,21 +98,20 @@ fn tell_tier(symptom: &mut Symptom, run: &Value) {
     }
 }
 
-/// What is missing where a program sent more than was kept of it. `read` messages were read of
-/// those that the simulator counted, up to `end`.
+/// A warning if only `read` of the counted messages were saved, up to the time `end`.
 fn cut(run: &Value, read: u64, end: Micros) -> Option<String> {
     let counted = run["outcome"]["messages"]["counted"].as_u64()?;
     (read < counted).then(|| {
         format!(
-            "Only the first {} of {} messages were kept, up to {end} s: what came after that is \
-             not explained.",
+            "Only the first {} of {} messages were kept, up to {end} s: later messages are not \
+             analysed.",
             count(read),
             count(counted)
         )
     })
 }
 
-/// Explains the run in `folder`: writes records of its messages there, and what was learnt of the
+/// Explains the run in `folder`: writes records of its messages there, and what was learned of the
 /// program into `run.json`. `command` repeats the run.
 pub(in crate::cli) fn explain(
     folder: &Path,
@@ -125,9 +121,9 @@ pub(in crate::cli) fn explain(
     let run = read_run(folder).map_err(Failure::environment)?;
     let datagrams = datagram::read(folder).map_err(Failure::environment)?;
     let fitting = lexicon.map(|file| file.fitting(&datagrams)).transpose();
-    // The run has been done, and is explained all the same.
+    // The run is already done, so a bad lexicon should not prevent its analysis.
     let lexicon = fitting.unwrap_or_else(|failure| {
-        complain(format!("{}; going by the datagrams instead", failure.message));
+        complain(format!("{}; inferring the lexicon from the datagrams instead", failure.message));
         None
     });
     explain_with(folder, run, &datagrams, lexicon, command.to_owned())
@@ -148,14 +144,14 @@ fn explain_with(
             (lexicon, doubts)
         }
     };
-    // Faults are the simulator's own knowledge.
+    // Only the simulator's records contain the faults.
     let records = RunRecords::open(folder).map_err(Failure::environment)?;
     let faults = records
         .filter(|record| matches!(record.fact, Fact::Killed { .. } | Fact::Partitioned { .. }));
     let mut all: Vec<Line> = faults.map(Line::Fact).collect();
     all.extend(lines(datagrams, &lexicon, replicas));
     all.sort_by_key(Line::at);
-    // The simulator's own history has what each client was answered, to the letter.
+    // The simulator's history already has the exact answers to clients.
     let mut writer = RunWriter::beside_history(folder, replicas, Timing::READ_IN_TURN, false)?
         .in_words_of(lexicon.fields());
     let Explained { causes, symptoms } = hindsight::explain(&all, replicas);
@@ -164,7 +160,7 @@ fn explain_with(
         .try_for_each(|(line, cause)| writer.take_in_explained(line, cause))?;
     let (mut learnt, _) = writer.finish()?;
     learnt.symptoms.extend(symptoms);
-    // Programs print what they like, and many nothing.
+    // The output may be missing or invalid UTF-8.
     let printed = std::fs::read(folder.join(PRINTED)).unwrap_or_default();
     let printed = String::from_utf8_lossy(&printed);
     let judged = judge(&run["outcome"], &printed, datagrams, &lexicon, &learnt.symptoms);

@@ -1,4 +1,4 @@
-//! `laconic import`: messages of programs that are not ours, as a run that all other commands read.
+//! `laconic import`: messages of other programs, as a run that all other commands read.
 
 mod captures;
 pub(super) mod course;
@@ -14,19 +14,18 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 use laconic_budget::{self as budget, BudgetReport};
 use laconic_tools::text_file::shell_word;
-use serde_json::Value;
 
 use super::failure::{ExitStatus, Failure};
 use super::output::{claim, print, print_styled};
 use folder::write_run;
-use live::Live;
 
-/// Make a run of messages that another program sent, for budget, trace, records and the others
+/// Import another program's messages as a run
 #[derive(Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 #[command(after_help = "\
-FILE is a message log, JSON a line (docs/message-log.md), - standard input, or
-the folder of a run of another program, which is read again with a lexicon.
+FILE is a message log in JSON Lines (docs/other-programs.md), or - for standard
+input. It can also be the run folder of another program, which is then analysed
+again with a lexicon.
 
 Examples:
   laconic import messages.jsonl -o run
@@ -34,25 +33,25 @@ Examples:
   laconic records run --as message-log | laconic import - -o again
   laconic import run --lexicon mine.toml -o corrected
 
-Exit status: 0 good, 2 bad input or usage, 4 the environment failed.")]
+Exit status: 0 success, 2 bad input or usage, 4 the environment failed.")]
 pub struct ImportArguments {
     /// A message log, or a run's folder with datagrams
     #[arg(value_name = "FILE", required = true)]
     input: Option<PathBuf>,
-    /// The run's folder to make
+    /// The run folder to create
     #[arg(long, short = 'o', value_name = "RUN", required = true)]
     out: Option<PathBuf>,
     /// How the program writes its messages, if FILE is a folder (laconic lexicon suggest)
     #[arg(long, value_name = "FILE.toml")]
     lexicon: Option<PathBuf>,
-    /// Remove the run that RUN holds, and nothing else there
+    /// Replace the run in RUN; other files there are kept
     #[arg(long)]
     force: bool,
     #[command(subcommand)]
     program: Option<ProgramArguments>,
 }
 
-/// Messages that are no message log.
+/// Input formats other than the message log.
 #[derive(Subcommand)]
 enum ProgramArguments {
     Etcd(etcd::EtcdArguments),
@@ -61,43 +60,36 @@ enum ProgramArguments {
 
 /// Makes the run.
 pub fn run(arguments: &ImportArguments) -> Result<ExitStatus, Failure> {
-    let ImportArguments { input, out, force, .. } = arguments;
-    match &arguments.program {
-        Some(ProgramArguments::Etcd(arguments)) => {
+    let (out, (json, live)) = match (&arguments.program, &arguments.input, &arguments.out) {
+        (Some(ProgramArguments::Etcd(arguments)), ..) => {
             claim(&arguments.out, arguments.force)?;
-            return finish(&arguments.out, etcd::import(arguments)?);
+            (&arguments.out, etcd::import(arguments)?)
         }
-        Some(ProgramArguments::RaftText(arguments)) => {
+        (Some(ProgramArguments::RaftText(arguments)), ..) => {
             claim(&arguments.out, arguments.force)?;
-            return finish(&arguments.out, raft_text::import(arguments)?);
+            (&arguments.out, raft_text::import(arguments)?)
         }
-        None => {}
-    }
-    let (Some(input), Some(out)) = (input, out) else {
-        return Err(Failure::input("FILE and --out are needed"));
+        (None, Some(input), Some(out)) => {
+            claim(out, arguments.force)?;
+            if input.is_dir() {
+                course::import(input, arguments.lexicon.as_deref(), out)?;
+                return print_summary(out, None);
+            } else if arguments.lexicon.is_some() {
+                let reason = "--lexicon is for a run's folder: a message log needs none";
+                return Err(Failure::input(reason));
+            }
+            (out, log::import(input, out)?)
+        }
+        _ => return Err(Failure::input("FILE and --out are needed")),
     };
-    claim(out, *force)?;
-    if input.is_dir() {
-        course::import(input, arguments.lexicon.as_deref(), out)?;
-        tell(out, &super::budget::analyse(out)?)
-    } else if arguments.lexicon.is_some() {
-        Err(Failure::input("--lexicon is for a run's folder: a message log needs none"))
-    } else {
-        finish(out, log::import(input, out)?)
-    }
-}
-
-/// Writes the new run's `run.json`, and prints its budget in short.
-fn finish(out: &Path, (json, live): (Value, Option<Live>)) -> Result<ExitStatus, Failure> {
     write_run(out, &json)?;
-    match live.and_then(|live| live.finish(&json)) {
-        Some(report) => tell(out, &report),
-        None => tell(out, &super::budget::analyse(out)?),
-    }
+    print_summary(out, live.and_then(|live| live.finish(&json)))
 }
 
-fn tell(out: &Path, report: &BudgetReport) -> Result<ExitStatus, Failure> {
-    print_styled(&budget::text(&budget::summary(report)))?;
+/// Prints a summary of the budget. Without a `report`, it first analyses the run in `out`.
+fn print_summary(out: &Path, report: Option<BudgetReport>) -> Result<ExitStatus, Failure> {
+    let report = report.map_or_else(|| super::budget::analyse(out), Ok)?;
+    print_styled(&budget::text(&budget::summary(&report)))?;
     let folder = shell_word(&out.to_string_lossy());
     print(&format!("Written: {} (next: laconic budget {folder})\n", out.display()))?;
     Ok(ExitStatus::Good)

@@ -1,6 +1,6 @@
 //! Many runs: one line for each run or each scenario, and a summary.
 
-use indicatif::{ProgressBar, ProgressStyle};
+use indicatif::ProgressBar;
 use laconic_sim::outcome::RunOutcome;
 use laconic_sim::report::Line;
 use laconic_tools::columns::Columns;
@@ -10,7 +10,7 @@ use rayon::prelude::*;
 use super::arguments::Job;
 use super::engines::{Done, Engine};
 use crate::cli::failure::{ExitStatus, Failure};
-use crate::cli::output::{complain, print};
+use crate::cli::output::{complain, print, progress_bar};
 
 /// How many runs of a campaign are done in parallel before their lines are printed.
 const CHUNK: usize = 64;
@@ -60,7 +60,7 @@ impl Campaign {
         interrupt::watch().map_err(Failure::environment)?;
         // The runs in progress end first, and no other begins.
         if engine.is_parallel() {
-            self.bar = progress_bar(jobs.len());
+            self.bar = progress_bar(jobs.len() as u64, "{bar:30} {pos}/{len} runs, {eta} left");
         }
         let bar = self.bar.clone();
         let run = |job: &Job| {
@@ -152,8 +152,7 @@ impl Campaign {
             }
             if !self.by_chance.is_empty() {
                 print(
-                    "Failed by chance alone: the clients' requests leave no replica a way to \
-                     pass:\n",
+                    "Failed by chance alone: no replica could pass with these client requests:\n",
                 )?;
                 print(&self.by_chance.iter().map(|run| format!("  {run}\n")).collect::<String>())?;
             }
@@ -177,15 +176,8 @@ impl Campaign {
     }
 }
 
-/// A bar for this many runs. Real runs have a bar each, so they get none for all.
-fn progress_bar(runs: usize) -> ProgressBar {
-    let style = ProgressStyle::with_template("{bar:30} {pos}/{len} runs, {eta} left");
-    let style = style.unwrap_or_else(|_| ProgressStyle::default_bar());
-    ProgressBar::new(runs as u64).with_style(style.progress_chars("=> "))
-}
-
 /// The meaning of the columns of [`group_line`].
-const LEGEND: &str = "Spreads: least/median/most. t0, t1: runs at tier 0, at tier 1 or better.\n\
+const LEGEND: &str = "Spreads: min/median/max. t0, t1: runs at tier 0, at tier 1 or better.\n\
                       lost: requests without an answer; twice: second answers.\n";
 
 fn group_header() -> String {
@@ -244,7 +236,7 @@ fn spread(values: impl Iterator<Item = u64>) -> String {
     let Some((least, most)) = values.first().zip(values.last()) else {
         return "-/-/-".to_owned();
     };
-    // Of an even number, what lies between the two in the middle.
+    // For an even count, the mean of the two middle values.
     let median = (values[(values.len() - 1) / 2] + values[values.len() / 2]) / 2;
     format!("{least}/{median}/{most}")
 }

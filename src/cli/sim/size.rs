@@ -35,8 +35,8 @@ pub fn warning(jobs: &[Job], real: bool) -> Option<String> {
         let runs = kept.count();
         let runs = if runs == 1 { "1 run".to_owned() } else { format!("{runs} runs") };
         format!(
-            "--out: some {gigabytes:.1} GB will be written for {runs}, by the scenarios' requests, \
-             replicas and lifetimes"
+            "--out: about {gigabytes:.1} GB will be written for {runs}, estimated from the \
+             scenarios' requests, replicas and lifetimes"
         )
     })
 }
@@ -82,7 +82,7 @@ mod tests {
     fn more_than_a_gigabyte_is_worth_a_line() {
         assert_eq!(warning(&jobs("simple-2", 1_000), false), None);
         let warned = warning(&jobs("simple-2", 2_000), false).unwrap();
-        assert!(warned.starts_with("--out: some 1.1") && warned.contains("2000 runs"), "{warned}");
+        assert!(warned.starts_with("--out: about 1.1") && warned.contains("2000 runs"), "{warned}");
         // A black box always has its full size.
         assert!(warning(&jobs("simple-2", 100), true).is_some());
         let mut thrown_away = jobs("simple-2", 2_000);

@@ -1,15 +1,15 @@
-//! What members say to each other within HTTP: Raft's messages, framed in one of two ways.
+//! Raft messages inside etcd's HTTP streams. There are two framings:
 //!
 //! - Stream `message`: eight bytes of length and a message.
-//! - Stream `msgapp`: a byte of type. 0 says that the connection lives. 2 is followed by length
-//!   and message. 1 is an append that goes on where the one before it ended: how many entries, each
-//!   with its length, and the commit index.
+//! - Stream `msgapp`: one type byte. 0 is a keep-alive. 2 is followed by a length and a message. 1
+//!   is an append that continues the previous one: the entry count, each entry with its length, and
+//!   the commit index.
 
-use super::protobuf::{Entry, RaftMessage, Senseless};
+use super::protobuf::{Entry, Malformed, RaftMessage};
 
 /// No frame is longer: etcd takes requests of 1.5 MB, and its makers advise against 10 MB.
 const MOST_FRAME_BYTES: u64 = 1 << 25;
-/// So much room is kept for the next frame.
+/// The buffer capacity kept for the next frame.
 const MOST_ROOM: usize = 1 << 14;
 /// Where the first entry of an append begins.
 const FIRST_ENTRY: (u64, usize) = (0, 9);
@@ -60,17 +60,17 @@ pub struct Frames {
     /// Of the last append: its term, and its last index.
     term: u64,
     index: u64,
-    /// What came of a frame that is not complete.
+    /// The bytes of an incomplete frame.
     rest: Vec<u8>,
     /// How many of its entries were passed over, and where the next begins.
     passed: (u64, usize),
 }
 
-/// How a frame reads at the beginning of some bytes.
+/// The result of parsing a frame.
 enum Read {
     /// It needs more bytes.
     Part,
-    /// It has so many bytes, and may be a message.
+    /// A complete frame: its length, and its message if it has one.
     Whole(usize, Option<Found>),
 }
 
@@ -79,9 +79,9 @@ fn long(bytes: &[u8], place: usize) -> Option<u64> {
 }
 
 /// A message that etcd can have sent.
-pub fn decode(bytes: &[u8]) -> Result<RaftMessage, Senseless> {
+pub fn decode(bytes: &[u8]) -> Result<RaftMessage, Malformed> {
     let message = RaftMessage::decode(bytes)?;
-    if message.kind <= kind::LAST { Ok(message) } else { Err(Senseless) }
+    if message.kind <= kind::LAST { Ok(message) } else { Err(Malformed) }
 }
 
 impl Frames {
@@ -95,14 +95,14 @@ impl Frames {
         self.framing
     }
 
-    /// The next bytes do not follow on the ones before.
+    /// Discards the incomplete frame after a gap.
     pub fn forget_rest(&mut self) {
         self.rest = Vec::new();
         self.passed = FIRST_ENTRY;
     }
 
-    /// The next `missing` bytes were not captured. Returns the message that had begun, as far as
-    /// its beginning tells what it is.
+    /// The next `missing` bytes were not captured. Returns the interrupted message if its beginning
+    /// identifies it.
     pub fn cut(&mut self, missing: u64) -> Option<Found> {
         let rest = std::mem::take(&mut self.rest);
         self.forget_rest();
@@ -123,7 +123,7 @@ impl Frames {
             (message.term, message.index) = (self.term, entry.index - 1);
             message.entries = entries as u32;
             if entry.is_write {
-                // What follows the first is most likely the same.
+                // Assume that the other entries are writes too.
                 message.writes = (entry.index..entry.index + entries).collect();
             }
             message
@@ -141,16 +141,16 @@ impl Frames {
         Some(Found { message, bytes, is_alone: false })
     }
 
-    /// How many bytes wait for others.
+    /// The number of buffered bytes.
     pub fn held(&self) -> usize {
         self.rest.capacity()
     }
 
-    /// Takes in bytes; the messages that are complete go to `out`.
+    /// Processes bytes; the messages that are complete go to `out`.
     ///
     /// # Errors
-    /// If they make no sense.
-    pub fn take_in(&mut self, bytes: &[u8], out: &mut impl FnMut(Found)) -> Result<(), Senseless> {
+    /// If the bytes are malformed.
+    pub fn take_in(&mut self, bytes: &[u8], out: &mut impl FnMut(Found)) -> Result<(), Malformed> {
         if self.rest.is_empty() {
             let read = self.read_all(bytes, out)?;
             self.rest.extend_from_slice(&bytes[read..]);
@@ -160,13 +160,13 @@ impl Frames {
         rest.extend_from_slice(bytes);
         let read = self.read_all(&rest, out)?;
         rest.drain(..read);
-        // Few frames are long: their room is given back.
+        // Long frames are rare, so release their memory.
         rest.shrink_to(rest.len().max(MOST_ROOM));
         self.rest = rest;
         Ok(())
     }
 
-    fn read_all(&mut self, bytes: &[u8], out: &mut impl FnMut(Found)) -> Result<usize, Senseless> {
+    fn read_all(&mut self, bytes: &[u8], out: &mut impl FnMut(Found)) -> Result<usize, Malformed> {
         let mut read = 0;
         while read < bytes.len() {
             let frame = match self.framing {
@@ -183,33 +183,33 @@ impl Frames {
     }
 
     /// A message with its length, after `before` bytes of its frame.
-    fn read_message(&mut self, bytes: &[u8], before: usize) -> Result<Read, Senseless> {
+    fn read_message(&mut self, bytes: &[u8], before: usize) -> Result<Read, Malformed> {
         let Some(length) = long(bytes, before) else {
             let high = bytes.get(before..).unwrap_or_default();
             let is_long = high.iter().take(4).any(|byte| *byte != 0);
-            return if is_long { Err(Senseless) } else { Ok(Read::Part) };
+            return if is_long { Err(Malformed) } else { Ok(Read::Part) };
         };
         if length == 0 || length > MOST_FRAME_BYTES {
-            return Err(Senseless);
+            return Err(Malformed);
         }
         let (start, end) = (before + 8, before + 8 + length as usize);
         // Every message begins with its type.
         if bytes.get(start).is_some_and(|tag| *tag != 0x08) {
-            return Err(Senseless);
+            return Err(Malformed);
         }
         let Some(body) = bytes.get(start..end) else {
             return Ok(Read::Part);
         };
         let message = decode(body)?;
         if message.from == 0 && message.to == 0 {
-            // It says that the connection lives.
+            // A keep-alive.
             return Ok(Read::Whole(end, None));
         }
         self.ends = (message.from, message.to);
         Ok(Read::Whole(end, Some(Found { message, bytes: end as u32, is_alone: false })))
     }
 
-    fn read_append(&mut self, bytes: &[u8]) -> Result<Read, Senseless> {
+    fn read_append(&mut self, bytes: &[u8]) -> Result<Read, Malformed> {
         match bytes[0] {
             0 => Ok(Read::Whole(1, None)),
             2 => {
@@ -221,18 +221,18 @@ impl Frames {
                 Ok(read)
             }
             1 => self.read_entries(bytes),
-            _ => Err(Senseless),
+            _ => Err(Malformed),
         }
     }
 
-    fn read_entries(&mut self, bytes: &[u8]) -> Result<Read, Senseless> {
+    fn read_entries(&mut self, bytes: &[u8]) -> Result<Read, Malformed> {
         let Some(entries) = long(bytes, 1) else {
             return Ok(Read::Part);
         };
         if entries > MOST_ENTRIES {
-            return Err(Senseless);
+            return Err(Malformed);
         }
-        // What was passed over before is not read again with each segment.
+        // Resume after the entries that were already scanned.
         let (mut number, mut place) = self.passed;
         while number < entries {
             self.passed = (number, place);
@@ -240,7 +240,7 @@ impl Frames {
                 return Ok(Read::Part);
             };
             if length == 0 || length > MOST_FRAME_BYTES || place as u64 > MOST_FRAME_BYTES {
-                return Err(Senseless);
+                return Err(Malformed);
             }
             if bytes.len() < place + 8 + length as usize {
                 return Ok(Read::Part);
@@ -259,7 +259,7 @@ impl Frames {
             let length = long(bytes, next).unwrap_or_default() as usize;
             let entry = Entry::decode(&bytes[next + 8..next + 8 + length])?;
             if message.entries == 0 {
-                // A capture may begin where the terms and indexes are known already.
+                // The capture may have missed the frame that set the term and index.
                 self.index = entry.index.saturating_sub(1);
                 self.term = self.term.max(entry.term);
             }

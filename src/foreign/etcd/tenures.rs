@@ -1,5 +1,5 @@
-//! Who belonged to a cluster when. A budget has a fixed number of replicas, so a member that takes
-//! the place of another takes its rank too, and who has no vote has no rank.
+//! Membership over time. A budget has a fixed number of replicas, so a replacement member inherits
+//! its predecessor's rank. Non-voters have no rank.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,7 @@ use laconic_raft::Member;
 
 use crate::names::MOST_REPLICAS;
 
-/// What a change makes of a member.
+/// A member's role after a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
     /// It votes.
@@ -23,9 +23,9 @@ pub enum Role {
 pub struct Change {
     /// Its place in the log.
     pub index: u64,
-    /// Whom it concerns.
+    /// The member's ID.
     pub member: u64,
-    /// What that one is from then on.
+    /// Its new role.
     pub role: Role,
 }
 
@@ -45,7 +45,7 @@ pub struct Tenure {
 /// From when until when `member` had a vote.
 fn votes(member: u64, is_learner: bool, changes: &[(u64, Change)]) -> Vec<(u64, u64)> {
     let own = || changes.iter().filter(|(_, change)| change.member == member);
-    // Who is made a voter was none before.
+    // A member that is added or promoted had no vote before.
     let is_new = own().next().is_some_and(|(_, first)| first.role != Role::Removed);
     let mut since = (!is_new && !is_learner).then_some(0);
     let mut votes = Vec::new();
@@ -59,13 +59,14 @@ fn votes(member: u64, is_learner: bool, changes: &[(u64, Change)]) -> Vec<(u64, 
     votes
 }
 
-/// The ranks of `members` from `began_us` to `ended_us`, in order, and how many ranks there are:
-/// as many as members voted for the longest time. `learners` had no vote at the beginning.
+/// Returns the number of ranks and their holders from `began_us` to `ended_us`. The number is the
+/// voter count that lasted longest. `learners` are the initial non-voters.
 pub fn tenures(
     members: &BTreeSet<u64>,
     learners: &BTreeSet<u64>,
     changes: &[(u64, Change)],
-    (began_us, ended_us): (u64, u64),
+    began_us: u64,
+    ended_us: u64,
 ) -> (usize, Vec<Tenure>) {
     let of = |member: &u64| {
         let votes = votes(*member, learners.contains(member), changes);
@@ -73,11 +74,11 @@ pub fn tenures(
     };
     let mut votes: Vec<_> = members.iter().flat_map(of).collect();
     votes.sort_unstable_by_key(|(from, _, member)| (*from, *member));
-    let ranks = usual_number(&votes, (began_us, ended_us));
+    let ranks = usual_number(&votes, began_us, ended_us);
     let mut free_from = vec![0; ranks];
     let mut tenures = Vec::new();
     for (from_us, until_us, member) in votes {
-        // Who comes before another has gone waits for its rank.
+        // A member that joins before its predecessor leaves waits for the rank.
         let place = (0..ranks).min_by_key(|rank| free_from[*rank].max(from_us));
         let Some(place) = place.filter(|place| free_from[*place] < until_us) else {
             continue;
@@ -89,8 +90,8 @@ pub fn tenures(
     (ranks, tenures)
 }
 
-/// How many had a vote for the longest time, of the numbers that a budget can be made for.
-fn usual_number(votes: &[(u64, u64, u64)], (began_us, ended_us): (u64, u64)) -> usize {
+/// The voter count that lasted longest, preferring counts that a budget supports.
+fn usual_number(votes: &[(u64, u64, u64)], began_us: u64, ended_us: u64) -> usize {
     let turns = votes.iter().flat_map(|(from, until, _)| [*from, *until]);
     let turns = turns.chain([began_us, ended_us + 1]);
     let turns: BTreeSet<u64> = turns.filter(|at| (began_us..=ended_us + 1).contains(at)).collect();
@@ -120,7 +121,7 @@ mod tests {
         let changes: Vec<_> = changes.iter().map(change).collect();
         let (members, learners) = (members.iter().copied(), learners.iter().copied());
         let (ranks, tenures) =
-            tenures(&members.collect(), &learners.collect(), &changes, (100, 1_100));
+            tenures(&members.collect(), &learners.collect(), &changes, 100, 1_100);
         (ranks, tenures.iter().map(|one| (one.member, one.rank.0, one.from_us)).collect())
     }
 

@@ -1,6 +1,5 @@
-//! A leader that falls silent. No message says so: the others notice after an election timeout, and
-//! stand for election. So what they say meanwhile waits until it is clear whether the leader still
-//! led then.
+//! Detects a leader that falls silent. This shows only later, when a follower starts an election.
+//! Lines are buffered until it is clear whether the leader was still active.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -8,13 +7,13 @@ use laconic_raft::{Cause, Deposed, Event, Kind, Member, Micros, Term, Why};
 use laconic_replica::record::{Fact, Record};
 
 use crate::log::Line;
-use crate::message::Message;
+use crate::message::SeenMessage;
 
-/// Most lines that wait.
+/// The maximum number of lines that wait.
 const MOST_WAITING: usize = 1 << 16;
-/// A leader that misses so many heartbeats does not lead.
+/// A leader that misses this many heartbeats counts as down.
 const HEARTBEATS: u64 = 3;
-/// So many heartbeats say how far they are apart.
+/// The number of gaps used to estimate the heartbeat interval.
 const REMEMBERED: usize = 15;
 /// A shorter silence proves nothing.
 const LEAST: Micros = Micros::from_millis(100);
@@ -26,13 +25,13 @@ struct Leader {
     member: Member,
     term: Term,
     spoke_at: Micros,
-    /// When it sent each follower a heartbeat last, and how long before that the one before.
+    /// The time of the last heartbeat to each follower.
     beats: BTreeMap<Member, Micros>,
     gaps: VecDeque<Micros>,
 }
 
 impl Leader {
-    /// The longest time that it is silent if it leads.
+    /// The longest silence of an active leader.
     fn patience(&self) -> Micros {
         let mut gaps: Vec<Micros> = self.gaps.iter().copied().collect();
         gaps.sort_unstable();
@@ -40,7 +39,7 @@ impl Leader {
         Micros(interval.0 * HEARTBEATS).max(LEAST)
     }
 
-    fn beat(&mut self, message: &Message) {
+    fn beat(&mut self, message: &SeenMessage) {
         let is_heartbeat = message.kind == Some(Kind::Append)
             && message.entries.unwrap_or_default() == 0
             && message.why.is_none_or(|why| why == Why::Own(Cause::Heartbeat));
@@ -53,17 +52,17 @@ impl Leader {
     }
 }
 
-/// Holds back what is said while a leader is silent.
+/// Buffers lines while a leader is silent.
 #[derive(Debug, Default)]
 pub struct Silences {
     leader: Option<Leader>,
     lines: VecDeque<Line>,
-    /// So many of them need not wait.
+    /// The number of lines that are ready.
     certain: usize,
 }
 
 impl Silences {
-    /// Adds the next line. Lines come in order of time.
+    /// Adds the next line. Lines come in time order.
     pub fn add(&mut self, line: Line) {
         let is_certain = match &line {
             Line::Message(message) => self.on_message(message),
@@ -90,9 +89,9 @@ impl Silences {
     }
 
     /// Returns whether it is clear by now who led.
-    fn on_message(&mut self, message: &Message) -> bool {
-        let Message { at, from, .. } = *message;
-        // Who names no term speaks of the present one.
+    fn on_message(&mut self, message: &SeenMessage) -> bool {
+        let SeenMessage { at, from, .. } = *message;
+        // A message without a term belongs to the current term.
         let present = self.leader.as_ref().map_or(0, |leader| leader.term);
         let term = message.term.unwrap_or(present);
         let is_append = message.kind == Some(Kind::Append);
@@ -127,7 +126,7 @@ mod tests {
     use super::*;
 
     fn message(at_ms: u64, from: u8, to: u8, kind: Kind, term: Term) -> Line {
-        let mut message = Message::new(Micros::from_millis(at_ms), Member(from), Member(to));
+        let mut message = SeenMessage::new(Micros::from_millis(at_ms), Member(from), Member(to));
         (message.kind, message.term) = (Some(kind), Some(term));
         Line::Message(message)
     }

@@ -9,10 +9,9 @@ use serde_json::{Map, Value};
 
 use super::keys::{Header, MessageLine, RequestLine, VERSION};
 use super::line::{Line, Request};
-use crate::message::Message;
+use crate::message::SeenMessage;
 
-/// The first line of a log of `replicas` replicas that tells each change of their states, made of
-/// the run that `run` describes.
+/// The header of a log exported from the run `run`. Such a log includes every state change.
 pub fn header(replicas: usize, run: Value) -> String {
     let replicas = (0..replicas as u8).map(|rank| Member(rank).to_string().into());
     json(&Header {
@@ -43,12 +42,12 @@ fn name(member: Member) -> Value {
     member.to_string().into()
 }
 
-fn kind_name(message: &Message) -> String {
+fn kind_name(message: &SeenMessage) -> String {
     let called = message.called.as_deref().unwrap_or("other");
     message.kind.map_or(called, |kind| kind.name()).to_owned()
 }
 
-fn message_line(message: &Message) -> MessageLine {
+fn message_line(message: &SeenMessage) -> MessageLine {
     MessageLine {
         at_us: message.at.0 as f64,
         from: name(message.from),
@@ -87,7 +86,7 @@ fn request_line(request: &Request) -> RequestLine {
     }
 }
 
-/// A fact that is no message, with the names that the format has.
+/// A fact that is not a message, with the names that the format has.
 fn fact_line(record: &Record) -> Option<Value> {
     let mut line = Map::new();
     line.insert("at_us".into(), record.at.0.into());

@@ -1,14 +1,14 @@
-//! Messages on their way: sent, and not received yet.
+//! Messages in flight: sent, and not received yet.
 
 use std::collections::BTreeMap;
 
 use laconic_raft::{Kind, Member, Why};
 use laconic_replica::record::{Ends, Fact, Fate, MessageEnd, MessageId, Record};
 
-/// A message sent longer ago than this is no longer on its way: no datagram takes a second.
+/// A message sent longer ago than this is no longer in flight: no datagram takes a second.
 const LONGEST_FLIGHT_US: u64 = 1_000_000;
 
-/// A message on its way.
+/// A message in flight.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Flight {
     /// The message's kind.
@@ -20,7 +20,7 @@ pub(super) struct Flight {
     ends: Ends,
 }
 
-/// All messages on their way. After the failure this is closed, and only notes their fates.
+/// All messages in flight. After the failure this is closed, and only notes their fates.
 pub(super) struct Flights {
     replicas: u8,
     open: BTreeMap<MessageId, Flight>,
@@ -29,15 +29,15 @@ pub(super) struct Flights {
     closed: bool,
     /// The fate of a message about which nothing was recorded. A simulator records all that it
     /// read.
-    untold: Option<Fate>,
+    unrecorded: Option<Fate>,
 }
 
 impl Flights {
     /// For a cluster of `replicas`; `simulated` says whether there are a simulator's records.
     pub fn new(replicas: u8, simulated: bool) -> Flights {
-        let untold = simulated.then_some(Fate::UnreadBySimulator);
+        let unrecorded = simulated.then_some(Fate::UnreadBySimulator);
         let (open, newest) = (BTreeMap::new(), BTreeMap::new());
-        Flights { replicas, open, newest, closed: false, untold }
+        Flights { replicas, open, newest, closed: false, unrecorded }
     }
 
     /// From now on, new messages are ignored.
@@ -45,14 +45,14 @@ impl Flights {
         self.closed = true;
     }
 
-    /// Takes in the next record, of any source.
+    /// Processes the next record, of any source.
     pub fn take_in(&mut self, at_us: u64, record: &Record) {
         if let Fact::Sent { to, number, kind, why, .. } = record.fact
             && !self.closed
         {
             let flight = Flight { kind, why, sent_us: at_us, ends: Ends::default() };
-            for to in to.receivers(record.source, self.replicas.into()).iter() {
-                self.open.insert(MessageId { from: record.source, number, to }, flight);
+            for id in MessageId::each(record.source, number, to, self.replicas.into()) {
+                self.open.insert(id, flight);
             }
         }
         let Some((id, end)) = MessageEnd::of(record) else {
@@ -73,7 +73,7 @@ impl Flights {
 
     /// The name of the fate of `flight`, for people and for JSON.
     pub fn fate_name(&self, flight: &Flight) -> &'static str {
-        match flight.ends.fate().or(self.untold) {
+        match flight.ends.fate().or(self.unrecorded) {
             None => "never taken in",
             Some(Fate::UnreadBySimulator | Fate::LostInSocket) => "never read by the simulator",
             Some(Fate::UnreadByReceiver) => "forwarded, not taken in",
@@ -92,9 +92,9 @@ impl Flights {
     pub fn at_failure(&self, at_us: u64) -> impl Iterator<Item = (&MessageId, &Flight)> {
         self.open.iter().filter(move |(key, flight)| {
             let newest = self.newest.get(&(key.from, key.to)).copied().unwrap_or(0);
-            let taken_in = flight.ends.fate().is_some_and(Fate::is_received);
+            let received = flight.ends.fate().is_some_and(Fate::is_received);
             let recent = flight.sent_us + LONGEST_FLIGHT_US >= at_us;
-            recent && (taken_in || key.number > newest)
+            recent && (received || key.number > newest)
         })
     }
 }

@@ -1,10 +1,10 @@
-//! A replica's disk: a slice for each sync, on a track of its own. What the replica had to say
-//! before it had stored what that rests on (rule R34) leaves from the handling that follows the
-//! sync.
+//! A replica's disk track, with one slice per sync. Messages that must wait for a sync (rule R34)
+//! start from the handling after it.
 
 use std::io::Write;
 
 use laconic_raft::{Member, Micros};
+use laconic_replica::record::{Fact, Record};
 use serde_json::json;
 
 use super::chrome::{ChromeFile, Place, REPLICAS, Slice, SliceTime, Tip, Track};
@@ -28,13 +28,11 @@ impl DiskTrack {
         DiskTrack { member, place, is_shown: false, reached: Micros(0) }
     }
 
-    /// Draws a sync that ended at `at` and `took` so long.
-    pub fn on_stored<W: Write>(
-        &mut self,
-        (at, took): (Micros, Micros),
-        (entries, bytes): (u32, u32),
-        chrome: &mut ChromeFile<W>,
-    ) {
+    /// Draws the sync in a `Stored` record.
+    pub fn on_stored<W: Write>(&mut self, record: &Record, chrome: &mut ChromeFile<W>) {
+        let Record { at, fact: Fact::Stored { entries, bytes, took }, .. } = *record else {
+            return;
+        };
         if !std::mem::replace(&mut self.is_shown, true) {
             chrome.name_place(self.place, &format!("{} disk", self.member));
         }
@@ -48,11 +46,12 @@ impl DiskTrack {
     }
 }
 
-/// Moves the arrows that waited for a sync from the latest `handlings` to `stored`, the one that
-/// begins at `at` because the sync is over. An arrow leads there from each that was left.
-pub(super) fn let_leave<W: Write>(
+/// Moves the arrows that waited for a sync from the latest `handlings` to `stored`, the handling at
+/// the end of the sync. A `sync` arrow links each original handling to it.
+pub(super) fn move_delayed_arrows<W: Write>(
     handlings: &mut Track,
-    (at, stored): (Micros, &mut Slice),
+    at: Micros,
+    stored: &mut Slice,
     messages: &mut Messages,
     chrome: &mut ChromeFile<W>,
 ) {

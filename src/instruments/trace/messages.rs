@@ -9,7 +9,7 @@ use laconic_replica::record::{Ends, Fact, Fate, MessageEnd, MessageId, Record};
 use super::arrows::Arrows;
 use super::chrome::{Arrow, ChromeFile, LostArrow, Slice, Tip};
 
-/// A message on its way.
+/// A message in flight.
 #[derive(Debug)]
 struct Flight {
     arrow: Arrow,
@@ -20,7 +20,7 @@ struct Flight {
 }
 
 /// All messages of a run.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Messages {
     replicas: u8,
     flights: BTreeMap<MessageId, Flight>,
@@ -35,17 +35,10 @@ pub(super) struct Messages {
 impl Messages {
     /// Of `replicas` replicas.
     pub fn new(replicas: u8) -> Messages {
-        Messages {
-            replicas,
-            flights: BTreeMap::new(),
-            newest: BTreeMap::new(),
-            early: BTreeSet::new(),
-            killed: BTreeMap::new(),
-            arrows: Arrows::default(),
-        }
+        Messages { replicas, ..Messages::default() }
     }
 
-    /// How many messages are on their way.
+    /// How many messages are in flight.
     pub fn in_flight(&self) -> u64 {
         self.flights.len() as u64
     }
@@ -62,10 +55,9 @@ impl Messages {
         };
         let from = record.source;
         self.newest.insert(from, number);
-        for to in to.receivers(from, self.replicas.into()).iter() {
+        for id in MessageId::each(from, number, to, self.replicas.into()) {
             let arrow = chrome.new_arrow("message", format!("{} {}", kind.name(), why));
             slice.tips.push(Tip { arrow: arrow.clone(), starts: true });
-            let id = MessageId { from, number, to };
             if self.early.remove(&id) {
                 self.arrows.against_the_clock += 1;
                 chrome.lose(LostArrow::AgainstTheClock, record.at, record.at, arrow);
@@ -78,8 +70,8 @@ impl Messages {
         }
     }
 
-    /// Whether the message of `arrow` waited for the sync of its sender that ended at `at`. Then it
-    /// leaves only now. One that was seen before had not to wait.
+    /// If the message of `arrow` waited for the sync that ended at `at`, moves its send time there
+    /// and returns true. A message that was already routed or received did not wait.
     pub fn leaves_late(&mut self, arrow: &Arrow, at: Micros) -> bool {
         let waits = |flight: &&mut Flight| {
             flight.arrow == *arrow && !flight.is_own_append && flight.ends.last_seen_at().is_none()
@@ -108,7 +100,7 @@ impl Messages {
             return;
         };
         flight.ends.take_in(record.at, end);
-        // A message that was only forwarded so far is still on its way.
+        // A message that was only forwarded so far is still in flight.
         let fate = flight.ends.fate().filter(|fate| *fate != Fate::UnreadByReceiver);
         let Some(fate) = fate else {
             return;

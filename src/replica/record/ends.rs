@@ -1,7 +1,11 @@
-//! What is recorded about one message: its sender records the sending, the simulator the routing,
-//! its receiver the receipt, in any order. Together they tell its fate.
+//! Matches the records of a message. The sender records the sending, the simulator the routing, and
+//! the receiver the receipt, in any order.
+//!
+//! [`MessageId`] is the key that joins them, [`Ends`] combines them into a fate, and [`Trigger`]
+//! links a reply to the message that it answers. The ledger, the log exporter, traces and
+//! postmortems share these rules. They differ in how long they keep a message.
 
-use laconic_raft::{Disposition, Member, Micros};
+use laconic_raft::{Disposition, Kind, Member, Micros, To, Why};
 
 use super::fact::{Fact, Fate, Record, SIMULATOR};
 
@@ -16,11 +20,55 @@ pub struct MessageId {
     pub to: Member,
 }
 
-/// How many numbers a life of a replica has.
+impl MessageId {
+    /// The messages of one datagram in a cluster of `replicas`: one for each receiver.
+    pub fn each(from: Member, number: u64, to: To, replicas: usize) -> impl Iterator<Item = Self> {
+        to.receivers(from, replicas).iter().map(move |to| MessageId { from, number, to })
+    }
+}
+
+/// Finds the received message that a replica's next message answers or relays. `T` is the
+/// caller's data about a received message.
+#[derive(Clone, Debug)]
+pub struct Trigger<T> {
+    /// The message that began the current step.
+    handling: Option<T>,
+    /// The newest append that was not rejected. A later step may acknowledge it.
+    unacknowledged: Option<T>,
+}
+
+impl<T: Clone> Trigger<T> {
+    /// The state of a replica that has received nothing.
+    pub const NONE: Self = Trigger { handling: None, unacknowledged: None };
+
+    /// The replica begins a new step.
+    pub fn begin_step(&mut self) {
+        self.handling = None;
+    }
+
+    /// The replica received `message`. `receipt` is its record of that.
+    pub fn on_received(&mut self, message: T, kind: Kind, receipt: MessageEnd) {
+        if kind == Kind::Append && receipt != MessageEnd::Received(Disposition::Rejected) {
+            self.unacknowledged = Some(message.clone());
+        }
+        self.handling = Some(message);
+    }
+
+    /// The replica sends a message because of `why`. Returns the message that triggered it.
+    pub fn on_sent(&mut self, why: Why) -> Option<T> {
+        match why {
+            Why::Own(_) => None,
+            Why::Ack(_) => self.handling.clone().or_else(|| self.unacknowledged.take()),
+            Why::Relay(_) | Why::Reject(_) => self.handling.clone(),
+        }
+    }
+}
+
+/// The range of message numbers between two restarts of a replica.
 const NUMBERS_PER_LIFE: u64 = 1 << 32;
 
-/// The number after which a replica counts its messages in its life number `life`, from 1. So no
-/// two of its messages have the same number, and a replica that never came back counts from 1.
+/// The base of a replica's message numbers in its `life` (1 for the first start). Numbers are thus
+/// unique across restarts, and the first life counts from 1.
 pub const fn numbers_before(life: u32) -> u64 {
     (life as u64).saturating_sub(1) * NUMBERS_PER_LIFE
 }
@@ -30,12 +78,12 @@ pub const fn life_of(number: u64) -> u32 {
     (number.saturating_sub(1) / NUMBERS_PER_LIFE) as u32 + 1
 }
 
-/// What one record says of a message after its sending.
+/// The routing or the receipt of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MessageEnd {
-    /// The simulator read it, and this became of it there.
+    /// The simulator read it, with this result.
     Routed(Fate),
-    /// Its receiver took it in.
+    /// Its receiver received it.
     Received(Disposition),
 }
 
@@ -65,7 +113,17 @@ pub struct Ends {
 }
 
 impl Ends {
-    /// Takes in what a record of time `at` says. If several copies arrive, the first receipt
+    /// How long to wait for the records of a message. No simulated network delays one this long.
+    pub const TIMEOUT: Micros = Micros::from_seconds(90);
+
+    /// The final fate of message `number`, if the simulator has read its sender's messages up to
+    /// `last_read`. A gap below that number was lost in the socket.
+    pub fn final_fate(&self, number: u64, last_read: u64) -> Fate {
+        let unseen = if number < last_read { Fate::LostInSocket } else { Fate::UnreadBySimulator };
+        self.fate().unwrap_or(unseen)
+    }
+
+    /// Adds a routing or receipt at the time `at`. If several copies arrive, the first receipt
     /// counts.
     pub fn take_in(&mut self, at: Micros, end: MessageEnd) {
         match end {
@@ -85,8 +143,8 @@ impl Ends {
         }
     }
 
-    /// Its fate, if nothing more comes. `None`: nobody recorded it. The receiver's record counts
-    /// more than the simulator's.
+    /// Its fate according to the records so far, if there are any. The receiver's record overrides
+    /// the simulator's.
     pub fn fate(&self) -> Option<Fate> {
         match (self.received, self.routed) {
             (Some((_, disposition)), _) => Some(Fate::of(disposition)),

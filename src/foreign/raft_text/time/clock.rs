@@ -10,7 +10,7 @@ fn pair(text: &str, place: usize) -> Option<i64> {
     two.bytes().all(|byte| byte.is_ascii_digit()).then(|| two.parse().ok())?
 }
 
-/// The time whose hour is at `place`, and where it ends. Its date stands after `from`.
+/// The time whose hour is at `place`, and where it ends. Its date comes after `from`.
 pub(super) fn at(text: &str, place: usize, from: usize) -> Option<(Stamp, usize)> {
     let bytes = text.as_bytes();
     let is_colon = |place: usize| bytes.get(place) == Some(&b':');
@@ -39,7 +39,7 @@ pub(super) fn at(text: &str, place: usize, from: usize) -> Option<(Stamp, usize)
     }
     let clock = (hour * 3_600 + minute * 60 + second) * 1_000_000 + micros(fraction);
     let (zone_us, end) = zone(text, end);
-    let (day, date, end) = date::around(text, (from, place), end);
+    let (day, date, end) = date::around(text, from, place, end);
     let has_date = date > Date::None;
     if !has_date && !has_seconds {
         // It may as well be a port or a line of code.
