@@ -148,13 +148,16 @@ fn newest(text: &str) -> BTreeMap<String, String> {
 #[test]
 fn a_kept_run_has_the_metrics_that_it_had_while_it_went_on() {
     let desk = Desk::new();
-    assert_eq!(desk.run("sim crash-4 --seed 2 --out run --open-metrics run.om").status, 0);
+    // Both exports must end at the same second.
+    let run = |words| {
+        desk::Done::of(desk.command(words).env("SOURCE_DATE_EPOCH", "1800000000").output().unwrap())
+    };
+    assert_eq!(run("sim crash-4 --seed 2 --out run --open-metrics run.om").status, 0);
     let then = newest(&fs::read_to_string(desk.path().join("run.om")).unwrap());
-    let told = desk.run("records run --as open-metrics");
+    let told = run("records run --as open-metrics");
     assert!(told.status == 0 && told.out.ends_with("# EOF\n"), "{}", told.err);
     let now = newest(&told.out);
-    // The start time comes from the wall clock, so it differs between the two commands.
-    for (series, value) in now.iter().filter(|(name, _)| !name.starts_with("process_start_time")) {
+    for (series, value) in &now {
         assert_eq!(then.get(series), Some(value), "{series}");
     }
     // What only the replica itself knows is left out.

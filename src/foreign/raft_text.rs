@@ -16,13 +16,13 @@ mod unwrap;
 
 use std::collections::{BTreeMap, VecDeque};
 
-use laconic_raft::Micros;
+use laconic_raft::{Member, Micros};
 
 use super::message::SeenMessage;
 use super::names::{Names, TooMany};
 
 pub use describe::Description;
-pub use read::{Described, Log};
+pub use read::{Log, Logged};
 pub use time::TimeReader;
 
 /// The maximum number of messages that wait for a duplicate in another log.
@@ -51,7 +51,7 @@ impl Logs {
     ///
     /// # Errors
     /// If there are more members than a budget supports.
-    pub fn take_in(
+    pub fn add(
         &mut self,
         log: usize,
         at: Micros,
@@ -78,6 +78,20 @@ impl Logs {
         Ok(if self.waiting.len() > MOST_WAITING { self.release() } else { None })
     }
 
+    /// Like [`Logs::add`], for a message from [`find`].
+    ///
+    /// # Errors
+    /// The same.
+    pub fn take_in(
+        &mut self,
+        log: usize,
+        at: Micros,
+        described: &Described<'_>,
+    ) -> Result<Option<SeenMessage>, TooMany> {
+        describe::find(described.text)
+            .map_or(Ok(None), |found| self.add(log, at, found.description))
+    }
+
     /// Removes the oldest message. A later duplicate is no longer matched with it.
     fn release(&mut self) -> Option<SeenMessage> {
         let (description, message) = self.waiting.pop_front()?;
@@ -99,6 +113,29 @@ impl Logs {
     }
 }
 
+/// A message in a single line of text. [`Log`] also reads messages of several lines.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Described<'a> {
+    /// The IDs of sender and receiver.
+    pub ids: (&'a str, &'a str),
+    /// The line from the start of the message on.
+    pub text: &'a str,
+}
+
+/// The message that `line` describes, if any.
+pub fn find(line: &str) -> Option<Described<'_>> {
+    let (from, to) = describe::begin(line)?;
+    Some(Described { ids: line[from..to].split_once("->")?, text: &line[from..] })
+}
+
+impl Described<'_> {
+    /// The message, sent at `at` between these replicas.
+    pub fn message(&self, at: Micros, from: Member, to: Member) -> SeenMessage {
+        let found = describe::find(self.text).map(|found| found.description.message(at, from, to));
+        found.unwrap_or_else(|| SeenMessage::new(at, from, to))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -109,7 +146,7 @@ mod tests {
         let line = "1->2 MsgHeartbeat Term:1 Log:0/0";
         let described = describe::find(line).unwrap().description;
         for (log, at) in [(0, 10), (1, 12), (0, 110), (0, 210), (1, 112), (1, 212)] {
-            logs.take_in(log, Micros(at), described.clone()).unwrap();
+            logs.add(log, Micros(at), described.clone()).unwrap();
         }
         assert!(logs.open.is_empty());
         assert_eq!(logs.names.all(), ["1", "2"]);

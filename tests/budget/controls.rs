@@ -285,8 +285,20 @@ fn waits_for_disks() {
 fn slow_disk() {
     let scenario = stored(plain()).scenario;
     for seed in 1..=10 {
-        let (records, outcome) = records(&scenario, seed);
-        for (times, is_slow) in [(1, false), (2, false), (5, true), (10, true), (50, true)] {
+        let (mut records, outcome) = records(&scenario, seed);
+        // The medians of equal disks differ by chance, so give all disks the same sync times.
+        let times = records.iter().filter_map(|record| match record.fact {
+            Fact::Stored { took, .. } => Some(took),
+            _ => None,
+        });
+        let times: Vec<_> = times.take(15).collect();
+        let mut disks = vec![times.iter().cycle(); scenario.replicas];
+        for record in &mut records {
+            if let Fact::Stored { took, .. } = &mut record.fact {
+                *took = *disks[record.source.rank()].next().unwrap();
+            }
+        }
+        for (times, is_slow) in [(1, false), (2, false), (4, true), (10, true), (50, true)] {
             let mut records = records.clone();
             for record in records.iter_mut().filter(|record| record.source == Member(3)) {
                 if let Fact::Stored { took, .. } = &mut record.fact {

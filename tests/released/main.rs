@@ -9,6 +9,7 @@
 mod durable;
 mod examples;
 mod library;
+mod library_c8273dd;
 
 use std::collections::BTreeSet;
 use std::fs;

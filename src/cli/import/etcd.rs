@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc::sync_channel;
 
 use clap::Args;
-use laconic_foreign::etcd::advice::{Traffic, advise};
+use laconic_foreign::etcd::advice::{Traffic, advise_for};
 use laconic_foreign::etcd::gaps::{Gaps, nobody};
 use laconic_foreign::etcd::sealed::SealedSurvey;
 use laconic_foreign::etcd::tap::{Overview, Sealed, Sighting, Tap};
@@ -134,7 +134,7 @@ fn name(text: &str) -> Result<(String, String), String> {
 
 /// The members, or the reason why they cannot be identified.
 fn members(survey: Survey, overview: &Overview, learners: &[String]) -> Result<Members, String> {
-    survey.finish(learners).map_err(|error| match error {
+    survey.finish_with(learners).map_err(|error| match error {
         MembersError::None => nobody(overview),
         _ => error.to_string(),
     })
@@ -191,7 +191,7 @@ fn write(
     let replicas = members.count();
     let mut writer = RunWriter::create(out, replicas, Timing::CAPTURED, false)?.analysed()?;
     let (mut timers, mut translator) =
-        (Timers::new(replicas), Translator::new(replicas, members.began_in));
+        (Timers::new(replicas), Translator::in_term(replicas, members.began_in));
     let mut requests = Requests::new(replicas);
     let (mut is_known, mut unplaced) = (true, 0);
     let read = read(inputs, sealed.clone(), |sighting| {
@@ -273,7 +273,9 @@ fn describe(inputs: &[PathBuf], members: &Members, imported: &Imported) -> Resul
     program.doubts = doubts;
     let Tally { others, counted: messages, .. } = &learnt.tally;
     let traffic = Traffic { others, messages: *messages, writes: *writes };
-    program.symptoms.retain_mut(|symptom| gaps.allow(symptom.disease) && advise(symptom, traffic));
+    program
+        .symptoms
+        .retain_mut(|symptom| gaps.allow(symptom.disease) && advise_for(symptom, traffic));
     for example in program.symptoms.iter_mut().flat_map(|symptom| &mut symptom.example) {
         *example = members.named(example);
     }

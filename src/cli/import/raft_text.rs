@@ -10,7 +10,7 @@ use laconic_foreign::infer::Timing;
 use laconic_foreign::log::Line;
 use laconic_foreign::message::SeenMessage;
 use laconic_foreign::names::Names;
-use laconic_foreign::raft_text::{Described, Log, Logs, TimeReader};
+use laconic_foreign::raft_text::{Log, Logged, Logs, TimeReader};
 use laconic_raft::{Member, Micros};
 use laconic_sim::folder::begin;
 use laconic_tools::text_file::{Stream, open_text, printable, shell_word};
@@ -89,7 +89,7 @@ struct Reader<'a> {
     source: &'a Source<'a>,
     log: Log<Stream>,
     group: Option<&'a str>,
-    next: Option<Described>,
+    next: Option<Logged>,
     taken: u64,
 }
 
@@ -101,10 +101,10 @@ impl<'a> Reader<'a> {
     }
 
     /// The next message of the group.
-    fn advance(&mut self) -> Result<Option<Described>, Failure> {
+    fn advance(&mut self) -> Result<Option<Logged>, Failure> {
         let before = self.next.take();
         let is_of_group =
-            |found: &Described| self.group.is_none() || found.group.as_deref() == self.group;
+            |found: &Logged| self.group.is_none() || found.group.as_deref() == self.group;
         while let Some(found) = self.log.next_message().map_err(|e| self.source.wrong(&e))? {
             if is_of_group(&found) {
                 self.next = Some(found);
@@ -248,8 +248,8 @@ fn merge(
         heads.min().map(|(.., log)| log)
     };
     while let Some(log) = earliest(&readers) {
-        if let Some(Described { at, description, .. }) = readers[log].advance()? {
-            let message = both.take_in(log, at, description);
+        if let Some(Logged { at, description, .. }) = readers[log].advance()? {
+            let message = both.add(log, at, description);
             message.map_err(|error| sources[log].wrong(&error))?.map_or(Ok(()), &mut write)?;
         }
     }

@@ -65,7 +65,7 @@ impl Live {
         if now_us < since_us + LEARNING_US && !is_full {
             return Ok(Vec::new());
         }
-        match self.survey.clone().finish(&[]) {
+        match self.survey.clone().finish() {
             Ok(members) => {
                 known(records, &members);
                 let mut following = Box::new(Following::new(members));
@@ -85,7 +85,7 @@ impl Live {
 impl Following {
     fn new(members: Members) -> Following {
         let replicas = members.count();
-        let translator = Translator::new(replicas, members.began_in);
+        let translator = Translator::in_term(replicas, members.began_in);
         Following {
             members,
             translator,

@@ -73,6 +73,17 @@ pub struct Timers {
     bytes: u64,
 }
 
+/// A pair of etcd's timers, and their cost.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Setting {
+    /// `--heartbeat-interval`.
+    pub heartbeat: Micros,
+    /// `--election-timeout`.
+    pub timeout: Micros,
+    /// Messages a second when idle.
+    pub idle: f64,
+}
+
 impl Timers {
     /// For `replicas` members.
     pub fn new(replicas: usize) -> Timers {
@@ -137,6 +148,20 @@ impl Timers {
         known.map(|link| Micros(link.waited.0 / link.answers)).max()
     }
 
+    /// The timers that etcd's tuning guide recommends for the measured round trip, with an election
+    /// timeout of at least `timeout`. Empty if no heartbeats were seen.
+    pub fn settings(&self, timeout: Option<Micros>) -> Vec<Setting> {
+        let trip = Micros(self.round_trip().unwrap_or_default().0.next_multiple_of(10_000));
+        let setting = |heartbeat: Micros| Setting {
+            heartbeat,
+            timeout: Micros(heartbeat.0 * ROUND_TRIPS)
+                .max(timeout.unwrap_or_default())
+                .min(MOST_TIMEOUT),
+            idle: 2.0 * (self.replicas - 1) as f64 / heartbeat.as_seconds(),
+        };
+        Vec::from_iter(self.interval().map(|interval| setting(trip.max(interval))))
+    }
+
     /// Advice if the timers do not fit the network. `timeout` is the observed election timeout.
     pub fn advice(&self, timeout: Option<Micros>, ended_at: Micros) -> Option<Symptom> {
         let (interval, trip) = (self.interval()?, self.round_trip()?);
@@ -145,8 +170,7 @@ impl Timers {
         if !is_hasty && !is_short {
             return None;
         }
-        let heartbeat = Micros(trip.0.next_multiple_of(10_000)).max(interval);
-        let longer = Micros(heartbeat.0 * ROUND_TRIPS).min(MOST_TIMEOUT);
+        let Setting { heartbeat, timeout: longer, .. } = self.settings(None).pop()?;
         let idle = |interval: Micros| 2.0 * (self.replicas - 1) as f64 / interval.as_seconds();
         let saved = idle(interval) - idle(heartbeat);
         let each = self.bytes as f64 / self.messages.max(1) as f64;

@@ -77,9 +77,14 @@ pub struct Translator {
 
 impl Translator {
     /// For `replicas` members that begin in `term`.
-    pub fn new(replicas: usize, term: Term) -> Translator {
+    pub fn in_term(replicas: usize, term: Term) -> Translator {
         let links = vec![Link::default(); replicas * replicas];
         Translator { replicas, links, newest: vec![Newest::new(); replicas], number: 0, term }
+    }
+
+    /// A translator that does not know the first term.
+    pub fn new(replicas: usize) -> Translator {
+        Translator::in_term(replicas, 0)
     }
 
     /// `found`, which `from` sent to `to`.

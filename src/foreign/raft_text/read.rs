@@ -15,7 +15,7 @@ const MOST_LINE_BYTES: usize = 1 << 24;
 
 /// A message that a log describes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Described {
+pub struct Logged {
     /// When, as the log has it.
     pub at: Micros,
     /// The group of members that it is about, if the log names one.
@@ -31,7 +31,7 @@ pub struct Log<R> {
     line: Vec<u8>,
     times: TimeReader,
     /// The latest message, and whether its entries go on in the next lines.
-    latest: Option<(Described, bool)>,
+    latest: Option<(Logged, bool)>,
     /// The indentation of the line that began the current list of unsent replies.
     unsent: Option<usize>,
 }
@@ -51,7 +51,7 @@ impl<R: BufRead> Log<R> {
     ///
     /// # Errors
     /// If the log cannot be read.
-    pub fn next_message(&mut self) -> io::Result<Option<Described>> {
+    pub fn next_message(&mut self) -> io::Result<Option<Logged>> {
         loop {
             self.line.clear();
             if !read_line(&mut self.input, &mut self.line, MOST_LINE_BYTES)? {
@@ -69,7 +69,7 @@ impl<R: BufRead> Log<R> {
     }
 
     /// The message that a line begins, and whether more lines belong to it.
-    fn read(&mut self, line: &str) -> Option<(Described, bool)> {
+    fn read(&mut self, line: &str) -> Option<(Logged, bool)> {
         let line = line.trim_end();
         let Some(Unwrapped { text, around }) = unwrap(line, |text| Some(begin(text)?.0)) else {
             match &mut self.latest {
@@ -80,14 +80,14 @@ impl<R: BufRead> Log<R> {
         };
         let Found { description, place: (begin, end), goes_on, has_answers } = find(&text)?;
         let around = || around.iter().map(String::as_str).chain([&text[..begin], &text[end..]]);
-        let at = self.times.read(around());
+        let at = self.times.read_parts(around());
         let indent = begin - text[..begin].trim_end_matches(' ').len();
         if self.unsent.is_some_and(|outer| indent >= outer + 2) {
             return None;
         }
         self.unsent = has_answers.then_some(indent);
         let group = group_in(around());
-        description.is_sent().then_some((Described { at, group, description }, goes_on))
+        description.is_sent().then_some((Logged { at, group, description }, goes_on))
     }
 }
 

@@ -55,7 +55,7 @@ pub struct TimeReader {
 impl TimeReader {
     /// The time of a line whose texts around the message are `around`, in microseconds since 1970
     /// or, where the log names no year, since the beginning of one.
-    pub fn read<'a>(&mut self, around: impl IntoIterator<Item = &'a str>) -> Micros {
+    pub fn read_parts<'a>(&mut self, around: impl IntoIterator<Item = &'a str>) -> Micros {
         let stamps: Vec<Stamp> = around.into_iter().flat_map(stamps).collect();
         for (place, stamp) in stamps.iter().enumerate() {
             match self.digits.get_mut(place) {
@@ -76,6 +76,11 @@ impl TimeReader {
         self.last()
     }
 
+    /// The time of a whole line.
+    pub fn read(&mut self, line: &str) -> Micros {
+        self.read_parts([line])
+    }
+
     /// Resets the reader for another pass. It remembers which timestamp of a line to use.
     pub fn anew(self) -> TimeReader {
         TimeReader { digits: self.digits, ..TimeReader::default() }
@@ -84,7 +89,7 @@ impl TimeReader {
     /// Notes the time of a line without a message: the next one may have none.
     pub fn pass(&mut self, line: &str) {
         let digits = self.digits.clone();
-        self.read([line]);
+        self.read_parts([line]);
         self.digits = digits;
     }
 
@@ -120,7 +125,7 @@ mod tests {
 
     /// The time of a line that has nothing else.
     fn time(line: &str) -> u64 {
-        TimeReader::default().read([line]).0
+        TimeReader::default().read_parts([line]).0
     }
 
     const AT: u64 = 1_772_668_795_123_400;
@@ -190,17 +195,17 @@ mod tests {
         let mut reader = TimeReader::default();
         let both =
             |one: &str, other: &str| format!("2026-03-04T23:59:{one}Z 2026-03-04T23:59:{other}Z");
-        reader.read([&*both("55.123", "55.1234")]);
-        assert_eq!(reader.read([&*both("56.123", "56.12")]).0 % 1_000_000, 120_000);
+        reader.read_parts([&*both("55.123", "55.1234")]);
+        assert_eq!(reader.read_parts([&*both("56.123", "56.12")]).0 % 1_000_000, 120_000);
         // Of equal ones that next to the message is the program's own.
-        assert_eq!(reader.read([&*both("57.1234", "57.1233")]).0 % 1_000_000, 123_300);
+        assert_eq!(reader.read_parts([&*both("57.1234", "57.1233")]).0 % 1_000_000, 123_300);
     }
 
     #[test]
     fn a_day_or_a_year_that_is_not_named_passes_all_the_same() {
         let read = |lines: [&str; 2]| {
             let mut reader = TimeReader::default();
-            let [one, next] = lines.map(|line| reader.read([line]).0);
+            let [one, next] = lines.map(|line| reader.read_parts([line]).0);
             next - one
         };
         assert_eq!(read(["23:59:59.5 x", "00:00:00.5 x"]), 1_000_000);
