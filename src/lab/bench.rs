@@ -1,4 +1,4 @@
-//! What the page is set to. The text of the page's address says it all, so a link is a run:
+//! The page's settings. They are all in the URL's query, so a link identifies a run:
 //!
 //! | key | what |
 //! | --- | --- |
@@ -24,22 +24,21 @@ pub(super) const MOST_SECONDS: u64 = 1_200;
 /// The most requests of a run.
 pub(super) const MOST_REQUESTS: u64 = 20_000;
 
-/// What a scenario and a profile are called that differ from the built-in ones: the names of the
-/// files that the page exports.
+/// The name of a modified scenario or profile, and of the files that the page exports for them.
 pub(super) const OWN: &str = "lab";
 
-/// A run that the page is set to.
+/// The settings of a run.
 #[derive(Clone, Debug)]
 pub(super) struct Bench {
-    /// What is run, on one seed.
+    /// The experiment, with one seed.
     pub experiment: Experiment,
-    /// The profile from which the knobs differ, if they do.
+    /// The base profile.
     pub base: String,
     /// The knobs that differ from it.
     pub set: Vec<(String, Value)>,
-    /// Other knobs from a moment on, and what they are.
+    /// A retuning during the run, and the knobs that it changes.
     pub fork: Option<(Retuning, Vec<(String, Value)>)>,
-    /// What is odd in the scenario, a line each.
+    /// Warnings about the scenario, one line each.
     pub remarks: Vec<String>,
     /// The link of the run to compare with.
     pub against: Option<String>,
@@ -98,7 +97,7 @@ impl Bench {
         self.experiment.seeds.first().copied().unwrap_or_default()
     }
 
-    /// Does the run, and keeps its records in memory.
+    /// Runs the simulation and keeps its records in memory.
     ///
     /// # Errors
     /// One line that says why it cannot be done.
@@ -114,13 +113,13 @@ impl Bench {
         self.fork.as_ref().map(|(retuning, _)| retuning)
     }
 
-    /// What the profile is called.
+    /// The profile's name.
     pub fn profile(&self) -> String {
         if self.set.is_empty() { self.base.clone() } else { format!("{OWN}.toml") }
     }
 
-    /// The command line that does the same run, from the files that the page exports if the run is
-    /// none of the built-in ones.
+    /// The command line that repeats this run. A modified scenario or profile must be exported
+    /// first.
     pub fn command(&self) -> String {
         let Experiment { scenario, precise, .. } = &self.experiment;
         let ending = if scenario.name == OWN { ".json" } else { "" };
@@ -157,7 +156,7 @@ fn turned(tuning: &Tuning, knobs: &[(String, Value)]) -> Result<Tuning, String> 
     turn(tuning, knobs.iter().map(|(name, value)| (name.as_str(), value)))
 }
 
-/// The built-in scenario `name` with other values at `keys`, and what is odd in it.
+/// The built-in scenario `name` with the overrides `keys`, and its warnings.
 fn scenario_of(name: &str, keys: Vec<(String, Value)>) -> Result<(Scenario, Vec<String>), String> {
     let Some(built_in) = Scenario::embedded(name) else {
         let hint = did_you_mean(name, names());
@@ -165,7 +164,8 @@ fn scenario_of(name: &str, keys: Vec<(String, Value)>) -> Result<(Scenario, Vec<
     };
     let built_in = built_in.map_err(|error| error.to_string())?;
     let mut file = built_in.to_json();
-    // A run ends when it has more messages than this: more requests, or replicas, need more.
+    // A run ends at this many messages. Raise the limit, because the user may add requests or
+    // replicas.
     if !keys.iter().any(|(key, _)| key == "max_packets") {
         file["max_packets"] = 900_000.into();
     }
@@ -182,7 +182,6 @@ fn scenario_of(name: &str, keys: Vec<(String, Value)>) -> Result<(Scenario, Vec<
         let told = warning.to_string();
         match warning {
             Warning::UnknownKey { .. } => return Err(told),
-            // Only real runs have no virtual keys.
             warning => remarks.push(format!("{told}: {}", warning.remedy())),
         }
     }

@@ -1,5 +1,5 @@
-//! What can be set on the page: each knob and each key of a scenario with its limits and what it
-//! does, and the events and faults that there are.
+//! Everything that the page can set: knobs and scenario keys with their limits and descriptions,
+//! events and faults.
 
 use laconic_budget::tuning_file::{EMBEDDED, TuningFileError, explain, load};
 use laconic_raft::{choices_of, limits_of};
@@ -15,13 +15,13 @@ use super::lessons::{Lesson, lessons};
 #[derive(Debug, Serialize)]
 struct KnobRow {
     name: String,
-    /// Why it is what it is in the profile `course`.
+    /// The reason for its value in the profile `course`.
     reason: String,
-    /// What more of it gives and takes, for those that a search turns.
+    /// Its trade-off, if the search varies it.
     trade: Option<&'static str>,
-    /// The least and the most that it can be, if it is a number.
+    /// Its range, if it is a number.
     limits: Option<(u64, u64)>,
-    /// What it can be, if it is a word.
+    /// Its values, if it is a choice.
     choices: Option<&'static [&'static str]>,
 }
 
@@ -31,7 +31,7 @@ pub(super) struct Key {
     /// Its name, with dots between its parts.
     pub name: &'static str,
     label: &'static str,
-    /// The least and the most that the page offers; none for a switch.
+    /// The range that the page offers; `None` for a switch.
     pub limits: Option<(f64, f64)>,
     /// The distance between two values.
     step: f64,
@@ -86,8 +86,7 @@ pub(super) const KEYS: [Key; 14] = [
     switch("pace", "the course's pace", "the simulator works as slowly as the course's own"),
 ];
 
-/// What the page puts into the time line: the name that it shows, and an event or a fault with its
-/// first values.
+/// The events and faults that can be added to the timeline, each with its label and defaults.
 fn troubles() -> Value {
     json!([
         ["kill leader", {"type": "kill_leader"}],
@@ -109,7 +108,7 @@ fn troubles() -> Value {
     ])
 }
 
-/// All that can be set, as the page's scripts read it.
+/// The catalogue as JSON for the page's scripts.
 ///
 /// # Errors
 /// If a built-in profile or lesson cannot be read. A test makes sure that they can.

@@ -26,7 +26,7 @@ const FILES: [(&str, &str, &str); 4] = [
     ("profile", "toml", "application/toml"),
 ];
 
-/// The file `what` of the run that `bench` is set to; `None` if there is no such file.
+/// Exports the file `what` for the run `bench`; `None` if there is no such file.
 ///
 /// # Errors
 /// One line that says what is wrong.
@@ -41,7 +41,7 @@ pub(super) fn export(bench: &Bench, what: &str) -> Result<Option<Exported>, Stri
         "scenario" => to_string_pretty(&scenario.to_json()).map_err(|e| e.to_string())?.into(),
         _ => profile(bench).into_bytes(),
     };
-    // Under these names the command line finds them.
+    // `Bench::command` refers to these names.
     let name = match what {
         "scenario" | "profile" => OWN.to_owned(),
         what => format!("{}-{}-{what}", scenario.name, bench.seed()),

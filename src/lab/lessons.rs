@@ -1,8 +1,8 @@
-//! Runs worth a look: a link each, with a sentence or two and what to look for.
+//! Lessons: links to instructive runs, each with a short explanation.
 
 use serde::{Deserialize, Serialize};
 
-/// A run worth a look.
+/// An instructive run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Lesson {
@@ -18,9 +18,9 @@ pub(super) struct Lesson {
     pub at: f64,
     /// How much of the run is shown then, in milliseconds.
     pub shows_ms: f64,
-    /// What can be seen there: kinds of events, causes and fates of messages, checks that fail.
+    /// The event kinds, message causes, message fates and failed checks that must be visible there.
     pub sees: Vec<String>,
-    /// The figure that is less than in the run that it is compared with.
+    /// The figure that must be lower than in the compared run.
     #[serde(default)]
     pub less: Option<String>,
 }

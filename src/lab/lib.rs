@@ -1,13 +1,12 @@
-//! The lab: the simulator, the budget and the tuning in a page of one's own browser (`laconic
-//! lab`).
+//! `laconic lab`: the simulator, the profiler and the knobs as a local web page.
 //!
-//! - `bench`: what the page is set to, as the text of its address: a link is a run;
-//! - `stage`: how the replicas stood from moment to moment, and the way of each request;
-//! - `picture`: all that the page shows of a run, and `export`: it as a file. These use no thread,
-//!   file or clock; `spread`: the same run on other seeds;
-//! - `catalogue`: what can be set, with unit, limits and reason; `lessons`: runs worth a look;
-//! - `page`: the page, made of what the report of a run has, and scripts of its own;
-//! - `site`: the routes, who may ask, and how many runs there are at a time.
+//! - `bench`: the page's settings, parsed from its URL;
+//! - `stage`: the replicas' states over time, and the path of each request;
+//! - `picture`: everything the page shows of a run; `export`: the run as files. Neither uses
+//!   threads, files or clocks. `spread`: the same run with other seeds;
+//! - `catalogue`: the available settings; `lessons`: instructive runs;
+//! - `page`: the HTML, with the report's styles and scripts and the lab's own;
+//! - `site`: routes, access checks and the limit on concurrent runs.
 
 mod bench;
 mod catalogue;

@@ -18,10 +18,10 @@ const SCRIPTS: [&str; 6] = [
     include_str!("assets/lab.js"),
 ];
 
-/// The page, for a run that was kept if it `is_kept`: then nothing can be set.
+/// The page. For a saved run (`is_kept`) it is read-only.
 ///
 /// # Errors
-/// One line, if what is built in cannot be read. A test makes sure that it can.
+/// If a built-in file is invalid. A test checks that none is.
 pub(super) fn page(is_kept: bool) -> Result<String, String> {
     let mut catalogue = catalogue().map_err(|error| error.to_string())?;
     catalogue["kept"] = json!(is_kept);

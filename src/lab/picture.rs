@@ -1,5 +1,5 @@
-//! All that the page shows of a run. It is made of the run's settings alone, without a thread, a
-//! file or a clock.
+//! Everything that the page shows of a run. It depends only on the run's settings, and uses no
+//! thread, file or clock.
 
 use laconic_budget::{BudgetReport, diff, html};
 use laconic_raft::{Micros, Tuning};
@@ -14,13 +14,13 @@ use serde_json::{Value, json};
 use super::bench::Bench;
 use super::stage::Stage;
 
-/// The most records of a run, each of some seventy bytes.
+/// The most records of a run. Each takes about 70 bytes.
 const MOST_RECORDS: usize = 1_500_000;
 
 /// Why there is no picture.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum NoPicture {
-    /// Nobody waits for it any more.
+    /// The request was cancelled.
     Unwanted,
     /// What is wrong, in one line.
     Refused(String),
@@ -32,7 +32,7 @@ impl From<String> for NoPicture {
     }
 }
 
-/// Whether somebody still waits for a run.
+/// Returns whether the browser still waits for the run.
 pub(super) type Wanted<'a> = &'a (dyn Fn() -> bool + Sync);
 
 /// A figure of the headline.
@@ -40,9 +40,9 @@ pub(super) type Wanted<'a> = &'a (dyn Fn() -> bool + Sync);
 pub(super) struct Headline {
     name: &'static str,
     title: &'static str,
-    /// The figure; none where there is too little to say.
+    /// The value; `None` if there is too little data.
     value: Option<f64>,
-    /// The least that it could be, and why.
+    /// Its theoretical minimum, which `floor_means` explains.
     floor: Option<f64>,
     floor_means: String,
     /// Whether it is a time, in microseconds.
@@ -64,12 +64,12 @@ pub(super) struct Picture {
     drawn: Drawn,
     /// The command line that does the same run.
     command: String,
-    /// The run as `laconic sim --json` tells it.
+    /// The output of `laconic sim --json`.
     outcome: Value,
     /// The scenario with all its keys, and the knobs.
     scenario: Value,
     knobs: Option<Tuning>,
-    /// What is odd in the scenario.
+    /// Warnings about the scenario.
     remarks: Vec<String>,
     /// The run that it is compared with, and what changed, as HTML.
     before: Option<Drawn>,
@@ -86,11 +86,11 @@ pub struct Kept {
     pub requests: Vec<ClientRequest>,
     /// Its scenario, with all keys.
     pub scenario: Value,
-    /// How it was judged, as `laconic sim --json` tells it.
+    /// Its outcome, as `laconic sim --json` prints it.
     pub outcome: Value,
 }
 
-/// Looks on while a run is done.
+/// Builds the stage during a run, and stops a run that is cancelled or too large.
 struct Onlooker<'a> {
     stage: Stage,
     records: usize,
@@ -117,7 +117,7 @@ impl Observer for Onlooker<'_> {
     }
 }
 
-/// Does the run that `bench` is set to, for as long as it is `wanted`.
+/// Runs `bench`, and stops early if it is no longer `wanted`.
 fn drawn(bench: &Bench, wanted: Wanted<'_>) -> Result<(Drawn, RunOutcome), NoPicture> {
     let experiment = &bench.experiment;
     let stage = Stage::new(experiment.scenario.replicas);
@@ -141,7 +141,7 @@ fn drawn(bench: &Bench, wanted: Wanted<'_>) -> Result<(Drawn, RunOutcome), NoPic
     Ok((Drawn { headline, report: rerun.report, stage }, outcome))
 }
 
-/// The picture of the run that `bench` is set to, beside the one that it is compared with.
+/// The picture of the run `bench` and of the run that it is compared with.
 pub(super) fn picture(bench: &Bench, wanted: Wanted<'_>) -> Result<Picture, NoPicture> {
     let (drawn_run, outcome) = drawn(bench, wanted)?;
     let before = bench.against.as_deref().map(Bench::parse).transpose()?;
@@ -163,13 +163,13 @@ pub(super) fn picture(bench: &Bench, wanted: Wanted<'_>) -> Result<Picture, NoPi
     })
 }
 
-/// The parts of the report, as HTML. To draw them takes as long as the run itself, and they are
-/// further down.
+/// The report's sections as HTML. They load separately, because they are further down the page and
+/// take as long to draw as the run takes.
 pub(super) fn parts(bench: &Bench, wanted: Wanted<'_>) -> Result<String, NoPicture> {
     Ok(parts_of(&drawn(bench, wanted)?.0.report))
 }
 
-/// The same of a run that was kept.
+/// The sections of `report` as HTML.
 pub(super) fn parts_of(report: &BudgetReport) -> String {
     html::sections(report, &["headline"])
 }
@@ -197,8 +197,8 @@ pub(super) fn of_kept(kept: Kept) -> Picture {
 const PUT_FLOOR: &str = "a put needs its way to a follower and back";
 const READ_FLOOR: &str = "so many requests are reads, which a leader can answer at once";
 
-/// The published figures, latency and the time without a leader, each with its floor. Without
-/// `figures` latency is that of the report: from when a request reached its replica.
+/// The published figures, latency and leaderless time, each with its floor. Without `figures`,
+/// latency comes from the report and starts when a request reaches its replica.
 fn headline(report: &BudgetReport, figures: Option<&RunFigures>) -> Vec<Headline> {
     let told = report.figures.iter().map(|figure| Headline {
         name: figure.name,
@@ -215,7 +215,8 @@ fn headline(report: &BudgetReport, figures: Option<&RunFigures>) -> Vec<Headline
     let (puts, reads) = (report.run.puts as f64, report.run.reads as f64);
     let total = report.latency.first().map(|row| row.total);
     let latency = |objective: Objective, share: f64, of_report: Option<u64>| {
-        // Reads can be answered at once. The slowest puts are no faster than the fastest can be.
+        // Reads can be answered at once. The floor of puts applies only if this percentile must
+        // include a put.
         let is_put = puts > (puts + reads) * (1.0 - share);
         let value = figures.map(|figures| figures.value(objective));
         Headline {
@@ -244,7 +245,7 @@ fn headline(report: &BudgetReport, figures: Option<&RunFigures>) -> Vec<Headline
     .collect()
 }
 
-/// The line that says what is wrong, as the page reads it.
+/// An error message as JSON for the page.
 pub(super) fn refusal(line: &str) -> String {
     json!({ "refused": line }).to_string()
 }

@@ -1,7 +1,7 @@
-//! The lab's routes: who may ask for what, and how many runs there are at a time.
+//! The lab's routes, its access checks, and its limit on concurrent runs.
 //!
-//! Only the page itself may ask. Another page of the same browser could otherwise do so, by its own
-//! requests or under a name of its own that leads to this machine.
+//! Only the lab's own page may send requests. This blocks cross-site requests and DNS rebinding
+//! from other pages in the same browser.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener};
@@ -29,7 +29,7 @@ use super::spread::spread;
 /// The most bytes of a link, with the one that it is compared with.
 const MOST_LINK_BYTES: usize = 64_000;
 
-/// What may not embed the page. What it loads is said in the page itself.
+/// Forbids embedding the page. The rest of its content security policy is in the page.
 const FRAMES: &str = "frame-ancestors 'none'";
 
 /// What the lab serves.
@@ -37,19 +37,19 @@ struct Lab {
     page: Bytes,
     /// The run that was kept and the parts of its report, as JSON, if the page shows one.
     kept: Option<[Bytes; 2]>,
-    /// The names under which a browser on this machine asks for the page.
+    /// The accepted values of the `Host` header.
     hosts: [String; 3],
-    /// Runs that go on at a time. Others wait.
+    /// Limits the number of concurrent runs.
     turns: Arc<Semaphore>,
 }
 
 /// Why there is no answer.
 type Refusal = (StatusCode, String);
 
-/// Serves the lab on `listener` until the process ends, or the run that was `kept`.
+/// Serves the lab on `listener` until the process ends. With `kept`, it shows that saved run.
 ///
 /// # Errors
-/// If the event loop cannot be started, or the page not be made.
+/// If the event loop cannot be started or the page cannot be built.
 pub fn serve(listener: TcpListener, address: SocketAddr, kept: Option<Kept>) -> io::Result<()> {
     let page = page(kept.is_some()).map_err(io::Error::other)?;
     let kept = kept.map(|kept| -> serde_json::Result<_> {
@@ -71,8 +71,7 @@ pub fn serve(listener: TcpListener, address: SocketAddr, kept: Option<Kept>) -> 
     })
 }
 
-/// Says that a run is no longer wanted when the request for it is dropped: the page has sent a
-/// newer one, or is gone.
+/// Cancels a run when its request is dropped, because the page sent a newer one or was closed.
 struct Patience(Arc<AtomicBool>);
 
 impl Drop for Patience {
@@ -81,7 +80,7 @@ impl Drop for Patience {
     }
 }
 
-/// Whether a browser that opens `known` names it `host`: it leaves out the port 80.
+/// Whether the header `host` matches `known`. Browsers omit port 80.
 fn is_same_host(known: &str, host: &str) -> bool {
     known == host || known.strip_suffix(":80") == Some(host)
 }
@@ -104,7 +103,7 @@ impl Lab {
         Err((StatusCode::FORBIDDEN, "only the lab's own page may ask for that".to_owned()))
     }
 
-    /// Does `work` on a thread of its own when it is its turn, for as long as somebody waits.
+    /// Waits for a free slot, then runs `work` on its own thread. Dropping the future cancels it.
     async fn work<T: Send + 'static>(
         &self,
         work: impl FnOnce(Wanted<'_>) -> T + Send + 'static,
@@ -120,7 +119,7 @@ impl Lab {
         done.await.map_err(|_| failed(()))
     }
 
-    /// The answer of `make` to the link in a request's body, as JSON.
+    /// Calls `make` with the link in the request's body, and responds with the result as JSON.
     async fn told<T: Serialize + 'static>(
         &self,
         request: Request<Incoming>,
@@ -149,7 +148,7 @@ impl Lab {
         let Exported { name, kind, content } = made.ok_or_else(unknown)?;
         let mut response = response(kind, content.into());
         let disposition = HeaderValue::from_str(&format!("attachment; filename=\"{name}\""));
-        // Names are made of those of built-in scenarios.
+        // File names come from built-in scenarios, so they are valid in a header.
         disposition.into_iter().for_each(|name| {
             response.headers_mut().insert(CONTENT_DISPOSITION, name);
         });

@@ -1,4 +1,4 @@
-//! The same run on other seeds: how much of what the page shows is chance.
+//! Repeats a run with other seeds, to show how much its figures vary.
 
 use laconic_budget::{Chart, SpreadPanel, spreads};
 use laconic_sim::tune::{ComparedRow, RunFigures, side_by_side};
@@ -8,19 +8,19 @@ use serde::Serialize;
 use super::bench::Bench;
 use super::picture::{NoPicture, Wanted};
 
-/// How many seeds are run, from the run's own on.
+/// The number of seeds, starting with the run's own.
 const SEEDS: u64 = 20;
 
 /// The numbers of a run over several seeds, beside those of the run that it is compared with.
 #[derive(Debug, Serialize)]
 pub(super) struct Spread {
-    /// The last run is the one that the page is set to.
+    /// The page's current run comes last.
     rows: Vec<ComparedRow>,
     /// The same as a chart; empty if there is nothing to draw.
     chart: String,
 }
 
-/// Runs what `bench` is set to, and what it is compared with, for as long as that is `wanted`.
+/// Runs `bench` and the compared run with each seed. Stops early if no longer `wanted`.
 pub(super) fn spread(bench: &Bench, wanted: Wanted<'_>) -> Result<Spread, NoPicture> {
     let before = bench.against.as_deref().map(Bench::parse).transpose()?;
     let before = before.map(|before| ("before".to_owned(), before));

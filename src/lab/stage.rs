@@ -1,4 +1,4 @@
-//! How the replicas stood from moment to moment, and the way of each request: what the page plays.
+//! The data that the page animates: the replicas' states over time, and the path of each request.
 
 use std::collections::HashMap;
 
@@ -9,13 +9,13 @@ use laconic_replica::record::{
 };
 use serde::Serialize;
 
-/// The most states, leases and requests that are kept in all. What comes later is not played.
+/// The limit on kept states and leases, and on kept requests. Later ones are not animated.
 const MOST_KEPT: usize = 200_000;
 
 /// A replica's state from a moment on. In JSON a list, in this order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub(super) struct State(
-    /// From when on, in microseconds.
+    /// Its start time, in microseconds.
     u64,
     /// Follower, pre-candidate, candidate, leader, dead.
     u8,
@@ -25,11 +25,11 @@ pub(super) struct State(
     u64,
     /// Its commit index.
     u64,
-    /// Whom it follows; itself if it leads.
+    /// Its leader, which may be itself.
     Option<u8>,
 );
 
-/// The place of a role in [`State`].
+/// The role number of a dead replica in [`State`].
 const DEAD: u8 = 4;
 
 /// Until when a replica has a lease, or has promised not to vote: `[at_us, lease_until_us,
@@ -44,7 +44,7 @@ pub(super) struct Request(
     u64,
     /// When its answer was read; none if there was none.
     Option<u64>,
-    /// The replica that took it in, and when.
+    /// The replica that received it, and when.
     Option<(u8, u64)>,
     /// When that replica answered.
     Option<u64>,
@@ -68,7 +68,7 @@ struct Seen {
     index: u64,
 }
 
-/// What the page plays.
+/// The data that the page animates.
 #[derive(Debug, Serialize)]
 pub(super) struct Stage {
     /// By rank, the states in order of time.
@@ -84,7 +84,7 @@ pub(super) struct Stage {
 }
 
 impl Stage {
-    /// For a run of so many replicas.
+    /// An empty stage for `replicas` replicas.
     pub fn new(replicas: usize) -> Stage {
         Stage {
             states: vec![vec![State::default()]; replicas],
@@ -95,7 +95,7 @@ impl Stage {
         }
     }
 
-    /// Changes the state of a replica at a moment. What changes at one moment is one state.
+    /// Changes a replica's state. Changes at the same moment merge into one state.
     fn change(&mut self, at: Micros, member: Member, change: impl FnOnce(&mut State)) {
         let Some(states) = self.states.get_mut(member.rank()) else {
             return;

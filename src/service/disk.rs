@@ -1,4 +1,4 @@
-//! What a replica stores in a folder, so that it may crash and restart.
+//! A replica's data folder, which lets it crash and restart.
 
 use std::hash::{BuildHasher, RandomState};
 use std::path::{Path, PathBuf};
@@ -14,33 +14,33 @@ use laconic_replica::{MOST_RECALLED, Replica, Written};
 
 use super::instruments::Instruments;
 
-/// A log is cleaned when it has grown by so many entries, and by as many as were left (rule R37).
+/// The log is compacted when it has grown by this many entries, and by as many as the last
+/// compaction left (rule R37).
 const CLEANED_AFTER: u64 = 10_000;
-/// When a snapshot that could not be written is tried again.
+/// The delay before a failed snapshot is retried.
 const SNAPSHOT_AGAIN_AFTER: Micros = Micros::from_seconds(1);
 /// The operator is warned when there is room for fewer segments than this, or when less than a
 /// tenth of the disk is free.
 const FEW_SEGMENTS: u64 = 4;
 
-/// A thread that writes a snapshot, and gives it back with what became of it.
+/// A thread that writes a snapshot and returns it with the result.
 type Writing = JoinHandle<(Snapshot, Result<usize, StoreError>)>;
 
-/// Where a replica stores, and what it does if that is lost.
+/// Where a replica keeps its data, and what it does if the data is lost.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Place<'a> {
-    /// The folder that has its own in it.
+    /// The parent of the replica's own folder.
     pub data: &'a Path,
-    /// Whether it asks to be taken in anew if its folder is empty, damaged or outdated.
+    /// Whether it asks to be readmitted if its folder is empty, damaged or outdated.
     pub joins: bool,
-    /// The latest of its lives that another replica knows, if its folder was found to be outdated;
-    /// else 0.
+    /// If its folder is outdated, its latest life that another replica knows; otherwise 0.
     pub outlived: u32,
 }
 
 /// The replica's store in its folder.
 pub(super) struct Disk {
     store: Store<Folder>,
-    /// What is written beside the running replica; `None`: nothing.
+    /// The snapshot being written in the background.
     writing: Option<Writing>,
     /// A snapshot that could not be written, and when to try again.
     unwritten: Option<(Micros, Snapshot)>,
@@ -48,10 +48,9 @@ pub(super) struct Disk {
     is_warned: bool,
 }
 
-/// The first life of a replica whose folder is new though it has lived before. It must be later
-/// than all that it lived then. Most likely it is: each new folder begins its lives at a random
-/// number, and no folder has seen so many. If another replica knows a later life, it says so (rule
-/// R43), and this is called again with that one.
+/// The first life number of a replica that rejoins with a new folder. It must exceed all earlier
+/// ones, so it is large and random. If another replica knows a later life, it reports that (rule
+/// R43), and this function is called again with that number.
 fn first_life(outlived: u32) -> u32 {
     /// Later than the lives of earlier versions, which counted from the seconds since 2026.
     const LEAST: u32 = 1 << 28;
@@ -64,8 +63,8 @@ pub(super) fn folder_of(data: &Path, members: &Membership) -> PathBuf {
     data.join(members.address(members.me()).to_string())
 }
 
-/// The replica `members.me()`, with what it finds in its folder, or, if that is new, whether it
-/// asks to be taken in (rule R39). Without a `place` it keeps all in memory.
+/// Starts the replica `members.me()` from its folder. With a new folder it may ask to be readmitted
+/// (rule R39). Without a `place` it keeps everything in memory.
 ///
 /// # Errors
 /// If the folder is in use, another replica's or damaged, or cannot be read or written.
@@ -85,7 +84,8 @@ pub(super) fn begin(
     if place.outlived > 0 {
         set_aside(&mut files)?;
     }
-    // Whoever had this folder before has ended by now, and gives no promise any more (rule R36).
+    // We hold the lock, so the folder's previous process has ended and makes no more promises (rule
+    // R36).
     let now = clock.now();
     let id = RandomState::new().hash_one(1);
     let joins_in = place.joins.then(|| first_life(place.outlived));
@@ -112,10 +112,10 @@ pub(super) fn begin(
 }
 
 impl Disk {
-    /// Returns when `unstored` would survive a crash.
+    /// Writes and syncs `unstored`.
     ///
     /// # Errors
-    /// If the system refuses. Nobody knows then what the disk holds, so the replica must end.
+    /// If the write or sync fails. The disk's content is then unknown, so the replica must exit.
     pub fn store(
         &mut self,
         unstored: &Unstored,
@@ -129,9 +129,8 @@ impl Disk {
         Ok(Written { bytes, took: clock.now().since(began_at) })
     }
 
-    /// Lets a snapshot take the place of segments that it makes free. It is written by a thread of
-    /// its own. If it cannot be written, the log goes on in new segments as long as there is room,
-    /// and the snapshot is tried again.
+    /// Replaces old segments with a snapshot, which a background thread writes. If that fails, the
+    /// log keeps growing and the snapshot is retried.
     pub fn clean(&mut self, now: Micros, replica: &mut Replica) {
         match self.writing.take() {
             Some(writing) if !writing.is_finished() => self.writing = Some(writing),
@@ -169,7 +168,7 @@ impl Disk {
         }
     }
 
-    /// How much room the disk has, if the system says it. Warns once when it becomes little.
+    /// The disk's free space, if known. Warns once when it gets low.
     pub fn look_at_room(&mut self) -> Option<Room> {
         let room = self.store.files().room().ok()?;
         let least = FEW_SEGMENTS * SEGMENT_BYTES as u64;

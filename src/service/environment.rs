@@ -17,14 +17,14 @@ pub struct Environment {
     /// It is a folder because all replicas of a launcher share its environment. Not set: there is
     /// no black box.
     pub black_box: Option<PathBuf>,
-    /// `LACONIC_DATA`: the folder for `ID/`, in which the replica stores what it must find again if
-    /// it dies and comes back. Not set: it keeps all in memory, and must not come back.
+    /// `LACONIC_DATA`: the parent of `ID/`, the replica's data folder. If it is not set, the
+    /// replica keeps everything in memory and must not be restarted.
     pub data: Option<PathBuf>,
-    /// `LACONIC_JOIN`: whether a replica whose folder is empty, damaged or outdated asks the others
-    /// to be readmitted (rule R39). One that finds what it had stored ignores this.
+    /// `LACONIC_JOIN`: whether a replica whose folder is empty, damaged or outdated asks to be
+    /// readmitted (rule R39). It has no effect if the folder is intact.
     pub joins: bool,
-    /// `LACONIC_SPANS`: `1` or `1/N`: one of how many steps gets spans, in the file `spans/ID.json`
-    /// of `LACONIC_OUT`. Not set: there are no spans.
+    /// `LACONIC_SPANS`: `1` or `1/N`, the fraction of steps that get spans. They go to
+    /// `spans/ID.json` in `LACONIC_OUT`. Not set: there are no spans.
     pub spans: Option<String>,
     /// `LACONIC_METRICS_ADDRESS`: where `/metrics`, `/status` and `/healthz` are served: a port on
     /// 127.0.0.1, IP:PORT or HOST:PORT, with port 0 for any free port. Not set: nowhere. Whether

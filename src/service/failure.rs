@@ -1,4 +1,4 @@
-//! Why a replica's process ends before it is told to.
+//! The fatal errors of a replica's process.
 
 use std::io;
 
@@ -8,7 +8,7 @@ use laconic_replica::store::StoreError;
 use super::arguments::BadArguments;
 use super::environment::BadEnvironment;
 
-/// Why a replica did not start, or did not end well. Each prints as one line.
+/// Why a replica failed to start or had to exit. Each prints as one line.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ServiceError {
     #[error(transparent)]

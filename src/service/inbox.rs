@@ -1,9 +1,8 @@
-//! What has been read from the socket and not been handled yet.
+//! The queue of client requests that were read from the socket but not handled yet.
 //!
-//! Messages of replicas are handled when they are read; clients' requests wait here, and are
-//! handled after them. So what keeps the cluster going has no crowd of clients before it (rule
-//! R33). If more requests come than can be handled, the oldest are dropped, before any work is put
-//! into them: those who have waited longest are the first to have given up.
+//! Replica messages bypass this queue, so client load cannot delay them (rule R33). Under overload
+//! the oldest requests are dropped before any work is spent on them. Their clients are the most
+//! likely to have given up.
 
 use std::collections::VecDeque;
 
@@ -23,8 +22,8 @@ pub(super) struct Inbox {
 }
 
 impl Inbox {
-    /// Takes in `bytes` unless they look like a message of a replica, which should not wait. Looks
-    /// deceive: bytes that are garbage may be either. Returns whether they were taken in.
+    /// Queues `bytes` unless they look like a replica's message. Returns whether they were queued.
+    /// Garbage may go either way.
     pub fn take_in(&mut self, bytes: &[u8]) -> bool {
         if Scan::at(bytes).kind.parse::<Kind>().is_ok() {
             return false;
@@ -36,7 +35,7 @@ impl Inbox {
         true
     }
 
-    /// The oldest request, if too many wait. It is to be dropped.
+    /// Removes the oldest request if the queue is too long. The caller drops it.
     pub fn overflow(&mut self) -> Option<Vec<u8>> {
         if self.requests.len() > MOST_REQUESTS { self.requests.pop_front() } else { None }
     }

@@ -85,7 +85,7 @@ impl Instruments {
     ) -> Instruments {
         let out = environment.out.as_deref();
         let records = Records::open(out, members, clock);
-        // If the folder is none, one line is enough.
+        // If the folder does not exist, `Records::open` has already reported it.
         let out = out.filter(|out| out.is_dir());
         let folder = environment.black_box.as_deref();
         let black_box = folder.and_then(|folder| {
@@ -96,7 +96,7 @@ impl Instruments {
         Instruments { records, black_box, garbage: GarbageLog::default(), spans, telemetry }
     }
 
-    /// Whether somebody has asked for fresh figures since this was last called.
+    /// Whether a scrape has asked for fresh figures since the last call.
     pub fn is_publishing_wanted(&self) -> bool {
         self.telemetry.as_ref().is_some_and(Telemetry::is_publishing_wanted)
     }
@@ -108,7 +108,7 @@ impl Instruments {
         }
     }
 
-    /// Shows how much room the replica's disk has.
+    /// Publishes the disk's size and free space.
     pub fn publish_room(&mut self, room: Room) {
         if let Some(telemetry) = &mut self.telemetry {
             telemetry.publish_room(room);

@@ -5,15 +5,13 @@
 //!
 //! - [`Arguments`]: `PORT ID OTHERS...` (interface §1), nothing else;
 //! - [`Environment`]: what the launcher's environment asks for (design §8);
-//! - `serve`: the loop, which takes in all that is ready, lets the replica decide, and sends;
-//!   `inbox`: what it has read and not handled yet;
-//!   `waiting`: what the loop waits for, and how; `unread`: what the simulator has not read yet;
-//! - `disk`: what it stores, if it has a folder for that; `failure`: why it ends;
-//! - `orders`: what an operator tells it while it runs;
+//! - `serve`: the event loop; `inbox`: its queue of requests; `waiting`: how it sleeps and wakes;
+//!   `unread`: how full the simulator's socket is;
+//! - `disk`: the data folder; `failure`: fatal errors;
+//! - `orders`: commands from the operator;
 //! - `instruments`: where records go: a file, the black box, the log, metrics; `complaint`: the
 //!   line that says that one of these has failed;
-//! - `telemetry`: the metrics; `endpoint`: the thread that serves them over HTTP; `negotiation`: in
-//!   which format;
+//! - `telemetry`: the metrics; `endpoint`: the pages that serve them over HTTP;
 //! - `spans`: where the time goes, if asked for; `scan`: which datagrams are timed.
 //!
 //! The seed of the replica's election timeouts comes from the operating system's random numbers. No
@@ -59,17 +57,16 @@ use spans::Spans;
 pub use waiting::timer_lateness;
 use waiting::{Bell, Waiting};
 
-/// Runs a replica until it is told to stop. `arguments` are those of interface §1, without the
-/// program's name; the rest comes from the process's [`Environment`]. The exit status is 0 after
-/// SIGTERM or SIGINT. It is 2 for bad arguments or a bad environment. It is 4 if the port fails or,
-/// after SIGTERM or SIGINT, if not all records are in `LACONIC_OUT`. For 2 and 4 there is one line
-/// on stderr.
+/// Runs a replica until SIGTERM or SIGINT. `arguments` are those of interface §1, without the
+/// program's name. Other settings come from the [`Environment`].
+///
+/// The exit status is normally 0. It is 2 for bad arguments or a bad environment, and 4 if the port
+/// fails or records are missing from `LACONIC_OUT`. For 2 and 4 there is one line on stderr.
 pub fn run(arguments: &[OsString]) -> ExitCode {
     run_with_data(arguments, None, false)
 }
 
-/// The same with a folder for what the replica stores, in the place of `LACONIC_DATA`, and whether
-/// it `joins`, as with `LACONIC_JOIN`.
+/// Like [`run`]. `data` overrides `LACONIC_DATA`, and `joins` acts like `LACONIC_JOIN`.
 pub fn run_with_data(arguments: &[OsString], data: Option<PathBuf>, joins: bool) -> ExitCode {
     match try_run(arguments, data, joins) {
         Ok(true) => ExitCode::SUCCESS,
@@ -142,14 +139,14 @@ fn try_run(
             place.outlived = life;
             continue;
         }
-        // The system takes its memory back at once. A million keys one by one take a quarter of a
-        // second, in which the simulator would stand still (interface §1).
+        // Let the OS reclaim the memory. Freeing a million keys takes a quarter of a second, and
+        // the simulator blocks until this process exits (interface §1).
         std::mem::forget(replica);
         return Ok(instruments.close());
     }
 }
 
-/// Orders for the replica that has `folder`; `None`, with a warning, if there can be none.
+/// Opens the command socket in `folder`. On failure it warns and returns `None`.
 fn listen(folder: &Path, bell: io::Result<Bell>) -> Option<Orders> {
     let listening = bell.and_then(|bell| Orders::listen(folder, bell));
     let warn = |error: &_| {

@@ -1,6 +1,6 @@
-//! What an operator tells a running replica: through a socket in its folder, so that whoever may
-//! write there may do it. A thread of its own takes orders in; the replica's loop carries them out
-//! and answers.
+//! Operator commands for a running replica. They arrive on a Unix socket in its data folder, so
+//! file permissions control access. A separate thread reads them; the replica's loop runs them and
+//! replies.
 
 use std::fmt;
 use std::fs::{self, File};
@@ -22,29 +22,29 @@ use super::waiting::Bell;
 
 /// The socket's name in the replica's folder.
 const SOCKET: &str = "orders";
-/// Whoever connects says within this time what it wants.
+/// A client must send its command within this time.
 const PATIENCE: Duration = Duration::from_secs(1);
 /// How often a replica tries to carry out an order, and how long it waits in between: ten seconds
 /// in all.
 const MOST_TRIES: u32 = 200;
 const TRIED_EVERY: Micros = Micros::from_millis(50);
 
-/// Whoever gives an order waits no longer than this for the answer.
+/// How long a client waits for the reply.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(15);
 
-/// What a replica can be told.
+/// A command for a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
-    /// To say who belongs to the cluster.
+    /// List the cluster's members.
     Members,
-    /// To let another lead, if it leads.
+    /// Transfer leadership, if this replica leads.
     HandOver,
-    /// To see that this replica belongs to the cluster no more (rule R41).
+    /// Remove the given replica from the cluster (rule R41).
     Remove(Address),
 }
 
 impl fmt::Display for Order {
-    /// As it goes through the socket.
+    /// The wire format.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Order::Members => f.write_str("members"),
@@ -70,32 +70,32 @@ pub enum NotDone {
     /// No replica has this folder.
     #[error("{0}: no replica runs with this folder, or with one in it")]
     Nobody(PathBuf),
-    /// The system refuses to look into the folder, or to reach a replica that may run there.
+    /// The folder cannot be read, or a socket in it cannot be reached.
     #[error("{path}: {source}", path = .path.display())]
     System {
         /// The folder, or the replica's socket.
         path: PathBuf,
-        /// What the system says.
+        /// The system's error.
         source: io::Error,
     },
-    /// The replica says why.
+    /// The replica refused, for this reason.
     #[error("{}", .0.trim_end())]
     Refused(String),
-    /// Its process stands still, or ended meanwhile.
+    /// The replica is paused or has exited.
     #[error("{0}: the replica does not answer")]
     Silent(PathBuf),
 }
 
-/// What an answer begins with.
+/// The prefix of a successful reply.
 const DONE: &str = "done ";
-/// The same, if another replica may be able to.
+/// The prefix of a refusal after which another replica should be tried.
 const ELSEWHERE: &str = "elsewhere ";
 
-/// Gives `order` to a replica that has `folder`, or to those that have one in it, one after the
-/// other until it is done. Returns what the replica says.
+/// Sends `order` to the replica that uses `folder`, or to each replica in its subfolders until one
+/// succeeds. Returns the reply.
 ///
 /// # Errors
-/// If none runs there, or none can do it.
+/// If no replica runs there, or all refuse.
 pub fn give(folder: &Path, order: Order) -> Result<String, NotDone> {
     let refusal = |path: &Path, source| NotDone::System { path: path.to_owned(), source };
     let mut sockets = vec![folder.join(SOCKET)];
@@ -106,7 +106,7 @@ pub fn give(folder: &Path, order: Order) -> Result<String, NotDone> {
     for socket in sockets {
         let mut stream = match by_short_name(&socket, |name| UnixStream::connect(name)) {
             Ok(stream) => stream,
-            // Other files lie there as well, and what a replica has left that has ended.
+            // Skip other files, and stale sockets of replicas that have exited.
             Err(error) if is_nobody(&error) => continue,
             Err(source) => {
                 refused = refusal(&socket, source);
@@ -137,8 +137,8 @@ fn is_nobody(error: &io::Error) -> bool {
     matches!(error.kind(), ConnectionRefused | NotADirectory | NotFound)
 }
 
-/// Does `work` with a name of `socket` that is short enough: a socket's address has room for some
-/// hundred bytes. Linux has a short name for each folder that is open.
+/// Calls `work` with a path to `socket` that fits a socket address (about 100 bytes). On Linux, a
+/// long path is shortened through `/proc/self/fd`.
 fn by_short_name<T>(socket: &Path, work: impl FnOnce(&Path) -> io::Result<T>) -> io::Result<T> {
     const MOST_BYTES: usize = 100;
     match socket.parent() {
@@ -150,7 +150,7 @@ fn by_short_name<T>(socket: &Path, work: impl FnOnce(&Path) -> io::Result<T>) ->
     }
 }
 
-/// The orders that a replica has got.
+/// The commands that a replica has received.
 #[derive(Debug)]
 pub(super) struct Orders {
     heard: Receiver<(Order, UnixStream)>,
@@ -169,13 +169,13 @@ struct Present {
 }
 
 impl Orders {
-    /// Orders for the replica that has `folder`. `bell` wakes its loop when one comes.
+    /// Listens for commands in `folder`. `bell` wakes the loop when one arrives.
     ///
     /// # Errors
-    /// If there can be no socket there.
+    /// If the socket cannot be created.
     pub fn listen(folder: &Path, bell: Bell) -> io::Result<Orders> {
         let path = folder.join(SOCKET);
-        // One that has ended has left it: the folder is this process's.
+        // This process has locked the folder, so an existing socket is stale.
         let _ = fs::remove_file(&path);
         let listener = by_short_name(&path, |name| UnixListener::bind(name))?;
         let (tell, heard) = channel();
@@ -183,13 +183,12 @@ impl Orders {
         Ok(Orders { heard, present: None })
     }
 
-    /// When there is something to do.
+    /// When the current command is next tried.
     pub fn due(&self) -> Micros {
         self.present.as_ref().map_or(Micros::NEVER, |present| present.next_at)
     }
 
-    /// Takes up what has come, and does what can be done of it at `now`. What `replica` sends is
-    /// appended to `out`.
+    /// Runs pending commands as far as possible at `now`. Outgoing datagrams are appended to `out`.
     pub fn attend(
         &mut self,
         now: Micros,
@@ -201,7 +200,7 @@ impl Orders {
         let begin = |(order, from)| Present { order, from, tried: 0, next_at: now };
         while let Some(mut present) = self.present.take().or_else(|| next().map(begin)) {
             if let Some(answer) = present.answer(now, replica) {
-                // Whoever has asked may have gone.
+                // The client may have disconnected.
                 let _ = present.from.write_all(answer.as_bytes());
                 continue;
             }
@@ -225,7 +224,7 @@ impl Orders {
 }
 
 impl Present {
-    /// What to say to whoever has given this order; `None`: nothing yet.
+    /// The reply to this command; `None` while it is in progress.
     fn answer(&self, now: Micros, replica: &Replica) -> Option<String> {
         let is_last = self.tried >= MOST_TRIES && self.next_at <= now;
         match self.order {
@@ -262,7 +261,7 @@ impl Present {
     }
 }
 
-/// Takes in one order after the other.
+/// Reads commands and passes them to the loop.
 fn hear(listener: &UnixListener, tell: &Sender<(Order, UnixStream)>, bell: &Bell) {
     for mut stream in listener.incoming().flatten() {
         let mut line = String::new();
@@ -280,13 +279,13 @@ fn hear(listener: &UnixListener, tell: &Sender<(Order, UnixStream)>, bell: &Bell
     }
 }
 
-/// Who belongs to the cluster, a line for each.
+/// The cluster's members, one per line.
 fn table(replica: &Replica) -> String {
     let (members, raft) = (replica.members(), replica.raft());
     let now_in = raft.configuration();
     let line = |member: Member| {
         let part = match () {
-            // It has a new disk, and asks to be taken in (rule R39).
+            // It has a new disk and waits to be readmitted (rule R39).
             () if member == members.me() && !raft.may_vote() => "joins",
             () if raft.leader() == Some(member) => "leads",
             () if now_in.voters.contains(member) => "votes",

@@ -1,12 +1,11 @@
-//! A scan of a datagram's bytes for its type and its MIDs, without decoding it. So it is known in
-//! time whether the decoding should be timed. It only finds strings and does not decode their
-//! escapes. A MID with escapes therefore looks like another one, and bytes that are not JSON give
-//! nonsense. Either costs only a span too many or too few.
+//! Finds a datagram's type and MIDs without decoding it, in order to decide whether to time the
+//! decoding. Escapes are not decoded, so an escaped MID looks like a different one, and invalid
+//! JSON gives nonsense. At worst this adds or omits a span.
 
 use laconic_raft::Kind;
 use memchr::{memchr, memchr2, memmem};
 
-/// What the strings of a datagram say.
+/// The result of a scan.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Scan<'a> {
     /// The datagram's `type`; empty if it has none.

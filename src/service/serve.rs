@@ -1,4 +1,4 @@
-//! The loop of a replica: wait, take in all that is ready, decide, send.
+//! A replica's event loop: wait, receive, decide, send.
 
 use std::io::{self, ErrorKind};
 use std::net::{Ipv4Addr, UdpSocket};
@@ -24,42 +24,41 @@ use super::waiting::{Waiting, make_timers_exact, wait_for_room};
 const MOST_READ_PER_TURN: usize = 1_024;
 /// Most requests handled before the answers to them are sent and signals are checked.
 const MOST_PER_TURN: usize = 256;
-/// After so many of them, or so many datagrams to send, the system is asked for room if no more
-/// answers may go out for want of it (rule R27).
+/// While answers wait for room, the simulator's socket is checked again after this many requests or
+/// outgoing datagrams (rule R27).
 const LOOK_AFTER: usize = 32;
-/// How often the system is asked whether a simulator that reads slowly has made room.
+/// How often to check whether a slow simulator has made room in its socket.
 const LOOK_INTERVAL: Micros = Micros(500);
-/// How much room this replica's socket should have, in bytes; the system may grant less. By default
-/// it holds 256 small datagrams, which many clients send before the replica's process wakes, and
-/// what another replica sends is lost with theirs.
+/// The requested size of the receive buffer; the system may grant less. The default holds 256 small
+/// datagrams. Clients can fill that before the process wakes, and then replica messages are lost
+/// too.
 const INBOX_BYTES: usize = 1 << 20;
 /// Size of the receive buffer: larger than any datagram.
 const BUFFER_BYTES: usize = 1 << 16;
 /// How often it is checked whether the launcher lives, and spans are written out.
 const CHORES_INTERVAL: Micros = Micros::from_millis(250);
 
-/// A replica with a disk that has lost its simulator and its launcher waits so long for another
-/// simulator at the same port.
+/// How long a replica with a disk waits for a new simulator after losing its simulator and its
+/// launcher.
 const WAITS_WITH_DISK: Micros = Micros::from_seconds(60);
 
-/// Why a replica has ended well.
+/// Why the loop ended without an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Ended {
-    /// It was told to, or has nothing left to do.
+    /// The replica got a signal, was removed, or lost its simulator and its launcher.
     Done,
-    /// Another replica knows more of it than its disk has, and this life of it (rule R43).
+    /// The disk is outdated: replica `by` knows a later state of this one, from `life` (rule R43).
     Outdated { by: Address, life: u32 },
 }
 
-/// Serves at the simulator's `port` until SIGTERM or SIGINT. While the simulator's socket is closed
-/// no datagram can reach anyone. The replica then makes no steps, but still serves its last
-/// figures, and says hello now and then: when somebody takes that, it goes on. If the launcher is
-/// gone as well, for example after SIGKILL, nobody is left to end this process, and it ends itself:
-/// within a second, or after a minute if it has a disk.
+/// Serves until SIGTERM or SIGINT.
+///
+/// While the simulator's socket is closed, the replica makes no steps but still serves metrics. It
+/// sends a hello regularly and resumes when one is accepted. If the launcher is gone too, for
+/// example after SIGKILL, the replica exits: within a second, or after a minute if it has a disk.
 ///
 /// # Errors
-/// If the socket or the signal handlers cannot be had, if the system refuses to wait, or if what
-/// the replica must store cannot be stored. No received or sent datagram ends it.
+/// If waiting or a disk write fails. No received or sent datagram causes an error.
 pub(super) fn serve(
     (port, socket): (u16, &UdpSocket),
     (replica, disk): (&mut Replica, Option<Disk>),
@@ -87,11 +86,11 @@ pub(super) fn serve(
     };
     let mut launcher = Launcher::of_process();
     let mut chores_due = clock.now() + CHORES_INTERVAL;
-    // The hello goes first: it belongs to no step. From the look on the replica knows that it is
-    // told what lies unread.
+    // Send the hello before any step. The first `report_unread` shows the replica that it will get
+    // such reports.
     service.send_all();
     if service.is_refused() {
-        // Whoever has started this replica by hand would else wait without a word.
+        // Otherwise a user who started this replica manually would see nothing.
         tracing::warn!("no simulator listens on port {port}: waiting for one");
     }
     service.look();
@@ -141,7 +140,7 @@ pub(super) fn serve(
 /// A socket that gets only what the simulator sends from `port`.
 ///
 /// # Errors
-/// If the system refuses.
+/// If the socket cannot be opened.
 pub(super) fn connect(port: u16) -> Result<UdpSocket, ServiceError> {
     let connected = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|socket| {
         socket.connect((Ipv4Addr::LOCALHOST, port))?;
@@ -149,7 +148,7 @@ pub(super) fn connect(port: u16) -> Result<UdpSocket, ServiceError> {
         Ok(socket)
     });
     let socket = connected.map_err(|source| ServiceError::Port { port, source })?;
-    // With less room, more is lost under load, and nothing else.
+    // A smaller buffer only loses more datagrams under load.
     let _ = set_socket_recv_buffer_size(&socket, INBOX_BYTES);
     Ok(socket)
 }
@@ -190,10 +189,10 @@ struct Service<'a> {
     /// The simulator's port.
     port: u16,
     socket: &'a UdpSocket,
-    /// Tells what lies unread in the simulator's socket, if the system does.
+    /// Measures the unread bytes in the simulator's socket, if the system supports that.
     unread: Option<Unread>,
     replica: &'a mut Replica,
-    /// Where it stores what it must find again, if it has a folder for that.
+    /// The data folder, if there is one.
     disk: Option<Disk>,
     /// Commands from the operator.
     orders: &'a mut Option<Orders>,
@@ -208,7 +207,7 @@ struct Service<'a> {
 }
 
 impl Service<'_> {
-    /// Whether nobody has taken the last datagram: on the loopback it is refused at once.
+    /// Whether the last datagram was refused. On loopback the error arrives at once.
     fn is_refused(&mut self) -> bool {
         let refused = self.socket.take_error().ok().flatten();
         if refused.is_some_and(|error| error.kind() == ErrorKind::ConnectionRefused) {
@@ -217,7 +216,7 @@ impl Service<'_> {
         self.cut_off.is_some()
     }
 
-    /// The simulator's socket is closed.
+    /// Notes that the simulator's socket is closed.
     fn cut_off(&mut self) {
         self.cut_off.get_or_insert(self.clock.now());
     }
@@ -238,7 +237,7 @@ impl Service<'_> {
         self.look();
     }
 
-    /// Shows how much room there is on the disk.
+    /// Publishes the disk's free space.
     fn look_at_disk(&mut self) {
         if let Some(room) = self.disk.as_mut().and_then(Disk::look_at_room) {
             self.instruments.publish_room(room);
@@ -265,14 +264,14 @@ impl Service<'_> {
         self.cut_off.is_none().then_some(self.socket)
     }
 
-    /// Takes in all datagrams if there are any, first those of replicas, and wakes the replica if
-    /// its deadline has come. All that one drain of the socket brings can go into one batch.
+    /// Handles the available datagrams, replica messages first, and wakes the replica if its
+    /// deadline has passed. All requests read in one go can share a batch.
     fn take_in(&mut self, is_readable: bool) {
         if is_readable {
             self.drain();
         }
         if !self.inbox.is_empty() {
-            // What the replicas are owed has left before the first request is looked at.
+            // Reply to other replicas before handling the first request.
             self.wake_if_due();
             self.send_all();
             self.serve_requests();
@@ -315,7 +314,7 @@ impl Service<'_> {
         self.received = received;
     }
 
-    /// Handles requests that wait, as many as a turn takes.
+    /// Handles up to [`MOST_PER_TURN`] queued requests.
     fn serve_requests(&mut self) {
         let mut blind = 0;
         for _ in 0..MOST_PER_TURN {
@@ -335,7 +334,8 @@ impl Service<'_> {
         }
     }
 
-    /// If no more answers may go out, sends what there is, and sees whether there is room then.
+    /// If answers are waiting for room, sends the pending datagrams and checks the simulator's
+    /// socket again.
     fn send_if_blocked(&mut self) {
         if !self.replica.may_answer(self.clock.now()) {
             self.send_all();
@@ -355,7 +355,7 @@ impl Service<'_> {
         }
     }
 
-    /// Tells the replica how much of what it has sent is unread, if the system knows.
+    /// Reports the unread bytes in the simulator's socket to the replica, if they can be measured.
     fn look(&mut self) {
         let Some(unread) = &self.unread else {
             return;
@@ -399,8 +399,8 @@ impl Service<'_> {
         }
     }
 
-    /// Stores what the last steps have brought, and sends what has waited for that (rule R34). What
-    /// comes meanwhile waits in the socket, and is stored together.
+    /// Syncs the latest changes, then sends the messages that waited for the sync (rule R34).
+    /// Datagrams that arrive meanwhile stay in the socket and share the next sync.
     fn store(&mut self) -> Result<(), StoreError> {
         while let Some(disk) = &mut self.disk
             && let Some(unstored) = self.replica.take_unstored()
@@ -416,8 +416,8 @@ impl Service<'_> {
         Ok(())
     }
 
-    /// Lets another replica lead, if this one does and will be waited for: one without a disk ends
-    /// with the run, as the course's simulator wants it.
+    /// Transfers leadership before exiting. A replica without a disk just exits, as the course's
+    /// simulator expects.
     fn hand_over(&mut self) {
         if self.disk.is_some() {
             let now = self.clock.now();

@@ -72,19 +72,19 @@ impl Telemetry {
         Some(Telemetry { sink, process, publish_signal, file, cost: Cost::default() })
     }
 
-    /// Whether somebody has asked for fresh figures since this was last called.
+    /// Whether a scrape has asked for fresh figures since the last call.
     pub fn is_publishing_wanted(&self) -> bool {
         self.publish_signal.is_wanted()
     }
 
-    /// Sets the gauges to the state of `replica` at `now`, and wakes those who wait for it.
+    /// Sets the gauges to the state of `replica` at `now`, and wakes the waiting scrapes.
     pub fn publish(&mut self, now: Micros, replica: &Replica) {
         self.sink.publish(now, replica);
         self.sink.publish_cost(self.cost.seconds());
         self.publish_signal.publish(status_json(now, replica).to_string());
     }
 
-    /// Shows how much room the replica's disk has.
+    /// Publishes the disk's size and free space.
     pub fn publish_room(&mut self, room: Room) {
         self.sink.publish_room(room.free, room.size);
     }
@@ -138,8 +138,7 @@ impl Cost {
     }
 }
 
-/// Writes the address of the endpoint into a file, for the simulator or whoever else started this
-/// replica with port 0.
+/// Writes the endpoint's address to a file, for a launcher that asked for port 0.
 fn announce(out: Option<&Path>, name: &str, address: &str) {
     if let Some(out) = out {
         write(&out.join(name), address);

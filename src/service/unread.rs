@@ -1,9 +1,8 @@
-//! How much lies unread in the simulator's socket: the system knows it, and says so for 3 us.
+//! Asks the kernel how many bytes are unread in the simulator's socket. A query takes 3 us.
 //!
-//! All that a replica sends waits in one socket of the simulator, and what finds it full is lost
-//! (interface §2). So answers are paced (rule R27). From inside, a replica can only estimate what
-//! has been read; Linux's socket diagnosis (`sock_diag(7)`, which `ss` uses as well) says it
-//! exactly. Where a system does not answer, the estimate counts.
+//! Everything that a replica sends waits in one socket of the simulator, and is lost if that is
+//! full (interface §2). Answers are therefore paced (rule R27). Linux reports the exact number
+//! through `sock_diag(7)`, which `ss` also uses. Elsewhere the replica estimates it.
 
 use std::io;
 use std::mem::MaybeUninit;
@@ -23,12 +22,11 @@ const IPPROTO_UDP: u8 = 17;
 /// `struct nlmsghdr` and `struct inet_diag_req_v2`.
 const HEADER_BYTES: usize = 16;
 const QUESTION_BYTES: usize = HEADER_BYTES + 56;
-/// Where `struct inet_diag_msg` has the port of the socket that it tells of, and the bytes that
-/// lie unread in it.
+/// Offsets of the socket's port and of its unread bytes in `struct inet_diag_msg`.
 const PORT_AT: usize = HEADER_BYTES + 4;
 const UNREAD_AT: usize = HEADER_BYTES + 56;
 
-/// Asks the system for one socket.
+/// A `sock_diag` query for one socket.
 pub(super) struct Unread {
     system: OwnedFd,
     port: u16,
@@ -36,10 +34,10 @@ pub(super) struct Unread {
 }
 
 impl Unread {
-    /// Asks for the socket at the simulator's `port` to which `socket` sends.
+    /// Prepares the query for the simulator's socket at `port`, to which `socket` sends.
     ///
     /// # Errors
-    /// If the system has no such diagnosis.
+    /// If the system lacks `sock_diag`.
     pub fn of(port: u16, socket: &UdpSocket) -> io::Result<Unread> {
         let kind = SocketType::DGRAM;
         let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
@@ -48,10 +46,10 @@ impl Unread {
         Ok(Unread { system, port, question })
     }
 
-    /// How many bytes the system charges that socket for what lies unread in it.
+    /// The buffer space that unread datagrams occupy in that socket, in bytes.
     ///
     /// # Errors
-    /// If the system does not say.
+    /// If the query fails.
     pub fn bytes(&self) -> io::Result<u64> {
         let mut answer = [MaybeUninit::uninit(); 512];
         send(&self.system, &self.question, SendFlags::empty())?;
@@ -66,9 +64,9 @@ fn question(source: u16, destination: u16) -> Vec<u8> {
     question.extend((QUESTION_BYTES as u32).to_ne_bytes());
     question.extend(BY_FAMILY.to_ne_bytes());
     question.extend(NLM_F_REQUEST.to_ne_bytes());
-    // The number of this question and who asks: the answer comes to this socket anyway.
+    // Sequence number and port ID. Neither is needed.
     question.extend([0; 8]);
-    // Nothing beyond the fixed part, a byte that means nothing, and in any state.
+    // No extensions, a padding byte, and all socket states.
     question.extend([AF_INET, IPPROTO_UDP, 0, 0]);
     question.extend(u32::MAX.to_ne_bytes());
     question.extend(source.to_be_bytes());
@@ -77,13 +75,13 @@ fn question(source: u16, destination: u16) -> Vec<u8> {
         question.extend(Ipv4Addr::LOCALHOST.octets());
         question.extend([0; 12]);
     }
-    // At any interface, and without the cookie that would say which of several is meant.
+    // Any interface, and no cookie.
     question.extend([0; 4]);
     question.extend([0xff; 8]);
     question
 }
 
-/// What `answer` says of the socket at `port`.
+/// Parses the unread bytes of the socket at `port` from `answer`.
 fn unread(answer: &[u8], port: u16) -> Option<u64> {
     let told = u16::from_ne_bytes(answer.get(4..6)?.try_into().ok()?) == BY_FAMILY
         && answer.get(PORT_AT..PORT_AT + 2)? == port.to_be_bytes();

@@ -1,4 +1,4 @@
-//! Outside Linux no system says what lies unread in the simulator's socket.
+//! A stub: only Linux reports the unread bytes in the simulator's socket.
 
 use std::io;
 use std::net::UdpSocket;

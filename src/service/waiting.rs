@@ -1,11 +1,9 @@
 //! How the loop waits: for a datagram, for a time, for a signal, or for a request for fresh
 //! figures.
 //!
-//! It is one `ppoll`, whose time is in nanoseconds. The timers of a runtime like tokio's count
-//! whole milliseconds, so a resend or a linger would come up to two milliseconds late. A runtime
-//! also asks the kernel when there is room to send. On loopback a datagram is taken off its
-//! sender's account as soon as it is sent, which is news of room: the process would wake once more
-//! each time.
+//! It uses one `ppoll`, whose timeout is in nanoseconds. tokio's timers count whole milliseconds,
+//! so a resend or a linger would be up to two milliseconds late. A runtime also polls for
+//! writability, which on loopback causes an extra wake-up after every send.
 
 use std::io::{self, Read, Write};
 use std::net::UdpSocket;
@@ -50,10 +48,10 @@ pub(super) struct Waiting {
 }
 
 impl Waiting {
-    /// Nothing rings yet.
+    /// Creates the socket pair for the bells.
     ///
     /// # Errors
-    /// If the process can have no more descriptors.
+    /// If the process is out of file descriptors.
     pub fn new() -> io::Result<Waiting> {
         let (heard, bell) = UnixStream::pair()?;
         heard.set_nonblocking(true)?;
@@ -64,7 +62,7 @@ impl Waiting {
     /// A bell of this loop.
     ///
     /// # Errors
-    /// If the process can have no more descriptors.
+    /// If the process is out of file descriptors.
     pub fn bell(&self) -> io::Result<Bell> {
         self.bell.try_clone().map(Bell)
     }
@@ -76,7 +74,7 @@ impl Waiting {
     /// If the handlers cannot be installed.
     pub fn watch_signals(&self) -> io::Result<()> {
         for signal in [SIGTERM, SIGINT] {
-            // In this order, so that whoever hears the bell sees the flag.
+            // Set the flag first, so that the loop sees it when it wakes.
             flag::register(signal, self.is_told_to_stop.clone())?;
             pipe::register(signal, self.bell.try_clone()?)?;
         }
@@ -92,7 +90,7 @@ impl Waiting {
     /// may also end early for no reason.
     ///
     /// # Errors
-    /// If the system refuses to wait.
+    /// If `poll` fails.
     pub fn wait(&mut self, socket: Option<&UdpSocket>, left: Micros) -> io::Result<Woken> {
         let timeout = Timespec {
             tv_sec: (left.0 / 1_000_000).cast_signed(),
@@ -131,7 +129,7 @@ fn poll_once(watched: &mut [PollFd<'_>], timeout: &Timespec) -> io::Result<()> {
 /// Waits until there is room to send at `socket`. A signal ends this early.
 ///
 /// # Errors
-/// If the system refuses to wait.
+/// If `poll` fails.
 pub(super) fn wait_for_room(socket: &UdpSocket) -> io::Result<()> {
     match poll(&mut [PollFd::new(socket, PollFlags::OUT)], None) {
         Ok(_) | Err(Errno::INTR) => Ok(()),
@@ -142,7 +140,7 @@ pub(super) fn wait_for_room(socket: &UdpSocket) -> io::Result<()> {
 /// Makes this thread's timers exact. By default Linux lets a wait last 50 us longer than asked, so
 /// that it can end several waits together.
 pub(super) fn make_timers_exact() {
-    // If this fails, timers are later, and nothing else.
+    // A failure only makes timers less exact.
     #[cfg(target_os = "linux")]
     let _ = rustix::thread::set_current_timer_slack(std::num::NonZeroU64::new(1));
 }
@@ -150,7 +148,7 @@ pub(super) fn make_timers_exact() {
 /// Measures how late the timers of a replica go off on this machine: one for each of `waits`.
 ///
 /// # Errors
-/// If the process can have no more descriptors, or if the system refuses to wait.
+/// If the process is out of file descriptors, or `poll` fails.
 pub fn timer_lateness(waits: impl Iterator<Item = Micros> + Send) -> io::Result<Vec<Micros>> {
     // A thread of its own, since exact timers are a thread's property.
     let measure = || {

@@ -1,5 +1,5 @@
-//! The balance of a run (design §5, numbered datagrams). What a replica sent is the sum of what the
-//! simulator counted, what lay unread in its socket at the close, and what the kernel lost.
+//! Message accounting (design §5, numbered datagrams). Every message that a replica sent was
+//! counted by the simulator, left unread when its socket closed, or lost by the kernel.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ impl Account {
     }
 }
 
-/// A replica's accounts, by its lives. A datagram can name any.
+/// A replica's accounts, one per life (process start). Datagrams of any life may arrive.
 #[derive(Clone, Debug, Default)]
 pub struct LifeAccounts(BTreeMap<u32, Account>);
 

@@ -88,7 +88,7 @@ impl Samples {
         }
     }
 
-    /// Adds the times from when the simulator read a datagram until an idle receiver took it in.
+    /// Adds the times from when the simulator read a datagram until an idle replica received it.
     fn add_arrivals_at_replicas(&mut self, records: &[Record]) {
         let mut routed: FxHashMap<(Member, Member, u64), Micros> = FxHashMap::default();
         let mut busy: FxHashMap<Member, Micros> = FxHashMap::default();
@@ -114,7 +114,7 @@ impl Samples {
         }
     }
 
-    /// Adds the times from the sending of a request until an idle replica took it in.
+    /// Adds the times from the sending of a request until an idle replica received it.
     fn add_requests(&mut self, run: &RealRun) {
         let sent: FxHashMap<RequestId, Micros> =
             run.request_sends.iter().map(|send| (send.request, send.at)).collect();
@@ -130,8 +130,8 @@ impl Samples {
         }
     }
 
-    /// The delays as a model. `timer_late` was measured separately. The pace is the course's
-    /// simulator's and stays; so do the times of syncs, which these runs have none of.
+    /// Builds the delay model. `timer_late` was measured separately. The pace and the sync times
+    /// keep their built-in values, because these runs do not measure them.
     pub fn into_delays(self, measured_on: String, timer_late: Vec<u64>) -> Delays {
         let Delays { pace, sync_us, .. } = Delays::embedded();
         Delays {

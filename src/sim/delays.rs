@@ -92,9 +92,8 @@ impl From<Quantiles> for Warmth {
     }
 }
 
-/// The pace of the course's own simulator, which is a Python program: how long it works at least on
-/// what it does. It was measured there, on two cores (interface §4). `laconic calibrate` does not
-/// measure it.
+/// The minimum processing times of the course's own simulator, a Python program. They were measured
+/// on two cores (interface §4). `laconic calibrate` does not measure them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Pace {
@@ -102,13 +101,12 @@ pub struct Pace {
     pub request_us: Quantiles,
     /// Time for a datagram from a replica, from reading it until the next one can be read.
     pub datagram_us: Quantiles,
-    /// Time that a cold replica needs at least to take in what wakes it. The Python process leaves
-    /// it less of the caches than ours does. Virtual engine only: in real runs it takes its time.
+    /// The minimum wake-up time of a cold replica. The Python process evicts more of the caches
+    /// than ours does. Only the virtual engine uses this.
     pub cold_wake_us: Quantiles,
 }
 
-/// How long syncs take, in microseconds: half of them from the first to the second, the others up
-/// to the third.
+/// The minimum, median and maximum time of a sync, in microseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "[u64; 3]", into = "[u64; 3]")]
 pub struct Syncs([u64; 3]);
@@ -130,7 +128,7 @@ impl From<Syncs> for [u64; 3] {
 }
 
 impl Syncs {
-    /// What `times` are like, without the slowest one in a hundred; all zero if there are none.
+    /// Summarises `times` without the slowest 1 %; all zero if there are none.
     pub fn of(mut times: Vec<u64>) -> Syncs {
         times.sort_unstable();
         let last = times.len().saturating_sub(1);
@@ -141,7 +139,7 @@ impl Syncs {
         Delays::embedded().sync_us
     }
 
-    /// A random one.
+    /// Draws a sync time.
     pub fn draw(&self, random: &mut RandomStream) -> Micros {
         let [least, middle, most] = self.0;
         let (from, to) = if random.below(2) == 0 { (least, middle) } else { (middle, most) };
@@ -155,13 +153,13 @@ impl Syncs {
 pub struct Delays {
     /// The machine on which they were measured.
     pub measured_on: String,
-    /// Time from when the simulator reads a datagram until the receiver, idle before, takes it in.
+    /// Time from when the simulator reads a datagram until an idle replica receives it.
     pub replica_wake_us: Warmth,
     /// Time from the step in which a replica sends until the simulator, idle before, reads it.
     pub simulator_wake_us: Warmth,
     /// Time from when the simulator reads a datagram until it reads the next, if one waits.
     pub simulator_handling_us: Quantiles,
-    /// Time from when the simulator begins to send a request until a cold replica takes it in.
+    /// Time from when the simulator begins to send a request until a cold replica receives it.
     pub request_wake_us: Quantiles,
     /// Time from when the simulator checks what is due until it begins to send the first request.
     pub request_lead_us: Quantiles,

@@ -73,12 +73,12 @@ pub struct EarlyOk {
     pub holders: usize,
 }
 
-/// A put that was refused although it stood in a log where it could still be committed (rule R1).
+/// A put that was refused while its log entry could still be committed (rule R1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EarlyRefusal {
     /// When it was refused.
     pub at: Micros,
-    /// The replica that refused it, and had taken it in.
+    /// The replica that appended and then refused it.
     pub by: Member,
     /// The request's name in records.
     pub request: RequestId,
@@ -117,15 +117,15 @@ pub struct RunFold {
     pub newest_term: Option<(Term, Member, Micros)>,
     /// Which replicas lead.
     leads: Vec<bool>,
-    /// Where the puts that wait for an answer are, for each replica that took one in.
+    /// The log positions of unanswered puts, by the replica that appended them.
     taken: FxHashMap<(Member, RequestId), (Index, Term)>,
     /// The terms of committed entries, by index.
     committed: Vec<Term>,
-    /// Refusals whose grounds the same step must still record: a commit is recorded after what it
-    /// leads to.
+    /// Refusals that a commit later in the same step must justify. A commit is recorded after its
+    /// consequences.
     doubted: Vec<EarlyRefusal>,
-    /// For each replica, of whom it needs a majority, and of whom it did before: what was committed
-    /// then may be answered later.
+    /// Each replica's current and previous voters. A put committed by the previous voters may be
+    /// answered after the change.
     voters: Vec<[MemberSet; 2]>,
     /// For each replica, the terms of its log's entries, by index.
     logs: Vec<Vec<Term>>,
@@ -184,8 +184,8 @@ impl RunFold {
         }
     }
 
-    /// A put that was taken in is refused. That is right if an entry of another term is committed
-    /// in its place, or one of a higher term before it (rules R1, R22).
+    /// Notes that an appended put was refused. That is correct if an entry of another term is
+    /// committed at its index, or one of a higher term before it (rules R1, R22).
     fn on_refusal(&mut self, record: &Record, request: RequestId) {
         let (at, by) = (record.at, record.source);
         if let Some((index, term)) = self.taken.remove(&(by, request)) {
@@ -193,7 +193,7 @@ impl RunFold {
         }
     }
 
-    /// Drops the doubts that what is committed has settled.
+    /// Drops the pending refusals that committed entries justify.
     fn settle_doubts(&mut self) {
         let RunFold { doubted, committed, .. } = self;
         doubted.retain(|refusal| {
@@ -204,7 +204,8 @@ impl RunFold {
         });
     }
 
-    /// A step of `source` begins: what it refused in an earlier one has its grounds by now.
+    /// Called when `source` begins a step. Any refusal of it that is still unjustified came too
+    /// early.
     fn end_doubts(&mut self, source: Member) {
         if self.doubted.is_empty() {
             return;
@@ -230,7 +231,7 @@ impl RunFold {
             self.answered.resize(index as usize, false);
         }
         let first = !std::mem::replace(&mut self.answered[index as usize - 1], true);
-        // Anyone may repeat what a leader has answered (rule R42).
+        // Any replica may repeat a leader's answer (rule R42).
         if first && !self.leads[record.source.rank()] {
             self.unled.get_or_insert((record.at, record.source));
         }
@@ -274,7 +275,7 @@ impl Sink for RunFold {
                 self.on_refusal(record, request);
             }
             Fact::State(event) => self.on_state(record.at, record.source, event),
-            // If its log says who decides, that follows.
+            // If its log has a configuration, a `MembersChanged` record follows.
             Fact::Began { .. } => {
                 self.voters[record.source.rank()] = [MemberSet::all(self.logs.len()); 2];
             }

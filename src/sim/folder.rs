@@ -66,7 +66,7 @@ impl Drop for Scratch {
 /// folder itself.
 const REPLICA_FILES: [(&str, &str); 5] =
     [("records", "bin"), ("boxes", "box"), ("spans", "json"), ("", "prom"), ("", "address")];
-/// What a program that is not ours printed, in a run's folder.
+/// The file with a foreign program's output.
 pub const PRINTED: &str = "output.txt";
 /// The files that a run's folder has once.
 const RUN_FILES: [&str; 5] =

@@ -84,8 +84,8 @@ pub struct RunOutcome {
     pub setup: Setup,
     /// Whether every check passed.
     pub passed: bool,
-    /// Whether the only failed check is one that nobody can pass with this seed: the clients' draws
-    /// generated too few gets, even for a store that answers at once.
+    /// Whether the run failed only because this seed generates too few gets. Even a store that
+    /// answers at once would fail.
     #[serde(flatten, serialize_with = "failed_by_chance_json")]
     pub failed_by_chance_alone: bool,
     /// The simulator's judgement.
@@ -95,7 +95,7 @@ pub struct RunOutcome {
     pub messages: Messages,
     /// Why the history is not linearizable, one line for each key; empty if it is.
     pub faults: Vec<String>,
-    /// What is worth a remark though it fails no check.
+    /// Observations that fail no check.
     pub remarks: Vec<String>,
 }
 

@@ -1,5 +1,5 @@
-//! A run's outcome as text: the course's summary, the stories of requests that went wrong, the
-//! message table.
+//! A run's outcome as text: the course's summary, the requests that went wrong, and the message
+//! table.
 
 use std::fmt::{self, Display, Formatter};
 
@@ -10,7 +10,7 @@ use super::course::score::{Duplicate, Unanswered};
 use super::course::summary::{OneLine, Summary, write_wrapped};
 use super::outcome::{Messages, RunOutcome, Setup};
 
-/// Most stories of a kind that are printed; `--json` has all.
+/// The most entries printed per list; `--json` has all.
 const STORIES_TOLD: usize = 10;
 
 /// The whole report.

@@ -1,5 +1,5 @@
-//! HTTP/1 with bounds: on how long a connection may take, on what a request may be, and on how many
-//! connections there are. It serves a replica's metrics, and the lab's page.
+//! An HTTP/1 server with limits on connection time, request size and connection count. It serves
+//! metrics and the lab.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -29,15 +29,14 @@ const MOST_CONNECTIONS: usize = 64;
 /// How long to wait after a connection could not be accepted.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// What answers requests.
+/// A request handler.
 pub trait Site: Send + Sync + 'static {
     /// How long a connection may take in all, to the last byte of the answer.
     const PATIENCE: Duration;
     /// The most bytes of a request's line and headers.
     const MOST_HEAD_BYTES: usize = 8_192;
 
-    /// The answer to a request. If the client goes away, nobody waits for it any more and it is
-    /// dropped.
+    /// Answers a request. The future is dropped if the client disconnects.
     fn answer(
         &self,
         request: Request<Incoming>,

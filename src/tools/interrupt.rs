@@ -26,10 +26,10 @@ pub fn watch() -> io::Result<()> {
     Ok(())
 }
 
-/// From now on a write past the largest size of a file (`ulimit -f`) fails, as on a full disk.
-/// Otherwise SIGXFSZ would end the process without a word.
+/// Makes writes beyond the file size limit (`ulimit -f`) fail as on a full disk. Otherwise SIGXFSZ
+/// would kill the process silently.
 pub fn survive_file_size_limit() {
-    // That a handler is there is enough. If it cannot be, all is as without it.
+    // Any handler will do. If it cannot be installed, the default behaviour remains.
     let _ = flag::register(SIGXFSZ, Arc::default());
 }
 

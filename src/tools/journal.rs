@@ -1,7 +1,7 @@
-//! What long work has found, as lines of JSON that outlive it: what the work is first, then a line
-//! a piece of it. A line is written as a whole when its piece is done, so a process that is killed
-//! loses at most the pieces under way. A last line without an end is dropped. One process at a time
-//! has a journal open: two would do the same pieces, and count them twice.
+//! Resumable results of a long job, as JSON lines. The first line describes the job, and each later
+//! line is one finished piece. A killed process loses only the pieces in progress; an incomplete
+//! last line is dropped. The file is locked, because two processes would count the same pieces
+//! twice.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Write};
@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use crate::text_file;
 
-/// Which part of some work this is, where several processes share it.
+/// One part of a job that several processes share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shard {
     /// The part's number, from 1.
@@ -34,7 +34,7 @@ impl Shard {
 /// Why a journal cannot be used. Each prints as one line.
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {
-    /// The file is about other work.
+    /// The file belongs to a different job.
     #[error("{path}: holds other work, with another {key}: name another file, or --force")]
     OtherWork {
         /// The file's path.
@@ -42,13 +42,14 @@ pub enum JournalError {
         /// What differs.
         key: String,
     },
-    /// The file is no journal of such work. It may be anything, so nobody can force it away.
+    /// The file is not a journal of this kind. It could be anything, so `--force` does not replace
+    /// it.
     #[error("{0}: holds something else than the results of such work: name another file")]
     Foreign(PathBuf),
     /// Another process has the journal open.
     #[error("{0}: another process works on this file: wait for it, or name another file")]
     InUse(PathBuf),
-    /// A line does not say what it should.
+    /// A line is malformed.
     #[error("{path}:{line}: {reason}")]
     Malformed {
         /// The file's path.
@@ -68,7 +69,7 @@ pub enum JournalError {
     },
 }
 
-/// A file of lines, each a `T`, open for more of them.
+/// A journal that is open for appending. Each line is a `T`.
 #[derive(Debug)]
 pub struct Journal<T> {
     path: PathBuf,
@@ -77,12 +78,12 @@ pub struct Journal<T> {
 }
 
 impl<T: Serialize + DeserializeOwned> Journal<T> {
-    /// Opens the journal `path` of the work `head`, or begins it, and returns what is in it. With
-    /// `force`, what other work has left there is replaced.
+    /// Opens or creates the journal `path` for the job `head`, and returns its lines. `force`
+    /// replaces the journal of a different job.
     ///
     /// # Errors
-    /// If it is that of other work or no journal, if another process has it open, if it cannot be
-    /// read, or if it has a line in the middle that is none.
+    /// If the file belongs to a different job, is not a journal, is locked or unreadable, or has a
+    /// malformed complete line.
     pub fn open(
         path: &Path,
         head: &Value,
@@ -94,8 +95,8 @@ impl<T: Serialize + DeserializeOwned> Journal<T> {
         if !file.metadata().map_err(failed)?.is_file() {
             return Err(JournalError::Foreign(path.to_owned()));
         }
-        // The system takes the lock back when the process ends, in whatever way. Some file systems
-        // have no locks; the work goes on without one there.
+        // The lock is released however the process ends. On file systems without locks, continue
+        // without one.
         if flock(&file, FlockOperation::NonBlockingLockExclusive) == Err(Errno::WOULDBLOCK) {
             return Err(JournalError::InUse(path.to_owned()));
         }
@@ -125,7 +126,7 @@ impl<T: Serialize + DeserializeOwned> Journal<T> {
     /// # Errors
     /// If it cannot be written.
     pub fn keep(&self, line: &T) -> Result<(), JournalError> {
-        // What is kept are numbers and texts, which always serialize.
+        // Lines contain only numbers and strings, which always serialize.
         let line = serde_json::to_string(line).unwrap_or_default() + "\n";
         // A thread that panicked while it wrote has left at worst a torn last line.
         let mut file = self.file.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
@@ -134,10 +135,10 @@ impl<T: Serialize + DeserializeOwned> Journal<T> {
     }
 }
 
-/// Reads a journal: what the work is, and its lines.
+/// Reads a journal's job description and lines.
 ///
 /// # Errors
-/// If the file cannot be read, or a line is none.
+/// If the file is unreadable or a line is malformed.
 pub fn read<T: DeserializeOwned>(path: &Path) -> Result<(Value, Vec<T>), JournalError> {
     let text = text_file::read(path)
         .map_err(|source| JournalError::Io { path: path.to_owned(), source })?;
@@ -147,7 +148,7 @@ pub fn read<T: DeserializeOwned>(path: &Path) -> Result<(Value, Vec<T>), Journal
     Ok((head, lines_of(path, whole)?))
 }
 
-/// The lines of `text` that have an end.
+/// The complete lines of `text`.
 fn whole_lines(text: &str) -> &str {
     &text[..text.rfind('\n').map_or(0, |end| end + 1)]
 }
@@ -171,7 +172,7 @@ fn read_work<T: DeserializeOwned>(
 ) -> Result<Vec<T>, JournalError> {
     let first = text.lines().next().unwrap_or_default();
     let found: Value = serde_json::from_str(first).unwrap_or_default();
-    // Work of the same kind has keys in common, whatever version of the program did it.
+    // Jobs of the same kind share keys in every version of the program.
     if !head.as_object().is_some_and(|keys| keys.keys().any(|key| found.get(key).is_some())) {
         return Err(JournalError::Foreign(path.to_owned()));
     }

@@ -1,4 +1,4 @@
-//! "Did you mean": finds the known word that a misspelt word may stand for.
+//! "Did you mean": finds the known word nearest to a misspelt one.
 
 use strsim::jaro_winkler;
 
@@ -18,10 +18,10 @@ pub fn nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Opti
     best.map(|(_, other)| other)
 }
 
-/// Keys that have another name now. They are read, and never proposed.
+/// Renamed keys. They are accepted but never suggested.
 const FORMER_KEYS: [&str; 3] = ["messages_a_commit", "messages_a_read", "idle_messages_a_second"];
 
-/// What is added to a line that refuses `word`: a question, or nothing.
+/// A suggestion to append to an error about `word`; empty if no word is similar.
 pub fn did_you_mean<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> String {
     nearest(word, known).map_or(String::new(), |other| format!(", did you mean {other}?"))
 }

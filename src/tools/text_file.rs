@@ -1,5 +1,4 @@
-//! Text files that a user names, all read in one place. A byte-order mark, which some editors
-//! write, is no part of the text. What never ends does not fill the memory.
+//! Reads the text files that users name. It strips byte-order marks and limits endless input.
 
 mod stream;
 
@@ -38,8 +37,8 @@ pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
 
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
-/// The text that `bytes` are in UTF-8 or UTF-16. What is meant for people begins with a letter of
-/// ASCII or a byte-order mark, and either tells the order of UTF-16's bytes.
+/// Decodes UTF-8 or UTF-16. The text is assumed to begin with a byte-order mark or an ASCII
+/// character; either reveals UTF-16 and its byte order.
 fn decode(bytes: Vec<u8>) -> Result<String, String> {
     let unit = match bytes[..] {
         [0xff, 0xfe, ..] | [1..=255, 0, ..] => u16::from_le_bytes,
@@ -52,8 +51,7 @@ fn decode(bytes: Vec<u8>) -> Result<String, String> {
     text.ok_or_else(|| "damaged UTF-16: save it as UTF-8".to_owned())
 }
 
-/// The line of the first letter that is no UTF-8, and what it would be in the encoding that is
-/// likely.
+/// An error with the line of the first invalid byte, and that byte's meaning in Windows-1252.
 fn not_utf_8(error: &FromUtf8Error) -> String {
     let (bytes, at) = (error.as_bytes(), error.utf8_error().valid_up_to());
     let line = 1 + bytes[..at].iter().filter(|byte| **byte == b'\n').count();
@@ -65,8 +63,8 @@ fn not_utf_8(error: &FromUtf8Error) -> String {
     )
 }
 
-/// `text` with its control characters written out, as in `\n` and `\u{1b}`: in a line for the
-/// terminal they could break it, or hide and colour what follows.
+/// Escapes control characters, as in `\n` and `\u{1b}`. On a terminal they could break the line, or
+/// hide or colour later text.
 pub fn printable(text: &str) -> String {
     let mut printable = String::with_capacity(text.len());
     for letter in text.chars() {
@@ -88,8 +86,7 @@ pub fn shell_word(word: &str) -> String {
     format!("'{}'", word.replace('\'', r"'\''"))
 }
 
-/// Why a text is refused that should be JSON of a certain form: that it is no JSON at all is said
-/// first.
+/// Describes a JSON error. Syntax errors get the prefix "not JSON".
 pub fn json_reason(error: &serde_json::Error) -> String {
     match error.classify() {
         Category::Syntax | Category::Eof => format!("not JSON: {error}"),

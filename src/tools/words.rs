@@ -1,4 +1,4 @@
-//! Numbers with their nouns, in the same form wherever people read them.
+//! Formats numbers and phrases for people.
 
 /// A number with groups of three digits and at most `decimals` decimals, without trailing zeros. A
 /// number too small for that keeps one significant digit, so that only 0 is printed as 0.
@@ -29,7 +29,7 @@ pub fn counted(value: u64, one: &str, many: &str) -> String {
     format!("{} {}", count(value), if value == 1 { one } else { many })
 }
 
-/// What it means that the check `name` of a run has failed.
+/// The message for a failure of the check `name`.
 pub fn failed_check(name: &str) -> &str {
     match name {
         "no incorrect message" => "a replica sent an incorrect message",

@@ -1,4 +1,4 @@
-//! Requests and commits: what clients wait for, and how long each stage of a commit takes.
+//! Request latency, and the time that each stage of a commit takes.
 
 use std::collections::VecDeque;
 
@@ -15,8 +15,8 @@ use super::family::{
 };
 use super::tally::{Observations, Tally};
 
-/// The most requests whose arrival is remembered in the queue, and in the map beside it. It bounds
-/// memory and is far above the number that can wait at once.
+/// The capacity of the queue of waiting requests, and of the map beside it. It bounds memory and is
+/// far above the number that can wait at once.
 const MOST_WAITING: usize = 65_536;
 /// A request that takes at least this long is remembered with its MID. On a machine's loopback a
 /// request takes a tenth of it.
@@ -103,8 +103,8 @@ impl Requests {
 }
 
 impl Requests {
-    /// Notes that the answer just told is for the request `mid`. If it was slow, its MID is kept
-    /// beside its duration. The replica started at `start_unix_seconds`.
+    /// Keeps `mid` as the exemplar of the latest answer, if that was slow. The replica started at
+    /// `start_unix_seconds`.
     pub fn on_answering(&mut self, mid: &str, start_unix_seconds: f64) {
         let Some(Slow { place: [operation, outcome], took, at }) = self.slow.take() else {
             return;
@@ -135,9 +135,8 @@ struct Asked {
     operation: OperationKind,
 }
 
-/// Requests that are not answered yet. Most answers come in the order of the requests, or at once.
-/// Their requests are then at one end of the queue. A request that an answer has passed by is moved
-/// to a map.
+/// Unanswered requests. Most are answered in order or immediately, so they are at one end of the
+/// queue. A request that a later one overtakes moves to a map.
 #[derive(Default)]
 struct Waiting {
     queue: VecDeque<Asked>,
@@ -182,7 +181,7 @@ impl Waiting {
 /// A batch that is not committed yet.
 struct Batch {
     last: Index,
-    /// When its oldest entry was taken in.
+    /// When its oldest entry was appended.
     begun: Micros,
     sent: Micros,
 }
@@ -191,8 +190,7 @@ struct Batch {
 pub(super) struct Commits {
     batched: Observations,
     quorum: Observations,
-    /// The sum of both. It is no stage, and no page lists it, but what was built on it goes on
-    /// (`docs/promises.md`).
+    /// The sum of both stages. It is undocumented and kept for compatibility (`docs/promises.md`).
     total: Observations,
     entries: Observations,
     floor: Tally,
@@ -200,8 +198,8 @@ pub(super) struct Commits {
     floor_of_batch: u64,
     /// The sum of these floors over all batches sent.
     pub floor_sum: u64,
-    /// Entries in the log that are in no batch yet: the last index taken in at each moment, and
-    /// when.
+    /// Entries that are not in a batch yet: the last index appended at each moment, and that
+    /// moment.
     taken: VecDeque<(Index, Micros)>,
     under_way: VecDeque<Batch>,
 }
@@ -234,7 +232,7 @@ impl Commits {
         self.under_way.clear();
     }
 
-    /// Notes that this leader took in entries up to `last`.
+    /// Notes that this leader appended entries up to `last`.
     pub fn on_taken(&mut self, now: Micros, last: Index) {
         match self.taken.back_mut() {
             Some((index, since)) if *since == now => *index = last,

@@ -23,7 +23,7 @@ impl DiskMetrics {
         }
     }
 
-    /// Notes that a batch was synced, which took so long.
+    /// Notes that a batch was synced.
     pub fn on_stored(&mut self, entries: u32, bytes: u32, took: Micros) {
         self.syncs.observe_duration(took);
         self.bytes.add(bytes.into());

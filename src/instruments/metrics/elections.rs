@@ -1,4 +1,4 @@
-//! Candidacies, and which leader is known since when.
+//! Metrics of elections and leader changes.
 
 use laconic_raft::{Deposed, Event, Member, Micros};
 
@@ -81,8 +81,8 @@ impl Elections {
         }
     }
 
-    /// Notes that an append was accepted. A pre-candidate had taken its leader for dead: that
-    /// leader is back in its term (rule R18).
+    /// Notes that an append was accepted. For a pre-candidate this means that its leader is alive
+    /// after all (rule R18).
     pub fn on_append_accepted(&mut self, now: Micros) {
         if self.candidacy == Some(Candidacy::PreVote) {
             self.end_candidacy();

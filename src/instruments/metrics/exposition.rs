@@ -28,8 +28,8 @@ impl Format {
     pub(super) fn write_head(self, family: &Family, text: &mut String) {
         let (mut name, mut kind) = (family.name, family.kind.name());
         if self == Format::OpenMetrics && family.kind == FamilyKind::Counter {
-            // The name of a counter's family is that of its samples without `_total`. Where a
-            // former gauge has that name, the counter keeps its own, and cannot be called one.
+            // OpenMetrics names a counter family without `_total`. If a deprecated gauge has that
+            // name, the counter keeps its full name and gets the type `unknown`.
             let stem = name.trim_end_matches("_total");
             let is_taken = FORMER.iter().any(|former| former.name == stem);
             (name, kind) = if is_taken { (name, "unknown") } else { (stem, kind) };
@@ -79,7 +79,7 @@ impl Series {
     }
 }
 
-/// The samples of `text`, in its order, without exemplars. Lines that are no samples are skipped.
+/// The samples of `text` in order, without exemplars. Other lines are skipped.
 pub fn samples(text: &str) -> impl Iterator<Item = (Series, f64)> + '_ {
     text.lines().filter(|line| !line.starts_with('#')).filter_map(|line| {
         let line = line.split(" # ").next().unwrap_or(line);

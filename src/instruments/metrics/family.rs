@@ -1,5 +1,5 @@
-//! The registry: every family of metrics as data. The endpoint and the OpenMetrics files use it; a
-//! test holds the table of `docs/metrics.md` and the dashboards to it.
+//! The registry of all metric families. The endpoint and the OpenMetrics files use it. Tests check
+//! the table in `dashboards/README.md` and the dashboards against it.
 
 use strum::IntoStaticStr;
 
@@ -27,7 +27,7 @@ impl FamilyKind {
 pub enum Occurs {
     /// In every exposition of a replica.
     Always,
-    /// Once replicas have exchanged a message. No family does any more.
+    /// After replicas have exchanged a message. No family uses this any more.
     WithMessages,
     /// Only if the replica's profile states a budget.
     WithBudget,
@@ -210,7 +210,7 @@ families! {
 }
 
 families! {
-    /// Families that went, for what still asks for them (`docs/promises.md`). No page lists them.
+    /// Deprecated families. They are undocumented and kept for compatibility (`docs/promises.md`).
     #[doc(hidden)]
     FORMER;
     FORMER_LEADERLESS: Gauge "laconic_leaderless_seconds" ["seconds"] {}
@@ -222,7 +222,7 @@ families! {
                      renew.";
 }
 
-/// The registry as a Markdown table, for `docs/metrics.md`.
+/// The registry as a Markdown table, for `dashboards/README.md`.
 pub fn markdown_table() -> String {
     let mut table =
         "| family | type | labels | what it says |\n| --- | --- | --- | --- |\n".to_owned();

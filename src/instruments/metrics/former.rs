@@ -1,4 +1,4 @@
-//! Gauges that went, for what still asks for them (`docs/promises.md`).
+//! Deprecated gauges, kept for compatibility (`docs/promises.md`).
 
 use laconic_raft::Micros;
 use metrics::Gauge;
@@ -6,7 +6,7 @@ use metrics::Gauge;
 use super::exporter::Exporter;
 use super::family::{BUDGET_SPENT, FORMER_LEADERLESS, FORMER_READ_FLOOR, FORMER_UPTIME};
 
-/// The gauges. What was spent has its limits under the names that these had.
+/// The deprecated gauges. `spent` uses the old names of the limits.
 pub(super) struct FormerGauges {
     leaderless: Gauge,
     uptime: Gauge,

@@ -1,5 +1,4 @@
-//! The metrics of a kept run: the same families as while it went on, as far as records tell them.
-//! What they do not tell is left out.
+//! The metrics of a saved run. Families that cannot be computed from its records are left out.
 
 use laconic_budget::RunInfo;
 use laconic_raft::{Member, MemberSet, Micros};
@@ -16,7 +15,7 @@ use super::family::{
 use super::open_metrics::{OpenMetrics, ended_now};
 use crate::recorder::KnownState;
 
-/// What only the replica itself knows.
+/// Families that need the replica's state, which is not recorded.
 const UNTOLD: [&Family; 7] = [
     &APPLIED_INDEX,
     &BUILD_INFO,
@@ -27,7 +26,7 @@ const UNTOLD: [&Family; 7] = [
     &TELEMETRY_COST,
 ];
 
-/// What messages and requests tell of a program that is not ours.
+/// Families that can be computed from a foreign program's messages and requests.
 const OF_MESSAGES: [&Family; 14] = [
     &MESSAGES_SENT,
     &MESSAGES_RECEIVED,
@@ -62,7 +61,7 @@ pub struct KeptMetrics {
 }
 
 impl KeptMetrics {
-    /// For the run that `info` describes; `is_ours` says whether its replicas are.
+    /// Starts the metrics of the run `info`. `is_ours` is false for a foreign program.
     pub fn new(info: RunInfo, is_ours: bool) -> KeptMetrics {
         let limits = info.profile_limits();
         let mut metrics =
@@ -121,7 +120,6 @@ impl KeptMetrics {
 }
 
 impl Sink for KeptMetrics {
-    /// Takes in the run's next record.
     fn record(&mut self, record: &Record) {
         while self.sample_at < record.at {
             self.sample_all(self.sample_at);

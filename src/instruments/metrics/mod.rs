@@ -5,14 +5,14 @@
 //! - `tally`: counts and observations that one thread writes and others read;
 //! - `exporter`: a replica's own recorder; each series is made once;
 //! - `traffic`, `commits`, `elections`, `disk`: the parts of the fold;
-//! - `gauges`: what is read from the replica when a scrape asks; `former`: gauges that went;
+//! - `gauges`: values read from the replica at a scrape; `former`: deprecated gauges;
 //! - [`MetricsSink`]: all of these as one sink;
 //! - [`exposition`]: the text that Prometheus scrapes, in two formats, and how to read it;
 //! - [`OpenMetrics`]: the same families of a whole virtual run, with timestamps; `kept`: of a kept
 //!   run, from its records;
-//! - `seen`: of a cluster that is not ours, while it is watched.
+//! - `seen`: live metrics of a foreign cluster.
 //!
-//! Every series that can occur is there from the start; `docs/metrics.md` says how many that are.
+//! Every possible series exists from the start. `docs/metrics.md` gives their number.
 
 mod commits;
 mod disk;

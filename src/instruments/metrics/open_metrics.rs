@@ -16,12 +16,11 @@ use super::family::{FAMILIES, FORMER, Family, FamilyKind};
 use super::sink::MetricsSink;
 use crate::recorder::KnownState;
 
-/// The Unix time of virtual second 0, in seconds, unless another is said: 2026-01-01, 00:00 UTC.
+/// The default Unix time of virtual second 0: 2026-01-01, 00:00 UTC.
 pub const EPOCH_SECONDS: u64 = 1_767_225_600;
 
-/// The Unix time at which a run that lasted `duration` began, if it ends now: a Prometheus drops
-/// what is older than two weeks. `SOURCE_DATE_EPOCH`, which reproducible builds set, stands for the
-/// present time.
+/// The Unix start time of a run that lasted `duration` and ends now. Prometheus drops samples older
+/// than two weeks. `SOURCE_DATE_EPOCH` overrides the current time, for reproducible output.
 pub fn ended_now(duration: Micros) -> u64 {
     let said = std::env::var("SOURCE_DATE_EPOCH").ok().and_then(|text| text.parse().ok());
     let present =
@@ -42,8 +41,7 @@ pub struct OpenMetrics {
     /// The sink of each replica, by rank.
     replicas: Vec<MetricsSink>,
     series: BTreeMap<Series, Points>,
-    /// Whether counters that never count are left out: nobody can tell what they would have
-    /// counted.
+    /// Whether to leave out counters that stay 0. For a foreign program, 0 may mean unknown.
     pub(super) has_used_only: bool,
 }
 
@@ -72,7 +70,7 @@ impl OpenMetrics {
         }
     }
 
-    /// The same for a run that began at this Unix time. Call this before replicas join.
+    /// Sets the Unix time at which the run began. Call this before replicas join.
     #[must_use]
     pub fn begun_at(self, epoch_seconds: u64) -> OpenMetrics {
         OpenMetrics { epoch_seconds, ..self }
@@ -101,8 +99,8 @@ impl OpenMetrics {
         self.keep(now, rank, |_| true);
     }
 
-    /// Takes a sample of `member` at `now`, of which no more is known than its knobs and its state.
-    /// Only those families are kept that it `is_told` of.
+    /// Samples `member` at `now` from its knobs and recorded state. Keeps only the families that
+    /// pass `include`.
     pub(super) fn sample_known(
         &mut self,
         now: Micros,
@@ -166,15 +164,15 @@ impl OpenMetrics {
             return;
         }
         for (series, points) in of_family {
-            // Most counters of messages never count. Two samples say so as well as hundreds.
+            // Most message counters stay 0. Their first and last samples are enough.
             let step = if is_unused(points) { (points.len() - 1).max(1) } else { 1 };
             points.iter().step_by(step).for_each(|point| write(series, point));
         }
     }
 }
 
-/// The samples of histograms, as OpenMetrics wants them: each histogram by itself, and of that all
-/// buckets, the count and the sum of one moment before those of the next.
+/// Orders histogram samples as OpenMetrics requires: by histogram, then by time, then buckets
+/// before count and sum.
 fn by_moment<'a>(
     series: impl Iterator<Item = (&'a Series, &'a Points)>,
 ) -> Vec<(&'a Series, &'a (Micros, f64))> {
@@ -190,7 +188,7 @@ fn by_moment<'a>(
     samples.into_iter().map(|(_, series, point)| (series, point)).collect()
 }
 
-/// The labels without `le`, and its value. What has none, the count and the sum, comes last.
+/// Splits the value of `le` from the other labels. Count and sum have no `le` and sort last.
 fn without_bound(labels: &str) -> (String, f64) {
     let (bounds, others): (Vec<&str>, Vec<&str>) =
         labels.split(',').partition(|label| label.starts_with("le=\""));

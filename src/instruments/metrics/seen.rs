@@ -1,4 +1,4 @@
-//! Metrics of a cluster that is not ours, from the messages that were seen.
+//! Metrics of a foreign cluster, computed from its observed messages.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -23,8 +23,8 @@ struct SeenMember {
 }
 
 impl SeenMember {
-    /// The member `name` of a cluster of `names`. All that it can say has a counter from the start:
-    /// who scrapes sees an increase only in a series that was there before.
+    /// Creates all counters of the member `name` at once, because Prometheus sees an increase only
+    /// in a series that already existed.
     fn new(name: &str, names: &[String]) -> SeenMember {
         let exporter = Exporter::new(name);
         let answered = |operation: OperationKind| {
@@ -34,7 +34,7 @@ impl SeenMember {
         answers.sort_by_key(|operation| *operation as usize);
         let answered = answers.map(answered);
         let mut member = SeenMember { exporter, sent: FxHashMap::default(), answered };
-        // Nobody passes messages on here.
+        // Foreign clusters do not relay messages.
         let whys = Cause::ALL
             .into_iter()
             .flat_map(|cause| [Why::Own(cause), Why::Ack(cause), Why::Reject(cause)]);
@@ -82,12 +82,12 @@ impl SeenHandle {
 }
 
 impl SeenMetrics {
-    /// A handle for who serves the metrics.
+    /// A handle for the thread that serves the metrics.
     pub fn handle(&self) -> SeenHandle {
         self.handles.clone()
     }
 
-    /// The members are these. If there were others before, everything is counted anew.
+    /// Sets the members and resets all counters.
     pub fn know(&mut self, names: &[String]) {
         let member = |name: &String| SeenMember::new(name, names);
         (self.names, self.leader) = (names.to_vec(), None);

@@ -29,7 +29,7 @@ pub struct MetricsSink {
     requests: Requests,
     commits: Commits,
     elections: Elections,
-    /// `None`: the replica has told of no disk.
+    /// `None` until a record shows that the replica has a disk.
     disk: Option<DiskMetrics>,
     resend_timeouts: Vec<Option<Tally>>,
     truncated: Tally,
@@ -92,7 +92,7 @@ impl MetricsSink {
         self.publish_costs(now, replica.raft().tuning());
     }
 
-    /// Sets the gauges to what records tell of a replica with the knobs `tuning` at `now`.
+    /// Sets the gauges from a replica's recorded `state` and its knobs.
     pub(super) fn publish_known(&mut self, now: Micros, tuning: &Tuning, state: &KnownState) {
         self.state.publish_known(state);
         self.publish_costs(now, tuning);
@@ -145,7 +145,7 @@ impl MetricsSink {
 }
 
 impl Sink for MetricsSink {
-    // Inlined: each caller knows which fact it tells, so only the code for that fact remains there.
+    // Inlined, so that each call site keeps only the code for the fact that it records.
     #[inline(always)]
     fn record(&mut self, record: &Record) {
         let now = record.at;
@@ -170,7 +170,7 @@ impl Sink for MetricsSink {
             }
             Fact::Taken { index, .. } => self.commits.on_taken(now, index),
             Fact::Woken | Fact::Retuned { .. } | Fact::Decided(_) => {}
-            // Only who finds what it had stored tells that it began.
+            // Only replicas with a disk record `Began`.
             Fact::Began { .. } => drop(self.disk()),
             Fact::Stored { entries, bytes, took } => self.disk().on_stored(entries, bytes, took),
             Fact::Asked { request, operation, .. } => {
@@ -182,7 +182,7 @@ impl Sink for MetricsSink {
                 self.requests.on_answered(now, request, outcome, index);
             }
             Fact::State(event) => self.on_state(now, event),
-            // Facts that only the simulator tells.
+            // Only the simulator records these.
             Fact::Routed { .. } | Fact::Killed { .. } | Fact::Partitioned { .. } => {}
         }
     }

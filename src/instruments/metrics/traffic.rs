@@ -47,9 +47,9 @@ impl ByWhy {
     }
 }
 
-/// The counters of messages. Those of all messages that a correct replica sends are there from the
-/// start: who scrapes sees an increase only in a series that was there before. The others are made
-/// when they are first needed.
+/// The message counters. Those that a correct replica needs exist from the start, because
+/// Prometheus sees an increase only in a series that already existed. Others are created on first
+/// use.
 pub(super) struct Traffic {
     sent: ByWhy,
     sent_bytes: ByWhy,

@@ -1,5 +1,4 @@
-//! Pages over HTTP for who scrapes metrics, from a thread of their own. Whoever shows them never
-//! waits for a client, however many there are and whatever they send.
+//! Serves metrics over HTTP from a separate thread, so that clients can never block the caller.
 
 mod negotiation;
 
@@ -20,20 +19,20 @@ use crate::metrics::SeenHandle;
 use crate::metrics::exposition::Format;
 use negotiation::{takes_gzip, wanted_format};
 
-/// What a request gets.
+/// A response.
 pub struct Page {
-    /// The kind of its body, as HTTP names it.
+    /// Its content type.
     pub kind: &'static str,
     /// Its body.
     pub body: String,
 }
 
-/// What is served.
+/// A set of pages.
 pub trait Pages: Send + Sync + 'static {
-    /// The paths that there are, as a sentence names them.
+    /// A phrase that lists the valid paths, for the 404 response.
     const PATHS: &'static str;
 
-    /// The page at `path`. If it has metrics, they are wanted in `format`.
+    /// The page at `path`. Metrics are rendered in `format`.
     fn page(&self, path: &str, format: Format) -> impl Future<Output = Option<Page>> + Send;
 }
 

@@ -1,9 +1,9 @@
 //! `laconic top`: a running cluster in a terminal, refreshed from the replicas' `/metrics` and
 //! `/status`.
 //!
-//! `scrape` asks one replica. `view` keeps the answers of all replicas, now and before, as what is
-//! worth seeing; it is pure. `screen` draws that, scrolled as `viewport` says. A replica that does
-//! not answer is shown as away, with the reason and since when.
+//! `scrape` queries one replica. `view` computes what to show from the latest two answers of each
+//! replica, without I/O. `screen` draws the part that `viewport` selects. A replica that does not
+//! answer is shown as away, with the reason and the duration.
 
 mod scrape;
 mod screen;

@@ -105,7 +105,7 @@ fn get(target: &Target, what: &str) -> Result<String, String> {
     body.read_to_string().map_err(|error| reason(&error))
 }
 
-/// Why there is no answer, in words short enough to stand beside a replica's name.
+/// A short reason for the failure, to show beside the replica's name.
 fn reason(error: &ureq::Error) -> String {
     match error {
         ureq::Error::Io(error) if error.kind() == std::io::ErrorKind::ConnectionRefused => {

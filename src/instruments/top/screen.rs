@@ -71,7 +71,7 @@ fn help() -> Paragraph<'static> {
     Paragraph::new(lines).block(Block::bordered().title("help"))
 }
 
-/// A number with so many decimals in a fixed width, or a dash.
+/// Formats a number with a fixed width and precision, or a dash for `None`.
 fn fixed(value: Option<f64>, width: usize, decimals: usize) -> String {
     value.map_or(format!("{:>width$}", "-"), |value| format!("{value:>width$.decimals$}"))
 }

@@ -1,4 +1,4 @@
-//! What is worth seeing of a cluster, computed from its replicas' answers now and before.
+//! The state of a cluster, computed from its replicas' current and previous answers.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -57,7 +57,7 @@ pub struct View {
     pub read_rate: f64,
     /// Messages for each commit since the last refresh; none without commits.
     pub messages_per_commit: Option<f64>,
-    /// The least messages for each of these commits.
+    /// The theoretical minimum of messages per commit.
     pub floor: Option<f64>,
     /// Latency from a replica's receiving a request to its `ok`; none without such answers.
     pub latency: Option<Latency>,
@@ -66,7 +66,7 @@ pub struct View {
 }
 
 impl View {
-    /// Takes in the results of asking every replica at `at_seconds`.
+    /// Updates the view with the scrapes of all replicas at `at_seconds`.
     pub fn update(&mut self, at_seconds: f64, scrapes: Vec<Scrape>) {
         let elapsed = at_seconds - self.at_seconds;
         let before = std::mem::take(&mut self.rows);

@@ -1,4 +1,4 @@
-//! What a seed stands for: a scenario, the knobs, and how the run is done.
+//! A test case: a scenario, the knobs, and the options of the run.
 
 use laconic_budget::tuning_file::{self, EMBEDDED};
 use laconic_raft::tuning::{Control, Reads};
@@ -31,46 +31,44 @@ impl Options {
     }
 }
 
-/// A run of a campaign, ready to be done.
+/// One test case of a campaign.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Case {
     /// The seed that it was drawn from.
     pub seed: u64,
-    /// The seed of the run's own draws. It differs from `seed` only in a run that was made smaller.
+    /// The seed of the run itself. It differs from `seed` only after shrinking.
     pub run_seed: u64,
-    /// What is asked of the cluster, and its faults.
+    /// The workload and the faults.
     pub scenario: Scenario,
     /// The profile that the knobs were taken from.
     pub profile: &'static str,
     /// The knobs.
     pub tuning: Tuning,
-    /// Other knobs for all replicas, from a moment on.
+    /// A change of knobs during the run.
     pub retuning: Option<Retuning>,
-    /// Whether requests and faults come when they are due, and not at the course's 100 ms edges.
+    /// Whether to use exact times instead of rounding to 100 ms.
     pub precise: bool,
     /// Whether every datagram is encoded and decoded as JSON.
     pub through_codec: bool,
 }
 
-/// When the faults of a run that is drawn end, counted from the first request. What is asked later
-/// must be served.
+/// When generated faults end, counted from the first request. Later requests must be served.
 pub const FAULTS_END: Micros = Micros::from_seconds(4);
 
 /// Within this time after the last request most clusters have answered everything.
 const SHORT_RECOVERY: Micros = Micros::from_seconds(1);
 
-/// How much earlier than by its margin a lease must end for what is not counted: a replica takes
-/// some microseconds to send.
+/// Extra lease margin for the microseconds that a replica needs to send.
 const LEASE_SLACK: Micros = Micros::from_millis(1);
 
 impl Case {
-    /// Whether reads rest on leases that this case leaves no ground for: clocks differ by more than
-    /// the margin allows, or a turn takes longer than what is left of it.
+    /// Whether this case violates the assumptions of lease reads: clocks differ by more than the
+    /// margin allows, or a turn takes longer than the remaining margin.
     pub fn breaks_leases(&self) -> bool {
         self.tunings().any(|tuning| self.breaks_leases_of(tuning))
     }
 
-    /// The knobs, and those that replace them.
+    /// The initial knobs, and those after the retuning.
     pub fn tunings(&self) -> impl Iterator<Item = &Tuning> {
         let other = self.retuning.as_ref().map(|retuning| &retuning.tuning);
         std::iter::once(&self.tuning).chain(other)
@@ -97,16 +95,15 @@ impl Case {
         lease + i128::from(late.0) >= promised
     }
 
-    /// How long the cluster may take until it has answered everything, from the end of the faults
-    /// or from the last request on. Whoever is deposed is heard again, another is elected, requests
-    /// that were kept are sent on, and those that lag catch up.
+    /// How long the cluster may take to answer everything after the last fault or request. This
+    /// covers an election, redirecting held requests, and catching up followers.
     pub fn recovery(tuning: &Tuning) -> Micros {
         let elections = tuning.election_timeout_max_us * 3;
         Micros::from_seconds(4) + Micros(elections + tuning.hold_time_us * 2)
     }
 
-    /// Whether the cluster can be asked to have recovered by the end: a quorum lives, partitions
-    /// and faults are over, and there is time enough after them.
+    /// Whether the cluster must recover by the end: a quorum is alive, all faults are over, and
+    /// enough time remains.
     pub fn is_fair(&self) -> bool {
         let scenario = &self.scenario;
         let kill =
@@ -123,7 +120,7 @@ impl Case {
         healed && enough && (killed + refusing) * 2 < scenario.replicas
     }
 
-    /// The replicas that come back and find on their disks what `is_meant`.
+    /// The replicas that restart with a disk state that matches `is_meant`.
     pub(super) fn lost_disks(&self, is_meant: impl Fn(Found) -> bool) -> MemberSet {
         let scenario = &self.scenario;
         let faults = &scenario.network.faults;
@@ -136,15 +133,15 @@ impl Case {
         let meant = each.filter_map(found).filter(|(_, found)| is_meant(*found));
         let members = meant.map(|(whom, _)| match whom {
             Whom::Replica(member) => MemberSet::only(member),
-            // It can be anyone.
+            // Any replica may be the leader.
             Whom::Leader => MemberSet::all(scenario.replicas),
         });
         members.fold(MemberSet::EMPTY, |all, some| MemberSet(all.0 | some.0))
     }
 
-    /// The same run without most of the time that the cluster has to recover. `None`: all of it
-    /// must be seen, since messages may come late; or it is, as with one seed in four, to see what
-    /// a cluster does that is not asked for anything.
+    /// This case with a short recovery time. Returns `None` if the full run is needed, for example
+    /// because messages may arrive late. Every fourth seed also runs in full, to cover idle
+    /// clusters.
     pub(super) fn cut_short(&self) -> Option<Case> {
         let is_whole = self.seed.is_multiple_of(4) || !self.is_fair();
         let scenario = &self.scenario;
@@ -154,7 +151,7 @@ impl Case {
         (!is_whole && !is_late).then(short)
     }
 
-    /// How long the cluster may take to recover, with the knobs that allow most.
+    /// The longest recovery time of any of its tunings.
     pub fn longest_recovery(&self) -> Micros {
         self.tunings().map(Case::recovery).max().unwrap_or_default()
     }
@@ -164,8 +161,7 @@ impl Case {
         self.scenario.lifetime + self.scenario.end_wait
     }
 
-    /// Until when messages and copies of them may come that faults hold back, counted like the
-    /// faults.
+    /// The latest arrival of a delayed or duplicated message, counted from the first request.
     pub fn copies_until(&self) -> Micros {
         let until = |fault: &Fault| match fault.kind {
             FaultKind::Delay { most, .. } | FaultKind::Duplicates { most, .. } => {
@@ -194,12 +190,12 @@ impl Case {
         Micros(self.scenario.network.faults.iter().map(jump).sum())
     }
 
-    /// Does the run.
+    /// Runs the case.
     pub fn run(&self, options: &Options, records: Keep) -> VirtualRun {
         self.run_observed(options, records, &mut ())
     }
 
-    /// Does the run; `observer` sees it.
+    /// Runs the case with an `observer`.
     pub(super) fn run_observed(
         &self,
         options: &Options,

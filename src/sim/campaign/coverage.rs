@@ -1,4 +1,5 @@
-//! What happened in runs: the marks of the core's rare branches, and how much was asked and sent.
+//! Coverage of runs: the rare branches of the core that they took, and counts of requests and
+//! messages.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +12,7 @@ use strum::{EnumCount, VariantArray};
 use super::members::Changes;
 use crate::virtual_time::Observer;
 
-/// The marks that the records of a run tell. The core has all others.
+/// Collects the marks that can be derived from records. The core sets all others.
 #[derive(Default)]
 pub(super) struct Told {
     pub marks: Marks,
@@ -19,7 +20,7 @@ pub(super) struct Told {
     lives: [Life; MOST_MEMBERS],
 }
 
-/// What a replica has been until now.
+/// A replica's election history.
 #[derive(Clone, Copy, Default)]
 struct Life {
     elected: u32,
@@ -84,8 +85,7 @@ impl Observer for Told {
 pub struct Coverage {
     /// The rare branches that some replica took.
     pub marks: Marks,
-    /// Whether reads were old in a run that leaves leases no ground (clocks differ too much, or
-    /// turns take too long).
+    /// Whether a read was stale in a run that violates the assumptions of leases.
     pub stale_reads: bool,
     /// Requests of clients, those sent again included.
     pub requests: u64,
@@ -102,7 +102,7 @@ pub struct Tally {
     pub requests: u64,
     /// Messages in all of them.
     pub messages: u64,
-    /// Runs with old reads, where leases have no ground.
+    /// Runs with stale reads that violate the assumptions of leases.
     pub stale_reads: u64,
     /// In how many runs each mark was taken.
     #[serde(rename = "marks", serialize_with = "by_name", deserialize_with = "from_names")]

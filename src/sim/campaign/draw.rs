@@ -1,6 +1,6 @@
-//! How a seed becomes a run. This is swarm testing (Groce and others, 2012): each seed leaves most
-//! kinds of faults out and overdoes the others, because faults of one kind can hide what those of
-//! another would show.
+//! Generates a test case from a seed. This is swarm testing (Groce and others, 2012): each seed
+//! omits most kinds of faults and exaggerates the rest, because one kind can hide bugs that another
+//! would expose.
 
 use laconic_raft::{Member, MemberSet, Micros, Tuning};
 
@@ -17,7 +17,7 @@ const LIFETIME: Micros = Micros::from_seconds(6);
 /// Most faults of a run, besides crashes and the course's partitions.
 const MOST_FAULTS: u64 = 12;
 
-/// What `seed` stands for.
+/// Generates the case of `seed`.
 pub fn draw(seed: u64, options: &Options) -> Case {
     let mut random = RandomStream::new(seed, "campaign", 0);
     let trouble = Trouble::draw(&mut random);
@@ -110,8 +110,8 @@ fn clocks(random: &mut RandomStream, replicas: usize) -> Vec<i32> {
     (0..replicas).map(|_| random.below(2 * most + 1) as i32 - most as i32).collect()
 }
 
-/// Crashes, at most as many as leave a quorum, and the course's partitions, which follow who leads.
-/// The last event ends the partition.
+/// Crashes that leave a quorum alive, and the course's partitions, which depend on the current
+/// leader. The last event ends the partition.
 fn events(random: &mut RandomStream, replicas: usize) -> Vec<Event> {
     use EventKind::{CutLeader, KillLeader, KillNonLeader, PartEasy, PartEnd, PartHard};
     let most = among(random, &[0, 0, 1, 2, 4, 8]);
@@ -137,7 +137,8 @@ fn events(random: &mut RandomStream, replicas: usize) -> Vec<Event> {
 /// How many kinds of faults there are to draw from.
 const KINDS: u64 = 10;
 
-/// Faults of a few kinds. All end when the faults end, but copies and late messages come later.
+/// Faults of a few kinds. All end by `FAULTS_END`, but delayed messages and duplicates may arrive
+/// later.
 fn faults(random: &mut RandomStream, replicas: usize) -> Vec<Fault> {
     let kinds: Vec<u64> = (0..KINDS).filter(|_| one_in(random, 3)).collect();
     let count = random.below(MOST_FAULTS + 1);
@@ -182,7 +183,7 @@ fn fault_kind(random: &mut RandomStream, kind: u64, replicas: usize) -> FaultKin
     }
 }
 
-/// Requests of clients that come twice all along.
+/// Duplicates client requests until `FAULTS_END`.
 fn repeats(random: &mut RandomStream) -> Fault {
     let fraction = among(random, &[0.05, 0.2, 0.5, 1.0]);
     let most = Micros(among(random, &[300, 20_000, 300_000, 1_500_000]));

@@ -1,6 +1,6 @@
-//! Replicas that die and come back, and disks that are slow, full, new or rotten. Half of the runs
-//! that have such faults have them at random. The others have a history in which a replica that
-//! forgets something does harm: what it had told before must matter to others after it.
+//! Generates restarts, and slow, full, new or corrupt disks. In half of these runs the faults are
+//! random. The others follow patterns in which a replica does harm if it forgets something that it
+//! has acknowledged.
 
 use laconic_raft::{Member, MemberSet, Micros, Tuning};
 
@@ -13,7 +13,7 @@ use crate::scenario::{EventKind, Fault, FaultKind, Found, Scenario, Whom};
 /// Most faults of one kind.
 const MOST_FAULTS: u64 = 12;
 
-/// Lets replicas of `scenario` die and come back.
+/// Adds crashes and restarts to `scenario`.
 pub(super) fn fail_disks(random: &mut RandomStream, tuning: &mut Tuning, scenario: &mut Scenario) {
     match random.below(8) {
         0 | 1 => let_majorities_meet(random, tuning, scenario),
@@ -23,9 +23,9 @@ pub(super) fn fail_disks(random: &mut RandomStream, tuning: &mut Tuning, scenari
     }
 }
 
-/// Some disks of `scenario` that were to be new are only damaged: the replica sees that itself.
-/// In one run of eight all faults give way to one replica that begins with an old copy of its disk.
-/// The others can tell it so, since they hear it and have not failed (rule R43).
+/// Turns some new disks of `scenario` into damaged ones, which the replica detects itself. In one
+/// run of eight, it replaces all faults with a restart from an old copy of a disk. The other
+/// replicas are then able to detect that (rule R43).
 pub(super) fn damage_disks(random: &mut RandomStream, scenario: &mut Scenario) {
     for fault in &mut scenario.network.faults {
         if let FaultKind::Restart { found: found @ Found::New, .. } = &mut fault.kind {
@@ -38,8 +38,8 @@ pub(super) fn damage_disks(random: &mut RandomStream, scenario: &mut Scenario) {
     }
 }
 
-/// A replica is away while others go on. When it comes back, another one fails and finds an old
-/// copy of its disk. Those two lack what was put meanwhile.
+/// One replica is down while the others make progress. When it returns, another restarts from an
+/// old copy of its disk. Both lack the puts made meanwhile.
 fn old_copy(random: &mut RandomStream, replicas: usize) -> Vec<Fault> {
     let first = random.below(replicas as u64);
     let whom = |place: u64| Whom::Replica(Member(((first + place) % replicas as u64) as u8));
@@ -57,8 +57,8 @@ fn old_copy(random: &mut RandomStream, replicas: usize) -> Vec<Fault> {
     ]
 }
 
-/// In one run of four, if nobody in `scenario` dies for good or loses a disk, lets fewer replicas
-/// than a quorum leave the cluster. They come back with new disks.
+/// In one run of four, removes a minority of the replicas, which rejoin with new disks. Does
+/// nothing if a replica is killed permanently or loses its disk.
 pub(super) fn let_members_go(random: &mut RandomStream, scenario: &mut Scenario) {
     let loses = |fault: &Fault| match fault.kind {
         FaultKind::Restart { found, .. } => found != Found::Kept,
@@ -87,13 +87,13 @@ fn fail_at_random(random: &mut RandomStream, scenario: &mut Scenario) {
     if one_in(random, 3) {
         faults.extend(bad_disks(random, replicas));
     }
-    // Who is dead for ever and who has forgotten all must be fewer than a quorum together.
+    // Killed replicas and replicas that lost their disks must together be a minority.
     if one_in(random, 3) && !scenario.events.iter().any(|event| is_kill(event.kind)) {
         faults.extend(lost_disks(random, replicas, &[Found::New, Found::New, Found::Rotten]));
     }
 }
 
-/// Machines that fail and come back, now and then all at once.
+/// Crashes and restarts, sometimes of all replicas at once.
 fn restarts(random: &mut RandomStream, replicas: usize) -> Vec<Fault> {
     let one = |random: &mut RandomStream| {
         let everyone = one_in(random, 6);
@@ -127,8 +127,7 @@ fn slow_disk(random: &mut RandomStream, whom: Whom) -> FaultKind {
     FaultKind::SlowDisk { whom, sync }
 }
 
-/// Fewer replicas than a quorum that come back with a disk on which one of these is `found`, each
-/// perhaps more than once.
+/// Restarts a minority of the replicas, possibly repeatedly, with a disk state from `found`.
 fn lost_disks(random: &mut RandomStream, replicas: usize, found: &[Found]) -> Vec<Fault> {
     let (first, losers) = (random.below(replicas as u64), (replicas as u64 - 1) / 2);
     let one = |random: &mut RandomStream| {
@@ -142,8 +141,8 @@ fn lost_disks(random: &mut RandomStream, replicas: usize, found: &[Found]) -> Ve
     (0..1 + random.below(4)).map(|_| one(random)).collect()
 }
 
-/// Two majorities by turns that have one member in common. It fails at each turn, and the second
-/// majority knows of what the first has decided by this member alone.
+/// Alternates between two majorities that share one member. That member restarts at each switch,
+/// and is the only link between the two.
 fn let_majorities_meet(random: &mut RandomStream, tuning: &mut Tuning, scenario: &mut Scenario) {
     if one_in(random, 2) {
         as_in_the_paper(tuning);
@@ -159,7 +158,7 @@ fn let_majorities_meet(random: &mut RandomStream, tuning: &mut Tuning, scenario:
         [(1..=half).map(rank).collect(), (half + 1..replicas).map(rank).collect()];
     let whom = Whom::Replica(rank(0));
     let mut faults = vec![all_along(slow_disk(random, whom))];
-    // After a failure a replica keeps its longest promise, and then somebody has to stand.
+    // A restarted replica waits out its longest promise. Then an election has to start.
     let election = tuning.promise_us + tuning.election_timeout_max_us;
     let mut at = Micros(0);
     for side in sides.into_iter().cycle() {
@@ -176,9 +175,9 @@ fn let_majorities_meet(random: &mut RandomStream, tuning: &mut Tuning, scenario:
     scenario.network.faults = faults;
 }
 
-/// Replicas get new disks, and copies of what they had said before come late: also while they are
-/// taken in, which takes long, since they hear nobody for a while and all disks are slow. In half
-/// of the runs leaders fail meanwhile.
+/// Replicas get new disks, and duplicates of their earlier messages arrive late, also during
+/// readmission. Readmission is slow, because they receive nothing for a while and all disks are
+/// slow. In half of the runs, leaders also crash.
 fn repeat_former_lives(random: &mut RandomStream, tuning: &mut Tuning, scenario: &mut Scenario) {
     scenario.events.clear();
     tuning.lag_most_entries = among(random, &[1, 8, 64]);
@@ -202,7 +201,7 @@ fn repeat_former_lives(random: &mut RandomStream, tuning: &mut Tuning, scenario:
     ask_more(scenario);
 }
 
-/// Voters fail and are back at once, while several candidates ask for their votes.
+/// Voters crash and restart immediately while several candidates ask for votes.
 fn restart_voters(random: &mut RandomStream, tuning: &mut Tuning, scenario: &mut Scenario) {
     as_in_the_paper(tuning);
     let election = tuning.election_timeout_max_us;

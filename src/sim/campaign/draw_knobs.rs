@@ -1,4 +1,4 @@
-//! The knobs of a run: a profile, often with shorter times, and often with some knobs turned.
+//! Generates the knobs of a run: a profile, often with shorter times and some random changes.
 
 use laconic_raft::Tuning;
 use laconic_raft::tuning::{Control, FanOut, HeartbeatAnswers, HeartbeatTo, Reads, ResendFrom};
@@ -6,8 +6,8 @@ use laconic_raft::tuning::{Control, FanOut, HeartbeatAnswers, HeartbeatTo, Reads
 use super::case::Options;
 use crate::random_stream::RandomStream;
 
-/// The simulator that works at the course's pace cannot pass on what more replicas say with short
-/// resend timeouts.
+/// The largest cluster that runs at the course's pace. With short resend timeouts, more replicas
+/// would overload the simulator.
 pub(super) const MOST_PACED: usize = 9;
 
 /// One of `items`.
@@ -20,7 +20,7 @@ pub(super) fn one_in(random: &mut RandomStream, n: u64) -> bool {
     random.below(n) == 0
 }
 
-/// A profile's name, and the knobs that were made of it.
+/// Picks a profile and varies its knobs. Returns its name and the knobs.
 pub(super) fn draw_tuning(
     random: &mut RandomStream,
     replicas: usize,
@@ -42,7 +42,7 @@ pub(super) fn draw_tuning(
     (name, tuning)
 }
 
-/// Turns some knobs.
+/// Changes some knobs at random.
 fn turn_some(random: &mut RandomStream, tuning: &mut Tuning) {
     for knob in 0..KNOBS {
         if one_in(random, 6) {
@@ -65,13 +65,13 @@ pub(super) fn lengthen_promise(tuning: &mut Tuning) {
     });
 }
 
-/// Reads by a round of messages, promises that no read rests on.
+/// Confirms reads with a round of messages, so that no read depends on promises.
 pub(super) fn confirm_reads(tuning: &mut Tuning) {
     keep_if_sound(tuning, 0, |tuning, _| tuning.reads = Reads::Confirm);
 }
 
-/// No pre-votes, and nothing that rests on them. Without promises too, this is the election of the
-/// paper; with them, whoever comes back has a higher term than those who may not hear of it.
+/// Turns off pre-votes and the features that need them. Without promises, this is the Raft paper's
+/// election. With promises, a returning replica has a higher term, which the others must ignore.
 pub(super) fn without_pre_vote(tuning: &mut Tuning, promises: bool) {
     keep_if_sound(tuning, u64::from(promises), |tuning, promises| {
         tuning.pre_vote = false;
@@ -89,8 +89,8 @@ pub(super) fn without_pre_vote(tuning: &mut Tuning, promises: bool) {
     });
 }
 
-/// No pre-votes, no promises, leaders that nothing but a higher term deposes, and the paper's
-/// election timeouts (§9.3).
+/// The Raft paper's behaviour: no pre-votes, promises or quorum check, and its election timeouts
+/// (§9.3).
 pub(super) fn as_in_the_paper(tuning: &mut Tuning) {
     without_pre_vote(tuning, false);
     keep_if_sound(tuning, 0, |tuning, _| {
@@ -111,7 +111,7 @@ pub(super) fn turn_to_chains(tuning: &mut Tuning, drawn: u64) {
     });
 }
 
-/// What replicas are retuned to: some knobs turned, or another profile.
+/// The knobs for a retuning: some random changes, or another profile.
 pub(super) fn draw_other_tuning(
     random: &mut RandomStream,
     replicas: usize,
@@ -126,7 +126,7 @@ pub(super) fn draw_other_tuning(
     other
 }
 
-/// Does `change` unless the knobs break a rule then.
+/// Applies `change` if the result is valid.
 fn keep_if_sound(tuning: &mut Tuning, value: u64, change: impl FnOnce(&mut Tuning, u64)) {
     let mut changed = tuning.clone();
     change(&mut changed, value);
@@ -157,7 +157,7 @@ fn divide_times(tuning: &mut Tuning, by: u64) {
 /// How many knobs [`turn`] knows.
 const KNOBS: u64 = 24;
 
-/// Turns one knob to a place that `drawn` stands for.
+/// Sets one knob to a value selected by `drawn`.
 fn turn(tuning: &mut Tuning, knob: u64, drawn: u64) {
     fn of<T: Copy>(drawn: u64, items: &[T]) -> T {
         items[drawn as usize % items.len()]

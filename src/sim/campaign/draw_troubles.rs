@@ -1,6 +1,6 @@
-//! Troubles of several faults at once, with the knobs that they need to hurt. Bugs that real
-//! implementations had often showed only in such a history: two leaders in turn, and messages of
-//! the first that are still under way.
+//! Combinations of faults, with the knobs that make them dangerous. Bugs in real implementations
+//! often needed such a history, for example a new leader while the old one's messages are still in
+//! flight.
 
 use laconic_raft::{Member, MemberSet, Micros, Tuning};
 
@@ -12,22 +12,22 @@ use super::draw_knobs::{
 use crate::random_stream::RandomStream;
 use crate::scenario::{Event, EventKind, Fault, FaultKind, Scenario, Whom};
 
-/// A trouble that a seed is given besides its other faults, or in their place.
+/// A combination of faults that adds to or replaces a seed's other faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Trouble {
     /// Leaders are cut off until another is elected, with leases as long as they may be.
     LeadersCutOff,
-    /// Single ways are cut, with promises as long as they may be.
+    /// Single links are cut in one direction, with the longest possible promises.
     PairsCut,
     /// Leaders change about as fast as they can.
     LeadersChange,
-    /// A leader dies, and copies of what it said come for a long time.
+    /// A leader crashes, and duplicates of its messages keep arriving for a long time.
     DeadLeaderRepeated,
-    /// Leaders that were replaced are asked, while answers to them are under way.
+    /// Clients ask a deposed leader while replies to it are still in flight.
     OldLeadersAsked,
-    /// No pre-votes, and messages about as late as election timeouts: campaigns disturb each other.
+    /// No pre-votes, and delays close to the election timeout, so elections collide.
     CampaignsCollide,
-    /// Chains of which often a message is lost, and leaders that change.
+    /// Chains with frequent loss, and changing leaders.
     BrokenChains,
 }
 
@@ -47,7 +47,7 @@ impl Trouble {
         }
     }
 
-    /// Turns the knobs that the trouble needs.
+    /// Sets the knobs that this combination needs.
     pub fn turn(self, random: &mut RandomStream, tuning: &mut Tuning) {
         match self {
             Trouble::LeadersCutOff | Trouble::PairsCut => lengthen_promise(tuning),
@@ -113,10 +113,10 @@ impl Trouble {
     }
 }
 
-/// How far bursts are apart where partitions begin with them.
+/// The time between bursts in [`split_in_bursts`].
 const BURSTS_APART: Micros = Micros::from_seconds(2);
 
-/// How late copies of what a dead leader said come at most.
+/// Maximum delays for duplicates of a dead leader's messages.
 const LONG_AFTER: [u64; 3] = [10_000_000, 20_000_000, 30_000_000];
 
 /// Partitions that come and go, most of which cut the leader off. With promises as long as
@@ -125,8 +125,8 @@ fn cut_leaders(random: &mut RandomStream) -> Vec<Event> {
     let mut events = Vec::new();
     let mut at = Micros(200_000 + random.below(1_000_000));
     while at < FAULTS_END {
-        // In a hard partition the clients forget the leader, so some ask the one side and some
-        // the other: only then an old lease can show.
+        // In a hard partition clients forget the leader, so they ask both sides. Only then can a
+        // stale lease become visible.
         let kinds = [EventKind::CutLeader, EventKind::PartHard, EventKind::PartHard];
         events.push(Event { kind: among(random, &kinds), at });
         at += Micros(300_000 + random.below(1_700_000));
@@ -136,8 +136,8 @@ fn cut_leaders(random: &mut RandomStream) -> Vec<Event> {
     events
 }
 
-/// Replicas that some other does not hear for a while. A follower that is deaf to the leader alone
-/// campaigns among others that have just made their promise.
+/// Cuts single links for a while. A follower that cannot hear the leader starts an election while
+/// the others are bound by fresh promises.
 fn cut_pairs(random: &mut RandomStream, replicas: usize) -> Vec<Fault> {
     let count = replicas as u64;
     let mut faults = Vec::new();
@@ -169,8 +169,8 @@ fn change_leaders(random: &mut RandomStream, tuning: &Tuning) -> Vec<Event> {
     events
 }
 
-/// A leader that is cut off stands still in the meantime: what it sent before is the newest that it
-/// knows of when it is asked again.
+/// Pauses a leader while it is cut off, so that its state is outdated when the next request
+/// arrives.
 fn pauses_within(random: &mut RandomStream, events: &[Event]) -> Vec<Fault> {
     let mut faults = Vec::new();
     for (cut, end) in events.iter().zip(&events[1..]) {
@@ -184,9 +184,9 @@ fn pauses_within(random: &mut RandomStream, events: &[Event]) -> Vec<Fault> {
     faults
 }
 
-/// Partitions that begin with a burst of requests and leave as many members on the one side as do
-/// not matter for a majority. If the leader is among them, it has just sent them much that is never
-/// committed. Most end before the next burst.
+/// Partitions that begin with a burst of requests and isolate the largest possible minority. A
+/// leader in that minority replicates many entries that are never committed. Most partitions end
+/// before the next burst.
 fn split_in_bursts(random: &mut RandomStream, replicas: usize) -> Vec<Fault> {
     let few = (replicas as u64 - 1) / 2;
     let mut faults = Vec::new();
@@ -217,12 +217,12 @@ fn kill_the_leader(random: &mut RandomStream) -> Vec<Event> {
     vec![Event { kind: EventKind::KillLeader, at }]
 }
 
-/// A fault that lasts as long as there are any.
+/// A fault that lasts from the start until `FAULTS_END`.
 pub(super) fn all_along(kind: FaultKind) -> Fault {
     Fault { kind, at: Micros(0), lasts: FAULTS_END }
 }
 
-/// Messages that come late as long as there are faults.
+/// Delays messages until `FAULTS_END`.
 pub(super) fn delay_all_along(random: &mut RandomStream, most: Micros) -> Fault {
     let fraction = among(random, &[0.1, 0.3, 0.5]);
     all_along(FaultKind::Delay { fraction, most })

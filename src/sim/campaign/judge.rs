@@ -1,4 +1,4 @@
-//! Whether a run was right: invariants, answers, books, and that it recovered from its faults.
+//! Checks a run: invariants, answers, message counts, and recovery from faults.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -15,7 +15,7 @@ use crate::course::score::{Duplicate, Unanswered};
 use crate::history::{self, Action, ClientOperation, Fault};
 use crate::virtual_time::{VirtualRun, true_time};
 
-/// What kind of thing was wrong. A run that is made smaller must keep the kind.
+/// The kind of a violation. Shrinking must preserve it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, EnumString, IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]
 pub enum ViolationKind {
@@ -35,17 +35,18 @@ pub enum ViolationKind {
     TooFewVotes,
     /// A member voted or campaigned while its promise was in force (rule R7).
     PromiseBroken,
-    /// A leader committed what ends in an entry of an earlier term.
+    /// A leader committed an entry of an earlier term by counting replicas.
     OldTermCounted,
     /// A leader counted a follower for entries that this one does not hold (rule R13).
     NotHeld,
-    /// A leader dated a follower by a round that this one has not accepted (rules R9, R32).
+    /// A leader credited a follower with a round that the follower had not accepted (rules R9,
+    /// R32).
     RoundNotAccepted,
-    /// A leader could read under a lease behind which no majority's promises stood (rule R31).
+    /// A leader had a lease without the promises of a majority (rule R31).
     LeaseWithoutPromises,
-    /// A get brought an old value, or no order of the operations explains the answers.
+    /// A get returned a stale value, or no order of the operations explains the answers.
     NotLinearizable,
-    /// A get brought a value that nobody had put by then.
+    /// A get returned a value that no client had written by then.
     NeverWritten,
     /// A put that was refused took effect (rule R1).
     RefusedTookEffect,
@@ -57,19 +58,20 @@ pub enum ViolationKind {
     EarlyOk,
     /// A put was refused while it could still take effect (rule R1).
     EarlyRefusal,
-    /// A leader changed the members before it may, or took one in that lacked the log (rule R40).
+    /// A leader changed the membership too early, or promoted a learner that lacked the log (rule
+    /// R40).
     MembersChangedEarly,
     /// A replica that did not lead answered a put with `ok` (rule R2).
     UnledOk,
     /// A replica answered a request twice.
     AnsweredTwice,
-    /// What a replica sent is not what was counted, left unread and lost.
+    /// A replica's sent messages differ from the sum of counted, unread and lost ones.
     Books,
-    /// A replica ended that nothing had killed.
+    /// A replica exited without being killed.
     Ended,
     /// A request that must be answered was not.
     Unanswered,
-    /// A replica with a new disk does not count again at the end (rule R40).
+    /// A replica with a new disk was not readmitted by the end (rule R40).
     NotReadmitted,
     /// Logs of living replicas differ at the end.
     LogsDiffer,
@@ -87,11 +89,11 @@ impl ViolationKind {
 /// What was wrong with a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// What kind of thing.
+    /// Its kind.
     pub kind: ViolationKind,
     /// When it was seen, if that was before the end.
     pub at: Option<Micros>,
-    /// What exactly, in one line.
+    /// The details, in one line.
     pub detail: String,
 }
 
@@ -117,10 +119,11 @@ fn seen(at: Micros, kind: ViolationKind, detail: String) -> Result<(), Violation
 /// Where values can be longer than this, in bytes, a socket holds few messages.
 const LONG_VALUE: u64 = 2_000;
 
-/// Judges a run of `case`. Returns whether reads were old, where leases have no ground.
+/// Checks a run of `case`. Returns whether it had stale reads that are excused because the case
+/// violates the assumptions of leases.
 ///
 /// # Errors
-/// The first thing that is wrong: safety first, then what rests on it.
+/// The first violation. Safety is checked first.
 pub fn judge(case: &Case, run: &VirtualRun) -> Result<bool, Violation> {
     if let Some((at, broken)) = &run.broken {
         return Err(Violation { kind: kind_of(broken), at: Some(*at), detail: broken.to_string() });
@@ -150,8 +153,8 @@ const fn kind_of(broken: &Broken) -> ViolationKind {
     }
 }
 
-/// Whether the answers can be explained. Where leases have no ground, reads may be old, and nothing
-/// else may be wrong. Returns whether one was.
+/// Checks linearizability. If the case violates the assumptions of leases, stale reads are allowed.
+/// Returns whether there was one.
 fn judge_history(case: &Case, run: &VirtualRun) -> Result<bool, Violation> {
     let history = history_of(run);
     let verdict = history::judge(&history);
@@ -176,8 +179,8 @@ fn judge_history(case: &Case, run: &VirtualRun) -> Result<bool, Violation> {
     Ok(stale)
 }
 
-/// What clients have asked and were answered. A put that was refused and then came once more counts
-/// as one that was not answered: its client may have sent it again (rule R42).
+/// The clients' history. A refused put that arrived twice counts as unanswered, because the
+/// duplicate acts like a retry (rule R42).
 fn history_of(run: &VirtualRun) -> Vec<ClientOperation> {
     let mut history = run.conclusion.history.clone();
     let came_again =
@@ -186,8 +189,8 @@ fn history_of(run: &VirtualRun) -> Vec<ClientOperation> {
     history
 }
 
-/// Whether an old read alone can explain `fault`. A put that was refused is asked again with the
-/// same value, so an old read of that value looks as if the refused put had taken effect.
+/// Whether a stale read alone can explain `fault`. A refused put is retried with the same value, so
+/// a stale read of that value looks as if the refused put had taken effect.
 fn may_be_an_old_read(fault: &Fault, history: &[ClientOperation]) -> bool {
     match fault {
         Fault::Overwritten { .. } | Fault::Stuck { .. } => true,
@@ -196,8 +199,8 @@ fn may_be_an_old_read(fault: &Fault, history: &[ClientOperation]) -> bool {
     }
 }
 
-/// That no get brought the value of a refused put (rule R1), in a history that has no explanation
-/// anyway. Each value occurs once.
+/// Checks that no get returned the value of a refused put (rule R1). This is for histories with
+/// stale reads, in which each value is unique.
 fn judge_refused(history: &[ClientOperation]) -> Result<(), Violation> {
     let value_of = |operation: &ClientOperation| match &operation.action {
         Action::Put { value } => Some(value.clone()),
@@ -218,7 +221,7 @@ fn judge_refused(history: &[ClientOperation]) -> Result<(), Violation> {
     }
 }
 
-/// Whether a put of the value that `get` brought was also sent without being refused.
+/// Whether the value that `get` returned was also written by a put that was not refused.
 fn was_asked_again(history: &[ClientOperation], get: &ClientOperation) -> bool {
     let Action::Get { value: Some(wanted) } = &get.action else {
         return false;
@@ -228,7 +231,7 @@ fn was_asked_again(history: &[ClientOperation], get: &ClientOperation) -> bool {
     })
 }
 
-/// Whether what replicas sent is right.
+/// Checks the messages that replicas sent.
 fn judge_messages(run: &VirtualRun) -> Result<(), Violation> {
     // The course's check compares a get with the value that its client had acknowledged last when
     // the answer comes. Here messages can be late, so a put that was asked after the get can be
@@ -236,7 +239,7 @@ fn judge_messages(run: &VirtualRun) -> Result<(), Violation> {
     let came_twice = |mid: &str| run.repeated.iter().any(|repeated| **repeated == *mid);
     let is_explained = |what: &Incorrect| match what {
         Incorrect::WrongValue { .. } => true,
-        // Whoever asks twice may be answered twice.
+        // A duplicated request may be answered twice.
         Incorrect::NotWaitedFor(mid, _) => came_twice(mid),
         _ => false,
     };
@@ -254,8 +257,8 @@ fn judge_messages(run: &VirtualRun) -> Result<(), Violation> {
     if let Some((at, by)) = run.fold.unled {
         return seen(at, ViolationKind::UnledOk, format!("{by:?}"));
     }
-    // Two leaders may answer the same put (rule R3), but one replica knows what it has answered.
-    // One that came back does not know of its last answers.
+    // Two leaders may answer the same put (rule R3). One replica may do so only after a restart,
+    // when it has forgotten its last answers.
     let by_one = |twice: &&Duplicate| {
         let knew = !was_down_after(run, twice.first_by, twice.first_at);
         twice.first_by == twice.second_by && knew && !came_twice(&twice.mid)
@@ -272,13 +275,12 @@ fn judge_messages(run: &VirtualRun) -> Result<(), Violation> {
     }
 }
 
-/// A turn of the simulator takes no longer, also with a burst of sixty requests at the course's
-/// pace. What it sends in one that began while a replica was down does not arrive there, though it
-/// is dated later; and what it reads then may have been sent before that.
+/// The longest turn of the simulator, with a burst of sixty requests at the course's pace. If a
+/// turn begins while a replica is down, its requests are lost despite their later timestamps, and
+/// the datagrams that it reads may predate the crash.
 const LONGEST_TURN: Micros = Micros(40_000);
 
-/// Whether the replica with this ID was down at `at` or later, and so has forgotten what it had
-/// been asked by then.
+/// Whether `replica` was down at or after `at`, and so has forgotten the requests that it had then.
 fn was_down_after(run: &VirtualRun, replica: Address, at: Micros) -> bool {
     let has_lost = |until: Micros| at <= until + LONGEST_TURN;
     run.outages.iter().any(|outage| address_of(outage.member) == replica && has_lost(outage.until))
@@ -290,10 +292,9 @@ fn judge_recovery(case: &Case, run: &VirtualRun) -> Result<(), Violation> {
     if let Some(rank) = lives.iter().position(|life| matches!(life, Life::Ended(_))) {
         return Err(violation(ViolationKind::Ended, format!("replica {rank:04X}")));
     }
-    // Who killed the replica that had a request has killed the answer too (rule R4), and what found
-    // a socket full was never asked. Messages to other replicas can keep the simulator's socket
-    // full by themselves. Then an answer goes out all the same, and may be lost (rule R27).
-    // Long values take more room than an answer is reckoned with.
+    // A request may stay unanswered if its replica was killed (rule R4) or a full socket dropped
+    // it. Its answer may be lost if replica messages alone fill the simulator's socket (rule R27),
+    // or if long values take more room than the pacer assumes.
     let is_flooded = case.scenario.value_bytes > LONG_VALUE
         || run.replicas.iter().any(|replica| replica.answers_at_risk() > 0);
     let was_lost = |story: &Unanswered| {
@@ -333,12 +334,12 @@ fn is_new_term_late(case: &Case, run: &VirtualRun) -> bool {
     case.copies_until() > settled && began_at > case.scenario.start_wait + settled
 }
 
-/// Whether the logs of those who live agree.
+/// Checks that the logs of the live replicas agree.
 fn judge_logs(case: &Case, rafts: &[&Raft]) -> Result<(), Violation> {
     let leaders = || rafts.iter().filter(|raft| raft.is_leader());
     let Some(leader) = leaders().max_by_key(|raft| raft.term()) else {
         if case.tunings().any(|tuning| tuning.quiet) {
-            // Nobody was asked since the last leader died, so nobody has noticed (rule R30).
+            // No request came after the last leader crashed, so no replica has noticed (rule R30).
             return Ok(());
         }
         return Err(violation(ViolationKind::LogsDiffer, "nobody leads"));
@@ -348,7 +349,8 @@ fn judge_logs(case: &Case, rafts: &[&Raft]) -> Result<(), Violation> {
         return Err(violation(ViolationKind::LogsDiffer, format!("committed is only {words}")));
     }
     if leader.tuning().is_sparse() {
-        // Who does not watch an idle leader hears of its last entries with the next (rule R30).
+        // Followers that do not watch an idle leader get its last entries only with the next ones
+        // (rule R30).
         return Ok(());
     }
     let state = |raft: &Raft| (raft.log().last(), raft.commit());

@@ -1,5 +1,4 @@
-//! Whether members change as rule R40 wants it. Whoever breaks it mostly gets away with it, so no
-//! answer shows it.
+//! Checks membership changes against rule R40. Violations are rarely visible in the answers.
 
 use laconic_raft::{Event, Index, MOST_MEMBERS, Member, Micros, Raft};
 use laconic_replica::record::{Fact, Record};
@@ -11,14 +10,14 @@ pub(super) struct Changes {
     ends: [Index; MOST_MEMBERS],
     /// By rank, the last life that began with an empty disk.
     born: [u32; MOST_MEMBERS],
-    /// The replica that has just told of a change.
+    /// The replica that has just recorded a change.
     told_by: Option<Member>,
     /// The first change that came too early: when, and why.
     pub early: Option<(Micros, String)>,
 }
 
 impl Changes {
-    /// Something is recorded of a replica.
+    /// Processes a record.
     pub fn record(&mut self, record: &Record) {
         match record.fact {
             Fact::State(Event::MembersChanged { .. }) => {
@@ -39,7 +38,7 @@ impl Changes {
     }
 
     fn why_early(&self, leader: &Raft) -> Option<String> {
-        // Its followers tell the change as well when they hear of it.
+        // Followers record the change too. Check only the leader.
         let log = Some(leader).filter(|raft| raft.is_leader())?.log();
         if log.term_at(leader.commit()) != Some(leader.term()) {
             return Some(format!("no entry of term {} is committed", leader.term()));
@@ -48,7 +47,7 @@ impl Changes {
         let (begun_at, before) = log.configuration(changed_at - 1)?;
         let learner = before.learner.filter(|learner| now_in.voters.contains(*learner))?;
         let end = self.ends[learner.rank()];
-        // It may have lost its disk again, of which the leader knows nothing yet.
+        // The learner may have lost its disk again without the leader knowing.
         let is_same = self.born[learner.rank()] == before.since(learner);
         let lacks_all = is_same && end < *begun_at;
         lacks_all.then(|| format!("{learner:?} is taken in, and its log ends in {end}"))

@@ -3,13 +3,12 @@
 //!
 //! # How to read it
 //!
-//! - [`case`]: what a seed stands for; [`mod@draw`]: how it is drawn, `draw_knobs`: its knobs,
-//!   `draw_troubles`: faults that go together, `draw_disks`: replicas that die and come back;
-//! - [`judge`]: whether a run was right; `members`: whether they changed by the rules;
-//! - [`shrink`]: a failing run made smaller; [`story`]: told as a text;
-//! - [`coverage`]: what happened in runs, so that a campaign is seen to be strong or weak;
-//! - [`runner`]: all cores at work; [`results`]: what was found, as lines of JSON that can be
-//!   joined.
+//! - [`case`]: a test case; [`mod@draw`]: generates it from a seed, with `draw_knobs`,
+//!   `draw_troubles` (combined faults) and `draw_disks` (restarts and disk faults);
+//! - [`judge`]: checks a run; `members`: checks its membership changes;
+//! - [`shrink`]: minimises a failing case; [`story`]: prints it;
+//! - [`coverage`]: which rare branches the runs took;
+//! - [`runner`]: runs seeds on all cores; [`results`]: stores and merges the results.
 
 pub mod case;
 pub mod coverage;
@@ -33,7 +32,7 @@ pub use coverage::{Coverage, Tally};
 pub use draw::draw;
 pub use judge::{Violation, ViolationKind};
 
-/// Draws what `seed` stands for, does the run and judges it.
+/// Generates, runs and checks the case of `seed`.
 ///
 /// # Errors
 /// What was wrong with the run.
@@ -41,10 +40,10 @@ pub fn try_seed(seed: u64, options: &Options) -> Result<Coverage, Violation> {
     try_case(&draw(seed, options), options)
 }
 
-/// Does a run and judges it.
+/// Runs and checks `case`.
 ///
 /// # Errors
-/// What was wrong with it; also that something panicked.
+/// The first violation. A panic counts as one.
 pub fn try_case(case: &Case, options: &Options) -> Result<Coverage, Violation> {
     panics::catch(|| try_unguarded(case, options)).unwrap_or_else(|words| {
         Err(Violation { kind: ViolationKind::Panicked, at: None, detail: words })
@@ -52,12 +51,12 @@ pub fn try_case(case: &Case, options: &Options) -> Result<Coverage, Violation> {
 }
 
 fn try_unguarded(case: &Case, options: &Options) -> Result<Coverage, Violation> {
-    // Most clusters have recovered long before they must. Those that have not get all their time.
+    // Most clusters recover early. Rerun with the full recovery time only if the short run fails.
     let early = case.cut_short().and_then(|short| try_run(case, &short, options).ok());
     early.map_or_else(|| try_run(case, case, options), Ok)
 }
 
-/// Judges `run` as a run of `case`, of which it is the whole or the beginning.
+/// Runs `run`, which is `case` or a shortened version, and checks it as `case`.
 fn try_run(case: &Case, run: &Case, options: &Options) -> Result<Coverage, Violation> {
     let mut told = Told::default();
     let run = run.run_observed(options, Keep::Nothing, &mut told);

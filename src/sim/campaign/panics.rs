@@ -1,4 +1,4 @@
-//! A replica that panics is a violation like others, and not the end of the campaign.
+//! Catches a replica's panic, so that it counts as a violation and the campaign continues.
 
 use std::any::Any;
 use std::cell::Cell;
@@ -13,7 +13,7 @@ thread_local! {
 /// Does `work`. Nothing that it has touched may be used after a panic, except what was only read.
 ///
 /// # Errors
-/// What a panic said. It is not printed.
+/// The panic's message, which is not printed.
 pub(super) fn catch<T>(work: impl FnOnce() -> T) -> Result<T, String> {
     static QUIET: Once = Once::new();
     QUIET.call_once(|| {

@@ -1,7 +1,6 @@
-//! What a campaign has found, a block of seeds at a time. A block is one line of the results, with
-//! the failures in it: so it stands there as a whole or not at all, and a campaign that goes on
-//! does no seed twice. A line a seed would be a hundred times as long and say no more, since a seed
-//! that went well can be run again in a millisecond.
+//! A campaign's results, one line per block of seeds. A line includes the block's failures and is
+//! written whole, so a resumed campaign counts no seed twice. Passing seeds are not listed, because
+//! each can be rerun in a millisecond.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -16,7 +15,7 @@ use super::coverage::Tally;
 /// How many seeds a block has.
 pub const BLOCK: u64 = 250;
 
-/// From so many runs on, a mark that none took fails the campaign.
+/// With at least this many runs, an uncovered mark fails the campaign.
 pub const ENOUGH_RUNS: u64 = 10_000;
 
 /// Version of the results' form.
@@ -27,17 +26,17 @@ const SCHEMA: u64 = 1;
 pub struct Failure {
     /// The seed.
     pub seed: u64,
-    /// The kind of thing that was wrong.
+    /// The kind of violation.
     pub kind: String,
     /// When it was seen, in microseconds, if that was before the end.
     pub at_us: Option<u64>,
-    /// What exactly.
+    /// The details.
     pub detail: String,
     /// How many faults, events and requests are left in the smallest run that shows it.
     pub smallest: Option<usize>,
 }
 
-/// What a block of seeds has shown.
+/// The results of a block of seeds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Block {
     /// Its first seed.
@@ -49,7 +48,7 @@ pub struct Block {
     pub failures: Vec<Failure>,
 }
 
-/// What a campaign is about: its seeds, and which part of them is done here.
+/// A campaign's seeds, and the shard that this process runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
     /// The seeds, the last one left out.
@@ -88,7 +87,7 @@ impl Plan {
         let last = (end - start) - (count - 1) * BLOCK;
         let blocks = (count - number) / of + 1;
         let has_last = (count - number).is_multiple_of(of);
-        // A campaign without an end has more than can be counted.
+        // An endless campaign would overflow.
         blocks.saturating_mul(BLOCK) - if has_last { BLOCK - last } else { 0 }
     }
 }
@@ -147,8 +146,8 @@ fn take_in(blocks: &mut Blocks, path: &Path, found: Vec<Block>) -> Result<(), Me
     Ok(())
 }
 
-/// Opens the results `path` of `plan`, or begins them, and returns the blocks that are done. With
-/// `force`, what another campaign has left there is replaced.
+/// Opens or creates the results `path` of `plan`, and returns the finished blocks. `force` replaces
+/// another campaign's results.
 ///
 /// # Errors
 /// Those of [`Journal::open`], and if a block is there twice: its runs would count twice.
@@ -169,7 +168,7 @@ pub fn open(
     Ok((journal, blocks.into_values().collect()))
 }
 
-/// What a key of the first line says, as the user knows it.
+/// The user's name for a key of the header line.
 fn in_words(key: &str) -> &str {
     match key {
         "first" | "end" => "range of seeds (--seeds)",

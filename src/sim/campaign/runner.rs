@@ -14,10 +14,10 @@ use super::results::{Block, Failure, Found, Plan};
 use super::shrink::{Shrunk, shrink, size};
 use super::try_seed;
 
-/// How many runs it may take to make a failing one smaller.
+/// The most runs to spend on shrinking one failure.
 const MOST_SHRINKING_RUNS: u64 = 4_000;
 
-/// How many failing runs are made smaller. After that many, more of them tell little.
+/// The most failures to shrink. More would add little.
 const MOST_SHRUNK: usize = 20;
 
 /// Sees a campaign as it goes on, from several threads.
@@ -25,10 +25,10 @@ pub trait Watcher: Sync {
     /// A run has ended.
     fn on_run(&self);
 
-    /// A run was wrong. It was made smaller, unless many were before.
+    /// A run failed. Only the first few failures are shrunk.
     fn on_failure(&self, failure: &Failure, shrunk: Option<&Shrunk>);
 
-    /// Whether no more runs are to be begun.
+    /// Whether to stop starting runs.
     fn is_stopped(&self) -> bool;
 }
 

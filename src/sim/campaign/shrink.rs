@@ -1,8 +1,8 @@
-//! Makes a failing run smaller: fewer faults, requests and replicas, shorter, and with knobs that
-//! are nearer to a profile, as long as the same kind of thing goes wrong.
+//! Shrinks a failing case while it keeps the same kind of violation: fewer faults, requests and
+//! replicas, a shorter run, and knobs closer to a profile.
 //!
-//! A smaller run draws its random numbers otherwise, so the fault often needs another seed to show.
-//! Each smaller case is therefore tried with several.
+//! A smaller run draws different random numbers, so the bug often needs another seed. Each
+//! candidate is therefore tried with several.
 
 use laconic_raft::{MemberSet, Micros};
 use laconic_replica::record::{KnobChange, changed_knobs};
@@ -14,8 +14,8 @@ use super::try_case;
 use crate::random_stream::scramble;
 use crate::scenario::{FaultKind, Found, Scenario, Whom};
 
-/// With how many seeds a smaller case is tried: with few as long as that gets anywhere, since most
-/// cases go wrong again with few or with none.
+/// Seeds per candidate in each phase. Few come first, because most candidates fail either quickly
+/// or never.
 const SEEDS: [u64; 3] = [8, 32, 128];
 
 /// How many requests a much smaller case has.
@@ -45,7 +45,7 @@ pub fn shrink(case: &Case, violation: &Violation, options: &Options, most_runs: 
     shrinker.best
 }
 
-/// How large a case is: what a reader of its story has to follow.
+/// The size of a case: its faults, events and requests.
 pub fn size(case: &Case) -> usize {
     let scenario = &case.scenario;
     scenario.network.faults.len() + scenario.events.len() + scenario.requests as usize
@@ -74,8 +74,8 @@ impl Shrinker<'_> {
         smaller
     }
 
-    /// Keeps what `change` makes of the best case if the same kind of thing goes wrong. A change
-    /// that changes nothing is no success.
+    /// Applies `change` to the best case, and keeps the result if it differs and has the same kind
+    /// of violation.
     fn attempt(&mut self, change: impl FnOnce(&mut Case)) -> bool {
         let mut changed = self.best.case.clone();
         change(&mut changed);
@@ -101,8 +101,8 @@ impl Shrinker<'_> {
         false
     }
 
-    /// Tries at once what takes small steps long to reach, if they reach it: very few requests, as
-    /// often or in the same time.
+    /// Tries very few requests right away, at the same rate or over the same time. Small steps
+    /// would take long to get there.
     fn leap(&mut self) {
         for few in REQUESTS_AFTER_A_LEAP {
             let first = |case: &mut Case| ask_first(case, few.min(case.scenario.requests));
@@ -113,7 +113,7 @@ impl Shrinker<'_> {
         }
     }
 
-    /// Ends the run soon after it went wrong, and asks nothing after that.
+    /// Ends the requests at the violation, and the run soon after it.
     fn shorten(&mut self) -> bool {
         let mut smaller = false;
         if let Some(at) = self.best.violation.at {
@@ -149,7 +149,7 @@ impl Shrinker<'_> {
         smaller
     }
 
-    /// Fewer requests: half of them, as often or in the same time, or the first ones alone.
+    /// Reduces the requests, either at the same rate or over the same time.
     fn ask_less(&mut self) -> bool {
         let mut smaller = false;
         let half = |case: &mut Case| case.scenario.requests = case.scenario.requests.div_ceil(2);
@@ -175,7 +175,7 @@ impl Shrinker<'_> {
         smaller
     }
 
-    /// Takes away what makes a run harder to follow.
+    /// Turns off features that make a run harder to follow.
     fn simplify(&mut self) -> bool {
         let mut smaller = self.attempt(|case| case.retuning = None);
         smaller |= self.attempt(|case| case.scenario.clock_drift_ppm.clear());
@@ -187,12 +187,12 @@ impl Shrinker<'_> {
         smaller
     }
 
-    /// Fewer replicas. Faults of those that are gone meet others.
+    /// Removes replicas. Their faults move to the remaining ones.
     fn shrink_cluster(&mut self) -> bool {
         let mut smaller = false;
         loop {
             let now = self.best.case.scenario.replicas;
-            // Who have forgotten all, or refuse to begin, must stay fewer than a quorum.
+            // Replicas that lost their disks or refuse to start must remain a minority.
             let lost = |found| found != Found::Kept;
             let least = (2 * self.best.case.lost_disks(lost).len() + 1).max(3);
             let mut counts =
@@ -219,7 +219,7 @@ impl Shrinker<'_> {
         smaller
     }
 
-    /// Takes the profile's own knobs, all or one by one.
+    /// Resets knobs to the profile's values, all at once or one by one.
     fn untune(&mut self) -> bool {
         let name = self.best.case.profile;
         let base = self.options.profiles.iter().find(|(known, _)| *known == name);
@@ -243,7 +243,7 @@ impl Shrinker<'_> {
     }
 }
 
-/// Only the first `asked` requests, when they are asked now.
+/// Keeps only the first `asked` requests, at unchanged times.
 fn ask_first(case: &mut Case, asked: u64) {
     let Scenario { lifetime, requests, .. } = case.scenario;
     case.scenario.lifetime = Micros((lifetime.0 * asked).div_ceil(requests.max(1)));

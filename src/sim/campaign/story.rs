@@ -1,5 +1,4 @@
-//! A failing run as a text that can be read from its first line to its last: what it is made of,
-//! and then every fact until it went wrong.
+//! Prints a failing run: its settings, then every record up to the violation.
 
 use std::fmt::Write;
 
@@ -11,10 +10,10 @@ use super::judge::Violation;
 use super::panics::catch;
 use crate::virtual_time::Keep;
 
-/// How many facts are told at most. A run that never recovers has very many.
+/// The most records to print. A run that never recovers has very many.
 const MOST_FACTS: usize = 50_000;
 
-/// Tells the run of `case`, which shows `violation`.
+/// Describes the run of `case`, which has `violation`.
 pub fn tell(case: &Case, violation: &Violation, options: &Options) -> String {
     let mut text = head(case, violation, options);
     let Ok(run) = catch(|| case.run(options, Keep::Memory)) else {
@@ -37,7 +36,7 @@ pub fn tell(case: &Case, violation: &Violation, options: &Options) -> String {
     text
 }
 
-/// What the run is made of, as comments.
+/// The run's settings, as comments.
 fn head(case: &Case, violation: &Violation, options: &Options) -> String {
     let scenario = &case.scenario;
     let mut text = String::new();

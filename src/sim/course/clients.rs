@@ -29,7 +29,8 @@ pub(super) struct Attempt {
     pub sent_to: Member,
     /// The replica that gave the first answer.
     pub answered_by: Option<Member>,
-    /// When the client first asked for this. What is sent on is asked again, in another attempt.
+    /// When the client first sent this operation. A redirect starts a new attempt but keeps this
+    /// time.
     pub wanted_since: Micros,
 }
 
@@ -86,7 +87,7 @@ pub(super) struct Clients {
     client_random: RandomStream,
     /// The keys of all clients, where they share them.
     shared: Option<Vec<Text>>,
-    /// Up to how many bytes values are made longer; 0: they are not.
+    /// The maximum padded length of values; 0 for no padding.
     value_bytes: u64,
     length_random: RandomStream,
     first_mid: u64,
@@ -130,8 +131,8 @@ impl Clients {
         }
     }
 
-    /// Creates the next request of the schedule, which is an `operation` or, if that is not given,
-    /// what the mix has; `None` if no replica lives that could get it.
+    /// Creates the next request. Its kind is `operation`, or is drawn from the mix. Returns `None`
+    /// if no replica is alive.
     pub fn create(
         &mut self,
         now: Micros,
@@ -161,7 +162,7 @@ impl Clients {
         self.attempt(now, number, (key, action), living, now)
     }
 
-    /// Makes the value of a put longer, where the scenario says so. Few are as long as they may be.
+    /// Pads the value of a put if the scenario asks for it. Long values are rare.
     fn lengthen(&mut self, action: Action) -> Action {
         match action {
             Action::Put { value } if self.value_bytes > 0 => {
@@ -173,7 +174,7 @@ impl Clients {
         }
     }
 
-    /// Takes in an answer. After a `redirect` or `fail` the client asks again at once.
+    /// Handles an answer. After `redirect` or `fail` the client retries at once.
     pub fn on_answer(
         &mut self,
         now: Micros,
@@ -187,7 +188,7 @@ impl Clients {
         let attempt = &mut self.attempts[index];
         match attempt.operation.answered {
             None => {}
-            // To whichever client it goes.
+            // It is a duplicate, whichever client it is addressed to.
             Some((_, AnswerKind::Ok)) => {
                 self.second_answers.push(SecondAnswer { attempt: index, at: now, by: from });
                 return Ok(None);

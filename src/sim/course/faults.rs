@@ -1,5 +1,5 @@
-//! What can go wrong (interface §3, "Events"): which replicas live, which are cut off from each
-//! other, what is lost, and which replica the simulator takes for the leader.
+//! The course's faults (interface §3, "Events"): kills, partitions and random loss. Also tracks
+//! which replica the simulator believes to be the leader.
 
 use laconic_raft::{Member, MemberSet, Micros};
 use laconic_replica::interface::Address;
@@ -34,9 +34,9 @@ pub(super) struct Cluster {
     pub hurried: MemberSet,
     /// The majority side of the partition, if there is one.
     pub majority: Option<MemberSet>,
-    /// The replica that the simulator takes for the leader.
+    /// The replica that the simulator believes to be the leader.
     pub leader: Option<Member>,
-    /// Whom messages named as the leader, each change of it; `None`: nobody.
+    /// Each change of the leader named in messages; `None` for no leader.
     pub leader_changes: Vec<Option<Member>>,
     drops: Probability,
     /// Random numbers for losses, one stream for each receiver.
@@ -75,8 +75,8 @@ impl Cluster {
         self.ready.insert(member);
     }
 
-    /// Takes in the `leader` of a message from `source`. During a partition only the majority side
-    /// is believed.
+    /// Notes the `leader` named in a message from `source`. During a partition only the majority
+    /// side is believed.
     pub fn learn_leader(&mut self, source: Address, leader: Option<Member>) {
         if self.majority.is_some_and(|side| !self.is_in(source, side)) {
             return;
@@ -87,8 +87,8 @@ impl Cluster {
         }
     }
 
-    /// Why a delivery from `source`, a replica, to `to` is lost; `None`: it arrives. The network
-    /// comes first: what it loses never finds out that its receiver is dead.
+    /// Why a delivery from `source` to `to` is lost; `None` if it arrives. Network loss takes
+    /// precedence over a dead receiver.
     pub fn loss(&mut self, now: Micros, source: Address, to: Member) -> Option<LossReason> {
         let parted = |side: MemberSet| self.is_in(source, side) != side.contains(to);
         if self.majority.is_some_and(parted) {

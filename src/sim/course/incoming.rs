@@ -87,7 +87,7 @@ pub enum Incorrect {
     /// The destination is neither a replica nor a client.
     #[error("no one has the ID {0}")]
     NoSuchDestination(Address),
-    /// The leader is no replica. This crashes the course's simulator.
+    /// The leader is not a replica. This crashes the course's simulator.
     #[error("the leader {0} is no replica")]
     NoSuchLeader(Address),
     /// The type of an answer is not `ok`, `fail` or `redirect`.

@@ -12,13 +12,12 @@
 //! - [`score`]: counts, checks and tiers (§5); [`summary`]: their text.
 //!
 //! An engine loops as the course's simulator does. It reads one datagram from each replica's socket
-//! and hands each to [`Course::on_datagram`], then calls [`Course::fire_due`], and carries out the
-//! effects in order, until [`Course::is_over`]. The engine keeps the datagram: effects refer to the
-//! one just handed in. When a replica is killed, the engine drops what the replica had sent and
-//! nobody had read, together with the socket.
+//! and passes each to [`Course::on_datagram`], then calls [`Course::fire_due`], and carries out the
+//! effects in order, until [`Course::is_over`]. The engine keeps the datagram; effects refer to the
+//! latest one. When a replica is killed, the engine drops its socket with all unread datagrams.
 //!
-//! Where the course's simulator would crash (a leader that is no replica), the message counts as
-//! incorrect here. All else follows the interface to the letter.
+//! A message that names an unknown leader would crash the course's simulator. Here it counts as
+//! incorrect. Everything else follows the interface exactly.
 
 mod clients;
 mod effect;
@@ -74,14 +73,13 @@ impl Course {
         }
     }
 
-    /// Has clients ask what is given, at these times after `start_wait`, and not what the scenario
-    /// says.
+    /// Replaces the scenario's requests with these. Times count from the end of `start_wait`.
     pub(crate) fn give(&mut self, requests: Vec<(Micros, OperationKind)>) {
         self.schedule.give(requests);
     }
 
-    /// Takes in one datagram that was read from the socket of `from` at `now`, and appends what is
-    /// to be done, in order. `incoming` is the result of [`incoming::parse`].
+    /// Handles a datagram read from the socket of `from` at `now`, and appends its effects in
+    /// order. `incoming` is the result of [`incoming::parse`].
     pub fn on_datagram(
         &mut self,
         now: Micros,
@@ -187,7 +185,7 @@ impl Course {
         self.cluster.living
     }
 
-    /// The replica that the simulator takes for the leader.
+    /// The replica that the simulator believes to be the leader.
     pub fn believed_leader(&self) -> Option<Member> {
         self.cluster.leader
     }

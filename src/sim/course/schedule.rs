@@ -26,7 +26,7 @@ pub(super) struct Schedule {
     /// All requests up to a multiple of this are due together with the last of them.
     burst: u64,
     next_request: u64,
-    /// Requests that are given one by one: when each is due after `start_wait`, and what it is.
+    /// An explicit list of requests, each with its time after `start_wait`.
     given: Option<Vec<(Micros, OperationKind)>>,
     events: Vec<Event>,
     next_event: usize,
@@ -51,13 +51,13 @@ impl Schedule {
         }
     }
 
-    /// Has these requests due, in order of time, and not those of the scenario.
+    /// Replaces the scenario's requests with these, which must be sorted by time.
     pub fn give(&mut self, requests: Vec<(Micros, OperationKind)>) {
         self.requests = requests.len() as u64;
         self.given = Some(requests);
     }
 
-    /// What the last request that was taken is to be, if that is given.
+    /// The kind of the latest request, if there is an explicit list.
     pub fn last_operation(&self) -> Option<OperationKind> {
         let place = self.next_request.checked_sub(1)? as usize;
         self.given.as_ref()?.get(place).map(|(_, operation)| *operation)

@@ -1,4 +1,4 @@
-//! What a run showed (interface §5): counts, correctness checks, tiers, and the stories of the
+//! The result of a run (interface §5): counts, correctness checks, tiers, and details of the
 //! requests that went wrong.
 
 use laconic_raft::{Member, MemberSet, Micros};
@@ -96,7 +96,7 @@ pub struct Benchmark {
     pub tier: u8,
 }
 
-/// A request that nobody answered.
+/// An unanswered request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Unanswered {
     /// The client's ID.
@@ -159,10 +159,10 @@ pub struct Conclusion {
     pub ended_at: Micros,
     /// Why it ended; `None`: it was interrupted.
     pub over: Option<Over>,
-    /// The replicas that the simulator took for the leader, in the order in which it first did.
+    /// The replicas that the simulator believed to be the leader, in order of first appearance.
     pub leaders_seen: Vec<Address>,
-    /// Whom messages named as the leader, each change of it, `FFFF` for nobody: the line "Leaders
-    /// seen" of the summary.
+    /// Each change of the leader named in messages, `FFFF` for none. This is the summary's line
+    /// "Leaders seen".
     pub leader_changes: Vec<Address>,
     /// The counts.
     pub counts: Counts,
@@ -172,8 +172,7 @@ pub struct Conclusion {
     /// Median latency: element `len / 2` of the sorted latencies.
     #[serde(rename = "median_latency_us")]
     pub median_latency: Option<Micros>,
-    /// How long clients waited for each `ok`, from when they first asked: what is sent on is asked
-    /// again, and counts once. In order of answers.
+    /// How long clients waited for each `ok`, including redirects and retries. In order of answers.
     #[serde(skip)]
     pub waits: Vec<Micros>,
     /// The checks of correctness.
@@ -292,8 +291,8 @@ fn count(clients: &Clients, traffic: &Traffic, lives: &[Life]) -> Counts {
     }
 }
 
-/// The correctness checks of interface §5, in its order. Of an interrupted run no more is demanded
-/// than what it was asked until then.
+/// The correctness checks of interface §5, in its order. An interrupted run is judged only by the
+/// requests made so far.
 fn check(scenario: &Scenario, counts: &Counts, is_interrupted: bool) -> Vec<Check> {
     let tests = &scenario.tests;
     let at_most = |name, (found, what): (u64, &str), of: u64, fraction: f64| Check {
@@ -306,7 +305,7 @@ fn check(scenario: &Scenario, counts: &Counts, is_interrupted: bool) -> Vec<Chec
     let put_fraction = tests.maximum_put_fail_fraction;
     let generation_fraction = tests.maximum_get_generation_fail_fraction;
     let (unanswered_gets, unanswered_puts) = (counts.unanswered_gets, counts.unanswered_puts);
-    // As they were drawn: a get that became a put for want of a key is still a get here.
+    // A get that became a put because its client had no key still counts as a get here.
     let drawn_gets = counts.gets + counts.ungenerated_gets;
     let drawn_puts = counts.puts - counts.ungenerated_gets;
     let is_asked = scenario.requests > 0 && !(is_interrupted && counts.puts == 0);
@@ -359,7 +358,7 @@ fn rate(scenario: &Scenario, counts: &Counts, median: Option<Micros>) -> [Benchm
         name,
         value,
         thresholds: thresholds.0,
-        // The course's simulator begins with a median of 0, and keeps it where nothing is asked.
+        // The course's simulator reports a median of 0 if there are no requests.
         tier: tier(value.unwrap_or(0.0), thresholds),
     };
     [

@@ -11,7 +11,7 @@ use super::incoming::address_of;
 use super::score::{Benchmark, Conclusion};
 use crate::history::{Action, ClientOperation};
 
-/// Most columns of a story's line, unless one word is longer.
+/// The line width for wrapped text.
 const WIDTH: usize = 80;
 
 /// The summary of a run: counts, checks, and tiers if all checks passed.
@@ -148,8 +148,7 @@ fn milliseconds(seconds: f64) -> String {
     text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }
 
-/// Writes a story in lines of at most [`WIDTH`] columns. The lines are indented, all but the first
-/// one more.
+/// Writes indented `text` in lines of at most [`WIDTH`] columns, with a hanging indent.
 pub(crate) fn write_wrapped(f: &mut Formatter<'_>, text: &str) -> fmt::Result {
     let mut column = 0;
     for word in text.split_whitespace() {

@@ -17,12 +17,12 @@ pub enum Fault {
         /// A get that read its value.
         get: ClientOperation,
     },
-    /// A get brought a value that nobody had begun to put when the get was answered.
+    /// A get returned a value before any put of that value had begun.
     NeverWritten {
         /// The get.
         get: ClientOperation,
     },
-    /// A get brought a value that had certainly been overwritten when the get began.
+    /// A get returned a value that had certainly been overwritten when the get began.
     Overwritten {
         /// The last put of that value to begin before the get ended; `None`: the initial value.
         put: Option<ClientOperation>,
@@ -33,9 +33,9 @@ pub enum Fault {
     },
     /// No order of the operations explains the values read.
     Stuck {
-        /// Number of operations in the longest beginning that has an explanation.
+        /// The length of the longest linearizable prefix.
         explained: usize,
-        /// The last few operations of that beginning.
+        /// The last few operations of that prefix.
         last: Vec<ClientOperation>,
         /// The operation that had to come next, by the time of its answer, and cannot.
         next: ClientOperation,
@@ -48,7 +48,7 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// When it was first to be seen: when the operation that cannot be explained was answered.
+    /// When the fault became visible: the answer time of the unexplained operation.
     pub fn seen_at(&self) -> Option<Micros> {
         let operation = match self {
             Fault::RefusedTookEffect { get, .. }

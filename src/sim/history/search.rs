@@ -229,8 +229,8 @@ impl<'a> Search<'_, 'a> {
         state.spent = spent;
     }
 
-    /// Gives up the value held and places the puts that nobody will read. Returns false if a
-    /// missing get wants the value and nothing can bring it back.
+    /// Gives up the current value and places the puts that no get reads. Returns false if a missing
+    /// get needs the value and no put can restore it.
     fn give_up(&self, state: &mut State, steps: &mut Vec<&'a ClientOperation>) -> bool {
         let held = state.value;
         if held != UNWANTED && self.is_wanted(state, held) && !self.is_writable(state, held) {

@@ -1,4 +1,4 @@
-//! Which puts a get may have read, and how equal values are told apart by that.
+//! Finds the puts that each get may have read, and uses that to distinguish puts of equal values.
 //!
 //! A get cannot have read a put that began after the get ended. Nor can it have read a put that was
 //! overwritten: another put began after that put's end and ended before the get began. A get that
@@ -53,8 +53,7 @@ impl<'a> Overwriting<'a> {
     }
 }
 
-/// Sets of writers that some get may confuse. Each writer's index leads to another writer of its
-/// set, and finally to the root, which stands for the set.
+/// A union-find structure of the writers that some get may confuse.
 struct Sets(Vec<usize>);
 
 impl Sets {

@@ -1,4 +1,4 @@
-//! The datagrams of a program that is not ours, kept so that its messages can be explained.
+//! Logs a foreign program's datagrams, so that its messages can be explained.
 
 use std::fs::File;
 use std::io::{BufWriter, Write};
@@ -9,7 +9,7 @@ use laconic_archive::datagram;
 use laconic_raft::{Member, Micros};
 use laconic_replica::record::Fate;
 
-/// So much is kept, in bytes. A program that floods the network says the same again and again.
+/// The size limit of the log. A program that floods the network only repeats itself.
 const MOST_BYTES: usize = 256 << 20;
 
 /// The file that datagrams are written to.
@@ -27,8 +27,8 @@ impl DatagramLog {
         Ok(DatagramLog { file: Some(BufWriter::with_capacity(1 << 18, file)), written: 0 })
     }
 
-    /// Keeps a datagram of `from`, or of a client. After a failure, or when there is enough,
-    /// nothing more is kept: the run goes on without.
+    /// Logs a datagram from `from`, or from a client. Logging stops at the size limit or after an
+    /// error; the run continues.
     pub fn keep(&mut self, at: Micros, from: Option<Member>, to: &[(Member, Fate)], bytes: &[u8]) {
         let Some(file) = &mut self.file else {
             return;
@@ -43,7 +43,7 @@ impl DatagramLog {
     /// Writes out what is buffered.
     pub fn flush(&mut self) {
         if let Some(file) = &mut self.file {
-            // What is missing then is told when the file is read.
+            // The reader of the file reports missing data.
             let _ = file.flush();
         }
     }

@@ -20,9 +20,9 @@ pub(super) fn address_file(folder: &Path, member: Member) -> PathBuf {
 /// this prefix after discovery. The replica puts its name into each series itself.
 const META_REPLICA: &str = "__meta_laconic_replica";
 
-/// The port on which `member` is to serve its metrics: the one that the discovery file `path` names
-/// from an earlier run, if it is free; else 0, which is any. Prometheus takes in a new target only
-/// after seconds, when the first elections are over. One that it knows it scrapes from the start.
+/// The metrics port for `member`: its port in the existing discovery file `path` if that is free,
+/// otherwise 0 (any). Prometheus needs seconds to notice a new target and would miss the first
+/// elections.
 pub(super) fn port(path: &Path, member: Member) -> u16 {
     let text = std::fs::read_to_string(path).unwrap_or_default();
     let groups: Value = serde_json::from_str(&text).unwrap_or_default();

@@ -111,8 +111,8 @@ impl<'a> Engine<'a> {
         })
     }
 
-    /// Starts the clock when all replicas have said hello or ended, or have had enough time. What
-    /// was read before is taken in at time 0.
+    /// Starts the clock when all replicas have said hello, exited or timed out. Earlier datagrams
+    /// are handled at time 0.
     pub fn start(&mut self, recordings: &Recordings) -> Result<(), RealError> {
         let launched = MonotonicClock::start();
         let mut early = Vec::new();
@@ -380,8 +380,7 @@ impl<'a> Engine<'a> {
         self.progress.show(&shown);
     }
 
-    /// Kills without a word whose time has come, or tells it to stop, and launches it again. The
-    /// course learns nothing of it.
+    /// Kills, stops and relaunches replicas as scheduled. The course is not notified.
     fn kill_and_launch(&mut self, now: Micros) -> Result<(), RealError> {
         while let Some(turn) = self.outages.take_due(now, self.course.believed_leader()) {
             match turn {

@@ -1,4 +1,4 @@
-//! Why a program could not be started, for those who wrote it.
+//! Explains why a program could not be launched.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -6,7 +6,7 @@ use std::path::Path;
 
 use laconic_tools::text_file::shell_word;
 
-/// What is wrong with `program`, and what to do: the system's words are about anything but that.
+/// The problem with `program`, and how to fix it. The system's own error is often misleading.
 pub(super) fn why_not_launched(program: &Path, error: &io::Error) -> String {
     /// `ENOEXEC`, for which the standard library has no name.
     const NO_FORMAT: i32 = 8;

@@ -7,9 +7,9 @@
 //!   calls;
 //! - `node`: one replica's socket and process; `process`: launching, output, and the end of a
 //!   process;
-//! - `outages`: replicas that are killed without a word and launched again;
-//! - `traffic_log`: what was read, for the books, and the simulator's own records; `datagram_log`:
-//!   the datagrams of a program that is not ours; `printed`: what that one prints;
+//! - `outages`: the schedule of restarts;
+//! - `traffic_log`: message counts and the simulator's own records; `datagram_log`, `printed`: a
+//!   foreign program's datagrams and output;
 //! - `discovery`: where the replicas serve their metrics;
 //! - `recordings`: what the replicas recorded, on the run's clock;
 //! - `progress`: the progress bar, and the replicas' output.

@@ -15,11 +15,11 @@ pub(super) struct Node {
     pub socket: Option<UdpSocket>,
     /// The address of the replica's own socket, once it has sent something.
     peer: Option<SocketAddr>,
-    /// That of the process before, if it was launched again. What it had sent is still read.
+    /// The address of the previous process after a restart. Its datagrams are still read.
     former: Option<SocketAddr>,
     /// The replica's process; `None` once the socket is closed.
     pub process: Option<Process>,
-    /// A process that was told to stop, until another takes its place.
+    /// A process that got SIGTERM and has not been replaced yet.
     leaving: Option<Process>,
 }
 
@@ -48,7 +48,7 @@ impl Node {
         (from == peer).then_some(length)
     }
 
-    /// Tells the replica's process to stop, of which the course learns nothing.
+    /// Sends SIGTERM to the replica. The course is not notified.
     pub fn tell_to_stop(&mut self) {
         self.leaving = self.process.take();
         self.leaving.iter().for_each(Process::terminate);
@@ -65,7 +65,7 @@ impl Node {
             return Ok(());
         };
         let port = socket.local_addr().map_err(RealError::Socket)?.port();
-        // It has the folder.
+        // Kill the old process, which may still lock the data folder.
         self.leaving = None;
         self.former = self.peer.take();
         let joins = found == Found::New;

@@ -71,7 +71,7 @@ pub enum RealError {
         /// The system's error.
         source: io::Error,
     },
-    /// What a replica has stored could not get another name.
+    /// A replica's data folder could not be renamed.
     #[error("{}: cannot be put aside: {source}", folder.display())]
     Disk {
         /// The replica's folder.

@@ -1,5 +1,4 @@
-//! When replicas are killed without a word, or told to stop, and launched again: the faults
-//! `restart` and `restart_all` of a scenario.
+//! The schedule of a scenario's `restart` and `restart_all` faults.
 
 use laconic_raft::{Member, Micros};
 
@@ -10,9 +9,9 @@ use crate::scenario::{Fault, FaultKind, Found, Scenario, Whom};
 pub(super) enum Turn {
     /// It is killed.
     Kill(Member),
-    /// It is told to stop.
+    /// It gets SIGTERM.
     Stop(Member),
-    /// It is launched again, and finds this.
+    /// It is relaunched with this disk state.
     Launch(Member, Found),
 }
 
@@ -25,15 +24,15 @@ struct End {
     told: bool,
 }
 
-/// What is still to come.
+/// The pending stops and launches.
 pub(super) struct Outages {
-    /// Who ends when, and how; the next one last.
+    /// The pending stops, with the next one last.
     ends: Vec<End>,
     launches: Vec<(Micros, Member, Found)>,
 }
 
 impl Outages {
-    /// Those of `scenario`, on the run's clock.
+    /// The outages of `scenario`, on the run's clock.
     pub fn new(scenario: &Scenario) -> Outages {
         let each =
             scenario.network.faults.iter().flat_map(|fault| fault.of_each(scenario.replicas));
@@ -49,7 +48,7 @@ impl Outages {
         Outages { ends, launches: Vec::new() }
     }
 
-    /// What is due at `now`, while `leader` is taken for the leader.
+    /// Takes the next action due at `now`. `leader` is the believed leader.
     pub fn take_due(&mut self, now: Micros, leader: Option<Member>) -> Option<Turn> {
         if let Some(place) = self.launches.iter().position(|(at, ..)| *at <= now) {
             let (_, member, found) = self.launches.swap_remove(place);

@@ -1,5 +1,5 @@
-//! What a program that is not ours prints: all of it goes to a file of the run, its first and last
-//! lines to the terminal, so that the verdict is not lost among them.
+//! A foreign program's output. All of it goes to a file. The terminal shows only the first and last
+//! lines, so that the verdict stays visible.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use crate::folder::PRINTED;
 
-/// So much of it is kept, in bytes.
+/// The size limit of the file.
 const MOST_BYTES: usize = 64 << 20;
 /// How many lines are shown at the beginning, and how many at the end.
 const FIRST: u64 = 20;
@@ -35,7 +35,7 @@ impl Printed {
         Printed { path: path.filter(|_| file.is_some()), file, ..Printed::default() }
     }
 
-    /// Takes in whole lines. Returns those to show at once.
+    /// Adds complete lines. Returns those to show at once.
     pub fn take_in(&mut self, lines: &[u8]) -> Vec<u8> {
         self.written += lines.len();
         if self.written <= MOST_BYTES

@@ -62,8 +62,7 @@ impl Launcher {
         Ok(Launcher { program, subcommand, environment, discovery, silence, seed })
     }
 
-    /// Gives `member` a new disk: what it has stored below `LACONIC_DATA`, if that is set, gets
-    /// another name and stays there.
+    /// Simulates a new disk for `member` by renaming its folder in `LACONIC_DATA`, if that is set.
     pub fn lose_disk(&self, member: Member) -> Result<(), RealError> {
         let Some(data) = std::env::var_os("LACONIC_DATA").filter(|data| !data.is_empty()) else {
             return Ok(());
@@ -79,8 +78,7 @@ impl Launcher {
         }
     }
 
-    /// Starts `member` of `replicas`, which asks to be taken in if it `joins`. Its port at the
-    /// simulator is `port`.
+    /// Starts `member` with the simulator's `port`. With `joins`, it asks to be readmitted.
     pub fn launch(
         &self,
         (member, joins): (Member, bool),

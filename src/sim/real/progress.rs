@@ -17,7 +17,7 @@ const REFRESH: Duration = Duration::from_millis(200);
 pub(super) struct ProgressLine {
     bar: Option<ProgressBar>,
     drawn_at: Instant,
-    /// Of a program that is not ours only some lines are shown.
+    /// Shortens the output of a foreign program.
     printed: Option<Printed>,
 }
 
@@ -61,7 +61,7 @@ impl ProgressLine {
         }
     }
 
-    /// Prints the last lines of a program that is not ours, if some were left out.
+    /// Prints the last lines of a foreign program, if some were held back.
     pub fn finish(&mut self) {
         let last = self.printed.as_mut().map(Printed::finish);
         self.write(&last.unwrap_or_default());

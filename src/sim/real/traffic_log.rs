@@ -14,7 +14,7 @@ use crate::course::Effect;
 
 /// The name for messages whose `type` is not a string.
 const NO_TYPE: &str = "(no type)";
-/// How long records wait in memory at most: so much of its end a run loses that is killed.
+/// How long records stay buffered. A killed run loses at most this much.
 const FLUSH_INTERVAL: Micros = Micros::from_seconds(1);
 /// How many characters of a type are kept.
 const MOST_LETTERS: usize = 40;

@@ -1,12 +1,12 @@
-//! JSON whose objects have each key once. Of a key that is there twice serde_json keeps the last
-//! value and says nothing, though the user may have meant the first.
+//! Rejects JSON with duplicate keys. serde_json silently keeps the last value, though the user may
+//! have meant the first.
 
 use std::fmt::{self, Formatter};
 
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Value};
 
-/// A value in whose objects no key is there twice.
+/// A JSON value without duplicate keys.
 pub(super) struct DistinctKeys(pub Value);
 
 impl<'de> Deserialize<'de> for DistinctKeys {

@@ -4,18 +4,17 @@
 use laconic_raft::{Member, MemberSet, Micros};
 use strum::{EnumString, IntoStaticStr, VariantNames};
 
-/// The replica that a fault meets.
+/// The replica that a fault affects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Whom {
-    /// The one that the simulator takes for the leader when the fault begins. If it knows none,
-    /// nothing happens.
+    /// The believed leader when the fault begins. If there is none, nothing happens.
     Leader,
     /// The one of this rank.
     Replica(Member),
 }
 
 impl Whom {
-    /// The replica, while `leader` is taken for the leader.
+    /// The affected replica, given the believed `leader`.
     pub(crate) fn resolve(self, leader: Option<Member>) -> Option<Member> {
         match self {
             Whom::Leader => leader,
@@ -24,27 +23,25 @@ impl Whom {
     }
 }
 
-/// What a replica finds on its disk when it comes back.
+/// The state of a replica's disk at a restart.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, VariantNames, IntoStaticStr, EnumString)]
 #[strum(serialize_all = "snake_case")]
 pub enum Found {
-    /// What it had stored.
+    /// Intact.
     #[default]
     Kept,
-    /// Nothing, as if it had answered before anything was stored.
+    /// Empty, without the replica knowing. It is as if it had acknowledged data without storing it.
     Empty,
-    /// What was there when it had last begun, as if somebody had put back a copy. If the others say
-    /// so, it asks to be taken in anew (rule R43).
+    /// A copy from its previous start. If other replicas detect that, it asks to be readmitted
+    /// (rule R43).
     Old,
-    /// A new disk, with nothing on it. It knows that, and asks to be taken in (rule R39).
+    /// New and empty. The replica knows this and asks to be readmitted (rule R39).
     New,
-    /// What it had stored, with one bit changed. Where that bit counts, the replica refuses to
-    /// begin.
+    /// One bit is flipped. If the bit matters, the replica refuses to start.
     Rotten,
-    /// What it had stored, but for the end of the newest file, which was cut off. It asks to be
-    /// taken in anew.
+    /// The newest file is truncated. The replica asks to be readmitted.
     Truncated,
-    /// The same without the newest file.
+    /// The newest file is deleted. The replica asks to be readmitted.
     Deleted,
 }
 
@@ -100,16 +97,16 @@ pub enum FaultKind {
         /// The replica.
         whom: Whom,
     },
-    /// A replica stands still while its clock runs on, as after SIGSTOP.
+    /// A replica is paused while its clock keeps running, as after SIGSTOP.
     Pause {
         /// The replica.
         whom: Whom,
     },
-    /// A replica's clock jumps: from the beginning of the fault on it shows more than it should.
+    /// A replica's clock jumps ahead and stays ahead.
     ClockJump {
         /// The replica.
         whom: Whom,
-        /// How much more.
+        /// The size of the jump.
         by: Micros,
     },
     /// A replica's turns take long: what it sends leaves late.
@@ -119,48 +116,46 @@ pub enum FaultKind {
         /// How long a turn takes at most. Each takes a random part of it.
         turn: Micros,
     },
-    /// A replica's disk is slow. Where this occurs, all replicas store what they must.
+    /// A replica's disk is slow. This fault gives all replicas disks.
     SlowDisk {
         /// The replica.
         whom: Whom,
         /// How much longer a sync takes at most. Each takes a random part of it.
         sync: Micros,
     },
-    /// A replica's disk is full. The first write that fails ends the process, and nothing that was
-    /// stored is lost. It begins again when the fault ends. Where this occurs, all replicas store
-    /// what they must.
+    /// A replica's disk is full. The process exits at the first failed write, without losing stored
+    /// data. It restarts when the fault ends. This fault gives all replicas disks.
     FullDisk {
         /// The replica.
         whom: Whom,
     },
-    /// An operator lets a replica go (rule R41). It ends when it knows, and has a new disk when it
-    /// comes back, which is when the fault ends. Where this occurs, all replicas store what they
-    /// must.
+    /// An operator removes a replica (rule R41), which exits when it learns that. It rejoins with a
+    /// new disk when the fault ends. This fault gives all replicas disks.
     Leave {
         /// The replica.
         whom: Whom,
     },
-    /// A replica's socket holds little, and loses what comes when it is full.
+    /// A replica's receive buffer is small, and drops datagrams when it is full.
     SmallSocket {
         /// The replica.
         whom: Whom,
-        /// How much the kernel charges for what the socket holds at most, in bytes.
+        /// The buffer's size in bytes, including the kernel's overhead.
         bytes: u64,
     },
-    /// A replica's machine fails when the fault begins, and what it had not synced may be lost. It
-    /// comes back when the fault ends. Where this occurs, all replicas store what they must.
+    /// A replica's machine crashes and may lose unsynced data. It restarts when the fault ends.
+    /// This fault gives all replicas disks.
     Restart {
         /// The replica.
         whom: Whom,
-        /// What it finds then. No replica can make up for what others count on and is gone.
+        /// The state of its disk at the restart. Undetected loss of acknowledged data breaks
+        /// safety.
         found: Found,
-        /// Whether the replica is told to stop before, so that it can hand over its office (rule
-        /// R38).
+        /// Whether the replica gets SIGTERM first, so that it can transfer leadership (rule R38).
         told: bool,
     },
-    /// The same to all replicas at once.
+    /// All replicas crash and restart together.
     RestartAll {
-        /// What each finds then.
+        /// The state of their disks at the restart.
         found: Found,
     },
 }
@@ -183,8 +178,8 @@ impl FaultKind {
         )
     }
 
-    /// Whether only virtual time has it: real machines cannot be told to be wrong, and
-    /// what real replicas have stored is not tampered with.
+    /// Whether only the virtual engine supports it. The real engine cannot disturb the machine, and
+    /// does not tamper with data folders.
     pub(super) const fn is_virtual(self) -> bool {
         !matches!(
             self,
@@ -193,8 +188,7 @@ impl FaultKind {
         )
     }
 
-    /// Whether it meets nothing in a cluster of `replicas` replicas: no deliveries, or nobody on
-    /// one of its sides.
+    /// Whether it affects nothing, because its probability is 0 or one of its sides is empty.
     fn is_empty(self, replicas: usize) -> bool {
         match self {
             FaultKind::Loss { fraction }
@@ -220,7 +214,7 @@ pub struct Fault {
 }
 
 impl Fault {
-    /// The same as faults that each meet one replica at most, in a run of `replicas`.
+    /// Expands `RestartAll` into one restart per replica. Other faults stay as they are.
     pub(crate) fn of_each(self, replicas: usize) -> impl Iterator<Item = Fault> {
         let is_of_all = matches!(self.kind, FaultKind::RestartAll { .. });
         let whom = (0..if is_of_all { replicas as u8 } else { 1 }).map(Member).map(Whom::Replica);
@@ -232,8 +226,8 @@ impl Fault {
         })
     }
 
-    /// Why it changes nothing in a run of `replicas` replicas that ends at `end`, a time like its
-    /// own; `None` if it may change something.
+    /// Why it has no effect in a run that ends at `end` (counted like `at`); `None` if it may have
+    /// one.
     pub(super) fn why_idle(&self, replicas: usize, end: Micros) -> Option<&'static str> {
         let reasons = [
             (self.at >= end, "begins after the end of the run"),

@@ -14,7 +14,7 @@ pub(super) const LONGEST_DELAY_MS: f64 = 60_000.0;
 /// Our own limit: eleven days, in seconds.
 const LATEST_SECONDS: f64 = 1e6;
 
-/// The faults in the list `faults` of a scenario of so many replicas.
+/// Parses the list `faults` for a cluster of `replicas`.
 pub(super) fn faults(network: &Fields, replicas: usize) -> Result<Vec<Fault>, ScenarioError> {
     network.objects("faults")?.iter().map(|fields| fault(fields, replicas)).collect()
 }
@@ -83,7 +83,7 @@ fn whom(fields: &Fields, replicas: usize) -> Result<Whom, ScenarioError> {
     }
 }
 
-/// What is found on the disk; what was stored if nothing is said.
+/// Parses the key `disk`, which defaults to `kept`.
 fn found(fields: &Fields) -> Result<Found, ScenarioError> {
     let Some(value) = fields.value("disk") else {
         return Ok(Found::Kept);
@@ -103,7 +103,7 @@ fn members(fields: &Fields, key: &str, replicas: usize) -> Result<MemberSet, Sce
     fields.list(key)?.iter().map(read).collect()
 }
 
-/// The fault as it stands in a scenario file.
+/// The fault in the format of scenario files.
 pub(super) fn to_json(fault: &Fault) -> Value {
     let mut written = match fault.kind {
         FaultKind::Loss { fraction } => json!({ "fraction": fraction }),

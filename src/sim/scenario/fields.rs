@@ -1,6 +1,6 @@
-//! Reads an object of a scenario file key by key. Each method returns a value that keeps the given
-//! rule, or an error of one line that names file, key and rule. Keys that nobody has asked for at
-//! the end are unknown keys.
+//! Reads an object of a scenario file key by key. Each method returns a valid value, or a one-line
+//! error that names the file, key and rule. Keys that the parser never asked for are reported as
+//! unknown.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,8 +21,8 @@ impl Asked {
         objects.entry(prefix.to_owned()).or_default().insert(key.to_owned());
     }
 
-    /// The keys of `value`, the whole file, that nobody has asked for, in alphabetical order.
-    /// Objects that were read in another way are not checked.
+    /// The keys in the file `value` that the parser never asked for, in alphabetical order. Objects
+    /// that were read in another way are not checked.
     pub fn unknown_keys(&self, file: &str, value: &Value) -> Vec<Warning> {
         let mut unknown = Vec::new();
         self.look_into(file, "", value, &mut unknown);
@@ -184,15 +184,15 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// The whole number that `value` is for the course's simulator: it also takes a number as text, and
-/// leaves out what stands behind the point.
+/// Converts `value` to an integer as the course's simulator does: strings are parsed, and fractions
+/// are truncated.
 fn whole(value: &Value) -> Option<u64> {
     let text = value.as_str().and_then(|text| text.trim().parse().ok());
     let cut = || number_in(value).filter(|number| (0.0..u64::MAX as f64).contains(number));
     value.as_u64().or(text).or_else(|| cut().map(|number| number as u64))
 }
 
-/// The number that `value` is, or says as text.
+/// The number in `value`, which may be a string.
 fn number_in(value: &Value) -> Option<f64> {
     value.as_f64().or_else(|| value.as_str()?.trim().parse().ok())
 }

@@ -26,7 +26,7 @@ pub use fault::{Fault, FaultKind, Found, Whom};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, VariantNames, IntoStaticStr, EnumString)]
 #[strum(serialize_all = "snake_case")]
 pub enum EventKind {
-    /// Kills the replica that the simulator takes for the leader.
+    /// Kills the replica that the simulator believes to be the leader.
     KillLeader,
     /// Kills a random other replica that lives.
     KillNonLeader,
@@ -36,8 +36,8 @@ pub enum EventKind {
     PartHard,
     /// Ends the partition.
     PartEnd,
-    /// A partition of our own: the believed leader alone on one side, all others on the other,
-    /// which counts as the majority. Nobody forgets the leader.
+    /// Our own event: isolates the believed leader. All others count as the majority. Clients do
+    /// not forget the leader.
     CutLeader,
 }
 
@@ -132,8 +132,7 @@ pub struct Scenario {
     /// Our own key: how many requests are due together. 0: as the course has it, one by one; 16
     /// where clients share keys.
     pub burst: u64,
-    /// Our own key: the length in bytes up to which puts' values are made longer, most of them
-    /// less. 0: as the course has them.
+    /// Our own key: values are padded to a random length of up to this many bytes. 0: no padding.
     pub value_bytes: u64,
     /// Our own key: whether the simulator works at the pace of the course's own (design §7). If
     /// false, requests of one edge go out together and datagrams are handled at once.
@@ -188,7 +187,7 @@ pub enum ScenarioError {
     },
 }
 
-/// Something odd in a scenario file that runs here all the same.
+/// A problem in a scenario file that does not prevent the run.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Warning {
     /// An unknown key, which does nothing.
@@ -231,7 +230,7 @@ pub enum Warning {
     },
 }
 
-/// Said of what runs here alone.
+/// The suffix for problems that only our simulator tolerates.
 const REFUSED: &str = ", and the course's simulator refuses the file";
 
 impl Warning {
@@ -287,7 +286,7 @@ impl Scenario {
         Scenario::load_noting(name_or_path).map(|(scenario, _)| scenario)
     }
 
-    /// As [`Scenario::load`], and also returns what is odd in the file.
+    /// Like [`Scenario::load`], but also returns warnings.
     ///
     /// # Errors
     /// As [`Scenario::load`].
@@ -322,8 +321,8 @@ impl Scenario {
         known.is_some_and(|known| known.to_json() == self.to_json())
     }
 
-    /// The first key that asks for what only virtual time has: real clocks and networks cannot be
-    /// told to be wrong.
+    /// The first key that only the virtual engine supports. Real clocks and networks cannot be
+    /// disturbed.
     pub fn virtual_key(&self) -> Option<&'static str> {
         let Network { duplicates, one_way, delayed, delay_max: _, faults } = &self.network;
         let asked = [
@@ -336,7 +335,7 @@ impl Scenario {
         asked.into_iter().find_map(|(key, is_asked)| is_asked.then_some(key))
     }
 
-    /// Whether replicas have disks: some fail and come back.
+    /// Whether any fault needs replicas with disks.
     pub fn has_disks(&self) -> bool {
         self.network.faults.iter().any(|fault| fault.kind.needs_disks())
     }
@@ -353,7 +352,7 @@ impl Scenario {
         self.traffic_floor_of(self.requests as f64 * (1.0 - self.mix))
     }
 
-    /// The same for so many `puts`.
+    /// Like [`Scenario::traffic_floor`], for a given number of `puts`.
     pub fn traffic_floor_of(&self, puts: f64) -> f64 {
         puts * self.replicas as f64 * (1.0 - self.tests.maximum_appends_batched_fraction)
     }

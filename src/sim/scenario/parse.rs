@@ -34,7 +34,7 @@ impl Scenario {
         Scenario::parse_noting(name, file, text).map(|(scenario, _)| scenario)
     }
 
-    /// As [`Scenario::parse`], and also returns what is odd in the file.
+    /// Like [`Scenario::parse`], but also returns warnings.
     ///
     /// # Errors
     /// As [`Scenario::parse`].
@@ -181,7 +181,7 @@ fn late_events(file: &str, scenario: &Scenario) -> Vec<Warning> {
     late.map(warning).collect()
 }
 
-/// Faults that change nothing: whoever wrote them meant something else.
+/// Faults without effect, which are probably mistakes.
 fn idle_faults(file: &str, scenario: &Scenario) -> Vec<Warning> {
     let end = scenario.lifetime + scenario.end_wait;
     let told = |fault: &Fault| {

@@ -29,8 +29,8 @@ pub struct ComparedRow {
     /// Its values over the seeds.
     #[serde(flatten)]
     pub values: Quantiles,
-    /// The change of the median from the first profile, in percent; none for the first one, and
-    /// where that had nothing.
+    /// The change of the median from the first profile, in percent. `None` for the first profile,
+    /// or if its median is 0.
     pub change_percent: Option<f64>,
     /// On how many seeds it had less than the first profile.
     pub less_on: u64,
@@ -123,7 +123,7 @@ impl Comparison {
         names
     }
 
-    /// The rows of a scenario that tell something: an objective that is 0 everywhere is left out.
+    /// A scenario's rows by objective, without objectives that are 0 for every profile.
     fn telling(&self, scenario: &str) -> Vec<&[ComparedRow]> {
         let groups = self.rows.chunks(self.profiles.len().max(1));
         let of_scenario = groups.filter(|rows| rows[0].scenario == scenario);

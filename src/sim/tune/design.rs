@@ -1,21 +1,20 @@
-//! Where a search looks: at first everywhere alike, then around what was good.
+//! Chooses the points that a search tries: first evenly spread, then near the best ones.
 
 use laconic_raft::Tuning;
 
 use super::knobs::{KNOBS, Place, Spread, tuning_at};
 use crate::random_stream::RandomStream;
 
-/// How often another place is drawn where one breaks a rule.
+/// How often an invalid point is redrawn.
 const MOST_DRAWS: usize = 100;
 
-/// A number from 0 to 1, 1 left out.
+/// A random number in [0, 1).
 fn fraction(random: &mut RandomStream) -> f64 {
     random.below(1 << 53) as f64 / (1u64 << 53) as f64
 }
 
-/// A Latin hypercube of `count` places: of `count` equal parts of each knob's range, each is drawn
-/// from once. A place that breaks a rule is drawn anew within its parts, and left out if that does
-/// not help.
+/// A Latin hypercube of `count` points: each knob's range is split into `count` equal parts, and
+/// each part is used once. An invalid point is redrawn within its parts, or left out if that fails.
 pub fn latin_hypercube(base: &Tuning, seed: u64, count: usize) -> Vec<(Place, Tuning)> {
     let mut random = RandomStream::new(seed, "latin hypercube", 0);
     let parts: Vec<Vec<usize>> = KNOBS.iter().map(|_| shuffled(count, &mut random)).collect();
@@ -39,8 +38,8 @@ fn shuffled(count: usize, random: &mut RandomStream) -> Vec<usize> {
     numbers
 }
 
-/// `count` places around `parents`, at most `width` away in each knob: each takes some knobs from a
-/// second parent, and is then moved. A choice is drawn anew with probability `width`.
+/// Draws `count` points near `parents`. Each takes some knobs from a second parent, and then moves
+/// by at most `width` per knob. A choice is redrawn with probability `width`.
 pub fn around(
     base: &Tuning,
     parents: &[Place],
@@ -66,7 +65,7 @@ pub fn around(
     places
 }
 
-/// `from`, moved by less than `width`, and more often by little. Borders reflect.
+/// Moves `from` by less than `width`, with a triangular distribution that reflects at 0 and 1.
 fn moved(from: f64, spread: Spread, width: f64, random: &mut RandomStream) -> f64 {
     let (one, other) = (fraction(random), fraction(random));
     if matches!(spread, Spread::Choice(_)) {

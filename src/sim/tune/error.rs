@@ -34,7 +34,7 @@ pub enum TuneError {
         /// Number of shards.
         shards: u64,
     },
-    /// The folder holds what another search has left.
+    /// The folder belongs to a different search.
     #[error("{path}: holds another search, with another {key}: name another folder, or --force")]
     OtherSearch {
         /// The journal's path.

@@ -1,5 +1,4 @@
-//! A scenario that is run again in virtual time: as a whole with its analysis, or as cheaply as it
-//! can be done, for a search over thousands of runs.
+//! Reruns a scenario in virtual time, either with a full analysis or cheaply enough for a search.
 
 use laconic_archive::RecordFileError;
 use laconic_budget::report::BudgetReport;
@@ -61,7 +60,7 @@ impl Experiment {
         self.examine(tuning, run).map(|examined| examined.rerun)
     }
 
-    /// As [`Experiment::analyse`], with all that the run says of itself.
+    /// Like [`Experiment::analyse`], but also returns the outcome, figures and requests.
     ///
     /// # Errors
     /// If its data cannot be analysed.
@@ -139,12 +138,12 @@ impl Experiment {
     }
 }
 
-/// The numbers of a run in which nobody led for the time `leaderless`.
+/// The figures of a run that had no leader for the time `leaderless`.
 fn figures(outcome: &RunOutcome, leaderless: Micros) -> RunFigures {
     let run = &outcome.conclusion;
     let mut waits = run.waits.clone();
     waits.sort_unstable();
-    // Where nothing was answered, nothing was answered faster than the run is long.
+    // Without any answer, use the length of the run.
     let latency = |share: usize| waits.get(waits.len() * share / 100).unwrap_or(&run.ended_at).0;
     RunFigures {
         messages: outcome.messages.total,
@@ -165,7 +164,7 @@ fn failed_checks(outcome: &RunOutcome) -> Vec<&'static str> {
     failed.map(|check| check.name).collect()
 }
 
-/// Follows who leads, to know how long nobody did.
+/// Measures the time without a leader.
 struct Leaders(Phases);
 
 impl Sink for Leaders {
@@ -188,7 +187,7 @@ pub struct Rerun {
     pub failed: Vec<&'static str>,
 }
 
-/// A rerun, and all that it says of itself.
+/// A rerun with its outcome, figures and requests.
 #[derive(Debug)]
 pub struct Examined {
     /// Its analysis.

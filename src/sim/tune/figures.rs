@@ -1,5 +1,5 @@
-//! What runs are judged by: the objectives, their values in one run and over many, and the weights
-//! that make one number of them.
+//! The objectives of a search, their values in one run and over many, and the weights that combine
+//! them.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use laconic_tools::nearest::did_you_mean;
 use serde::{Deserialize, Serialize};
 use strum::{IntoStaticStr, VariantArray};
 
-/// Something of which less is better.
+/// A figure to minimise.
 #[derive(
     Clone,
     Copy,
@@ -27,12 +27,12 @@ use strum::{IntoStaticStr, VariantArray};
 pub enum Objective {
     /// Messages between replicas, for each put that took effect and was answered.
     MessagesPerCommit,
-    /// How long a client waits for its `ok`, from when it first asks, in microseconds: the median.
-    /// Whoever sends its clients on gains nothing.
+    /// The median time from a client's first attempt to its `ok`, in microseconds. It includes
+    /// redirects.
     P50LatencyUs,
     /// 99th percentile of the same, in microseconds.
     P99LatencyUs,
-    /// Time in which nobody led, the start included, in microseconds.
+    /// Time without a leader, including startup, in microseconds.
     LeaderlessUs,
     /// Checks that the run failed, of those that a replica can pass.
     FailedChecks,
@@ -67,19 +67,19 @@ impl Objective {
         }
     }
 
-    /// Whether it counts things that had better not happen at all. Then its weight is for each of
-    /// them in a run; for the others it is for their value as a multiple of the base profile's.
+    /// Whether it counts undesirable events. A count is weighted per event. Other objectives are
+    /// weighted relative to the base profile.
     pub const fn is_count(self) -> bool {
         matches!(self, Objective::FailedChecks | Objective::Unanswered | Objective::SecondAnswers)
     }
 
-    /// A value of it in words, with its unit.
+    /// Formats a value with its unit.
     pub fn told(self, value: f64) -> String {
         limited(self.name(), value)
     }
 }
 
-/// The numbers of one run. Whole numbers, so that a file gives them back as they were.
+/// The figures of one run. They are integers, so that they survive the journal exactly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunFigures {
     /// Messages that the replicas sent.
@@ -91,7 +91,7 @@ pub struct RunFigures {
     pub p50_latency_us: u64,
     /// 99th percentile of the same.
     pub p99_latency_us: u64,
-    /// Time in which nobody led, the start included, in microseconds.
+    /// Time without a leader, including startup, in microseconds.
     pub leaderless_us: u64,
     /// Checks that the run failed, of those that a replica can pass.
     pub failed_checks: u64,
@@ -129,7 +129,7 @@ impl From<Figures> for BTreeMap<Objective, f64> {
 }
 
 impl From<BTreeMap<Objective, f64>> for Figures {
-    /// What is not there is 0.
+    /// Missing objectives are 0.
     fn from(values: BTreeMap<Objective, f64>) -> Figures {
         let mut figures = Figures([0.0; OBJECTIVES]);
         values.into_iter().for_each(|(objective, value)| figures.0[objective as usize] = value);
@@ -138,8 +138,9 @@ impl From<BTreeMap<Objective, f64>> for Figures {
 }
 
 impl Figures {
-    /// Of the runs of each scenario the mean; of these means the mean again, for counts, or the
-    /// geometric mean, so that each scenario counts alike, whatever the size of its numbers.
+    /// Averages the runs of each scenario, then the scenarios. Across scenarios, counts use the
+    /// arithmetic mean. Other objectives use the geometric mean, so that each scenario weighs the
+    /// same.
     pub fn of(scenarios: &[Vec<RunFigures>]) -> Figures {
         let mut values = [0.0; OBJECTIVES];
         for (value, objective) in values.iter_mut().zip(Objective::ALL) {
@@ -162,8 +163,7 @@ impl Figures {
         self.0[objective as usize]
     }
 
-    /// How much of `objective` there is in terms of `base`: for a count itself, otherwise as a
-    /// multiple of the base's.
+    /// The value of `objective` divided by that of `base`. Counts stay absolute.
     fn relative(&self, base: &Figures, objective: Objective) -> f64 {
         let (value, base) = (self.value(objective), base.value(objective));
         if objective.is_count() || base <= 0.0 { value } else { value / base }
@@ -175,20 +175,19 @@ impl Figures {
 pub struct Weights(pub [f64; OBJECTIVES]);
 
 impl Default for Weights {
-    /// Messages and the median count alike; the tail and the time without a leader, half of that; a
-    /// failed check more than anything can make up for.
+    /// Messages and median latency weigh the same. Tail latency and leaderless time weigh half as
+    /// much. A failed check outweighs everything.
     fn default() -> Weights {
         Weights([1.0, 1.0, 0.5, 0.5, 10.0, 0.1, 0.1])
     }
 }
 
 impl Weights {
-    /// Reads `NAME=WEIGHT,...`. What is not named counts nothing, but for failed checks, which
-    /// count as they do by default.
+    /// Parses `NAME=WEIGHT,...`. Omitted objectives get weight 0, except failed checks, which keep
+    /// their default.
     ///
     /// # Errors
-    /// A name that is no objective, a weight that is no number from 0 on, or no weight above 0 but
-    /// for counts.
+    /// If a name is unknown, a weight is out of range, or only counts have a positive weight.
     pub fn parse(text: &str) -> Result<Weights, String> {
         let mut weights = Weights([0.0; OBJECTIVES]);
         let failed = Objective::FailedChecks as usize;
@@ -216,8 +215,7 @@ impl Weights {
         Objective::ALL.iter().copied().filter(|objective| self.0[*objective as usize] > 0.0)
     }
 
-    /// One number for `figures`: the weighted sum. Less is better; the base has the sum of the
-    /// weights of all that is no count, and its counts.
+    /// The weighted sum of `figures`, relative to `base` except for counts. Lower is better.
     pub fn score(&self, figures: &Figures, base: &Figures) -> f64 {
         let weighted = |objective: &Objective| {
             self.0[*objective as usize] * figures.relative(base, *objective)
@@ -225,7 +223,7 @@ impl Weights {
         Objective::ALL.iter().map(weighted).sum()
     }
 
-    /// As [`Weights::parse`] reads them.
+    /// Formats the weights for [`Weights::parse`].
     pub fn told(&self) -> String {
         let each = self
             .objectives()
@@ -241,7 +239,7 @@ fn unknown(name: &str) -> String {
     format!("no objective is called {name:?}{all}")
 }
 
-/// A value at the tenth, the half and nine tenths of several runs.
+/// The 10th, 50th and 90th percentile over several runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct Quantiles {
     /// A tenth of the values are less.

@@ -1,5 +1,5 @@
-//! What a search has found, as text, CSV, JSON, a picture and a page; and what a shard leaves for
-//! the others.
+//! Writes a search's result as text, CSV, JSON, SVG and HTML. Also saves and merges the finalists
+//! of shards.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -20,10 +20,10 @@ use super::knobs::knob;
 use super::search::Search;
 use crate::scenario::Scenario;
 
-/// What a shard leaves for those that are merged.
+/// The file with a shard's finalists.
 const FINALISTS: &str = "finalists.json";
 
-/// What was found, for spreadsheets, programs, pages and browsers.
+/// The files with the Pareto front.
 const FRONT: [&str; 4] = ["front.csv", "front.json", "front.svg", "front.html"];
 
 /// The files that a search has in `folder`, or will have.
@@ -57,11 +57,10 @@ pub fn leave_finalists(
     write(folder.join(FINALISTS), &format!("{}\n", json!(file)))
 }
 
-/// The search whose shards `folders` hold, all of them, and their finalists.
+/// Reads the search and its finalists from the `folders` of all its shards.
 ///
 /// # Errors
-/// If a folder holds no shard that is done, or one of another search, or if a shard is missing or
-/// there twice.
+/// If a shard is unfinished, missing or duplicated, or belongs to a different search.
 pub fn gather(folders: &[PathBuf]) -> Result<(Search, Vec<Finalist>), TuneError> {
     let mut first: Option<(Value, Search)> = None;
     let (mut seen, mut finalists) = (Vec::new(), Vec::new());
@@ -178,8 +177,8 @@ fn name(search: &Search, finalist: &Finalist) -> String {
     }
 }
 
-/// A line a trial: what it is, its figures on the seeds of the search and on the others, its floors
-/// and its knobs.
+/// One line per trial: its standing, its figures on the search and validation seeds, its floors and
+/// its knobs.
 fn csv(search: &Search, found: &Found) -> String {
     let objectives = || Objective::ALL.iter().map(|objective| objective.name());
     let knobs: Vec<String> = json!(found.base.finalist.tuning)
@@ -331,7 +330,7 @@ fn member_cells(search: &Search, member: &FrontMember) -> Vec<String> {
     ]
 }
 
-/// The knobs that were turned, and what each gives and takes.
+/// The changed knobs, each with its trade-off.
 fn turned(base: &Tuning, tuning: &Tuning) -> Vec<String> {
     let told = |value: &Value| match value {
         Value::String(text) => text.clone(),
@@ -348,7 +347,7 @@ fn turned(base: &Tuning, tuning: &Tuning) -> Vec<String> {
     changed.map(line).collect()
 }
 
-/// Each objective of the base profile and of `best`, where it was searched and elsewhere.
+/// Compares `best` with the base profile on the search seeds and on the validation seeds.
 fn validation(found: &Found, best: &FrontMember) -> Block {
     let (base, other_base) = (&found.base.finalist.searched, &found.base.validated);
     let (own, other) = (&best.finalist.searched, &best.validated);

@@ -1,5 +1,5 @@
-//! What would have come of a run with other knobs from a moment on: the same virtual run twice,
-//! once as it was and once retuned there.
+//! What-if analysis: repeats a virtual run twice, once unchanged and once with new knobs from a
+//! given moment.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +29,7 @@ pub enum ForkError {
     /// A run could not be done.
     #[error(transparent)]
     Records(#[from] RecordFileError),
-    /// The run that was done again is not the one that was kept.
+    /// The rerun differs from the saved run.
     #[error(
         "this version of the program does not repeat the run: at {at} s it was {kept:?}, and is \
          {repeated:?}"
@@ -44,8 +44,8 @@ pub enum ForkError {
     },
 }
 
-/// Repeats the run of `experiment` with `seed` whose records are `kept`, as it was and retuned. It
-/// must be the same run, up to that moment and by every source's own records.
+/// Repeats the saved run of `experiment` and `seed`, unchanged and retuned. Up to the retuning,
+/// each source's records must equal those in `kept`.
 ///
 /// # Errors
 /// If it is another run, or cannot be done or analysed.
@@ -59,7 +59,7 @@ pub fn fork(
     let options = experiment.options(tuning, seed, Keep::Memory);
     let without = run(scenario, &options)?;
     check_same(kept, &without.records, retuning.at)?;
-    // Who is given the knobs that it has still takes a turn for it, and nothing else would change.
+    // Even a retuning that changes nothing costs each replica a turn, so skip it.
     let is_same = retuning.tuning == *tuning && tuning.control == Control::Static;
     let with = match is_same {
         true => run(scenario, &options)?,

@@ -1,5 +1,5 @@
-//! What a search has found: the front and its floors, what was picked, and what that loses on seeds
-//! that it was not searched on.
+//! The result of a search: the Pareto front, its floors, the picked trial, and its validation on
+//! other seeds.
 
 use laconic_budget::BudgetReport;
 use laconic_raft::Tuning;
@@ -17,10 +17,10 @@ use super::select::{Shown, Standard};
 /// Most members of a front that are validated and shown.
 const MOST_MEMBERS: usize = 12;
 
-/// How much of the base profile's score may be lost by putting knobs back.
+/// The fraction of the base profile's score that resetting knobs may cost.
 const NEXT_TO_NOTHING: f64 = 0.002;
 
-/// A trial that came through in its shard.
+/// A trial that survived its shard's race.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Finalist {
     /// Its shard, from 1.
@@ -29,7 +29,7 @@ pub struct Finalist {
     pub number: usize,
     /// The knobs.
     pub tuning: Tuning,
-    /// What it showed on the seeds of the search.
+    /// Its figures on the search seeds.
     pub searched: Figures,
 }
 
@@ -37,11 +37,11 @@ pub struct Finalist {
 /// scenarios the geometric mean.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Floors {
-    /// If everyone is to notice a dead leader within the shortest election timeout.
+    /// If all followers must notice a dead leader within the shortest election timeout.
     pub everyone: f64,
-    /// If f watchers are to.
+    /// If only f watchers must.
     pub watchers: f64,
-    /// What the course's simulator demands: who says less fails.
+    /// The minimum of the course's simulator. A run with fewer messages fails.
     pub simulator: f64,
 }
 
@@ -51,11 +51,11 @@ pub struct FrontMember {
     /// The trial.
     #[serde(flatten)]
     pub finalist: Finalist,
-    /// What it showed on seeds that nothing was searched on.
+    /// Its figures on the validation seeds.
     pub validated: Figures,
     /// Its floors, on the first seed of the search.
     pub floors: Floors,
-    /// By the weights; the base profile has 1.
+    /// Its weighted score. The base profile has 1.
     pub score: f64,
     /// The same on the seeds for validation.
     pub validated_score: f64,
@@ -69,7 +69,7 @@ pub enum Verdict {
     Picked,
     /// Nothing that was tried is better than the base profile.
     NothingBetter,
-    /// What was best on the seeds of the search is not better than the base profile on others.
+    /// The best trial does not beat the base profile on the validation seeds.
     LostElsewhere,
 }
 
@@ -84,11 +84,11 @@ pub struct Found {
     pub validation_seeds: Vec<u64>,
     /// The base profile.
     pub base: FrontMember,
-    /// The trials that none is better than in everything; the most telling ones if they are many.
+    /// The Pareto front, or a representative selection if it is large.
     pub front: Vec<FrontMember>,
     /// Whether the first member of the front, the best by the weights, was picked.
     pub verdict: Verdict,
-    /// The other trials that came through.
+    /// The other finalists.
     pub others: Vec<Finalist>,
 }
 
@@ -99,8 +99,7 @@ impl Found {
     }
 }
 
-/// The finalists of this shard, what its race has left: the base profile, and the trials that came
-/// through.
+/// Runs this shard's race. Returns the base profile and the surviving trials.
 ///
 /// # Errors
 /// As [`Runner::race`].
@@ -171,8 +170,8 @@ pub fn conclude(
     })
 }
 
-/// The finalists that none is better than in everything and that fail no more checks than the base
-/// profile, the best by the weights first; if they are many, the most telling ones.
+/// The Pareto front of the finalists that fail no more checks than the base profile, best score
+/// first. A large front is thinned out.
 fn front<'a>(standard: &Standard<'_>, finalists: &'a [Finalist]) -> Vec<&'a Finalist> {
     let shown: Vec<Shown> =
         finalists.iter().map(|finalist| finalist.searched).enumerate().collect();
@@ -187,8 +186,8 @@ fn front<'a>(standard: &Standard<'_>, finalists: &'a [Finalist]) -> Vec<&'a Fina
     members
 }
 
-/// Puts the knobs of the best finalist back to the base profile's, one by one, where that costs
-/// next to nothing: a search also moves knobs that do not matter. The others stay as they are.
+/// Resets each knob of the best finalist to the base profile's value if that costs almost nothing.
+/// A search also moves knobs that do not matter.
 fn simplify(
     search: &Search,
     runner: &mut Runner<'_>,
@@ -267,7 +266,7 @@ fn floors(report: &BudgetReport) -> [f64; 3] {
     ]
 }
 
-/// The change from `base` to `value` of an objective, in percent; none from nothing.
+/// The change of an objective from `base` to `figures`, in percent; `None` if the base is 0.
 pub fn change_percent(base: &Figures, figures: &Figures, objective: Objective) -> Option<f64> {
     let (base, value) = (base.value(objective), figures.value(objective));
     (base > 0.0).then(|| (value - base) * 100.0 / base)

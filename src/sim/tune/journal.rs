@@ -1,4 +1,4 @@
-//! What a search has measured, a line a run, in a journal that outlives it.
+//! A search's measurements, one line per run, saved so that it can resume.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -36,8 +36,7 @@ struct Line {
 
 type Done = HashMap<RunKey, RunFigures, FxBuildHasher>;
 
-/// The runs that are done. Only looked up, never listed: their order on disk is that in which they
-/// ended.
+/// The finished runs. They cannot be listed, because their order on disk depends on thread timing.
 #[derive(Debug)]
 pub struct Journal {
     lines: journal::Journal<Line>,
@@ -45,11 +44,11 @@ pub struct Journal {
 }
 
 impl Journal {
-    /// Opens the journal of the search `head` in `folder`, or begins it. With `force`, what another
-    /// search has left there is replaced.
+    /// Opens or creates the journal of the search `head` in `folder`. `force` replaces another
+    /// search's journal.
     ///
     /// # Errors
-    /// If it is that of another search, cannot be read, or has a line in the middle that is none.
+    /// If it belongs to a different search, is unreadable, or has a malformed complete line.
     pub fn open(folder: &Path, head: &Value, force: bool) -> Result<Journal, TuneError> {
         let path = folder.join(JOURNAL);
         let failed = |source| JournalError::Io { path: path.clone(), source };

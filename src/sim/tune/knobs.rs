@@ -1,14 +1,12 @@
-//! The knobs that a search turns: each once, with its range, how values are spread over it, and to
-//! which others it is tied.
+//! The knobs that a search varies, with their ranges, scales and dependencies.
 //!
-//! A place in the search is one number from 0 to 1 for each row of [`KNOBS`]. Where knobs depend on
-//! each other, only one of them is free: the others are drawn as multiples of it, so that most
-//! places keep the rules. [`Tuning::check`] has the last word.
+//! A point in the search space has one number from 0 to 1 per row of [`KNOBS`]. A dependent knob is
+//! drawn as a multiple of the knob that it depends on, so that most points pass [`Tuning::check`].
 //!
-//! What keeps a cluster safe stays as in the base profile: `lease_margin_us`, `startup_silence_us`,
-//! `pre_vote`, `check_quorum`, and how reads are made safe. So does what belongs to the simulator's
-//! sockets (`answer_window`, `answer_interval_us`, `batch_most_bytes`), and what is there only to
-//! compare with (`heartbeat_always`, `eager_commit`).
+//! Safety settings keep their base values: `lease_margin_us`, `startup_silence_us`, `pre_vote`,
+//! `check_quorum` and `reads`. So do the limits for the simulator's sockets (`answer_window`,
+//! `answer_interval_us`, `batch_most_bytes`) and the knobs that exist only for comparison
+//! (`heartbeat_always`, `eager_commit`).
 
 use laconic_raft::Tuning;
 use laconic_raft::tuning::{FanOut, HeartbeatAnswers, HeartbeatTo, ResendFrom};
@@ -17,7 +15,7 @@ use serde_json::json;
 /// How the values of a knob are spread over its range.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Spread {
-    /// Equal factors are equally far apart.
+    /// A logarithmic scale.
     Logarithm {
         /// The least value.
         low: f64,
@@ -31,14 +29,14 @@ pub enum Spread {
         /// The largest value.
         high: f64,
     },
-    /// Equal differences are equally far apart.
+    /// A linear scale.
     Linear {
         /// The least value.
         low: f64,
         /// The largest value.
         high: f64,
     },
-    /// One of so many choices, by its number.
+    /// An index into this many choices.
     Choice(usize),
 }
 
@@ -72,13 +70,13 @@ impl Spread {
     }
 }
 
-/// A knob that a search turns.
+/// A knob that a search varies.
 pub struct Knob {
     /// The knob's name in a profile.
     pub name: &'static str,
-    /// What a larger value, or another choice, gives and takes.
+    /// The trade-off of changing it.
     pub trade: &'static str,
-    /// What it is a multiple of, and from how much to how much of it, where it is tied.
+    /// Its range relative to another knob, if it depends on one.
     pub tied: Option<&'static str>,
     /// The range, and how values are spread over it.
     pub spread: Spread,
@@ -99,7 +97,7 @@ fn number_of<T: PartialEq>(choices: &[T], wanted: &T) -> f64 {
     choices.iter().position(|choice| choice == wanted).unwrap_or(0) as f64
 }
 
-/// `value` with two digits that count: what a person would write.
+/// Rounds `value` to two significant digits.
 fn round(value: f64) -> u64 {
     let step = 10f64.powf((value.max(1.0).log10().floor() - 1.0).max(0.0));
     ((value / step).round() * step) as u64
@@ -170,7 +168,7 @@ pub static KNOBS: [Knob; 20] = [
         spread: Spread::Choice(HEARERS.len()),
         get: |tuning| number_of(&HEARERS, &tuning.heartbeat_to),
         set: |tuning, value| {
-            // Without inquiries everyone must hear (rule R30).
+            // Without inquiries, all followers need heartbeats (rule R30).
             if tuning.inquiries > 0 {
                 tuning.heartbeat_to = HEARERS[value as usize];
             }
@@ -183,7 +181,7 @@ pub static KNOBS: [Knob; 20] = [
         spread: Spread::Choice(5),
         get: |tuning| tuning.inquiries.saturating_sub(1) as f64,
         set: |tuning, value| {
-            // A profile without inquiries stays one.
+            // Do not turn inquiries on if the base profile has none.
             if tuning.inquiries > 0 {
                 tuning.inquiries = value as u64 + 1;
             }
@@ -196,7 +194,7 @@ pub static KNOBS: [Knob; 20] = [
         spread: Spread::Logarithm { low: 0.5, high: 4.0 },
         get: |tuning| ratio(tuning.promise_us, tuning.heartbeat_interval_us),
         set: |tuning, value| {
-            // A profile without promises stays one.
+            // Do not turn promises on if the base profile has none.
             if tuning.promise_us > 0 {
                 let wanted = round(value * tuning.heartbeat_interval_us as f64);
                 let asks = tuning.inquiries > 0;

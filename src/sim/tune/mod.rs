@@ -1,17 +1,16 @@
-//! Tuning by experiment in virtual time: what findings expect, held against reruns; profiles side
-//! by side on the same seeds; and a search for better ones.
+//! Tuning by experiment in virtual time: verify findings, compare profiles, and search for better
+//! ones.
 //!
 //! # How to read it
 //!
-//! - `experiment`: a scenario that is run again, as a whole or for a few numbers; `figures`: these
-//!   numbers, the objectives, and their weights;
-//! - `verify`: each finding's change, held against reruns (design §6);
+//! - `experiment`: reruns a scenario; `figures`: the objectives and their weights;
+//! - `verify`: checks each finding's prediction with reruns (design §6);
 //! - `compare`: profiles side by side;
 //! - `fork`: a kept run once more, with other knobs from a moment on;
-//! - `knobs`: what a search turns, and how far; `design`: where it looks; `select`: what is better;
-//!   `search`: the race, and why it is one; `journal`: what of it outlives the process;
-//! - `found`: what a search has found: the front, its floors, what was picked, and what that loses
-//!   on other seeds; `files`: that as files; `profile`: what was picked, as a profile.
+//! - `knobs`: the search space; `design`: chooses points in it; `select`: ranks trials; `search`:
+//!   the race; `journal`: saves its runs;
+//! - `found`: the Pareto front and its validation; `files`: the result as files; `profile`: the
+//!   picked trial as a profile.
 
 mod compare;
 mod design;

@@ -1,5 +1,5 @@
-//! The model beside a cluster of etcd: the same requests at the same times through our own core,
-//! with knobs that do what etcd does.
+//! Predicts an etcd cluster's messages by replaying its requests through our core, with knobs that
+//! imitate etcd.
 
 use laconic_budget::report::{BudgetReport, Model, ModelRow};
 use laconic_budget::tuning_file;
@@ -39,7 +39,7 @@ impl Observer for Counted {
     fn sample(&mut self, _: Micros, _: Micros, _: &Replica) {}
 }
 
-/// What etcd does, with the timers that the run of `seen` shows.
+/// The knobs that imitate etcd, with the observed timers of `seen`.
 fn knobs(seen: &Tuning) -> Result<Tuning, ExperimentError> {
     let profile = tuning_file::load(PROFILE);
     let profile = profile.map_err(|error| ExperimentError::Facts(error.to_string()))?.tuning;
@@ -57,8 +57,7 @@ fn knobs(seen: &Tuning) -> Result<Tuning, ExperimentError> {
     Ok(tuning)
 }
 
-/// Lets the `requests` of the run that `report` is about go through the model. `tuning` has the
-/// timers that were seen.
+/// Replays the `requests` of the run `report` through the model. `tuning` has the observed timers.
 ///
 /// # Errors
 /// If the run cannot be done.
@@ -68,7 +67,7 @@ pub fn model(
     requests: &[ClientRequest],
 ) -> Result<Model, ExperimentError> {
     let duration = Micros(report.run.duration_us);
-    // Half of what a write takes, with all that its receiver does before it answers.
+    // Half the latency of a write, which includes the receiver's processing.
     let of_puts = report.latency.iter().find(|row| row.kind == "put");
     let one_way_us = of_puts.map_or(0, |row| row.total.p50_us / 2);
     let text = serde_json::json!({

@@ -1,5 +1,5 @@
-//! What a search has picked, as a profile: each value with its unit, what it gives and takes, what
-//! it was before; and above them where they come from.
+//! Writes the picked trial as a profile. Comments give its origin, and each knob's old value and
+//! trade-off.
 
 use laconic_budget::tuning_file::EMBEDDED;
 use laconic_replica::record::{KnobChange, changed_knobs};

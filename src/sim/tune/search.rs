@@ -2,21 +2,20 @@
 //!
 //! # Why a race, and no optimiser
 //!
-//! A run costs about 2 ms, the objectives are noisy, and there are several of them. A model of the
-//! surface (Bayesian optimisation) would cost more than the runs that it saves, and needs a crate
-//! that is kept; gradients do not exist, since some knobs are choices. What pays is to spend little
-//! on what is bad. So each generation is a race by successive halving (Jamieson and Talwalkar
-//! 2016): all its trials are run on one seed, the better half on two, the better half of these on
-//! four, and so on. The first generation is a Latin hypercube, which looks everywhere alike. Each
-//! later one looks around what came through, closer each time (iterated racing: López-Ibáñez and
-//! others 2016). All trials run on the same seeds, so what differs is the knobs.
+//! A run costs about 2 ms, and there are several noisy objectives. Bayesian optimisation would cost
+//! more than the runs that it saves, and needs a maintained crate. There are no gradients, because
+//! some knobs are choices. It pays most to drop bad trials early.
 //!
-//! A *trial* is one set of knobs that is tried. The base profile is trial 0, on all seeds, so
-//! nothing is chosen that is not better than that.
+//! Each generation therefore uses successive halving (Jamieson and Talwalkar 2016): all trials run
+//! on one seed, the better half on two, the best quarter on four, and so on. The first generation
+//! is a Latin hypercube. Later ones sample ever closer to the survivors (iterated racing:
+//! López-Ibáñez and others 2016). All trials use the same seeds.
 //!
-//! The same search gives the same result, whatever the number of threads, and whether it was
-//! interrupted: what is drawn next depends on the results alone, never on when they came. The
-//! journal only spares runs.
+//! A *trial* is one set of knobs. The base profile is trial 0 and runs on all seeds. Only a trial
+//! that beats it can be picked.
+//!
+//! The result does not depend on the number of threads or on interruptions, because new trials
+//! depend only on results, not on their timing. The journal is only a cache.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -39,19 +38,19 @@ use crate::scenario::Scenario;
 
 /// Version of the journal's and the result's form, and of what their numbers mean.
 pub const SCHEMA: u32 = 2;
-/// On how many seeds the trials that are left have been run, rung by rung.
+/// The number of seeds at each rung of the race.
 const RUNGS: [usize; 5] = [1, 2, 4, 8, 16];
-/// On how many seeds a trial is run that comes through.
+/// The number of seeds that a surviving trial has run on.
 pub const SEEDS: usize = RUNGS[RUNGS.len() - 1];
 /// How far around its parents each generation looks, as a share of each range. The first looks
 /// everywhere.
 const WIDTHS: [f64; 4] = [1.0, 0.25, 0.12, 0.06];
 /// Most trials that are kept from generation to generation.
 const MOST_ELITES: usize = 24;
-/// The seeds for validation begin so far above those of the search.
+/// The offset of the validation seeds from the search seeds.
 const VALIDATION_SEEDS: u64 = 1_000_000;
 
-/// A search, as it is asked for.
+/// The parameters of a search.
 #[derive(Clone, Debug)]
 pub struct Search {
     /// The scenarios.
@@ -87,24 +86,24 @@ pub struct Trial {
 pub struct Progress {
     /// Runs that are done.
     pub done: u64,
-    /// Runs that are done at its end, within a few.
+    /// The approximate total of runs.
     pub planned: u64,
-    /// Trials that none is better than in everything, of those that came through so far.
+    /// The size of the Pareto front so far.
     pub front: usize,
     /// The base profile's and the best trial's figures so far.
     pub best: Option<(Figures, Figures)>,
 }
 
-/// Who watches a search, and may end it.
+/// Observes a search, and can stop it.
 pub trait Watcher: Sync {
-    /// Told after each run.
+    /// Called after each run.
     fn on_progress(&self, progress: Progress);
     /// Asked before each run: whether the search is to end here.
     fn is_stopped(&self) -> bool;
 }
 
 impl Search {
-    /// All that decides the result, but for which shard it is.
+    /// All parameters that affect the result, except the shard's number.
     pub fn head(&self) -> Value {
         let scenario =
             |scenario: &Scenario| json!({"name": scenario.name, "scenario": scenario.to_json()});
@@ -240,7 +239,7 @@ impl<'a> Runner<'a> {
         &self.experiments
     }
 
-    /// There will be `runs` more than those that are done, for who watches.
+    /// Announces `runs` further runs, for progress reports.
     pub fn plan_more(&mut self, runs: usize) {
         self.planned = self.journal.runs_done() + runs as u64;
     }
@@ -305,8 +304,8 @@ impl<'a> Runner<'a> {
         self.watcher.on_progress(Progress { done, planned, front, best });
     }
 
-    /// Does the search: the base profile first, then the trials that came through, each with what
-    /// it showed on all [`SEEDS`].
+    /// Runs the search. Returns the base profile, then the surviving trials, each with its figures
+    /// on all [`SEEDS`].
     ///
     /// # Errors
     /// If there are too few runs, a run fails or cannot be kept, or the watcher stops it.
@@ -380,8 +379,7 @@ impl<'a> Runner<'a> {
         Ok(trials.into_iter().zip(figures).collect())
     }
 
-    /// Drops from `elites` all but the best, the base profile always among them, and tells how far
-    /// the search is.
+    /// Keeps only the best `elites` and the base profile, and updates the progress.
     fn keep_best(&mut self, elites: &mut Vec<(Trial, Figures)>) {
         let base = elites[0].1;
         let standard = Standard { weights: &self.search.weights, base: &base };
@@ -404,7 +402,7 @@ impl<'a> Runner<'a> {
     }
 }
 
-/// A number for a set of knobs, the same wherever they are the same.
+/// A stable hash of the knobs.
 pub fn fingerprint(tuning: &Tuning) -> u64 {
     xxh3_64(json!(tuning).to_string().as_bytes())
 }

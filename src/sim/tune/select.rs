@@ -1,8 +1,8 @@
-//! Which of several trials are better: by the weights, and by what each gives up for the others.
+//! Ranks trials by weighted score and by Pareto dominance.
 
 use super::figures::{Figures, Objective, Weights};
 
-/// A trial's number, and what it showed.
+/// A trial's number and figures.
 pub type Shown = (usize, Figures);
 
 /// What trials are compared by.
@@ -31,8 +31,8 @@ impl Standard<'_> {
         self.excess(figures) == 0.0
     }
 
-    /// Whether `one` is nowhere worse than `other`, and somewhere better. Who fails more checks
-    /// than the base is worse than who does not, whatever else it shows.
+    /// Whether `one` is at least as good as `other` in every objective, and better in one. Failed
+    /// checks beyond those of the base take precedence.
     fn dominates(&self, one: &Figures, other: &Figures) -> bool {
         let (excess, other_excess) = (self.excess(one), self.excess(other));
         if excess != other_excess {
@@ -57,10 +57,9 @@ impl Standard<'_> {
         free.map(|(number, _)| *number).collect()
     }
 
-    /// The numbers of the `count` best: half of them by the weights; the others by fronts, the
-    /// first one, then the front of those that are left, and so on, and within a front those first
-    /// that lie furthest from their neighbours (NSGA-II, Deb and others 2002). So a search goes
-    /// where the weights point, and keeps what else is worth having.
+    /// The numbers of the `count` best trials. Half are chosen by score. The rest are chosen by
+    /// Pareto rank and then by crowding distance (NSGA-II, Deb and others 2002). So the search
+    /// follows the weights but stays diverse.
     pub fn best(&self, trials: &[Shown], count: usize) -> Vec<usize> {
         let mut by_score: Vec<&Shown> = trials.iter().collect();
         by_score.sort_by(|one, other| {
@@ -84,7 +83,7 @@ impl Standard<'_> {
         chosen
     }
 
-    /// The trials of a front, those first that lie furthest from their neighbours.
+    /// Sorts a front by crowding distance, largest first.
     fn by_distance(&self, front: &[Shown]) -> Vec<usize> {
         let mut distances = vec![0.0; front.len()];
         for objective in self.weights.objectives() {

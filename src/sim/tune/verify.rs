@@ -108,9 +108,9 @@ impl Trial<'_> {
         row(self.experiment, self.before, TOGETHER, &changes, all)
     }
 
-    /// The best changes with which the runs pass: all together or, if that fails, the one that
-    /// saves most, and with it, in order of savings, each other with which the runs still pass and
-    /// save more.
+    /// The best combination of changes with which the runs pass. It starts from the row that saves
+    /// most, then adds each other finding, in order of savings, if the runs still pass and save
+    /// more.
     fn recommend(
         &self,
         rows: &[VerifiedRow],

@@ -1,6 +1,6 @@
-//! A replica's disk in virtual time. It keeps what was synced. What was not, a crash takes away as
-//! real disks do: all, nothing, or some sectors in any order, one of them perhaps by half; and what
-//! became of names of files since their folder was synced.
+//! A virtual disk. Synced data survives a crash. Of unsynced data, a crash loses all, none or
+//! random sectors, and may tear a sector. It may also undo changes of file names since the last
+//! sync of the folder.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -9,10 +9,10 @@ use laconic_replica::store::Files;
 
 use crate::random_stream::{Probability, RandomStream};
 
-/// What a disk writes at once or not at all, or nearly so.
+/// The unit of (almost always) atomic writes.
 const SECTOR_BYTES: usize = 512;
 
-/// Where something was written, and what had stood there.
+/// The offset of a write, and the bytes that it replaced.
 type Replaced = (usize, Vec<u8>);
 
 /// A file, as its reader sees it.
@@ -21,20 +21,20 @@ struct VirtualFile {
     content: Vec<u8>,
     /// What was written since the last sync, oldest first.
     unsynced: Vec<Replaced>,
-    /// What a sync that failed has left out. The next one takes it for written.
+    /// Writes that a failed sync skipped. The next sync wrongly treats them as written.
     left_out: Vec<Replaced>,
-    /// How much of the front was synced and then followed by something else that was synced; all of
-    /// a file that was synced once. `None`: it never was.
+    /// The length of the prefix before the latest synced write. After the first sync it is the
+    /// whole file, and before that `None`.
     settled: Option<usize>,
 }
 
 /// The files of one replica.
 #[derive(Clone, Debug)]
 pub(super) struct Disk {
-    /// By a number of its own, since a file can change its name.
+    /// The files by inode number, because names can change.
     files: BTreeMap<u64, VirtualFile>,
     made: u64,
-    /// The file that each name stands for, and did when the folder was last synced.
+    /// The inode of each name, now and at the last sync of the folder.
     names: BTreeMap<String, u64>,
     synced_names: BTreeMap<String, u64>,
     /// Whether there is no room: nothing can be written.
@@ -50,8 +50,8 @@ impl Disk {
         Disk { files: BTreeMap::new(), made: 0, names, synced_names, is_full: false, random }
     }
 
-    /// Changes one bit of what was synced. What was written last into a file is left as it is: to
-    /// whoever reads it, it would look like a write that a crash has torn.
+    /// Flips one bit of synced data. A file's last write is spared, because damage there would look
+    /// like a torn write.
     pub fn rot(&mut self) {
         let Disk { files, names, random, .. } = self;
         let settled = |file: &VirtualFile| file.settled.unwrap_or(0);
@@ -70,8 +70,8 @@ impl Disk {
         }
     }
 
-    /// The newest file is cut off somewhere, or removed. The first one is left as it is: a replica
-    /// that finds nothing at all begins as a new one.
+    /// Truncates or removes the newest segment. The first segment is spared, because a replica that
+    /// finds nothing starts as a new one.
     pub fn lose_end(&mut self, is_removed: bool) {
         let Disk { files, names, random, .. } = self;
         let is_segment = |name: &&String| name.starts_with("log-") && !name.ends_with("00000001");
@@ -86,7 +86,7 @@ impl Disk {
         self.synced_names = self.names.clone();
     }
 
-    /// How much of a write of so many `bytes` there is room for, and whether that is all.
+    /// How many of `bytes` fit on the disk, and an error if not all do.
     fn room(&mut self, bytes: usize) -> (usize, io::Result<()>) {
         if self.is_full && bytes > 0 {
             return (
@@ -114,7 +114,7 @@ impl Disk {
         }
         *synced_names = names.clone();
         files.retain(|file, _| names.values().any(|named| named == file));
-        // All that was not synced is lost, or nothing, or each sector for itself.
+        // Lose all unsynced sectors, none, or a random half.
         let lost = Probability::of([0.0, 0.5, 0.5, 1.0][random.below(4) as usize]);
         for file in files.values_mut() {
             let unsynced = std::mem::take(&mut file.unsynced).into_iter().rev();
@@ -189,7 +189,7 @@ impl Files for Disk {
             *settled = Some(settled.map_or(content.len(), |_| first));
         }
         for (at, before) in unsynced.drain(..) {
-            // What is written again is written.
+            // Rewriting a skipped range makes it durable.
             let end = at + before.len();
             left_out.retain(|(other, bytes)| *other >= end || other + bytes.len() <= at);
         }

@@ -1,5 +1,5 @@
-//! The faults of a scenario's `network.faults` as a run goes through them: which of them last now,
-//! and what they do to a delivery.
+//! Applies a scenario's `network.faults` during a run: which are active, and how they affect a
+//! delivery.
 
 use laconic_raft::{Member, MemberSet, Micros};
 use laconic_replica::record::Fate;
@@ -7,40 +7,40 @@ use laconic_replica::record::Fate;
 use crate::random_stream::{Probability, RandomStream};
 use crate::scenario::{Fault, FaultKind, Scenario, Whom};
 
-/// How long before its machine fails a replica is told to stop, if it is.
+/// The time from SIGTERM to the crash in a graceful restart.
 const NOTICE: Micros = Micros(2_000);
 
-/// What a fault does to a replica, or no longer does.
+/// The start or end of a fault's effect on a replica.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Change {
-    /// It stands still until then.
+    /// It is paused until this time.
     Pause(Micros),
-    /// Its turns take up to so long more.
+    /// Its turns take up to this much longer.
     Turn(Micros),
-    /// Its clock shows so much more.
+    /// Its clock jumps ahead by this much.
     Jump(Micros),
-    /// Its socket holds so many bytes.
+    /// Its socket holds this many bytes.
     Socket(u64),
-    /// Its syncs take up to so long more.
+    /// Its syncs take up to this much longer.
     Sync(Micros),
     /// Its disk is full.
     Full,
     /// It is to leave the cluster from this time on.
     Leave(Micros),
-    /// It is told to stop.
+    /// It gets SIGTERM.
     Tell,
     /// Its machine fails.
     Crash,
-    /// It is again as it was before this fault.
+    /// This fault ends.
     End(FaultKind),
 }
 
-/// A fault that lasts.
+/// An active fault.
 struct Lasting {
     kind: FaultKind,
-    /// The replica that it meets, if it meets one.
+    /// The affected replica, if any.
     whom: Option<Member>,
-    /// Ways that it cuts: from the first set to the second.
+    /// The links that it cuts, from the first set to the second.
     cut: Option<(MemberSet, MemberSet)>,
     chance: Probability,
     until: Micros,
@@ -153,7 +153,7 @@ impl Disturbance {
         self.lasting.push(Lasting { kind, whom: met, cut, chance, until });
     }
 
-    /// How much later a request of a client comes to its replica for the second time, if it does.
+    /// Decides whether to duplicate a client's request. Returns the duplicate's delay.
     pub fn repeat(&mut self) -> Option<Micros> {
         let Disturbance { lasting, random, .. } = self;
         lasting.iter().find_map(|fault| match fault.kind {
@@ -164,7 +164,7 @@ impl Disturbance {
         })
     }
 
-    /// What becomes of a delivery.
+    /// Applies the active faults to a delivery.
     pub fn deliver(&mut self, from: Member, to: Member) -> Passage {
         let mut passage = Passage { fate: Fate::Delivered, delay: Micros(0), copy: None };
         for fault in &self.lasting {

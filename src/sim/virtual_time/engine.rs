@@ -1,5 +1,5 @@
-//! The loop of the virtual engine: who acts next, the simulator's turn, and what it decides.
-//! `deliveries`: what becomes of datagrams; `outages`: replicas that fail and come back.
+//! The virtual engine's loop: picks the next process to act, and runs the simulator's turns.
+//! `deliveries` forwards datagrams; `outages` crashes and restarts replicas.
 
 mod deliveries;
 mod outages;
@@ -143,12 +143,12 @@ impl<'a> Engine<'a> {
         })
     }
 
-    /// Has clients ask what is given, at these times after `start_wait`.
+    /// Replaces the scenario's requests with these. Times count from the end of `start_wait`.
     pub fn give(&mut self, requests: Vec<(Micros, OperationKind)>) {
         self.course.give(requests);
     }
 
-    /// Does the run.
+    /// Runs the scenario to its end.
     pub fn run(mut self) -> Result<VirtualRun, RecordFileError> {
         self.launch();
         while !self.over && self.splitter.observer.goes_on() {
@@ -225,7 +225,7 @@ impl<'a> Engine<'a> {
     /// Lets the replica act that wakes first, if that is before `until`. Returns false if none
     /// does.
     fn run_next_node(&mut self, until: Micros) -> bool {
-        // This is asked before every turn: one pass that compares nothing but times.
+        // This is a hot path, so it makes one pass and compares only times.
         let (mut first, mut at) = (None, until);
         for (rank, node) in self.nodes.iter().enumerate() {
             if node.wake_at < at {
@@ -260,7 +260,7 @@ impl<'a> Engine<'a> {
         }
     }
 
-    /// Lets a replica take in what has arrived.
+    /// Runs one turn of a replica.
     fn run_node(&mut self, rank: usize) {
         self.nodes[rank].begin();
         while self.nodes[rank].take_in(&mut self.splitter) {
@@ -271,7 +271,7 @@ impl<'a> Engine<'a> {
         self.splitter.observer.acted(self.now, node.local(self.now), &node.replica);
     }
 
-    /// Holds the invariants against a replica's step.
+    /// Checks the invariants after a replica's step.
     fn check_step(&mut self, rank: usize) {
         if self.broken.is_none() {
             self.broken = self.find_broken(rank).err().map(|broken| (self.now, broken));
@@ -290,7 +290,7 @@ impl<'a> Engine<'a> {
         grounds.after_step(raft, clocks_agree.then_some(*now), raft_of)
     }
 
-    /// Lets a replica send what its turn has made.
+    /// Sends the datagrams of a replica's turn.
     fn send(&mut self, rank: usize) {
         let Engine { nodes, options, .. } = self;
         if let Some(arrival) = nodes[rank].send(options) {
@@ -468,7 +468,7 @@ impl<'a> Engine<'a> {
     }
 }
 
-/// Of all nodes, what `of` gives for one.
+/// Concatenates the list `of` of all nodes.
 fn gather(nodes: &[Node], of: impl Fn(&Node) -> &[Text]) -> Vec<Text> {
     nodes.iter().flat_map(|node| of(node).iter().cloned()).collect()
 }

@@ -1,15 +1,14 @@
 //! The virtual engine: the same replicas in this process, a clock that jumps, and delays drawn from
 //! quantiles that were measured in real runs. The same seed gives exactly the same run (design §7).
 //!
-//! The simulator is one process among others here. It waits, wakes when a datagram arrives or after
-//! at most 100 ms, reads one datagram from each socket, routes it, and fires what is due. Each of
-//! these takes its time (interface §4). Sockets hold as much as the kernel's, and lose what comes
-//! when they are full. A replica wakes some time after a datagram has reached its socket, takes in
-//! all that is there, and sends some time after that.
+//! The simulator is modelled as a process too. It wakes when a datagram arrives or after at most
+//! 100 ms, reads one datagram from each socket, routes it, and fires the due events. Each of these
+//! takes time (interface §4). Sockets have the kernel's capacity and drop datagrams when full. A
+//! replica wakes some time after a datagram arrives, handles everything in its socket, and then
+//! sends.
 //!
-//! Where a scenario has faults of disks, or replicas that fail and come back, each has a disk, and
-//! writes to it with the code of a real one. What was not synced when its machine fails may be
-//! lost, in any part.
+//! In scenarios with disk faults or restarts, each replica runs the real storage code on a virtual
+//! disk. A crash may lose any part of the unsynced data.
 
 mod disk;
 mod disturbance;
@@ -86,8 +85,7 @@ pub fn run_retuned(
     run_retuned_observed(scenario, options, Some(retuning), &mut ())
 }
 
-/// Runs `scenario` with the requests that clients of another run have made, each as long after
-/// `start_wait` as it was after that run's beginning.
+/// Runs `scenario` with the requests of another run, shifted by `start_wait`.
 pub fn run_given(
     scenario: &Scenario,
     options: &VirtualOptions,
@@ -99,7 +97,7 @@ pub fn run_given(
     engine.run()
 }
 
-/// Both of these: retunes the replicas if there is a `retuning`.
+/// Runs `scenario` with an `observer` and an optional `retuning`.
 pub fn run_retuned_observed(
     scenario: &Scenario,
     options: &VirtualOptions,

@@ -1,5 +1,5 @@
-//! A replica in virtual time: its sockets, its clock, and how long its work takes. `life`: how it
-//! ends and comes back.
+//! A replica in virtual time: its sockets, its clock, and how long its work takes. `life` has its
+//! crashes and restarts.
 
 mod life;
 
@@ -31,7 +31,7 @@ pub(super) struct Node {
     pub wake_at: Micros,
     /// Whether the replica runs.
     pub alive: bool,
-    /// Whether the simulator has killed it, which is for ever.
+    /// Whether the simulator has killed it permanently.
     killed: bool,
     /// Its disk, if it has one.
     storage: Option<Storage>,
@@ -44,13 +44,13 @@ pub(super) struct Node {
     /// The datagrams made in the current turn.
     made: Vec<MeasuredDatagram>,
     busy_until: Micros,
-    /// When the replica last took in anything.
+    /// When the replica's last turn was.
     active_at: Micros,
     /// When the simulator last sent it a request.
     requested_at: Micros,
     /// Whether the current turn has handled the deadline.
     woken: bool,
-    /// The replica's deadline, if it is known and nothing has been taken in since.
+    /// The replica's deadline, cached until its next step.
     deadline: Option<Micros>,
     /// The deadline for which `timer_at` was drawn, by the replica's own clock.
     timer_for: Micros,
@@ -65,14 +65,14 @@ pub(super) struct Node {
     turn: Micros,
     /// When it next asks to leave the cluster.
     leaves_at: Micros,
-    /// MIDs of requests that found the replica's socket full, or nobody there.
+    /// MIDs of requests that were lost because the replica was down or its socket was full.
     pub lost_requests: Vec<Text>,
     /// MIDs of answers that found the simulator's socket full.
     pub lost_answers: Vec<Text>,
     random: RandomStream,
 }
 
-/// The first true time at which a clock shows `local` that runs `drift_ppm` faster than it should.
+/// The first true time at which a clock that is `drift_ppm` too fast shows `local`.
 pub fn true_time(local: Micros, drift_ppm: i64) -> Micros {
     if local == Micros::NEVER || drift_ppm == 0 {
         return local;
@@ -185,9 +185,8 @@ impl Node {
         wake.max(options.delays.pace.cold_wake_us.draw(&mut self.random))
     }
 
-    /// The simulator sends this replica a request, from `now` on. Returns when it is done. A cold
-    /// replica's wake counts from the beginning of the send, so it may take the request in before
-    /// the send is done.
+    /// Sends a request to this replica, starting at `now`. Returns when the send is done. A cold
+    /// replica begins to wake at `now`, so it may receive the request before then.
     pub fn request(&mut self, now: Micros, request: Request, options: &VirtualOptions) -> Micros {
         let since = now.since(std::mem::replace(&mut self.requested_at, now));
         let done = now + options.delays.request_send_us.after(since).draw(&mut self.random);
@@ -198,7 +197,7 @@ impl Node {
         done
     }
 
-    /// The same request comes once more, at `at`.
+    /// Puts a request into the replica's socket at `at`.
     pub fn repeat(&mut self, at: Micros, request: Request, options: &VirtualOptions) {
         let datagram = self.datagram_of(request.clone());
         let bytes = wire::encoded_length(self.replica.members(), &datagram);
@@ -210,7 +209,7 @@ impl Node {
         self.woken = false;
     }
 
-    /// Takes in one datagram or, after all datagrams, the deadline. Returns false at the end of the
+    /// Handles one datagram or, after all datagrams, the deadline. Returns false at the end of the
     /// turn.
     pub fn take_in(&mut self, sink: &mut impl Sink) -> bool {
         let now = self.wake_at;
@@ -249,8 +248,8 @@ impl Node {
         false
     }
 
-    /// Lets the replica handle `arrival`. As a real one, it looks before if no more answers may go
-    /// out for all it knows, and after if some wait for room then (rule R27).
+    /// Lets the replica handle `arrival`. Like a real replica, it checks the simulator's socket
+    /// beforehand if it may not answer, and afterwards if answers wait for room (rule R27).
     fn step(&mut self, arrival: Arrival, sink: &mut impl Sink) {
         let local = self.local(self.wake_at);
         if !self.replica.may_answer(local) {
@@ -262,8 +261,8 @@ impl Node {
         }
     }
 
-    /// Tells the replica how much lies unread in the simulator's socket, as the system tells a real
-    /// one. What this turn has made counts: a real one sends it before it looks.
+    /// Reports the unread bytes in the simulator's socket to the replica. They include this turn's
+    /// datagrams, which a real replica would have sent first.
     fn look(&mut self, sink: &mut impl Sink) {
         let made: u64 = self.made.iter().map(|datagram| socket_charge(datagram.bytes)).sum();
         let bytes = Some((self.outbox.unread_bytes(self.wake_at) + made).min(SOCKET_BYTES));
@@ -271,8 +270,8 @@ impl Node {
         self.replica.step(local, Arrival::Unread { bytes }, &mut self.made, sink);
     }
 
-    /// Replaces the replica's knobs at `at`, or when it has done what it is about. One that is down
-    /// begins with them.
+    /// Replaces the replica's knobs at `at`, or after its current work. A replica that is down gets
+    /// them at its restart.
     pub fn retune(&mut self, at: Micros, tuning: &Tuning, sink: &mut impl Sink) {
         self.tuning = tuning.clone();
         if !self.alive {
@@ -284,12 +283,12 @@ impl Node {
         self.replica.step(self.local(self.busy_until), arrival, &mut self.made, sink);
     }
 
-    /// Sends the turn's datagrams, and plans the next turn. Returns when the first of them reaches
-    /// the simulator's socket. What finds the socket full is lost, and leaves a gap in the numbers.
+    /// Sends the turn's datagrams and plans the next turn. Returns when the first one reaches the
+    /// simulator's socket. A full socket drops datagrams, which leaves a gap in their numbers.
     pub fn send(&mut self, options: &VirtualOptions) -> Option<Micros> {
         self.replica.leave(self.local(self.busy_until));
         if self.turn > Micros(0) {
-            // What leaves late may move the time of the next answer.
+            // A late send may move the time of the next answer.
             self.deadline = None;
         }
         let first = (!self.made.is_empty()).then_some(self.busy_until);

@@ -1,4 +1,4 @@
-//! What a virtual run gives, and who may look on.
+//! The result of a virtual run.
 
 use laconic_raft::invariants::Broken;
 use laconic_raft::{Entry, Member, Micros};
@@ -31,7 +31,7 @@ pub struct VirtualRun {
     pub lost_answers: Vec<Text>,
     /// The records, if the options say to keep them in memory.
     pub records: Vec<Record>,
-    /// When replicas were down that came back.
+    /// The periods in which replicas were down because of `network.faults`.
     pub outages: Vec<Outage>,
     /// MIDs of requests that came twice to their replica.
     pub repeated: Vec<Text>,
@@ -44,6 +44,6 @@ pub struct Outage {
     pub member: Member,
     /// When its machine failed.
     pub from: Micros,
-    /// When it came back.
+    /// When it restarted.
     pub until: Micros,
 }

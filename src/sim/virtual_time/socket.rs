@@ -24,11 +24,11 @@ pub(super) struct Socket<T> {
     charged: u64,
     /// The charge of what was read and still takes up room, in bytes.
     owed: u64,
-    /// How many of the unread datagrams were there when the reader last began with all of them.
+    /// How many datagrams remain of those that were queued when the reader began its current batch.
     begun: usize,
     /// The charge that it holds at most, in bytes.
     limit: u64,
-    /// What found it full.
+    /// Datagrams dropped because the socket was full.
     lost: Vec<T>,
 }
 
@@ -67,15 +67,15 @@ impl<T> Socket<T> {
         }
         self.begun -= 1;
         self.owed += oldest.charge;
-        // Linux gives room back in quarters, or when the reader is through with what it began.
+        // Linux frees buffer space a quarter at a time, or when the reader finishes its batch.
         if self.owed >= self.limit / 4 || self.begun == 0 {
             self.charged -= std::mem::take(&mut self.owed);
         }
         Some(oldest.content)
     }
 
-    /// What the system says lies unread at `now`, in bytes. It does not show what was read and
-    /// still takes up room.
+    /// The unread bytes at `now`, as the kernel reports them. This excludes read datagrams whose
+    /// space is not freed yet.
     pub fn unread_bytes(&mut self, now: Micros) -> u64 {
         while let Some(arrived) = self.admit(now) {
             self.unread.push_back(arrived);
@@ -96,7 +96,7 @@ impl<T> Socket<T> {
         None
     }
 
-    /// From now on it holds at most so many bytes.
+    /// Sets the capacity in bytes.
     pub const fn limit(&mut self, bytes: u64) {
         self.limit = bytes;
     }
@@ -106,7 +106,7 @@ impl<T> Socket<T> {
         self.lost.drain(..)
     }
 
-    /// The sender has failed at `at`: what was to leave later never does.
+    /// Drops the datagrams that a sender would have sent after its crash at `at`.
     pub fn cut_off(&mut self, at: Micros) {
         self.coming.retain(|datagram| datagram.at <= at);
     }

@@ -25,7 +25,7 @@ impl Sink for RecordSplitter<'_> {
             self.events.push(event);
         }
         self.fold.record(record);
-        // Nobody could put records in order that each follow another clock.
+        // Convert to true time, so that records of different replicas can be ordered.
         let drift = self.drifts.get(record.source.rank()).copied().unwrap_or(0);
         let told = Record { at: true_time(record.at, drift.into()), ..*record };
         self.recorder.record(&told);

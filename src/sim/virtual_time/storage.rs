@@ -1,4 +1,4 @@
-//! A virtual replica's store: the code that a real one has, on a disk that crashes.
+//! A virtual replica's store: the real storage code on a virtual disk.
 
 use std::sync::Arc;
 
@@ -12,9 +12,9 @@ use crate::delays::Syncs;
 use crate::random_stream::{RandomStream, scramble};
 use crate::scenario::Found;
 
-/// Small segments, so that many begin.
+/// Segments are small, so that rollovers are frequent.
 const SEGMENT_BYTES: usize = 8 << 10;
-/// A log is cleaned when it has grown by so many entries: few, so that many are.
+/// The log is compacted after this many new entries. It is low, so that compactions are frequent.
 const CLEANED_AFTER: u64 = 24;
 
 /// What a starting replica reads from its disk.
@@ -25,36 +25,36 @@ pub(super) struct Recovered {
     life: u32,
 }
 
-/// A replica's disk, and what it writes there with while it runs.
+/// A replica's disk, and its store while it runs.
 pub(super) struct Storage {
     owner: Owner,
     /// The store's random number.
     id: u64,
-    /// `None`: the store has it.
+    /// `None` while the store owns it.
     disk: Option<Disk>,
     /// The disk when the replica last began, and when it was new.
     before: Disk,
     new: Disk,
-    /// The disk as it was before a bit of it was changed, until the replica has begun with it.
+    /// The disk before it was damaged. It is kept until the replica starts from the damaged one.
     sound: Option<Disk>,
     /// Whether a file was cut off or removed since it last began.
     was_cut: bool,
     store: Option<Store<Disk>>,
-    /// What is being written; `None`: nothing.
+    /// The write in progress.
     under_way: Option<Written>,
-    /// The snapshot that is written beside that; `None`: none is.
+    /// The snapshot being written in the background.
     snapshot: Option<Snapshot>,
-    /// Whether the system has refused to write. Then the replica ends with its turn.
+    /// Whether a write has failed. The replica then exits at the end of its turn.
     pub has_failed: bool,
     /// How many entries at the end of the log are kept when it is cleaned.
     most_kept: u64,
-    /// How often the replica has begun.
+    /// How often the replica has started.
     life: u32,
-    /// Whether its disk is a new one, so that it has to be taken in.
+    /// Whether its disk is new, so that it must be readmitted.
     joins: bool,
     /// How much longer a sync takes at most, because of a fault.
     pub slow: Micros,
-    /// How long syncs take, and what draws that.
+    /// The distribution of sync times, and its random stream.
     syncs: Syncs,
     times: RandomStream,
 }
@@ -85,12 +85,12 @@ impl Storage {
         }
     }
 
-    /// The replica begins: what it finds, and which of its lives this is. If it finds that files
-    /// were cut off or removed, it begins with a new disk. `None`: it refuses to, since its disk is
-    /// full or has rotted, or its cluster has let it go.
+    /// Opens the store for a starting replica. If files were truncated or removed, it starts with a
+    /// new disk. Returns `None` if the disk is full or corrupt, or the replica was removed from the
+    /// cluster.
     ///
     /// # Panics
-    /// If the store refuses what a crash has left, or begins with something wrong. Both are bugs.
+    /// If the store cannot recover from a crash, or recovers wrong data. Both are bugs.
     pub fn open(&mut self) -> Option<Recovered> {
         let Some(disk) = self.disk.take() else {
             unreachable!("a replica begins after it has ended");
@@ -107,8 +107,8 @@ impl Storage {
                     assert_eq!(Some(found), expected.ok(), "with another bit");
                 }
                 (self.store, self.before) = (Some(store), before);
-                // As the store counts them, unless its disk was changed: a life's messages have
-                // numbers of their own.
+                // Count starts here too, because a replaced disk forgets them, and each life needs
+                // its own message numbers.
                 self.life += 1;
                 (self.joins, self.was_cut) = (false, false);
                 Some(Recovered { opened, lives, life: self.life })
@@ -135,7 +135,7 @@ impl Storage {
         Store::open(disk, &self.owner, (self.id, joins_in), SEGMENT_BYTES)
     }
 
-    /// The disk comes to hold what is to be `found`; nothing happens while the replica runs.
+    /// Puts the disk into the state `found`. Does nothing while the replica runs.
     pub fn change(&mut self, found: Found) {
         let Some(disk) = &mut self.disk else {
             return;
@@ -162,7 +162,7 @@ impl Storage {
         }
     }
 
-    /// From now on there is no room on the disk, or there is again.
+    /// Sets whether the disk is full.
     pub fn fill(&mut self, is_full: bool) {
         let disk = self.store.as_mut().map(Store::files).or(self.disk.as_mut());
         disk.into_iter().for_each(|disk| disk.is_full = is_full);
@@ -171,7 +171,7 @@ impl Storage {
     /// Begins to store. Returns how long that takes.
     ///
     /// # Panics
-    /// If the disk refuses though it has room, which it never does.
+    /// If a write fails although the disk is not full.
     pub fn write(&mut self, unstored: &Unstored, replica: &Replica) -> Micros {
         let Some(store) = &mut self.store else {
             unreachable!("only a replica that runs writes");
@@ -196,23 +196,23 @@ impl Storage {
         self.under_way.is_some()
     }
 
-    /// How often the replica has begun.
+    /// How often the replica has started.
     pub const fn life(&self) -> u32 {
         self.life
     }
 
-    /// The sync that was under way has returned.
+    /// Completes the pending sync.
     ///
     /// # Panics
-    /// If the virtual disk refuses, which it never does: what was written has its room.
+    /// If the sync fails, which a virtual disk never does.
     pub fn finish(&mut self) -> Written {
         let synced = self.store.as_mut().map(Store::sync);
         assert!(matches!(synced, Some(Ok(()))), "to sync: {synced:?}");
         self.under_way.take().unwrap_or_default()
     }
 
-    /// Lets a snapshot take the place of old segments: it is begun after one sync, and done after
-    /// some later one.
+    /// Replaces old segments with a snapshot. It starts after one sync and finishes after a random
+    /// later one.
     ///
     /// # Panics
     /// As [`Storage::write`].
@@ -229,7 +229,7 @@ impl Storage {
                 let written = snapshot.write(store.files());
                 let done = written.and_then(|_| store.retire(&snapshot));
                 assert!(done.is_ok() || store.files().is_full, "to write a snapshot: {done:?}");
-                // As a real one, it is tried again.
+                // Retry, as a real replica does.
                 self.snapshot = done.is_err().then_some(snapshot);
             }
             later => self.snapshot = later,
@@ -246,8 +246,7 @@ impl Storage {
     }
 }
 
-/// A replica that begins at `now` by its own clock, with what it has found on its disk, if it has
-/// one.
+/// Starts a replica at `now` on its own clock, with the data `found` on its disk, if any.
 pub(super) fn begin(
     members: Membership,
     tuning: &Tuning,
@@ -266,7 +265,8 @@ pub(super) fn begin(
             replica
         }
     };
-    // From this on it knows that it will be told. There is nothing yet to record or to send.
+    // This shows the replica that it will get reports of unread bytes. It records and sends
+    // nothing.
     replica.step(now, Arrival::Unread { bytes: Some(0) }, &mut Vec::new(), &mut ());
     replica
 }

@@ -1,4 +1,4 @@
-//! Files of any length, read piece by piece: captures, and logs as people save them.
+//! Streaming input for files of any length, such as captures and logs.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Cursor, Read};
@@ -11,7 +11,7 @@ pub type Stream = Box<dyn BufRead + Send>;
 
 const ROOM: usize = 1 << 18;
 
-/// The first bytes of `input`, up to three, and all of it.
+/// Returns up to three leading bytes of `input`, and the whole stream.
 fn peek(mut input: Stream) -> io::Result<(Vec<u8>, Stream)> {
     let mut first = Vec::with_capacity(3);
     input.by_ref().take(3).read_to_end(&mut first)?;
@@ -19,7 +19,7 @@ fn peek(mut input: Stream) -> io::Result<(Vec<u8>, Stream)> {
     Ok((first, Box::new(all)))
 }
 
-/// Opens the file `path`, or standard input if that is `-`. What gzip has packed is unpacked.
+/// Opens the file `path`, or standard input for `-`. Gzip is decompressed.
 ///
 /// # Errors
 /// If it cannot be read.
@@ -35,7 +35,7 @@ pub fn open(path: &Path) -> io::Result<Stream> {
     Ok(if is_packed { unpack(all) } else { all })
 }
 
-/// The same of a text, in UTF-8 and without a byte-order mark. UTF-16 is read as well.
+/// Like [`open`], but also converts UTF-16 to UTF-8 and strips a byte-order mark.
 ///
 /// # Errors
 /// If it cannot be read.
@@ -54,9 +54,9 @@ pub fn open_text(path: &Path) -> io::Result<Stream> {
     Ok(Box::new(BufReader::with_capacity(ROOM, text)))
 }
 
-/// Adds the next line of `input` to `line`, of at most `most` bytes, without its end. Lines end
-/// with a line feed, a carriage return, or both: then an empty line follows. Returns whether there
-/// was one.
+/// Appends the next line of `input` to `line`, without its terminator and up to `most` bytes. LF
+/// and CR each end a line, so CRLF yields an extra empty line. Returns false at the end of the
+/// input.
 ///
 /// # Errors
 /// If it cannot be read.
@@ -83,11 +83,11 @@ pub fn read_line(input: &mut impl BufRead, line: &mut Vec<u8>, most: usize) -> i
     }
 }
 
-/// Turns UTF-16 into UTF-8. What is no letter becomes the sign for that.
+/// Converts UTF-16 to UTF-8. Invalid units become the replacement character.
 struct Utf16 {
     input: Stream,
     unit: fn([u8; 2]) -> u16,
-    /// The first half of a letter whose second half was not read yet.
+    /// A high surrogate whose partner has not been read yet.
     high: Option<u16>,
     text: Cursor<Vec<u8>>,
     has_begun: bool,

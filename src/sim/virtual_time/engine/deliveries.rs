@@ -1,4 +1,4 @@
-//! What becomes of datagrams between replicas, and of requests.
+//! Delivers requests and replica messages.
 
 use laconic_raft::{Member, Micros};
 use laconic_replica::interface::Request;
@@ -55,7 +55,7 @@ impl Engine<'_> {
         }
     }
 
-    /// What the faults that last do to a delivery.
+    /// Applies the active faults to a delivery, and counts a loss.
     fn pass_faults(&mut self, from: Member, to: Member) -> Passage {
         let passage = self.disturbance.deliver(from, to);
         match passage.fate {

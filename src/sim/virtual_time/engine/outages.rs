@@ -1,4 +1,4 @@
-//! Replicas that fail and come back.
+//! Crashes and restarts replicas.
 
 use laconic_raft::{Member, Micros};
 use laconic_replica::record::Fact;
@@ -8,8 +8,8 @@ use super::Engine;
 use crate::scenario::Found;
 
 impl Engine<'_> {
-    /// A replica ends at `at`, with its machine if that `loses_power`. The simulator learns nothing
-    /// of it.
+    /// Ends a replica's process at `at`. With `loses_power`, its machine crashes too. The course is
+    /// not notified.
     pub(super) fn end(&mut self, at: Micros, member: Member, loses_power: bool) {
         let rank = member.rank();
         if self.nodes[rank].alive {
@@ -22,7 +22,8 @@ impl Engine<'_> {
         }
     }
 
-    /// A replica is told to stop: it hands over its office, and goes on until its machine fails.
+    /// Simulates SIGTERM: the replica transfers leadership, and keeps running until its machine
+    /// crashes.
     pub(super) fn tell_to_stop(&mut self, rank: usize) {
         if self.nodes[rank].alive {
             self.nodes[rank].hand_over(self.now, &mut self.splitter);
@@ -31,7 +32,7 @@ impl Engine<'_> {
         }
     }
 
-    /// A replica begins anew with what is `found` on its disk, unless the simulator has killed it.
+    /// Restarts a replica with the disk state `found`, unless the simulator has killed it.
     pub(super) fn bring_back(&mut self, rank: usize, found: Found) {
         self.nodes[rank].change_disk(found);
         if self.nodes[rank].come_back(self.now, self.options, &mut self.splitter) {

@@ -1,4 +1,4 @@
-//! How a virtual replica with a disk ends and comes back.
+//! Syncs, crashes and restarts of a virtual replica with a disk.
 
 use laconic_raft::Micros;
 use laconic_replica::record::Sink;
@@ -8,12 +8,12 @@ use super::super::storage::{Storage, begin};
 use super::Node;
 use crate::scenario::Found;
 
-/// How often a replica that is to leave the cluster asks for it.
+/// How often a leaving replica repeats its request to be removed.
 const ASKS_EVERY: Micros = Micros::from_millis(50);
 
 impl Node {
-    /// Begins to store what the turn has brought, if there is something. As a real one, the replica
-    /// does nothing else until that is done.
+    /// Starts to store this turn's changes, if any. Like a real replica, it blocks until they are
+    /// synced.
     pub(super) fn store(&mut self) {
         if let Some(storage) = &mut self.storage
             && let Some(unstored) = self.replica.take_unstored()
@@ -27,7 +27,7 @@ impl Node {
         self.storage.as_ref().is_some_and(|storage| storage.is_writing())
     }
 
-    /// Goes on after a sync; `false`: there was none.
+    /// Completes the pending sync. Returns false if there is none.
     pub(super) fn finish_storing(&mut self, sink: &mut impl Sink) -> bool {
         let local = self.local(self.wake_at);
         let Some(storage) = self.storage.as_mut().filter(|storage| storage.is_writing()) else {
@@ -50,21 +50,21 @@ impl Node {
         is_time
     }
 
-    /// When the replica's process ends by itself: the system has refused to write, or the cluster
-    /// has let it go.
+    /// When the process exits on its own, because a write failed, it was removed, or its disk is
+    /// outdated.
     pub fn ends_at(&self) -> Option<Micros> {
         let storage = self.storage.as_ref()?;
         let is_dismissed = !storage.is_writing() && self.replica.raft().is_dismissed();
         (storage.has_failed || is_dismissed || self.is_outdated()).then_some(self.busy_until)
     }
 
-    /// Whether others have told the replica that its disk is not the latest that it had.
+    /// Whether another replica has reported that this one's disk is outdated.
     pub fn is_outdated(&self) -> bool {
         self.replica.raft().outdated().is_some()
     }
 
-    /// The replica's process ends at `at`, with its machine if that `loses_power`. What had left by
-    /// then is still read.
+    /// Ends the process at `at`. With `loses_power`, its machine crashes too. Datagrams sent by
+    /// then are still delivered.
     pub fn end(&mut self, at: Micros, loses_power: bool) {
         self.alive = false;
         self.wake_at = Micros::NEVER;
@@ -73,30 +73,30 @@ impl Node {
         self.storage.iter_mut().for_each(|storage| storage.end(loses_power));
     }
 
-    /// From now on syncs take up to so much `longer`.
+    /// Adds a random delay of up to `longer` to each sync.
     pub(super) fn slow_disk(&mut self, longer: Micros) {
         self.storage.iter_mut().for_each(|storage| storage.slow = longer);
     }
 
-    /// From now on the disk has no room, or has some again.
+    /// Sets whether the disk is full.
     pub(super) fn fill_disk(&mut self, is_full: bool) {
         self.storage.iter_mut().for_each(|storage| storage.fill(is_full));
     }
 
-    /// The replica is told to stop at `at`: it hands over its office.
+    /// Transfers leadership at `at`, as after SIGTERM.
     pub fn hand_over(&mut self, at: Micros, sink: &mut impl Sink) {
         (self.busy_until, self.active_at) = (self.busy_until.max(at), at);
         let local = self.local(at);
         self.replica.hand_over(local, &mut self.made, sink);
     }
 
-    /// While the replica is away, its disk comes to hold what is to be `found`.
+    /// Puts the disk into the state `found` while the replica is down.
     pub fn change_disk(&mut self, found: Found) {
         self.storage.iter_mut().for_each(|storage| storage.change(found));
     }
 
-    /// The replica begins again at `at`, and says hello. Returns false if it runs, never comes
-    /// back, or refuses to begin with what it finds.
+    /// Restarts the replica at `at`. Returns false if it is running, was killed permanently, or
+    /// refuses to start from its disk.
     pub fn come_back(
         &mut self,
         at: Micros,
