@@ -28,6 +28,7 @@ mod rules_partitions;
 mod rules_promises;
 mod rules_quorums;
 mod rules_repeats;
+mod script;
 mod solo;
 mod stories;
 mod transcripts;

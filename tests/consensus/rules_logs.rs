@@ -3,11 +3,11 @@
 use laconic::interface::Address;
 use laconic::raft::message::{Append, AppendReply, Hint, Refusal, Route};
 use laconic::raft::{
-    Cause, Disposition, Event, Index, Kind, Member, MemberSet, Message, Micros, RoleName, Term,
-    Tuning,
+    Disposition, Kind, Member, MemberSet, Message, Micros, RoleName, Term, Tuning,
 };
 
 use crate::cluster::{Cluster, each_answered, fast, ms, set};
+use crate::script;
 use crate::solo::{ME, Solo, accepted, append, appends, refused, reply, vote_reply};
 
 /// A follower whose log holds entries of these terms, sent by leader 1 of the last term.
@@ -25,78 +25,34 @@ fn terms_of(solo: &Solo) -> Vec<Term> {
 
 #[test]
 fn r11_commit_rises_to_what_the_append_has_checked_never_to_the_own_last_index() {
-    let mut solo = follower(&[1, 1, 2, 2]);
-    // Entries 3 and 4 conflict with the log of leader 3, which has committed up to 4.
-    let heartbeat = Append { commit: 4, ..append(3, 3, (1, 2), &[]) };
-    solo.hear(3, Message::Append(heartbeat));
-    assert_eq!(solo.raft().commit(), 2);
-    assert_eq!(solo.replica.status().heard_commit, 4, "kept apart (R3)");
-    solo.hear(3, Message::Append(Append { commit: 4, ..append(3, 3, (1, 2), &[3]) }));
-    assert_eq!((terms_of(&solo), solo.raft().commit()), (vec![1, 1, 3], 3));
+    script::run("r11_commit_limit");
 }
 
 #[test]
 fn r11_a_refused_append_commits_nothing() {
-    let mut solo = follower(&[1, 1]);
-    solo.hear(3, Message::Append(Append { commit: 2, ..append(3, 3, (2, 2), &[3]) }));
-    assert_eq!(solo.disposition(), Disposition::Rejected);
-    assert_eq!(solo.raft().commit(), 0);
-    assert_eq!(solo.replica.status().heard_commit, 2);
+    script::run("r11_refused_append");
 }
 
 #[test]
 fn r12_a_late_shorter_append_truncates_nothing() {
-    let mut solo = follower(&[1, 1, 1]);
-    for short in [append(1, 1, (0, 0), &[1]), append(1, 1, (0, 0), &[]), append(1, 1, (1, 1), &[1])]
-    {
-        solo.hear(1, Message::Append(short));
-        assert_eq!(terms_of(&solo), [1, 1, 1]);
-    }
-    assert_eq!(solo.events(|event| matches!(event, Event::Truncated { .. })), 0);
+    script::run("r12_late_append");
 }
 
 /// Found by fuzzing: an append of a later term whose previous entry is committed here with another
 /// term. It was taken, and terms fell along the log.
 #[test]
 fn r12_an_append_whose_previous_entry_contradicts_what_is_committed_is_implausible() {
-    let mut solo = follower(&[1, 3, 3]);
-    solo.hear(1, Message::Append(Append { commit: 2, ..append(1, 3, (3, 3), &[]) }));
-    for (place, previous) in [(2, 2), (2, 1)].into_iter().enumerate() {
-        let lie = Append { round: 10 + place as u64, ..append(1, 3, previous, &[2]) };
-        solo.hear(1, Message::Append(lie));
-        assert_eq!(solo.disposition(), Disposition::Implausible, "{previous:?}");
-        assert_eq!(terms_of(&solo), [1, 3, 3]);
-    }
+    script::run("r12_contradicted_commit");
 }
 
 #[test]
 fn r12_a_conflict_of_terms_truncates_but_never_below_the_commit_index() {
-    let mut solo = follower(&[1, 1, 1]);
-    solo.hear(1, Message::Append(Append { commit: 2, ..append(1, 1, (0, 0), &[1, 1]) }));
-    solo.hear(2, Message::Append(append(2, 2, (1, 2), &[2])));
-    assert_eq!(terms_of(&solo), [1, 1, 2]);
-    // No true leader contradicts committed entries, so this message is implausible.
-    solo.hear(2, Message::Append(append(2, 2, (1, 1), &[2, 2])));
-    assert_eq!(solo.disposition(), Disposition::Implausible);
-    assert_eq!(terms_of(&solo), [1, 1, 2]);
+    script::run("r12_conflict");
 }
 
 #[test]
 fn r13_an_acknowledgement_speaks_of_that_append_alone() {
-    let mut solo = follower(&[1, 1, 1]);
-    let late = Append { round: 17, cause: Cause::Resend, ..append(1, 1, (0, 0), &[1]) };
-    let expected = AppendReply {
-        term: 1,
-        round: 17,
-        cause: Cause::Resend,
-        through: 1,
-        members: MemberSet::only(ME),
-        refusal: None,
-        repeated: None,
-    };
-    assert_eq!(reply(&solo.hear(1, Message::Append(late))), expected);
-    let heartbeat = append(1, 1, (1, 2), &[]);
-    assert_eq!(reply(&solo.hear(1, Message::Append(heartbeat))).through, 2);
+    script::run("r13_acknowledgement");
 }
 
 /// A leader of five members with three unacknowledged entries, and the appends that it sent.
@@ -257,22 +213,8 @@ fn r14_what_is_not_for_this_hop_is_dropped() {
 
 /// Section 5.4.1: the later last term wins; if the terms are equal, the longer log.
 #[test]
-fn who_is_up_to_date_is_decided_by_last_term_then_index() {
-    use crate::solo::{pre_vote_request, vote, vote_request};
-    let later: [((Term, Index), bool); 6] = [
-        ((1, 99), false),
-        ((2, 2), false),
-        ((2, 3), true),
-        ((2, 4), true),
-        ((3, 1), true),
-        ((0, 0), false),
-    ];
-    for (last, expected) in later {
-        let mut solo = follower(&[1, 1, 2]);
-        assert_eq!(vote(&solo.hear(3, vote_request(9, last))).0, expected, "{last:?}");
-        let mut solo = follower(&[1, 1, 2]);
-        assert_eq!(vote(&solo.hear(3, pre_vote_request(9, last))).0, expected, "{last:?}");
-    }
+fn logs_are_compared_by_last_term_then_index() {
+    script::run("up_to_date_log");
 }
 
 /// Section 5.4.2, figure 8 (c): S1 leads again and has copied its old entry to a majority. The
@@ -298,12 +240,7 @@ fn an_old_term_entry_on_a_majority_is_not_committed_by_counting() {
 /// A member gives one vote a term, whoever asks and however often (section 5.2).
 #[test]
 fn a_vote_is_given_once_a_term() {
-    use crate::solo::{vote, vote_request};
-    let mut solo = follower(&[1]);
-    assert_eq!(vote(&solo.hear(3, vote_request(2, (1, 1)))), (true, 2));
-    assert_eq!(vote(&solo.hear(4, vote_request(2, (1, 5)))), (false, 2));
-    assert_eq!(vote(&solo.hear(3, vote_request(2, (1, 1)))), (true, 2), "the same, once more");
-    assert_eq!(vote(&solo.hear(4, vote_request(3, (1, 5)))), (true, 3));
+    script::run("one_vote_per_term");
 }
 
 /// All appends that one drain of the socket brings in are acknowledged once, at its end. The answer
