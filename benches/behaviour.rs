@@ -1,7 +1,7 @@
-//! Would a campaign find bugs sooner if it tried new behaviour first? A run that is the first to
-//! take two rare branches of the core together is tried again with other draws of the network,
-//! before the next seed. Both orders look for the planted bugs that take the most seeds, each
-//! several times from different seeds on, and the number of tries is compared.
+//! Would a campaign find bugs sooner if it followed new coverage? A run that is the first to take a
+//! pair of rare branches is repeated with other network randomness before the next seed. Both
+//! strategies search for the hardest planted bugs from several starting seeds, and their numbers of
+//! tries are compared.
 //!
 //! `cargo bench --bench behaviour` in `target/planted`, the copy of the project that has the bugs
 //! (`tests/planted/README.md`). In the project there is nothing to find.
@@ -32,7 +32,7 @@ const HARD: [&str; 8] = [
 const HUNTS: u64 = 8;
 const APART: u64 = 1_000_000;
 
-/// A hunt is given up after so many tries. It counts as so many.
+/// A search stops after this many tries, and counts as this many.
 const MOST_TRIES: u64 = 10_000;
 
 /// How often a case with new behaviour is tried again.
@@ -43,8 +43,7 @@ const AGAIN: u64 = 4;
 struct Seen(BTreeSet<(Mark, Mark)>);
 
 impl Seen {
-    /// Whether a run took two branches together that none before it did. Runs that are alike in
-    /// nothing but their number would all be new, so only pairs are looked at, and not all marks.
+    /// Whether a run took a new pair of branches. Whole sets of marks would almost always be new.
     fn is_news(&mut self, coverage: &Coverage) -> bool {
         let marks: Vec<Mark> = coverage.marks.iter().collect();
         let mut is_news = false;

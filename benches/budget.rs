@@ -127,7 +127,7 @@ fn repeat(records: &[Record], folder: &Path) -> u64 {
         for record in records {
             let mut record = *record;
             record.at += Micros(copy * last);
-            shift(&mut record.fact, copy, &numbers, (terms, indexes));
+            shift(&mut record.fact, copy, &numbers, terms, indexes);
             if let Fact::Sent { number, .. } = &mut record.fact {
                 *number += copy * numbers[record.source.rank()];
             }
@@ -138,7 +138,7 @@ fn repeat(records: &[Record], folder: &Path) -> u64 {
     copies * records.len() as u64
 }
 
-fn shift(fact: &mut Fact, copy: u64, numbers: &[u64; 21], (terms, indexes): (u64, u64)) {
+fn shift(fact: &mut Fact, copy: u64, numbers: &[u64; 21], terms: u64, indexes: u64) {
     let (terms, indexes) = (copy * terms, copy * indexes);
     match fact {
         Fact::Sent { term, first, .. } => {

@@ -31,7 +31,7 @@ const PAIRS: usize = 81;
 /// How long one turn lasts.
 const TURN: Duration = Duration::from_millis(30);
 
-/// Takes records in every turn, and keeps the latest in a ring, as a recorder does.
+/// Keeps the latest records in a ring, as a recorder does.
 struct Ring {
     records: Vec<Record>,
     told: usize,
@@ -271,8 +271,7 @@ fn increments() {
     println!("a message sent, two increments: {sent:.1} ns");
 }
 
-/// Measures what the instruments need for one record without the replica: the leader's latest
-/// records are told again and again.
+/// Measures the instruments' cost per record by replaying the leader's latest records.
 fn replay(in_flight: u64, tuning: &Tuning) {
     const LAPS: usize = 300;
     let folder = tempfile::tempdir().expect("a folder");

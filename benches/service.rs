@@ -159,7 +159,7 @@ struct Replica(Child);
 
 impl Drop for Replica {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // It may have exited already.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }

@@ -1,6 +1,6 @@
-//! A budget from one's own messages: a replica of one's own says of each message what it is and why
-//! it was sent, and the analysis says what they cost against the least that they could have. Here
-//! a leader sends each of ten puts to both followers, and both answer.
+//! Profile your own protocol. Record the kind and cause of each message, and the analysis compares
+//! their number with the theoretical minimum. Here a leader sends each of ten puts to both
+//! followers, and both reply.
 //!
 //!     cargo run --example budget
 
@@ -16,7 +16,7 @@ const LEADER: Member = Member(0);
 const FOLLOWERS: [Member; 2] = [Member(1), Member(2)];
 const TERM: u64 = 1;
 
-/// What the replicas tell, and how many messages each has sent.
+/// The replicas' records, and how many messages each has sent.
 #[derive(Default)]
 struct Told {
     records: Vec<Record>,
@@ -28,8 +28,8 @@ impl Told {
         self.records.push(Record { at: Micros(at), source, fact });
     }
 
-    /// A message about entry `index` that arrives half a millisecond later. The network tells of it
-    /// too, so that what was lost is known.
+    /// Records a message about entry `index` that arrives half a millisecond later. The network
+    /// records it too, so that losses would be visible.
     fn send(&mut self, at: u64, from: Member, to: Member, why: Why, index: Index) {
         self.sent[from.rank()] += 1;
         let (number, term, bytes) = (self.sent[from.rank()], TERM, 200);

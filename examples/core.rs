@@ -1,5 +1,5 @@
-//! The consensus core with a transport of one's own: three members in one thread, and a queue that
-//! carries their messages. Whoever calls the core owns time: this clock jumps to the next deadline.
+//! The consensus core with a custom transport: three members in one thread, connected by a queue.
+//! The caller supplies the time; here the clock jumps to the next deadline.
 //!
 //!     cargo run --example core
 
@@ -11,10 +11,10 @@ use laconic::tuning_file;
 
 const MEMBERS: usize = 3;
 
-/// A message under way: from whom, to whom, what.
+/// A message in flight: sender, receiver and content.
 type Letter = (Member, Member, Message);
 
-/// Hands `input` to a member and does what it says.
+/// Passes `input` to a member and carries out its outputs.
 fn step(raft: &mut Raft, now: Micros, input: Input, network: &mut VecDeque<Letter>) {
     let me = raft.status().member;
     let mut outputs = Vec::new();

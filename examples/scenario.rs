@@ -1,5 +1,5 @@
-//! A scenario in virtual time: five replicas, whose leader dies after two seconds, and clients that
-//! ask them. It takes milliseconds, and the same seed is the same run to the bit.
+//! A scenario in virtual time: five replicas with clients, and a leader that crashes after two
+//! seconds. It takes milliseconds, and the same seed gives exactly the same run.
 //!
 //!     cargo run --example scenario
 

@@ -1,7 +1,7 @@
-//! A thousand random clusters with faults, as `laconic campaign` draws and judges them
-//! (`src/sim/campaign/`), and what a campaign says of itself.
+//! Runs a thousand random clusters with faults, as `laconic campaign` does, and checks the
+//! campaign's own reports.
 //!
-//! A failing seed is printed; `laconic campaign --seed N` runs it alone and tells its story.
+//! A failing seed is printed. `laconic campaign --seed N` reruns it and prints its records.
 
 use std::path::PathBuf;
 
@@ -14,9 +14,7 @@ use laconic::raft::{Mark, Micros};
 use laconic::sim::scenario::{Fault, FaultKind};
 use rayon::prelude::*;
 
-/// What a thousand seeds surely show, or the campaign is weak: leaders deposed twice, logs cut, old
-/// terms committed, promises and leases that mattered. Among them are all marks that the campaign
-/// reads from the records.
+/// Marks that a thousand seeds must cover. They include all marks that are derived from records.
 const SHOWN: [Mark; 20] = [
     Mark::CampaignWithoutPreVote,
     Mark::LeaderGivenUp,
@@ -64,21 +62,20 @@ fn a_thousand_random_clusters_stay_safe_and_serve_again_when_their_faults_are_ov
     }
 }
 
-/// What these found has a test of its own by its rule. They are tried as long as they are drawn as
-/// they were: a chance that came once in a hundred thousand runs.
+/// Each of these bugs also has a test under its rule. The seeds stay useful while the generator is
+/// unchanged, because such cases occur once in a hundred thousand runs.
 #[test]
 fn seeds_that_once_found_a_fault_find_none() {
     let options = Options::embedded();
-    // Too many bytes at once when a term opens; candidates that refuse each other for ever (three),
-    // and that ask only the dead; copies that double along a chain; answers into a full socket
-    // (five); a promise overtaken; a leader that came back and was told by nobody who leads. The
-    // next two are no faults: messages to replicas filled the socket, and an answer went out all
-    // the same. Then members that never heard that they were let go (five), an answer for a chain
-    // that spoke of a former life (two), members changed before the term's first commit, a request
-    // that met a replica that was just down, and a member that learned while another took its
-    // place. Then a change of members that was undone, of which nobody was told; two elections
-    // without pre-votes in which the dead were asked first; and a controller that went on when it
-    // was turned off, but not where a replica came back.
+    // In order: too many bytes when a term opens; candidates that refuse each other forever (three)
+    // or ask only dead members; duplicates that multiply along a chain; answers sent into a full
+    // socket (five); an overtaken promise; a returning leader that never learned of the new one.
+    // The next two are not bugs: replica messages filled the socket, and an answer went out anyway.
+    // Then: members that never learned of their removal (five); a chain's reply from a former life
+    // (two); a membership change before the term's first commit; a request to a replica that was
+    // just down; a learner that another replaced; an undone membership change that was not
+    // reported; two elections without pre-votes that asked dead members first; a controller that
+    // kept running after it was turned off, except on a restarted replica.
     let seeds = [
         23_192,
         113_521,
@@ -183,7 +180,7 @@ fn what_is_not_answered_in_time_is_found_unless_the_run_leaves_no_time() {
     assert_eq!(try_case(&case, &options).map(|_| ()), Ok(()));
 }
 
-/// A scenario with more replicas than there can be is a mistake of who wrote it, and panics.
+/// A scenario with too many replicas is a programming error, and panics.
 #[test]
 fn a_panic_is_a_violation_and_does_not_end_the_campaign() {
     let options = Options::embedded();

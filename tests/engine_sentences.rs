@@ -150,7 +150,7 @@ fn at_the_pace_requests_reach_replicas_one_by_one() {
     scenario.pace = false;
     let in_bursts = together(&scenario);
     println!("of 2,500 requests: {one_by_one} at the pace, {in_bursts} in bursts");
-    // A replica that was cold takes in what came while it woke: at the pace that is one in six.
+    // A cold replica also handles the requests that arrive while it wakes: one in six at this pace.
     assert!(in_bursts > 500 && one_by_one * 3 < in_bursts * 2, "{one_by_one} {in_bursts}");
 }
 

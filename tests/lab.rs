@@ -1,5 +1,5 @@
-//! The lab as a program: what its page is told is what the command line says, only the page itself
-//! may ask, and what a browser sees.
+//! The lab as a program: its results match the command line, it accepts only its own page's
+//! requests, and it works in a browser.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -46,7 +46,7 @@ impl Lab {
         Lab { child, address }
     }
 
-    /// Sends a request as it stands, and reads what comes; `None` if nothing does.
+    /// Sends a raw request and reads the response, if any.
     fn send(&self, request: &[u8]) -> Option<Answer> {
         let mut stream = TcpStream::connect(&self.address).ok()?;
         stream.set_read_timeout(Some(Duration::from_secs(60))).ok()?;
@@ -82,7 +82,7 @@ impl Lab {
     }
 }
 
-/// A run that is none of those that are built in.
+/// A run with a modified scenario.
 const OWN: &str = "scenario=crash-3&seed=7&replicas=4&network.one_way_ms=2&set.linger_us=700&\
                    set.fan_out=star";
 
@@ -129,7 +129,7 @@ fn only_the_page_itself_may_ask() {
     assert_eq!(status("Host: lab.example:80\r\n"), 421);
     assert_eq!(status(&format!("Host: {host}\r\nOrigin: http://lab.example\r\n")), 403);
     assert_eq!(status(&format!("Host: {host}\r\nSec-Fetch-Site: cross-site\r\n")), 403);
-    // A link to a run may stand anywhere.
+    // Any site may link to a run.
     assert_eq!(lab.get("/?seed=7", "Sec-Fetch-Site: cross-site\r\n").0, 200);
     assert_eq!(lab.get("/export/report", "Sec-Fetch-Site: cross-site\r\n").0, 403);
 }
@@ -157,7 +157,7 @@ fn whatever_is_asked_the_lab_lives_on_in_bounded_memory() {
     let lab = Lab::start(&[]);
     let refused = |link: &str| lab.post("/run", link)["refused"].as_str().unwrap().to_owned();
     assert!(refused("requests=1000000000").contains("requests: must be"));
-    assert!(refused("scenario=%2Fetc%2Fpasswd").contains("none is called"));
+    assert!(refused("scenario=%2Fetc%2Fpasswd").contains("unknown name"));
     let head = format!("POST /run HTTP/1.1\r\nHost: {}\r\n", lab.address);
     // A body of a gigabyte is refused before it is read.
     let large =

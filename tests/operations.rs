@@ -1,5 +1,5 @@
-//! The procedures of docs/operations.md, each done as it stands there, on real replicas that serve
-//! meanwhile; and what becomes of replicas whose folders, networks or disks fail them.
+//! Runs the procedures of docs/operations.md on real replicas under load. Also tests failures of
+//! folders, networks and disks.
 
 use std::fs;
 use std::path::Path;
@@ -44,7 +44,7 @@ fn a_replica_that_is_stopped_comes_back_with_what_it_had() {
 }
 
 #[test]
-fn the_office_is_handed_over_to_another() {
+fn leadership_is_transferred() {
     let mut cluster = Cluster::of(3);
     cluster.serves();
     let before = cluster.leader();
@@ -110,11 +110,11 @@ fn a_cluster_gets_a_member_and_lets_another_go() {
     assert!(left.lines().count() == 3 && !left.contains(&id), "{left}");
     cluster.serves();
     let told = cluster.refusal(leader, 4);
-    assert!(told.contains("has let this replica go"), "{told}");
+    assert!(told.contains("was removed from the cluster"), "{told}");
     // Two of the three that are left are a majority. Of four they would be none.
     let other = (0..3).find(|rank| *rank != leader).unwrap();
     cluster.end(other, Signal::KILL);
     cluster.serves();
     let told = cluster.refusal(other, 3);
-    assert!(told.contains("the cluster has 4 members by now"), "{told}");
+    assert!(told.contains("the cluster has 4 members now"), "{told}");
 }

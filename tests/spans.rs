@@ -332,7 +332,7 @@ fn what_stands_in_the_way_is_one_line_and_the_replica_serves() {
         assert_eq!((output.status.code(), printed.lines().count()), (Some(0), 1), "{printed}");
         let path: PathBuf = out.join("spans/0001.json");
         let wanted = format!("LACONIC_SPANS: {}: ", path.display());
-        assert!(printed.contains(&wanted) && printed.contains("serving on"), "{printed}");
+        assert!(printed.contains(&wanted) && printed.contains("continuing"), "{printed}");
     }
     for (out, text, named) in [("out", "1/0", "\"1/0\" is neither"), ("", "1", "LACONIC_OUT")] {
         let mut command = Command::new(PROGRAM);

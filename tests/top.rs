@@ -142,7 +142,7 @@ fn who_claims_to_lead_without_a_quorum_is_not_said_to_lead() {
     for view in [newer, alone] {
         assert_eq!(view.leader(), None);
         let shown = screen(&view, 80, 24);
-        assert!(shown.contains("nobody leads: 0001 claims to, alone"), "{shown}");
+        assert!(shown.contains("no leader: 0001 lacks a majority"), "{shown}");
     }
 }
 
@@ -208,7 +208,7 @@ fn one_that_dies_and_comes_back_is_an_event_and_a_small_screen_does_no_harm() {
     view.update(3.0, gone);
     assert!(view.leader().is_none());
     assert_eq!(view.events[0], (3.0, format!("{leader} does not answer: timeout")));
-    assert!(screen(&view, 80, 24).contains("nobody leads"));
+    assert!(screen(&view, 80, 24).contains("no leader"));
     let away = screen(&view, 80, 24);
     assert!(away.contains(&format!("{leader}  away     0 s  timeout")), "{away}");
     view.update(4.0, recorded("second"));
@@ -227,7 +227,7 @@ fn what_answers_otherwise_is_gone_and_a_bad_discovery_file_is_named() {
     let path = folder.path().join("targets.json");
     assert!(targets_of(&path).unwrap_err().contains("targets.json: No such file"));
     fs::write(&path, "{").unwrap();
-    assert!(targets_of(&path).unwrap_err().contains("no service discovery file"));
+    assert!(targets_of(&path).unwrap_err().contains("not a service discovery file"));
     fs::write(&path, "[]").unwrap();
     assert!(targets_of(&path).unwrap_err().ends_with("names no targets"));
     let labels = r#"{"cluster": "a", "__meta_laconic_replica": "0003"}"#;
@@ -237,7 +237,7 @@ fn what_answers_otherwise_is_gone_and_a_bad_discovery_file_is_named() {
 }
 
 const PATIENCE: Duration = Duration::from_secs(20);
-/// What a program writes to take the whole screen, and to give it back.
+/// The escape sequences that enter and leave the alternate screen.
 const TAKES_THE_SCREEN: &str = "\u{1b}[?1049h";
 const GIVES_IT_BACK: &str = "\u{1b}[?1049l";
 

@@ -1,5 +1,4 @@
-//! What turns knobs, as a user meets it: profiles side by side, searched for and explained, and a
-//! run forked.
+//! The tuning commands: comparing, searching for and explaining profiles, and forking a run.
 
 mod desk;
 
@@ -141,7 +140,7 @@ fn a_search_in_a_folder_where_another_one_works_is_refused_at_once() {
     let second = desk.run(words);
     child.kill().unwrap();
     child.wait().unwrap();
-    second.assert_refused(4, &["long/journal.jsonl: another process works on this file"]);
+    second.assert_refused(4, &["long/journal.jsonl: another process is using this file"]);
 }
 
 #[test]
@@ -159,7 +158,10 @@ fn an_interrupt_ends_a_search_and_the_same_command_goes_on() {
         let output = child.wait_with_output().unwrap();
         if signal != Signal::KILL {
             let done = Done::of(output);
-            done.assert_refused(130, &["interrupted after ", " runs: the same command goes on"]);
+            done.assert_refused(
+                130,
+                &["interrupted after ", " runs: repeat the command to resume"],
+            );
         }
         let now = lines();
         assert!(now > before + 20, "{before} and {now} lines");
@@ -177,10 +179,9 @@ fn shards_are_merged_into_one_front_if_all_are_there() {
     assert_eq!(first.out, left);
     let merge = "tune merge --validate 3 --out all all/shard-1-of-2";
     desk.run(merge).assert_refused(2, &["all/shard-1-of-2: shard 2 of 2 is missing"]);
-    let words_of_folder =
-        "all: holds no shard of a search that is done: there is no finalists.json";
+    let words_of_folder = "all: holds no finished shard: there is no finalists.json";
     desk.run("tune merge all").assert_refused(2, &[words_of_folder]);
-    // As an array job of Slurm, numbered from 10 in steps of 5, says it.
+    // The environment of a Slurm array job, numbered from 10 in steps of 5.
     let mut command = desk.command(words);
     for (name, value) in [("ID", "15"), ("MIN", "10"), ("STEP", "5"), ("COUNT", "2")] {
         command.env(format!("SLURM_ARRAY_TASK_{name}"), value);
@@ -296,7 +297,7 @@ fn a_longer_linger_from_a_moment_on_saves_messages_from_there() {
     assert_eq!(before, json_of(&run)["messages"]["total"].as_f64().unwrap());
     let later = messages(&what_if("30"));
     assert!(after < later.1 && later.1 < before, "{before}, {after} and {later:?}");
-    // With the knobs that it had, it is the same run: the timers are drawn anew, no more.
+    // Unchanged knobs give the same run.
     let same = desk.run("whatif run --at 12.5 --set linger_us=0 --format json");
     let (before, same) = messages(&json_of(&same));
     assert!((before - same).abs() <= 0.02 * before, "{before} and {same}");
@@ -336,7 +337,7 @@ fn a_page_has_both_runs_and_the_moment() {
     assert_eq!(page.matches("\"kind\":\"retuned\"").count(), 1, "told once, of one run");
 }
 
-/// Knobs that make the run fail are told, and so is it by the status.
+/// If the new knobs make the run fail, both the output and the exit status show it.
 #[test]
 fn a_check_that_fails_only_with_the_knobs_has_status_1() {
     let desk = Desk::new();

@@ -162,7 +162,7 @@ fn r27_no_answer_is_lost_to_a_full_socket() {
         for seed in seeds {
             let mut options = options(seed);
             options.tuning.answer_window = answer_window;
-            // Pacing alone is tried here: nobody refuses for load (rule R33).
+            // Test pacing alone, without refusals for overload (rule R33).
             options.tuning.waiting_most_requests = 1_000_000;
             let run = run(&burst(), &options).unwrap();
             let lost_answers = run.lost_answers.len();
@@ -366,7 +366,7 @@ fn where_the_clients_dice_fail_a_run_an_instant_answer_fails_it_too() {
     }
 }
 
-/// It learns from those who refuse its appends that it is deposed, and by whom.
+/// Refusals of its appends show it that it is deposed, and by which leader.
 #[test]
 fn r28_a_leader_that_stood_still_sends_its_clients_on_at_once() {
     let mut scenario = scenario("simple-2");

@@ -1,9 +1,8 @@
-//! What a put costs in the course's setting: five processes on the machine's processors, and
-//! datagrams so rare that each finds its replica asleep and its caches cold. Each pair of real runs
-//! has the same seed: one run of our replica, and one of a *bare star*, which is the least that
-//! answers a put after f others have it. It has no elections, no log and no resends (see `star`).
-//! The machine is mostly not quiet, so only runs of one pair are compared, and they take turns in
-//! being first.
+//! The cost of a put in the course's setting: five processes, and datagrams so rare that each finds
+//! its replica asleep with cold caches. Each pair of real runs has the same seed. One runs our
+//! replica, and the other a *bare star*: the minimal program that answers a put after f others have
+//! it (see `star`). Machines are noisy, so only the runs of a pair are compared, and their order
+//! alternates.
 //!
 //! The star sends each put alone. Ours sends puts that one drain brings as one batch, as `course`
 //! does; `LACONIC_PROFILE` takes another profile, for example one with `batch_most_entries = 1`.
@@ -44,7 +43,7 @@ struct Options {
     /// Another build of Laconic to compare with, instead of the star
     #[arg(long, value_name = "PROGRAM")]
     against: Option<PathBuf>,
-    /// Cargo says so, and it means nothing here
+    /// Passed by Cargo and ignored
     #[arg(long, hide = true)]
     bench: bool,
     /// Only check that the program works: one short pair
@@ -128,7 +127,7 @@ fn shortened(lifetime: u64) -> Result<Value, Box<dyn Error>> {
     Ok(scenario)
 }
 
-/// What is compared of a run.
+/// The compared figures of a run.
 struct Seen {
     median_us: f64,
     messages_per_put: f64,

@@ -1,10 +1,9 @@
-//! A bare star: the replica of rank 0 leads because it is told so. It answers a get at once. It
-//! sends a put to f of the others, which take turns, and answers when all f have said that they
-//! have it. It keeps no log, and nothing is sent twice: it is a control on a network that loses
-//! nothing, not a replica that one can trust.
+//! A bare star, the baseline for benchmarks. Replica 0 always leads. It answers gets at once. It
+//! sends each put to f followers in rotation, and answers when all f have acknowledged it. It has
+//! no log and no resends, so it works only on a network without loss.
 //!
-//! With a folder in `LACONIC_DATA` each of them writes a put into a file there and syncs it before
-//! it says that it has it; the leader does so while the others do.
+//! With `LACONIC_DATA`, each replica writes and syncs a put before acknowledging it. The leader
+//! syncs in parallel with the followers.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -179,7 +178,7 @@ impl Star {
         Ok(())
     }
 
-    /// Keeps a put of the leader and says so.
+    /// Stores and acknowledges a put from the leader.
     fn keep(&mut self, copy: &Datagram) -> Result<(), Box<dyn Error>> {
         self.store(text(&copy.value)?)?;
         self.values.insert(text(&copy.key)?.to_owned(), text(&copy.value)?.to_owned());

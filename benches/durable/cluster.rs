@@ -16,14 +16,14 @@ use crate::usage::Usage;
 
 /// How many replicas there are.
 const COUNT: usize = 3;
-/// A put without an answer for so long is asked again.
+/// An unanswered put is retried after this time.
 const PATIENCE: Duration = Duration::from_millis(500);
-/// Without an answer for so long nothing more is to be expected.
+/// The benchmark gives up after this time without an answer.
 const END: Duration = Duration::from_secs(30);
 /// Most requests that are sent before datagrams are looked at again: a socket holds a few hundred.
 const MOST_AT_ONCE: usize = 64;
 
-/// What runs as replica.
+/// The program to run as a replica.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Program {
     /// Laconic's.
@@ -39,7 +39,7 @@ pub struct Cluster {
     replicas: Vec<Replica>,
     /// The port of each one's metrics.
     metrics: Vec<u16>,
-    /// Who is asked.
+    /// The replica that gets the requests.
     leader: usize,
     /// How many puts were answered.
     answered: u64,
@@ -102,8 +102,7 @@ impl Cluster {
         Usage::read(&self.folder, ports, &["laconic_sync_duration_seconds_count"])
     }
 
-    /// Puts so often, each time another key, with at most so many puts in flight. Returns how long
-    /// each took.
+    /// Sends `puts` puts of distinct keys, at most `in_flight` at a time. Returns their latencies.
     pub fn put(&mut self, puts: u64, in_flight: usize) -> Result<Vec<Duration>, Box<dyn Error>> {
         let mut took = Vec::with_capacity(puts as usize);
         let mut waiting: VecDeque<Waiting> = VecDeque::new();
@@ -120,7 +119,7 @@ impl Cluster {
                 self.next += 1;
                 left -= 1;
             }
-            // The oldest stand first, so one look is enough.
+            // The oldest is first, so one check is enough.
             if waiting.front().is_some_and(|one| now - one.sent_at > PATIENCE)
                 && let Some(one) = waiting.pop_front()
             {

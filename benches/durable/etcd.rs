@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use crate::usage::{self, Usage};
 
-/// What etcd counts of its syncs: those of its log, and those of its database.
+/// etcd's counters of log syncs and database syncs.
 const SYNCS: [&str; 2] = [
     "etcd_disk_wal_fsync_duration_seconds_count",
     "etcd_disk_backend_commit_duration_seconds_count",
@@ -24,7 +24,7 @@ struct Member {
 
 impl Drop for Member {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // It may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -57,7 +57,7 @@ pub fn measure(folder: &Path, scale: u64) -> Result<(), Box<dyn Error>> {
             .spawn()?;
         members.push(Member { child, port: *client });
     }
-    // The first put says when they serve.
+    // The cluster is ready when the first put succeeds.
     let begun_at = Instant::now();
     while put(members[0].port, 0, 1).is_err() {
         if begun_at.elapsed() > Duration::from_secs(30) {
@@ -87,7 +87,7 @@ pub fn measure(folder: &Path, scale: u64) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Puts so many keys, one after the other over one connection.
+/// Puts `count` keys in sequence over one connection.
 fn put(port: u16, first: u64, count: u64) -> Result<(), Box<dyn Error>> {
     let mut stream = BufReader::new(TcpStream::connect(("127.0.0.1", port))?);
     stream.get_ref().set_nodelay(true)?;

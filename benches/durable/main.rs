@@ -32,7 +32,7 @@ use cluster::{Cluster, Program};
 /// Puts in a row before the other program has its turn.
 const BLOCK: u64 = 100;
 
-/// Replicas that store what they say.
+/// Benchmarks replicas with disks.
 #[derive(Parser)]
 struct Options {
     /// Pairs of blocks with one put in flight
@@ -41,7 +41,7 @@ struct Options {
     /// Entries in the log when all are killed
     #[arg(long, default_value_t = 1_000_000)]
     entries: u64,
-    /// Cargo says so, and it means nothing here
+    /// Passed by Cargo and ignored
     #[arg(long, hide = true)]
     bench: bool,
     /// Only check that the program works

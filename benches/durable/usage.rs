@@ -1,4 +1,4 @@
-//! What programs have written and synced, as they and the system tell it.
+//! Bytes written and syncs, as reported by the system and the programs.
 
 use std::error::Error;
 use std::fs;
@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use rustix::fs::{major, minor};
 
-/// The unit of what the system tells of disks.
+/// The unit of the kernel's disk statistics.
 const SECTOR_BYTES: f64 = 512.0;
 
-/// What was written until now.
+/// The totals so far.
 #[derive(Clone, Copy)]
 pub struct Usage {
     syncs: f64,
@@ -21,11 +21,11 @@ pub struct Usage {
 }
 
 impl Usage {
-    /// What the disk that has `folder` has written, whoever wanted it, and the syncs of a cluster:
-    /// the sum of `counters` on its members' pages of metrics at `ports`.
+    /// Reads the bytes that any process has written to the disk of `folder`, and the cluster's
+    /// syncs: the sum of `counters` in the metrics at `ports`.
     ///
-    /// What the system counts for a process (`/proc/ID/io`) is of no use: it takes a file's cached
-    /// pages for written as a whole, and these may be as large as 2 MiB.
+    /// `/proc/ID/io` is of no use here. It counts whole cached pages, which can be as large as 2
+    /// MiB.
     pub fn read(
         folder: &Path,
         ports: impl Iterator<Item = u16>,
@@ -47,13 +47,13 @@ impl Usage {
         Ok(Usage { syncs, bytes })
     }
 
-    /// What came since.
+    /// The increase since `before`.
     pub fn since(self, before: &Usage) -> Usage {
         Usage { syncs: self.syncs - before.syncs, bytes: self.bytes - before.bytes }
     }
 }
 
-/// Prints what so many puts took.
+/// Prints the cost of `puts` puts.
 pub fn print(program: &str, in_flight: u64, puts: u64, took: Duration, usage: Usage) {
     let (count, seconds) = (puts as f64, took.as_secs_f64());
     println!(

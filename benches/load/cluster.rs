@@ -1,4 +1,4 @@
-//! Real replicas, the thread that carries their datagrams, and the thread that asks for clients.
+//! Real replicas, a thread that forwards their datagrams, and a thread that plays the clients.
 
 use std::error::Error;
 use std::net::SocketAddr;
@@ -58,7 +58,7 @@ impl Cluster {
             replicas.push(Replica::start(command, rank.into(), count.into())?);
         }
         let mut cluster = Cluster { replicas, leader: AtomicUsize::new(0), next: 1, puts_of_ten };
-        // Nobody leads for the first seconds.
+        // There is no leader in the first seconds.
         cluster.ask(10, Duration::from_secs(5))?;
         Ok(cluster)
     }
@@ -150,7 +150,7 @@ impl Cluster {
         number % 10 < self.puts_of_ten
     }
 
-    /// Carries datagrams until all requests are answered, or nobody waits for an answer any more.
+    /// Forwards datagrams until all requests are answered or have timed out.
     fn carry_all(&self, asking: &Asking) -> Result<Step, Box<dyn Error>> {
         let mut step = Step::default();
         let before = Usage::of_this_thread()?;
@@ -174,7 +174,7 @@ impl Cluster {
         let moment = Timespec { tv_sec: 0, tv_nsec: 200_000 };
         let mut buffer = vec![0; 65_536];
         for place in ready(&self.replicas, &moment)? {
-            // Others wait too, so nobody is served for ever.
+            // Limit the turn, so that other sockets are served too.
             for _ in 0..MOST_PER_TURN {
                 let Some(length) = self.replicas[place].receive(&mut buffer)? else {
                     break;

@@ -1,18 +1,17 @@
-//! A ladder of load over real UDP: replicas of this build, a thread that carries their datagrams, a
-//! thread that asks for clients, more requests a second at each step, far past what the cluster can
-//! serve, and then few again. A row says how many requests were due, how many the clients had time
-//! to send, and what became of them: `ok`, `fail`, or silence; what full sockets lost (at the
-//! replicas, requests and messages; at the carrier, answers and messages); how long answers took;
-//! messages a commit; the leader's memory, and how often another leader was named; and how busy the
+//! A load test over real UDP. One thread forwards the replicas' datagrams and another plays the
+//! clients. The request rate rises in steps far beyond capacity, then drops again.
+//!
+//! Each row shows requests due and sent, their outcomes (`ok`, `fail`, no answer), losses in full
+//! sockets, latency, messages per commit, the leader's memory, leader changes, and how busy the
 //! leader and both threads were.
 //!
-//! Replicas, carrier and clients share the machine's processors, so the rate at which it breaks is
-//! the machine's. What counts is the shape: past that rate much is still served and refusals are
-//! quick, memory stays where it was, the leader stays, and the last row is as the first.
+//! All processes share the machine, so the saturation rate depends on it. Look at the shape: beyond
+//! that rate, throughput stays high, refusals are quick, memory is stable and the leader stays. The
+//! last row should match the first.
 //!
-//! `cargo bench --bench load`: 3, 5 and 9 replicas, a minute each. `-- --soak 600 --rate 1000` asks
-//! at one rate for so many seconds, a row each tenth of it, and says how the leader's memory grew.
-//! The log is never cut, so it grows with what was put.
+//! `cargo bench --bench load` runs 3, 5 and 9 replicas for a minute each. `-- --soak 600 --rate
+//! 1000` holds one rate for 600 seconds, prints ten rows, and reports the leader's memory growth.
+//! The log is never compacted, so it grows with the puts.
 
 mod cluster;
 mod replica;
@@ -37,7 +36,7 @@ struct Options {
     /// Seconds a step
     #[arg(long, default_value_t = 5)]
     seconds: u64,
-    /// Ask at one rate for so many seconds instead
+    /// Hold one rate for this many seconds instead
     #[arg(long)]
     soak: Option<u64>,
     /// Requests a second of a soak
@@ -49,7 +48,7 @@ struct Options {
     /// Rates to ask at, one after the other
     #[arg(long, value_delimiter = ',', default_values_t = LADDER)]
     ladder: Vec<u64>,
-    /// Cargo says so, and it means nothing here
+    /// Passed by Cargo and ignored
     #[arg(long, hide = true)]
     bench: bool,
     /// Only check that the program works

@@ -1,4 +1,4 @@
-//! What became of the requests of one step, and what it took.
+//! The outcomes and resource use of one load step.
 
 use std::collections::HashMap;
 use std::error::Error;
@@ -57,7 +57,7 @@ fn drops_by_port() -> Result<HashMap<u16, u64>, Box<dyn Error>> {
     Ok(drops)
 }
 
-/// What became of the requests of one step.
+/// The outcomes of one step's requests.
 #[derive(Default)]
 pub struct Step {
     /// Puts that were answered `ok`.

@@ -85,7 +85,7 @@ impl Bench {
         let tuning = turned(&profile(&base)?, &set)?;
         let fork = match from {
             None if then.is_empty() => None,
-            None => return Err("then: needs from, the moment from which on it holds".to_owned()),
+            None => return Err("then: needs from, the time of the change".to_owned()),
             Some(at) => Some((Retuning { at, tuning: turned(&tuning, &then)? }, then)),
         };
         let experiment = Experiment { scenario, tuning, precise, seeds: vec![seed] };
@@ -147,7 +147,7 @@ fn profile(name: &str) -> Result<Tuning, String> {
     let known = || EMBEDDED.iter().map(|(name, _)| *name);
     if !known().any(|known| known == name) {
         let hint = did_you_mean(name, known());
-        return Err(format!("profile: none is called {name:?}{hint}"));
+        return Err(format!("profile: unknown name {name:?}{hint}"));
     }
     tuning_file::load(name).map(|profile| profile.tuning).map_err(|error| error.to_string())
 }
@@ -160,7 +160,7 @@ fn turned(tuning: &Tuning, knobs: &[(String, Value)]) -> Result<Tuning, String> 
 fn scenario_of(name: &str, keys: Vec<(String, Value)>) -> Result<(Scenario, Vec<String>), String> {
     let Some(built_in) = Scenario::embedded(name) else {
         let hint = did_you_mean(name, names());
-        return Err(format!("scenario: none is called {name:?}{hint}"));
+        return Err(format!("scenario: unknown name {name:?}{hint}"));
     };
     let built_in = built_in.map_err(|error| error.to_string())?;
     let mut file = built_in.to_json();
@@ -173,7 +173,7 @@ fn scenario_of(name: &str, keys: Vec<(String, Value)>) -> Result<(Scenario, Vec<
         let place = key.split('.').try_fold(&mut file, |value, part| {
             value.as_object_mut().map(|object| object.entry(part).or_insert(Value::Null))
         });
-        *place.ok_or_else(|| format!("{key}: no key of a scenario"))? = value;
+        *place.ok_or_else(|| format!("{key}: unknown scenario key"))? = value;
     }
     let (mut scenario, warnings) =
         Scenario::parse_noting(OWN, "scenario", &file.to_string()).map_err(|e| e.to_string())?;
@@ -225,7 +225,7 @@ mod tests {
         let command = "laconic sim simple-2 --seed 1 --out run; laconic whatif run --at 12.5 --set \
                        fan_out=star";
         assert_eq!(told(forked), command);
-        // What is as in the built-in scenario changes nothing.
+        // Setting a built-in value changes nothing.
         assert_eq!(told("replicas=5"), "laconic sim simple-2 --seed 1");
         let events = "events=%5B%7B%22type%22%3A%22kill_leader%22%2C%22time%22%3A5%7D%5D";
         assert_eq!(Bench::parse(events).unwrap().experiment.scenario.events.len(), 1);
@@ -234,16 +234,13 @@ mod tests {
     #[test]
     fn what_is_wrong_is_told_in_one_line_with_its_key() {
         for (link, told) in [
-            (
-                "scenario=simple-22",
-                "scenario: none is called \"simple-22\", did you mean simple-2?",
-            ),
-            ("scenario=/etc/passwd", "scenario: none is called \"/etc/passwd\""),
-            ("profile=/etc/passwd", "profile: none is called \"/etc/passwd\""),
+            ("scenario=simple-22", "scenario: unknown name \"simple-22\", did you mean simple-2?"),
+            ("scenario=/etc/passwd", "scenario: unknown name \"/etc/passwd\""),
+            ("profile=/etc/passwd", "profile: unknown name \"/etc/passwd\""),
             ("seed=x", "seed: must be a whole number, is \"x\""),
             ("replicas=2", "scenario: replicas: must be"),
-            ("replicsa=5", "scenario: replicsa: no key of a scenario, did you mean replicas?"),
-            ("replicas.x=5", "replicas.x: no key of a scenario"),
+            ("replicsa=5", "scenario: replicsa: unknown scenario key, did you mean replicas?"),
+            ("replicas.x=5", "replicas.x: unknown scenario key"),
             ("requests=1000000000", "scenario: requests: must be"),
             ("requests=100000", "at most 20000 requests"),
             ("lifetime=100000", "at most 1200 simulated seconds"),

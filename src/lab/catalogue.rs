@@ -41,11 +41,11 @@ pub(super) struct Key {
 const fn key(
     name: &'static str,
     label: &'static str,
-    (least, most): (f64, f64),
+    limits: (f64, f64),
     step: f64,
     about: &'static str,
 ) -> Key {
-    Key { name, label, limits: Some((least, most)), step, about }
+    Key { name, label, limits: Some(limits), step, about }
 }
 
 const fn switch(name: &'static str, label: &'static str, about: &'static str) -> Key {
@@ -54,22 +54,16 @@ const fn switch(name: &'static str, label: &'static str, about: &'static str) ->
 
 /// The keys of a scenario, in the page's order.
 pub(super) const KEYS: [Key; 14] = [
-    key("replicas", "replicas", (3.0, 21.0), 1.0, "how many there are"),
-    key("requests", "requests", (0.0, MOST_REQUESTS as f64), 10.0, "how many in all"),
+    key("replicas", "replicas", (3.0, 21.0), 1.0, "size of the cluster"),
+    key("requests", "requests", (0.0, MOST_REQUESTS as f64), 10.0, "total number of requests"),
     key("lifetime", "duration, s", (5.0, 600.0), 1.0, "how long requests are generated"),
     key("mix", "share of gets", (0.0, 1.0), 0.01, "fraction of the requests that are gets"),
     key("burst", "burst", (0.0, 256.0), 1.0, "requests that are due together; 0: one by one"),
     key("drops", "lost", (0.0, 0.9), 0.01, "probability that a message between replicas is lost"),
-    key(
-        "network.one_way_ms",
-        "one way, ms",
-        (0.0, 200.0),
-        0.1,
-        "delay of each, besides the machine's",
-    ),
-    key("network.delayed", "held back", (0.0, 1.0), 0.01, "probability that one is held back"),
+    key("network.one_way_ms", "one way, ms", (0.0, 200.0), 0.1, "added network delay"),
+    key("network.delayed", "held back", (0.0, 1.0), 0.01, "probability of an extra delay"),
     key("network.delay_max_ms", "for up to, ms", (0.0, 500.0), 1.0, "the longest such delay"),
-    key("network.duplicates", "doubled", (0.0, 1.0), 0.01, "probability that one arrives twice"),
+    key("network.duplicates", "doubled", (0.0, 1.0), 0.01, "probability of a duplicate"),
     key(
         "value_bytes",
         "value, bytes",

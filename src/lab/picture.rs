@@ -91,20 +91,20 @@ pub struct Kept {
 }
 
 /// Builds the stage during a run, and stops a run that is cancelled or too large.
-struct Onlooker<'a> {
+struct StageBuilder<'a> {
     stage: Stage,
     records: usize,
     wanted: Wanted<'a>,
 }
 
-impl Sink for Onlooker<'_> {
+impl Sink for StageBuilder<'_> {
     fn record(&mut self, record: &Record) {
         self.records += 1;
         self.stage.record(record);
     }
 }
 
-impl Observer for Onlooker<'_> {
+impl Observer for StageBuilder<'_> {
     fn join(&mut self, _: &Replica) {}
     fn sample(&mut self, _: Micros, _: Micros, _: &Replica) {}
 
@@ -121,12 +121,12 @@ impl Observer for Onlooker<'_> {
 fn drawn(bench: &Bench, wanted: Wanted<'_>) -> Result<(Drawn, RunOutcome), NoPicture> {
     let experiment = &bench.experiment;
     let stage = Stage::new(experiment.scenario.replicas);
-    let mut onlooker = Onlooker { stage, records: 0, wanted };
-    let run = bench.run(&mut onlooker)?;
+    let mut builder = StageBuilder { stage, records: 0, wanted };
+    let run = bench.run(&mut builder)?;
     if !wanted() {
         return Err(NoPicture::Unwanted);
     }
-    if onlooker.records >= MOST_RECORDS {
+    if builder.records >= MOST_RECORDS {
         let rule = "the lab keeps at most 1,500,000 records of a run";
         return Err(NoPicture::Refused(format!("{rule}; laconic sim does larger ones")));
     }
@@ -135,7 +135,7 @@ fn drawn(bench: &Bench, wanted: Wanted<'_>) -> Result<(Drawn, RunOutcome), NoPic
     outcome.setup.profile = bench.profile();
     rerun.report.run.profile = bench.profile();
     rerun.report.run.command = bench.command();
-    let mut stage = onlooker.stage;
+    let mut stage = builder.stage;
     stage.finish(&requests);
     let headline = headline(&rerun.report, Some(&figures));
     Ok((Drawn { headline, report: rerun.report, stage }, outcome))
@@ -194,8 +194,8 @@ pub(super) fn of_kept(kept: Kept) -> Picture {
 }
 
 /// What the floors of latency assume.
-const PUT_FLOOR: &str = "a put needs its way to a follower and back";
-const READ_FLOOR: &str = "so many requests are reads, which a leader can answer at once";
+const PUT_FLOOR: &str = "a put needs one round trip to a follower";
+const READ_FLOOR: &str = "enough requests are reads, which a leader can answer at once";
 
 /// The published figures, latency and leaderless time, each with its floor. Without `figures`,
 /// latency comes from the report and starts when a request reaches its replica.
@@ -234,7 +234,7 @@ fn headline(report: &BudgetReport, figures: Option<&RunFigures>) -> Vec<Headline
         title: Objective::LeaderlessUs.title(),
         value: Some(report.run.leaderless_us as f64),
         floor: Some(elections * 2.0 * one_way),
-        floor_means: "each leader needs votes: a way to the others and back".to_owned(),
+        floor_means: "each election needs one round trip".to_owned(),
         is_time: true,
     };
     told.chain([
@@ -313,7 +313,7 @@ mod tests {
         assert_eq!(picture(&bench, &|| false).unwrap_err(), NoPicture::Unwanted);
     }
 
-    /// What changes at one moment of the run is one state.
+    /// Changes at the same moment merge into one state.
     #[test]
     fn a_replicas_states_are_in_order_and_differ_in_time() {
         let mut stage = Stage::new(3);

@@ -72,9 +72,9 @@ pub fn serve(listener: TcpListener, address: SocketAddr, kept: Option<Kept>) -> 
 }
 
 /// Cancels a run when its request is dropped, because the page sent a newer one or was closed.
-struct Patience(Arc<AtomicBool>);
+struct CancelOnDrop(Arc<AtomicBool>);
 
-impl Drop for Patience {
+impl Drop for CancelOnDrop {
     fn drop(&mut self) {
         self.0.store(false, Ordering::Relaxed);
     }
@@ -110,7 +110,7 @@ impl Lab {
     ) -> Result<T, Refusal> {
         let failed = |_| (StatusCode::INTERNAL_SERVER_ERROR, "the run failed".to_owned());
         let wanted = Arc::new(AtomicBool::new(true));
-        let _patience = Patience(wanted.clone());
+        let _cancel = CancelOnDrop(wanted.clone());
         let turn = self.turns.clone().acquire_owned().await.map_err(|_| failed(()))?;
         let done = tokio::task::spawn_blocking(move || {
             let _turn = turn;
@@ -120,7 +120,7 @@ impl Lab {
     }
 
     /// Calls `make` with the link in the request's body, and responds with the result as JSON.
-    async fn told<T: Serialize + 'static>(
+    async fn respond<T: Serialize + 'static>(
         &self,
         request: Request<Incoming>,
         make: fn(&Bench, Wanted<'_>) -> Result<T, NoPicture>,
@@ -128,7 +128,7 @@ impl Lab {
         let body = Limited::new(request.into_body(), MOST_LINK_BYTES).collect().await;
         let line = || format!("a link has at most {MOST_LINK_BYTES} bytes");
         let body = body.map_err(|_| (StatusCode::PAYLOAD_TOO_LARGE, line()))?.to_bytes();
-        let told = self.work(move |wanted| {
+        let json = self.work(move |wanted| {
             let link = String::from_utf8_lossy(&body);
             let made = Bench::parse(&link).map_err(NoPicture::from);
             match made.and_then(|bench| make(&bench, wanted)) {
@@ -137,8 +137,8 @@ impl Lab {
                 Err(NoPicture::Unwanted) => Err(String::new()),
             }
         });
-        let told = told.await?.unwrap_or_else(|line| refusal(&line).into_bytes());
-        Ok(response("application/json", told.into()))
+        let json = json.await?.unwrap_or_else(|line| refusal(&line).into_bytes());
+        Ok(response("application/json", json.into()))
     }
 
     async fn exported(&self, what: &str, link: &str) -> Result<Response<Full<Bytes>>, Refusal> {
@@ -149,9 +149,9 @@ impl Lab {
         let mut response = response(kind, content.into());
         let disposition = HeaderValue::from_str(&format!("attachment; filename=\"{name}\""));
         // File names come from built-in scenarios, so they are valid in a header.
-        disposition.into_iter().for_each(|name| {
+        if let Ok(name) = disposition {
             response.headers_mut().insert(CONTENT_DISPOSITION, name);
-        });
+        }
         Ok(response)
     }
 
@@ -161,13 +161,13 @@ impl Lab {
         let link = request.uri().query().unwrap_or_default().to_owned();
         match (request.method(), path.as_str(), &self.kept) {
             (&Method::GET, "/", _) => Ok(response("text/html; charset=utf-8", self.page.clone())),
-            (&Method::POST, path @ ("/run" | "/parts"), Some([run, parts])) => {
-                let told = if path == "/run" { run } else { parts };
-                Ok(response("application/json", told.clone()))
+            (&Method::POST, "/run", Some([json, _]))
+            | (&Method::POST, "/parts", Some([_, json])) => {
+                Ok(response("application/json", json.clone()))
             }
-            (&Method::POST, "/run", None) => self.told(request, picture).await,
-            (&Method::POST, "/parts", None) => self.told(request, parts).await,
-            (&Method::POST, "/spread", None) => self.told(request, spread).await,
+            (&Method::POST, "/run", None) => self.respond(request, picture).await,
+            (&Method::POST, "/parts", None) => self.respond(request, parts).await,
+            (&Method::POST, "/spread", None) => self.respond(request, spread).await,
             (&Method::GET, path, None) => match path.strip_prefix("/export/") {
                 Some(what) => self.exported(what, &link).await,
                 None => Err(unknown()),

@@ -23,12 +23,12 @@ pub(super) struct Spread {
 /// Runs `bench` and the compared run with each seed. Stops early if no longer `wanted`.
 pub(super) fn spread(bench: &Bench, wanted: Wanted<'_>) -> Result<Spread, NoPicture> {
     let before = bench.against.as_deref().map(Bench::parse).transpose()?;
-    let before = before.map(|before| ("before".to_owned(), before));
-    let now = (if before.is_some() { "now" } else { "this run" }).to_owned();
     let mut runs = Vec::new();
-    for (name, bench) in before.iter().map(|(name, bench)| (name, bench)).chain([(&now, bench)]) {
-        runs.push((name.clone(), measured(bench, wanted)?));
+    if let Some(before) = &before {
+        runs.push(("before".to_owned(), measured(before, wanted)?));
     }
+    let name = if before.is_some() { "now" } else { "this run" };
+    runs.push((name.to_owned(), measured(bench, wanted)?));
     let rows = side_by_side(&bench.experiment.scenario.name, &runs);
     let panels = rows.chunks(runs.len()).filter(|rows| rows.iter().any(|row| row.values.p90 > 0.0));
     let panel = |rows: &[ComparedRow]| SpreadPanel {

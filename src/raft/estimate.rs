@@ -285,7 +285,7 @@ mod tests {
         assert_eq!(trip.timeout(), Some(Micros(225_000)));
     }
 
-    /// RFC 6298: the deviation takes in a quarter, the round trip an eighth of what is new.
+    /// RFC 6298: a new sample has weight 1/4 in the deviation and 1/8 in the round trip.
     #[test]
     fn round_trip_and_deviation_are_smoothed_as_the_rfc_says() {
         let after = |samples| (sampled(samples).smoothed(), sampled(samples).timeout());
@@ -309,7 +309,7 @@ mod tests {
         assert!(loss.at_most_ppm().abs_diff(expected) < 500, "{}", loss.at_most_ppm());
     }
 
-    /// Of questions and answers each is lost in so many cases.
+    /// Requests and replies are lost at the same rate.
     #[test]
     fn what_silences_count_for_is_the_loss_of_one_message() {
         for loss_ppm in [0, 10_000, 100_000, 400_000, 900_000] {

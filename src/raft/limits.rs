@@ -134,7 +134,7 @@ impl Tuning {
         ];
         for (key, least, most) in limits {
             if most != 0 && most < least {
-                let rule = format!("must be 0 or at least the least, {least}, is {most}");
+                let rule = format!("must be 0 or at least the lower limit {least}, is {most}");
                 return Err(Violation { key, rule });
             }
         }
@@ -196,7 +196,7 @@ impl Tuning {
         }
         if self.pre_vote && self.inquiries == 0 && self.promise_us < self.heartbeat_interval_us {
             let rule = "must be at least heartbeat_interval_us with pre_vote and without \
-                        inquiries, or it lapses between";
+                        inquiries, or it expires between heartbeats";
             return fail("promise_us", rule.into());
         }
         if self.reads == Reads::Lease && self.lease_margin_us >= self.promise_us {

@@ -222,7 +222,7 @@ impl RecentRounds {
 mod tests {
     use super::*;
 
-    /// Held against a set that remembers all.
+    /// Compared with a set that remembers every round.
     #[test]
     fn recent_rounds_are_remembered_once_and_older_ones_are_never_new() {
         for seed in 0..200 {

@@ -195,8 +195,7 @@ mod tests {
         }
     }
 
-    /// What needs no JSON reader is decoded to what a JSON reader makes of it, and to nothing where
-    /// that finds nothing.
+    /// The fast path must agree with the JSON parser, also on invalid input.
     #[test]
     fn a_plain_command_is_decoded_as_any_other() {
         let parts = ["", "a", ",", "\"", "\",\"", "[\"", "\"]", "\\", " ", "\u{7f}", "\u{1}", "é"];

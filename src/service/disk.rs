@@ -102,7 +102,7 @@ pub(super) fn begin(
     let Opened { stored, life, torn } = opened;
     if let Some((file, at)) = torn {
         tracing::info!(
-            "{file}: the last batch, at byte {at}, was not whole: it was not acknowledged"
+            "{file}: the last batch, at byte {at}, is incomplete and was never acknowledged"
         );
     }
     let mut replica = Replica::restore(members, tuning, seed, now, (stored, life));
@@ -139,7 +139,7 @@ impl Disk {
                 let (snapshot, written) =
                     ended.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
                 if let Err(error) = written.and_then(|_| self.store.retire(&snapshot)) {
-                    tracing::warn!("{error}: old entries keep their room until this succeeds");
+                    tracing::warn!("{error}: old segments are kept until a snapshot succeeds");
                     self.unwritten = Some((now + SNAPSHOT_AGAIN_AFTER, snapshot));
                 }
             }
@@ -169,18 +169,18 @@ impl Disk {
     }
 
     /// The disk's free space, if known. Warns once when it gets low.
-    pub fn look_at_room(&mut self) -> Option<Room> {
+    pub fn check_space(&mut self) -> Option<Room> {
         let room = self.store.files().room().ok()?;
         let least = FEW_SEGMENTS * SEGMENT_BYTES as u64;
-        let is_little = room.free < least.max(room.size / 10);
-        if is_little && !self.is_warned {
+        let is_low = room.free < least.max(room.size / 10);
+        if is_low && !self.is_warned {
             let (folder, free) = (self.store.files().name(), room.free >> 20);
             tracing::warn!(
                 "{folder}: the disk is nearly full: {free} MiB are free. A replica that cannot \
-                 write ends"
+                 write exits"
             );
         }
-        self.is_warned = is_little;
+        self.is_warned = is_low;
         Some(room)
     }
 }

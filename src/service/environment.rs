@@ -36,7 +36,7 @@ pub struct Environment {
 #[derive(Debug, thiserror::Error)]
 pub enum BadEnvironment {
     /// `LACONIC_LOG` is not a filter.
-    #[error("LACONIC_LOG: {filter:?} is no log filter: {reason}")]
+    #[error("LACONIC_LOG: {filter:?} is not a log filter: {reason}")]
     Log {
         /// The variable's value.
         filter: String,

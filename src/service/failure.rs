@@ -19,9 +19,9 @@ pub(super) enum ServiceError {
     Profile(#[from] TuningFileError),
     #[error("the simulator's port {port}: {source}")]
     Port { port: u16, source: io::Error },
-    #[error("what it stores: {0}")]
+    #[error("data folder: {0}")]
     Store(#[from] StoreError),
-    #[error("no event loop: {0}")]
+    #[error("cannot start the event loop: {0}")]
     Waiting(io::Error),
 }
 

@@ -24,7 +24,7 @@ pub(super) struct Inbox {
 impl Inbox {
     /// Queues `bytes` unless they look like a replica's message. Returns whether they were queued.
     /// Garbage may go either way.
-    pub fn take_in(&mut self, bytes: &[u8]) -> bool {
+    pub fn enqueue(&mut self, bytes: &[u8]) -> bool {
         if Scan::at(bytes).kind.parse::<Kind>().is_ok() {
             return false;
         }
@@ -64,10 +64,10 @@ mod tests {
     fn r33_messages_of_replicas_do_not_wait_behind_requests() {
         let mut inbox = Inbox::default();
         for kind in ["append", "append_reply", "vote", "vote_reply", "pre_vote", "pre_vote_reply"] {
-            assert!(!inbox.take_in(format!(r#"{{"type": "{kind}"}}"#).as_bytes()), "{kind}");
+            assert!(!inbox.enqueue(format!(r#"{{"type": "{kind}"}}"#).as_bytes()), "{kind}");
         }
         for other in [r#"{"type":"put"}"#, r#"{"type": "get"}"#, "{}", ""] {
-            assert!(inbox.take_in(other.as_bytes()), "{other}");
+            assert!(inbox.enqueue(other.as_bytes()), "{other}");
         }
     }
 
@@ -77,7 +77,7 @@ mod tests {
         let request = |number: usize| format!(r#"{{"type":"get","MID":"{number}"}}"#).into_bytes();
         let mut dropped = Vec::new();
         for number in 0..MOST_REQUESTS + 3 {
-            assert!(inbox.take_in(&request(number)));
+            assert!(inbox.enqueue(&request(number)));
             dropped.extend(inbox.overflow());
         }
         assert_eq!(dropped, [request(0), request(1), request(2)]);

@@ -51,7 +51,7 @@ pub(super) fn log_filter(filter: Option<&str>) -> Result<Targets, BadEnvironment
     let is_ours = |word: &str| word.parse::<LevelFilter>().is_ok() || word.starts_with("laconic");
     let mut words = filter.split(',').map(str::trim).filter(|word| !word.contains(['=', '[']));
     if let Some(word) = words.find(|word| !is_ours(word)) {
-        return Err(bad(format!("{word:?} is no level and no module of laconic")));
+        return Err(bad(format!("{word:?} is not a level or a module of laconic")));
     }
     // Filters name modules by their paths in the `laconic` library, not by their crates.
     let filter = filter

@@ -52,7 +52,7 @@ use failure::ServiceError;
 use instruments::{Instruments, log_filter, log_to_stderr};
 use orders::Orders;
 pub use orders::{NotDone, Order, give};
-use serve::Ended;
+use serve::{Ended, serve};
 use spans::Spans;
 pub use waiting::timer_lateness;
 use waiting::{Bell, Waiting};
@@ -112,7 +112,7 @@ fn try_run(
     let mut place = data.as_deref().map(|data| disk::Place { data, joins, outlived: 0 });
     let mut orders = None;
     waiting.watch_signals().map_err(ServiceError::Waiting)?;
-    let socket = serve::connect(port)?;
+    let link = serve::connect(port)?;
     loop {
         let tuning = profile.tuning.clone();
         let (mut replica, disk) =
@@ -120,14 +120,8 @@ fn try_run(
         if let Some(data) = data.as_deref().filter(|_| orders.is_none()) {
             orders = listen(&disk::folder_of(data, &members), waiting.bell());
         }
-        let loop_ends = (&clock, &mut waiting);
-        let ended = serve::serve(
-            (port, &socket),
-            (&mut replica, disk),
-            loop_ends,
-            &mut orders,
-            &mut instruments,
-        )?;
+        let ended =
+            serve(&link, &mut replica, disk, &clock, &mut waiting, &mut orders, &mut instruments)?;
         instruments.publish(clock.now(), &replica);
         if let (Ended::Outdated { by, life }, Some(place)) = (ended, &mut place) {
             let folder = disk::folder_of(place.data, &members).display().to_string();
@@ -150,7 +144,7 @@ fn try_run(
 fn listen(folder: &Path, bell: io::Result<Bell>) -> Option<Orders> {
     let listening = bell.and_then(|bell| Orders::listen(folder, bell));
     let warn = |error: &_| {
-        tracing::warn!("{}: {error}: it can be given no orders", folder.display());
+        tracing::warn!("{}: {error}: operator commands are unavailable", folder.display());
     };
     listening.inspect_err(warn).ok()
 }

@@ -68,7 +68,7 @@ impl Order {
 #[derive(Debug, thiserror::Error)]
 pub enum NotDone {
     /// No replica has this folder.
-    #[error("{0}: no replica runs with this folder, or with one in it")]
+    #[error("{0}: no replica runs with this folder or its subfolders")]
     Nobody(PathBuf),
     /// The folder cannot be read, or a socket in it cannot be reached.
     #[error("{path}: {source}", path = .path.display())]
@@ -107,7 +107,7 @@ pub fn give(folder: &Path, order: Order) -> Result<String, NotDone> {
         let mut stream = match by_short_name(&socket, |name| UnixStream::connect(name)) {
             Ok(stream) => stream,
             // Skip other files, and stale sockets of replicas that have exited.
-            Err(error) if is_nobody(&error) => continue,
+            Err(error) if is_absent(&error) => continue,
             Err(source) => {
                 refused = refusal(&socket, source);
                 continue;
@@ -132,7 +132,7 @@ pub fn give(folder: &Path, order: Order) -> Result<String, NotDone> {
 }
 
 /// Whether `error` says that no replica has a socket there.
-fn is_nobody(error: &io::Error) -> bool {
+fn is_absent(error: &io::Error) -> bool {
     use io::ErrorKind::{ConnectionRefused, NotADirectory, NotFound};
     matches!(error.kind(), ConnectionRefused | NotADirectory | NotFound)
 }
@@ -153,14 +153,14 @@ fn by_short_name<T>(socket: &Path, work: impl FnOnce(&Path) -> io::Result<T>) ->
 /// The commands that a replica has received.
 #[derive(Debug)]
 pub(super) struct Orders {
-    heard: Receiver<(Order, UnixStream)>,
+    received: Receiver<(Order, UnixStream)>,
     /// The one that is being carried out.
-    present: Option<Present>,
+    pending: Option<Pending>,
 }
 
 /// An order that is being carried out.
 #[derive(Debug)]
-struct Present {
+struct Pending {
     order: Order,
     from: UnixStream,
     /// How often it was tried, and when to try next.
@@ -178,52 +178,51 @@ impl Orders {
         // This process has locked the folder, so an existing socket is stale.
         let _ = fs::remove_file(&path);
         let listener = by_short_name(&path, |name| UnixListener::bind(name))?;
-        let (tell, heard) = channel();
-        thread::spawn(move || hear(&listener, &tell, &bell));
-        Ok(Orders { heard, present: None })
+        let (sender, received) = channel();
+        thread::spawn(move || read_orders(&listener, &sender, &bell));
+        Ok(Orders { received, pending: None })
     }
 
     /// When the current command is next tried.
     pub fn due(&self) -> Micros {
-        self.present.as_ref().map_or(Micros::NEVER, |present| present.next_at)
+        self.pending.as_ref().map_or(Micros::NEVER, |pending| pending.next_at)
     }
 
     /// Runs pending commands as far as possible at `now`. Outgoing datagrams are appended to `out`.
-    pub fn attend(
+    pub fn run_pending(
         &mut self,
         now: Micros,
         replica: &mut Replica,
         out: &mut Vec<MeasuredDatagram>,
         instruments: &mut Instruments,
     ) {
-        let next = || self.heard.try_recv().ok();
-        let begin = |(order, from)| Present { order, from, tried: 0, next_at: now };
-        while let Some(mut present) = self.present.take().or_else(|| next().map(begin)) {
-            if let Some(answer) = present.answer(now, replica) {
+        let next = || self.received.try_recv().ok();
+        let begin = |(order, from)| Pending { order, from, tried: 0, next_at: now };
+        while let Some(mut pending) = self.pending.take().or_else(|| next().map(begin)) {
+            if let Some(answer) = pending.answer(now, replica) {
                 // The client may have disconnected.
-                let _ = present.from.write_all(answer.as_bytes());
+                let _ = pending.from.write_all(answer.as_bytes());
                 continue;
             }
-            if present.next_at <= now {
-                (present.tried, present.next_at) = (present.tried + 1, now + TRIED_EVERY);
-                match present.order {
+            if pending.next_at <= now {
+                (pending.tried, pending.next_at) = (pending.tried + 1, now + TRIED_EVERY);
+                match pending.order {
                     Order::Members => {}
                     Order::HandOver => replica.hand_over(now, out, instruments),
                     Order::Remove(id) => {
-                        let member = replica.members().member(id);
-                        member.into_iter().for_each(|member| {
+                        if let Some(member) = replica.members().member(id) {
                             replica.take_out(now, member, out, instruments);
-                        });
+                        }
                     }
                 }
             }
-            self.present = Some(present);
+            self.pending = Some(pending);
             return;
         }
     }
 }
 
-impl Present {
+impl Pending {
     /// The reply to this command; `None` while it is in progress.
     fn answer(&self, now: Micros, replica: &Replica) -> Option<String> {
         let is_last = self.tried >= MOST_TRIES && self.next_at <= now;
@@ -233,27 +232,27 @@ impl Present {
                 let me = replica.members().me();
                 let leader = replica.raft().live_leader(now).filter(|leader| *leader != me);
                 let leads = leader.map(|leader| replica.members().address(leader));
+                if self.tried == 0 {
+                    let other = leads.map_or("unknown".to_owned(), |leader| leader.to_string());
+                    let me = replica.members().address(me);
+                    let refusal = format!("{ELSEWHERE}{me} does not lead: the leader is {other}");
+                    return (!replica.raft().is_leader()).then_some(refusal);
+                }
                 match leads {
-                    _ if self.tried == 0 && replica.raft().is_leader() => None,
-                    _ if self.tried == 0 => {
-                        let other = leads.map_or("nobody".to_owned(), |leader| leader.to_string());
-                        let me = replica.members().address(me);
-                        Some(format!("{ELSEWHERE}{me} does not lead: {other} does"))
-                    }
                     Some(leader) => Some(format!("{DONE}{leader} leads\n")),
-                    None => is_last.then(|| "no other replica has taken the office".to_owned()),
+                    None => is_last.then(|| "no other replica became leader".to_owned()),
                 }
             }
             Order::Remove(id) => {
-                let now_in = replica.raft().configuration();
+                let current = replica.raft().configuration();
                 let Some(member) = replica.members().member(id) else {
-                    return Some(format!("{id} is none of the cluster's replicas"));
+                    return Some(format!("{id} is not a member of the cluster"));
                 };
-                if now_in.without(member).is_none() {
+                if current.without(member).is_none() {
                     return Some(format!("{DONE}{}", table(replica)));
                 }
-                if now_in.voters.contains(member) && now_in.voters.len() == 2 {
-                    return Some(format!("{id} must stay: a cluster has two members at least"));
+                if current.voters.contains(member) && current.voters.len() == 2 {
+                    return Some(format!("{id} must stay: a cluster needs at least two members"));
                 }
                 is_last.then(|| format!("no majority answers: {id} is still a member"))
             }
@@ -262,16 +261,16 @@ impl Present {
 }
 
 /// Reads commands and passes them to the loop.
-fn hear(listener: &UnixListener, tell: &Sender<(Order, UnixStream)>, bell: &Bell) {
+fn read_orders(listener: &UnixListener, sender: &Sender<(Order, UnixStream)>, bell: &Bell) {
     for mut stream in listener.incoming().flatten() {
         let mut line = String::new();
         let _ = stream.set_read_timeout(Some(PATIENCE));
         let read = BufReader::new(&stream).take(64).read_line(&mut line);
         let Some(order) = Order::read(&line).filter(|_| read.is_ok()) else {
-            let _ = writeln!(stream, "no order: {:?}", line.trim_end());
+            let _ = writeln!(stream, "unknown command: {:?}", line.trim_end());
             continue;
         };
-        if tell.send((order, stream)).is_err() {
+        if sender.send((order, stream)).is_err() {
             // The loop has ended.
             return;
         }
@@ -282,18 +281,21 @@ fn hear(listener: &UnixListener, tell: &Sender<(Order, UnixStream)>, bell: &Bell
 /// The cluster's members, one per line.
 fn table(replica: &Replica) -> String {
     let (members, raft) = (replica.members(), replica.raft());
-    let now_in = raft.configuration();
+    let current = raft.configuration();
     let line = |member: Member| {
-        let part = match () {
-            // It has a new disk and waits to be readmitted (rule R39).
-            () if member == members.me() && !raft.may_vote() => "joins",
-            () if raft.leader() == Some(member) => "leads",
-            () if now_in.voters.contains(member) => "votes",
-            () => "learns",
+        // A replica with a new disk may not vote until it is readmitted (rule R39).
+        let part = if member == members.me() && !raft.may_vote() {
+            "joins"
+        } else if raft.leader() == Some(member) {
+            "leads"
+        } else if current.voters.contains(member) {
+            "votes"
+        } else {
+            "learns"
         };
         format!("{} {part}\n", members.address(member))
     };
-    let mut all = now_in.voters;
-    now_in.learner.into_iter().for_each(|learner| all.insert(learner));
+    let mut all = current.voters;
+    current.learner.into_iter().for_each(|learner| all.insert(learner));
     all.iter().map(line).collect()
 }

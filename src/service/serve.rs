@@ -10,7 +10,7 @@ use laconic_replica::store::StoreError;
 use laconic_replica::wire::{Garbage, MeasuredDatagram, encode};
 use laconic_replica::{Arrival, Replica};
 use rustix::net::sockopt::set_socket_recv_buffer_size;
-use rustix::process::{Pid, getppid};
+use rustix::process::getppid;
 
 use super::disk::Disk;
 use super::failure::ServiceError;
@@ -60,17 +60,20 @@ pub(super) enum Ended {
 /// # Errors
 /// If waiting or a disk write fails. No received or sent datagram causes an error.
 pub(super) fn serve(
-    (port, socket): (u16, &UdpSocket),
-    (replica, disk): (&mut Replica, Option<Disk>),
-    (clock, waiting): (&MonotonicClock, &mut Waiting),
+    link: &Link,
+    replica: &mut Replica,
+    disk: Option<Disk>,
+    clock: &MonotonicClock,
+    waiting: &mut Waiting,
     orders: &mut Option<Orders>,
     instruments: &mut Instruments,
 ) -> Result<Ended, ServiceError> {
+    let (port, socket) = (link.port, &link.socket);
     let refused = |source| ServiceError::Port { port, source };
     make_timers_exact();
     let unread = Unread::of(port, socket);
     let mut service = Service {
-        unread: unread.inspect_err(|error| tracing::debug!(%error, "no look at sockets")).ok(),
+        unread: unread.inspect_err(|error| tracing::debug!(%error, "no sock_diag")).ok(),
         port,
         socket,
         outgoing: vec![replica.hello()],
@@ -84,7 +87,8 @@ pub(super) fn serve(
         encoded: Vec::new(),
         cut_off: None,
     };
-    let mut launcher = Launcher::of_process();
+    let launcher = getppid();
+    let mut is_orphan = false;
     let mut chores_due = clock.now() + CHORES_INTERVAL;
     // Send the hello before any step. The first `report_unread` shows the replica that it will get
     // such reports.
@@ -93,14 +97,14 @@ pub(super) fn serve(
         // Otherwise a user who started this replica manually would see nothing.
         tracing::warn!("no simulator listens on port {port}: waiting for one");
     }
-    service.look();
-    service.look_at_disk();
+    service.report_unread();
+    service.publish_disk_space();
     loop {
         service.send_all();
         service.store()?;
         service.send_if_blocked();
         if service.replica.raft().is_dismissed() {
-            tracing::info!("the cluster goes on without this replica, which ends");
+            tracing::info!("this replica was removed from the cluster and exits");
             return Ok(Ended::Done);
         }
         if let Some((by, life)) = service.replica.raft().outdated() {
@@ -108,7 +112,7 @@ pub(super) fn serve(
         }
         let left = service.due().min(chores_due).since(clock.now());
         let woken = waiting.wait(service.open_socket(), left).map_err(refused)?;
-        if waiting.is_told_to_stop() {
+        if waiting.should_stop() {
             service.hand_over();
             return Ok(Ended::Done);
         }
@@ -116,32 +120,40 @@ pub(super) fn serve(
             service.publish_if_wanted();
         }
         if service.cut_off.is_none() {
-            service.take_in(woken.by_socket);
+            service.receive(woken.by_socket);
         }
         service.run_commands();
         let now = clock.now();
         if chores_due <= now {
             chores_due = now + CHORES_INTERVAL;
             let waits = if service.disk.is_some() { WAITS_WITH_DISK } else { Micros(0) };
-            match launcher.has_gone() {
-                Some(_) if service.cut_off.is_some_and(|since| now >= since + waits) => {
-                    return Ok(Ended::Done);
-                }
-                Some(Gone::Just) => service.outgoing.push(service.replica.hello()),
-                _ => {}
+            // The launcher may exit while the simulator lives, for example a shell that started
+            // this replica in the background. A hello shows whether the socket is closed too.
+            if !is_orphan && getppid() != launcher {
+                is_orphan = true;
+                service.outgoing.push(service.replica.hello());
             }
-            service.look_for_simulator();
-            service.look_at_disk();
+            if is_orphan && service.cut_off.is_some_and(|since| now >= since + waits) {
+                return Ok(Ended::Done);
+            }
+            service.reconnect();
+            service.publish_disk_space();
             service.instruments.spans.flush();
         }
     }
 }
 
-/// A socket that gets only what the simulator sends from `port`.
+/// A socket that is connected to the simulator's `port`.
+pub(super) struct Link {
+    port: u16,
+    socket: UdpSocket,
+}
+
+/// Opens a socket that gets only what the simulator sends from `port`.
 ///
 /// # Errors
 /// If the socket cannot be opened.
-pub(super) fn connect(port: u16) -> Result<UdpSocket, ServiceError> {
+pub(super) fn connect(port: u16) -> Result<Link, ServiceError> {
     let connected = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|socket| {
         socket.connect((Ipv4Addr::LOCALHOST, port))?;
         socket.set_nonblocking(true)?;
@@ -150,39 +162,7 @@ pub(super) fn connect(port: u16) -> Result<UdpSocket, ServiceError> {
     let socket = connected.map_err(|source| ServiceError::Port { port, source })?;
     // A smaller buffer only loses more datagrams under load.
     let _ = set_socket_recv_buffer_size(&socket, INBOX_BYTES);
-    Ok(socket)
-}
-
-/// The process that started this one. It may end while the simulator still runs, for example a
-/// shell that starts a replica in the background. So its end means something only if the
-/// simulator's socket is closed as well. To find out, the replica sends a hello, which does no harm
-/// to a simulator that lives.
-struct Launcher {
-    parent: Option<Pid>,
-    has_gone: bool,
-}
-
-/// When the launcher was found to be gone.
-enum Gone {
-    /// At this check.
-    Just,
-    /// At an earlier check.
-    Before,
-}
-
-impl Launcher {
-    fn of_process() -> Launcher {
-        Launcher { parent: getppid(), has_gone: false }
-    }
-
-    /// When the launcher was found to be gone; `None`: it still lives.
-    fn has_gone(&mut self) -> Option<Gone> {
-        if self.has_gone {
-            return Some(Gone::Before);
-        }
-        self.has_gone = getppid() != self.parent;
-        self.has_gone.then_some(Gone::Just)
-    }
+    Ok(Link { port, socket })
 }
 
 struct Service<'a> {
@@ -222,7 +202,7 @@ impl Service<'_> {
     }
 
     /// If the simulator's socket was closed, sees whether one is open again at its port.
-    fn look_for_simulator(&mut self) {
+    fn reconnect(&mut self) {
         let Some(since) = self.cut_off.take() else {
             return;
         };
@@ -234,12 +214,12 @@ impl Service<'_> {
         }
         tracing::info!("a simulator listens on port {} again", self.port);
         self.unread = Unread::of(self.port, self.socket).ok();
-        self.look();
+        self.report_unread();
     }
 
     /// Publishes the disk's free space.
-    fn look_at_disk(&mut self) {
-        if let Some(room) = self.disk.as_mut().and_then(Disk::look_at_room) {
+    fn publish_disk_space(&mut self) {
+        if let Some(room) = self.disk.as_mut().and_then(Disk::check_space) {
             self.instruments.publish_room(room);
         }
     }
@@ -266,7 +246,7 @@ impl Service<'_> {
 
     /// Handles the available datagrams, replica messages first, and wakes the replica if its
     /// deadline has passed. All requests read in one go can share a batch.
-    fn take_in(&mut self, is_readable: bool) {
+    fn receive(&mut self, is_readable: bool) {
         if is_readable {
             self.drain();
         }
@@ -301,7 +281,7 @@ impl Service<'_> {
     }
 
     fn on_datagram(&mut self, length: usize) {
-        if self.inbox.take_in(&self.received[..length]) {
+        if self.inbox.enqueue(&self.received[..length]) {
             if let Some(dropped) = self.inbox.overflow() {
                 let (reason, bytes) = (Garbage::Overload, dropped.len());
                 self.inbox.free(dropped);
@@ -316,7 +296,7 @@ impl Service<'_> {
 
     /// Handles up to [`MOST_PER_TURN`] queued requests.
     fn serve_requests(&mut self) {
-        let mut blind = 0;
+        let mut since_check = 0;
         for _ in 0..MOST_PER_TURN {
             if self.cut_off.is_some() {
                 return;
@@ -326,9 +306,9 @@ impl Service<'_> {
             };
             self.handle(&request);
             self.inbox.free(request);
-            blind += 1;
-            if blind.max(self.outgoing.len()) >= LOOK_AFTER {
-                blind = 0;
+            since_check += 1;
+            if since_check.max(self.outgoing.len()) >= LOOK_AFTER {
+                since_check = 0;
                 self.send_if_blocked();
             }
         }
@@ -339,7 +319,7 @@ impl Service<'_> {
     fn send_if_blocked(&mut self) {
         if !self.replica.may_answer(self.clock.now()) {
             self.send_all();
-            self.look();
+            self.report_unread();
         }
     }
 
@@ -356,12 +336,12 @@ impl Service<'_> {
     }
 
     /// Reports the unread bytes in the simulator's socket to the replica, if they can be measured.
-    fn look(&mut self) {
+    fn report_unread(&mut self) {
         let Some(unread) = &self.unread else {
             return;
         };
         let bytes =
-            unread.bytes().inspect_err(|error| tracing::debug!(%error, "no more looks")).ok();
+            unread.bytes().inspect_err(|error| tracing::debug!(%error, "sock_diag failed")).ok();
         if bytes.is_none() {
             self.unread = None;
         }
@@ -430,7 +410,7 @@ impl Service<'_> {
     fn run_commands(&mut self) {
         if let Some(orders) = &mut self.orders {
             let now = self.clock.now();
-            orders.attend(now, self.replica, &mut self.outgoing, self.instruments);
+            orders.run_pending(now, self.replica, &mut self.outgoing, self.instruments);
         }
     }
 

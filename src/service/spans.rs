@@ -383,7 +383,7 @@ impl SpanFile {
         match created {
             Ok(file) => Some(SpanFile { path, file: Some(file) }),
             Err(error) => {
-                say(&path, &error);
+                report_failure(&path, &error);
                 None
             }
         }
@@ -395,7 +395,7 @@ impl Write for SpanFile {
     /// written.
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if let Some(error) = self.file.as_mut().and_then(|file| file.write_all(bytes).err()) {
-            say(&self.path, &error);
+            report_failure(&self.path, &error);
             self.file = None;
         }
         Ok(bytes.len())
@@ -406,7 +406,7 @@ impl Write for SpanFile {
     }
 }
 
-fn say(path: &Path, error: &io::Error) {
+fn report_failure(path: &Path, error: &io::Error) {
     complain(&format!("LACONIC_SPANS: {}: {error}", path.display()));
 }
 

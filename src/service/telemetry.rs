@@ -62,7 +62,10 @@ impl Telemetry {
             {
                 Ok(((), bound)) => {
                     tracing::info!(address = %bound, "metrics");
-                    announce(out, &format!("{id}.address"), &format!("{bound}\n"));
+                    // A launcher that asked for port 0 finds the address in this file.
+                    if let Some(out) = out {
+                        write(&out.join(format!("{id}.address")), &format!("{bound}\n"));
+                    }
                 }
                 Err(error) => complain(&format!("LACONIC_METRICS_ADDRESS: {address}: {error}")),
             }
@@ -135,13 +138,6 @@ impl Cost {
         } else {
             self.sampled.as_secs_f64() / timed as f64 * self.records as f64
         }
-    }
-}
-
-/// Writes the endpoint's address to a file, for a launcher that asked for port 0.
-fn announce(out: Option<&Path>, name: &str, address: &str) {
-    if let Some(out) = out {
-        write(&out.join(name), address);
     }
 }
 

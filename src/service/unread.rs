@@ -124,7 +124,7 @@ mod tests {
         assert!(unread.bytes().is_err(), "there is no such socket any more");
     }
 
-    /// So who fills a socket to the brim while it is being read loses what it sends.
+    /// So a sender that fills a socket completely while it is being read loses datagrams.
     #[test]
     fn r27_room_comes_back_in_quarters_and_the_system_does_not_say_so() {
         let (simulator, replica, unread) = sockets();

@@ -44,7 +44,7 @@ pub(super) struct Woken {
 pub(super) struct Waiting {
     heard: UnixStream,
     bell: UnixStream,
-    is_told_to_stop: Arc<AtomicBool>,
+    should_stop: Arc<AtomicBool>,
 }
 
 impl Waiting {
@@ -56,7 +56,7 @@ impl Waiting {
         let (heard, bell) = UnixStream::pair()?;
         heard.set_nonblocking(true)?;
         bell.set_nonblocking(true)?;
-        Ok(Waiting { heard, bell, is_told_to_stop: Arc::default() })
+        Ok(Waiting { heard, bell, should_stop: Arc::default() })
     }
 
     /// A bell of this loop.
@@ -68,22 +68,22 @@ impl Waiting {
     }
 
     /// From now on SIGTERM and SIGINT do not end the process. They end a wait, and
-    /// [`Waiting::is_told_to_stop`] reports them.
+    /// [`Waiting::should_stop`] reports them.
     ///
     /// # Errors
     /// If the handlers cannot be installed.
     pub fn watch_signals(&self) -> io::Result<()> {
         for signal in [SIGTERM, SIGINT] {
             // Set the flag first, so that the loop sees it when it wakes.
-            flag::register(signal, self.is_told_to_stop.clone())?;
+            flag::register(signal, self.should_stop.clone())?;
             pipe::register(signal, self.bell.try_clone()?)?;
         }
         Ok(())
     }
 
     /// Whether a signal has asked the process to stop.
-    pub fn is_told_to_stop(&self) -> bool {
-        self.is_told_to_stop.load(Ordering::Relaxed)
+    pub fn should_stop(&self) -> bool {
+        self.should_stop.load(Ordering::Relaxed)
     }
 
     /// Waits for a datagram at `socket`, if there is one, for a bell, or for the time `left`. It
@@ -101,12 +101,12 @@ impl Waiting {
         let woken = match socket {
             None => {
                 let mut watched = [heard];
-                poll_once(&mut watched, &timeout)?;
+                poll_once(&mut watched, Some(&timeout))?;
                 Woken { by_socket: false, by_bell: by_bell(&watched[0]) }
             }
             Some(socket) => {
                 let mut watched = [heard, PollFd::new(socket, PollFlags::IN)];
-                poll_once(&mut watched, &timeout)?;
+                poll_once(&mut watched, Some(&timeout))?;
                 let by_socket = !watched[1].revents().is_empty();
                 Woken { by_socket, by_bell: by_bell(&watched[0]) }
             }
@@ -119,8 +119,8 @@ impl Waiting {
     }
 }
 
-fn poll_once(watched: &mut [PollFd<'_>], timeout: &Timespec) -> io::Result<()> {
-    match poll(watched, Some(timeout)) {
+fn poll_once(watched: &mut [PollFd<'_>], timeout: Option<&Timespec>) -> io::Result<()> {
+    match poll(watched, timeout) {
         Ok(_) | Err(Errno::INTR) => Ok(()),
         Err(error) => Err(error.into()),
     }
@@ -131,10 +131,7 @@ fn poll_once(watched: &mut [PollFd<'_>], timeout: &Timespec) -> io::Result<()> {
 /// # Errors
 /// If `poll` fails.
 pub(super) fn wait_for_room(socket: &UdpSocket) -> io::Result<()> {
-    match poll(&mut [PollFd::new(socket, PollFlags::OUT)], None) {
-        Ok(_) | Err(Errno::INTR) => Ok(()),
-        Err(error) => Err(error.into()),
-    }
+    poll_once(&mut [PollFd::new(socket, PollFlags::OUT)], None)
 }
 
 /// Makes this thread's timers exact. By default Linux lets a wait last 50 us longer than asked, so

@@ -25,7 +25,7 @@ impl TryFrom<Vec<u64>> for Quantiles {
         if rise && values.iter().all(|value| *value <= LONGEST.0) {
             return Ok(Quantiles(values));
         }
-        Err(format!("quantiles are two numbers at least that rise, each at most {}", LONGEST.0))
+        Err(format!("quantiles must be 2 or more rising numbers, each at most {}", LONGEST.0))
     }
 }
 
@@ -116,7 +116,7 @@ impl TryFrom<[u64; 3]> for Syncs {
 
     fn try_from(times: [u64; 3]) -> Result<Syncs, String> {
         let fits = times.is_sorted() && times[2] <= LONGEST.0;
-        let rule = || format!("syncs are three numbers that rise, each at most {}", LONGEST.0);
+        let rule = || format!("syncs must be 3 rising numbers, each at most {}", LONGEST.0);
         fits.then_some(Syncs(times)).ok_or_else(rule)
     }
 }
@@ -248,9 +248,9 @@ mod tests {
         std::fs::write(&file, serde_json::to_string(&delays).unwrap()).unwrap();
         assert_eq!(Delays::load(&file).unwrap(), delays);
         for (list, wrong) in [
-            ("[]", "two numbers"),
-            ("[5]", "two"),
-            ("[2, 1]", "rise"),
+            ("[]", "2 or more rising numbers"),
+            ("[5]", "2 or more"),
+            ("[2, 1]", "rising"),
             ("[1, 60000001]", "at most"),
         ] {
             let mut value = serde_json::to_value(&delays).unwrap();

@@ -123,7 +123,7 @@ pub struct RunFold {
     committed: Vec<Term>,
     /// Refusals that a commit later in the same step must justify. A commit is recorded after its
     /// consequences.
-    doubted: Vec<EarlyRefusal>,
+    unjustified: Vec<EarlyRefusal>,
     /// Each replica's current and previous voters. A put committed by the previous voters may be
     /// answered after the change.
     voters: Vec<[MemberSet; 2]>,
@@ -178,7 +178,7 @@ impl RunFold {
                 let known = self.committed.len().min(through as usize);
                 let new = self.logs[source.rank()].get(known..through as usize);
                 self.committed.extend(new.unwrap_or_default());
-                self.settle_doubts();
+                self.drop_justified();
             }
             _ => {}
         }
@@ -189,14 +189,14 @@ impl RunFold {
     fn on_refusal(&mut self, record: &Record, request: RequestId) {
         let (at, by) = (record.at, record.source);
         if let Some((index, term)) = self.taken.remove(&(by, request)) {
-            self.doubted.push(EarlyRefusal { at, by, request, index, term });
+            self.unjustified.push(EarlyRefusal { at, by, request, index, term });
         }
     }
 
     /// Drops the pending refusals that committed entries justify.
-    fn settle_doubts(&mut self) {
-        let RunFold { doubted, committed, .. } = self;
-        doubted.retain(|refusal| {
+    fn drop_justified(&mut self) {
+        let RunFold { unjustified, committed, .. } = self;
+        unjustified.retain(|refusal| {
             let upto = committed.len().min(refusal.index as usize);
             let beyond = committed[..upto].last().is_some_and(|term| *term > refusal.term);
             let other = committed.get(refusal.index as usize - 1);
@@ -206,19 +206,20 @@ impl RunFold {
 
     /// Called when `source` begins a step. Any refusal of it that is still unjustified came too
     /// early.
-    fn end_doubts(&mut self, source: Member) {
-        if self.doubted.is_empty() {
+    fn check_refusals(&mut self, source: Member) {
+        if self.unjustified.is_empty() {
             return;
         }
-        self.settle_doubts();
+        self.drop_justified();
         if self.early_refusal.is_none() {
-            self.early_refusal = self.doubted.iter().find(|refusal| refusal.by == source).copied();
+            self.early_refusal =
+                self.unjustified.iter().find(|refusal| refusal.by == source).copied();
         }
-        self.doubted.retain(|refusal| refusal.by != source);
+        self.unjustified.retain(|refusal| refusal.by != source);
     }
 
     /// How many of `voters` other than `leader` hold the entry.
-    fn holders(&self, (leader, voters): (Member, MemberSet), index: Index, term: Term) -> usize {
+    fn holders(&self, leader: Member, voters: MemberSet, index: Index, term: Term) -> usize {
         let holds = |member: &Member| {
             let log = self.logs.get(member.rank());
             log.and_then(|log| log.get(index as usize - 1)) == Some(&term)
@@ -236,14 +237,14 @@ impl RunFold {
             self.unled.get_or_insert((record.at, record.source));
         }
         self.committed_puts += u64::from(first);
-        let [now_in, before] = self.voters[record.source.rank()];
-        let holders = |voters| self.holders((record.source, voters), index, term);
+        let [current, before] = self.voters[record.source.rank()];
+        let holders = |voters| self.holders(record.source, voters, index, term);
         if let Fact::Answered { client, request, .. } = record.fact
             && first
-            && holders(now_in) < now_in.len() / 2
+            && holders(current) < current.len() / 2
             && holders(before) < before.len() / 2
         {
-            let holders = holders(now_in);
+            let holders = holders(current);
             let (at, by) = (record.at, record.source);
             self.early.push(EarlyOk { at, by, client, request, holders });
         }
@@ -256,7 +257,7 @@ impl Sink for RunFold {
             return;
         }
         if record.fact.begins_step() {
-            self.end_doubts(record.source);
+            self.check_refusals(record.source);
         }
         match record.fact {
             Fact::Sent { to, kind, why, .. } => {
@@ -293,8 +294,8 @@ mod tests {
 
     const PUT: RequestId = 7;
 
-    /// What a fold of three replicas says when replica 0 has taken in a put as entry 2 of term 1,
-    /// cut it off for one entry of term 2 from index `first` on, and then `facts` followed.
+    /// Replica 0 of three appends a put as entry 2 of term 1, and truncates from index `first` for
+    /// an entry of term 2. Then `facts` follow. Returns the early refusal that the fold finds.
     fn early(first: Index, facts: &[Fact]) -> Option<EarlyRefusal> {
         let client = Address(20);
         let state = |event| Fact::State(event);

@@ -181,7 +181,7 @@ fn check_history(
         },
     };
     let remark =
-        "puts that were redirected or failed took effect: no rule of the course's".to_owned();
+        "puts that were redirected or failed took effect, which the course allows".to_owned();
     (check, forgiven.then_some(remark))
 }
 

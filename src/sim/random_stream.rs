@@ -47,6 +47,14 @@ impl RandomStream {
         items.get(self.below(items.len() as u64) as usize)
     }
 
+    /// Shuffles `items` (Fisher-Yates).
+    pub(crate) fn shuffled<T>(&mut self, mut items: Vec<T>) -> Vec<T> {
+        for last in (1..items.len()).rev() {
+            items.swap(last, self.below(last as u64 + 1) as usize);
+        }
+        items
+    }
+
     /// One of `members`; `None` if there are none.
     pub fn pick_member(&mut self, members: MemberSet) -> Option<Member> {
         members.iter().nth(self.below(members.len() as u64) as usize)

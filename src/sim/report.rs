@@ -11,7 +11,7 @@ use super::course::summary::{OneLine, Summary, write_wrapped};
 use super::outcome::{Messages, RunOutcome, Setup};
 
 /// The most entries printed per list; `--json` has all.
-const STORIES_TOLD: usize = 10;
+const MOST_LISTED: usize = 10;
 
 /// The whole report.
 pub struct RunReport<'a>(pub &'a RunOutcome);
@@ -21,15 +21,16 @@ impl Display for RunReport<'_> {
         let run = self.0;
         write!(f, "{}", Summary(&run.conclusion))?;
         if run.failed_by_chance_alone {
-            writeln!(
-                f,
-                "  (by chance: the clients' requests leave no replica a way to pass on this seed)"
-            )?;
+            writeln!(f, "  (by chance: no replica can pass with this seed's requests)")?;
         }
         write_stories(f, "Remarks", run.remarks.iter().cloned())?;
         write_stories(f, "Not linearizable", run.faults.iter().cloned())?;
-        write_stories(f, "Unanswered", run.conclusion.unanswered.iter().map(tell_unanswered))?;
-        write_stories(f, "Answered twice", run.conclusion.duplicates.iter().map(tell_duplicate))?;
+        write_stories(f, "Unanswered", run.conclusion.unanswered.iter().map(describe_unanswered))?;
+        write_stories(
+            f,
+            "Answered twice",
+            run.conclusion.duplicates.iter().map(describe_duplicate),
+        )?;
         let setup = &run.setup;
         let (by, of) =
             if setup.foreign { ("type", "program") } else { ("kind and why", "profile") };
@@ -57,31 +58,31 @@ fn write_stories(
     title: &str,
     stories: impl ExactSizeIterator<Item = String>,
 ) -> fmt::Result {
-    let untold = stories.len().saturating_sub(STORIES_TOLD);
+    let omitted = stories.len().saturating_sub(MOST_LISTED);
     if stories.len() > 0 {
         writeln!(f, "{title}:")?;
     }
-    for story in stories.take(STORIES_TOLD) {
+    for story in stories.take(MOST_LISTED) {
         write_wrapped(f, &story)?;
     }
-    match untold {
+    match omitted {
         0 => Ok(()),
-        _ => writeln!(f, "  and {untold} more"),
+        _ => writeln!(f, "  and {omitted} more"),
     }
 }
 
-fn tell_unanswered(story: &Unanswered) -> String {
+fn describe_unanswered(story: &Unanswered) -> String {
     let kind = if story.is_put { "put" } else { "get" };
     let Unanswered { client, mid, created_at, sent_to, .. } = story;
     let end = match (story.killed_at, story.ended_at) {
         (Some(at), _) => format!("which was killed at {at} s"),
-        (_, Some(at)) => format!("which ended by itself at {at} s"),
-        (None, None) => "which lives".to_owned(),
+        (_, Some(at)) => format!("which exited unexpectedly at {at} s"),
+        (None, None) => "which is still running".to_owned(),
     };
     format!("{kind} {mid} of client {client}, sent at {created_at} s to {sent_to}, {end}")
 }
 
-fn tell_duplicate(story: &Duplicate) -> String {
+fn describe_duplicate(story: &Duplicate) -> String {
     let kind = if story.is_put { "put" } else { "get" };
     let Duplicate { client, mid, first_by, first_at, second_by, second_at, .. } = story;
     format!(
@@ -118,7 +119,7 @@ fn write_table(f: &mut Formatter<'_>, messages: &Messages, foreign: bool) -> fmt
     let Messages { committed_puts, batches, elections, resend_timeouts, .. } = messages;
     writeln!(
         f,
-        "  {} in {}, {} messages a batch to its quorum",
+        "  {} in {}, {} messages per batch to its quorum",
         counted(*committed_puts, "put", "puts"),
         counted(*batches, "batch", "batches"),
         per(messages.batch_messages, *batches),

@@ -44,10 +44,10 @@ pub enum JournalError {
     },
     /// The file is not a journal of this kind. It could be anything, so `--force` does not replace
     /// it.
-    #[error("{0}: holds something else than the results of such work: name another file")]
+    #[error("{0}: is not a results file of this command: name another file")]
     Foreign(PathBuf),
     /// Another process has the journal open.
-    #[error("{0}: another process works on this file: wait for it, or name another file")]
+    #[error("{0}: another process is using this file: wait for it, or name another file")]
     InUse(PathBuf),
     /// A line is malformed.
     #[error("{path}:{line}: {reason}")]
@@ -213,12 +213,12 @@ mod tests {
             std::fs::write(&path, text).unwrap();
             for force in [false, true] {
                 let refused = opened(&path, &head, force).unwrap_err();
-                assert!(refused.contains("mine.json: holds something else"), "{refused}");
+                assert!(refused.contains("mine.json: is not a results file"), "{refused}");
             }
             assert_eq!(std::fs::read_to_string(&path).unwrap(), text);
         }
         let refused = opened(Path::new("/dev/full"), &head, false).unwrap_err();
-        assert!(refused.contains("/dev/full: holds something else"), "{refused}");
+        assert!(refused.contains("/dev/full: is not a results file"), "{refused}");
     }
 
     #[test]
@@ -242,7 +242,7 @@ mod tests {
         let (journal, _) = Journal::open(&path, &head, false).unwrap();
         for force in [false, true] {
             let refused = opened(&path, &head, force).unwrap_err();
-            assert!(refused.contains("journal: another process works on this file"), "{refused}");
+            assert!(refused.contains("journal: another process is using this file"), "{refused}");
         }
         journal.keep(&7).unwrap();
         drop(journal);

@@ -25,7 +25,7 @@ pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
     let most = if file.metadata()?.is_file() { u64::MAX } else { MOST_MB << 20 };
     let mut bytes = Vec::new();
     if file.take(most).read_to_end(&mut bytes)? as u64 == most {
-        let words = format!("more than {MOST_MB} MB from what is no regular file");
+        let words = format!("more than {MOST_MB} MB from a pipe or device");
         return Err(io::Error::new(ErrorKind::FileTooLarge, words));
     }
     let mut text = decode(bytes).map_err(|words| io::Error::new(ErrorKind::InvalidData, words))?;

@@ -33,7 +33,7 @@ pub fn counted(value: u64, one: &str, many: &str) -> String {
 pub fn failed_check(name: &str) -> &str {
     match name {
         "no incorrect message" => "a replica sent an incorrect message",
-        "no replica ended by itself" => "a replica ended by itself",
+        "no replica ended by itself" => "a replica exited unexpectedly",
         "a put was acknowledged" => "no put was acknowledged",
         "enough gets were answered" => "too few gets were answered",
         "enough puts were answered" => "too few puts were answered",

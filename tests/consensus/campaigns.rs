@@ -1,4 +1,4 @@
-//! How often a member that campaigns asks again those who are silent.
+//! How often a candidate retries its requests to silent members.
 
 use laconic::raft::message::Append;
 use laconic::raft::{Cause, Member, Message, Micros, RoleName, Tuning};
@@ -7,11 +7,11 @@ use laconic::wire::{Datagram, Payload};
 use crate::cluster::{Cluster, Fate, course, fast, ms, without_check_quorum};
 use crate::solo::{Solo, append, pre_vote_causes, pre_vote_reply};
 
-/// So much loss that a question seldom comes through, in parts per million.
+/// A loss rate at which few requests succeed, in parts per million.
 const MUCH: u64 = 300_000;
 
-/// Five members, of which this one has just begun to ask the others. It draws no other timeout for
-/// a minute. Its last leader has told it that so much is lost.
+/// One of five members, which has just started to campaign. Its next timeout is a minute away. Its
+/// last leader reported a loss of `loss_ppm`.
 fn asking(tuning: Tuning, loss_ppm: u64) -> Solo {
     let patient = Tuning {
         election_timeout_min_us: 60_000_000,
@@ -59,7 +59,7 @@ fn r29_a_candidate_asks_as_often_as_the_loss_that_was_told_explains() {
         asked_again(&mut solo, 4)
     });
     assert_eq!(again, [1, 1, 2, 3, 4]);
-    // A leader of the next term has told nothing of it yet.
+    // The leader of the next term has not reported any loss yet.
     let mut solo = asking(fast(), MUCH);
     solo.hear(2, Message::Append(append(2, 2, (1, 1), &[])));
     while solo.role() == RoleName::Follower {
@@ -81,8 +81,7 @@ fn after_pre_votes_a_quorum_is_there_though_nobody_has_voted_yet() {
     assert_eq!(asked_again(&mut solo, 4), 3, "without pre-votes nobody was heard");
 }
 
-/// How long a candidate waits before it asks again, if its last leader has told it of this round
-/// trip.
+/// A candidate's retry delay if its last leader reported this round trip.
 fn asks_again_after(round_trip: Micros) -> Micros {
     let mut solo = Solo::new(5, Tuning { inquiries: 0, ..fast() });
     solo.hear(1, Message::Append(Append { round_trip, ..append(1, 1, (0, 0), &[1]) }));
@@ -106,8 +105,8 @@ fn r29_a_candidate_is_as_patient_as_the_round_trip_that_was_told_within_bounds()
     }
 }
 
-/// A way takes longer than a resend timeout. Only the leader has measured any when it dies. If the
-/// others took three milliseconds for enough, all would stand at once, again and again.
+/// The network delay exceeds the resend timeout, and only the leader has measured it. If the others
+/// assumed three milliseconds, their elections would collide again and again.
 #[test]
 fn r29_on_long_ways_a_dead_leader_is_replaced_at_the_first_try() {
     for seed in 0..20 {

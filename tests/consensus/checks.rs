@@ -47,14 +47,14 @@ impl Puppets {
         self.step(rank, Input::Message { from: Member(from), message });
     }
 
-    /// Tells `rank` an append of the leader `from`.
+    /// Delivers an append from the leader `from` to `rank`.
     fn append(&mut self, rank: u8, from: u8, term: Term, terms: &[Term], commit: u64) {
         let route = laconic::raft::message::Route::direct(Member(rank));
         let append = Append { route, commit, ..append(from, term, (0, 0), terms) };
         self.tell(rank, from, Message::Append(append));
     }
 
-    /// Makes `rank` leader of the next term, by votes that nobody really gave.
+    /// Makes `rank` leader of the next term with forged votes.
     fn crown(&mut self, rank: u8) {
         self.now += ms(3_000);
         self.step(rank, Input::Wake);
@@ -122,7 +122,7 @@ fn different_commits_are_seen() {
     assert_eq!(puppets.first_broken, Some(broken));
 }
 
-/// The terms alone do not tell: whoever forged the command has kept the term.
+/// The forged command has the same term, so comparing terms is not enough.
 #[test]
 fn two_commands_of_a_term_that_are_both_committed_are_seen() {
     let mut puppets = Puppets::new();
@@ -245,7 +245,7 @@ fn a_leader_that_commits_an_entry_of_an_earlier_term_by_counting_is_seen() {
     assert_eq!(puppets.grounds(&mut grounds, 1, &committed(1)), Ok(()), "a follower may");
 }
 
-/// Rules R9 and R13: the leader believes an acknowledgement that nobody has sent.
+/// Rules R9 and R13: the leader believes a forged acknowledgement.
 #[test]
 fn a_follower_that_is_counted_for_what_it_has_not_is_seen() {
     let mut puppets = Puppets::new();

@@ -29,8 +29,8 @@ pub fn course() -> Tuning {
     TUNING.clone()
 }
 
-/// The knobs of the profile `fast`: batches go to f followers directly, and everyone hears
-/// heartbeats. Most rules are told with it.
+/// The knobs of the profile `fast`: batches go to f followers directly, and all get heartbeats.
+/// Most rule tests use it.
 pub fn fast() -> Tuning {
     static TUNING: LazyLock<Tuning> = LazyLock::new(|| profile("fast"));
     TUNING.clone()
@@ -40,7 +40,7 @@ fn profile(name: &str) -> Tuning {
     laconic::tuning_file::load(name).expect("a profile").tuning
 }
 
-/// Like [`fast`], but each append is answered alone, in the step that takes it in.
+/// Like [`fast`], but each append is answered immediately.
 pub fn each_answered() -> Tuning {
     Tuning { shared_acknowledgements: false, ..fast() }
 }
@@ -68,7 +68,7 @@ pub fn quiet() -> Tuning {
     Tuning { quiet: true, inquiries: 1, resend_timeout_us: 3_000, ..fast() }
 }
 
-/// So many milliseconds.
+/// A duration in milliseconds.
 pub const fn ms(milliseconds: u64) -> Micros {
     Micros::from_millis(milliseconds)
 }
@@ -106,7 +106,7 @@ struct Node {
     /// How much faster than true time the node's clock runs, in millionths.
     drift_ppm: i64,
     wakes: (Micros, u32),
-    /// The highest commit index that the node has told as a leader.
+    /// The highest commit index that the node has sent as a leader.
     told: Index,
 }
 
@@ -160,7 +160,7 @@ pub struct Cluster {
     sequence: u64,
     /// Every request so far.
     pub requests: Vec<Asked>,
-    /// Every fact told so far, in order.
+    /// All records so far, in order.
     pub records: Vec<Record>,
     /// The past, as the invariants need it.
     pub invariants: Invariants,
@@ -222,7 +222,7 @@ impl Cluster {
         self.sides.clear();
     }
 
-    /// Kills a replica. What it has sent stays on its way.
+    /// Kills a replica. Its messages in flight are still delivered.
     pub fn kill(&mut self, member: Member) {
         self.nodes[member.rank()].replica = None;
     }
@@ -313,7 +313,7 @@ impl Cluster {
         });
         let wake = wake.min().map(|(at, member)| (at.max(self.now), member));
         let flight = self.flights.first_key_value().map(|(key, _)| key.0);
-        // Messages first: what has arrived is taken in before any replica is woken.
+        // Deliver due messages before waking any replica.
         if let Some(at) = flight.filter(|at| *at <= end && wake.is_none_or(|(time, _)| *at <= time))
         {
             self.now = self.now.max(at);
@@ -378,7 +378,7 @@ impl Cluster {
         replica.step(local, arrival, &mut out, &mut self.records);
         let out: Vec<Datagram> = out.into_iter().map(|sent| sent.datagram).collect();
         let paced = paced || replica.applied() < replica.raft().commit();
-        check_order((member, paced), &mut node.told, &self.records[before..], &out);
+        check_order(member, paced, &mut node.told, &self.records[before..], &out);
         self.observe(member);
         out.into_iter().for_each(|datagram| self.route(member, datagram));
     }

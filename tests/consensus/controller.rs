@@ -1,5 +1,5 @@
-//! The controller in whole clusters: where it leads to from the paper's Raft, and that it starts no
-//! election on the way.
+//! The controller in whole clusters: the tuning that it reaches from the paper's Raft, without
+//! causing elections.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -127,8 +127,8 @@ fn tuned(count: u8, course_of: Course) -> Outcome {
     best.expect("one of eight")
 }
 
-/// Three round trips are a lost message. Those count that answer: what was measured of a follower
-/// that was slow and is dead now says nothing of the others.
+/// A message counts as lost after three round trips. Only followers that reply count, so a slow
+/// follower that has crashed does not affect the others.
 #[test]
 fn the_resend_timeout_follows_the_round_trip_of_those_that_answer() {
     let mut cluster = Cluster::new(5, 1, adaptive(course()));
@@ -208,7 +208,7 @@ fn limits_on_messages_a_commit_are_kept() {
     assert!(many.messages_per_commit >= 3.4);
 }
 
-/// And so are limits on what an idle cluster says: too much allowed is spent on sooner detection.
+/// Limits on idle messages are kept too. A surplus is spent on faster failure detection.
 #[test]
 fn limits_on_idle_messages_are_kept() {
     let idle = |least, most| {
@@ -232,8 +232,8 @@ fn limits_on_idle_messages_are_kept() {
     assert!(many.0 >= 380 && many.1 < free.1);
 }
 
-/// A thousand clusters, first idle and then loaded, under the controller, from three profiles:
-/// after the first election nobody stands, and no leader steps down.
+/// A thousand clusters under the controller, from three profiles, first idle and then loaded. There
+/// must be only one election, and no leader may step down.
 #[test]
 fn no_decision_causes_an_election() {
     for seed in 0..1_000u64 {

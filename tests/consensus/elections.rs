@@ -1,4 +1,4 @@
-//! Campaigns, message by message: who is asked when, and what each answer leads to.
+//! Elections, message by message.
 
 use laconic::raft::{Event, Micros, RoleName};
 
@@ -8,7 +8,7 @@ use crate::solo::{Solo, pre_vote_reply, pre_vote_request, vote, vote_reply, vote
 /// The resend timeout of `course`.
 const RESEND: Micros = Micros::from_millis(3);
 
-/// A replica of so many that has just asked for pre-votes.
+/// A replica in a cluster of `count` that has just asked for pre-votes.
 fn pre_candidate(count: u8) -> Solo {
     let mut solo = Solo::new(count, course());
     while solo.role() == RoleName::Follower {
@@ -19,7 +19,7 @@ fn pre_candidate(count: u8) -> Solo {
     solo
 }
 
-/// A replica of so many that has just asked for votes.
+/// A replica in a cluster of `count` that has just asked for votes.
 fn candidate(count: u8) -> Solo {
     let mut solo = pre_candidate(count);
     for from in 1..=count / 2 {
@@ -40,7 +40,7 @@ fn a_candidate_that_cannot_win_any_more_tries_again_soon() {
     for count in [5, 6, 7] {
         let mut solo = candidate(count);
         let term = solo.raft().term();
-        // With so many noes, those who are left are no quorum with it.
+        // This many refusals make a quorum impossible.
         let enough = count - 1 - (count / 2 - 1);
         for from in 1..enough {
             solo.hear(from, vote_reply(term, false));
@@ -69,7 +69,7 @@ fn a_first_no_makes_a_candidate_ask_the_others_at_once_and_a_later_one_does_not(
 }
 
 #[test]
-fn who_does_not_answer_is_asked_again_after_twice_as_long_each_time() {
+fn vote_requests_are_retried_with_exponential_backoff() {
     let mut solo = candidate(5);
     let mut waits = Vec::new();
     while solo.role() == RoleName::Candidate && waits.len() < 4 {

@@ -15,7 +15,7 @@ use crate::cluster::{Cluster, Fate, Flight, course, ms};
 
 /// A death is to be noticed within this time.
 const TARGET: Micros = Micros(1_300_000);
-/// For so many hours at most the static profile is watched, which is wrong often enough.
+/// The static profile is wrong often enough that this many hours suffice.
 const MOST_STATIC_HOURS: u64 = 12;
 
 /// How many hours each idle cluster is watched. `LACONIC_HOURS=2400` watches the hundred days that

@@ -137,7 +137,7 @@ impl Cluster {
         self.count(mark, |_, why| why == Why::Own(cause))
     }
 
-    /// The changes of state since `mark` that match, each with the member that told it.
+    /// The matching events since `mark`, each with the member that recorded it.
     pub fn events<'a>(
         &'a self,
         mark: usize,
@@ -160,7 +160,8 @@ impl Cluster {
 /// gets come after answers to puts. `told` is the highest commit index that it has sent as a
 /// leader.
 pub fn check_order(
-    (me, paced): (Member, bool),
+    me: Member,
+    paced: bool,
     told: &mut Index,
     records: &[Record],
     out: &[Datagram],

@@ -26,8 +26,8 @@ fn knobs_that_are_not_stated_have_their_usual_values() {
     assert_eq!(tuning.wrong_elections_per_day, 1);
 }
 
-/// Who is asked first may lose a heartbeat without an election, so a heartbeat and two resends must
-/// fit into the timeout; otherwise two heartbeats.
+/// With inquiries, a lost heartbeat causes no election, so the timeout must cover one heartbeat and
+/// two resends. Otherwise it must cover two heartbeats.
 #[test]
 fn an_election_timeout_leaves_room_for_heartbeats() {
     let asking = Tuning { heartbeat_interval_us: 1_100_000, resend_timeout_us: 3_000, ..course() };

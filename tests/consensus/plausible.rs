@@ -1,5 +1,5 @@
-//! What no correct member sends is dropped, and changes nothing. Each case is a sound message but
-//! for one thing; the greatest values that are believed are taken in.
+//! Implausible messages are dropped and change nothing. Each case is valid except for one field.
+//! The largest plausible values are accepted.
 
 use laconic::raft::message::{Append, AppendReply, Hint, Position, Refusal, Repeated, Route};
 use laconic::raft::{Disposition, Member, MemberSet, Message, Tuning};
@@ -122,7 +122,7 @@ fn a_candidate_stands_above_the_terms_of_its_log() {
     }
 }
 
-/// Who has heard of no term yet answers with term 0.
+/// A member that has seen no term replies with term 0.
 #[test]
 fn only_answers_to_candidates_have_term_0() {
     assert!(is_believed(2, pre_vote_reply(0, 4, true)));

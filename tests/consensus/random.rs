@@ -190,7 +190,7 @@ fn stormy_phase(cluster: &mut Cluster, clients: &mut Clients, mut random: Random
 fn calm_phase(cluster: &mut Cluster, clients: &mut Clients) {
     cluster.heal();
     cluster.calm();
-    // What was on its way arrives now, however late.
+    // Deliver all messages still in flight.
     for _ in 0..100 {
         cluster.run_for(ms(100));
         clients.follow(cluster);

@@ -101,7 +101,7 @@ fn r02_ok_goes_out_before_the_commit_index_and_before_reads() {
         appends(std::slice::from_ref(datagram)).iter().any(|append| append.commit > before)
     };
     assert!(out.iter().any(told), "the commit index goes out in this step");
-    check_order((ME, false), &mut 0, &solo.records[mark..], &out);
+    check_order(ME, false, &mut 0, &solo.records[mark..], &out);
     assert_eq!(answered(&out, &OK), ["P"]);
     assert_eq!(answered(&out, &Outcome::Ok(Some("P".into()))), ["read"]);
 }
@@ -135,7 +135,7 @@ fn r03_a_new_leader_answers_what_lies_above_the_commit_index_it_had_heard_of() {
     assert_eq!(cluster.asked(late).answers[1].1, next);
 }
 
-/// Voters tell which commit index they have heard. Those puts were answered before they heard it.
+/// Voters report the commit index that they have heard. Puts up to it have already been answered.
 #[test]
 fn r03_what_voters_have_heard_to_be_committed_is_not_answered_again() {
     for seed in 0..20 {
@@ -219,7 +219,7 @@ fn r04_a_put_that_died_with_its_leader_is_redirected_by_nobody() {
 }
 
 #[test]
-fn r05_who_comes_back_from_a_silent_leader_is_held() {
+fn r05_a_client_that_returns_from_a_silent_leader_is_held() {
     let mut solo = Solo::new(3, fast());
     solo.hear(1, Message::Append(append(1, 1, (0, 0), &[1])));
     let redirect = |mid: &str| (mid.to_owned(), Outcome::Redirect, Address(1));
@@ -368,9 +368,9 @@ fn lost_puts_are_redirected(tuning: Tuning) {
     }
 }
 
-/// A leader that is cut off has taken in puts. Where idle leaders send nothing, the next one has
-/// nothing more to tell it once it has accepted the new term's opening, so it asks what became of
-/// them. (Without that the two puts wait for ever. A fault campaign found it.)
+/// A leader that is cut off has appended puts. With `quiet`, the next leader sends it nothing after
+/// the term's first append, so it must ask about them. Otherwise the two puts wait forever. A fault
+/// campaign found this.
 #[test]
 fn r22_in_the_quiet_a_deposed_leader_asks_what_became_of_its_puts() {
     let mut cluster = Cluster::new(3, 2, quiet());

@@ -1,4 +1,4 @@
-//! Rule R32: what a chain has brought is not brought again.
+//! Rule R32: a resend does not repeat hops that have already succeeded.
 
 use laconic::interface::Outcome;
 use laconic::raft::message::{Append, AppendReply, Repeated, Route};
@@ -99,13 +99,13 @@ fn r32_a_repeated_answer_counts_for_its_own_round_alone() {
     assert_eq!(answered(&out, &Outcome::Ok(None)), ["P"], "both hold it");
     // The read came after the first round. Of the second only one member has heard.
     assert_eq!(answered(&out, &Outcome::Ok(Some("".into()))), [""; 0]);
-    // Nobody in the chain is asked for it once more.
+    // No member of the chain is asked again.
     let later = appends(&solo.wait(ms(10)));
     let chained = |append: &Append| append.route.members().meets(batch.route.members());
     assert!(!later.iter().any(chained), "{later:?}");
 }
 
-/// The first answer was only late. What the second one repeats is known, and its round is news.
+/// The first reply was only late. The second repeats it, but still counts for its own round.
 #[test]
 fn r32_an_answer_that_repeats_what_is_known_is_news_for_its_own_round() {
     let (mut solo, batch, again) = broken_chain();

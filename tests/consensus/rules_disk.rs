@@ -1,4 +1,4 @@
-//! Rules R34 to R38: a replica with a disk, which may die and come back.
+//! Rules R34 to R38: a replica with a disk, which may crash and restart.
 
 use laconic::interface::{Address, Outcome};
 use laconic::raft::message::{Append, Hint};
@@ -222,7 +222,7 @@ fn r38_a_promise_is_given_back_by_the_leaders_last_append_alone() {
 }
 
 #[test]
-fn r38_who_is_given_the_office_stands_at_once() {
+fn r38_the_target_of_a_transfer_starts_an_election_at_once() {
     let mut durable = Durable::new(fast());
     durable.solo.hear(1, Message::Append(append(1, 1, (0, 0), &[1])));
     durable.store();

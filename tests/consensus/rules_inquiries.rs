@@ -17,7 +17,7 @@ use crate::solo::{
     Solo, accepted, append, appends, pre_vote_causes, pre_vote_request, vote, vote_request,
 };
 
-/// Like [`course`], but whoever hears nothing asks its leader twice before it campaigns.
+/// Like [`course`], but a follower asks a silent leader twice before it campaigns.
 fn asking() -> Tuning {
     Tuning { inquiries: 2, ..fast() }
 }
@@ -88,11 +88,11 @@ fn r28_a_leader_that_is_dead_is_given_up_and_replaced() {
     }
 }
 
-/// A leader in the quiet dies. One follower asks for votes, the others give the leader up for that,
-/// and then the candidate dies too. Those that are left do not wait for as long as the dead leader
-/// had told them to. (A fault campaign found it, seed 176834.)
+/// A quiet leader crashes. One follower asks for votes, which makes the others give up the leader.
+/// Then the candidate crashes too. The rest must not keep the dead leader's long timeout. (Found by
+/// a fault campaign, seed 176834.)
 #[test]
-fn r28_who_has_given_its_leader_up_waits_for_nobody_long() {
+fn r28_a_follower_that_gave_up_its_leader_drops_the_long_timeout() {
     let mut cluster = Cluster::new(5, 4, quiet());
     let leader = cluster.elect();
     cluster.run_for(ms(3_000));
@@ -123,7 +123,7 @@ fn r28_who_has_given_its_leader_up_waits_for_nobody_long() {
 
 /// A leader that has stepped down says so, and need not be asked twice.
 #[test]
-fn r28_who_leads_no_more_says_so() {
+fn r28_a_former_leader_replies_that_it_stepped_down() {
     let mut solo = Solo::new(3, quiet());
     solo.wait(ms(10));
     solo.hear(1, Message::Append(append(1, 1, (0, 0), &[1])));
@@ -141,7 +141,7 @@ fn r28_who_leads_no_more_says_so() {
     solo.hear(1, Message::PreVoteReply(no));
     solo.wait(Micros(0));
     assert_eq!(solo.role(), RoleName::PreCandidate);
-    // What another member says of it counts for nothing.
+    // The same reply from another member is ignored.
     let mut solo = Solo::new(3, quiet());
     solo.wait(ms(10));
     solo.hear(1, Message::Append(append(1, 1, (0, 0), &[1])));
@@ -170,8 +170,8 @@ fn r28_a_leader_answers_a_pre_vote_with_an_append() {
     assert_eq!(solo.role(), RoleName::Leader);
 }
 
-/// No answer to what an idle leader says of itself arrives. It asks its quorum in time, is
-/// answered, and leads on.
+/// The replies to an idle leader's heartbeats are lost. It asks its quorum in time, gets replies,
+/// and stays leader.
 #[test]
 fn r28_a_leader_asks_again_before_it_steps_down() {
     for (count, seed) in [(3, 1), (5, 2), (9, 3)] {
@@ -211,9 +211,8 @@ fn r28_the_way_to_the_leader_is_learned_from_inquiries() {
     assert_eq!(cluster.caused(mark, Cause::Campaign), 0, "and waits for the answer");
 }
 
-/// A follower that has asked once knows its way from one answer alone. It gives the next one twice
-/// that time. (Three times, as RFC 6298 begins, is long where a way takes 200 ms: the table of
-/// heartbeats found it.)
+/// With only one round trip measured, a follower waits twice that time. RFC 6298 starts with three
+/// times, which the heartbeat table showed to be too long at 200 ms.
 #[test]
 fn r28_after_one_answer_the_next_may_take_twice_as_long() {
     let mut solo = Solo::new(3, Tuning { inquiries: 1, ..fast() });
@@ -275,7 +274,7 @@ fn r28_on_a_long_way_inquiries_overlap() {
     assert_eq!(inquiry_gap(Micros(1_500), 2, 1), Micros(1_500));
 }
 
-/// The leader knows what is lost, and says how often it is to be asked.
+/// The leader knows the loss rate, and sets its followers' number of inquiries.
 #[test]
 fn r29_a_leader_says_how_often_it_is_to_be_asked() {
     let asked = |own, stated| {
@@ -294,8 +293,8 @@ fn r29_a_leader_says_how_often_it_is_to_be_asked() {
     assert_eq!(solo.disposition(), Disposition::Implausible);
 }
 
-/// What a leader states is taken within bounds: it can neither make a follower campaign all the
-/// time nor keep it from campaigning for ever.
+/// A leader's stated timeout is clamped, so it can neither cause constant elections nor prevent
+/// them forever.
 #[test]
 fn r29_a_stated_timeout_counts_within_bounds() {
     for (stated, least, most) in
@@ -314,7 +313,7 @@ fn r29_a_stated_timeout_counts_within_bounds() {
     assert_eq!(solo.disposition(), Disposition::Implausible);
 }
 
-/// A copy of an old append that states a long timeout calms nobody (rule R21).
+/// A duplicate of an old append does not extend the timeout (rule R21).
 #[test]
 fn r29_an_old_append_states_nothing() {
     let mut solo = Solo::new(3, asking());
@@ -385,7 +384,7 @@ fn r30_watchers_cost_f_plus_1_messages_an_interval() {
     }
 }
 
-/// Whoever the f - 1 are that die with the leader, a watcher is left to notice.
+/// Whichever f - 1 followers crash with the leader, a watcher remains.
 #[test]
 fn r30_the_death_of_a_leader_and_f_minus_1_others_is_noticed() {
     for seed in 0..20u64 {
@@ -402,8 +401,8 @@ fn r30_the_death_of_a_leader_and_f_minus_1_others_is_noticed() {
     }
 }
 
-/// The watcher falls silent, and the leader dies a little later: another has been told to watch in
-/// the meantime.
+/// The watcher falls silent and the leader crashes soon after. By then another follower must have
+/// become a watcher.
 #[test]
 fn r30_a_watcher_that_falls_silent_is_replaced_at_once() {
     let mut cluster = Cluster::new(3, 1, watched());
@@ -428,9 +427,9 @@ fn r30_a_watcher_that_falls_silent_is_replaced_at_once() {
     assert!(took < ms(2_100), "{took}");
 }
 
-/// The watcher's answers are lost, so another follower is to watch; but what tells it so may be
-/// lost too. When the first one asks, it must not be told that it is off duty. (The table of
-/// heartbeats found it: nobody noticed a death for a minute.)
+/// The watcher's replies are lost, so the leader appoints another. That message may be lost too, so
+/// the first must not be relieved when it asks. (The heartbeat table showed a crash that went
+/// unnoticed for a minute.)
 #[test]
 fn r30_a_watch_is_not_handed_to_one_that_may_not_know() {
     let mut solo = Solo::new(3, watched());
@@ -453,9 +452,8 @@ fn r30_a_watch_is_not_handed_to_one_that_may_not_know() {
     assert!(told.election_timeout < ms(10_000), "{told:?}");
 }
 
-/// A watcher is relieved by one that was told not to watch, and asks before that one has answered.
-/// If it were told then that it is off duty, the message to the other might be lost, and nobody
-/// would notice a death.
+/// A watcher asks before its replacement has replied. It must keep watching, because the message to
+/// the replacement may have been lost.
 #[test]
 fn r30_who_is_relieved_watches_until_the_other_is_known_to_know() {
     let mut solo = Solo::new(3, watched());
@@ -467,7 +465,7 @@ fn r30_who_is_relieved_watches_until_the_other_is_known_to_know() {
     for _ in 0..100_000 {
         let sent = solo.wait(ms(1));
         is_off_duty |= appends(&sent).iter().any(told);
-        // Whoever is told that it need not watch hears that in a heartbeat, too.
+        // A heartbeat also notifies a follower that it need not watch.
         let is_beat = |append: &Append| append.cause == Cause::Heartbeat && !told(append);
         let beat = appends(&sent).into_iter().find(is_beat);
         let to = beat.as_ref().and_then(|append| append.route.first());
@@ -494,9 +492,8 @@ fn r30_who_is_relieved_watches_until_the_other_is_known_to_know() {
     assert!(told(&answer), "it is off duty: {answer:?}");
 }
 
-/// Knobs can change while a leader leads. Who was told that it is not to watch is told at once that
-/// it is, and hears heartbeats again. (Without that only the former watchers did, and nobody took
-/// the place of one that died. A fault campaign found it.)
+/// After a retuning to heartbeats for everyone, former non-watchers must get them at once.
+/// Otherwise a crashed watcher is never replaced. A fault campaign found this.
 #[test]
 fn r30_who_was_not_to_watch_hears_again_when_everyone_is_to() {
     let scenario = Scenario { requests: 5, ..Scenario::load("simple-1").expect("embedded") };
@@ -519,10 +516,8 @@ fn r30_who_was_not_to_watch_hears_again_when_everyone_is_to() {
     assert_eq!(heard.len(), scenario.replicas - 1, "{heard:?}");
 }
 
-/// In the quiet nothing is sent, nobody campaigns, and the leader stays what it is. After a crash
-/// the first request is answered within ten round trips and 10 ms, and what is left of a promise.
-/// Its leader has died, and the only other member left can never win: its log is shorter. If the
-/// one that was not to watch went on waiting for minutes, nobody would ever lead.
+/// The leader has crashed, and the only other member has a shorter log and cannot win. If the
+/// non-watcher kept its timeout of minutes, there would be no leader.
 #[test]
 fn r30_who_was_not_to_watch_waits_no_longer_in_a_new_term() {
     let mut solo = Solo::new(3, Tuning { pre_vote: false, ..fast() });

@@ -182,7 +182,7 @@ fn r24_promises_need_check_quorum() {
     assert!(cluster.run_until(ms(6_000), led), "a, b and the bridge elect one of them");
 }
 
-/// What it cost that a leader died.
+/// The cost of a leader's crash.
 struct Outage {
     second_term: bool,
     campaign_messages: usize,
@@ -396,8 +396,8 @@ fn a_long_way_costs_no_second_message() {
     }
 }
 
-/// What waits for an answer is sent again at a steady rate, which costs messages. At 50 % loss each
-/// way, the median latency stays below a tenth of a second.
+/// Unacknowledged entries are resent at a steady rate. At 50 % loss each way, the median latency
+/// stays below a tenth of a second.
 #[test]
 fn at_heavy_loss_what_waits_is_asked_for_steadily() {
     for (count, loss, most_ms, most_messages) in

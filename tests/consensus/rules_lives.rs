@@ -1,4 +1,4 @@
-//! Rule R43: who begins with an old disk, or an empty one, is told so.
+//! Rule R43: other replicas detect a start from an old or empty disk.
 
 use laconic::raft::message::{Append, Position, PreVote};
 use laconic::raft::{Cause, Member, Message, Stored};
@@ -8,8 +8,8 @@ use crate::cluster::{each_answered, fast, ms};
 use crate::durable::Durable;
 use crate::solo::{Solo, append, vote, vote_request};
 
-/// What a member says that begins its life `number` with a log that ends in `last`. `mark` is its
-/// process's own.
+/// The announcement of a member that starts life `number` with a log ending in `last`. `mark`
+/// identifies its process.
 fn begins(number: u64, mark: u64, last: (u64, u64)) -> Message {
     let question = (1 << 62) + (number << 30) + mark;
     let last = Position { term: last.0, index: last.1 };
@@ -41,7 +41,7 @@ fn beginning(life: u32) -> Durable {
 }
 
 #[test]
-fn r43_who_begins_votes_when_the_others_have_not_objected() {
+fn r43_a_starting_replica_votes_if_the_others_do_not_object() {
     let mut durable = beginning(3);
     let asked = durable.solo.wait(ms(0));
     let asks = |one: &Datagram| match &one.payload {
@@ -52,7 +52,7 @@ fn r43_who_begins_votes_when_the_others_have_not_objected() {
     };
     assert!(asked.iter().any(asks), "{asked:?}");
     assert!(!vote(&durable.solo.hear(1, vote_request(2, (1, 2)))).0, "two may know more");
-    // Who answers without an objection has none.
+    // An ordinary reply counts as no objection.
     for from in [1, 2] {
         let mut other = Solo::new(3, fast());
         let answer = other.hear(1, begins(3, 7, (1, 2)));
@@ -104,7 +104,7 @@ fn r43_what_is_known_of_others_lives_survives_a_restart() {
 }
 
 #[test]
-fn r43_who_lacks_what_it_has_acknowledged_is_told_so() {
+fn r43_a_replica_that_lost_acknowledged_entries_is_notified() {
     let mut leader = Solo::new(3, each_answered());
     leader.lead_all();
     leader.put("k", "v");

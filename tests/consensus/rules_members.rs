@@ -14,20 +14,20 @@ use crate::solo::{
     Solo, accepted, answers, append, appends, pre_vote_request, reply, vote, vote_request,
 };
 
-/// What a member asks whose disk was new in its second life.
+/// The join request of a member that got a new disk in its second life.
 fn take_me_in() -> Message {
     let (last, cause, question) = (Position::default(), Cause::Inquiry, (1 << 32) + 2);
     Message::PreVote(PreVote { term: 1, last, cause, question })
 }
 
-/// What a member asks, whose log ends in `last`, to let this one go.
+/// A request to remove `rank`, from a member whose log ends in `last`.
 fn take_out(rank: u8, last: Position) -> Message {
     let cause = Cause::Inquiry;
     let question = (1 << 33) + u64::from(rank);
     Message::PreVote(PreVote { term: last.term + 1, last, cause, question })
 }
 
-/// How often the replica has told that these voters decide.
+/// How often the replica has recorded this set of voters.
 fn decided_by(solo: &Solo, ranks: u32) -> usize {
     let told = |event: &Event| match event {
         Event::MembersChanged { voters, .. } => *voters == MemberSet(ranks),
@@ -36,13 +36,13 @@ fn decided_by(solo: &Solo, ranks: u32) -> usize {
     solo.events(told)
 }
 
-/// The answer by which a learner says that it holds what `append` brought.
+/// A learner's acknowledgement of `append`.
 fn held(append: &Append) -> Message {
     let Message::AppendReply(reply) = accepted(append, append.through()) else { unreachable!() };
     Message::AppendReply(AppendReply { members: MemberSet::EMPTY, ..reply })
 }
 
-/// What is asked among `sent`.
+/// The pre-votes among `sent`.
 fn questions(sent: &[Datagram]) -> impl Iterator<Item = &PreVote> {
     sent.iter().filter_map(|datagram| match &datagram.payload {
         Payload::Peer { message: Message::PreVote(asked), .. } => Some(asked),
@@ -110,12 +110,12 @@ fn r40_a_learner_counts_when_it_holds_the_log() {
     }
     assert_eq!((decided_by(&solo, 0b101), decided_by(&solo, 0b111)), (1, 1));
     assert_eq!(solo.raft().commit(), solo.raft().log().last_index());
-    // It comes back before it has heard of that, with the same disk.
+    // It restarts with the same disk before it has heard of that.
     solo.hear_from_life(1, 3, take_me_in());
     assert_eq!(decided_by(&solo, 0b101), 1);
 }
 
-/// Whoever watches must know of whom a majority decides.
+/// Observers must know the current voters.
 #[test]
 fn r40_a_change_that_another_leader_undoes_is_told() {
     let mut solo = Solo::new(3, each_answered());
@@ -142,7 +142,7 @@ fn r40_members_change_one_at_a_time_and_not_before_the_terms_first_commit() {
 }
 
 #[test]
-fn r41_who_is_let_go_counts_no_more_and_is_told() {
+fn r41_a_removed_member_stops_counting_and_is_notified() {
     let mut solo = Solo::new(4, each_answered());
     solo.lead_all();
     let mut sent = solo.hear(1, take_out(3, solo.raft().log().last()));
@@ -161,13 +161,13 @@ fn r41_who_is_let_go_counts_no_more_and_is_told() {
     solo.hear(3, accepted(&told, told.through()));
     let later = solo.wait(ms(100));
     assert!(to(&later, 3).is_empty(), "it knows");
-    // One that comes back later and asks anything is told again.
+    // A removed member that sends any request later is notified again.
     let asked = solo.hear(3, pre_vote_request(9, (1, 1)));
     assert_eq!(to(&asked, 3).len(), 1);
 }
 
 #[test]
-fn r41_who_was_let_go_knows_it_when_that_is_committed() {
+fn r41_a_member_accepts_its_removal_once_it_is_committed() {
     let left = Configuration::first(3).without(Member(0)).unwrap();
     let mut solo = Solo::new(3, each_answered());
     let entry = Entry { term: 1, command: left.encode() };
@@ -243,7 +243,7 @@ fn r40_a_new_leader_teaches_nobody_before_its_terms_first_commit() {
 
 /// Without pre-votes it would depose one leader after the other, and never hear why.
 #[test]
-fn r41_a_new_leader_tells_who_stood_though_it_was_let_go() {
+fn r41_a_new_leader_notifies_a_removed_member_that_campaigned() {
     let mut solo = told(4, &Configuration::first(4).without(Member(3)).unwrap());
     solo.wait(ms(5_000));
     assert!(!vote(&solo.hear(3, vote_request(50, (0, 0)))).0);
@@ -256,7 +256,7 @@ fn r41_a_new_leader_tells_who_stood_though_it_was_let_go() {
 
 /// It asks a few others, and the leader may not be among them.
 #[test]
-fn r41_a_follower_sends_the_leader_to_who_was_let_go() {
+fn r41_a_follower_sends_the_leader_to_a_removed_member() {
     let mut solo = told(4, &Configuration::first(4).without(Member(3)).unwrap());
     let sent = solo.hear(3, pre_vote_request(1, (0, 0)));
     let asked = sent.iter().find_map(|datagram| match &datagram.payload {
@@ -279,9 +279,9 @@ fn r41_a_follower_sends_the_leader_to_who_was_let_go() {
     assert!(!to(&solo.wait(ms(1)), 3).is_empty(), "it seems not to know");
 }
 
-/// It may have an entry by which it votes, which nobody else has.
+/// It may be the only one with an entry that makes it a voter.
 #[test]
-fn r41_who_learned_until_another_did_is_told_and_asks_again() {
+fn r41_a_replaced_learner_is_notified_and_asks_again() {
     let now_in = Configuration::first(4).taking_in(Member(3), 1).taking_in(Member(2), 1);
     let mut solo = told(4, &now_in);
     let sent = solo.hear(3, pre_vote_request(1, (0, 0)));
@@ -315,7 +315,7 @@ fn r39_an_answer_for_a_chain_speaks_of_no_former_life() {
     assert!(taught.iter().all(|append| append.previous.index == 0), "{taught:?}");
 }
 
-/// A promise keeps its higher term from everyone, so no leader of a higher term would tell it.
+/// Promises stop its higher term from spreading, so no later leader would notify it.
 #[test]
 fn r41_a_leader_tells_who_stands_under_a_promise() {
     let mut solo = Solo::new(4, each_answered());
@@ -332,7 +332,7 @@ fn r41_a_leader_tells_who_stands_under_a_promise() {
 }
 
 #[test]
-fn r41_who_learns_does_not_ask_to_leave() {
+fn r41_a_learner_does_not_ask_to_leave() {
     let mut solo = told(3, &Configuration::first(3).taking_in(Member(0), 1));
     let sent = solo.wait(ms(5_000));
     assert!(questions(&sent).all(|asked| asked.takes_out().is_none()), "{sent:?}");

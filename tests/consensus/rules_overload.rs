@@ -1,4 +1,4 @@
-//! Rule R33: who holds enough takes in no more.
+//! Rule R33: a replica with too many waiting requests refuses new ones.
 
 use laconic::interface::Outcome;
 use laconic::raft::message::Append;
@@ -30,7 +30,7 @@ fn r33_a_leader_that_holds_enough_refuses_the_next_request_at_once() {
         matches!(record.fact, Fact::Refused { reason: Garbage::Overload, .. })
     };
     assert_eq!(solo.records.iter().filter(overload).count(), 2);
-    // When the waiting have their answers, others are taken in again.
+    // Once the waiting requests are answered, new ones are accepted again.
     let sent = solo.wait(ms(1));
     let answers = solo.acknowledge(&sent);
     assert_eq!(answered(&answers, &Outcome::Ok(None)).len(), 9);
@@ -38,9 +38,8 @@ fn r33_a_leader_that_holds_enough_refuses_the_next_request_at_once() {
     assert_eq!(solo.raft().log().last_index(), last + 1);
 }
 
-/// While the simulator's socket is full nobody can be told anything. Then those who were served and
-/// those who were refused take turns, so neither waits for the last of the others. Of too many that
-/// were refused, those who came last are told.
+/// No answer can be sent while the simulator's socket is full. Afterwards, results and refusals
+/// alternate, so that neither starves. If there are too many refusals, the newest are sent.
 #[test]
 fn r33_refusals_wait_for_room_and_the_oldest_give_way() {
     let tuning = Tuning { answer_interval_us: 1_000_000, ..narrow() };
@@ -117,8 +116,8 @@ fn r33_reads_that_have_waited_for_a_write_leave_their_places() {
     }
 }
 
-/// What only waits for room in the simulator's socket counts too: proved reads of a leader, and the
-/// redirects that a deposed leader owes.
+/// Answers that only wait for room count too: a leader's confirmed reads, and a deposed leader's
+/// redirects.
 #[test]
 fn r33_what_waits_for_room_counts() {
     let tuning = Tuning { answer_window: 8, answer_interval_us: 1_000_000, ..narrow() };

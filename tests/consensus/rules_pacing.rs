@@ -132,7 +132,7 @@ fn r27_a_leader_that_is_elected_again_answers_the_rest() {
     assert_eq!(oks, wanted, "each once, in order");
 }
 
-/// Puts that another leader told to be committed were answered by that leader. A deposed leader
+/// Puts that another leader announced as committed were answered by that leader. A deposed leader
 /// applies them, and does not answer them when it leads again.
 #[test]
 fn r27_what_the_next_leader_told_is_not_answered_again() {
@@ -155,8 +155,8 @@ fn r27_what_the_next_leader_told_is_not_answered_again() {
     assert_eq!(later.first().map(String::as_str), Some("m399"), "the one behind index 400");
 }
 
-/// A leader that has committed three puts and answered one of them is asked for its vote. It tells
-/// of no commit that it has not answered, or the next leader would not answer it either.
+/// A leader has committed three puts and answered one. Its vote must report only the answered
+/// commit, or the next leader would not answer the others either.
 #[test]
 fn r03_a_voter_tells_only_of_commits_that_are_answered() {
     let tuning = Tuning { answer_window: 1, answer_interval_us: 1_000_000, ..fast() };
@@ -208,8 +208,8 @@ fn r27_a_replica_waits_for_room_only_if_it_has_something_to_answer() {
     assert_eq!(state(&solo), (false, false), "all have their answers, and no other may go out");
 }
 
-/// What waits for room goes on by itself, one an interval, though nothing else arrives: reads that
-/// a leader has proved, and requests that a follower sends on.
+/// Confirmed reads and redirects that wait for room go out one per interval, even if nothing
+/// arrives.
 #[test]
 fn r27_what_waits_for_room_needs_no_message_to_go_on() {
     let tuning = Tuning { answer_window: 8, answer_interval_us: 10_000, ..fast() };
@@ -230,9 +230,8 @@ fn r27_what_waits_for_room_needs_no_message_to_go_on() {
     ask_all(&mut follower, &Outcome::Redirect);
 }
 
-/// Taking in a put needs no room, only its answer does. So a new leader takes in at once what it
-/// has held, though its socket is full: what was held for want of a leader, and what was to be sent
-/// on and had no room.
+/// Only a put's answer needs room. So a new leader appends its held puts at once despite a full
+/// socket, whether they waited for a leader or for room for a redirect.
 #[test]
 fn r27_a_new_leader_takes_in_what_it_held_without_waiting_for_room() {
     let tuning = Tuning { answer_window: 1, answer_interval_us: 1_000_000, ..fast() };

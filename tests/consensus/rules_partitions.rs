@@ -102,8 +102,8 @@ fn r16_a_leader_that_was_given_up_is_a_suspect_until_it_answers() {
     }
 }
 
-/// Two members come back from a partition. The first asks the leader, is sent what it lacks with
-/// the answer, and nobody campaigns. The leader asks the second by itself.
+/// Two members return from a partition without an election. The first asks the leader and gets its
+/// missing entries with the reply. The leader contacts the second.
 #[test]
 fn r28_who_comes_back_asks_its_leader_and_is_sent_what_it_lacks() {
     let mut asked = 0;
@@ -184,8 +184,8 @@ fn r25_without_pre_votes_everyone_is_asked_after_a_term_without_a_leader() {
     assert_eq!(asked_in(2), [Address::EVERYONE]);
 }
 
-/// All were bound by promises when they were asked, and say yes when these have run out. One yes is
-/// lost: who has said nothing is asked once more.
+/// All members were bound by promises, and grant the pre-vote when those expire. One grant is lost,
+/// so the silent members are asked again.
 #[test]
 fn r25_after_a_late_yes_the_others_are_asked_again() {
     let mut solo = Solo::new(5, course());

@@ -271,13 +271,13 @@ fn r18_candidacy_waits_at_least_the_promise_and_a_heartbeat_interval() {
 }
 
 #[test]
-fn r18_who_holds_more_stands_at_once() {
+fn r18_a_member_with_a_longer_log_campaigns_at_once() {
     let mut solo = Solo::new(3, fast());
     solo.wait(ms(1_000));
     solo.hear(1, Message::Append(append(1, 1, (0, 0), &[1, 1])));
     assert!(!vote(&solo.hear(2, pre_vote_request(2, (1, 1)))).0);
     assert_eq!(solo.role(), RoleName::PreCandidate);
-    // But it does not stand against a leader that it follows.
+    // But it does not campaign against a leader that it follows.
     let mut solo = Solo::new(3, fast());
     solo.wait(ms(1_000));
     let asks = Append { promise: ms(800), ..append(1, 1, (0, 0), &[1, 1]) };
@@ -296,9 +296,9 @@ fn r18_a_pre_candidate_goes_on_naming_the_last_leader() {
     assert!(campaign.iter().all(|datagram| datagram.leader.0 == 1), "{campaign:?}");
 }
 
-/// Without a durable log, a restarted replica cannot be told from a new one. So operators must not
-/// restart a replica under its old ID. A leader that knew it does at least not count on it again:
-/// what the replica had acknowledged cannot be taken back.
+/// Without a disk, a restarted replica looks like a new one, so operators must not reuse its ID. A
+/// leader that knew it at least stops counting on it, because its acknowledgements cannot be
+/// withdrawn.
 #[test]
 fn r20_an_id_that_restarts_is_not_admitted() {
     let mut cluster = Cluster::new(3, 4, fast());

@@ -45,7 +45,7 @@ fn r42_a_put_that_comes_again_before_its_commit_is_answered_once() {
     assert_eq!(answered(&solo.acknowledge(&sent), &OK), ["v"]);
 }
 
-/// Clients that count their MIDs anew after a restart lose nothing.
+/// Clients that reuse MIDs after a restart lose nothing.
 #[test]
 fn r42_another_put_under_the_same_mid_is_another_put() {
     let mut solo = leader_with("k", "v");
@@ -115,7 +115,7 @@ fn r42_puts_are_known_after_a_restart_and_the_latest_also_when_the_log_was_clean
 }
 
 #[test]
-fn r42_a_put_that_another_entry_has_replaced_is_taken_in_anew() {
+fn r42_an_overwritten_put_is_appended_again() {
     let mut solo = Solo::new(3, each_answered());
     solo.lead_all();
     solo.put("k", "v");

@@ -25,7 +25,7 @@ pub struct Solo {
     pub replica: Replica,
     /// The time on its clock.
     pub now: Micros,
-    /// The records that it has told.
+    /// Its records.
     pub records: Vec<Record>,
 }
 
@@ -69,7 +69,7 @@ impl Solo {
         sent.into_iter().map(read).collect()
     }
 
-    /// Takes in a message from `from`. Returns what the replica sends in return.
+    /// Delivers a message from `from`. Returns the replica's output.
     pub fn hear(&mut self, from: u8, message: Message) -> Vec<Datagram> {
         self.step(Arrival::Peer { from: Member(from), number: 1, message })
     }
@@ -103,7 +103,7 @@ impl Solo {
         out
     }
 
-    /// The system tells the replica what lies unread at the simulator.
+    /// Reports the unread bytes in the simulator's socket to the replica.
     pub fn look(&mut self, bytes: Option<u64>) -> Vec<Datagram> {
         self.step(Arrival::Unread { bytes })
     }
@@ -136,7 +136,7 @@ impl Solo {
         self.step(Arrival::Request(Request { client, leader, mid, operation }))
     }
 
-    /// Lets all others vote for the replica as soon as it stands. Returns its opening appends.
+    /// Elects the replica at its next timeout. Returns its opening appends.
     pub fn lead(&mut self) -> Vec<Datagram> {
         self.lead_when_heard(0)
     }
@@ -187,7 +187,7 @@ impl Solo {
         self.wait(ms(1));
     }
 
-    /// The number of changes of state told so far that match.
+    /// The number of recorded events that match.
     pub fn events(&self, matches: impl Fn(&Event) -> bool) -> usize {
         let told = |record: &&Record| matches!(&record.fact, Fact::State(e) if matches(e));
         self.records.iter().filter(told).count()

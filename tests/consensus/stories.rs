@@ -11,8 +11,7 @@ use crate::cluster::{Cluster, Fate, Flight, ONE_WAY, fast, ms, without_check_quo
 
 const OK: Outcome = Outcome::Ok(None);
 
-/// Section 5.3: a command that never left the leader is lost with it, and no client was told
-/// otherwise.
+/// Section 5.3: a command that never left the leader is lost with it, and was never acknowledged.
 #[test]
 fn a_leader_that_crashes_before_anyone_has_the_command() {
     let mut cluster = Cluster::new(5, 1, fast());
@@ -57,7 +56,7 @@ fn a_leader_that_crashes_after_one_follower_has_the_command() {
     }
 }
 
-/// Section 5.2: all stand at once and vote for themselves, so nobody wins; later somebody does.
+/// Section 5.2: a split vote elects no leader, but a later election does.
 #[test]
 fn several_candidates_at_once() {
     for pre_vote in [true, false] {
@@ -241,7 +240,7 @@ fn clocks_that_drift_beyond_the_margin_are_found_out() {
     assert!((0..100).any(|seed| reads_stale(seed, 100_000)));
 }
 
-/// Section 9.6 of the dissertation: a member that was away comes back and deposes nobody.
+/// Section 9.6 of the dissertation: a returning member does not depose the leader.
 #[test]
 fn pre_vote_keeps_a_returning_member_from_deposing_the_leader() {
     for pre_vote in [true, false] {

@@ -24,7 +24,7 @@ impl Transcript {
     }
 
     /// Adds what the test did, and all records since the last call.
-    fn tell(&mut self, cluster: &Cluster, what: &str) {
+    fn note(&mut self, cluster: &Cluster, what: &str) {
         let _ = writeln!(self.text, "# {what}");
         for record in &cluster.records[self.told..] {
             let _ = writeln!(self.text, "{record}");
@@ -33,7 +33,7 @@ impl Transcript {
     }
 
     /// Compares the transcript with the file of its name.
-    fn hold(self) {
+    fn check(self) {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/consensus/transcripts");
         let path = folder.join(format!("{}.txt", self.name));
         if std::env::var_os("UPDATE").is_some() {
@@ -61,8 +61,8 @@ fn transcripts_of_an_election() {
     let mut cluster = Cluster::new(3, 1, fast());
     let mut transcript = Transcript::of("election", &cluster);
     cluster.elect();
-    transcript.tell(&cluster, "three members are switched on");
-    transcript.hold();
+    transcript.note(&cluster, "three members are switched on");
+    transcript.check();
 }
 
 #[test]
@@ -72,8 +72,8 @@ fn transcripts_of_a_put() {
         let mut transcript = Transcript::of(name, &cluster);
         cluster.put(leader, "k", "v");
         cluster.run_for(ms(5));
-        transcript.tell(&cluster, "the leader is asked to put k");
-        transcript.hold();
+        transcript.note(&cluster, "the leader is asked to put k");
+        transcript.check();
     }
 }
 
@@ -84,11 +84,11 @@ fn transcripts_of_a_batch_that_is_lost() {
     cluster.obeys(|_| Fate::Lose);
     cluster.put(leader, "k", "v");
     cluster.run_for(Micros(1));
-    transcript.tell(&cluster, "all that the leader sends for a put is lost");
+    transcript.note(&cluster, "all that the leader sends for a put is lost");
     cluster.calm();
     cluster.run_for(ms(20));
-    transcript.tell(&cluster, "from then on everything passes");
-    transcript.hold();
+    transcript.note(&cluster, "from then on everything passes");
+    transcript.check();
 }
 
 #[test]
@@ -101,12 +101,12 @@ fn transcripts_of_a_follower_that_dies() {
         cluster.put(leader, "k", put);
         cluster.run_for(ms(50));
     }
-    transcript.tell(&cluster, &format!("{dead} is dead; two puts, 50 ms apart"));
-    transcript.hold();
+    transcript.note(&cluster, &format!("{dead} is dead; two puts, 50 ms apart"));
+    transcript.check();
 }
 
-/// The first member that stands holds less than another, which then stands itself (rules R18 and
-/// R25).
+/// The first candidate has a shorter log than another member, which then campaigns itself (rules
+/// R18 and R25).
 #[test]
 fn transcripts_of_a_leaders_death() {
     let mut cluster = Cluster::new(5, 2, fast());
@@ -116,8 +116,8 @@ fn transcripts_of_a_leaders_death() {
     let mut transcript = Transcript::of("dead_leader", &cluster);
     cluster.kill(leader);
     cluster.elect();
-    transcript.tell(&cluster, &format!("{leader}, which led, dies after a put"));
-    transcript.hold();
+    transcript.note(&cluster, &format!("{leader}, which led, dies after a put"));
+    transcript.check();
 }
 
 #[test]
@@ -128,14 +128,14 @@ fn transcripts_of_a_leader_that_was_cut_off() {
     cluster.cut(&[&cluster.others(old), &[old]]);
     cluster.put(old, "k", "lost");
     cluster.run_for(ms(100));
-    transcript.tell(&cluster, &format!("{old} leads, is cut off, and takes in a put"));
+    transcript.note(&cluster, &format!("{old} leads, is cut off, and receives a put"));
     let elected = |cluster: &Cluster| cluster.leader().is_some_and(|leader| leader != old);
     assert!(cluster.run_until(ms(5_000), elected));
-    transcript.tell(&cluster, "until the others have elected one of them");
+    transcript.note(&cluster, "until the others have elected one of them");
     cluster.heal();
     cluster.run_for(ms(900));
-    transcript.tell(&cluster, "the cut ends");
-    transcript.hold();
+    transcript.note(&cluster, "the cut ends");
+    transcript.check();
 }
 
 #[test]
@@ -145,8 +145,8 @@ fn transcripts_of_a_read_by_a_round() {
     cluster.get(leader, "k");
     cluster.get(leader, "l");
     cluster.run_for(ms(5));
-    transcript.tell(&cluster, "two gets, no leases: one round for both");
-    transcript.hold();
+    transcript.note(&cluster, "two gets, no leases: one round for both");
+    transcript.check();
 }
 
 #[test]
@@ -162,8 +162,8 @@ fn transcripts_of_one_acknowledgement_for_a_drain() {
     cluster.put(leader, "k", "v");
     cluster.put(leader, "l", "w");
     cluster.run_for(ms(5));
-    transcript.tell(&cluster, "two puts, one entry a batch; each drain is acknowledged once");
-    transcript.hold();
+    transcript.note(&cluster, "two puts, one entry a batch; each drain is acknowledged once");
+    transcript.check();
 }
 
 #[test]
@@ -172,11 +172,11 @@ fn transcripts_of_a_request_at_a_follower() {
     let mut transcript = Transcript::of("redirect", &cluster);
     let follower = cluster.others(leader)[0];
     cluster.get(follower, "k");
-    transcript.tell(&cluster, "a follower is asked");
+    transcript.note(&cluster, "a follower is asked");
     cluster.run_for(ms(50));
     cluster.get(follower, "k");
-    transcript.tell(&cluster, "the same client comes back with the same question");
+    transcript.note(&cluster, "the same client comes back with the same question");
     cluster.run_for(ms(500));
-    transcript.tell(&cluster, "until the leader is heard again");
-    transcript.hold();
+    transcript.note(&cluster, "until the leader is heard again");
+    transcript.check();
 }

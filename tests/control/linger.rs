@@ -259,8 +259,8 @@ fn against_the_adversary(
     played.cost_us() as f64 / optimum(&played.arrivals, price_us) as f64
 }
 
-/// Nobody is below 2 here: pair each put with the next, or each with the one before. In sum the two
-/// ways to pair cost what the policy paid, so the cheaper one costs at most half of that.
+/// No policy has a ratio below 2 here. Pair each put with the next, or with the previous one.
+/// Together the two pairings cost what the policy paid, so the cheaper one costs at most half.
 #[test]
 fn the_adversary_gains_less_the_longer_it_goes_on() {
     for price_us in PRICES_US {

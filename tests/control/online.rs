@@ -1,5 +1,5 @@
-//! What no policy online can beat in the long run, even if it knows how the arrivals are drawn: for
-//! each generator the least expected cost of a put.
+//! A lower bound for online policies, even those that know the arrival distribution: the least
+//! expected cost per put for each generator.
 
 use crate::arrivals::{Burst, EDGE_GAPS_US};
 

@@ -1,4 +1,4 @@
-//! The optimum offline: what it would have cost to know all arrivals in advance.
+//! The offline optimum: the cost if all arrivals were known in advance.
 
 use laconic::raft::Micros;
 

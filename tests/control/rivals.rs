@@ -1,4 +1,4 @@
-//! Policies of others, each as its own project has it, and the run that costs a policy.
+//! Other projects' batching policies, and the simulation that measures a policy's cost.
 
 use laconic::control::linger::Linger;
 use laconic::raft::{LingerRule, Lingering, Micros};

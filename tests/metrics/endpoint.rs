@@ -326,7 +326,7 @@ fn a_port_in_use_and_a_file_that_cannot_be_written_cost_one_line_each() {
     let [port, file] = lines.as_slice() else { panic!("{printed}") };
     assert!(port.contains(&format!("LACONIC_METRICS_ADDRESS: {address}: Address already in use")));
     assert!(file.contains("0001.prom: Is a directory"), "{file}");
-    assert!(lines.iter().all(|line| line.ends_with("serving on without it")), "{printed}");
+    assert!(lines.iter().all(|line| line.ends_with("continuing without it")), "{printed}");
 }
 
 /// An address may have a host's name. An unknown name costs one line, like a port in use.

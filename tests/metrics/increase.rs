@@ -1,4 +1,4 @@
-//! What Prometheus' `increase()` tells of a whole real run, held against the run's own report.
+//! Compares Prometheus's `increase()` over a real run with the run's own report.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -22,9 +22,9 @@ fn by_cause(prometheus: &Prometheus, query: &str) -> BTreeMap<String, f64> {
     told.map(|(labels, value)| (labels["cause"].as_str().unwrap().to_owned(), value)).collect()
 }
 
-/// The messages that killed replicas sent after their last scrape, by cause. Nobody can ask a dead
-/// replica for them, so no query tells them, and they do not count as missing there. They are from
-/// the last second of its life, in which it should have been scraped four times.
+/// The messages that killed replicas sent after their last scrape, by cause. No query can show
+/// them, so they do not count as missing. They must be from the replica's last second, in which it
+/// should have been scraped four times.
 fn unscraped(prometheus: &Prometheus, run: &RealRun, replicas: usize) -> BTreeMap<String, u64> {
     let mut unscraped = BTreeMap::new();
     let killed = run.records.iter().filter_map(|record| match record.fact {

@@ -101,7 +101,7 @@ fn the_fast_alerts_are_those_for_operations_but_for_their_times() {
     };
     for (slow, fast) in rules(ALERTS).iter().zip(&rules(FAST_ALERTS)) {
         assert!(seconds(fast) <= 10, "{}: {}", fast.name, seconds(fast));
-        // A state that is never right is told at once.
+        // A state that is always wrong alerts at once.
         let minutes = seconds(slow) >= 60;
         let at_once = ["LaconicTwoLeaders", "LaconicLeaderFlapping"].contains(&&*slow.name);
         assert!(minutes != at_once, "{}: {}", slow.name, seconds(slow));

@@ -17,9 +17,8 @@ const LEAST_BATCH_BYTES: u64 = 1_000;
 /// How time passes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Clocks {
-    /// Each replica has a clock of its own, which stands still until the explorer lets a timer of
-    /// that replica run out, whatever the others' clocks say. No timing of the real world is left
-    /// out by this, but leases, which depend on timing, cannot be judged.
+    /// Each replica has an independent clock, which advances only when the explorer fires one of
+    /// its timers. This covers every real timing, but cannot check leases.
     Free,
     /// There is one time, and each replica's clock runs at its own rate, in parts per million. A
     /// replica may be late at its own timers for as long as the explorer likes.
@@ -29,13 +28,13 @@ pub enum Clocks {
     },
 }
 
-/// What the replicas take their round trips for. All that these decide here is who is too slow for
-/// a quorum (R26).
+/// The round trips that replicas assume. Here they only decide which follower is too slow for a
+/// quorum (R26).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trips {
     /// As measured: the time between a round and its answer in which timers ran out.
     Measured,
-    /// All are alike, so nobody is slow.
+    /// All are equal, so no follower is slow.
     Even,
     /// The replica of this rank is slow, for all others and always.
     Slow(u8),
@@ -44,7 +43,7 @@ pub enum Trips {
 /// Where the exploration begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Start {
-    /// Nobody has done anything.
+    /// The initial state.
     Fresh,
     /// The replica of rank 0 leads term 1, and all messages of its election have arrived.
     Elected,
@@ -63,7 +62,7 @@ pub struct Bounds {
     pub pre_vote: bool,
     /// How time passes.
     pub clocks: Clocks,
-    /// What round trips are taken for.
+    /// The assumed round trips.
     pub trips: Trips,
     /// Where to begin.
     pub start: Start,
@@ -78,7 +77,7 @@ pub struct Bounds {
     pub reads: u8,
     /// With free clocks, timers that run out; with a shared one, moments to which time passes.
     pub timeouts: u8,
-    /// How often a replica may die and come back with what was stored. If any may, all have disks.
+    /// How often a replica may crash and restart. If this is not 0, all replicas have disks.
     pub restarts: u8,
     /// Whether the exploration leaves out what it need not look at.
     pub reduced: bool,
@@ -143,7 +142,7 @@ impl Bounds {
         raft
     }
 
-    /// Makes a replica take its round trips for what these bounds say.
+    /// Sets a replica's round trips to those of these bounds.
     pub fn assume_trips(&self, raft: &mut Raft) {
         let others = (0..self.members).map(Member).filter(|member| *member != raft.member());
         for member in others.collect::<Vec<_>>() {

@@ -1,8 +1,7 @@
 //! A state of the cluster, and what can happen in it next.
 //!
-//! Every replica, message, set of messages and past that is met is kept once and has a number, so a
-//! state is a few numbers. What a replica does next depends on nothing but itself. So that is
-//! worked out once as well, however many states of the cluster it is part of.
+//! Replicas, messages, message sets and histories are interned, so a state is a few numbers. A
+//! replica's next step depends only on that replica, so steps are memoised too.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -29,7 +28,7 @@ pub enum Action {
     Tick,
 }
 
-/// What an exploration must have seen, or it has explored nothing.
+/// Events that an exploration must reach to be meaningful.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Seen {
     /// A leader was elected.
@@ -54,7 +53,7 @@ pub enum Seen {
     LeaderRestarted,
 }
 
-/// What was used of the bounds.
+/// How much of each bound is used.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Used {
     /// Puts.
@@ -84,9 +83,9 @@ pub struct State {
     pub cells: [u32; MOST],
     /// The time, if there is one for all.
     pub now: Micros,
-    /// What the properties need of the past.
+    /// The history that the properties need.
     pub ghost: u32,
-    /// What was used of the bounds.
+    /// How much of each bound is used.
     pub used: Used,
 }
 
@@ -105,9 +104,9 @@ pub enum Next {
 pub struct KeptNode {
     /// It.
     pub node: Node,
-    /// What of it the invariants compare with other nodes.
+    /// The part of its state that invariants compare with other nodes.
     pub public: Print,
-    /// What can happen to it with no message and no client, and whether it counts as a timeout.
+    /// Its spontaneous actions, and whether each counts as a timeout.
     pub may: Box<[(Act, bool)]>,
 }
 
@@ -120,7 +119,7 @@ pub struct Cell {
     pub inbox: u32,
     /// The messages that would change something, and the steps that they lead to.
     pub deliveries: Rc<[(Act, u32)]>,
-    /// What is sent by deliveries that change nothing.
+    /// Its replies to deliveries that change nothing.
     pub answers: Rc<[(u8, u32)]>,
 }
 
@@ -149,7 +148,7 @@ pub struct Cluster {
     pub letters: Kept<Letter>,
     /// Sets of messages, in order.
     pub inboxes: Kept<Rc<[u32]>>,
-    /// What is remembered of pasts.
+    /// The interned histories.
     pub ghosts: Kept<Ghost>,
     /// Replicas with their messages.
     pub cells: Vec<Cell>,
@@ -314,8 +313,8 @@ impl Cluster {
         *cell = self.cell(node, self.cells[*cell as usize].inbox);
     }
 
-    /// Puts what was sent into the inboxes, and what the `changed` replicas, and whoever gets
-    /// something new, answer without any change.
+    /// Adds sent messages to the inboxes. Also adds the replies that the `changed` replicas and the
+    /// receivers give without changing state.
     fn send(&mut self, state: &mut State, mut changed: Vec<u8>, sent: &[(u8, u32)]) {
         let mut deliver = |cluster: &mut Cluster, sent: &[(u8, u32)]| {
             for (to, letter) in sent {
@@ -370,8 +369,8 @@ impl Cluster {
         check_all(&rafts).map_err(|broken| broken.to_string())
     }
 
-    /// Checks that followers hold what leaders count them for, and have accepted the rounds that
-    /// leaders date them by (R9, R13, R32). Leases are left to the reads: clocks differ here.
+    /// Checks that followers have the entries and rounds that leaders credit them with (R9, R13,
+    /// R32). Leases are checked through reads, because clocks differ here.
     fn check_counted(&self, state: &State) -> Result<(), String> {
         let raft = |member: Member| self.nodes_of(state).nth(member.rank()).map(|node| &node.raft);
         let mut grounds = Grounds::new(self.bounds.members.into());

@@ -1,4 +1,4 @@
-//! The exploration: breadth first, so that what is found broken is found by a shortest way.
+//! A breadth-first search, so that counterexamples are as short as possible.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -26,7 +26,7 @@ pub struct Explored {
     pub seen: BTreeSet<Seen>,
     /// Rare branches of the core that were taken.
     pub marks: Marks,
-    /// What is broken. Then the exploration ended there.
+    /// The violation that ended the exploration.
     pub broken: Option<Broken>,
     /// Whether it ended because there were as many states as it may keep.
     pub cut_off: bool,

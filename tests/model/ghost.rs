@@ -1,13 +1,12 @@
-//! What the properties need to remember of the past: who led, what was committed, what had been
-//! answered when a read came. It is written for this test alone, so that a fault in the library's
-//! own invariants does not hide here.
+//! The history that the properties need: leaders, committed entries, and the answers before each
+//! read. It is independent of the library's invariants, so that a bug there cannot hide one here.
 
 use laconic::raft::{Event, Index, Member, Output, Raft, Term, Ticket};
 
 /// The past of a cluster, as far as a later fault can depend on it.
 #[derive(Clone, Debug, Default, Hash)]
 pub struct Ghost {
-    /// Who led, by term.
+    /// The leader of each term.
     leaders: Vec<(Term, Member)>,
     /// The committed entries: term, command, and the lowest term that committed it.
     committed: Vec<(Term, Vec<u8>, Term)>,
@@ -24,7 +23,7 @@ impl Ghost {
     /// Checks what `raft` has just put out; `before` is its commit index before that.
     ///
     /// # Errors
-    /// What is broken.
+    /// The violation.
     pub fn observe(
         &mut self,
         raft: &Raft,
@@ -107,11 +106,11 @@ impl Ghost {
         Ok(())
     }
 
-    /// Checks what must hold of every state: whoever leads holds what earlier terms committed, also
-    /// what they committed after its election.
+    /// Checks that every leader has all entries committed in earlier terms, including those
+    /// committed after its election.
     ///
     /// # Errors
-    /// What is broken.
+    /// The violation.
     pub fn check<'a>(&self, rafts: impl Iterator<Item = &'a Raft>) -> Result<(), String> {
         for raft in rafts.filter(|raft| raft.is_leader()) {
             self.check_leader(raft, raft.term())?;

@@ -1,4 +1,4 @@
-//! What a cluster keeps once of its replicas: what they may get, and what comes of it.
+//! Interns a cluster's replicas, their possible inputs and the results.
 
 use std::rc::Rc;
 
@@ -177,8 +177,8 @@ impl Cluster {
     }
 }
 
-/// A refusal names a leader for those that would ask it (rule R28). Here nobody asks his leader, so
-/// the name decides nothing, and would only tell states apart.
+/// A refusal names a leader for inquiries (rule R28). There are none here, so the name would only
+/// multiply states.
 fn without_name(message: Message) -> Message {
     match message {
         Message::PreVoteReply(reply) => {

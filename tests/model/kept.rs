@@ -1,4 +1,4 @@
-//! Things that are kept once and named by numbers from 0 on.
+//! Interning: each distinct value is stored once and numbered from 0.
 
 use rustc_hash::FxHashMap;
 

@@ -1,5 +1,5 @@
-//! Model checking: every state that a small cluster of real cores can get into, within bounds. What
-//! is explored, how far, and how many states there are stands in `tests/model/README.md`.
+//! Model checking: explores every state of a small cluster of real cores, within bounds.
+//! `tests/model/README.md` lists the bounds and the state counts.
 //!
 //! The explorer is our own. `stateright` would bring its own actors, its own network and its own
 //! timers, and the core has none of these: it is one function over state, time and input. What is
@@ -190,8 +190,8 @@ fn a_chain_of_two_hops() {
     must_have_happened(&check(&bounds), &seen, &marks);
 }
 
-/// Each replica has a disk, and one of them may die at any time and come back with what was stored:
-/// a follower, a candidate, or a leader that has not stored all it has sent.
+/// All replicas have disks, and one may crash and restart at any time: a follower, a candidate, or
+/// a leader that has sent entries before storing them.
 #[test]
 fn a_second_leader_where_a_replica_dies_and_comes_back() {
     for fan_out in [Broadcast, Star] {
@@ -213,8 +213,8 @@ fn acknowledgements_that_are_shared_by_what_one_drain_brings() {
     }
 }
 
-/// What the explorer need not look at leads nowhere: the replicas get into the same states, after
-/// as few timeouts, as without that.
+/// The reductions are sound: with and without them, replicas reach the same states after as few
+/// timeouts.
 #[test]
 fn what_is_left_out_leads_nowhere_else() {
     let one = |fan_out| Bounds { timeouts: 1, ..from_a_leader(fan_out) };

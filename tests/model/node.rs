@@ -62,13 +62,13 @@ pub enum Act {
     TimeOut,
     /// Its clock goes to the end of its promise, and nothing else happens.
     Expire,
-    /// It is asked to put; the number says the how manieth put this is.
+    /// It gets the put with this sequence number.
     Propose(u8),
     /// It is asked to read.
     Read(u8),
-    /// What it writes is stored.
+    /// Its pending write is synced.
     Store,
-    /// It dies, and comes back at once with what was stored.
+    /// It crashes and restarts at once from its disk.
     Restart,
 }
 
@@ -89,7 +89,7 @@ pub struct Node {
     pub raft: Raft,
     /// Its clock.
     pub now: Micros,
-    /// What it would find if it came back; `None`: it has no disk.
+    /// Its synced state; `None` without a disk.
     pub disk: Option<Stored>,
     /// The life that had accepted most of those that have ended.
     pub former: Option<Rc<Raft>>,
@@ -106,12 +106,12 @@ pub struct Acted {
 impl Node {
     /// The node's fingerprint.
     pub fn print(&self) -> Print {
-        // What it had accepted is held against what leaders count it for.
+        // Keep what it had accepted, to check what leaders credit it with.
         let had = self.former.as_ref().map(had_accepted);
         print_of(&(&self.raft, self.now, &self.disk, had))
     }
 
-    /// What of it the invariants compare with other nodes.
+    /// The part of its state that invariants compare with other nodes.
     pub fn public_print(&self) -> Print {
         let Node { raft, .. } = self;
         print_of(&(raft.member(), raft.term(), raft.commit(), raft.is_leader(), raft.log()))
@@ -122,7 +122,7 @@ impl Node {
         self.raft.deadline() <= self.now
     }
 
-    /// What can happen to it with no message and no client, each counted as a timeout or not.
+    /// Its spontaneous actions, and whether each counts as a timeout.
     pub fn may(&self) -> impl Iterator<Item = (Act, bool)> {
         let deadline = self.raft.deadline();
         let wakes = self.is_due().then_some((Act::Wake, false));
@@ -197,9 +197,9 @@ impl Node {
         Ok(Acted { node, outputs })
     }
 
-    /// Whether what was put out may leave before what it rests on is stored: a leader's own appends
-    /// may (rule R35). All else is taken to be stored at once. That leaves nothing out: who dies
-    /// before has told nobody, and might as well have died before it was told (rule R34).
+    /// Whether the outputs may be sent before the sync, as a leader's appends may (rule R35).
+    /// Everything else is treated as synced at once. That loses no states: a replica that crashes
+    /// before the sync has sent nothing, as if it had crashed before the input (rule R34).
     fn may_wait_for_disk(&self, outputs: &[Output]) -> bool {
         let may_leave = |output: &Output| match output {
             Output::Send { message, .. } => matches!(message, Message::Append(_)),

@@ -8,7 +8,7 @@ use crate::explore::explore;
 use crate::with_bug::with_bug;
 use crate::{from_a_leader, under_a_lease, without_pre_votes};
 
-/// From a leader, without pre-votes, in so many terms and with so many timeouts.
+/// Starts with a leader and no pre-votes, and allows `terms` terms and `timeouts` timeouts.
 fn terms(fan_out: FanOut, terms: u64, timeouts: u8) -> Bounds {
     Bounds { pre_vote: false, terms, timeouts, ..from_a_leader(fan_out) }
 }

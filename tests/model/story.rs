@@ -1,11 +1,11 @@
-//! A way through the states, told in lines.
+//! Prints a path through the states.
 
 use laconic::raft::{Event, Message, Output};
 
 use crate::cluster::{Action, Cluster, Next, State};
 use crate::node::Act;
 
-/// Tells what happened from each of the states to the next, then `last`, and what came of it.
+/// Describes each transition between `states`, then the action `last` and its result.
 pub fn tell(cluster: &mut Cluster, states: &[State], last: Action) -> Vec<String> {
     let mut lines = Vec::new();
     for (place, state) in states.iter().enumerate() {
@@ -56,7 +56,7 @@ fn line(cluster: &Cluster, state: &State, action: Action) -> String {
     };
     format!("{what} -> {came}")
 }
-/// What is worth telling of an output.
+/// Describes an output, if it is relevant.
 fn came(output: &Output) -> Option<String> {
     Some(match output {
         Output::Send { to, message, .. } => format!("sends {to:?} {}", brief(message)),

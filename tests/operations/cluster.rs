@@ -31,11 +31,11 @@ pub struct Answer {
 pub struct Cluster {
     /// The folder that has those of all replicas.
     place: PathBuf,
-    /// What is removed in the end.
+    /// The temporary data folder.
     pub data: TempDir,
     /// By rank.
     pub replicas: Vec<Replica>,
-    /// What clients were answered and nobody has looked at.
+    /// Answers that the test has not read yet.
     pub answers: Vec<Answer>,
     /// How many requests were sent, and how many keys were put.
     sent: usize,
@@ -43,7 +43,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// So many replicas, all of which run.
+    /// Starts `count` replicas.
     pub fn of(count: usize) -> Cluster {
         let data = tempfile::tempdir().unwrap();
         let place = data.path().to_owned();
@@ -71,14 +71,14 @@ impl Cluster {
         command
     }
 
-    /// Starts the replica of this rank, which is told of `count`.
+    /// Starts replica `rank` with the IDs of `count` members.
     pub fn start(&self, rank: usize, count: usize, flag: &str) -> Replica {
         let mut command = self.command();
         command.args(Some(flag).filter(|flag| !flag.is_empty()));
         Replica::start(command, rank, count).unwrap()
     }
 
-    /// The replica starts again, told of `count`.
+    /// Restarts replica `rank` with the IDs of `count` members.
     pub fn restart(&mut self, rank: usize, count: usize, flag: &str) {
         self.replicas[rank] = self.start(rank, count, flag);
     }
@@ -90,7 +90,7 @@ impl Cluster {
         self.ended(rank)
     }
 
-    /// What a replica has printed that has ended.
+    /// The output of a replica that has exited.
     pub fn printed(&mut self, rank: usize) -> String {
         std::io::read_to_string(self.replicas[rank].child.stderr.take().unwrap()).unwrap()
     }
@@ -100,7 +100,7 @@ impl Cluster {
         self.carry_until("it ends", |cluster| cluster.replicas[rank].child.try_wait().unwrap())
     }
 
-    /// The one line that a replica says that does not start.
+    /// The error line of a replica that refuses to start.
     pub fn refusal(&mut self, rank: usize, count: usize) -> String {
         let mut refused = self.start(rank, count, "");
         assert_eq!(refused.child.wait().unwrap().code(), Some(4));
@@ -125,7 +125,7 @@ impl Cluster {
         }
     }
 
-    /// Carries datagrams for so many milliseconds.
+    /// Forwards datagrams for this time.
     pub fn carry_for(&mut self, milliseconds: u64) {
         let until = Instant::now() + Duration::from_millis(milliseconds);
         while Instant::now() < until {
@@ -230,7 +230,7 @@ impl Cluster {
         child.wait_with_output().unwrap()
     }
 
-    /// Waits until the replica of this rank is taken in.
+    /// Waits until replica `rank` is admitted.
     pub fn joined(&mut self, rank: usize) {
         let (folder, line) = (self.folder(rank), format!("{rank:04X} votes\n"));
         self.carry_until("it is taken in", |cluster| {

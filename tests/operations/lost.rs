@@ -1,4 +1,4 @@
-//! Folders that have lost something: the replica says so, and no acknowledged put is lost.
+//! Folders with missing data: the replica reports it, and no acknowledged put is lost.
 
 use std::fs::{self, OpenOptions};
 use std::path::Path;
@@ -30,7 +30,8 @@ fn with_one_behind(prepare: impl FnOnce(&mut Cluster)) -> Cluster {
     cluster
 }
 
-/// Whoever is left serves nothing old; when the one is back that has all, everyone has it again.
+/// The remaining replicas serve nothing stale. When the complete replica returns, all recover the
+/// data.
 fn nothing_is_lost(cluster: &mut Cluster) {
     cluster.restart(2, 3, "");
     assert_eq!(cluster.value_at(2, "x"), None, "it has an old value, and is no majority");
@@ -57,7 +58,7 @@ fn an_empty_folder_of_a_replica_that_has_lived_is_refused_when_others_say_so() {
     cluster.restart(2, 3, "");
     assert_eq!(cluster.ended(1).code(), Some(4));
     let refusal = cluster.printed(1);
-    assert!(refusal.contains("outdated: replica 0002 knows more of this one"), "{refusal}");
+    assert!(refusal.contains("outdated: replica 0002 knows a later state"), "{refusal}");
     nothing_is_lost(&mut cluster);
 }
 
@@ -104,7 +105,8 @@ fn with_join_a_damaged_folder_is_put_aside_and_the_replica_is_readmitted() {
     cluster.serves();
     cluster.end(1, Signal::TERM);
     fs::write(newest(&cluster.folder(1)), "no log").unwrap();
-    // It is the only file, and as short as one that was being made: so the others have to say it.
+    // It is the only file, and looks as if it was just being created. Only the other replicas can
+    // detect the loss.
     cluster.restart(1, 3, "--join");
     cluster.joined(1);
     cluster.end(0, Signal::KILL);

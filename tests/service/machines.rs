@@ -64,7 +64,7 @@ fn a_snapshot_that_does_not_fit_on_the_disk_stops_no_replica() {
     }
     let (status, printed) = replica.stop(Signal::TERM);
     assert_eq!(status.code(), Some(0), "{printed}");
-    assert!(printed.contains("old entries keep their room until this succeeds"), "{printed}");
+    assert!(printed.contains("old segments are kept until a snapshot succeeds"), "{printed}");
     assert!(printed.contains("the disk is nearly full"), "{printed}");
 }
 

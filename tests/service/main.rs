@@ -83,13 +83,13 @@ impl Running {
         let port = format!(":{:04X}", self.address.port());
         let start = Instant::now();
         loop {
-            assert!(start.elapsed() < PATIENCE, "the replica does not read");
+            assert!(start.elapsed() < PATIENCE, "the replica's socket is not listed as empty");
             let sockets = std::fs::read_to_string("/proc/net/udp").unwrap();
             let words = |line: &str| line.split_whitespace().map(str::to_owned).collect();
             let mut lines = sockets.lines().map(words);
             let own = lines.find(|words: &Vec<String>| words[1].ends_with(&port));
-            let unread = own.map(|words| words[4].ends_with(":00000000"));
-            if unread.expect("the replica's socket is listed") {
+            // The kernel can skip a row while other sockets open or close. Then read again.
+            if own.is_some_and(|words| words[4].ends_with(":00000000")) {
                 return;
             }
             std::thread::sleep(Duration::from_millis(1));
@@ -252,7 +252,7 @@ fn a_request_that_cannot_be_served_is_answered_fail() {
             "MID": format!("bad {number}")});
         assert_eq!(answer, wanted, "{rest}");
     }
-    // An answer to these requests could reach nobody.
+    // These requests have no valid address for an answer.
     let nobody = [
         r#"{"src":"0015","dst":"0001","leader":"FFFF","type":"put","MID":"\ud800","key":"k"}"#,
         r#"{"src":"0000","dst":"0001","leader":"FFFF","type":"put","MID":"m","key":"k"}"#,
@@ -283,7 +283,7 @@ fn a_stranger_is_never_seen() {
     let stranger = UdpSocket::bind("127.0.0.1:0").unwrap();
     stranger.send_to(append(9).as_bytes(), replica.address).unwrap();
     stranger.send_to(b"garbage", replica.address).unwrap();
-    // If it had taken in term 9, it would refuse term 3.
+    // If it had accepted term 9, it would refuse term 3.
     replica.assert_serves(3);
     let (status, printed) = replica.stop(Signal::TERM);
     assert_eq!((status.code(), printed.as_str()), (Some(0), ""));
@@ -348,9 +348,9 @@ fn r27_a_simulator_that_reads_nothing_for_a_while_loses_no_answer() {
     assert_eq!(replica.stop(Signal::TERM).0.code(), Some(0));
 }
 
-/// The kind of error that camunda#5022 and rabbitmq-server#2450 were: work for clients that keeps a
-/// server from its heartbeats. An append comes behind 200 requests while the replica stands still,
-/// and is acknowledged before the first of them is answered.
+/// In camunda#5022 and rabbitmq-server#2450, client work delayed a server's heartbeats. Here an
+/// append arrives behind 200 requests while the replica is paused, and must be acknowledged before
+/// any of them is answered.
 #[test]
 fn r33_replicas_are_answered_before_clients_that_came_earlier() {
     let replica = Running::start(&[]);
@@ -363,7 +363,7 @@ fn r33_replicas_are_answered_before_clients_that_came_earlier() {
     }
     replica.send(append(2).as_bytes());
     kill_process(process, Signal::CONT).unwrap();
-    // Whoever reads slowly may also see it ask for votes.
+    // A slow reader may also see it ask for votes.
     let is_answer = |datagram: &Value| datagram["type"] != "pre_vote";
     let kinds: Vec<Value> =
         (0..201).map(|_| replica.read_until(is_answer)["type"].clone()).collect();
@@ -431,7 +431,7 @@ fn lost_lenses(printed: &str) -> Vec<&str> {
     for line in printed.lines() {
         let words = line.strip_prefix("laconic replica: ").and_then(|rest| rest.split_once(": "));
         let Some((variable, reason)) = words else { panic!("{printed}") };
-        assert!(reason.ends_with("; serving on without it"), "{line}");
+        assert!(reason.ends_with("; continuing without it"), "{line}");
         lost.push(variable);
     }
     lost
@@ -476,9 +476,9 @@ fn bad_arguments_and_environments_are_one_line_and_a_status() {
             "4000 0000 0001",
             ("LACONIC_LOG", "nonsense"),
             2,
-            "\"nonsense\" is no level and no module",
+            "\"nonsense\" is not a level or a module",
         ),
-        ("4000 0000 0001", ("LACONIC_LOG", "info,verbose"), 2, "\"verbose\" is no level"),
+        ("4000 0000 0001", ("LACONIC_LOG", "info,verbose"), 2, "\"verbose\" is not a level"),
     ] {
         let mut command = Command::new(PROGRAM);
         command.arg("replica").args(arguments.split(' ')).env(variable.0, variable.1);

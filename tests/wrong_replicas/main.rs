@@ -207,7 +207,7 @@ fn garbage_is_counted_as_incorrect() {
     assert_eq!(detail(&outcome, INCORRECT), count(&outcome, "incorrect").to_string());
 }
 
-/// The only replica that ended by itself, and when, in microseconds.
+/// The only replica that exited unexpectedly, and when, in microseconds.
 fn only_end(outcome: &Value) -> (&str, u64) {
     assert_eq!(failed(outcome), [DIED]);
     assert_eq!(detail(outcome, DIED), "1");

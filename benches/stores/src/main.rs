@@ -1,6 +1,6 @@
-//! How long a log's entries take until they would survive a crash, and until they are found again:
-//! our store beside kept ones, and beside a plain file. `cargo run --release` prints ratios within
-//! one run. The folder is made below the current one: `/tmp` may be memory.
+//! Compares the sync and recovery times of our store with maintained libraries and a plain file.
+//! `cargo run --release` prints ratios within one run. The folder is created in the current one,
+//! because `/tmp` may be in memory.
 
 use std::fs::{File, OpenOptions};
 use std::os::unix::fs::FileExt;
@@ -28,7 +28,7 @@ const TABLE: TableDefinition<u64, &[u8]> = TableDefinition::new("log");
 
 /// Something that keeps a log.
 trait Log {
-    /// Returns when so many entries more, from index `first` on, would survive a crash.
+    /// Appends `count` entries from index `first`, and syncs them.
     fn commit(&mut self, first: u64, count: u64) -> Result<(), Failure>;
 }
 

@@ -23,7 +23,7 @@ const MOST_WAITING: usize = 65_536;
 const SLOW: Micros = Micros::from_millis(10);
 /// The longest MID that is remembered, in characters.
 const LONGEST_MID: usize = 100;
-const OPERATIONS: [&str; 2] = ["get", "put"];
+pub(super) const OPERATIONS: [&str; 2] = ["get", "put"];
 const OUTCOMES: [AnswerKind; 3] = [AnswerKind::Ok, AnswerKind::Fail, AnswerKind::Redirect];
 
 /// Requests of clients, from arrival to answer.
@@ -81,8 +81,8 @@ impl Requests {
     ) {
         let asked = self.waiting.take(request);
         // A new leader also answers puts that clients sent to an earlier leader (rule R3).
-        let told = if index > 0 { OperationKind::Put } else { OperationKind::Get };
-        let operation = asked.map_or(told, |asked| asked.operation);
+        let inferred = if index > 0 { OperationKind::Put } else { OperationKind::Get };
+        let operation = asked.map_or(inferred, |asked| asked.operation);
         let place = [operation as usize, outcome as usize];
         let (count, duration) = &mut self.answered[place[0]][place[1]];
         count.add(1);
@@ -100,9 +100,7 @@ impl Requests {
             }
         }
     }
-}
 
-impl Requests {
     /// Keeps `mid` as the exemplar of the latest answer, if that was slow. The replica started at
     /// `start_unix_seconds`.
     pub fn on_answering(&mut self, mid: &str, start_unix_seconds: f64) {
@@ -112,7 +110,7 @@ impl Requests {
         // OpenMetrics allows 128 characters, the label's name included.
         if mid.chars().count() <= LONGEST_MID {
             let unix_seconds = start_unix_seconds + at.as_seconds();
-            self.answered[operation][outcome].1.tell_exemplar(took, mid, unix_seconds);
+            self.answered[operation][outcome].1.set_exemplar(took, mid, unix_seconds);
         }
     }
 }
@@ -140,14 +138,14 @@ struct Asked {
 #[derive(Default)]
 struct Waiting {
     queue: VecDeque<Asked>,
-    passed_by: FxHashMap<RequestId, Asked>,
+    overtaken: FxHashMap<RequestId, Asked>,
 }
 
 impl Waiting {
     fn add(&mut self, asked: Asked) {
-        if self.passed_by.len() >= MOST_WAITING {
+        if self.overtaken.len() >= MOST_WAITING {
             // A put that another leader has answered (rule R3) is never answered here.
-            self.passed_by.clear();
+            self.overtaken.clear();
         }
         if self.queue.len() >= MOST_WAITING {
             self.queue.pop_front();
@@ -163,7 +161,7 @@ impl Waiting {
         if self.queue.front().filter(is_it).is_some() {
             return self.queue.pop_front();
         }
-        self.passed_by.remove(&request).or_else(|| self.pass_by(request))
+        self.overtaken.remove(&request).or_else(|| self.pass_by(request))
     }
 
     /// Looks for `request` from the front on, and moves the requests before it to the map.
@@ -172,7 +170,7 @@ impl Waiting {
             if asked.request == request {
                 return Some(asked);
             }
-            self.passed_by.insert(asked.request, asked);
+            self.overtaken.insert(asked.request, asked);
         }
         None
     }
@@ -299,7 +297,7 @@ mod tests {
             assert!(waiting.take(request).is_none(), "{request} is gone");
             assert!(waiting.take(77).is_none(), "nobody asked that");
         }
-        assert!(waiting.queue.is_empty() && waiting.passed_by.is_empty());
+        assert!(waiting.queue.is_empty() && waiting.overtaken.is_empty());
     }
 
     #[test]
@@ -312,7 +310,7 @@ mod tests {
                 assert!(waiting.take(request - 100).is_some(), "{request}");
             }
             assert!(waiting.queue.len() <= MOST_WAITING);
-            assert!(waiting.passed_by.len() <= MOST_WAITING + 100);
+            assert!(waiting.overtaken.len() <= MOST_WAITING + 100);
         }
     }
 

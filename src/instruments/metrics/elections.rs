@@ -86,9 +86,8 @@ impl Elections {
     pub fn on_append_accepted(&mut self, now: Micros) {
         if self.candidacy == Some(Candidacy::PreVote) {
             self.end_candidacy();
-            if let Some(since) = self.leaderless_since.take() {
-                self.leaderless += now.since(since);
-            }
+            self.leaderless = self.leaderless(now);
+            self.leaderless_since = None;
         }
     }
 
@@ -110,9 +109,8 @@ impl Elections {
         if self.latest.replace(leader) != Some(leader) {
             self.changes.add(1);
         }
-        if let Some(since) = self.leaderless_since.take() {
-            self.leaderless += now.since(since);
-        }
+        self.leaderless = self.leaderless(now);
+        self.leaderless_since = None;
     }
 
     fn lose_leader(&mut self, now: Micros) {

@@ -14,8 +14,9 @@ use super::tally::{Observations, ObservationsReader, Tally, TallyReader};
 
 /// Makes the series that values are exported to. Each series is made once and then kept. Gauges go
 /// straight to the library's recorder; counts and observations are read only at a scrape.
+#[derive(Clone)]
 pub(super) struct Exporter {
-    recorder: PrometheusRecorder,
+    recorder: Arc<PrometheusRecorder>,
     exported: Arc<Exported>,
 }
 
@@ -37,7 +38,7 @@ impl Exporter {
         let replica = format!("{REPLICA_LABEL}=\"{}\"", escaped(replica));
         let exported =
             Exported { counters: Mutex::default(), replica, histograms: Mutex::default() };
-        Exporter { recorder: recorder.build_recorder(), exported: Arc::new(exported) }
+        Exporter { recorder: Arc::new(recorder.build_recorder()), exported: Arc::new(exported) }
     }
 
     /// A handle that renders everything exported so far, from any thread.

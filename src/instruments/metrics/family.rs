@@ -94,40 +94,36 @@ families! {
     /// Every family, in the order of listings.
     FAMILIES;
     MESSAGES_SENT: Counter "laconic_messages_sent_total" [""] {"kind", "form", "cause", "peer"}
-        Always &[], "Messages sent to a peer, by kind, form (own, relay, ack, reject) and the \
-                     cause they are charged to; one to everyone counts once a receiver.";
+        Always &[], "Messages sent to a peer, by kind, form (own, relay, ack, reject) and cause. \
+                     A broadcast counts once per receiver.";
     MESSAGES_RECEIVED: Counter "laconic_messages_received_total" [""]
         {"kind", "form", "cause", "peer"}
-        Always &[], "Messages taken in from a peer, by kind, form and the cause their sender \
-                     charged them to.";
+        Always &[], "Messages received from a peer, by kind, form and the sender's cause.";
     SENT_BYTES: Counter "laconic_sent_bytes_total" ["bytes"] {"kind", "form", "cause", "peer"}
-        Always &[], "Bytes of the datagrams of messages sent; one to everyone counts once a \
-                     receiver.";
+        Always &[], "Bytes sent to a peer. A broadcast counts once per receiver.";
     MESSAGES_HANDLED: Counter "laconic_messages_handled_total" [""] {"disposition"}
-        Always &[], "Messages taken in, by what came of them.";
+        Always &[], "Messages received, by how they were handled.";
     DATAGRAMS_DROPPED: Counter "laconic_datagrams_dropped_total" [""] {"reason"}
         Always &[], "Datagrams that could not be used, by reason.";
     CLIENT_REQUESTS: Counter "laconic_client_requests_total" [""] {"operation", "outcome"}
         Always &[], "Requests of clients that were answered, by operation and outcome; a put \
                      answered ok is a committed put.";
     REQUESTS_HELD: Counter "laconic_client_requests_held_total" [""] {}
-        Always &[], "Times that a request had to be kept until a leader is known, or until it may \
-                     be answered.";
+        Always &[], "Times that a request was held until a leader was known or an answer was \
+                     allowed.";
     REQUEST_DURATION: Histogram "laconic_client_request_duration_seconds" ["seconds"]
         {"operation", "outcome"}
         Always &SECONDS, "Time from a request's arrival at this replica to its answer.";
     COMMIT_LATENCY: Histogram "laconic_commit_latency_seconds" ["seconds"] {"stage"}
-        Always &SECONDS, "One observation a batch that this leader committed, of its oldest \
-                          entry: batched (log to send), quorum (send to commit, when it is \
-                          applied and answered too).";
+        Always &SECONDS, "Latency of the oldest entry of each batch, by stage: batched (append to \
+                          send) and quorum (send to commit and answer).";
     BATCH_ENTRIES: Histogram "laconic_batch_entries" [""] {}
         Always &ENTRIES, "Entries of each batch that this leader sent.";
     ELECTIONS: Counter "laconic_elections_total" [""] {"outcome"}
-        Always &[], "Candidacies of this replica that are over: won, lost (votes were asked for), \
-                     or given_up (only pre-votes).";
+        Always &[], "Finished elections of this replica: won, lost (after asking for votes) or \
+                     given_up (after pre-votes only).";
     LEADER_CHANGES: Counter "laconic_leader_changes_total" [""] {}
-        Always &[], "Times that this replica learned of another leader than the one before, the \
-                     first included.";
+        Always &[], "Leader changes seen by this replica, including the first leader.";
     STEPPED_DOWN: Counter "laconic_leaderships_ended_total" [""] {"reason"}
         Always &[], "Leaderships that this replica lost, by reason.";
     RESEND_TIMEOUTS: Counter "laconic_resend_timeouts_total" [""] {"peer"}
@@ -135,8 +131,7 @@ families! {
     TRUNCATED_ENTRIES: Counter "laconic_truncated_entries_total" [""] {}
         Always &[], "Entries dropped from the log at a conflict of terms.";
     SYNC_DURATION: Histogram "laconic_sync_duration_seconds" ["seconds"] {}
-        WithDisk &SECONDS, "Time that this replica's disk took to write and sync each batch of \
-                            what is to be stored.";
+        WithDisk &SECONDS, "Time to write and sync each batch.";
     STORED_BYTES: Counter "laconic_stored_bytes_total" ["bytes"] {}
         WithDisk &[], "Bytes that this replica has synced.";
     STORED_ENTRIES: Counter "laconic_stored_entries_total" [""] {}
@@ -145,25 +140,24 @@ families! {
         WithDisk &[], "Bytes that are free on the disk of this replica's folder; not in virtual \
                        time.";
     DISK_SIZE: Gauge "laconic_disk_size_bytes" ["bytes"] {}
-        WithDisk &[], "Bytes that this disk has in all; not in virtual time.";
+        WithDisk &[], "Total size of that disk; not in virtual time.";
     COMMIT_FLOOR: Counter "laconic_commit_floor_messages_total" [""] {}
-        Always &[], "Fewest messages that could have committed the batches of this leader, f + \
-                     ceil(f / (d - 1)) each, at the delays d of its fan-out.";
+        Always &[], "Theoretical minimum of messages for this leader's batches: f + ceil(f / (d - \
+                     1)) each, for a fan-out with d message delays.";
     LEADERLESS: Counter "laconic_leaderless_seconds_total" ["seconds"] {}
         Always &[], "Time since start in which this replica knew no live leader.";
     START_TIME: Gauge "process_start_time_seconds" ["seconds"] {}
         Always &[], "Start of this replica, in seconds since the Unix epoch.";
     PROCESS_CPU: Counter "process_cpu_seconds_total" ["seconds"] {}
-        InProcess &[], "Processor time of this replica's process, its own and the system's for it; \
-                        0 where the system is not Linux, as with the next two.";
+        InProcess &[], "User and system CPU time of the process.";
     PROCESS_MEMORY: Gauge "process_resident_memory_bytes" ["bytes"] {}
-        InProcess &[], "Memory of this replica's process that is held in RAM.";
+        InProcess &[], "Resident memory of the process; 0 except on Linux.";
     PROCESS_DESCRIPTORS: Gauge "process_open_fds" [""] {}
-        InProcess &[], "Descriptors (sockets, files) that this replica's process has open.";
+        InProcess &[], "Open file descriptors of the process; 0 except on Linux.";
     ROLE: Gauge "laconic_role" [""] {"role"}
         Always &[], "1 for the role that this replica has, else 0.";
     LEADER: Gauge "laconic_leader" [""] {"leader"}
-        Always &[], "1 for the member that this replica takes for the leader, else 0.";
+        Always &[], "1 for the member that this replica believes to be the leader, else 0.";
     TERM: Gauge "laconic_term" [""] {}
         Always &[], "Term of this replica.";
     COMMIT_INDEX: Gauge "laconic_commit_index" [""] {}
@@ -181,25 +175,25 @@ families! {
         Always &[], "Estimated share of messages lost on the way to a follower and back; 0 unless \
                      this replica leads.";
     LEASE_REMAINING: Gauge "laconic_lease_remaining_seconds" ["seconds"] {}
-        Always &[], "For how long this leader may still read without asking; 0 without a lease.";
+        Always &[], "Time left on this leader's read lease; 0 without a lease.";
     TUNING: Gauge "laconic_tuning" [""] {"knob"}
         Always &[], "Value of each knob that is a number or a switch; times in seconds.";
     TUNING_CHOICE: Gauge "laconic_tuning_choice" [""] {"knob", "choice"}
-        Always &[], "1 for the choice in force of each knob that names one.";
+        Always &[], "1 for the current value of each knob that is a choice.";
     MESSAGES_PER_COMMIT: Gauge "laconic_messages_per_commit" [""] {}
-        Always &[], "Messages that this replica sent and took in while it led, for each put that \
-                     it answered ok; 0 before the first.";
+        Always &[], "Messages that this replica sent and received as leader, per acknowledged \
+                     put; 0 before the first.";
     MESSAGES_PER_COMMIT_FLOOR: Gauge "laconic_messages_per_commit_floor" [""] {}
-        Always &[], "The same for laconic_commit_floor_messages_total.";
+        Always &[], "Theoretical minimum of messages per acknowledged put.";
     MESSAGES_PER_READ: Gauge "laconic_messages_per_read" [""] {}
-        Always &[], "Messages that asked for leadership and their answers, for each get that this \
-                     replica answered ok; 0 before the first.";
+        Always &[], "Messages that confirmed leadership, including replies, per get answered ok; \
+                     0 before the first.";
     BUDGET_SPENT: Gauge "laconic_budget_spent" [""] {"limit"}
-        Always &[], "What this replica, while it led, spent of each limit that it can see: \
-                     messages per commit, a read and an idle second, and seconds without a leader.";
+        Always &[], "Spending by limit: messages per commit, per read and per idle second as \
+                     leader, and seconds without a leader.";
     BUDGET_ALLOWED: Gauge "laconic_budget_allowed" [""] {"limit"}
-        WithBudget &[], "What the profile allows, by limit; times in seconds. Latencies are held \
-                         against laconic_client_request_duration_seconds.";
+        WithBudget &[], "The profile's limits, with times in seconds. Latency limits apply to \
+                         laconic_client_request_duration_seconds.";
     TELEMETRY_COST: Gauge "laconic_telemetry_message_seconds" ["seconds"] {}
         Always &[], "Time that recording takes for each message between replicas, from a sample \
                      of the records; 0 in virtual time.";
@@ -224,8 +218,7 @@ families! {
 
 /// The registry as a Markdown table, for `dashboards/README.md`.
 pub fn markdown_table() -> String {
-    let mut table =
-        "| family | type | labels | what it says |\n| --- | --- | --- | --- |\n".to_owned();
+    let mut table = "| family | type | labels | meaning |\n| --- | --- | --- | --- |\n".to_owned();
     for family in FAMILIES {
         let labels: Vec<String> = family.labels.iter().map(|label| format!("`{label}`")).collect();
         let row =

@@ -81,11 +81,11 @@ impl StateGauges {
     /// Sets the gauges that `state` knows of.
     pub fn publish_known(&self, state: &KnownState) {
         let last = state.last().map_or(0, |(index, _)| index);
-        let numbers = [state.term.unwrap_or_default(), state.commit.unwrap_or_default(), last];
-        self.set(numbers, state.role.unwrap_or(RoleName::Follower), state.leader);
+        let (term, commit) = (state.term.unwrap_or_default(), state.commit.unwrap_or_default());
+        self.set(term, commit, last, state.role.unwrap_or(RoleName::Follower), state.leader);
     }
 
-    fn set(&self, [term, commit, last]: [u64; 3], role: RoleName, leader: Option<Member>) {
+    fn set(&self, term: u64, commit: u64, last: u64, role: RoleName, leader: Option<Member>) {
         for (name, gauge) in ROLES.iter().zip(&self.roles) {
             gauge.set(f64::from(u8::from(*name == role)));
         }
@@ -101,7 +101,7 @@ impl StateGauges {
     /// Sets all gauges to the state of `replica` at `now`.
     pub fn publish(&self, now: Micros, replica: &Replica) {
         let status = replica.status();
-        self.set([status.term, status.commit, status.last.index], status.role, status.leader);
+        self.set(status.term, status.commit, status.last.index, status.role, status.leader);
         self.applied.set(replica.applied() as f64);
         self.lease.set(status.lease_until.map_or(0.0, |until| until.since(now).as_seconds()));
         for peer in self.peers.iter().flatten() {
@@ -123,25 +123,25 @@ impl StateGauges {
 /// The gauges of the knobs.
 #[derive(Default)]
 pub(super) struct TuningGauges {
-    told: Option<Tuning>,
+    published: Option<Tuning>,
     choices: FxHashMap<(String, String), Gauge>,
 }
 
 impl TuningGauges {
     /// Publishes `tuning` if it differs from what was published last. Returns whether it differed.
     pub fn publish(&mut self, tuning: &Tuning, exporter: &Exporter) -> bool {
-        if self.told.as_ref() == Some(tuning) {
+        if self.published.as_ref() == Some(tuning) {
             return false;
         }
         self.choices.values().for_each(|choice| choice.set(0.0));
         if let Ok(Value::Object(knobs)) = serde_json::to_value(tuning) {
-            knobs.iter().for_each(|(knob, value)| self.tell(knob, value, exporter));
+            knobs.iter().for_each(|(knob, value)| self.set_knob(knob, value, exporter));
         }
-        self.told = Some(tuning.clone());
+        self.published = Some(tuning.clone());
         true
     }
 
-    fn tell(&mut self, knob: &str, value: &Value, exporter: &Exporter) {
+    fn set_knob(&mut self, knob: &str, value: &Value, exporter: &Exporter) {
         match value {
             Value::String(choice) => {
                 let key = (knob.to_owned(), choice.clone());
@@ -180,34 +180,19 @@ impl ProcessGauges {
     /// value. This reads files of the system, which takes some tens of microseconds, so the
     /// replica's own thread must not do it.
     pub fn publish(&self) {
-        let figures = ProcessFigures::now();
-        let set = |gauge: &Gauge, figure: Option<f64>| {
-            figure.into_iter().for_each(|figure| gauge.set(figure));
-        };
-        set(&self.cpu, figures.cpu_seconds);
-        set(&self.memory, figures.memory_bytes);
-        set(&self.descriptors, figures.descriptors);
-    }
-}
-
-/// Figures that the system gives for this process; `None` where it gives none.
-struct ProcessFigures {
-    cpu_seconds: Option<f64>,
-    memory_bytes: Option<f64>,
-    descriptors: Option<f64>,
-}
-
-impl ProcessFigures {
-    fn now() -> ProcessFigures {
-        let cpu = Duration::try_from(clock_gettime(ClockId::ProcessCPUTime));
+        if let Ok(cpu) = Duration::try_from(clock_gettime(ClockId::ProcessCPUTime)) {
+            self.cpu.set(cpu.as_secs_f64());
+        }
         // Only Linux has these files (proc(5)).
         let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
         let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-        let resident_kib = resident.and_then(|text| text.split_whitespace().next()?.parse().ok());
-        ProcessFigures {
-            cpu_seconds: cpu.ok().map(|cpu| cpu.as_secs_f64()),
-            memory_bytes: resident_kib.map(|kib: f64| kib * 1024.0),
-            descriptors: fs::read_dir("/proc/self/fd").ok().map(|open| open.count() as f64),
+        if let Some(kib) =
+            resident.and_then(|text| text.split_whitespace().next()?.parse::<f64>().ok())
+        {
+            self.memory.set(kib * 1024.0);
+        }
+        if let Ok(open) = fs::read_dir("/proc/self/fd") {
+            self.descriptors.set(open.count() as f64);
         }
     }
 }

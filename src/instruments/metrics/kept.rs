@@ -16,7 +16,7 @@ use super::open_metrics::{OpenMetrics, ended_now};
 use crate::recorder::KnownState;
 
 /// Families that need the replica's state, which is not recorded.
-const UNTOLD: [&Family; 7] = [
+const UNRECORDED: [&Family; 7] = [
     &APPLIED_INDEX,
     &BUILD_INFO,
     &LEASE_REMAINING,
@@ -89,23 +89,23 @@ impl KeptMetrics {
     fn sample(&mut self, now: Micros, member: Member) {
         let state = &self.states[member.rank()];
         let (is_ours, has_first_knobs) = (self.is_ours, self.has_first_knobs);
-        let is_told = |family: &Family| {
+        let include = |family: &Family| {
             let is = |other: &&Family| other.name == family.name;
-            let is_known = match family.name {
-                name if name == ROLE.name => state.role.is_some(),
-                name if name == TERM.name => state.term.is_some(),
-                name if name == COMMIT_INDEX.name => state.commit.is_some(),
-                name if name == LAST_INDEX.name => is_ours || state.last().is_some(),
-                name if name == LEADER.name => is_ours,
-                name if [TUNING.name, TUNING_CHOICE.name].contains(&name) => has_first_knobs,
-                _ => true,
-            };
-            let can_be_told =
-                if is_ours { !UNTOLD.iter().any(is) } else { OF_MESSAGES.iter().any(is) };
-            is_known && can_be_told
+            let known = [
+                (&ROLE, state.role.is_some()),
+                (&TERM, state.term.is_some()),
+                (&COMMIT_INDEX, state.commit.is_some()),
+                (&LAST_INDEX, is_ours || state.last().is_some()),
+                (&LEADER, is_ours),
+                (&TUNING, has_first_knobs),
+                (&TUNING_CHOICE, has_first_knobs),
+            ];
+            let is_known = known.iter().all(|(other, is_known)| !is(other) || *is_known);
+            let is_recorded =
+                if is_ours { !UNRECORDED.iter().any(is) } else { OF_MESSAGES.iter().any(is) };
+            is_known && is_recorded
         };
-        let tuning = &self.info.tuning;
-        self.metrics.sample_known(now, member, (tuning, state), is_told);
+        self.metrics.sample_known(now, member, &self.info.tuning, state, include);
     }
 
     fn sample_all(&mut self, now: Micros) {

@@ -2,10 +2,6 @@
 //! status when they are published (design §6a).
 //!
 //! - [`family`]: the registry, from which all names, helps, units and tables come;
-//! - `tally`: counts and observations that one thread writes and others read;
-//! - `exporter`: a replica's own recorder; each series is made once;
-//! - `traffic`, `commits`, `elections`, `disk`: the parts of the fold;
-//! - `gauges`: values read from the replica at a scrape; `former`: deprecated gauges;
 //! - [`MetricsSink`]: all of these as one sink;
 //! - [`exposition`]: the text that Prometheus scrapes, in two formats, and how to read it;
 //! - [`OpenMetrics`]: the same families of a whole virtual run, with timestamps; `kept`: of a kept
@@ -15,12 +11,10 @@
 //! Every possible series exists from the start. `docs/metrics.md` gives their number.
 
 mod commits;
-mod disk;
 mod elections;
 mod exporter;
 pub mod exposition;
 pub mod family;
-mod former;
 mod gauges;
 mod kept;
 mod open_metrics;
@@ -33,8 +27,7 @@ mod traffic;
 pub use exporter::MetricsHandle;
 pub use gauges::ProcessGauges;
 pub use kept::KeptMetrics;
-pub use open_metrics::ended_now;
-pub use open_metrics::{EPOCH_SECONDS, OpenMetrics};
+pub use open_metrics::{EPOCH_SECONDS, OpenMetrics, ended_now};
 pub use seen::{SeenHandle, SeenMetrics};
 pub use sink::MetricsSink;
 pub use status::status_json;

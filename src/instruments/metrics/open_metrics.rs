@@ -22,10 +22,10 @@ pub const EPOCH_SECONDS: u64 = 1_767_225_600;
 /// The Unix start time of a run that lasted `duration` and ends now. Prometheus drops samples older
 /// than two weeks. `SOURCE_DATE_EPOCH` overrides the current time, for reproducible output.
 pub fn ended_now(duration: Micros) -> u64 {
-    let said = std::env::var("SOURCE_DATE_EPOCH").ok().and_then(|text| text.parse().ok());
+    let fixed = std::env::var("SOURCE_DATE_EPOCH").ok().and_then(|text| text.parse().ok());
     let present =
         || SystemTime::now().duration_since(UNIX_EPOCH).map_or(EPOCH_SECONDS, |at| at.as_secs());
-    said.unwrap_or_else(present).saturating_sub(duration.0.div_ceil(1_000_000))
+    fixed.unwrap_or_else(present).saturating_sub(duration.0.div_ceil(1_000_000))
 }
 
 /// The samples of one series, in order of time.
@@ -105,21 +105,22 @@ impl OpenMetrics {
         &mut self,
         now: Micros,
         member: Member,
-        (tuning, state): (&Tuning, &KnownState),
-        is_told: impl Fn(&Family) -> bool,
+        tuning: &Tuning,
+        state: &KnownState,
+        include: impl Fn(&Family) -> bool,
     ) {
         if let Some(sink) = self.replicas.get_mut(member.rank()) {
             sink.publish_known(now, tuning, state);
-            self.keep(now, member.rank(), is_told);
+            self.keep(now, member.rank(), include);
         }
     }
 
-    fn keep(&mut self, now: Micros, rank: usize, is_told: impl Fn(&Family) -> bool) {
-        let told = FAMILIES.iter().chain(FORMER).filter(|family| is_told(family));
-        let told: BTreeSet<String> = told.flat_map(names_of_samples).collect();
+    fn keep(&mut self, now: Micros, rank: usize, include: impl Fn(&Family) -> bool) {
+        let included = FAMILIES.iter().chain(FORMER).filter(|family| include(family));
+        let included: BTreeSet<String> = included.flat_map(names_of_samples).collect();
         let text = self.replicas[rank].handle().render(Format::Text);
         for (mut series, value) in samples(&text) {
-            if !told.contains(&series.name) {
+            if !included.contains(&series.name) {
                 continue;
             }
             series.labels = format!("{},{}", self.target, series.labels);

@@ -2,16 +2,17 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use laconic_raft::{Cause, Event, Kind, Member, To, Why};
+use laconic_raft::{Event, Kind, Member, To, Why};
 use laconic_replica::interface::OperationKind;
 use laconic_replica::record::{Fact, Record, Sink};
 use rustc_hash::FxHashMap;
 
+use super::commits::OPERATIONS;
 use super::exporter::{Exporter, MetricsHandle};
 use super::exposition::Format;
 use super::family::{CLIENT_REQUESTS, MESSAGES_SENT, SENT_BYTES};
 use super::tally::Tally;
-use super::traffic::occurs;
+use super::traffic::possible_messages;
 
 /// The counters of one member.
 struct SeenMember {
@@ -27,23 +28,12 @@ impl SeenMember {
     /// in a series that already existed.
     fn new(name: &str, names: &[String]) -> SeenMember {
         let exporter = Exporter::new(name);
-        let answered = |operation: OperationKind| {
-            exporter.counter(&CLIENT_REQUESTS, &[operation.name(), "ok"])
-        };
-        let mut answers = [OperationKind::Get, OperationKind::Put];
-        answers.sort_by_key(|operation| *operation as usize);
-        let answered = answers.map(answered);
+        let answered = OPERATIONS.map(|name| exporter.counter(&CLIENT_REQUESTS, &[name, "ok"]));
         let mut member = SeenMember { exporter, sent: FxHashMap::default(), answered };
         // Foreign clusters do not relay messages.
-        let whys = Cause::ALL
-            .into_iter()
-            .flat_map(|cause| [Why::Own(cause), Why::Ack(cause), Why::Reject(cause)]);
-        for why in whys {
-            for kind in Kind::ALL.into_iter().filter(|kind| occurs(*kind, why)) {
-                let peers = (0..).map(Member).zip(names).filter(|(_, peer)| *peer != name);
-                for (to, peer) in peers {
-                    member.sent(to, peer, kind, why);
-                }
+        for (kind, why) in possible_messages().filter(|(_, why)| !matches!(why, Why::Relay(_))) {
+            for (to, peer) in (0..).map(Member).zip(names).filter(|(_, peer)| *peer != name) {
+                member.sent(to, peer, kind, why);
             }
         }
         member
@@ -125,6 +115,8 @@ impl Sink for SeenMetrics {
 
 #[cfg(test)]
 mod tests {
+    use laconic_raft::Cause;
+
     use super::*;
     use crate::metrics::exposition::samples;
     use laconic_raft::Micros;

@@ -5,19 +5,17 @@ use laconic_raft::{Disposition, Event, Kind, Member, Micros, Tuning};
 use laconic_replica::Replica;
 use laconic_replica::record::{Fact, Record, Sink, Work};
 use laconic_replica::wire::{Garbage, Membership};
-use metrics::Gauge;
 
 use super::commits::{Commits, Requests};
-use super::disk::DiskMetrics;
 use super::elections::Elections;
 use super::exporter::{Exporter, MetricsHandle};
 use super::family::{
-    BUDGET_SPENT, DISK_FREE, DISK_SIZE, LEADERLESS, MESSAGES_PER_COMMIT, MESSAGES_PER_COMMIT_FLOOR,
-    MESSAGES_PER_READ, RESEND_TIMEOUTS, START_TIME, TELEMETRY_COST, TRUNCATED_ENTRIES,
+    BUDGET_SPENT, DISK_FREE, DISK_SIZE, FORMER_LEADERLESS, FORMER_READ_FLOOR, FORMER_UPTIME,
+    LEADERLESS, MESSAGES_PER_COMMIT, MESSAGES_PER_COMMIT_FLOOR, MESSAGES_PER_READ, RESEND_TIMEOUTS,
+    START_TIME, STORED_BYTES, STORED_ENTRIES, SYNC_DURATION, TELEMETRY_COST, TRUNCATED_ENTRIES,
 };
-use super::former::FormerGauges;
 use super::gauges::{ProcessGauges, StateGauges, TuningGauges, publish_limits, ratio};
-use super::tally::Tally;
+use super::tally::{Observations, Tally};
 use super::traffic::Traffic;
 use crate::recorder::KnownState;
 
@@ -35,7 +33,6 @@ pub struct MetricsSink {
     truncated: Tally,
     state: StateGauges,
     tuning: TuningGauges,
-    costs: CostGauges,
     /// When the replica's clock showed 0, in seconds since the Unix epoch.
     started: f64,
 }
@@ -53,7 +50,7 @@ impl MetricsSink {
             let timeouts = || exporter.counter(&RESEND_TIMEOUTS, &[peer.as_str()]);
             (member != members.me()).then(timeouts)
         };
-        MetricsSink {
+        let sink = MetricsSink {
             traffic: Traffic::new(members, &exporter),
             requests: Requests::new(&exporter),
             commits,
@@ -63,11 +60,14 @@ impl MetricsSink {
             truncated: exporter.counter(&TRUNCATED_ENTRIES, &[]),
             state: StateGauges::new(members, &exporter),
             tuning: TuningGauges::default(),
-            costs: CostGauges::new(&exporter),
             members: members.clone(),
             exporter,
             started: 0.0,
-        }
+        };
+        // Create these series, so that they exist from the start.
+        sink.set_cost_gauges(Micros(0));
+        sink.publish_cost(0.0);
+        sink
     }
 
     /// Publishes that the replica started at `unix_seconds`.
@@ -103,12 +103,38 @@ impl MetricsSink {
             self.commits.retune(tuning, self.members.count());
         }
         self.traffic.seen.advance(now);
-        self.costs.publish(now, &self.traffic, &self.requests, &self.commits, &self.elections);
+        self.set_cost_gauges(now);
+    }
+
+    /// Sets the cost of a commit and of a read, and how much of each limit was spent.
+    fn set_cost_gauges(&self, now: Micros) {
+        let set = |family, value: f64| self.exporter.gauge(family, &[]).set(value);
+        let spent = |limit, value: f64| self.exporter.gauge(&BUDGET_SPENT, &[limit]).set(value);
+        let seen = &self.traffic.seen;
+        let per_commit = ratio(seen.leading as f64, self.requests.writes);
+        let per_read = ratio(seen.for_reads as f64, self.requests.reads);
+        let leaderless = self.elections.leaderless(now).as_seconds();
+        set(&LEADERLESS, leaderless);
+        set(&MESSAGES_PER_COMMIT, per_commit);
+        set(&MESSAGES_PER_COMMIT_FLOOR, ratio(self.commits.floor_sum as f64, self.requests.writes));
+        set(&MESSAGES_PER_READ, per_read);
+        spent("messages_per_commit", per_commit);
+        spent("messages_per_read", per_read);
+        spent("idle_messages_per_second", seen.idle_messages_per_second());
+        spent("leaderless_seconds", leaderless);
+
+        // Deprecated names, kept for compatibility (`docs/promises.md`).
+        set(&FORMER_LEADERLESS, leaderless);
+        set(&FORMER_UPTIME, now.as_seconds());
+        set(&FORMER_READ_FLOOR, 0.0);
+        spent("messages_a_commit", per_commit);
+        spent("messages_a_read", per_read);
+        spent("idle_messages_a_second", seen.idle_messages_per_second());
     }
 
     /// Publishes the time that recording has taken since the start, in seconds.
     pub fn publish_cost(&self, seconds: f64) {
-        self.costs.telemetry.set(ratio(seconds, self.traffic.seen.all));
+        self.exporter.gauge(&TELEMETRY_COST, &[]).set(ratio(seconds, self.traffic.seen.all));
     }
 
     /// Sets how many bytes are free on the replica's disk, and how many it has.
@@ -118,7 +144,11 @@ impl MetricsSink {
     }
 
     fn disk(&mut self) -> &mut DiskMetrics {
-        self.disk.get_or_insert_with(|| DiskMetrics::new(&self.exporter))
+        self.disk.get_or_insert_with(|| DiskMetrics {
+            syncs: self.exporter.histogram(&SYNC_DURATION, &[]),
+            bytes: self.exporter.counter(&STORED_BYTES, &[]),
+            entries: self.exporter.counter(&STORED_ENTRIES, &[]),
+        })
     }
 
     fn on_state(&mut self, now: Micros, event: Event) {
@@ -151,13 +181,9 @@ impl Sink for MetricsSink {
         let now = record.at;
         self.traffic.seen.advance(now);
         match record.fact {
-            Fact::Sent { to, kind, why, bytes, .. } => {
-                let MetricsSink { traffic, members, exporter, .. } = self;
-                traffic.on_sent((kind, why, bytes), to, members, exporter);
-            }
+            Fact::Sent { to, kind, why, bytes, .. } => self.traffic.on_sent(to, kind, why, bytes),
             Fact::Received { from, kind, why, disposition, .. } => {
-                let MetricsSink { traffic, members, exporter, .. } = self;
-                traffic.on_received((kind, why, disposition), from, members, exporter);
+                self.traffic.on_received(from, kind, why, disposition);
                 if kind == Kind::Append && disposition == Disposition::Accepted {
                     self.elections.on_append_accepted(now);
                 }
@@ -172,7 +198,12 @@ impl Sink for MetricsSink {
             Fact::Woken | Fact::Retuned { .. } | Fact::Decided(_) => {}
             // Only replicas with a disk record `Began`.
             Fact::Began { .. } => drop(self.disk()),
-            Fact::Stored { entries, bytes, took } => self.disk().on_stored(entries, bytes, took),
+            Fact::Stored { entries, bytes, took } => {
+                let disk = self.disk();
+                disk.syncs.observe_duration(took);
+                disk.bytes.add(bytes.into());
+                disk.entries.add(entries.into());
+            }
             Fact::Asked { request, operation, .. } => {
                 self.traffic.seen.disturb();
                 self.requests.on_asked(now, request, operation);
@@ -194,60 +225,9 @@ impl Sink for MetricsSink {
     }
 }
 
-/// Gauges of what a commit and a read cost this leader, beside the floors and the budget.
-struct CostGauges {
-    /// A counter in the registry, kept as a gauge because it has fractions. It only rises.
-    leaderless: Gauge,
-    a_commit: Gauge,
-    a_commit_floor: Gauge,
-    a_read: Gauge,
-    spent_a_commit: Gauge,
-    spent_a_read: Gauge,
-    spent_idle: Gauge,
-    spent_leaderless: Gauge,
-    telemetry: Gauge,
-    former: FormerGauges,
-}
-
-impl CostGauges {
-    fn new(exporter: &Exporter) -> CostGauges {
-        let plain = |family| exporter.gauge(family, &[]);
-        let spent = |limit| exporter.gauge(&BUDGET_SPENT, &[limit]);
-        CostGauges {
-            leaderless: exporter.gauge(&LEADERLESS, &[]),
-            a_commit: plain(&MESSAGES_PER_COMMIT),
-            a_commit_floor: plain(&MESSAGES_PER_COMMIT_FLOOR),
-            a_read: plain(&MESSAGES_PER_READ),
-            spent_a_commit: spent("messages_per_commit"),
-            spent_a_read: spent("messages_per_read"),
-            spent_idle: spent("idle_messages_per_second"),
-            spent_leaderless: spent("leaderless_seconds"),
-            telemetry: plain(&TELEMETRY_COST),
-            former: FormerGauges::new(exporter),
-        }
-    }
-
-    fn publish(
-        &mut self,
-        now: Micros,
-        traffic: &Traffic,
-        requests: &Requests,
-        commits: &Commits,
-        elections: &Elections,
-    ) {
-        let seen = &traffic.seen;
-        let a_commit = ratio(seen.leading as f64, requests.writes);
-        let a_read = ratio(seen.for_reads as f64, requests.reads);
-        let leaderless = elections.leaderless(now);
-        self.leaderless.set(leaderless.as_seconds());
-        self.a_commit.set(a_commit);
-        self.a_commit_floor.set(ratio(commits.floor_sum as f64, requests.writes));
-        self.a_read.set(a_read);
-        self.spent_a_commit.set(a_commit);
-        self.spent_a_read.set(a_read);
-        let idle = seen.idle_messages_per_second();
-        self.spent_idle.set(idle);
-        self.spent_leaderless.set(leaderless.as_seconds());
-        self.former.publish(now, leaderless, [a_commit, a_read, idle]);
-    }
+/// The metrics of a replica's disk.
+struct DiskMetrics {
+    syncs: Observations,
+    bytes: Tally,
+    entries: Tally,
 }

@@ -117,7 +117,7 @@ impl Observations {
 
     /// Keeps the request `mid` as the exemplar of the observation of `duration` that was just
     /// added.
-    pub fn tell_exemplar(&self, duration: Micros, mid: &str, unix_seconds: f64) {
+    pub fn set_exemplar(&self, duration: Micros, mid: &str, unix_seconds: f64) {
         let buckets = &*self.0;
         let value = duration.0 as f64 / Buckets::scale(buckets.family);
         let exemplar = Exemplar { mid: mid.to_owned(), value, unix_seconds };
@@ -223,7 +223,7 @@ mod tests {
         let mut durations = Observations::new(&REQUEST_DURATION);
         for (us, mid) in [(20_000, "early"), (20_000, "A\"1"), (20_001, "B"), (11_000_000, "C")] {
             durations.observe_duration(Micros(us));
-            durations.tell_exemplar(Micros(us), mid, 1_000.5);
+            durations.set_exemplar(Micros(us), mid, 1_000.5);
         }
         let name = "laconic_client_request_duration_seconds_bucket";
         let text = rendered(&durations, Format::OpenMetrics);

@@ -25,24 +25,28 @@ const DISPOSITIONS: [Disposition; 5] = [
 struct ByWhy {
     family: &'static Family,
     counters: Vec<Option<Tally>>,
+    members: Membership,
+    exporter: Exporter,
 }
 
 impl ByWhy {
-    fn new(family: &'static Family, members: &Membership) -> ByWhy {
-        let places = members.count() * KINDS * FORMS * CAUSES;
-        ByWhy { family, counters: (0..places).map(|_| None).collect() }
+    fn new(family: &'static Family, members: &Membership, exporter: &Exporter) -> ByWhy {
+        let counters = (0..members.count() * KINDS * FORMS * CAUSES).map(|_| None).collect();
+        let mut by_why =
+            ByWhy { family, counters, members: members.clone(), exporter: exporter.clone() };
+        for (kind, why) in possible_messages() {
+            for peer in To::Everyone.receivers(members.me(), members.count()).iter() {
+                by_why.of(kind, why, peer);
+            }
+        }
+        by_why
     }
 
-    fn of(
-        &mut self,
-        (kind, why, peer): (Kind, Why, Member),
-        members: &Membership,
-        exporter: &Exporter,
-    ) -> &mut Tally {
+    fn of(&mut self, kind: Kind, why: Why, peer: Member) -> &mut Tally {
         self.counters[place(peer, kind, why)].get_or_insert_with(|| {
-            let peer = members.address(peer).to_string();
+            let peer = self.members.address(peer).to_string();
             let labels = [kind.name(), why.form().name(), why.cause().name(), &peer];
-            exporter.counter(self.family, &labels)
+            self.exporter.counter(self.family, &labels)
         })
     }
 }
@@ -66,55 +70,28 @@ impl Traffic {
         let handled =
             |disposition: Disposition| exporter.counter(&MESSAGES_HANDLED, &[disposition.name()]);
         let dropped = |reason: Garbage| exporter.counter(&DATAGRAMS_DROPPED, &[reason.name()]);
-        let mut traffic = Traffic {
-            sent: ByWhy::new(&MESSAGES_SENT, members),
-            sent_bytes: ByWhy::new(&SENT_BYTES, members),
-            received: ByWhy::new(&MESSAGES_RECEIVED, members),
+        Traffic {
+            sent: ByWhy::new(&MESSAGES_SENT, members, exporter),
+            sent_bytes: ByWhy::new(&SENT_BYTES, members, exporter),
+            received: ByWhy::new(&MESSAGES_RECEIVED, members, exporter),
             handled: DISPOSITIONS.map(handled),
             dropped: Garbage::ALL.map(dropped),
             seen: Seen::default(),
-        };
-        let whys = Cause::ALL.into_iter().flat_map(|cause| {
-            [Why::Own(cause), Why::Relay(cause), Why::Ack(cause), Why::Reject(cause)]
-        });
-        for why in whys {
-            for kind in Kind::ALL.into_iter().filter(|kind| occurs(*kind, why)) {
-                for peer in To::Everyone.receivers(members.me(), members.count()).iter() {
-                    for counters in
-                        [&mut traffic.sent, &mut traffic.sent_bytes, &mut traffic.received]
-                    {
-                        counters.of((kind, why, peer), members, exporter);
-                    }
-                }
-            }
         }
-        traffic
     }
 
     /// Counts a message sent to `to`. A message to everyone counts once for each receiver.
-    pub fn on_sent(
-        &mut self,
-        (kind, why, bytes): (Kind, Why, u32),
-        to: To,
-        members: &Membership,
-        exporter: &Exporter,
-    ) {
-        for peer in to.receivers(members.me(), members.count()).iter() {
-            self.sent.of((kind, why, peer), members, exporter).add(1);
-            self.sent_bytes.of((kind, why, peer), members, exporter).add(bytes.into());
+    pub fn on_sent(&mut self, to: To, kind: Kind, why: Why, bytes: u32) {
+        for peer in to.receivers(self.sent.members.me(), self.sent.members.count()).iter() {
+            self.sent.of(kind, why, peer).add(1);
+            self.sent_bytes.of(kind, why, peer).add(bytes.into());
             self.seen.count(why);
         }
     }
 
     /// Counts a message that came from `from`.
-    pub fn on_received(
-        &mut self,
-        (kind, why, disposition): (Kind, Why, Disposition),
-        from: Member,
-        members: &Membership,
-        exporter: &Exporter,
-    ) {
-        self.received.of((kind, why, from), members, exporter).add(1);
+    pub fn on_received(&mut self, from: Member, kind: Kind, why: Why, disposition: Disposition) {
+        self.received.of(kind, why, from).add(1);
         self.handled[disposition as usize].add(1);
         self.seen.count(why);
     }
@@ -125,8 +102,15 @@ impl Traffic {
     }
 }
 
+/// Each kind and reason of message that a correct replica can send.
+pub(super) fn possible_messages() -> impl Iterator<Item = (Kind, Why)> {
+    let forms = [Why::Own, Why::Relay, Why::Ack, Why::Reject];
+    let whys = forms.into_iter().flat_map(|form| Cause::ALL.map(form));
+    whys.flat_map(|why| Kind::ALL.map(|kind| (kind, why))).filter(|&(kind, why)| occurs(kind, why))
+}
+
 /// Whether a correct replica sends messages of this kind for this reason.
-pub(super) const fn occurs(kind: Kind, why: Why) -> bool {
+const fn occurs(kind: Kind, why: Why) -> bool {
     let cause = why.cause();
     let elects = matches!(cause, Cause::Campaign | Cause::Retry);
     match (kind, why) {

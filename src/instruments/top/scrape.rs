@@ -90,9 +90,8 @@ pub struct Scrape {
 
 /// Asks `target`.
 pub fn scrape(target: &Target) -> Scrape {
-    let answers = get(target, "status")
-        .and_then(|status| get(target, "metrics").map(|metrics| (status, metrics)));
-    let reading = answers.and_then(|(status, metrics)| Reading::parse(&status, &metrics));
+    let reading =
+        get(target, "status").and_then(|status| Reading::parse(&status, &get(target, "metrics")?));
     Scrape { target: target.clone(), reading }
 }
 
@@ -138,7 +137,7 @@ pub fn targets_of(path: &Path) -> Result<Vec<Target>, String> {
     let text = text_file::read(path).map_err(|error| format!("{shown}: {error}"))?;
     let groups: Vec<Group> = serde_json::from_str(&text).map_err(|error| {
         let reason = text_file::json_reason(&error);
-        format!("{shown}: no service discovery file: {reason}")
+        format!("{shown}: not a service discovery file: {reason}")
     })?;
     let targets = groups.iter().flat_map(|group| {
         group.targets.iter().map(|address| Target {

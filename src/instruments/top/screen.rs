@@ -60,11 +60,11 @@ fn help() -> Paragraph<'static> {
         "q Esc        quits",
         "",
         "behind   committed, not known here",
-        "lease    may read without asking",
-        "sent/s   messages sent a second",
-        "taken/s  taken in a second",
+        "lease    time left on the lease",
+        "sent/s   messages sent per second",
+        "recv/s   received per second",
         "latency  from a request to its ok",
-        "floor    the provable least",
+        "floor    theoretical minimum",
         "away     since when, and why",
     ];
     let lines: Vec<Line<'_>> = lines.into_iter().map(Line::from).collect();
@@ -90,9 +90,9 @@ fn headline(view: &View, is_wide: bool) -> Paragraph<'_> {
             (format!("{} leads term {term}", row.name), strong)
         }
         (None, Some((row, _))) => {
-            (format!("nobody leads: {} claims to, alone", row.name), strong.fg(Color::Red))
+            (format!("no leader: {} lacks a majority", row.name), strong.fg(Color::Red))
         }
-        (None, None) => ("nobody leads".to_owned(), strong.fg(Color::Red)),
+        (None, None) => ("no leader".to_owned(), strong.fg(Color::Red)),
     };
     let per_commit = format!(
         "messages per commit {} (floor {})",
@@ -128,7 +128,7 @@ fn draw_replicas(
     is_wide: bool,
 ) {
     let head = if is_wide {
-        "ID    role            term    commit   behind    lease     sent/s    taken/s"
+        "ID    role            term    commit   behind    lease     sent/s     recv/s"
     } else {
         "ID    role            commit  behind"
     };
@@ -180,7 +180,7 @@ fn replica_line(row: &Row, now_seconds: f64, names: usize, is_wide: bool) -> Lin
 }
 
 fn draw_messages(frame: &mut Frame<'_>, view: &View, area: Rect) {
-    let block = Block::bordered().title("messages a second by cause");
+    let block = Block::bordered().title("messages per second by cause");
     let inside = block.inner(area);
     let most = view.causes.first().map_or(0.0, |(_, rate)| *rate);
     let room = usize::from(inside.width).saturating_sub(21);

@@ -1,6 +1,6 @@
 //! The state of a cluster, computed from its replicas' current and previous answers.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::scrape::{Reading, Scrape};
 
@@ -114,11 +114,8 @@ impl View {
 
     /// The replicas that answer, with their answers.
     pub fn answering(&self) -> impl Iterator<Item = (&Row, &Reading)> {
-        let answers = |row: &Row| row.away.is_none();
-        self.rows.iter().filter(move |row| answers(row)).filter_map(|row| {
-            let reading = row.reading.as_ref()?;
-            Some((row, reading))
-        })
+        let present = self.rows.iter().filter(|row| row.away.is_none());
+        present.filter_map(|row| Some((row, row.reading.as_ref()?)))
     }
 
     /// The replica that says it leads, in the highest term in which any does.
@@ -162,13 +159,8 @@ impl View {
             }
         }
         grown.sort_by(|one, other| one.0.total_cmp(&other.0));
-        let mut buckets: Vec<(f64, f64)> = Vec::new();
-        for (bound, more) in grown {
-            match buckets.last_mut().filter(|last| last.0 == bound) {
-                Some(last) => last.1 += more,
-                None => buckets.push((bound, more)),
-            }
-        }
+        let total = |same: &[(f64, f64)]| (same[0].0, same.iter().map(|(_, more)| more).sum());
+        let buckets: Vec<_> = grown.chunk_by(|one, other| one.0 == other.0).map(total).collect();
         let p50_seconds = quantile(&buckets, 0.5)?;
         Some(Latency { p50_seconds, p99_seconds: quantile(&buckets, 0.99)? })
     }
@@ -196,7 +188,7 @@ impl View {
                     "leader" => events.push(format!("{} leads term {term}", row.name)),
                     "candidate" => events.push(format!("{} asks for votes, term {term}", row.name)),
                     _ if then.is_some_and(|then| then.status.role == "leader") => {
-                        events.push(format!("{} leads no more", row.name));
+                        events.push(format!("{} stepped down", row.name));
                     }
                     _ => {}
                 }
@@ -237,15 +229,9 @@ fn quantile(buckets: &[(f64, f64)], q: f64) -> Option<f64> {
     Some(below + (bound - below) * (wanted - before) / (count - before).max(f64::MIN_POSITIVE))
 }
 
-fn causes_of(reading: &Reading) -> Vec<String> {
-    let samples = reading.metrics.keys();
-    let mut causes: Vec<String> = samples
-        .filter(|series| series.name == "laconic_messages_sent_total")
-        .filter_map(|series| series.label("cause").map(str::to_owned))
-        .collect();
-    causes.sort();
-    causes.dedup();
-    causes
+fn causes_of(reading: &Reading) -> BTreeSet<String> {
+    let sent = reading.metrics.keys().filter(|series| series.name == "laconic_messages_sent_total");
+    sent.filter_map(|series| series.label("cause").map(str::to_owned)).collect()
 }
 
 /// Computes rates from how counters have grown since the refresh before.

@@ -1,5 +1,5 @@
-//! What the core computes from its knobs and measurements, number by number. In a cluster a time
-//! that is a little off still works.
+//! Checks the exact values that the core computes. Cluster tests would not notice a time that is
+//! slightly off.
 
 mod answers;
 mod candidacies;

@@ -249,7 +249,7 @@ mod tests {
         let idle = |stretches| Micros(ENOUGH_IDLE.0 * stretches);
         assert_eq!(judged(10, 0, idle(1) - Micros(1)), (0, 1_000, 1_000_000), "not long enough");
         assert_eq!(judged(10, 0, idle(1)), (240, 1_000, 1_250_000), "20 in five seconds");
-        // Too few puts to judge by, and no idle stretch: it counts for nothing, then begins anew.
+        // A period with too few puts and no idle time is ignored, and a new one begins.
         assert_eq!(judged(7, 3, idle(2)), (240, 1_000, 1_250_000));
         assert_eq!(judged(5, 0, idle(3)), (60, 1_000, 1_562_500));
         assert_eq!(judged(8, 31, idle(3) + Micros(1)), (60, 1_000, 1_562_500));

@@ -46,7 +46,7 @@ impl fmt::Display for Fact {
             Fact::Received { from, number, kind, why, term, disposition } => {
                 let (kind, why) = (kind.name(), why.words());
                 let came_of_it = disposition.name();
-                write!(f, "takes in {kind} {number} of {from}: {why}, term {term}, {came_of_it}")
+                write!(f, "receives {kind} {number} from {from}: {why}, term {term}, {came_of_it}")
             }
             Fact::Woken => write!(f, "wakes"),
             Fact::Decided(Decision { knob, before, after, reason, measured }) => {
@@ -57,7 +57,7 @@ impl fmt::Display for Fact {
             Fact::Retuned { knobs: 1 } => write!(f, "is retuned: 1 knob"),
             Fact::Retuned { knobs } => write!(f, "is retuned: {knobs} knobs"),
             Fact::Began { life, term, last } => {
-                write!(f, "begins for the {life}. time: term {term}, log through {last}")
+                write!(f, "starts life {life}: term {term}, log through {last}")
             }
             Fact::Stored { entries, bytes, took } => {
                 write!(f, "has stored {bytes} bytes in {} us, new entries: {entries}", took.0)
@@ -101,13 +101,13 @@ fn write_event(f: &mut fmt::Formatter<'_>, event: Event) -> fmt::Result {
     match event {
         Event::TermStarted { term } => write!(f, "enters term {term}"),
         Event::LeaderHeard { leader, term } => write!(f, "follows {leader} of term {term}"),
-        Event::BecamePreCandidate { term } => write!(f, "would stand in term {term}"),
-        Event::BecameCandidate { term } => write!(f, "stands in term {term}"),
+        Event::BecamePreCandidate { term } => write!(f, "starts a pre-vote for term {term}"),
+        Event::BecameCandidate { term } => write!(f, "starts an election in term {term}"),
         Event::BecameLeader { term, heard_commit, opened } => {
             write!(f, "leads term {term}: opens it at {opened}, has heard of commit {heard_commit}")
         }
         Event::SteppedDown { term, reason } => {
-            write!(f, "leads term {term} no more: {}", reason.name())
+            write!(f, "steps down in term {term}: {}", reason.name())
         }
         Event::Voted { candidate, term } => {
             write!(f, "votes for {candidate} in term {term}")
@@ -131,9 +131,9 @@ fn write_event(f: &mut fmt::Formatter<'_>, event: Event) -> fmt::Result {
             write!(f, "gives up {leader}, the leader of term {term}")
         }
         Event::MembersChanged { voters, learner } => {
-            f.write_str("goes by a majority of")?;
+            f.write_str("has voters")?;
             voters.iter().try_for_each(|member| write!(f, " {member}"))?;
-            learner.map_or(Ok(()), |member| write!(f, ", teaches {member}"))
+            learner.map_or(Ok(()), |member| write!(f, ", learner {member}"))
         }
     }
 }

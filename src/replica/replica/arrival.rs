@@ -123,8 +123,7 @@ fn may_be_client(members: &Membership, address: Address) -> bool {
 mod tests {
     use super::*;
 
-    /// An answer goes to whoever asked. So who cannot be a client is not answered, neither with
-    /// what was asked for nor with `fail`.
+    /// Answers go to the sender. A sender that cannot be a client gets none, not even `fail`.
     #[test]
     fn only_who_can_be_a_client_is_answered() {
         let members = Membership::new(Address(0), &[Address(1), Address(2)]).unwrap();

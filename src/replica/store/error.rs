@@ -27,8 +27,8 @@ pub enum StoreError {
     },
     /// Synced data is corrupt.
     #[error(
-        "{file}: damaged at byte {at}, with sound batches behind it: restore the folder from a \
-             copy, or replace this replica"
+        "{file}: damaged at byte {at}, followed by valid batches: restore the folder from a copy, \
+         or replace this replica"
     )]
     Damaged {
         /// The segment.
@@ -37,7 +37,7 @@ pub enum StoreError {
         at: usize,
     },
     /// A segment is missing, between others or at the end.
-    #[error("{file}: missing, and the log goes on there")]
+    #[error("{file}: missing from the log")]
     Missing {
         /// The segment.
         file: String,
@@ -61,7 +61,7 @@ pub enum StoreError {
         found: u32,
     },
     /// The cluster has members that were not named at this start.
-    #[error("{folder}: the cluster has {known} members by now: give the IDs of all")]
+    #[error("{folder}: the cluster has {known} members now: give all their IDs")]
     TooFewIds {
         /// The folder.
         folder: String,
@@ -70,8 +70,8 @@ pub enum StoreError {
     },
     /// This replica was removed from the cluster (rule R41).
     #[error(
-        "{folder}: the cluster has let this replica go: it comes back only with a new folder, and \
-             --join"
+        "{folder}: this replica was removed from the cluster: to rejoin, start it with a new \
+         folder and --join"
     )]
     Dismissed {
         /// The folder.
@@ -79,8 +79,8 @@ pub enum StoreError {
     },
     /// Another replica knows a later state of this one than the folder has (rule R43).
     #[error(
-        "{folder}: outdated: replica {by} knows more of this one than is stored here. Put back the \
-             folder that it had last, or start it with --join"
+        "{folder}: outdated: replica {by} knows a later state of this replica. Restore its latest \
+         folder, or start it with --join"
     )]
     Outdated {
         /// The folder.

@@ -53,7 +53,7 @@ impl Owner {
 impl fmt::Display for Owner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (me, others) = self.ids.split_first().unwrap_or((&Address::UNKNOWN, &[]));
-        write!(f, "{me} beside")?;
+        write!(f, "{me} with peers")?;
         others.iter().try_for_each(|id| write!(f, " {id}"))
     }
 }

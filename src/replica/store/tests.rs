@@ -119,7 +119,7 @@ fn a_torn_end_is_cut_and_damage_before_sound_batches_stops_the_replica() {
     assert_eq!(opened.stored.log, expected.log);
     assert!(opened.torn.is_some());
     drop(store);
-    // What was torn is written over, so it is not told again.
+    // The torn batch was overwritten, so it is not reported again.
     assert!(open(folder.path()).unwrap().1.torn.is_none());
     let file = damage(folder.path(), 600);
     let before = fs::read(&file).unwrap();
@@ -138,7 +138,7 @@ fn what_is_not_this_replicas_is_refused_in_one_line() {
     drop(store);
     let other = Store::open(Folder::take(folder.path()).unwrap(), &owner(2), (5, None), 4_096);
     let other = other.unwrap_err().to_string();
-    assert!(other.contains("belongs to replica 0001 beside 0000 0002, not to 0002"), "{other}");
+    assert!(other.contains("belongs to replica 0001 with peers 0000 0002, not to 0002"), "{other}");
     fs::remove_file(folder.path().join("log-00000002")).unwrap();
     let missing = open(folder.path()).unwrap_err().to_string();
     assert!(missing.contains("log-00000002: missing"), "{missing}");
@@ -147,7 +147,7 @@ fn what_is_not_this_replicas_is_refused_in_one_line() {
     }
 }
 
-/// What a thousand keys need: however often they are put, the folder does not grow.
+/// The folder's size depends on the thousand keys, not on how often they are put.
 #[test]
 fn a_folder_has_a_snapshot_and_the_segments_after_it() {
     let folder = tempfile::tempdir().unwrap();

@@ -39,13 +39,13 @@ pub enum Garbage {
     #[error("longer than a datagram can be")]
     Oversized = 0,
     /// Not a JSON object, or a value has the wrong type.
-    #[error("no JSON object of the interface")]
+    #[error("not a valid JSON message")]
     Malformed = 1,
     /// A key that the datagram's type needs is missing.
     #[error("a key is missing")]
     MissingKey = 2,
     /// The sender, or a replica that it names, is no member.
-    #[error("names a replica that is no member")]
+    #[error("names a replica that is not a member")]
     Stranger = 3,
     /// A replica does not accept this type.
     #[error("unknown type")]

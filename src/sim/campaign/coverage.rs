@@ -14,7 +14,7 @@ use crate::virtual_time::Observer;
 
 /// Collects the marks that can be derived from records. The core sets all others.
 #[derive(Default)]
-pub(super) struct Told {
+pub(super) struct MarkCollector {
     pub marks: Marks,
     pub changes: Changes,
     lives: [Life; MOST_MEMBERS],
@@ -29,9 +29,9 @@ struct Life {
     asked_for: Term,
 }
 
-impl Sink for Told {
+impl Sink for MarkCollector {
     fn record(&mut self, record: &Record) {
-        let Told { marks, changes, lives } = self;
+        let MarkCollector { marks, changes, lives } = self;
         changes.record(record);
         let Some(life) = lives.get_mut(record.source.rank()) else {
             return;
@@ -72,7 +72,7 @@ impl Sink for Told {
     }
 }
 
-impl Observer for Told {
+impl Observer for MarkCollector {
     fn join(&mut self, _: &Replica) {}
     fn sample(&mut self, _: Micros, _: Micros, _: &Replica) {}
     fn acted(&mut self, now: Micros, _: Micros, replica: &Replica) {

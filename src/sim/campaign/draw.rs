@@ -5,7 +5,7 @@
 use laconic_raft::{Member, MemberSet, Micros, Tuning};
 
 use super::case::{Case, FAULTS_END, Options};
-use super::draw_disks::{damage_disks, fail_disks, let_members_go};
+use super::draw_disks::{damage_disks, fail_disks, remove_members};
 use super::draw_knobs::{MOST_PACED, among, draw_other_tuning, draw_tuning, one_in};
 use super::draw_troubles::{Trouble, length, whom};
 use crate::random_stream::{Probability, RandomStream};
@@ -41,7 +41,7 @@ pub fn draw(seed: u64, options: &Options) -> Case {
     if one_in(&mut disk_random, 4) {
         fail_disks(&mut disk_random, &mut tuning, &mut scenario);
         damage_disks(&mut RandomStream::new(seed, "damage", 0), &mut scenario);
-        let_members_go(&mut RandomStream::new(seed, "leaves", 0), &mut scenario);
+        remove_members(&mut RandomStream::new(seed, "leaves", 0), &mut scenario);
         scenario.end_wait = Case::recovery(&tuning);
     }
     let mut late_random = RandomStream::new(seed, "repeats", 0);

@@ -16,7 +16,7 @@ const MOST_FAULTS: u64 = 12;
 /// Adds crashes and restarts to `scenario`.
 pub(super) fn fail_disks(random: &mut RandomStream, tuning: &mut Tuning, scenario: &mut Scenario) {
     match random.below(8) {
-        0 | 1 => let_majorities_meet(random, tuning, scenario),
+        0 | 1 => alternate_majorities(random, tuning, scenario),
         2 => repeat_former_lives(random, tuning, scenario),
         3 => restart_voters(random, tuning, scenario),
         _ => fail_at_random(random, scenario),
@@ -59,7 +59,7 @@ fn old_copy(random: &mut RandomStream, replicas: usize) -> Vec<Fault> {
 
 /// In one run of four, removes a minority of the replicas, which rejoin with new disks. Does
 /// nothing if a replica is killed permanently or loses its disk.
-pub(super) fn let_members_go(random: &mut RandomStream, scenario: &mut Scenario) {
+pub(super) fn remove_members(random: &mut RandomStream, scenario: &mut Scenario) {
     let loses = |fault: &Fault| match fault.kind {
         FaultKind::Restart { found, .. } => found != Found::Kept,
         _ => false,
@@ -143,7 +143,7 @@ fn lost_disks(random: &mut RandomStream, replicas: usize, found: &[Found]) -> Ve
 
 /// Alternates between two majorities that share one member. That member restarts at each switch,
 /// and is the only link between the two.
-fn let_majorities_meet(random: &mut RandomStream, tuning: &mut Tuning, scenario: &mut Scenario) {
+fn alternate_majorities(random: &mut RandomStream, tuning: &mut Tuning, scenario: &mut Scenario) {
     if one_in(random, 2) {
         as_in_the_paper(tuning);
     }

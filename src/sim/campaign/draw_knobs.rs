@@ -35,7 +35,7 @@ pub(super) fn draw_tuning(
         2_000_001.. => &[4, 8],
         _ => &[1, 1, 2, 4],
     };
-    keep_if_sound(&mut tuning, among(random, parts), divide_times);
+    change_if_valid(&mut tuning, |tuning| divide_times(tuning, among(random, parts)));
     if one_in(random, 2) {
         turn_some(random, &mut tuning);
     }
@@ -47,7 +47,7 @@ fn turn_some(random: &mut RandomStream, tuning: &mut Tuning) {
     for knob in 0..KNOBS {
         if one_in(random, 6) {
             let drawn = random.below(1 << 32);
-            keep_if_sound(tuning, drawn, |tuning, drawn| turn(tuning, knob, drawn));
+            change_if_valid(tuning, |tuning| turn(tuning, knob, drawn));
         }
     }
 }
@@ -56,7 +56,7 @@ fn turn_some(random: &mut RandomStream, tuning: &mut Tuning) {
 pub(super) fn lengthen_promise(tuning: &mut Tuning) {
     let spare = if tuning.inquiries > 0 { 0 } else { tuning.heartbeat_interval_us };
     let longest = tuning.election_timeout_min_us.saturating_sub(spare);
-    keep_if_sound(tuning, longest, |tuning, longest| {
+    change_if_valid(tuning, |tuning| {
         tuning.promise_us = longest;
         tuning.promise_under_load_us = 0;
         tuning.election_timeout_under_load_us = 0;
@@ -67,13 +67,13 @@ pub(super) fn lengthen_promise(tuning: &mut Tuning) {
 
 /// Confirms reads with a round of messages, so that no read depends on promises.
 pub(super) fn confirm_reads(tuning: &mut Tuning) {
-    keep_if_sound(tuning, 0, |tuning, _| tuning.reads = Reads::Confirm);
+    change_if_valid(tuning, |tuning| tuning.reads = Reads::Confirm);
 }
 
 /// Turns off pre-votes and the features that need them. Without promises, this is the Raft paper's
 /// election. With promises, a returning replica has a higher term, which the others must ignore.
 pub(super) fn without_pre_vote(tuning: &mut Tuning, promises: bool) {
-    keep_if_sound(tuning, u64::from(promises), |tuning, promises| {
+    change_if_valid(tuning, |tuning| {
         tuning.pre_vote = false;
         tuning.inquiries = 0;
         tuning.quiet = false;
@@ -81,8 +81,8 @@ pub(super) fn without_pre_vote(tuning: &mut Tuning, promises: bool) {
         tuning.election_timeout_under_load_us = 0;
         tuning.promise_under_load_us = 0;
         let most = tuning.election_timeout_min_us.saturating_sub(tuning.heartbeat_interval_us);
-        tuning.promise_us = if promises > 0 { tuning.promise_us.min(most) } else { 0 };
-        if promises == 0 {
+        tuning.promise_us = if promises { tuning.promise_us.min(most) } else { 0 };
+        if !promises {
             tuning.reads = Reads::Confirm;
             tuning.lease_margin_us = 0;
         }
@@ -93,7 +93,7 @@ pub(super) fn without_pre_vote(tuning: &mut Tuning, promises: bool) {
 /// (§9.3).
 pub(super) fn as_in_the_paper(tuning: &mut Tuning) {
     without_pre_vote(tuning, false);
-    keep_if_sound(tuning, 0, |tuning, _| {
+    change_if_valid(tuning, |tuning| {
         tuning.check_quorum = false;
         tuning.heartbeat_interval_us = tuning.heartbeat_interval_us.min(50_000);
         (tuning.election_timeout_min_us, tuning.election_timeout_max_us) = (150_000, 300_000);
@@ -102,7 +102,7 @@ pub(super) fn as_in_the_paper(tuning: &mut Tuning) {
 
 /// Batches go along chains, which are sent again as chains when something is lost.
 pub(super) fn turn_to_chains(tuning: &mut Tuning, drawn: u64) {
-    keep_if_sound(tuning, drawn, |tuning, drawn| {
+    change_if_valid(tuning, |tuning| {
         tuning.fan_out = FanOut::Chain;
         tuning.chain_length = [0, 0, 2, 3][drawn as usize % 4];
         tuning.silence_is_loss_above_per_mille = [0, 0, 10, 50][(drawn >> 2) as usize % 4];
@@ -127,9 +127,9 @@ pub(super) fn draw_other_tuning(
 }
 
 /// Applies `change` if the result is valid.
-fn keep_if_sound(tuning: &mut Tuning, value: u64, change: impl FnOnce(&mut Tuning, u64)) {
+fn change_if_valid(tuning: &mut Tuning, change: impl FnOnce(&mut Tuning)) {
     let mut changed = tuning.clone();
-    change(&mut changed, value);
+    change(&mut changed);
     if changed.check().is_ok() {
         *tuning = changed;
     }

@@ -267,12 +267,8 @@ fn judge_messages(run: &VirtualRun) -> Result<(), Violation> {
         return seen(doubled.second_at, ViolationKind::AnsweredTwice, format!("{doubled:?}"));
     }
     let uneven = run.balances.iter().enumerate().find(|(_, balance)| !balance.is_even());
-    match uneven {
-        Some((rank, balance)) => {
-            Err(violation(ViolationKind::Books, format!("{rank:04X}: {balance:?}")))
-        }
-        None => Ok(()),
-    }
+    let Some((rank, balance)) = uneven else { return Ok(()) };
+    Err(violation(ViolationKind::Books, format!("{rank:04X}: {balance:?}")))
 }
 
 /// The longest turn of the simulator, with a burst of sixty requests at the course's pace. If a
@@ -342,7 +338,7 @@ fn judge_logs(case: &Case, rafts: &[&Raft]) -> Result<(), Violation> {
             // No request came after the last leader crashed, so no replica has noticed (rule R30).
             return Ok(());
         }
-        return Err(violation(ViolationKind::LogsDiffer, "nobody leads"));
+        return Err(violation(ViolationKind::LogsDiffer, "no leader"));
     };
     if leader.commit() < leader.log().last_index() {
         let words = format!("{} of {}", leader.commit(), leader.log().last_index());
@@ -354,12 +350,10 @@ fn judge_logs(case: &Case, rafts: &[&Raft]) -> Result<(), Violation> {
         return Ok(());
     }
     let state = |raft: &Raft| (raft.log().last(), raft.commit());
-    match rafts.iter().find(|raft| state(raft) != state(leader)) {
-        None => Ok(()),
-        Some(raft) => {
-            let ((last, commit), member) = (state(raft), raft.member());
-            let detail = format!("{member:?} ends in {last:?} and has committed {commit}");
-            Err(violation(ViolationKind::LogsDiffer, detail))
-        }
+    if let Some(raft) = rafts.iter().find(|raft| state(raft) != state(leader)) {
+        let ((last, commit), member) = (state(raft), raft.member());
+        let detail = format!("{member:?} ends in {last:?} and has committed {commit}");
+        return Err(violation(ViolationKind::LogsDiffer, detail));
     }
+    Ok(())
 }

@@ -11,7 +11,7 @@ pub(super) struct Changes {
     /// By rank, the last life that began with an empty disk.
     born: [u32; MOST_MEMBERS],
     /// The replica that has just recorded a change.
-    told_by: Option<Member>,
+    changed_by: Option<Member>,
     /// The first change that came too early: when, and why.
     pub early: Option<(Micros, String)>,
 }
@@ -21,7 +21,7 @@ impl Changes {
     pub fn record(&mut self, record: &Record) {
         match record.fact {
             Fact::State(Event::MembersChanged { .. }) => {
-                self.told_by = Some(record.source);
+                self.changed_by = Some(record.source);
             }
             Fact::Began { life, last: 0, .. } => self.born[record.source.rank()] = life,
             _ => {}
@@ -31,7 +31,7 @@ impl Changes {
     /// The turn of `raft`, at `now`, is over.
     pub fn acted(&mut self, now: Micros, raft: &Raft) {
         self.ends[raft.member().rank()] = raft.log().last_index();
-        let is_own = self.told_by.take_if(|member| *member == raft.member()).is_some();
+        let is_own = self.changed_by.take_if(|member| *member == raft.member()).is_some();
         if is_own && self.early.is_none() {
             self.early = self.why_early(raft).map(|reason| (now, reason));
         }
@@ -43,13 +43,13 @@ impl Changes {
         if log.term_at(leader.commit()) != Some(leader.term()) {
             return Some(format!("no entry of term {} is committed", leader.term()));
         }
-        let (changed_at, now_in) = log.configuration(Index::MAX)?;
+        let (changed_at, current) = log.configuration(Index::MAX)?;
         let (begun_at, before) = log.configuration(changed_at - 1)?;
-        let learner = before.learner.filter(|learner| now_in.voters.contains(*learner))?;
+        let learner = before.learner.filter(|learner| current.voters.contains(*learner))?;
         let end = self.ends[learner.rank()];
         // The learner may have lost its disk again without the leader knowing.
         let is_same = self.born[learner.rank()] == before.since(learner);
         let lacks_all = is_same && end < *begun_at;
-        lacks_all.then(|| format!("{learner:?} is taken in, and its log ends in {end}"))
+        lacks_all.then(|| format!("{learner:?} became a voter, but its log ends at {end}"))
     }
 }

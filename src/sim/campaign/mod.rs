@@ -25,7 +25,7 @@ pub mod shrink;
 pub mod story;
 
 use crate::virtual_time::Keep;
-use coverage::Told;
+use coverage::MarkCollector;
 
 pub use case::{Case, Options};
 pub use coverage::{Coverage, Tally};
@@ -58,13 +58,13 @@ fn try_unguarded(case: &Case, options: &Options) -> Result<Coverage, Violation> 
 
 /// Runs `run`, which is `case` or a shortened version, and checks it as `case`.
 fn try_run(case: &Case, run: &Case, options: &Options) -> Result<Coverage, Violation> {
-    let mut told = Told::default();
-    let run = run.run_observed(options, Keep::Nothing, &mut told);
+    let mut collector = MarkCollector::default();
+    let run = run.run_observed(options, Keep::Nothing, &mut collector);
     let stale_reads = judge::judge(case, &run)?;
-    if let Some((at, detail)) = told.changes.early {
+    if let Some((at, detail)) = collector.changes.early {
         return Err(Violation { kind: ViolationKind::MembersChangedEarly, at: Some(at), detail });
     }
-    let mut marks = told.marks;
+    let mut marks = collector.marks;
     run.replicas.iter().for_each(|replica| marks.join(replica.raft().marks()));
     Ok(Coverage {
         marks,

@@ -32,5 +32,5 @@ pub(super) fn catch<T>(work: impl FnOnce() -> T) -> Result<T, String> {
 
 fn words_of(what: &(dyn Any + Send)) -> &str {
     let fixed = what.downcast_ref::<&str>().copied();
-    fixed.or_else(|| what.downcast_ref().map(String::as_str)).unwrap_or("without words")
+    fixed.or_else(|| what.downcast_ref().map(String::as_str)).unwrap_or("no message")
 }

@@ -135,7 +135,7 @@ pub enum MergeError {
 type Blocks = BTreeMap<u64, Block>;
 
 /// Adds to `blocks` those that the file `path` holds.
-fn take_in(blocks: &mut Blocks, path: &Path, found: Vec<Block>) -> Result<(), MergeError> {
+fn add_blocks(blocks: &mut Blocks, path: &Path, found: Vec<Block>) -> Result<(), MergeError> {
     for block in found {
         let seed = block.first;
         if blocks.insert(seed, block).is_some() {
@@ -164,7 +164,7 @@ pub fn open(
             other => other,
         })?;
     let mut blocks = Blocks::new();
-    take_in(&mut blocks, path, found)?;
+    add_blocks(&mut blocks, path, found)?;
     Ok((journal, blocks.into_values().collect()))
 }
 
@@ -193,9 +193,9 @@ pub fn merge(paths: &[PathBuf]) -> Result<(Found, u64), MergeError> {
         let first = campaign.get_or_insert_with(|| head.clone());
         if let Some(key) = journal::difference(&head, first) {
             let key = in_words(&key);
-            return Err(refuse(format!("is of another campaign, with another {key}")));
+            return Err(refuse(format!("belongs to another campaign, with another {key}")));
         }
-        take_in(&mut blocks, path, found)?;
+        add_blocks(&mut blocks, path, found)?;
     }
     let head = campaign.unwrap_or_default();
     let seeds =

@@ -121,8 +121,7 @@ impl Shrinker<'_> {
                 let Scenario { start_wait, lifetime, requests, .. } = case.scenario;
                 let asking = at.since(start_wait).min(lifetime);
                 let asked = (requests * asking.0 / lifetime.0.max(1)).clamp(1, requests);
-                case.scenario.lifetime = Micros((lifetime.0 * asked).div_ceil(requests));
-                case.scenario.requests = asked;
+                ask_first(case, asked);
                 case.scenario.end_wait = case.scenario.end_wait.min(Micros::from_seconds(1));
             });
         }
@@ -153,22 +152,15 @@ impl Shrinker<'_> {
     fn ask_less(&mut self) -> bool {
         let mut smaller = false;
         let half = |case: &mut Case| case.scenario.requests = case.scenario.requests.div_ceil(2);
-        let first_half = |case: &mut Case| {
-            let asked = case.scenario.requests.div_ceil(2);
-            ask_first(case, asked);
-        };
+        let first_half = |case: &mut Case| ask_first(case, case.scenario.requests.div_ceil(2));
         while self.attempt(half) || self.attempt(first_half) {
             smaller = true;
         }
         for fewer in [8, 4, 2, 1] {
-            let less = |case: &mut Case| {
-                let asked = case.scenario.requests.saturating_sub(fewer).max(1);
-                ask_first(case, asked);
-            };
-            let fewer = |case: &mut Case| {
-                case.scenario.requests = case.scenario.requests.saturating_sub(fewer).max(1);
-            };
-            while self.attempt(less) || self.attempt(fewer) {
+            let left = |case: &Case| case.scenario.requests.saturating_sub(fewer).max(1);
+            let first = |case: &mut Case| ask_first(case, left(case));
+            let thin = |case: &mut Case| case.scenario.requests = left(case);
+            while self.attempt(first) || self.attempt(thin) {
                 smaller = true;
             }
         }
@@ -255,30 +247,14 @@ fn reduce(scenario: &mut Scenario, replicas: usize) {
     scenario.replicas = replicas;
     scenario.clock_drift_ppm.truncate(replicas);
     let all = MemberSet::all(replicas);
-    let within = |whom: &mut Whom| {
-        if let Whom::Replica(member) = whom {
-            member.0 %= replicas as u8;
-        }
-    };
     for fault in &mut scenario.network.faults {
         match &mut fault.kind {
             FaultKind::Cut { from, to } => (from.0, to.0) = (from.0 & all.0, to.0 & all.0),
             FaultKind::Split { side } => side.0 &= all.0,
-            FaultKind::Mute { whom }
-            | FaultKind::Deaf { whom }
-            | FaultKind::Pause { whom }
-            | FaultKind::Restart { whom, .. }
-            | FaultKind::ClockJump { whom, .. }
-            | FaultKind::Slow { whom, .. }
-            | FaultKind::SlowDisk { whom, .. }
-            | FaultKind::FullDisk { whom }
-            | FaultKind::Leave { whom }
-            | FaultKind::SmallSocket { whom, .. } => within(whom),
-            FaultKind::Loss { .. }
-            | FaultKind::Delay { .. }
-            | FaultKind::Duplicates { .. }
-            | FaultKind::Repeats { .. }
-            | FaultKind::RestartAll { .. } => {}
+            _ => {}
+        }
+        if let Some(Whom::Replica(member)) = fault.kind.whom() {
+            member.0 %= replicas as u8;
         }
     }
 }

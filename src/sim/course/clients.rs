@@ -8,6 +8,7 @@ use laconic_replica::record::AnswerKind;
 use md5::{Digest, Md5};
 use rustc_hash::FxHashMap;
 
+use super::counts::Counts;
 use super::incoming::{CLIENTS, Incorrect, address_of, client_address, client_at, excerpt};
 use crate::history::{Action, ClientOperation};
 use crate::random_stream::{Probability, RandomStream, scramble};
@@ -52,19 +53,6 @@ pub(super) struct Outgoing {
     pub request: Request,
 }
 
-/// What the clients count.
-#[derive(Clone, Debug, Default)]
-pub(super) struct ClientCounts {
-    pub gets: u64,
-    pub puts: u64,
-    pub ungenerated_gets: u64,
-    pub acknowledged_gets: u64,
-    pub acknowledged_puts: u64,
-    pub redirects: u64,
-    pub get_failures: u64,
-    pub put_failures: u64,
-}
-
 /// One client.
 struct Client {
     leader: Option<Member>,
@@ -98,7 +86,8 @@ pub(super) struct Clients {
     pub latencies: Vec<Micros>,
     /// Times from when a client first asked to the `ok`, in order of answers.
     pub waits: Vec<Micros>,
-    pub tally: ClientCounts,
+    /// The run's counts. `Course` adds those of messages between replicas.
+    pub counts: Counts,
 }
 
 impl Clients {
@@ -127,7 +116,7 @@ impl Clients {
             second_answers: Vec::new(),
             latencies: Vec::new(),
             waits: Vec::new(),
-            tally: ClientCounts::default(),
+            counts: Counts::default(),
         }
     }
 
@@ -153,13 +142,13 @@ impl Clients {
         };
         let action = self.lengthen(action);
         match action {
-            Action::Get { .. } => self.tally.gets += 1,
-            Action::Put { .. } => self.tally.puts += 1,
+            Action::Get { .. } => self.counts.gets += 1,
+            Action::Put { .. } => self.counts.puts += 1,
         }
         if wants_get && matches!(action, Action::Put { .. }) {
-            self.tally.ungenerated_gets += 1;
+            self.counts.ungenerated_gets += 1;
         }
-        self.attempt(now, number, (key, action), living, now)
+        self.attempt(now, number, key, action, living, now)
     }
 
     /// Pads the value of a put if the scenario asks for it. Long values are rare.
@@ -210,8 +199,8 @@ impl Clients {
             Outcome::Redirect => Ok(self.ask_again(now, index, number, living)),
             Outcome::Fail => {
                 match self.attempts[index].operation.action {
-                    Action::Get { .. } => self.tally.get_failures += 1,
-                    Action::Put { .. } => self.tally.put_failures += 1,
+                    Action::Get { .. } => self.counts.get_failures += 1,
+                    Action::Put { .. } => self.counts.put_failures += 1,
                 }
                 Ok(self.ask_again(now, index, number, living))
             }
@@ -235,12 +224,12 @@ impl Clients {
         let client = &mut self.clients[number];
         match &mut operation.action {
             Action::Put { value } => {
-                self.tally.acknowledged_puts += 1;
+                self.counts.acknowledged_puts += 1;
                 client.acknowledge(&operation.key, value);
                 Ok(())
             }
             Action::Get { value: found } => {
-                self.tally.acknowledged_gets += 1;
+                self.counts.acknowledged_gets += 1;
                 *found = value.cloned();
                 let value = value.ok_or_else(|| Incorrect::NoValue(operation.mid.clone()))?;
                 // Where keys are shared, another client may have written since. The check of the
@@ -268,17 +257,18 @@ impl Clients {
         number: usize,
         living: MemberSet,
     ) -> Option<Outgoing> {
-        self.tally.redirects += 1;
+        self.counts.redirects += 1;
         let Attempt { operation, wanted_since, .. } = &self.attempts[index];
         let (key, action) = (operation.key.clone(), operation.action.clone());
-        self.attempt(now, number, (key, action), living, *wanted_since)
+        self.attempt(now, number, key, action, living, *wanted_since)
     }
 
     fn attempt(
         &mut self,
         now: Micros,
         number: usize,
-        (key, action): (Text, Action),
+        key: Text,
+        action: Action,
         living: MemberSet,
         wanted_since: Micros,
     ) -> Option<Outgoing> {

@@ -85,10 +85,10 @@ pub enum Incorrect {
         found: String,
     },
     /// The destination is neither a replica nor a client.
-    #[error("no one has the ID {0}")]
+    #[error("no replica or client has the ID {0}")]
     NoSuchDestination(Address),
     /// The leader is not a replica. This crashes the course's simulator.
-    #[error("the leader {0} is no replica")]
+    #[error("the leader {0} is not a replica")]
     NoSuchLeader(Address),
     /// The type of an answer is not `ok`, `fail` or `redirect`.
     #[error("an answer to a client of type {0}")]

@@ -20,6 +20,7 @@
 //! incorrect. Everything else follows the interface exactly.
 
 mod clients;
+mod counts;
 mod effect;
 mod faults;
 pub mod incoming;
@@ -39,7 +40,7 @@ use clients::{Clients, Outgoing};
 use faults::Cluster;
 use incoming::{Content, Incoming, Incorrect, Unreadable, address_of, client_at, replica_at};
 use schedule::{Due, Schedule};
-use score::{Conclusion, Ended, Traffic};
+use score::{Conclusion, Ended};
 
 pub use effect::{Effect, Incident, LossReason, Over};
 pub use faults::Life;
@@ -54,7 +55,6 @@ pub struct Course {
     schedule: Schedule,
     clients: Clients,
     cluster: Cluster,
-    traffic: Traffic,
     incidents: Vec<Incident>,
 }
 
@@ -68,7 +68,6 @@ impl Course {
             schedule: Schedule::new(scenario),
             clients: Clients::new(scenario, seed),
             cluster: Cluster::new(scenario, seed),
-            traffic: Traffic::default(),
             incidents: Vec::new(),
         }
     }
@@ -97,7 +96,7 @@ impl Course {
             }
         };
         if let Err(what) = result {
-            self.traffic.incorrect += 1;
+            self.clients.counts.incorrect += 1;
             if self.incidents.len() < INCIDENTS_KEPT {
                 self.incidents.push(Incident { at: now, from, what });
             }
@@ -134,11 +133,12 @@ impl Course {
 
     /// Notes that the virtual network has lost a delivery which the rules here let pass.
     pub fn on_lost(&mut self, reason: LossReason) {
+        let counts = &mut self.clients.counts;
         match reason {
-            LossReason::Dropped => self.traffic.lost_by_random += 1,
-            LossReason::CutOff => self.traffic.cut_off += 1,
-            LossReason::Dead => self.traffic.to_the_dead += 1,
+            LossReason::Dropped | LossReason::CutOff => counts.dropped += 1,
+            LossReason::Dead => counts.to_the_dead += 1,
         }
+        counts.cut_off += u64::from(reason == LossReason::CutOff);
     }
 
     /// Whether something was due before `edge` and has not been fired.
@@ -161,14 +161,14 @@ impl Course {
     /// Notes that the machine's full socket refused a datagram to a replica. Such datagrams are
     /// counted (interface §5).
     pub fn on_blocked(&mut self) {
-        self.traffic.blocked += 1;
+        self.clients.counts.blocked += 1;
     }
 
     /// Why the run is over at `now`, if it is.
     pub fn is_over(&self, now: Micros) -> Option<Over> {
         if self.living().is_empty() {
             Some(Over::NobodyLives)
-        } else if self.traffic.messages >= self.scenario.max_packets {
+        } else if self.clients.counts.messages >= self.scenario.max_packets {
             Some(Over::MaxPackets)
         } else {
             (now >= self.ends_at()).then_some(Over::TimeIsUp)
@@ -177,7 +177,7 @@ impl Course {
 
     /// When the run's time is up: `start_wait + lifetime + end_wait`.
     pub fn ends_at(&self) -> Micros {
-        self.scenario.start_wait + self.scenario.lifetime + self.scenario.end_wait
+        self.scenario.duration()
     }
 
     /// Replicas that live, as the simulator believes.
@@ -197,14 +197,14 @@ impl Course {
 
     /// Messages between replicas, by the simulator's count.
     pub fn messages(&self) -> u64 {
-        self.traffic.messages
+        self.clients.counts.messages
     }
 
     /// Ends the run at `now` and judges it.
     pub fn conclude(self, now: Micros) -> Conclusion {
         let over = self.is_over(now);
-        let Course { scenario, seed, clients, cluster, traffic, incidents, .. } = self;
-        let ended = Ended { scenario, seed, at: now, over, clients, cluster, traffic, incidents };
+        let Course { scenario, seed, clients, cluster, incidents, .. } = self;
+        let ended = Ended { scenario, seed, at: now, over, clients, cluster, incidents };
         score::conclude(ended)
     }
 
@@ -260,7 +260,7 @@ impl Course {
         receivers: MemberSet,
         effects: &mut Vec<Effect>,
     ) {
-        self.traffic.messages += match message.destination {
+        self.clients.counts.messages += match message.destination {
             Address::EVERYONE => self.scenario.replicas as u64 - 1,
             _ => 1,
         };

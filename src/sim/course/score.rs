@@ -7,65 +7,12 @@ use serde::{Serialize, Serializer};
 use serde_json::json;
 
 use super::clients::{Attempt, Clients, SecondAnswer};
+pub use super::counts::Counts;
 use super::effect::{Incident, Over};
 use super::faults::{Cluster, Life};
 use super::incoming::address_of;
 use crate::history::{Action, ClientOperation};
 use crate::scenario::{Scenario, Thresholds};
-
-/// Messages between replicas, by their fate. A broadcast counts one for each other replica.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Traffic {
-    pub messages: u64,
-    pub lost_by_random: u64,
-    pub cut_off: u64,
-    pub to_the_dead: u64,
-    pub blocked: u64,
-    pub incorrect: u64,
-}
-
-/// All that a run counts.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Counts {
-    /// Messages between replicas, whatever their fate.
-    pub messages: u64,
-    /// Deliveries lost at random or to a partition.
-    pub dropped: u64,
-    /// Those of `dropped` that a partition cut off.
-    pub cut_off: u64,
-    /// Deliveries to dead replicas.
-    pub to_the_dead: u64,
-    /// Datagrams that a full socket refused.
-    pub blocked: u64,
-    /// Gets generated. Re-sends do not count.
-    pub gets: u64,
-    /// Puts generated, including those that should have been gets.
-    pub puts: u64,
-    /// Gets that became puts because the client had no key.
-    pub ungenerated_gets: u64,
-    /// Gets answered `ok`.
-    pub acknowledged_gets: u64,
-    /// Puts answered `ok`.
-    pub acknowledged_puts: u64,
-    /// Answers to requests that had been answered `ok` before.
-    pub duplicates: u64,
-    /// Gets without an answer at the end.
-    pub unanswered_gets: u64,
-    /// Puts without an answer at the end.
-    pub unanswered_puts: u64,
-    /// Answers `redirect` and `fail`.
-    pub redirects: u64,
-    /// Answers `fail` to gets.
-    pub get_failures: u64,
-    /// Answers `fail` to puts.
-    pub put_failures: u64,
-    /// Incorrect messages of all kinds.
-    pub incorrect: u64,
-    /// Replicas that ended without being killed, or count as if they had.
-    pub died: u64,
-    /// Replicas that the scenario killed.
-    pub killed: u64,
-}
 
 /// A condition that a correct run meets.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -212,18 +159,18 @@ pub(super) struct Ended {
     pub over: Option<Over>,
     pub clients: Clients,
     pub cluster: Cluster,
-    pub traffic: Traffic,
     pub incidents: Vec<Incident>,
 }
 
 /// Judges a run that has ended.
 pub(super) fn conclude(ended: Ended) -> Conclusion {
-    let Ended { scenario, seed, at, over, clients, cluster, traffic, incidents } = ended;
-    let counts = count(&clients, &traffic, &cluster.lives);
+    let Ended { scenario, seed, at, over, clients, cluster, incidents } = ended;
+    let counts = count(&clients, &cluster.lives);
     let unanswered = clients.attempts.iter().filter(|attempt| is_unanswered(attempt));
-    let unanswered = unanswered.map(|attempt| tell_unanswered(attempt, &cluster.lives)).collect();
+    let unanswered =
+        unanswered.map(|attempt| describe_unanswered(attempt, &cluster.lives)).collect();
     let duplicates = clients.second_answers.iter();
-    let duplicates = duplicates.filter_map(|second| tell_duplicate(&clients, second)).collect();
+    let duplicates = duplicates.filter_map(|second| describe_duplicate(&clients, second)).collect();
     let (mean_latency, median_latency) = mean_and_median(clients.latencies);
     Conclusion {
         seed,
@@ -263,31 +210,17 @@ fn first_seen(changes: &[Option<Member>]) -> Vec<Address> {
     seen
 }
 
-fn count(clients: &Clients, traffic: &Traffic, lives: &[Life]) -> Counts {
+fn count(clients: &Clients, lives: &[Life]) -> Counts {
     let unanswered = || clients.attempts.iter().filter(|attempt| is_unanswered(attempt));
     let unanswered_puts = unanswered().filter(|attempt| is_put(attempt)).count() as u64;
     let ends = |wanted: fn(&&Life) -> bool| lives.iter().filter(wanted).count() as u64;
-    let tally = &clients.tally;
     Counts {
-        messages: traffic.messages,
-        dropped: traffic.lost_by_random + traffic.cut_off,
-        cut_off: traffic.cut_off,
-        to_the_dead: traffic.to_the_dead,
-        blocked: traffic.blocked,
-        gets: tally.gets,
-        puts: tally.puts,
-        ungenerated_gets: tally.ungenerated_gets,
-        acknowledged_gets: tally.acknowledged_gets,
-        acknowledged_puts: tally.acknowledged_puts,
         duplicates: clients.second_answers.len() as u64,
         unanswered_gets: unanswered().count() as u64 - unanswered_puts,
         unanswered_puts,
-        redirects: tally.redirects,
-        get_failures: tally.get_failures,
-        put_failures: tally.put_failures,
-        incorrect: traffic.incorrect,
         died: ends(|life| matches!(life, Life::Ended(_))),
         killed: ends(|life| matches!(life, Life::Killed(_))),
+        ..clients.counts
     }
 }
 
@@ -295,7 +228,7 @@ fn count(clients: &Clients, traffic: &Traffic, lives: &[Life]) -> Counts {
 /// requests made so far.
 fn check(scenario: &Scenario, counts: &Counts, is_interrupted: bool) -> Vec<Check> {
     let tests = &scenario.tests;
-    let at_most = |name, (found, what): (u64, &str), of: u64, fraction: f64| Check {
+    let at_most = |name, found: u64, what: &str, of: u64, fraction: f64| Check {
         name,
         passed: found as f64 <= of as f64 * fraction,
         detail: format!("{found} {what}, at most {fraction} of {of}"),
@@ -325,19 +258,22 @@ fn check(scenario: &Scenario, counts: &Counts, is_interrupted: bool) -> Vec<Chec
         },
         at_most(
             "enough gets were answered",
-            (unanswered_gets, "unanswered"),
+            unanswered_gets,
+            "unanswered",
             drawn_gets,
             get_fraction,
         ),
         at_most(
             "enough puts were answered",
-            (unanswered_puts, "unanswered"),
+            unanswered_puts,
+            "unanswered",
             drawn_puts,
             put_fraction,
         ),
         at_most(
             GENERATION_CHECK,
-            (counts.ungenerated_gets, "not generated"),
+            counts.ungenerated_gets,
+            "not generated",
             drawn_gets,
             generation_fraction,
         ),
@@ -389,7 +325,7 @@ fn is_put(attempt: &Attempt) -> bool {
     matches!(attempt.operation.action, Action::Put { .. })
 }
 
-fn tell_unanswered(attempt: &Attempt, lives: &[Life]) -> Unanswered {
+fn describe_unanswered(attempt: &Attempt, lives: &[Life]) -> Unanswered {
     let life = lives[attempt.sent_to.rank()];
     Unanswered {
         client: attempt.operation.client,
@@ -403,7 +339,7 @@ fn tell_unanswered(attempt: &Attempt, lives: &[Life]) -> Unanswered {
     }
 }
 
-fn tell_duplicate(clients: &Clients, second: &SecondAnswer) -> Option<Duplicate> {
+fn describe_duplicate(clients: &Clients, second: &SecondAnswer) -> Option<Duplicate> {
     let attempt = &clients.attempts[second.attempt];
     let (first_at, _) = attempt.operation.answered?;
     Some(Duplicate {

@@ -26,7 +26,7 @@ impl Display for Summary<'_> {
         let (before, why) = match run.over {
             Some(Over::TimeIsUp) => ("", ""),
             Some(Over::MaxPackets) => ("", ", stopped early: max_packets was reached (no failure)"),
-            Some(Over::NobodyLives) => ("", ", ended early: no replica lives"),
+            Some(Over::NobodyLives) => ("", ", ended early: no replica is alive"),
             None => ("interrupted at ", ""),
         };
         let (name, seed, seconds) = (&run.scenario, run.seed, run.ended_at.as_seconds());
@@ -35,9 +35,10 @@ impl Display for Summary<'_> {
         write_incidents(f, run)?;
         writeln!(f, "Correctness:")?;
         for check in &run.checks {
-            let (verdict, words) = match check.passed {
-                true => ("pass", check.name),
-                false => ("FAIL", failed_check(check.name)),
+            let (verdict, words) = if check.passed {
+                ("pass", check.name)
+            } else {
+                ("FAIL", failed_check(check.name))
             };
             writeln!(f, "  {verdict}  {words}: {}", check.detail)?;
         }
@@ -105,7 +106,7 @@ fn write_incidents(f: &mut Formatter<'_>, run: &Conclusion) -> fmt::Result {
             let how = if run.hurried.contains(member) {
                 "counts as ended: it was sent something before it had said hello"
             } else {
-                "ended by itself"
+                "exited unexpectedly"
             };
             let (at, replica) = (at.as_seconds(), address_of(member));
             write_wrapped(f, &format!("{at:.3} s: replica {replica} {how}"))?;
@@ -116,9 +117,9 @@ fn write_incidents(f: &mut Formatter<'_>, run: &Conclusion) -> fmt::Result {
         let what = &incident.what;
         write_wrapped(f, &format!("{at:.3} s: incorrect, from replica {from}: {what}"))?;
     }
-    let untold = run.counts.incorrect - run.incidents.len() as u64;
-    if untold > 0 {
-        writeln!(f, "  and {untold} more incorrect messages")?;
+    let omitted = run.counts.incorrect - run.incidents.len() as u64;
+    if omitted > 0 {
+        writeln!(f, "  and {omitted} more incorrect messages")?;
     }
     Ok(())
 }

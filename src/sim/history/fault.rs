@@ -68,7 +68,7 @@ impl fmt::Display for Fault {
                 write!(f, "a refused put took effect (R1): {put} was read by {get}")
             }
             Fault::NeverWritten { get } => {
-                write!(f, "{get} read what nobody had begun to put by then")
+                write!(f, "{get} read a value that no client had put yet")
             }
             Fault::Overwritten { put, overwriter, get } => match put {
                 Some(put) => write!(f, "{get} read {put}, overwritten by {overwriter}"),
@@ -77,11 +77,8 @@ impl fmt::Display for Fault {
             Fault::Stuck { explained, last, next } => {
                 write!(f, "{next} fits nowhere after {explained} operations")?;
                 for (index, operation) in last.iter().enumerate() {
-                    write!(
-                        f,
-                        "{} {operation}",
-                        if index == 0 { ", the last of them" } else { "," }
-                    )?;
+                    let separator = if index == 0 { ", the last of them" } else { "," };
+                    write!(f, "{separator} {operation}")?;
                 }
                 Ok(())
             }

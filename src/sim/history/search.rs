@@ -207,20 +207,8 @@ impl<'a> Search<'_, 'a> {
 
     /// Places the gets of the value held, and forgets what no longer matters.
     fn settle(&self, state: &mut State, steps: &mut Vec<&'a ClientOperation>) {
-        while state.value != UNWANTED {
-            let (eligible, _) = self.eligible(state);
-            let before = steps.len();
-            for position in eligible {
-                let step = self.step(position);
-                if !step.is_put && step.value == state.value {
-                    state.placed.insert(position);
-                    steps.push(step.operation);
-                }
-            }
-            if steps.len() == before {
-                break;
-            }
-        }
+        let is_read = |state: &State, step: Step| !step.is_put && step.value == state.value;
+        while state.value != UNWANTED && self.place_all(state, steps, is_read) {}
         if state.value != UNWANTED && !self.is_wanted(state, state.value) {
             state.value = UNWANTED;
         }
@@ -236,21 +224,29 @@ impl<'a> Search<'_, 'a> {
         if held != UNWANTED && self.is_wanted(state, held) && !self.is_writable(state, held) {
             return false;
         }
-        loop {
-            let (eligible, _) = self.eligible(state);
-            let before = steps.len();
-            for position in eligible {
-                let step = self.step(position);
-                if step.is_put && !self.is_wanted(state, step.value) {
-                    state.placed.insert(position);
-                    steps.push(step.operation);
-                    state.value = UNWANTED;
-                }
-            }
-            if steps.len() == before {
-                return true;
+        let is_unread =
+            |state: &State, step: Step| step.is_put && !self.is_wanted(state, step.value);
+        while self.place_all(state, steps, is_unread) {
+            state.value = UNWANTED;
+        }
+        true
+    }
+
+    /// Places the eligible steps that match. Returns whether there were any.
+    fn place_all(
+        &self,
+        state: &mut State,
+        steps: &mut Vec<&'a ClientOperation>,
+        matches: impl Fn(&State, Step) -> bool,
+    ) -> bool {
+        let before = steps.len();
+        for position in self.eligible(state).0 {
+            if matches(state, self.step(position)) {
+                state.placed.insert(position);
+                steps.push(self.step(position).operation);
             }
         }
+        steps.len() > before
     }
 
     /// The states that may follow `state`, the most promising first, each with the operations

@@ -116,7 +116,7 @@ impl<'a> Engine<'a> {
     pub fn start(&mut self, recordings: &Recordings) -> Result<(), RealError> {
         let launched = MonotonicClock::start();
         let mut early = Vec::new();
-        let mut awaited = MemberSet((1 << self.replicas) - 1);
+        let mut awaited = MemberSet::all(self.replicas);
         while !awaited.is_empty() && launched.now() < HELLO_PATIENCE {
             if interrupt::seen() {
                 return Err(RealError::Interrupted);
@@ -129,18 +129,18 @@ impl<'a> Engine<'a> {
                 let bytes = self.bytes[..length].to_vec();
                 let incoming = parse(&bytes, self.replicas);
                 if matches!(incoming, Ok(Incoming { content: Content::Hello, .. })) {
-                    awaited.0 &= !MemberSet::only(member).0;
+                    awaited.remove(member);
                 }
                 early.push((member, bytes));
             }
             for member in awaited.iter().filter(|member| self.has_ended(*member)) {
-                awaited.0 &= !MemberSet::only(member).0;
+                awaited.remove(member);
             }
         }
         self.clock = MonotonicClock::start();
         self.ledger.open(recordings.create_simulators(&self.clock)?);
         for (member, bytes) in early {
-            self.take_in(Micros(0), member, &bytes);
+            self.on_datagram(Micros(0), member, &bytes);
         }
         Ok(())
     }
@@ -290,14 +290,14 @@ impl<'a> Engine<'a> {
             let work = self.pacing.datagram();
             // Half of the work is to read it, half to send it on.
             self.work_until(begun + Micros(work.0 / 2));
-            self.take_in(self.clock.now(), member, &bytes[..length]);
+            self.on_datagram(self.clock.now(), member, &bytes[..length]);
             self.work_until(begun + work);
         }
         self.bytes = bytes;
     }
 
     /// Hands a datagram to the course, logs how it was counted, and carries out the effects.
-    fn take_in(&mut self, now: Micros, from: Member, bytes: &[u8]) {
+    fn on_datagram(&mut self, now: Micros, from: Member, bytes: &[u8]) {
         let mut effects = std::mem::take(&mut self.effects);
         let before = self.course.messages();
         let incoming = parse(bytes, self.replicas);
@@ -386,10 +386,10 @@ impl<'a> Engine<'a> {
             match turn {
                 // Dropping the process kills it.
                 Turn::Kill(member) => drop(self.nodes[member.rank()].process.take()),
-                Turn::Stop(member) => self.nodes[member.rank()].tell_to_stop(),
+                Turn::Stop(member) => self.nodes[member.rank()].terminate(),
                 Turn::Launch(member, found) => {
                     let node = &mut self.nodes[member.rank()];
-                    node.launch_again(self.launcher, (member, found), self.replicas)?;
+                    node.launch_again(self.launcher, member, found, self.replicas)?;
                 }
             }
         }

@@ -21,12 +21,11 @@ pub(super) fn why_not_launched(program: &Path, error: &io::Error) -> String {
     };
     match (error.kind(), error.raw_os_error()) {
         (io::ErrorKind::NotFound, _) if !program.exists() => {
-            "there is no such file; one in this folder is named as in --replica ./4730kvstore"
-                .into()
+            "there is no such file; for one in this folder, write --replica ./4730kvstore".into()
         }
         (io::ErrorKind::NotFound, _) => match first_line() {
             Some(runner) if runner.ends_with('\r') => {
-                format!("it has the line ends of Windows: sed -i 's/\\r$//' {name}")
+                format!("it has Windows line endings: sed -i 's/\\r$//' {name}")
             }
             Some(runner) => format!("its first line names {}, which is not there", runner.trim()),
             None => error.to_string(),
@@ -34,8 +33,8 @@ pub(super) fn why_not_launched(program: &Path, error: &io::Error) -> String {
         (io::ErrorKind::PermissionDenied, _) if program.is_dir() => "it is a folder".into(),
         (io::ErrorKind::PermissionDenied, _) => format!("it is not executable: chmod +x {name}"),
         (_, Some(NO_FORMAT)) => {
-            "it is no program of this machine, and no #! line says what runs it: \
-             begin it with one, as in #!/usr/bin/env python3"
+            "it is not a binary for this machine and has no #! line: add one, such as \
+             #!/usr/bin/env python3"
                 .into()
         }
         _ => error.to_string(),

@@ -10,6 +10,7 @@ use super::process::{Launcher, Process};
 use crate::scenario::Found;
 
 /// A replica.
+#[derive(Default)]
 pub(super) struct Node {
     /// The simulator's socket for this replica; `None` after the replica was killed or has ended.
     pub socket: Option<UdpSocket>,
@@ -27,14 +28,8 @@ impl Node {
     /// Opens a socket for `member` and launches it.
     pub fn launch(launcher: &Launcher, member: Member, replicas: usize) -> Result<Node, RealError> {
         let (socket, port) = open().map_err(RealError::Socket)?;
-        let process = launcher.launch((member, false), port, replicas)?;
-        Ok(Node {
-            socket: Some(socket),
-            peer: None,
-            former: None,
-            process: Some(process),
-            leaving: None,
-        })
+        let process = launcher.launch(member, false, port, replicas)?;
+        Ok(Node { socket: Some(socket), process: Some(process), ..Node::default() })
     }
 
     /// Reads one datagram into `bytes`, if there is one and it is from the replica. The first
@@ -49,7 +44,7 @@ impl Node {
     }
 
     /// Sends SIGTERM to the replica. The course is not notified.
-    pub fn tell_to_stop(&mut self) {
+    pub fn terminate(&mut self) {
         self.leaving = self.process.take();
         self.leaving.iter().for_each(Process::terminate);
     }
@@ -58,7 +53,8 @@ impl Node {
     pub fn launch_again(
         &mut self,
         launcher: &Launcher,
-        (member, found): (Member, Found),
+        member: Member,
+        found: Found,
         replicas: usize,
     ) -> Result<(), RealError> {
         let Some(socket) = self.socket.as_ref().filter(|_| self.process.is_none()) else {
@@ -72,7 +68,7 @@ impl Node {
         if joins {
             launcher.lose_disk(member)?;
         }
-        self.process = Some(launcher.launch((member, joins), port, replicas)?);
+        self.process = Some(launcher.launch(member, joins, port, replicas)?);
         Ok(())
     }
 

@@ -72,7 +72,7 @@ pub enum RealError {
         source: io::Error,
     },
     /// A replica's data folder could not be renamed.
-    #[error("{}: cannot be put aside: {source}", folder.display())]
+    #[error("{}: cannot be renamed: {source}", folder.display())]
     Disk {
         /// The replica's folder.
         folder: PathBuf,

@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_is_killed_is_launched_again() {
+    fn a_killed_replica_is_relaunched() {
         let mut scenario = Scenario::load("simple-1").unwrap();
         scenario.start_wait = Micros(100);
         let fault = |kind, at| Fault { kind, at: Micros(at), lasts: Micros(5) };

@@ -36,7 +36,7 @@ impl Printed {
     }
 
     /// Adds complete lines. Returns those to show at once.
-    pub fn take_in(&mut self, lines: &[u8]) -> Vec<u8> {
+    pub fn add(&mut self, lines: &[u8]) -> Vec<u8> {
         self.written += lines.len();
         if self.written <= MOST_BYTES
             && let Some(file) = &mut self.file
@@ -95,7 +95,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let mut printed = Printed::in_folder(Some(folder.path()));
         let lines: Vec<String> = (1..=100).map(|line| format!("0000: {line}\n")).collect();
-        let first = printed.take_in(lines.concat().as_bytes());
+        let first = printed.add(lines.concat().as_bytes());
         assert_eq!(first, lines[..20].concat().as_bytes());
         let last = String::from_utf8(printed.finish()).unwrap();
         assert!(last.starts_with("... 70 more lines: all are in "), "{last}");
@@ -108,7 +108,7 @@ mod tests {
     fn a_long_line_is_cut_and_few_lines_need_no_end() {
         let mut printed = Printed::in_folder(None);
         let long = [vec![b'x'; 10_000], b"\n".to_vec()].concat();
-        assert_eq!(printed.take_in(&long).len(), MOST_OF_A_LINE + 5);
+        assert_eq!(printed.add(&long).len(), MOST_OF_A_LINE + 5);
         assert!(printed.finish().is_empty());
     }
 }

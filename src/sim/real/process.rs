@@ -81,7 +81,8 @@ impl Launcher {
     /// Starts `member` with the simulator's `port`. With `joins`, it asks to be readmitted.
     pub fn launch(
         &self,
-        (member, joins): (Member, bool),
+        member: Member,
+        joins: bool,
         port: u16,
         replicas: usize,
     ) -> Result<Process, RealError> {
@@ -114,12 +115,8 @@ impl Launcher {
     /// All members but `member`, in an order that differs from member to member.
     fn others(&self, member: Member, replicas: usize) -> impl Iterator<Item = Member> {
         let mut random = RandomStream::new(self.seed, "order of arguments", u64::from(member.0));
-        let mut others: Vec<Member> =
-            (0..replicas as u8).map(Member).filter(|other| *other != member).collect();
-        for last in (1..others.len()).rev() {
-            others.swap(last, random.below(last as u64 + 1) as usize);
-        }
-        others.into_iter()
+        let others = (0..replicas as u8).map(Member).filter(|other| *other != member);
+        random.shuffled(others.collect()).into_iter()
     }
 }
 

@@ -52,13 +52,8 @@ impl ProgressLine {
 
     /// Prints what replicas have printed. If the user has closed stderr, nothing is printed.
     pub fn show(&mut self, lines: &[u8]) {
-        match &mut self.printed {
-            Some(printed) => {
-                let lines = printed.take_in(lines);
-                self.write(&lines);
-            }
-            None => self.write(lines),
-        }
+        let shortened = self.printed.as_mut().map(|printed| printed.add(lines));
+        self.write(shortened.as_deref().unwrap_or(lines));
     }
 
     /// Prints the last lines of a foreign program, if some were held back.

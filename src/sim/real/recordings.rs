@@ -39,17 +39,13 @@ impl Recordings {
     /// Creates the simulator's own record file.
     pub fn create_simulators(&self, clock: &MonotonicClock) -> Result<RecordFile, RecordFileError> {
         let header = FileHeader { source: SIMULATOR, clock_start_us: clock.start_us() };
-        RecordFile::create(&self.simulators(), header)
+        RecordFile::create(&self.folder.join("simulator.bin"), header)
     }
 
     /// All records in order of time. Time 0 is when the run began; earlier records are at 0. A
     /// replica that wrote no file, for example because it never started, has no records.
     pub fn read(&self) -> Result<Vec<Record>, RecordFileError> {
         Ok(RunRecords::open(&self.folder)?.collect())
-    }
-
-    fn simulators(&self) -> PathBuf {
-        self.folder.join("simulator.bin")
     }
 }
 

@@ -20,6 +20,7 @@ const FLUSH_INTERVAL: Micros = Micros::from_seconds(1);
 const MOST_LETTERS: usize = 40;
 
 /// The log of a run's traffic.
+#[derive(Default)]
 pub(super) struct TrafficLog {
     /// The accounts, by replica. They stay empty for foreign replicas, whose `n` may mean something
     /// else.
@@ -44,13 +45,7 @@ impl TrafficLog {
     /// An empty log for `replicas` replicas; `numbered` says whether their messages have numbers.
     pub fn new(replicas: usize, numbered: bool) -> TrafficLog {
         let accounts = vec![Account::default(); replicas];
-        TrafficLog {
-            accounts,
-            by_type: BTreeMap::new(),
-            numbered,
-            file: None,
-            flush_due: FLUSH_INTERVAL,
-        }
+        TrafficLog { accounts, numbered, flush_due: FLUSH_INTERVAL, ..TrafficLog::default() }
     }
 
     /// Writes records to `file` from now on.

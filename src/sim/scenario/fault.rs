@@ -166,6 +166,30 @@ impl FaultKind {
         self.into()
     }
 
+    /// The affected replica, if the fault affects a single one.
+    pub(crate) fn whom(&mut self) -> Option<&mut Whom> {
+        use FaultKind::*;
+        match self {
+            Mute { whom } | Deaf { whom } | SmallSocket { whom, .. } => Some(whom),
+            Pause { whom } | ClockJump { whom, .. } | Slow { whom, .. } => Some(whom),
+            SlowDisk { whom, .. } | FullDisk { whom } => Some(whom),
+            Restart { whom, .. } | Leave { whom } => Some(whom),
+            Loss { .. } | Delay { .. } | Duplicates { .. } | Repeats { .. } => None,
+            Cut { .. } | Split { .. } | RestartAll { .. } => None,
+        }
+    }
+
+    /// The probability that a datagram is affected, if the fault is random.
+    pub(crate) fn fraction(self) -> Option<f64> {
+        match self {
+            FaultKind::Loss { fraction }
+            | FaultKind::Delay { fraction, .. }
+            | FaultKind::Duplicates { fraction, .. }
+            | FaultKind::Repeats { fraction, .. } => Some(fraction),
+            _ => None,
+        }
+    }
+
     /// Whether replicas need a disk for it.
     pub const fn needs_disks(self) -> bool {
         matches!(
@@ -191,13 +215,9 @@ impl FaultKind {
     /// Whether it affects nothing, because its probability is 0 or one of its sides is empty.
     fn is_empty(self, replicas: usize) -> bool {
         match self {
-            FaultKind::Loss { fraction }
-            | FaultKind::Delay { fraction, .. }
-            | FaultKind::Duplicates { fraction, .. }
-            | FaultKind::Repeats { fraction, .. } => fraction == 0.0,
             FaultKind::Cut { from, to } => from.is_empty() || to.is_empty(),
             FaultKind::Split { side } => side.is_empty() || side.len() == replicas,
-            _ => false,
+            _ => self.fraction() == Some(0.0),
         }
     }
 }
@@ -232,7 +252,7 @@ impl Fault {
         let reasons = [
             (self.at >= end, "begins after the end of the run"),
             (self.lasts == Micros(0), "lasts no time"),
-            (self.kind.is_empty(replicas), "meets nothing"),
+            (self.kind.is_empty(replicas), "affects nothing"),
         ];
         reasons.into_iter().find_map(|(is_so, reason)| is_so.then_some(reason))
     }

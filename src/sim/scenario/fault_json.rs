@@ -114,26 +114,18 @@ pub(super) fn to_json(fault: &Fault) -> Value {
         }
         FaultKind::Cut { from, to } => json!({ "from": ranks(from), "to": ranks(to) }),
         FaultKind::Split { side } => json!({ "side": ranks(side) }),
-        FaultKind::Mute { whom }
-        | FaultKind::Deaf { whom }
-        | FaultKind::Pause { whom }
-        | FaultKind::FullDisk { whom }
-        | FaultKind::Leave { whom }
-        | FaultKind::Restart { whom, .. } => json!({ "replica": as_whom(whom) }),
-        FaultKind::RestartAll { .. } => json!({}),
-        FaultKind::ClockJump { whom, by } => {
-            json!({ "replica": as_whom(whom), "by_ms": as_ms(by) })
-        }
-        FaultKind::Slow { whom, turn } => {
-            json!({ "replica": as_whom(whom), "turn_ms": as_ms(turn) })
-        }
-        FaultKind::SlowDisk { whom, sync } => {
-            json!({ "replica": as_whom(whom), "sync_ms": as_ms(sync) })
-        }
-        FaultKind::SmallSocket { whom, bytes } => {
-            json!({ "replica": as_whom(whom), "bytes": bytes })
-        }
+        FaultKind::ClockJump { by, .. } => json!({ "by_ms": as_ms(by) }),
+        FaultKind::Slow { turn, .. } => json!({ "turn_ms": as_ms(turn) }),
+        FaultKind::SlowDisk { sync, .. } => json!({ "sync_ms": as_ms(sync) }),
+        FaultKind::SmallSocket { bytes, .. } => json!({ "bytes": bytes }),
+        _ => json!({}),
     };
+    let mut kind = fault.kind;
+    match kind.whom() {
+        Some(Whom::Leader) => written["replica"] = json!("leader"),
+        Some(Whom::Replica(member)) => written["replica"] = json!(member.0),
+        None => {}
+    }
     if let FaultKind::Restart { found, .. } | FaultKind::RestartAll { found } = fault.kind
         && found != Found::Kept
     {
@@ -150,13 +142,6 @@ pub(super) fn to_json(fault: &Fault) -> Value {
 
 fn as_ms(time: Micros) -> f64 {
     time.0 as f64 / 1e3
-}
-
-fn as_whom(whom: Whom) -> Value {
-    match whom {
-        Whom::Leader => json!("leader"),
-        Whom::Replica(member) => json!(member.0),
-    }
 }
 
 fn ranks(members: MemberSet) -> Vec<u8> {

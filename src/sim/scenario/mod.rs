@@ -238,8 +238,8 @@ impl Warning {
     pub const fn remedy(&self) -> &'static str {
         match self {
             Warning::UnknownKey { .. } => "ignored",
-            Warning::Thresholds { .. } => "the first that holds counts",
-            Warning::LateEvent { fires: true, .. } => "it fires when nothing is asked any more",
+            Warning::Thresholds { .. } => "the first matching threshold counts",
+            Warning::LateEvent { fires: true, .. } => "it still fires",
             Warning::LateEvent { fires: false, .. } => "it never fires",
             Warning::IdleFault { .. } => "it changes nothing",
         }
@@ -252,7 +252,7 @@ impl Display for Warning {
             Warning::UnknownKey { file, key, nearest } => {
                 let is_benchmark = key.starts_with("tests.benchmarks.");
                 let refused = if is_benchmark { REFUSED } else { "" };
-                write!(f, "{file}: {key}: no key of a scenario{refused}")?;
+                write!(f, "{file}: {key}: unknown scenario key{refused}")?;
                 nearest.iter().try_for_each(|nearest| write!(f, ", did you mean {nearest}?"))
             }
             Warning::Thresholds {

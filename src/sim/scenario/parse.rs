@@ -227,7 +227,7 @@ fn clock_drift(top: &Fields, replicas: usize) -> Result<Vec<i32>, ScenarioError>
     let key = "clock_drift_ppm";
     let rates = top.list(key)?;
     if rates.len() > replicas {
-        let rule = format!("must have at most one entry a replica, not {}", rates.len());
+        let rule = format!("must have at most one entry per replica, not {}", rates.len());
         return Err(top.refuse(key, rule));
     }
     let within = |rate: &i64| (-MOST_DRIFT_PPM..=MOST_DRIFT_PPM).contains(rate);

@@ -93,7 +93,7 @@ fn an_event_after_the_last_request_is_a_warning_that_says_whether_it_fires() {
         warnings.iter().map(|warning| format!("{warning} ({})", warning.remedy())).collect();
     let expected = [
         "small.json: events: part_easy at 5.5 s is after the last request, and the course's \
-         simulator refuses the file (it fires when nothing is asked any more)",
+         simulator refuses the file (it still fires)",
         "small.json: events: kill_leader at 7.5 s is after the last request, and the course's \
          simulator refuses the file (it never fires)",
     ];
@@ -209,7 +209,7 @@ fn a_file_that_breaks_a_rule_is_refused_with_file_key_and_rule() {
         ),
         (
             with("\"clock_drift_ppm\": [0, 0, 0, 0]"),
-            "clock_drift_ppm: must have at most one entry a replica, not 4",
+            "clock_drift_ppm: must have at most one entry per replica, not 4",
         ),
         (
             with("\"clock_drift_ppm\": [0, -500001]"),
@@ -245,10 +245,10 @@ fn a_fault_that_changes_nothing_is_a_warning() {
     for (fault, told) in [
         (r#""type": "loss", "time": 7, "lasts": 1, "fraction": 1"#, "loss begins after the end"),
         (r#""type": "pause", "time": 1, "lasts": 0, "replica": 1"#, "pause lasts no time"),
-        (r#""type": "loss", "time": 1, "lasts": 1, "fraction": 0"#, "loss meets nothing"),
-        (r#""type": "split", "time": 1, "lasts": 1, "side": []"#, "split meets nothing"),
-        (r#""type": "split", "time": 1, "lasts": 1, "side": [0, 1, 2]"#, "split meets nothing"),
-        (r#""type": "cut", "time": 1, "lasts": 1, "from": [0], "to": []"#, "cut meets nothing"),
+        (r#""type": "loss", "time": 1, "lasts": 1, "fraction": 0"#, "loss affects nothing"),
+        (r#""type": "split", "time": 1, "lasts": 1, "side": []"#, "split affects nothing"),
+        (r#""type": "split", "time": 1, "lasts": 1, "side": [0, 1, 2]"#, "split affects nothing"),
+        (r#""type": "cut", "time": 1, "lasts": 1, "from": [0], "to": []"#, "cut affects nothing"),
     ] {
         let found = warnings(fault);
         assert!(found.len() == 1 && found[0].starts_with(&format!("{place}{told}")), "{found:?}");

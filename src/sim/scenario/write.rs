@@ -1,7 +1,6 @@
 //! Writes a scenario as JSON that reads back as the same scenario. A run's folder keeps it, so that
 //! the run can be repeated.
 
-use laconic_raft::Micros;
 use serde_json::{Value, json};
 
 use super::{Event, Scenario, fault_json};
@@ -15,8 +14,8 @@ impl Scenario {
             "replicas": self.replicas,
             "requests": self.requests,
             "mix": self.mix,
-            "start_wait": seconds(self.start_wait),
-            "end_wait": seconds(self.end_wait),
+            "start_wait": self.start_wait.as_seconds(),
+            "end_wait": self.end_wait.as_seconds(),
             "drops": self.drops,
             "max_packets": self.max_packets,
             "events": self.events.iter().map(event_json).collect::<Vec<_>>(),
@@ -54,9 +53,5 @@ impl Scenario {
 }
 
 fn event_json(event: &Event) -> Value {
-    json!({ "type": event.kind.name(), "time": seconds(event.at) })
-}
-
-fn seconds(time: Micros) -> f64 {
-    time.0 as f64 / 1e6
+    json!({ "type": event.kind.name(), "time": event.at.as_seconds() })
 }

@@ -62,15 +62,12 @@ pub fn compare(
     let seeds = experiments.first().map_or(&[][..], |experiment| &experiment.seeds);
     let mut rows = Vec::new();
     for experiment in experiments {
-        let runs: Vec<Vec<RunFigures>> = profiles
-            .iter()
-            .map(|profile| {
-                let run = |seed: &u64| experiment.measure(&profile.tuning, *seed);
-                experiment.seeds.par_iter().map(run).collect::<Result<_, _>>()
-            })
-            .collect::<Result<_, _>>()?;
-        let names = profiles.iter().map(|profile| profile.name.clone());
-        rows.extend(side_by_side(&experiment.scenario.name, &names.zip(runs).collect::<Vec<_>>()));
+        let mut runs = Vec::new();
+        for ComparedProfile { name, tuning } in profiles {
+            let figures = experiment.seeds.par_iter().map(|seed| experiment.measure(tuning, *seed));
+            runs.push((name.clone(), figures.collect::<Result<_, _>>()?));
+        }
+        rows.extend(side_by_side(&experiment.scenario.name, &runs));
     }
     let profiles = profiles.iter().map(|profile| profile.name.clone()).collect();
     let (seed, repeat) = (seeds.first().copied().unwrap_or_default(), seeds.len() as u64);
@@ -124,7 +121,7 @@ impl Comparison {
     }
 
     /// A scenario's rows by objective, without objectives that are 0 for every profile.
-    fn telling(&self, scenario: &str) -> Vec<&[ComparedRow]> {
+    fn nonzero_rows(&self, scenario: &str) -> Vec<&[ComparedRow]> {
         let groups = self.rows.chunks(self.profiles.len().max(1));
         let of_scenario = groups.filter(|rows| rows[0].scenario == scenario);
         of_scenario.filter(|rows| rows.iter().any(|row| row.values.p90 > 0.0)).collect()
@@ -139,7 +136,7 @@ impl Comparison {
                 self.repeat, self.seed
             )));
             let rows = self
-                .telling(scenario)
+                .nonzero_rows(scenario)
                 .into_iter()
                 .flat_map(|rows| rows.iter().enumerate().map(|(place, row)| row.cells(place == 0)));
             blocks.push(Block::Table(Table {
@@ -151,8 +148,9 @@ impl Comparison {
         }
         let first = self.profiles.first().map_or("", String::as_str);
         blocks.push(Block::Paragraph(format!(
-            "Change: of the median, from {first}. Less, more: on how many seeds a profile had \
-             less, or more, than {first}. What is 0 with every profile is left out."
+            "Change compares the median with {first}. Less and more count the seeds on which a \
+             profile was below or above {first}. Figures that are 0 for every profile are left \
+             out."
         )));
         blocks
     }
@@ -165,7 +163,7 @@ impl Comparison {
                 title: format!("{scenario}: {}", rows[0].objective.title()),
                 rows: rows.iter().map(ComparedRow::drawn).collect(),
             };
-            self.telling(scenario).into_iter().map(draw).collect::<Vec<_>>()
+            self.nonzero_rows(scenario).into_iter().map(draw).collect::<Vec<_>>()
         });
         spreads(&title, &panels.collect::<Vec<_>>())
     }

@@ -17,7 +17,8 @@ fn fraction(random: &mut RandomStream) -> f64 {
 /// each part is used once. An invalid point is redrawn within its parts, or left out if that fails.
 pub fn latin_hypercube(base: &Tuning, seed: u64, count: usize) -> Vec<(Place, Tuning)> {
     let mut random = RandomStream::new(seed, "latin hypercube", 0);
-    let parts: Vec<Vec<usize>> = KNOBS.iter().map(|_| shuffled(count, &mut random)).collect();
+    let parts: Vec<Vec<usize>> =
+        KNOBS.iter().map(|_| random.shuffled((0..count).collect())).collect();
     let draw = |number: usize| {
         (0..MOST_DRAWS).find_map(|_| {
             let place: Place = std::array::from_fn(|row| {
@@ -27,15 +28,6 @@ pub fn latin_hypercube(base: &Tuning, seed: u64, count: usize) -> Vec<(Place, Tu
         })
     };
     (0..count).filter_map(draw).collect()
-}
-
-/// The numbers below `count` in random order.
-fn shuffled(count: usize, random: &mut RandomStream) -> Vec<usize> {
-    let mut numbers: Vec<usize> = (0..count).collect();
-    for last in (1..count).rev() {
-        numbers.swap(last, random.below(last as u64 + 1) as usize);
-    }
-    numbers
 }
 
 /// Draws `count` points near `parents`. Each takes some knobs from a second parent, and then moves

@@ -13,7 +13,7 @@ pub enum TuneError {
     #[error(transparent)]
     Experiment(#[from] ExperimentError),
     /// The user interrupted it. What is done is kept.
-    #[error("interrupted after {done} of {planned} runs: the same command goes on from there")]
+    #[error("interrupted after {done} of {planned} runs: repeat the command to resume")]
     Interrupted {
         /// Runs that are kept.
         done: u64,

@@ -216,8 +216,8 @@ mod tests {
     use laconic_budget::tuning_file;
     use laconic_replica::record::AnswerKind;
 
-    /// How long clients waited for each `ok`, from a run's history, in order of length: who is sent
-    /// on asks for the same at that moment.
+    /// The sorted waits for each `ok`, computed from the history. A redirected client retries at
+    /// once.
     fn waits(history: &[ClientOperation]) -> Vec<Micros> {
         let (mut sent_on, mut waits) = (HashMap::new(), Vec::new());
         for operation in history {
@@ -235,8 +235,8 @@ mod tests {
         waits
     }
 
-    /// What is measured cheaply is what the whole analysis says of the same run. Only latencies are
-    /// another thing: to be sent on at once is an answer, but no end of a client's wait.
+    /// The cheap figures equal those of the full analysis. Only latencies differ: a redirect is an
+    /// answer, but does not end the client's wait.
     #[test]
     fn the_cheap_numbers_are_those_of_the_analysis() {
         for (name, profile) in

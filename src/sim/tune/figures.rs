@@ -205,7 +205,7 @@ impl Weights {
             weights.0[*objective as usize] = weight;
         }
         if !weights.objectives().any(|objective| !objective.is_count()) {
-            return Err("at least one of messages, latencies and time must count".to_owned());
+            return Err("messages, a latency or leaderless time needs a weight".to_owned());
         }
         Ok(weights)
     }
@@ -311,7 +311,7 @@ mod tests {
             ("p50_latency_us", "must be NAME=WEIGHT"),
             ("p50_latency_us=-1", "a number from 0"),
             ("p50_latency_us=nan", "a number from 0"),
-            ("unanswered=1", "at least one of"),
+            ("unanswered=1", "needs a weight"),
         ] {
             let refused = Weights::parse(text).unwrap_err();
             assert!(refused.contains(rule), "{text}: {refused}");

@@ -69,7 +69,7 @@ pub fn gather(folders: &[PathBuf]) -> Result<(Search, Vec<Finalist>), TuneError>
         let path = folder.join(FINALISTS);
         let text = text_file::read(&path).map_err(|source| {
             if source.kind() == ErrorKind::NotFound && folder.is_dir() {
-                let words = "holds no shard of a search that is done";
+                let words = "holds no finished shard";
                 return refused(format!("{words}: there is no {FINALISTS}"));
             }
             JournalError::Io { path: path.clone(), source }.into()
@@ -181,26 +181,14 @@ fn name(search: &Search, finalist: &Finalist) -> String {
 /// its knobs.
 fn csv(search: &Search, found: &Found) -> String {
     let objectives = || Objective::ALL.iter().map(|objective| objective.name());
-    let knobs: Vec<String> = json!(found.base.finalist.tuning)
-        .as_object()
-        .into_iter()
-        .flat_map(|knobs| knobs.keys())
-        .cloned()
-        .collect();
+    let knobs_of =
+        |finalist: &Finalist| json!(finalist.tuning).as_object().cloned().unwrap_or_default();
     let mut head: Vec<String> = ["trial", "standing", "score"].map(str::to_owned).to_vec();
     head.extend(objectives().map(str::to_owned));
     head.extend(objectives().map(|name| format!("validated_{name}")));
     head.extend(["validated_score", "floor", "watched_floor"].map(str::to_owned));
-    head.extend(knobs.iter().cloned());
+    head.extend(knobs_of(&found.base.finalist).keys().cloned());
     let mut text = head.join(",") + "\n";
-    let knobs_of = |finalist: &Finalist| -> Vec<String> {
-        let tuning = json!(finalist.tuning);
-        let value = |name: &String| match &tuning[name] {
-            Value::String(text) => text.clone(),
-            other => other.to_string(),
-        };
-        knobs.iter().map(value).collect()
-    };
     let figures = |figures: &Figures| figures.0.map(|value| value.to_string()).to_vec();
     for (standing, member) in shown(found) {
         let mut cells =
@@ -209,14 +197,14 @@ fn csv(search: &Search, found: &Found) -> String {
         cells.extend(figures(&member.validated));
         let floors = [member.validated_score, member.floors.everyone, member.floors.watchers];
         cells.extend(floors.map(|value| value.to_string()));
-        cells.extend(knobs_of(&member.finalist));
+        cells.extend(knobs_of(&member.finalist).values().map(unquoted));
         text += &(cells.join(",") + "\n");
     }
     for other in &found.others {
         let mut cells = vec![name(search, other), "tried".into(), String::new()];
         cells.extend(figures(&other.searched));
         cells.extend(std::iter::repeat_n(String::new(), other.searched.0.len() + 3));
-        cells.extend(knobs_of(other));
+        cells.extend(knobs_of(other).values().map(unquoted));
         text += &(cells.join(",") + "\n");
     }
     text
@@ -261,7 +249,7 @@ fn plot(search: &Search, found: &Found) -> FrontPlot {
         title: format!("Messages against latency on {}", search.scenario_names()),
         points: members.chain(others).collect(),
         floors: vec![
-            (floors.simulator, "the simulator's floor: who says less fails".to_owned()),
+            (floors.simulator, "the simulator's floor: fewer messages fail".to_owned()),
             (floors.watchers, "the base profile's floor with f watchers".to_owned()),
         ],
     }
@@ -273,8 +261,8 @@ pub fn document(search: &Search, found: &Found) -> Vec<Block> {
     let mut blocks = vec![
         Block::Heading(format!("Search on {}", search.scenario_names())),
         Block::Paragraph(format!(
-            "{} runs from {}, weights {}. {came} trials came through to all {} seeds from {}; of \
-             those that fail no more checks than {}, these are better than any other in something:",
+            "{} runs from {}, weights {}. {came} trials reached all {} seeds from {}. The table \
+             shows the Pareto front of those that fail no more checks than {}:",
             search.runs,
             search.profile,
             search.weights.told().replace(',', ", "),
@@ -290,7 +278,7 @@ pub fn document(search: &Search, found: &Found) -> Vec<Block> {
         }),
     ];
     let Some(best) = found.front.first() else {
-        blocks.push(Block::Paragraph("Nothing that was tried is among them.".to_owned()));
+        blocks.push(Block::Paragraph("No trial qualifies.".to_owned()));
         return blocks;
     };
     let (trial, profile) = (name(search, &best.finalist), &search.profile);
@@ -304,10 +292,9 @@ pub fn document(search: &Search, found: &Found) -> Vec<Block> {
     blocks.push(Block::List(turned(&search.base, &best.finalist.tuning)));
     blocks.push(validation(found, best));
     blocks.push(Block::Paragraph(format!(
-        "Knobs that could be put back to {profile} at next to no cost have been. Elsewhere: the \
-         change on {} seeds from {}, which nothing was searched on. Lost: what of \
-         it is lost there, in percentage points. By score, all in all: {:+.1} % where it was \
-         searched, {:+.1} % elsewhere.",
+        "Knobs that barely matter were reset to {profile}. Elsewhere is the change on {} \
+         validation seeds from {}. Lost is the difference in percentage points. Overall score: \
+         {:+.1} % where it was searched, {:+.1} % elsewhere.",
         found.validation_seeds.len(),
         found.validation_seeds.first().copied().unwrap_or_default(),
         (best.score - 1.0) * 100.0,
@@ -330,19 +317,19 @@ fn member_cells(search: &Search, member: &FrontMember) -> Vec<String> {
     ]
 }
 
+fn unquoted(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+}
+
 /// The changed knobs, each with its trade-off.
 fn turned(base: &Tuning, tuning: &Tuning) -> Vec<String> {
-    let told = |value: &Value| match value {
-        Value::String(text) => text.clone(),
-        other => other.to_string(),
-    };
     let changed = changed_knobs(base, tuning).into_iter();
     let line = |KnobChange { name, before, after }| {
         let row = knob(&name);
         let trade = row.map_or("", |row| row.trade);
         let tied = row.and_then(|row| row.tied);
         let tied = tied.map_or_else(String::new, |tied| format!("; tied: {tied}"));
-        format!("{name} {} to {} ({trade}{tied})", told(&before), told(&after))
+        format!("{name} {} to {} ({trade}{tied})", unquoted(&before), unquoted(&after))
     };
     changed.map(line).collect()
 }

@@ -61,10 +61,8 @@ pub fn fork(
     check_same(kept, &without.records, retuning.at)?;
     // Even a retuning that changes nothing costs each replica a turn, so skip it.
     let is_same = retuning.tuning == *tuning && tuning.control == Control::Static;
-    let with = match is_same {
-        true => run(scenario, &options)?,
-        false => run_retuned(scenario, &options, retuning)?,
-    };
+    let with =
+        if is_same { run(scenario, &options)? } else { run_retuned(scenario, &options, retuning)? };
     Ok(Forked {
         without: experiment.analyse(tuning, without)?,
         with: experiment.analyse(tuning, with)?,
@@ -166,7 +164,7 @@ mod tests {
         let refused = forked(&other).unwrap_err();
         assert!(matches!(refused, ForkError::Differs { at, .. } if at == gone.at), "{refused}");
         assert!(refused.to_string().contains("does not repeat the run"), "{refused}");
-        // What comes after the moment is another matter.
+        // Later records may differ.
         let after = kept.iter().position(|record| record.at > at).unwrap();
         let mut other = kept.clone();
         other.truncate(after);

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use laconic_tools::journal::{self, JournalError};
+use laconic_tools::journal::{Journal, JournalError};
 use rustc_hash::FxBuildHasher;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -38,24 +38,24 @@ type Done = HashMap<RunKey, RunFigures, FxBuildHasher>;
 
 /// The finished runs. They cannot be listed, because their order on disk depends on thread timing.
 #[derive(Debug)]
-pub struct Journal {
-    lines: journal::Journal<Line>,
+pub struct SearchJournal {
+    lines: Journal<Line>,
     done: Mutex<Done>,
 }
 
-impl Journal {
+impl SearchJournal {
     /// Opens or creates the journal of the search `head` in `folder`. `force` replaces another
     /// search's journal.
     ///
     /// # Errors
     /// If it belongs to a different search, is unreadable, or has a malformed complete line.
-    pub fn open(folder: &Path, head: &Value, force: bool) -> Result<Journal, TuneError> {
+    pub fn open(folder: &Path, head: &Value, force: bool) -> Result<SearchJournal, TuneError> {
         let path = folder.join(JOURNAL);
         let failed = |source| JournalError::Io { path: path.clone(), source };
         std::fs::create_dir_all(folder).map_err(failed)?;
-        let (lines, found) = journal::Journal::<Line>::open(&path, head, force)?;
+        let (lines, found) = Journal::<Line>::open(&path, head, force)?;
         let done = found.into_iter().map(|Line { key, figures }| (key, figures)).collect();
-        Ok(Journal { lines, done: Mutex::new(done) })
+        Ok(SearchJournal { lines, done: Mutex::new(done) })
     }
 
     fn done(&self) -> MutexGuard<'_, Done> {
@@ -110,13 +110,13 @@ mod tests {
     fn what_was_kept_is_there_again_and_a_torn_last_line_is_dropped() {
         let folder = tempfile::tempdir().unwrap();
         let head = json!({"seed": 1, "runs": 9});
-        let journal = Journal::open(folder.path(), &head, false).unwrap();
+        let journal = SearchJournal::open(folder.path(), &head, false).unwrap();
         (1..=3).for_each(|seed| journal.keep(key(seed), figures(seed)).unwrap());
         drop(journal);
         let path = folder.path().join(JOURNAL);
         let text = std::fs::read_to_string(&path).unwrap();
         std::fs::write(&path, &text[..text.len() - 9]).unwrap();
-        let journal = Journal::open(folder.path(), &head, false).unwrap();
+        let journal = SearchJournal::open(folder.path(), &head, false).unwrap();
         assert_eq!(journal.runs_done(), 2);
         assert_eq!(journal.get(&key(2)), Some(figures(2)));
         assert_eq!(journal.get(&key(3)), None);
@@ -128,24 +128,24 @@ mod tests {
     fn another_search_is_refused_with_what_differs_and_replaced_if_forced() {
         let folder = tempfile::tempdir().unwrap();
         let head = json!({"seed": 1, "runs": 9});
-        Journal::open(folder.path(), &head, false).unwrap().keep(key(1), figures(1)).unwrap();
+        SearchJournal::open(folder.path(), &head, false).unwrap().keep(key(1), figures(1)).unwrap();
         let other = json!({"seed": 2, "runs": 9});
-        let refused = Journal::open(folder.path(), &other, false).unwrap_err().to_string();
+        let refused = SearchJournal::open(folder.path(), &other, false).unwrap_err().to_string();
         assert!(refused.contains(JOURNAL) && refused.contains("another seed"), "{refused}");
-        assert_eq!(Journal::open(folder.path(), &head, false).unwrap().runs_done(), 1);
-        assert_eq!(Journal::open(folder.path(), &other, true).unwrap().runs_done(), 0);
-        assert!(Journal::open(folder.path(), &head, false).is_err());
+        assert_eq!(SearchJournal::open(folder.path(), &head, false).unwrap().runs_done(), 1);
+        assert_eq!(SearchJournal::open(folder.path(), &other, true).unwrap().runs_done(), 0);
+        assert!(SearchJournal::open(folder.path(), &head, false).is_err());
     }
 
     #[test]
     fn a_line_in_the_middle_that_is_none_is_named() {
         let folder = tempfile::tempdir().unwrap();
         let head = json!({"seed": 1});
-        Journal::open(folder.path(), &head, false).unwrap().keep(key(1), figures(1)).unwrap();
+        SearchJournal::open(folder.path(), &head, false).unwrap().keep(key(1), figures(1)).unwrap();
         let path = folder.path().join(JOURNAL);
         let text = std::fs::read_to_string(&path).unwrap();
         std::fs::write(&path, text + "{\"tuning\": 3}\n").unwrap();
-        let refused = Journal::open(folder.path(), &head, false).unwrap_err().to_string();
+        let refused = SearchJournal::open(folder.path(), &head, false).unwrap_err().to_string();
         assert!(refused.contains("journal.jsonl:3: missing field"), "{refused}");
     }
 }

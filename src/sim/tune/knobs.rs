@@ -71,7 +71,7 @@ impl Spread {
 }
 
 /// A knob that a search varies.
-pub struct Knob {
+pub struct Dimension {
     /// The knob's name in a profile.
     pub name: &'static str,
     /// The trade-off of changing it.
@@ -119,7 +119,7 @@ fn least_timeout_us(tuning: &Tuning) -> u64 {
 /// A knob that is a number and depends on no other.
 macro_rules! number {
     ($field:ident, $spread:expr, $trade:expr) => {
-        Knob {
+        Dimension {
             name: stringify!($field),
             trade: $trade,
             tied: None,
@@ -133,7 +133,7 @@ macro_rules! number {
 /// A knob that is one of a few choices and depends on no other.
 macro_rules! choice {
     ($field:ident, $choices:expr, $trade:expr) => {
-        Knob {
+        Dimension {
             name: stringify!($field),
             trade: $trade,
             tied: None,
@@ -145,13 +145,13 @@ macro_rules! choice {
 }
 
 /// The knobs, each after those that it is tied to.
-pub static KNOBS: [Knob; 20] = [
+pub static KNOBS: [Dimension; 20] = [
     number!(
         heartbeat_interval_us,
         Spread::Logarithm { low: 60_000.0, high: 1_600_000.0 },
         "longer: fewer idle messages, later detection"
     ),
-    Knob {
+    Dimension {
         name: "resend_timeout_us",
         trade: "shorter: losses cost less time, more resends",
         tied: Some("at most a heartbeat interval"),
@@ -161,7 +161,7 @@ pub static KNOBS: [Knob; 20] = [
             tuning.resend_timeout_us = round(value).min(tuning.heartbeat_interval_us);
         },
     },
-    Knob {
+    Dimension {
         name: "heartbeat_to",
         trade: "watchers: fewer idle messages",
         tied: None,
@@ -174,7 +174,7 @@ pub static KNOBS: [Knob; 20] = [
             }
         },
     },
-    Knob {
+    Dimension {
         name: "inquiries",
         trade: "more: losses start fewer elections",
         tied: None,
@@ -187,7 +187,7 @@ pub static KNOBS: [Knob; 20] = [
             }
         },
     },
-    Knob {
+    Dimension {
         name: "promise_us",
         trade: "longer: outlives more lost heartbeats",
         tied: Some("half to 4 heartbeat intervals, 1 without inquiries"),
@@ -204,7 +204,7 @@ pub static KNOBS: [Knob; 20] = [
             }
         },
     },
-    Knob {
+    Dimension {
         name: "promise_under_load_us",
         trade: "shorter: a dead leader is replaced sooner",
         tied: Some("a tenth to all of the promise"),
@@ -216,7 +216,7 @@ pub static KNOBS: [Knob; 20] = [
             tuning.promise_under_load_us = wanted.max(least).min(tuning.promise_us);
         },
     },
-    Knob {
+    Dimension {
         name: "election_timeout_min_us",
         trade: "longer: fewer needless elections, later ones",
         tied: Some("1 to 2.5 times promise and heartbeat interval (R18)"),
@@ -227,9 +227,9 @@ pub static KNOBS: [Knob; 20] = [
             tuning.election_timeout_min_us = round(value * least as f64).max(least);
         },
     },
-    Knob {
+    Dimension {
         name: "election_timeout_max_us",
-        trade: "more: two stand at once more rarely",
+        trade: "more: fewer split votes",
         tied: Some("1.1 to 2.5 times the shortest"),
         spread: Spread::Logarithm { low: 1.1, high: 2.5 },
         get: |tuning| ratio(tuning.election_timeout_max_us, tuning.election_timeout_min_us),
@@ -241,7 +241,7 @@ pub static KNOBS: [Knob; 20] = [
     },
     choice!(fan_out, FAN_OUTS, "chain: fewest messages, a delay for each hop"),
     choice!(chain_length, CHAINS, "shorter: fewer delays, more messages"),
-    number!(chain_most_entries, Spread::Choice(4), "0: fewest messages, else several wait less"),
+    number!(chain_most_entries, Spread::Choice(4), "0: fewest messages, more: faster bursts"),
     choice!(heartbeat_answers, ANSWERS, "everyone: silence is seen at once"),
     number!(
         linger_us,
@@ -254,7 +254,7 @@ pub static KNOBS: [Knob; 20] = [
         "less: fewer batches, entries wait for others"
     ),
     number!(quorum_spares, Spread::Choice(3), "more: a lost answer costs no time"),
-    Knob {
+    Dimension {
         name: "probe_interval_us",
         trade: "longer: fewer messages to the dead",
         tied: Some("1 to 8 heartbeat intervals"),
@@ -274,12 +274,12 @@ pub static KNOBS: [Knob; 20] = [
     number!(
         lag_most_entries,
         Spread::Logarithm { low: 4.0, high: 1_024.0 },
-        "more: fewer catch-ups, a longer way back"
+        "more: fewer catch-ups, each of them longer"
     ),
     number!(
         hold_time_us,
         Spread::Logarithm { low: 20_000.0, high: 3_000_000.0 },
-        "longer: fewer clients are sent on, and later"
+        "longer: fewer redirects, but later ones"
     ),
 ];
 
@@ -301,7 +301,7 @@ pub fn place_of(tuning: &Tuning) -> Place {
 }
 
 /// The row of the knob `name`, if a search turns it.
-pub fn knob(name: &str) -> Option<&'static Knob> {
+pub fn knob(name: &str) -> Option<&'static Dimension> {
     KNOBS.iter().find(|knob| knob.name == name)
 }
 

@@ -28,16 +28,16 @@ mod search;
 mod select;
 mod verify;
 
-pub use compare::side_by_side;
-pub use compare::{ComparedProfile, ComparedRow, Comparison, compare};
+pub use compare::{ComparedProfile, ComparedRow, Comparison, compare, side_by_side};
 pub use error::TuneError;
-pub use experiment::Examined;
-pub use experiment::{Experiment, ExperimentError, Rerun};
+pub use experiment::{Examined, Experiment, ExperimentError, Rerun};
 pub use figures::{Figures, OBJECTIVES, Objective, Quantiles, RunFigures, Weights};
 pub use files::{document, files_of_a_search, gather, leave_finalists, write_front};
 pub use fork::{ForkError, Forked, fork};
 pub use found::{Finalist, Floors, Found, FrontMember, Verdict, conclude, finalists};
-pub use journal::{JOURNAL, Journal};
+#[doc(hidden)]
+pub use journal::SearchJournal as Journal;
+pub use journal::{JOURNAL, SearchJournal};
 pub use knobs::knob;
 pub use model::model;
 pub use profile::profile_text;

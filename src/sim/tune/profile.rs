@@ -4,6 +4,7 @@
 use laconic_budget::tuning_file::EMBEDDED;
 use laconic_replica::record::{KnobChange, changed_knobs};
 use laconic_tools::columns::Columns;
+use laconic_tools::words::count;
 use serde_json::Value;
 
 use super::figures::Objective;
@@ -22,17 +23,15 @@ pub fn profile_text(search: &Search, found: &Found, picked: &FrontMember) -> Str
     let has_base = EMBEDDED.iter().any(|(name, _)| *name == search.profile);
     let mut lines: Vec<(String, String)> = Vec::new();
     if has_base {
-        lines.push((format!("base = \"{}\"", search.profile), "what is not said here".to_owned()));
+        lines.push((format!("base = \"{}\"", search.profile), "for all other knobs".to_owned()));
     } else {
         let all = serde_json::json!(tuning);
-        let kept = all
-            .as_object()
-            .into_iter()
-            .flatten()
-            .filter(|(name, _)| changed.iter().all(|change| change.name != **name));
-        lines.extend(kept.map(|(name, value)| {
-            (format!("{name} = {}", toml_value(value)), format!("as in {}", search.profile))
-        }));
+        for (name, value) in all.as_object().into_iter().flatten() {
+            if changed.iter().all(|change| change.name != *name) {
+                let reason = format!("as in {}", search.profile);
+                lines.push((format!("{name} = {}", toml_value(value)), reason));
+            }
+        }
     }
     lines.extend(changed.iter().map(|KnobChange { name, before, after }| {
         let trade = knob(name).map_or("", |row| row.trade);
@@ -48,43 +47,24 @@ pub fn profile_text(search: &Search, found: &Found, picked: &FrontMember) -> Str
 
 /// A value as TOML, numbers with groups of three digits.
 fn toml_value(value: &Value) -> String {
-    let Some(number) = value.as_u64() else {
-        return value.to_string();
-    };
-    let digits = number.to_string();
-    let mut grouped = String::new();
-    for (place, digit) in digits.chars().enumerate() {
-        if place > 0 && (digits.len() - place) % 3 == 0 {
-            grouped.push('_');
-        }
-        grouped.push(digit);
-    }
-    grouped
+    value.as_u64().map_or_else(|| value.to_string(), |number| count(number).replace(',', "_"))
 }
 
 /// Where the values come from, as comments.
 fn provenance(search: &Search, found: &Found, picked: &FrontMember) -> String {
-    let mut lines = Vec::new();
-    wrap(
-        &format!("Tuned for {}: found by a search in virtual time.", search.scenario_names()),
-        &mut lines,
-    );
+    let names = search.scenario_names();
+    let mut lines = wrap(&format!("Tuned for {names}: found by a search in virtual time."));
     lines.push(String::new());
-    wrap(
-        &format!("Command: {} (laconic {})", search.command(), env!("CARGO_PKG_VERSION")),
-        &mut lines,
-    );
-    wrap(
-        &format!(
-            "Searched on {} seeds from {}; elsewhere: on {} seeds from {}, which nothing was \
-             searched on. Of several scenarios, the geometric mean.",
-            found.seeds.len(),
-            search.seed,
-            found.validation_seeds.len(),
-            found.validation_seeds.first().copied().unwrap_or_default()
-        ),
-        &mut lines,
-    );
+    let version = env!("CARGO_PKG_VERSION");
+    lines.extend(wrap(&format!("Command: {} (laconic {version})", search.command())));
+    lines.extend(wrap(&format!(
+        "Searched on {} seeds from {}. \"Elsewhere\" is the validation on {} other seeds from {}. \
+         Several scenarios are combined by their geometric mean.",
+        found.seeds.len(),
+        search.seed,
+        found.validation_seeds.len(),
+        found.validation_seeds.first().copied().unwrap_or_default()
+    )));
     lines.push(String::new());
     let (base, other_base) = (&found.base.finalist.searched, &found.base.validated);
     let (own, other) = (&picked.finalist.searched, &picked.validated);
@@ -107,27 +87,26 @@ fn provenance(search: &Search, found: &Found, picked: &FrontMember) -> String {
     let columns = Columns::fitting(&rows, 1);
     lines.extend(rows.iter().map(|row| format!("  {}", columns.row(row).trim_end())));
     let floors = format!(
-        "Floors of messages per commit: {:.2} if everyone is to notice a dead leader, {:.2} if f \
-         watchers are, {:.2} for the course's simulator.",
+        "Floors of messages per commit: {:.2} if all followers must notice a dead leader, {:.2} \
+         if f watchers must, {:.2} for the course's simulator.",
         picked.floors.everyone, picked.floors.watchers, picked.floors.simulator
     );
     lines.push(String::new());
-    wrap(&floors, &mut lines);
+    lines.extend(wrap(&floors));
     let comment = |line: &String| format!("# {line}").trim_end().to_owned() + "\n";
     lines.iter().map(comment).collect::<String>() + "\n"
 }
 
 /// Breaks `words` into lines that fit behind a comment's mark.
-fn wrap(words: &str, lines: &mut Vec<String>) {
-    let mut line = String::new();
+fn wrap(words: &str) -> Vec<String> {
+    let mut lines: Vec<String> = Vec::new();
     for word in words.split(' ') {
-        if !line.is_empty() && line.chars().count() + 1 + word.chars().count() > WIDTH - 2 {
-            lines.push(std::mem::take(&mut line));
+        match lines.last_mut() {
+            Some(line) if line.chars().count() + word.chars().count() < WIDTH - 2 => {
+                *line += &format!(" {word}")
+            }
+            _ => lines.push(word.to_owned()),
         }
-        if !line.is_empty() {
-            line.push(' ');
-        }
-        line += word;
     }
-    lines.push(line);
+    lines
 }

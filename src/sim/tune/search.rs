@@ -30,7 +30,7 @@ use super::design::{around, latin_hypercube};
 use super::error::TuneError;
 use super::experiment::Experiment;
 use super::figures::{Figures, RunFigures, Weights};
-use super::journal::{Journal, RunKey};
+use super::journal::{RunKey, SearchJournal};
 use super::knobs::{Place, place_of};
 use super::select::{Shown, Standard};
 use crate::random_stream::RandomStream;
@@ -213,7 +213,7 @@ fn alive(entrants: usize, rung: usize) -> usize {
 /// Runs trials, unless the journal has them.
 pub struct Runner<'a> {
     search: &'a Search,
-    journal: &'a Journal,
+    journal: &'a SearchJournal,
     watcher: &'a dyn Watcher,
     experiments: Vec<Experiment>,
     planned: u64,
@@ -223,7 +223,11 @@ pub struct Runner<'a> {
 
 impl<'a> Runner<'a> {
     /// For `search`, whose journal is `journal`.
-    pub fn new(search: &'a Search, journal: &'a Journal, watcher: &'a dyn Watcher) -> Runner<'a> {
+    pub fn new(
+        search: &'a Search,
+        journal: &'a SearchJournal,
+        watcher: &'a dyn Watcher,
+    ) -> Runner<'a> {
         let experiments = search.scenarios.iter().map(|scenario| Experiment {
             scenario: scenario.clone(),
             tuning: search.base.clone(),
@@ -283,14 +287,12 @@ impl<'a> Runner<'a> {
             }
             let figures = self.experiments[key.scenario].measure(tunings[*place], key.seed)?;
             self.journal.keep(*key, figures)?;
-            self.tell(done.fetch_add(1, Ordering::Relaxed) + 1);
+            self.report_progress(done.fetch_add(1, Ordering::Relaxed) + 1);
             Ok(())
         })?;
-        let run = |tuning: u64, scenario: usize, seed: &u64| {
-            self.journal.get(&RunKey { tuning, scenario, seed: *seed })
-        };
         let of_scenario = |tuning: u64, scenario: usize| {
-            seeds.iter().filter_map(|seed| run(tuning, scenario, seed)).collect()
+            let keys = seeds.iter().map(|&seed| RunKey { tuning, scenario, seed });
+            keys.filter_map(|key| self.journal.get(&key)).collect()
         };
         let of_tuning = |tuning: &u64| {
             scenarios.clone().map(|scenario| of_scenario(*tuning, scenario)).collect()
@@ -298,7 +300,7 @@ impl<'a> Runner<'a> {
         Ok(prints.iter().map(of_tuning).collect())
     }
 
-    fn tell(&self, done: u64) {
+    fn report_progress(&self, done: u64) {
         let (front, best) = (self.front, self.best);
         let planned = self.planned.max(done);
         self.watcher.on_progress(Progress { done, planned, front, best });

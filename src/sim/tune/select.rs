@@ -157,7 +157,7 @@ mod tests {
             assert_eq!(standard.best(&trials, 1), [2]);
             assert_eq!(standard.best(&trials, 4), [2, 1, 3, 4]);
             assert_eq!(standard.best(&trials, 9).len(), 6);
-            // Who fails more than the base comes last, however cheap.
+            // A trial that fails more checks than the base comes last, however cheap.
             assert_eq!(standard.best(&trials, 6).last(), Some(&5));
         });
     }

@@ -124,11 +124,8 @@ impl Trial<'_> {
             return Ok(None);
         };
         let single = |row: &&&VerifiedRow| row.name != TOGETHER;
-        let mut best = if single(&best) {
-            Recommendation { findings: vec![best.name], row: (*best).clone() }
-        } else {
-            Recommendation { findings: together.to_vec(), row: (*best).clone() }
-        };
+        let findings = if single(&best) { vec![best.name] } else { together.to_vec() };
+        let mut best = Recommendation { findings, row: (*best).clone() };
         for other in good.iter().filter(single) {
             if best.findings.contains(&other.name) {
                 continue;

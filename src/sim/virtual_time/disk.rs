@@ -218,7 +218,7 @@ mod tests {
     use laconic_replica::store::{Owner, Store, StoreError};
     use laconic_replica::wire::Membership;
 
-    /// A disk that fails for good after so many operations.
+    /// A disk that fails permanently after a given number of operations.
     struct Failing<'a> {
         disk: &'a mut Disk,
         left: u64,
@@ -320,9 +320,9 @@ mod tests {
         store.retire(&snapshot)
     }
 
-    /// The power fails after any operation, and takes any part of what was not synced: what was
-    /// stored is there, and of what was being stored all or nothing. Some syncs fail, and the next
-    /// ones say that all is well.
+    /// The power fails after any operation and loses any part of the unsynced data. Stored batches
+    /// must survive, and the batch in progress must be complete or absent. Some syncs fail, and
+    /// later ones wrongly report success.
     #[test]
     fn what_was_stored_survives_every_crash() {
         let members = Membership::new(Address(1), &[Address(0), Address(2)]).unwrap();
@@ -330,7 +330,7 @@ mod tests {
         for seed in 0..2_000 {
             let mut random = RandomStream::new(seed, "test", 0);
             let mut disk = Disk::new(seed, 1);
-            // What may be found: the last that was stored, and what was being stored.
+            // The valid states: the last stored one, and the one being stored.
             let mut possible = vec![Stored::default()];
             let mut term = 0;
             for _ in 0..8 {

@@ -28,7 +28,7 @@ pub(super) enum Change {
     /// It is to leave the cluster from this time on.
     Leave(Micros),
     /// It gets SIGTERM.
-    Tell,
+    Stop,
     /// Its machine fails.
     Crash,
     /// This fault ends.
@@ -36,7 +36,7 @@ pub(super) enum Change {
 }
 
 /// An active fault.
-struct Lasting {
+struct ActiveFault {
     kind: FaultKind,
     /// The affected replica, if any.
     whom: Option<Member>,
@@ -50,7 +50,7 @@ struct Lasting {
 pub(super) struct Disturbance {
     /// Those that have not begun, the next one last.
     coming: Vec<Fault>,
-    lasting: Vec<Lasting>,
+    active: Vec<ActiveFault>,
     /// When the next one begins or ends.
     pub next_at: Micros,
     all: MemberSet,
@@ -67,7 +67,7 @@ impl Disturbance {
         let next_at = coming.last().map_or(Micros::NEVER, |fault| fault.at);
         Disturbance {
             coming,
-            lasting: Vec::new(),
+            active: Vec::new(),
             next_at,
             all,
             random: RandomStream::new(seed, "faults", 0),
@@ -75,9 +75,9 @@ impl Disturbance {
     }
 
     /// Ends and begins what is due at `now`. Returns what changes for which replica.
-    pub fn go_on(&mut self, now: Micros, leader: Option<Member>) -> Vec<(Member, Change)> {
+    pub fn advance(&mut self, now: Micros, leader: Option<Member>) -> Vec<(Member, Change)> {
         let mut changes = Vec::new();
-        self.lasting.retain(|fault| {
+        self.active.retain(|fault| {
             let is_over = fault.until <= now;
             if let Some(member) = fault.whom.filter(|_| is_over) {
                 changes.push((member, Change::End(fault.kind)));
@@ -87,7 +87,7 @@ impl Disturbance {
         while let Some(fault) = self.coming.pop_if(|fault| fault.at <= now) {
             self.begin(now, fault, leader, &mut changes);
         }
-        let ends = self.lasting.iter().map(|fault| fault.until).min();
+        let ends = self.active.iter().map(|fault| fault.until).min();
         let begins = self.coming.last().map(|fault| fault.at);
         self.next_at = ends.into_iter().chain(begins).min().unwrap_or(Micros::NEVER);
         changes
@@ -100,63 +100,46 @@ impl Disturbance {
         leader: Option<Member>,
         changes: &mut Vec<(Member, Change)>,
     ) {
-        let kind = fault.kind;
+        let mut kind = fault.kind;
         let until = now + fault.lasts;
-        let (mut met, mut cut, mut fraction) = (None, None, 0.0);
-        match kind {
-            FaultKind::Loss { fraction: f }
-            | FaultKind::Delay { fraction: f, .. }
-            | FaultKind::Duplicates { fraction: f, .. }
-            | FaultKind::Repeats { fraction: f, .. } => fraction = f,
-            FaultKind::Cut { from, to } => cut = Some((from, to)),
-            FaultKind::Split { side } => cut = Some((side, self.all.without(side))),
-            FaultKind::RestartAll { .. } => {}
-            FaultKind::Mute { whom }
-            | FaultKind::Deaf { whom }
-            | FaultKind::Pause { whom }
-            | FaultKind::Restart { whom, .. }
-            | FaultKind::ClockJump { whom, .. }
-            | FaultKind::Slow { whom, .. }
-            | FaultKind::SlowDisk { whom, .. }
-            | FaultKind::FullDisk { whom }
-            | FaultKind::Leave { whom }
-            | FaultKind::SmallSocket { whom, .. } => {
-                let Some(member) = whom.resolve(leader) else {
-                    return;
-                };
-                met = Some(member);
-                if let FaultKind::Restart { found, told: true, .. } = kind {
-                    changes.push((member, Change::Tell));
+        let mut affected = None;
+        let mut cut = match kind {
+            FaultKind::Cut { from, to } => Some((from, to)),
+            FaultKind::Split { side } => Some((side, self.all.without(side))),
+            _ => None,
+        };
+        if let Some(whom) = kind.whom() {
+            affected = whom.resolve(leader);
+            let Some(member) = affected else { return };
+            let mut apply = |change| changes.push((member, change));
+            match kind {
+                FaultKind::Restart { found, told: true, .. } => {
+                    apply(Change::Stop);
                     let whom = Whom::Replica(member);
                     let kind = FaultKind::Restart { whom, found, told: false };
                     self.coming.push(Fault { kind, at: fault.at + NOTICE, ..fault });
                     return self.coming.sort_by_key(|fault| std::cmp::Reverse(fault.at));
                 }
-                let alone = MemberSet::only(member);
-                match kind {
-                    FaultKind::Mute { .. } => cut = Some((alone, self.all)),
-                    FaultKind::Deaf { .. } => cut = Some((self.all, alone)),
-                    FaultKind::Restart { .. } => changes.push((member, Change::Crash)),
-                    FaultKind::ClockJump { by, .. } => changes.push((member, Change::Jump(by))),
-                    FaultKind::Slow { turn, .. } => changes.push((member, Change::Turn(turn))),
-                    FaultKind::SlowDisk { sync, .. } => changes.push((member, Change::Sync(sync))),
-                    FaultKind::FullDisk { .. } => changes.push((member, Change::Full)),
-                    FaultKind::Leave { .. } => changes.push((member, Change::Leave(now))),
-                    FaultKind::SmallSocket { bytes, .. } => {
-                        changes.push((member, Change::Socket(bytes)));
-                    }
-                    _ => changes.push((member, Change::Pause(until))),
-                }
+                FaultKind::Restart { .. } => apply(Change::Crash),
+                FaultKind::Mute { .. } => cut = Some((MemberSet::only(member), self.all)),
+                FaultKind::Deaf { .. } => cut = Some((self.all, MemberSet::only(member))),
+                FaultKind::ClockJump { by, .. } => apply(Change::Jump(by)),
+                FaultKind::Slow { turn, .. } => apply(Change::Turn(turn)),
+                FaultKind::SlowDisk { sync, .. } => apply(Change::Sync(sync)),
+                FaultKind::FullDisk { .. } => apply(Change::Full),
+                FaultKind::Leave { .. } => apply(Change::Leave(now)),
+                FaultKind::SmallSocket { bytes, .. } => apply(Change::Socket(bytes)),
+                _ => apply(Change::Pause(until)),
             }
         }
-        let chance = Probability::of(fraction);
-        self.lasting.push(Lasting { kind, whom: met, cut, chance, until });
+        let chance = Probability::of(kind.fraction().unwrap_or(0.0));
+        self.active.push(ActiveFault { kind, whom: affected, cut, chance, until });
     }
 
     /// Decides whether to duplicate a client's request. Returns the duplicate's delay.
     pub fn repeat(&mut self) -> Option<Micros> {
-        let Disturbance { lasting, random, .. } = self;
-        lasting.iter().find_map(|fault| match fault.kind {
+        let Disturbance { active, random, .. } = self;
+        active.iter().find_map(|fault| match fault.kind {
             FaultKind::Repeats { most, .. } => {
                 random.chance(fault.chance).then(|| tail(random, most))
             }
@@ -167,7 +150,7 @@ impl Disturbance {
     /// Applies the active faults to a delivery.
     pub fn deliver(&mut self, from: Member, to: Member) -> Passage {
         let mut passage = Passage { fate: Fate::Delivered, delay: Micros(0), copy: None };
-        for fault in &self.lasting {
+        for fault in &self.active {
             if let Some((senders, receivers)) = fault.cut {
                 let parted = senders.contains(from) && receivers.contains(to);
                 let two_way = matches!(fault.kind, FaultKind::Split { .. });

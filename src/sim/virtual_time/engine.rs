@@ -103,7 +103,7 @@ impl<'a> Engine<'a> {
             .map(|rank| {
                 let drift = scenario.clock_drift_ppm.get(rank).copied().unwrap_or(0);
                 let disk = scenario.has_disks().then_some(most_kept);
-                Node::new(rank, replicas, options, (drift, pacing.is_on(), disk))
+                Node::new(rank, replicas, options, drift, pacing.is_on(), disk)
             })
             .collect();
         nodes.iter().for_each(|node| observer.join(&node.replica));
@@ -203,21 +203,16 @@ impl<'a> Engine<'a> {
     /// Begins and ends the faults that are due.
     fn disturb(&mut self) {
         self.now = self.now.max(self.disturbance.next_at);
-        for (member, change) in self.disturbance.go_on(self.now, self.course.believed_leader()) {
+        for (member, change) in self.disturbance.advance(self.now, self.course.believed_leader()) {
             let rank = member.rank();
+            self.nodes[rank].change(change);
             match change {
-                Change::Tell => self.tell_to_stop(rank),
+                Change::Stop => self.terminate(rank),
                 Change::Crash => self.end(self.now, member, true),
-                Change::End(FaultKind::Restart { found, .. }) => self.bring_back(rank, found),
-                Change::End(FaultKind::Leave { .. }) => {
-                    self.nodes[rank].change(change);
-                    self.bring_back(rank, Found::New);
-                }
-                Change::End(FaultKind::FullDisk { .. }) => {
-                    self.nodes[rank].change(change);
-                    self.bring_back(rank, Found::Kept);
-                }
-                _ => self.nodes[rank].change(change),
+                Change::End(FaultKind::Restart { found, .. }) => self.restart(rank, found),
+                Change::End(FaultKind::Leave { .. }) => self.restart(rank, Found::New),
+                Change::End(FaultKind::FullDisk { .. }) => self.restart(rank, Found::Kept),
+                _ => {}
             }
         }
     }
@@ -263,7 +258,7 @@ impl<'a> Engine<'a> {
     /// Runs one turn of a replica.
     fn run_node(&mut self, rank: usize) {
         self.nodes[rank].begin();
-        while self.nodes[rank].take_in(&mut self.splitter) {
+        while self.nodes[rank].handle_next(&mut self.splitter) {
             self.check_step(rank);
         }
         self.send(rank);
@@ -302,7 +297,7 @@ impl<'a> Engine<'a> {
             let is_outdated = self.nodes[rank].is_outdated();
             self.end(at, Member(rank as u8), false);
             if is_outdated {
-                self.bring_back(rank, Found::New);
+                self.restart(rank, Found::New);
             }
         }
     }
@@ -352,7 +347,7 @@ impl<'a> Engine<'a> {
             }
             if self.course.majority() != majority {
                 let majority = self.course.majority().unwrap_or_default();
-                self.tell(now, Fact::Partitioned { majority });
+                self.record(now, Fact::Partitioned { majority });
             }
             let sends = matches!(self.effects.first(), Some(Effect::Send { .. }));
             if sends && std::mem::take(&mut looking) {
@@ -392,12 +387,8 @@ impl<'a> Engine<'a> {
             }),
             Payload::Request { .. } | Payload::Peer { .. } => Content::Replica,
         };
-        let incoming = Incoming {
-            source: datagram.source,
-            destination: datagram.destination,
-            leader: datagram.leader,
-            content,
-        };
+        let Datagram { source, destination, leader, .. } = *datagram;
+        let incoming = Incoming { source, destination, leader, content };
         let from = *from;
         if let Payload::Peer { number, .. } = &datagram.payload {
             let everyone = datagram.destination == Address::EVERYONE;
@@ -417,17 +408,15 @@ impl<'a> Engine<'a> {
             match effect {
                 Effect::Deliver { to } => self.forward(now, to, handed.as_ref()),
                 Effect::Lost { to, reason } => {
-                    self.tell_fate(now, to, handed.as_ref(), reason.into());
+                    self.record_fate(now, to, handed.as_ref(), reason.into());
                 }
-                Effect::Send { to, request } => {
-                    now = self.ask(now, to, request);
-                }
+                Effect::Send { to, request } => now = self.ask(now, to, request),
                 Effect::Kill { member } => {
                     // The replica may have acted since this turn began.
                     while self.run_next_node(now) {}
                     self.sample(now, member.rank());
                     self.nodes[member.rank()].kill();
-                    self.tell(now, Fact::Killed { member, by_itself });
+                    self.record(now, Fact::Killed { member, by_itself });
                     now += self.options.delays.exit_us.draw(&mut self.random);
                 }
             }
@@ -436,7 +425,7 @@ impl<'a> Engine<'a> {
         now
     }
 
-    fn tell(&mut self, at: Micros, fact: Fact) {
+    fn record(&mut self, at: Micros, fact: Fact) {
         self.splitter.record(&Record { at, source: SIMULATOR, fact });
     }
 

@@ -87,7 +87,9 @@ impl Node {
         rank: usize,
         replicas: usize,
         options: &VirtualOptions,
-        (drift_ppm, paced, disk): (i32, bool, Option<u64>),
+        drift_ppm: i32,
+        paced: bool,
+        disk: Option<u64>,
     ) -> Node {
         let id = |rank: usize| Address(rank as u16);
         let others: Vec<Address> = (0..replicas).filter(|other| *other != rank).map(id).collect();
@@ -149,7 +151,8 @@ impl Node {
     pub fn deliver(
         &mut self,
         at: Micros,
-        (arrival, named): (Arrival, Option<Named>),
+        arrival: Arrival,
+        named: Option<Named>,
         bytes: usize,
         options: &VirtualOptions,
     ) {
@@ -191,17 +194,15 @@ impl Node {
         let since = now.since(std::mem::replace(&mut self.requested_at, now));
         let done = now + options.delays.request_send_us.after(since).draw(&mut self.random);
         let at = if since > COLD_AFTER { now } else { done };
-        let datagram = self.datagram_of(request.clone());
-        let bytes = wire::encoded_length(self.replica.members(), &datagram);
-        self.deliver(at, (Arrival::Request(request), None), bytes, options);
+        self.deliver_request(at, request, options);
         done
     }
 
     /// Puts a request into the replica's socket at `at`.
-    pub fn repeat(&mut self, at: Micros, request: Request, options: &VirtualOptions) {
+    pub fn deliver_request(&mut self, at: Micros, request: Request, options: &VirtualOptions) {
         let datagram = self.datagram_of(request.clone());
         let bytes = wire::encoded_length(self.replica.members(), &datagram);
-        self.deliver(at, (Arrival::Request(request), None), bytes, options);
+        self.deliver(at, Arrival::Request(request), None, bytes, options);
     }
 
     /// Begins the turn that is due.
@@ -211,7 +212,7 @@ impl Node {
 
     /// Handles one datagram or, after all datagrams, the deadline. Returns false at the end of the
     /// turn.
-    pub fn take_in(&mut self, sink: &mut impl Sink) -> bool {
+    pub fn handle_next(&mut self, sink: &mut impl Sink) -> bool {
         let now = self.wake_at;
         let local = self.local(now);
         self.deadline = None;
@@ -253,17 +254,17 @@ impl Node {
     fn step(&mut self, arrival: Arrival, sink: &mut impl Sink) {
         let local = self.local(self.wake_at);
         if !self.replica.may_answer(local) {
-            self.look(sink);
+            self.report_unread(sink);
         }
         self.replica.step(local, arrival, &mut self.made, sink);
         if self.replica.waits_for_room(local) {
-            self.look(sink);
+            self.report_unread(sink);
         }
     }
 
     /// Reports the unread bytes in the simulator's socket to the replica. They include this turn's
     /// datagrams, which a real replica would have sent first.
-    fn look(&mut self, sink: &mut impl Sink) {
+    fn report_unread(&mut self, sink: &mut impl Sink) {
         let made: u64 = self.made.iter().map(|datagram| socket_charge(datagram.bytes)).sum();
         let bytes = Some((self.outbox.unread_bytes(self.wake_at) + made).min(SOCKET_BYTES));
         let local = self.local(self.wake_at);
@@ -323,8 +324,8 @@ impl Node {
             None => Micros::NEVER,
         };
         let looks = self.replica.waits_for_room(self.local(self.busy_until));
-        let look = if looks { self.busy_until + LOOK_INTERVAL } else { Micros::NEVER };
-        let next = self.timer_at.min(arrival).min(look).min(self.leaves_at);
+        let check = if looks { self.busy_until + LOOK_INTERVAL } else { Micros::NEVER };
+        let next = self.timer_at.min(arrival).min(check).min(self.leaves_at);
         self.wake_at = next.max(self.busy_until + Micros(1));
     }
 
@@ -376,7 +377,7 @@ impl Node {
             Change::End(FaultKind::FullDisk { .. }) => self.fill_disk(false),
             Change::End(FaultKind::Slow { .. }) => self.turn = Micros(0),
             Change::End(FaultKind::SmallSocket { .. }) => self.inbox.limit(SOCKET_BYTES),
-            Change::Pause(_) | Change::Leave(_) | Change::Tell | Change::Crash | Change::End(_) => {
+            Change::Pause(_) | Change::Leave(_) | Change::Stop | Change::Crash | Change::End(_) => {
             }
         }
     }
@@ -435,7 +436,7 @@ mod tests {
 
     fn turn(node: &mut Node, options: &VirtualOptions) {
         node.begin();
-        while node.take_in(&mut ()) {}
+        while node.handle_next(&mut ()) {}
         node.send(options);
     }
 
@@ -452,7 +453,7 @@ mod tests {
             delays: Delays::none(),
             records: Keep::Nothing,
         };
-        let mut node = Node::new(0, 3, &options, (0, false, None));
+        let mut node = Node::new(0, 3, &options, 0, false, None);
         for number in 0..250 {
             let request = Request {
                 client: Address(0x20),
@@ -460,7 +461,7 @@ mod tests {
                 mid: number.to_string().into(),
                 operation: Operation::Get { key: "key".into() },
             };
-            node.deliver(Micros(1), (Arrival::Request(request), None), 100, &options);
+            node.deliver(Micros(1), Arrival::Request(request), None, 100, &options);
         }
         turn(&mut node, &options);
         let read_at = node.busy_until + Micros(100);

@@ -1,4 +1,4 @@
-//! What a leader makes of an answer (rules R13, R16, R26).
+//! How a leader handles replies (rules R13, R16, R26).
 
 use super::driven::{Driven, acceptance, appends, events};
 use super::*;
@@ -10,7 +10,7 @@ fn direct() -> Tuning {
     Tuning { fan_out: FanOut::Thrifty, resend_from: ResendFrom::Fixed, ..course() }
 }
 
-/// What the leader takes the loss to be, at the moment and at most.
+/// The leader's current loss estimate, and its upper bound.
 fn loss(leading: &mut Driven) -> (u64, u64) {
     let loss = leading.leader().loss;
     (loss.parts_per_million(), loss.at_most_ppm())
@@ -86,7 +86,7 @@ fn an_answer_after_which_nothing_waits_wakes_nobody() {
     assert_eq!(leading.wake(Micros(0)), []);
 }
 
-/// The one whose answers the leader is told here. It is asked last.
+/// The follower whose replies these tests send. It is asked last.
 const LAST: Member = Member(4);
 
 /// A leader of term 9 whose log has these terms, and which knows of no follower where its log

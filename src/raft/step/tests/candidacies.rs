@@ -1,5 +1,5 @@
-//! What follows on candidacies: refusals that come at once, repetitions, and what a new leader
-//! begins with (rules R15, R18, R28, R29).
+//! After a candidacy: immediate refusals, retries, and a new leader's initial state (rules R15,
+//! R18, R28, R29).
 
 use super::driven::{Driven, appends, pre_vote_reply};
 use super::electing::{answers, append, asked, direct, follower, pre_vote, retries, unasked};
@@ -58,7 +58,7 @@ fn elected(mut driven: Driven) -> (Driven, Vec<Append>) {
     panic!("two yeses to each question are enough");
 }
 
-/// Who was in the last leader's rotation lacks `lag_most_entries` at most.
+/// A follower in the last leader's rotation lacks at most `lag_most_entries`.
 #[test]
 fn r15_a_new_leaders_first_append_reaches_back_so_far_that_few_refuse_it() {
     let each = (10 + crate::log::ENTRY_FRAMING_BYTES) as u64;
@@ -74,7 +74,7 @@ fn r15_a_new_leaders_first_append_reaches_back_so_far_that_few_refuse_it() {
     }
 }
 
-/// What its last leader measured is still true.
+/// The previous leader's measurement is still valid.
 #[test]
 fn r29_a_new_leader_begins_with_the_loss_that_was_told() {
     for (told, expected) in [(100_000, 100_000), (0, 0)] {
@@ -91,8 +91,8 @@ fn r29_a_new_leader_begins_with_the_loss_that_was_told() {
     assert!(batch.iter().all(|append| append.loss_ppm == 500_000), "half at most: {batch:?}");
 }
 
-/// Rule R18: it has asked in vain and waits, and hears that another stands that cannot win. The one
-/// that asks is there, too.
+/// Rule R18: after a failed candidacy, the member hears from a candidate that cannot win. That also
+/// shows that the candidate is reachable.
 #[test]
 fn r18_who_waits_after_a_candidacy_in_vain_stands_when_a_shorter_log_asks() {
     let mut driven = follower(5, direct(), append(1, 2));
@@ -109,7 +109,7 @@ fn r18_who_waits_after_a_candidacy_in_vain_stands_when_a_shorter_log_asks() {
     assert!(driven.raft.core.has_met(Member(4)));
 }
 
-/// Asks until nobody is asked again.
+/// Runs until the retries stop.
 fn retries_until_silent(driven: &mut Driven) {
     let is_asking = |driven: &Driven| match &driven.raft.role {
         Role::PreCandidate(candidacy) => candidacy.retry_at.is_some(),
@@ -139,8 +139,8 @@ fn r28_a_leader_that_stepped_down_for_want_of_answers_asks_the_others_once() {
     assert_eq!(retries(&mut leading), [0; 0]);
 }
 
-/// Rule R18: a no is certain for a shorter log, whether the leader lives or not. Who says it stands
-/// in that one's place when the leader is given up, unless somebody may win who has asked, too.
+/// Rule R18: a shorter log is refused whether or not the leader is alive. Once the leader is given
+/// up, the refusing member campaigns itself, unless a viable candidate has also asked.
 #[test]
 fn r18_who_asks_with_a_shorter_log_is_refused_at_once_and_replaced() {
     // The logs of those that ask; the own one has two entries of term 1.
@@ -173,7 +173,7 @@ fn r18_who_asks_with_a_shorter_log_is_refused_at_once_and_replaced() {
     }
 }
 
-/// Nobody can win a term that has begun, so nobody is asked for such a request.
+/// No candidate can win a term that has begun, so such a request causes no inquiry.
 #[test]
 fn r28_a_pre_vote_for_a_term_that_has_begun_is_refused_at_once_and_names_the_leader() {
     let mut driven = follower(5, direct(), append(1, 2));
@@ -233,7 +233,8 @@ fn r25_the_silent_are_asked_again_soon_also_if_the_leader_seemed_far_away() {
     assert_eq!(driven.now - stood_at, ms(3) + ms(4 * 3));
 }
 
-/// Each would say yes to the other, give up its own candidacy, and stand again at the same time.
+/// Otherwise each would grant the other's request and give up, and both would campaign again at the
+/// same time.
 #[test]
 fn r25_of_two_that_have_just_asked_for_the_last_time_the_lower_rank_goes_on() {
     let mut driven = follower(5, direct(), append(1, 0));
@@ -246,7 +247,8 @@ fn r25_of_two_that_have_just_asked_for_the_last_time_the_lower_rank_goes_on() {
     assert_eq!(answers(&driven.hear(Member(4), other)), [(4, 1, true)], "nobody has answered");
 }
 
-/// Rule R28: the one that it has not met says yes, so those are asked that it has met, at once.
+/// Rule R28: after a grant from a member that it has not met, it immediately asks those that it has
+/// met.
 #[test]
 fn r28_when_somebody_else_says_yes_to_a_repeated_candidacy_the_others_are_asked_at_once() {
     let mut driven = Driven::standing(5, direct(), 1);
@@ -264,7 +266,7 @@ fn r28_when_somebody_else_says_yes_to_a_repeated_candidacy_the_others_are_asked_
     assert_eq!(driven.raft.core.met.map(MemberSet::len), Some(2), "they are a quorum with it");
 }
 
-/// The last leader has said that it leads no more. Two are dead, so its yes is needed.
+/// The last leader has replied that it stepped down. Two members are dead, so its vote is needed.
 #[test]
 fn r28_a_leader_that_says_it_leads_no_more_is_asked_like_the_others() {
     let mut driven = follower(5, direct(), append(1, 0));
@@ -345,7 +347,7 @@ fn r28_whom_it_has_said_yes_to_it_has_met_and_the_silent_leader_is_still_spared(
     assert_eq!(asked_members(&driven.next()), [2, 3, 4], "for its vote neither");
 }
 
-/// Where nobody asks a leader, its name is of no use.
+/// Without inquiries, the leader's name is of no use.
 #[test]
 fn r28_a_leader_that_is_named_is_not_asked_by_who_asks_none() {
     let mut driven = Driven::standing(5, unasked(), 1);

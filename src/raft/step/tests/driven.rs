@@ -1,4 +1,4 @@
-//! Cores that a test drives: it says what happens, and is told what they send.
+//! A harness that gives a core its inputs and returns the messages that it sends.
 
 use super::*;
 use crate::message::{AppendReply, PreVoteReply, VoteReply};
@@ -10,13 +10,13 @@ pub(super) struct Driven {
 }
 
 impl Driven {
-    /// A member of `count` that has heard of nobody.
+    /// A new member of a cluster of `count`.
     pub fn new(count: u8, tuning: Tuning, seed: u64) -> Driven {
         let raft = Raft::new(Member(0), usize::from(count), tuning, seed, Micros(0));
         Driven { raft, now: Micros(0) }
     }
 
-    /// One that has just begun to stand for election.
+    /// A member that has just started an election.
     pub fn standing(count: u8, tuning: Tuning, seed: u64) -> Driven {
         let mut driven = Driven::new(count, tuning, seed);
         driven.next();
@@ -24,7 +24,7 @@ impl Driven {
         driven
     }
 
-    /// The others say yes in turn to what it asks for, as long as it is in this role.
+    /// The others grant its requests in turn while it has this role.
     pub fn is_granted(&mut self, while_it_is: RoleName) {
         for rank in 1..self.raft.core.count as u8 {
             if self.raft.status().role == while_it_is {
@@ -33,7 +33,7 @@ impl Driven {
         }
     }
 
-    /// `member` says yes to what it asks for.
+    /// `member` grants its request.
     pub fn is_granted_by(&mut self, member: Member) {
         let message = yes(&self.raft);
         self.hear(member, message);
@@ -81,7 +81,7 @@ impl Driven {
         self.step(Input::Message { from, message })
     }
 
-    /// Wakes it after so long, and returns what it sends.
+    /// Wakes it `after` this time, and returns its appends.
     pub fn wake(&mut self, after: Micros) -> Vec<Append> {
         self.now += after;
         appends(&self.step(Input::Wake))
@@ -109,7 +109,7 @@ impl Driven {
         panic!("{member:?} is not waited for")
     }
 
-    /// Takes in a put of ten bytes.
+    /// Proposes a put of ten bytes.
     pub fn propose(&mut self) {
         let command = [7u8; 10].into();
         let taken =
@@ -117,19 +117,19 @@ impl Driven {
         assert!(taken.is_some(), "it takes a put");
     }
 
-    /// Takes in a put, and returns what it sends when the drain is over.
+    /// Proposes a put, and returns the appends sent after the drain.
     pub fn put(&mut self) -> Vec<Append> {
         self.propose();
         self.wake(Micros(0))
     }
 
-    /// All whom `append` visits accept it; the last of them answers.
+    /// All hops of `append` accept it, and the last one replies.
     pub fn answer(&mut self, append: &Append) -> Vec<Output> {
         let last = append.route.iter().last().expect("a hop");
         self.hear(last, Message::AppendReply(acceptance(append)))
     }
 
-    /// From now on it takes `lost` of so many messages to be lost, as was so for a long time.
+    /// Sets its long-term loss estimate to `lost` in `of` messages.
     pub fn loses(&mut self, lost: usize, of: usize) {
         let leader = self.leader();
         for message in 1..=2_400 {
@@ -138,7 +138,7 @@ impl Driven {
     }
 }
 
-/// The answer by which all whom `append` visits accept it.
+/// The reply when all hops of `append` accept it.
 pub(super) fn acceptance(append: &Append) -> AppendReply {
     AppendReply {
         term: append.term,
@@ -160,7 +160,7 @@ fn yes(raft: &Raft) -> Message {
     }
 }
 
-/// The answer of a member in the first term to whoever would stand in the second.
+/// A reply from term 1 to a pre-vote for term 2.
 pub(super) fn pre_vote_reply(
     (term, campaign_term): (Term, Term),
     granted: bool,

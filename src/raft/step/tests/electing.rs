@@ -17,7 +17,7 @@ pub(super) fn direct() -> Tuning {
     }
 }
 
-/// The same, where nobody asks its leader first.
+/// The same without inquiries.
 pub(super) fn unasked() -> Tuning {
     Tuning { inquiries: 0, heartbeat_to: HeartbeatTo::Everyone, ..direct() }
 }
@@ -91,7 +91,7 @@ fn a_candidacy_asks_again_when_it_is_time_and_not_before() {
     assert_eq!(asked(&driven.step(Input::Wake)), [Cause::Retry; 4]);
 }
 
-/// How often it asks again until it stands anew, if nobody says anything.
+/// Its retries until the next candidacy, if no member replies.
 pub(super) fn retries(driven: &mut Driven) -> Vec<usize> {
     let mut sizes = Vec::new();
     loop {
@@ -127,7 +127,7 @@ fn r25_after_a_late_yes_the_others_are_asked_once_more_a_resend_timeout_later() 
     assert_eq!(retries(&mut driven), [3]);
 }
 
-/// Karn's rule: who answers the second question would seem to be far away.
+/// Karn's rule: a reply to a retry would overstate the round trip.
 #[test]
 fn only_an_answer_to_the_first_request_of_a_candidacy_is_a_round_trip() {
     let mut driven = Driven::standing(5, direct(), 1);

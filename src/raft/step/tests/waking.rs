@@ -1,5 +1,5 @@
-//! What a leader does because time has passed: whom it asks again, when it takes silence for death,
-//! and when a batch goes (rules R15, R16, R19).
+//! A leader's timers: retries, suspecting silent followers, and sending batches (rules R15, R16,
+//! R19).
 
 use super::driven::{Driven, appends, events, receivers};
 use super::*;
@@ -16,15 +16,14 @@ fn direct() -> Tuning {
     }
 }
 
-/// How likely it is that a member that lives answers none of these messages: of each, the way over
-/// so many hops or the answer is lost.
+/// The probability that a live member answers none of these messages, because each is lost on one
+/// of its `hops` or on the way back.
 fn chance_of_silence(hops: &[usize], loss: f64) -> f64 {
     hops.iter().map(|hops| 1.0 - (1.0 - loss).powi(*hops as i32 + 1)).product()
 }
 
-/// Follows a member of a batch's quorum, of which nobody answers, until it is suspected, and
-/// compares with what was sent. Others may answer what they are sent meanwhile. Returns over how
-/// many hops it was asked each time.
+/// Follows one member of a silent quorum until it is suspected, and checks the messages sent. Other
+/// members may reply meanwhile. Returns the number of hops of each attempt.
 fn silence_until_suspected(
     fan_out: FanOut,
     (lost, of): (usize, usize),
@@ -72,7 +71,7 @@ fn r16_a_member_is_suspected_when_one_that_lives_would_be_as_silent_in_a_twentie
     });
     assert_eq!(silent, fewest);
     assert_eq!(fewest, [11, 6, 4, 3, 3, 3, 2, 2, 2, 2]);
-    // Where nobody answers at all, the silence takes part in what it is held against.
+    // If no follower replies, the silence itself raises the loss estimate.
     for (every, most) in [(2, 14), (3, 8), (4, 6)] {
         let silent = silence_until_suspected(FanOut::Thrifty, (1, every), false).len();
         assert!(silent <= most, "1/{every}: {silent}");
@@ -152,7 +151,7 @@ fn a_timeout_says_whether_a_batch_waits_for_the_silent_one() {
     }
 }
 
-/// What it was not sent yet may be a long backlog (rule R19).
+/// The unsent entries may be a long backlog (rule R19).
 #[test]
 fn r19_a_suspect_whose_answer_is_needed_is_sent_the_oldest_batch_as_far_as_it_was_sent() {
     // The follower was sent all before this index; the batches end at 3 and 5.
@@ -233,7 +232,7 @@ fn a_backlog_that_leaves_no_room_for_the_batch_goes_first() {
     let batch = leading.put();
     assert_eq!(receivers(&batch), [1, 2]);
     assert!(batch.iter().all(|append| append.entries.len() == 5), "{batch:?}");
-    // Who owes an answer may have the entries on their way to it.
+    // If a reply is pending, the entries may still be in flight.
     let (leg, now) = (Leg { round: 4, hops: 1, place: 0 }, asked.now);
     asked.leader().progress[1].sent(leg, 3, true, now);
     assert_eq!(asked.wake(Micros(0)), []);

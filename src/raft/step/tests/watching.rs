@@ -1,4 +1,4 @@
-//! Whom an idle leader keeps hearing (rule R30).
+//! Which followers get an idle leader's heartbeats (rule R30).
 
 use super::driven::{Driven, receivers};
 use super::*;
@@ -55,7 +55,7 @@ fn watchers_that_lack_entries_or_are_not_well_are_not_sent_a_chain() {
         for progress in &mut leader.progress[1..] {
             progress.next = 3;
         }
-        // There is nobody to take the place of a watcher.
+        // No follower can replace a watcher.
         (leader.progress[3].suspect, leader.progress[4].suspect) = (true, true);
         (leader.progress[2].next, leader.progress[2].suspect) = (next, !is_well);
         let beats = leading.wake(ms(1_280));
@@ -67,7 +67,7 @@ fn watchers_that_lack_entries_or_are_not_well_are_not_sent_a_chain() {
     }
 }
 
-/// Who never hears from its leader cannot be told to be well.
+/// The leader cannot know the health of a follower that it never contacts.
 #[test]
 fn r30_every_follower_watches_some_time() {
     let mut leading = Driven::leading(5, course());

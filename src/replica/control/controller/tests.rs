@@ -1,4 +1,4 @@
-//! What the controller makes of each measurement, number by number.
+//! Checks the controller's exact response to each measurement.
 
 use laconic_raft::{Cause, Disposition, Kind, Member, Why};
 use rand::{RngExt, SeedableRng};
@@ -282,7 +282,7 @@ fn no_links_lead_to_knobs_that_break_a_rule() {
                 let trip = 100 << random.random_range(0..13);
                 let measured =
                     link(trip + random.random_range(0..trip), random.random_range(0..600_000));
-                // Who does not lead measures nothing.
+                // Only a leader measures.
                 let leads = random.random_range(0..4) > 0;
                 let unknown = Link { round_trip: None, ..link(0, 0) };
                 let link = if leads { measured } else { unknown };

@@ -211,8 +211,8 @@ fn r27_what_was_read_fast_is_taken_to_be_read_fast() {
     assert_eq!(pacer.free_at(), now + INTERVAL);
 }
 
-/// The system knows better than time, and what it says is not added to. What keeps clients from
-/// waiting for ever holds as long as one more answer fits.
+/// The kernel's count overrides the estimate from time. The guard against waiting forever still
+/// applies while one more answer fits.
 #[test]
 fn r27_where_the_system_looks_time_tells_nothing() {
     let mut pacer = pacer(100);
@@ -227,13 +227,13 @@ fn r27_where_the_system_looks_time_tells_nothing() {
     let late: u64 = later.map(|now| answer_all(&mut pacer, now)).sum();
     assert_eq!(late, SOCKET_BYTES * 3 / 4 / SMALL_CHARGE - 100);
     assert_eq!(pacer.free_at(), Micros::NEVER);
-    // More than was known of lies there; what was sent to others fills it, too.
+    // The socket holds more than expected. Messages to other replicas fill it too.
     let now = Micros::from_seconds(3);
     pacer.on_look(now, Some(SMALL_CHARGE));
     (0..10).for_each(|_| pacer.on_sent(now, 100));
     pacer.on_look(now, Some(60 * SMALL_CHARGE));
     assert_eq!(answer_all(&mut pacer, now), 40);
-    // The system has stopped to tell: time counts again.
+    // The kernel's count is no longer available, so time is used again.
     pacer.on_look(now, None);
     assert_eq!(pacer.free_at(), now + INTERVAL);
 }
@@ -271,8 +271,7 @@ fn r27_a_proof_under_way_is_waited_for() {
     assert_eq!(pacer.free_at(), now + INTERVAL);
 }
 
-/// What the system says to lie there is what was known of: nothing changes, neither now nor when an
-/// answer to an append comes.
+/// The kernel reports the expected amount. Nothing changes, now or at the next append reply.
 #[test]
 fn r27_a_look_at_what_is_known_changes_nothing() {
     let mut pacer = pacer(10);
@@ -299,8 +298,8 @@ fn r27_where_others_fill_the_socket_the_wait_counts_from_then_on() {
     }
 }
 
-/// A reading that time has told already is no news, also if an answer to an append proves it later.
-/// The next datagram is read an interval after it and not after the proof.
+/// A reply that proves a read already assumed from time changes nothing. The next interval starts
+/// at the assumed read, not at the proof.
 #[test]
 fn r27_a_late_proof_of_what_time_has_told_starts_no_new_interval() {
     let mut pacer = pacer(10);
@@ -313,8 +312,7 @@ fn r27_a_late_proof_of_what_time_has_told_starts_no_new_interval() {
     assert_eq!(pacer.free_at(), INTERVAL + INTERVAL);
 }
 
-/// Who makes answers and is then held up before they are sent has given the simulator no time to
-/// read them.
+/// If answers are sent late, the simulator has had no time to read them.
 #[test]
 fn r27_what_leaves_late_is_read_late() {
     let start = Micros(1_000_000);
@@ -329,7 +327,7 @@ fn r27_what_leaves_late_is_read_late() {
     assert_eq!(pacer.free_at(), after(51), "one each interval from now on");
     assert_eq!(answer_all(&mut pacer, after(50)), 0);
 
-    // What left before is read while the next turn lasts, but no faster than ever.
+    // Earlier datagrams are read during the next turn, at the usual rate.
     pacer.on_sent(after(52), 100);
     pacer.on_left(after(55));
     assert_eq!(pacer.unread.len(), 16);

@@ -173,7 +173,7 @@ impl Run {
     }
 
     fn incorrect(&self) -> u64 {
-        self.course.traffic.incorrect
+        self.course.clients.counts.incorrect
     }
 
     fn living(&self) -> Vec<u8> {

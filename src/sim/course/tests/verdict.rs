@@ -161,7 +161,7 @@ fn the_floor_counts_configured_requests_not_generated_puts() {
     assert!(conclusion.counts.puts > 2 && passes(&conclusion, "enough messages"));
 }
 
-/// Whoever presses Ctrl-C must not read that the replicas failed to do what nobody had asked.
+/// After Ctrl-C, replicas must not be blamed for requests that were never sent.
 #[test]
 fn an_interrupted_run_owes_only_what_it_was_asked() {
     let interrupted = |puts, messages| {
@@ -351,7 +351,8 @@ fn incidents_and_ends_become_json() {
     run.until(2_001);
     let killed = (0..5).find(|rank| !run.living().contains(rank)).map(|rank| format!("{rank:04X}"));
     let json = serde_json::to_value(run.conclude()).expect("JSON");
-    let incident = json!({"at_us": 0, "from": "0000", "what": "no one has the ID 0777"});
+    let incident =
+        json!({"at_us": 0, "from": "0000", "what": "no replica or client has the ID 0777"});
     assert_eq!(json["incidents"][0], incident);
     let end = &json["ends"][0];
     assert_eq!((&end["replica"], &end["by_itself"]), (&json!(killed), &json!(false)));

@@ -19,7 +19,7 @@ impl Engine<'_> {
         let done = node.request(now, request, self.options);
         if let Some((at, copy)) = copy {
             self.repeated.push(copy.mid.clone());
-            node.repeat(at.max(done), copy, self.options);
+            node.deliver_request(at.max(done), copy, self.options);
         }
         done
     }
@@ -30,7 +30,7 @@ impl Engine<'_> {
             return;
         };
         let passage = self.pass_faults(*from, to);
-        self.tell_fate(now, to, handed, passage.fate);
+        self.record_fate(now, to, handed, passage.fate);
         if passage.fate != Fate::Delivered {
             return;
         }
@@ -39,19 +39,17 @@ impl Engine<'_> {
         };
         let named = named_by(self.nodes[to.rank()].replica.members(), datagram);
         let arrives = now + self.scenario.network.one_way + passage.delay;
+        let arrival = || Arrival::Peer { from: *from, number: *number, message: message.clone() };
         let copies = if self.random.chance(self.duplicated) { 2 } else { 1 };
         for _ in 0..copies {
             let mut at = arrives;
             if self.random.chance(self.delayed) {
                 at += Micros(self.random.below(self.scenario.network.delay_max.0));
             }
-            let arrival = Arrival::Peer { from: *from, number: *number, message: message.clone() };
-            self.nodes[to.rank()].deliver(at, (arrival, named), *bytes, self.options);
+            self.nodes[to.rank()].deliver(at, arrival(), named, *bytes, self.options);
         }
         if let Some(later) = passage.copy {
-            let arrival = Arrival::Peer { from: *from, number: *number, message: message.clone() };
-            let copy = (arrival, named);
-            self.nodes[to.rank()].deliver(arrives + later, copy, *bytes, self.options);
+            self.nodes[to.rank()].deliver(arrives + later, arrival(), named, *bytes, self.options);
         }
     }
 
@@ -66,7 +64,7 @@ impl Engine<'_> {
         passage
     }
 
-    pub(super) fn tell_fate(
+    pub(super) fn record_fate(
         &mut self,
         now: Micros,
         to: Member,
@@ -80,7 +78,7 @@ impl Engine<'_> {
             && let Payload::Peer { number, .. } = &datagram.payload
         {
             let bytes = *bytes as u32;
-            self.tell(now, Fact::Routed { from: *from, to, number: *number, fate, bytes });
+            self.record(now, Fact::Routed { from: *from, to, number: *number, fate, bytes });
         }
     }
 }

@@ -18,13 +18,13 @@ impl Engine<'_> {
             self.grounds.note_end(replica.raft());
             self.nodes[rank].end(at, loses_power);
             self.outages.push(Outage { member, from: at, until: Micros::NEVER });
-            self.tell(at, Fact::Killed { member, by_itself: false });
+            self.record(at, Fact::Killed { member, by_itself: false });
         }
     }
 
     /// Simulates SIGTERM: the replica transfers leadership, and keeps running until its machine
     /// crashes.
-    pub(super) fn tell_to_stop(&mut self, rank: usize) {
+    pub(super) fn terminate(&mut self, rank: usize) {
         if self.nodes[rank].alive {
             self.nodes[rank].hand_over(self.now, &mut self.splitter);
             self.check_step(rank);
@@ -33,14 +33,12 @@ impl Engine<'_> {
     }
 
     /// Restarts a replica with the disk state `found`, unless the simulator has killed it.
-    pub(super) fn bring_back(&mut self, rank: usize, found: Found) {
+    pub(super) fn restart(&mut self, rank: usize, found: Found) {
         self.nodes[rank].change_disk(found);
-        if self.nodes[rank].come_back(self.now, self.options, &mut self.splitter) {
-            let outages = self.outages.iter_mut().rev();
-            outages
-                .filter(|one| one.member.rank() == rank)
-                .take(1)
-                .for_each(|one| one.until = self.now);
+        if self.nodes[rank].restart(self.now, self.options, &mut self.splitter) {
+            if let Some(outage) = self.outages.iter_mut().rfind(|one| one.member.rank() == rank) {
+                outage.until = self.now;
+            }
             self.invariants.note_begin(self.nodes[rank].replica.raft());
             self.grounds.note_begin(self.nodes[rank].replica.raft());
             if found == Found::Old {

@@ -97,12 +97,7 @@ impl Node {
 
     /// Restarts the replica at `at`. Returns false if it is running, was killed permanently, or
     /// refuses to start from its disk.
-    pub fn come_back(
-        &mut self,
-        at: Micros,
-        options: &VirtualOptions,
-        sink: &mut impl Sink,
-    ) -> bool {
+    pub fn restart(&mut self, at: Micros, options: &VirtualOptions, sink: &mut impl Sink) -> bool {
         if self.alive || self.killed {
             return false;
         }
