@@ -1,4 +1,4 @@
-//! What the page is set to. The text of the page's address says it all, so a link is a run:
+//! The page's settings. They are all in the URL's query, so a link identifies a run:
 //!
 //! | key | what |
 //! | --- | --- |
@@ -24,22 +24,21 @@ pub(super) const MOST_SECONDS: u64 = 1_200;
 /// The most requests of a run.
 pub(super) const MOST_REQUESTS: u64 = 20_000;
 
-/// What a scenario and a profile are called that differ from the built-in ones: the names of the
-/// files that the page exports.
+/// The name of a modified scenario or profile, and of the files that the page exports for them.
 pub(super) const OWN: &str = "lab";
 
-/// A run that the page is set to.
+/// The settings of a run.
 #[derive(Clone, Debug)]
 pub(super) struct Bench {
-    /// What is run, on one seed.
+    /// The experiment, with one seed.
     pub experiment: Experiment,
-    /// The profile from which the knobs differ, if they do.
+    /// The base profile.
     pub base: String,
     /// The knobs that differ from it.
     pub set: Vec<(String, Value)>,
-    /// Other knobs from a moment on, and what they are.
+    /// A retuning during the run, and the knobs that it changes.
     pub fork: Option<(Retuning, Vec<(String, Value)>)>,
-    /// What is odd in the scenario, a line each.
+    /// Warnings about the scenario, one line each.
     pub remarks: Vec<String>,
     /// The link of the run to compare with.
     pub against: Option<String>,
@@ -86,7 +85,7 @@ impl Bench {
         let tuning = turned(&profile(&base)?, &set)?;
         let fork = match from {
             None if then.is_empty() => None,
-            None => return Err("then: needs from, the moment from which on it holds".to_owned()),
+            None => return Err("then: needs from, the time of the change".to_owned()),
             Some(at) => Some((Retuning { at, tuning: turned(&tuning, &then)? }, then)),
         };
         let experiment = Experiment { scenario, tuning, precise, seeds: vec![seed] };
@@ -98,7 +97,7 @@ impl Bench {
         self.experiment.seeds.first().copied().unwrap_or_default()
     }
 
-    /// Does the run, and keeps its records in memory.
+    /// Runs the simulation and keeps its records in memory.
     ///
     /// # Errors
     /// One line that says why it cannot be done.
@@ -114,13 +113,13 @@ impl Bench {
         self.fork.as_ref().map(|(retuning, _)| retuning)
     }
 
-    /// What the profile is called.
+    /// The profile's name.
     pub fn profile(&self) -> String {
         if self.set.is_empty() { self.base.clone() } else { format!("{OWN}.toml") }
     }
 
-    /// The command line that does the same run, from the files that the page exports if the run is
-    /// none of the built-in ones.
+    /// The command line that repeats this run. A modified scenario or profile must be exported
+    /// first.
     pub fn command(&self) -> String {
         let Experiment { scenario, precise, .. } = &self.experiment;
         let ending = if scenario.name == OWN { ".json" } else { "" };
@@ -148,7 +147,7 @@ fn profile(name: &str) -> Result<Tuning, String> {
     let known = || EMBEDDED.iter().map(|(name, _)| *name);
     if !known().any(|known| known == name) {
         let hint = did_you_mean(name, known());
-        return Err(format!("profile: none is called {name:?}{hint}"));
+        return Err(format!("profile: unknown name {name:?}{hint}"));
     }
     tuning_file::load(name).map(|profile| profile.tuning).map_err(|error| error.to_string())
 }
@@ -157,15 +156,16 @@ fn turned(tuning: &Tuning, knobs: &[(String, Value)]) -> Result<Tuning, String> 
     turn(tuning, knobs.iter().map(|(name, value)| (name.as_str(), value)))
 }
 
-/// The built-in scenario `name` with other values at `keys`, and what is odd in it.
+/// The built-in scenario `name` with the overrides `keys`, and its warnings.
 fn scenario_of(name: &str, keys: Vec<(String, Value)>) -> Result<(Scenario, Vec<String>), String> {
     let Some(built_in) = Scenario::embedded(name) else {
         let hint = did_you_mean(name, names());
-        return Err(format!("scenario: none is called {name:?}{hint}"));
+        return Err(format!("scenario: unknown name {name:?}{hint}"));
     };
     let built_in = built_in.map_err(|error| error.to_string())?;
     let mut file = built_in.to_json();
-    // A run ends when it has more messages than this: more requests, or replicas, need more.
+    // A run ends at this many messages. Raise the limit, because the user may add requests or
+    // replicas.
     if !keys.iter().any(|(key, _)| key == "max_packets") {
         file["max_packets"] = 900_000.into();
     }
@@ -173,7 +173,7 @@ fn scenario_of(name: &str, keys: Vec<(String, Value)>) -> Result<(Scenario, Vec<
         let place = key.split('.').try_fold(&mut file, |value, part| {
             value.as_object_mut().map(|object| object.entry(part).or_insert(Value::Null))
         });
-        *place.ok_or_else(|| format!("{key}: no key of a scenario"))? = value;
+        *place.ok_or_else(|| format!("{key}: unknown scenario key"))? = value;
     }
     let (mut scenario, warnings) =
         Scenario::parse_noting(OWN, "scenario", &file.to_string()).map_err(|e| e.to_string())?;
@@ -182,7 +182,6 @@ fn scenario_of(name: &str, keys: Vec<(String, Value)>) -> Result<(Scenario, Vec<
         let told = warning.to_string();
         match warning {
             Warning::UnknownKey { .. } => return Err(told),
-            // Only real runs have no virtual keys.
             warning => remarks.push(format!("{told}: {}", warning.remedy())),
         }
     }
@@ -226,7 +225,7 @@ mod tests {
         let command = "laconic sim simple-2 --seed 1 --out run; laconic whatif run --at 12.5 --set \
                        fan_out=star";
         assert_eq!(told(forked), command);
-        // What is as in the built-in scenario changes nothing.
+        // Setting a built-in value changes nothing.
         assert_eq!(told("replicas=5"), "laconic sim simple-2 --seed 1");
         let events = "events=%5B%7B%22type%22%3A%22kill_leader%22%2C%22time%22%3A5%7D%5D";
         assert_eq!(Bench::parse(events).unwrap().experiment.scenario.events.len(), 1);
@@ -235,16 +234,13 @@ mod tests {
     #[test]
     fn what_is_wrong_is_told_in_one_line_with_its_key() {
         for (link, told) in [
-            (
-                "scenario=simple-22",
-                "scenario: none is called \"simple-22\", did you mean simple-2?",
-            ),
-            ("scenario=/etc/passwd", "scenario: none is called \"/etc/passwd\""),
-            ("profile=/etc/passwd", "profile: none is called \"/etc/passwd\""),
+            ("scenario=simple-22", "scenario: unknown name \"simple-22\", did you mean simple-2?"),
+            ("scenario=/etc/passwd", "scenario: unknown name \"/etc/passwd\""),
+            ("profile=/etc/passwd", "profile: unknown name \"/etc/passwd\""),
             ("seed=x", "seed: must be a whole number, is \"x\""),
             ("replicas=2", "scenario: replicas: must be"),
-            ("replicsa=5", "scenario: replicsa: no key of a scenario, did you mean replicas?"),
-            ("replicas.x=5", "replicas.x: no key of a scenario"),
+            ("replicsa=5", "scenario: replicsa: unknown scenario key, did you mean replicas?"),
+            ("replicas.x=5", "replicas.x: unknown scenario key"),
             ("requests=1000000000", "scenario: requests: must be"),
             ("requests=100000", "at most 20000 requests"),
             ("lifetime=100000", "at most 1200 simulated seconds"),

@@ -1,5 +1,5 @@
-//! What can be set on the page: each knob and each key of a scenario with its limits and what it
-//! does, and the events and faults that there are.
+//! Everything that the page can set: knobs and scenario keys with their limits and descriptions,
+//! events and faults.
 
 use laconic_budget::tuning_file::{EMBEDDED, TuningFileError, explain, load};
 use laconic_raft::{choices_of, limits_of};
@@ -15,13 +15,13 @@ use super::lessons::{Lesson, lessons};
 #[derive(Debug, Serialize)]
 struct KnobRow {
     name: String,
-    /// Why it is what it is in the profile `course`.
+    /// The reason for its value in the profile `course`.
     reason: String,
-    /// What more of it gives and takes, for those that a search turns.
+    /// Its trade-off, if the search varies it.
     trade: Option<&'static str>,
-    /// The least and the most that it can be, if it is a number.
+    /// Its range, if it is a number.
     limits: Option<(u64, u64)>,
-    /// What it can be, if it is a word.
+    /// Its values, if it is a choice.
     choices: Option<&'static [&'static str]>,
 }
 
@@ -31,7 +31,7 @@ pub(super) struct Key {
     /// Its name, with dots between its parts.
     pub name: &'static str,
     label: &'static str,
-    /// The least and the most that the page offers; none for a switch.
+    /// The range that the page offers; `None` for a switch.
     pub limits: Option<(f64, f64)>,
     /// The distance between two values.
     step: f64,
@@ -41,11 +41,11 @@ pub(super) struct Key {
 const fn key(
     name: &'static str,
     label: &'static str,
-    (least, most): (f64, f64),
+    limits: (f64, f64),
     step: f64,
     about: &'static str,
 ) -> Key {
-    Key { name, label, limits: Some((least, most)), step, about }
+    Key { name, label, limits: Some(limits), step, about }
 }
 
 const fn switch(name: &'static str, label: &'static str, about: &'static str) -> Key {
@@ -54,22 +54,16 @@ const fn switch(name: &'static str, label: &'static str, about: &'static str) ->
 
 /// The keys of a scenario, in the page's order.
 pub(super) const KEYS: [Key; 14] = [
-    key("replicas", "replicas", (3.0, 21.0), 1.0, "how many there are"),
-    key("requests", "requests", (0.0, MOST_REQUESTS as f64), 10.0, "how many in all"),
+    key("replicas", "replicas", (3.0, 21.0), 1.0, "size of the cluster"),
+    key("requests", "requests", (0.0, MOST_REQUESTS as f64), 10.0, "total number of requests"),
     key("lifetime", "duration, s", (5.0, 600.0), 1.0, "how long requests are generated"),
     key("mix", "share of gets", (0.0, 1.0), 0.01, "fraction of the requests that are gets"),
     key("burst", "burst", (0.0, 256.0), 1.0, "requests that are due together; 0: one by one"),
     key("drops", "lost", (0.0, 0.9), 0.01, "probability that a message between replicas is lost"),
-    key(
-        "network.one_way_ms",
-        "one way, ms",
-        (0.0, 200.0),
-        0.1,
-        "delay of each, besides the machine's",
-    ),
-    key("network.delayed", "held back", (0.0, 1.0), 0.01, "probability that one is held back"),
+    key("network.one_way_ms", "one way, ms", (0.0, 200.0), 0.1, "added network delay"),
+    key("network.delayed", "held back", (0.0, 1.0), 0.01, "probability of an extra delay"),
     key("network.delay_max_ms", "for up to, ms", (0.0, 500.0), 1.0, "the longest such delay"),
-    key("network.duplicates", "doubled", (0.0, 1.0), 0.01, "probability that one arrives twice"),
+    key("network.duplicates", "doubled", (0.0, 1.0), 0.01, "probability of a duplicate"),
     key(
         "value_bytes",
         "value, bytes",
@@ -86,8 +80,7 @@ pub(super) const KEYS: [Key; 14] = [
     switch("pace", "the course's pace", "the simulator works as slowly as the course's own"),
 ];
 
-/// What the page puts into the time line: the name that it shows, and an event or a fault with its
-/// first values.
+/// The events and faults that can be added to the timeline, each with its label and defaults.
 fn troubles() -> Value {
     json!([
         ["kill leader", {"type": "kill_leader"}],
@@ -109,7 +102,7 @@ fn troubles() -> Value {
     ])
 }
 
-/// All that can be set, as the page's scripts read it.
+/// The catalogue as JSON for the page's scripts.
 ///
 /// # Errors
 /// If a built-in profile or lesson cannot be read. A test makes sure that they can.

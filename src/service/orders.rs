@@ -1,6 +1,6 @@
-//! What an operator tells a running replica: through a socket in its folder, so that whoever may
-//! write there may do it. A thread of its own takes orders in; the replica's loop carries them out
-//! and answers.
+//! Operator commands for a running replica. They arrive on a Unix socket in its data folder, so
+//! file permissions control access. A separate thread reads them; the replica's loop runs them and
+//! replies.
 
 use std::fmt;
 use std::fs::{self, File};
@@ -22,29 +22,29 @@ use super::waiting::Bell;
 
 /// The socket's name in the replica's folder.
 const SOCKET: &str = "orders";
-/// Whoever connects says within this time what it wants.
+/// A client must send its command within this time.
 const PATIENCE: Duration = Duration::from_secs(1);
 /// How often a replica tries to carry out an order, and how long it waits in between: ten seconds
 /// in all.
 const MOST_TRIES: u32 = 200;
 const TRIED_EVERY: Micros = Micros::from_millis(50);
 
-/// Whoever gives an order waits no longer than this for the answer.
+/// How long a client waits for the reply.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(15);
 
-/// What a replica can be told.
+/// A command for a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
-    /// To say who belongs to the cluster.
+    /// List the cluster's members.
     Members,
-    /// To let another lead, if it leads.
+    /// Transfer leadership, if this replica leads.
     HandOver,
-    /// To see that this replica belongs to the cluster no more (rule R41).
+    /// Remove the given replica from the cluster (rule R41).
     Remove(Address),
 }
 
 impl fmt::Display for Order {
-    /// As it goes through the socket.
+    /// The wire format.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Order::Members => f.write_str("members"),
@@ -68,34 +68,34 @@ impl Order {
 #[derive(Debug, thiserror::Error)]
 pub enum NotDone {
     /// No replica has this folder.
-    #[error("{0}: no replica runs with this folder, or with one in it")]
+    #[error("{0}: no replica runs with this folder or its subfolders")]
     Nobody(PathBuf),
-    /// The system refuses to look into the folder, or to reach a replica that may run there.
+    /// The folder cannot be read, or a socket in it cannot be reached.
     #[error("{path}: {source}", path = .path.display())]
     System {
         /// The folder, or the replica's socket.
         path: PathBuf,
-        /// What the system says.
+        /// The system's error.
         source: io::Error,
     },
-    /// The replica says why.
+    /// The replica refused, for this reason.
     #[error("{}", .0.trim_end())]
     Refused(String),
-    /// Its process stands still, or ended meanwhile.
+    /// The replica is paused or has exited.
     #[error("{0}: the replica does not answer")]
     Silent(PathBuf),
 }
 
-/// What an answer begins with.
+/// The prefix of a successful reply.
 const DONE: &str = "done ";
-/// The same, if another replica may be able to.
+/// The prefix of a refusal after which another replica should be tried.
 const ELSEWHERE: &str = "elsewhere ";
 
-/// Gives `order` to a replica that has `folder`, or to those that have one in it, one after the
-/// other until it is done. Returns what the replica says.
+/// Sends `order` to the replica that uses `folder`, or to each replica in its subfolders until one
+/// succeeds. Returns the reply.
 ///
 /// # Errors
-/// If none runs there, or none can do it.
+/// If no replica runs there, or all refuse.
 pub fn give(folder: &Path, order: Order) -> Result<String, NotDone> {
     let refusal = |path: &Path, source| NotDone::System { path: path.to_owned(), source };
     let mut sockets = vec![folder.join(SOCKET)];
@@ -106,8 +106,8 @@ pub fn give(folder: &Path, order: Order) -> Result<String, NotDone> {
     for socket in sockets {
         let mut stream = match by_short_name(&socket, |name| UnixStream::connect(name)) {
             Ok(stream) => stream,
-            // Other files lie there as well, and what a replica has left that has ended.
-            Err(error) if is_nobody(&error) => continue,
+            // Skip other files, and stale sockets of replicas that have exited.
+            Err(error) if is_absent(&error) => continue,
             Err(source) => {
                 refused = refusal(&socket, source);
                 continue;
@@ -132,13 +132,13 @@ pub fn give(folder: &Path, order: Order) -> Result<String, NotDone> {
 }
 
 /// Whether `error` says that no replica has a socket there.
-fn is_nobody(error: &io::Error) -> bool {
+fn is_absent(error: &io::Error) -> bool {
     use io::ErrorKind::{ConnectionRefused, NotADirectory, NotFound};
     matches!(error.kind(), ConnectionRefused | NotADirectory | NotFound)
 }
 
-/// Does `work` with a name of `socket` that is short enough: a socket's address has room for some
-/// hundred bytes. Linux has a short name for each folder that is open.
+/// Calls `work` with a path to `socket` that fits a socket address (about 100 bytes). On Linux, a
+/// long path is shortened through `/proc/self/fd`.
 fn by_short_name<T>(socket: &Path, work: impl FnOnce(&Path) -> io::Result<T>) -> io::Result<T> {
     const MOST_BYTES: usize = 100;
     match socket.parent() {
@@ -150,17 +150,17 @@ fn by_short_name<T>(socket: &Path, work: impl FnOnce(&Path) -> io::Result<T>) ->
     }
 }
 
-/// The orders that a replica has got.
+/// The commands that a replica has received.
 #[derive(Debug)]
 pub(super) struct Orders {
-    heard: Receiver<(Order, UnixStream)>,
+    received: Receiver<(Order, UnixStream)>,
     /// The one that is being carried out.
-    present: Option<Present>,
+    pending: Option<Pending>,
 }
 
 /// An order that is being carried out.
 #[derive(Debug)]
-struct Present {
+struct Pending {
     order: Order,
     from: UnixStream,
     /// How often it was tried, and when to try next.
@@ -169,63 +169,61 @@ struct Present {
 }
 
 impl Orders {
-    /// Orders for the replica that has `folder`. `bell` wakes its loop when one comes.
+    /// Listens for commands in `folder`. `bell` wakes the loop when one arrives.
     ///
     /// # Errors
-    /// If there can be no socket there.
+    /// If the socket cannot be created.
     pub fn listen(folder: &Path, bell: Bell) -> io::Result<Orders> {
         let path = folder.join(SOCKET);
-        // One that has ended has left it: the folder is this process's.
+        // This process has locked the folder, so an existing socket is stale.
         let _ = fs::remove_file(&path);
         let listener = by_short_name(&path, |name| UnixListener::bind(name))?;
-        let (tell, heard) = channel();
-        thread::spawn(move || hear(&listener, &tell, &bell));
-        Ok(Orders { heard, present: None })
+        let (sender, received) = channel();
+        thread::spawn(move || read_orders(&listener, &sender, &bell));
+        Ok(Orders { received, pending: None })
     }
 
-    /// When there is something to do.
+    /// When the current command is next tried.
     pub fn due(&self) -> Micros {
-        self.present.as_ref().map_or(Micros::NEVER, |present| present.next_at)
+        self.pending.as_ref().map_or(Micros::NEVER, |pending| pending.next_at)
     }
 
-    /// Takes up what has come, and does what can be done of it at `now`. What `replica` sends is
-    /// appended to `out`.
-    pub fn attend(
+    /// Runs pending commands as far as possible at `now`. Outgoing datagrams are appended to `out`.
+    pub fn run_pending(
         &mut self,
         now: Micros,
         replica: &mut Replica,
         out: &mut Vec<MeasuredDatagram>,
         instruments: &mut Instruments,
     ) {
-        let next = || self.heard.try_recv().ok();
-        let begin = |(order, from)| Present { order, from, tried: 0, next_at: now };
-        while let Some(mut present) = self.present.take().or_else(|| next().map(begin)) {
-            if let Some(answer) = present.answer(now, replica) {
-                // Whoever has asked may have gone.
-                let _ = present.from.write_all(answer.as_bytes());
+        let next = || self.received.try_recv().ok();
+        let begin = |(order, from)| Pending { order, from, tried: 0, next_at: now };
+        while let Some(mut pending) = self.pending.take().or_else(|| next().map(begin)) {
+            if let Some(answer) = pending.answer(now, replica) {
+                // The client may have disconnected.
+                let _ = pending.from.write_all(answer.as_bytes());
                 continue;
             }
-            if present.next_at <= now {
-                (present.tried, present.next_at) = (present.tried + 1, now + TRIED_EVERY);
-                match present.order {
+            if pending.next_at <= now {
+                (pending.tried, pending.next_at) = (pending.tried + 1, now + TRIED_EVERY);
+                match pending.order {
                     Order::Members => {}
                     Order::HandOver => replica.hand_over(now, out, instruments),
                     Order::Remove(id) => {
-                        let member = replica.members().member(id);
-                        member.into_iter().for_each(|member| {
+                        if let Some(member) = replica.members().member(id) {
                             replica.take_out(now, member, out, instruments);
-                        });
+                        }
                     }
                 }
             }
-            self.present = Some(present);
+            self.pending = Some(pending);
             return;
         }
     }
 }
 
-impl Present {
-    /// What to say to whoever has given this order; `None`: nothing yet.
+impl Pending {
+    /// The reply to this command; `None` while it is in progress.
     fn answer(&self, now: Micros, replica: &Replica) -> Option<String> {
         let is_last = self.tried >= MOST_TRIES && self.next_at <= now;
         match self.order {
@@ -234,27 +232,27 @@ impl Present {
                 let me = replica.members().me();
                 let leader = replica.raft().live_leader(now).filter(|leader| *leader != me);
                 let leads = leader.map(|leader| replica.members().address(leader));
+                if self.tried == 0 {
+                    let other = leads.map_or("unknown".to_owned(), |leader| leader.to_string());
+                    let me = replica.members().address(me);
+                    let refusal = format!("{ELSEWHERE}{me} does not lead: the leader is {other}");
+                    return (!replica.raft().is_leader()).then_some(refusal);
+                }
                 match leads {
-                    _ if self.tried == 0 && replica.raft().is_leader() => None,
-                    _ if self.tried == 0 => {
-                        let other = leads.map_or("nobody".to_owned(), |leader| leader.to_string());
-                        let me = replica.members().address(me);
-                        Some(format!("{ELSEWHERE}{me} does not lead: {other} does"))
-                    }
                     Some(leader) => Some(format!("{DONE}{leader} leads\n")),
-                    None => is_last.then(|| "no other replica has taken the office".to_owned()),
+                    None => is_last.then(|| "no other replica became leader".to_owned()),
                 }
             }
             Order::Remove(id) => {
-                let now_in = replica.raft().configuration();
+                let current = replica.raft().configuration();
                 let Some(member) = replica.members().member(id) else {
-                    return Some(format!("{id} is none of the cluster's replicas"));
+                    return Some(format!("{id} is not a member of the cluster"));
                 };
-                if now_in.without(member).is_none() {
+                if current.without(member).is_none() {
                     return Some(format!("{DONE}{}", table(replica)));
                 }
-                if now_in.voters.contains(member) && now_in.voters.len() == 2 {
-                    return Some(format!("{id} must stay: a cluster has two members at least"));
+                if current.voters.contains(member) && current.voters.len() == 2 {
+                    return Some(format!("{id} must stay: a cluster needs at least two members"));
                 }
                 is_last.then(|| format!("no majority answers: {id} is still a member"))
             }
@@ -262,17 +260,17 @@ impl Present {
     }
 }
 
-/// Takes in one order after the other.
-fn hear(listener: &UnixListener, tell: &Sender<(Order, UnixStream)>, bell: &Bell) {
+/// Reads commands and passes them to the loop.
+fn read_orders(listener: &UnixListener, sender: &Sender<(Order, UnixStream)>, bell: &Bell) {
     for mut stream in listener.incoming().flatten() {
         let mut line = String::new();
         let _ = stream.set_read_timeout(Some(PATIENCE));
         let read = BufReader::new(&stream).take(64).read_line(&mut line);
         let Some(order) = Order::read(&line).filter(|_| read.is_ok()) else {
-            let _ = writeln!(stream, "no order: {:?}", line.trim_end());
+            let _ = writeln!(stream, "unknown command: {:?}", line.trim_end());
             continue;
         };
-        if tell.send((order, stream)).is_err() {
+        if sender.send((order, stream)).is_err() {
             // The loop has ended.
             return;
         }
@@ -280,21 +278,24 @@ fn hear(listener: &UnixListener, tell: &Sender<(Order, UnixStream)>, bell: &Bell
     }
 }
 
-/// Who belongs to the cluster, a line for each.
+/// The cluster's members, one per line.
 fn table(replica: &Replica) -> String {
     let (members, raft) = (replica.members(), replica.raft());
-    let now_in = raft.configuration();
+    let current = raft.configuration();
     let line = |member: Member| {
-        let part = match () {
-            // It has a new disk, and asks to be taken in (rule R39).
-            () if member == members.me() && !raft.may_vote() => "joins",
-            () if raft.leader() == Some(member) => "leads",
-            () if now_in.voters.contains(member) => "votes",
-            () => "learns",
+        // A replica with a new disk may not vote until it is readmitted (rule R39).
+        let part = if member == members.me() && !raft.may_vote() {
+            "joins"
+        } else if raft.leader() == Some(member) {
+            "leads"
+        } else if current.voters.contains(member) {
+            "votes"
+        } else {
+            "learns"
         };
         format!("{} {part}\n", members.address(member))
     };
-    let mut all = now_in.voters;
-    now_in.learner.into_iter().for_each(|learner| all.insert(learner));
+    let mut all = current.voters;
+    current.learner.into_iter().for_each(|learner| all.insert(learner));
     all.iter().map(line).collect()
 }

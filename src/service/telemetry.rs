@@ -62,7 +62,10 @@ impl Telemetry {
             {
                 Ok(((), bound)) => {
                     tracing::info!(address = %bound, "metrics");
-                    announce(out, &format!("{id}.address"), &format!("{bound}\n"));
+                    // A launcher that asked for port 0 finds the address in this file.
+                    if let Some(out) = out {
+                        write(&out.join(format!("{id}.address")), &format!("{bound}\n"));
+                    }
                 }
                 Err(error) => complain(&format!("LACONIC_METRICS_ADDRESS: {address}: {error}")),
             }
@@ -72,19 +75,19 @@ impl Telemetry {
         Some(Telemetry { sink, process, publish_signal, file, cost: Cost::default() })
     }
 
-    /// Whether somebody has asked for fresh figures since this was last called.
+    /// Whether a scrape has asked for fresh figures since the last call.
     pub fn is_publishing_wanted(&self) -> bool {
         self.publish_signal.is_wanted()
     }
 
-    /// Sets the gauges to the state of `replica` at `now`, and wakes those who wait for it.
+    /// Sets the gauges to the state of `replica` at `now`, and wakes the waiting scrapes.
     pub fn publish(&mut self, now: Micros, replica: &Replica) {
         self.sink.publish(now, replica);
         self.sink.publish_cost(self.cost.seconds());
         self.publish_signal.publish(status_json(now, replica).to_string());
     }
 
-    /// Shows how much room the replica's disk has.
+    /// Publishes the disk's size and free space.
     pub fn publish_room(&mut self, room: Room) {
         self.sink.publish_room(room.free, room.size);
     }
@@ -135,14 +138,6 @@ impl Cost {
         } else {
             self.sampled.as_secs_f64() / timed as f64 * self.records as f64
         }
-    }
-}
-
-/// Writes the address of the endpoint into a file, for the simulator or whoever else started this
-/// replica with port 0.
-fn announce(out: Option<&Path>, name: &str, address: &str) {
-    if let Some(out) = out {
-        write(&out.join(name), address);
     }
 }
 

@@ -1,11 +1,9 @@
 //! How the loop waits: for a datagram, for a time, for a signal, or for a request for fresh
 //! figures.
 //!
-//! It is one `ppoll`, whose time is in nanoseconds. The timers of a runtime like tokio's count
-//! whole milliseconds, so a resend or a linger would come up to two milliseconds late. A runtime
-//! also asks the kernel when there is room to send. On loopback a datagram is taken off its
-//! sender's account as soon as it is sent, which is news of room: the process would wake once more
-//! each time.
+//! It uses one `ppoll`, whose timeout is in nanoseconds. tokio's timers count whole milliseconds,
+//! so a resend or a linger would be up to two milliseconds late. A runtime also polls for
+//! writability, which on loopback causes an extra wake-up after every send.
 
 use std::io::{self, Read, Write};
 use std::net::UdpSocket;
@@ -46,53 +44,53 @@ pub(super) struct Woken {
 pub(super) struct Waiting {
     heard: UnixStream,
     bell: UnixStream,
-    is_told_to_stop: Arc<AtomicBool>,
+    should_stop: Arc<AtomicBool>,
 }
 
 impl Waiting {
-    /// Nothing rings yet.
+    /// Creates the socket pair for the bells.
     ///
     /// # Errors
-    /// If the process can have no more descriptors.
+    /// If the process is out of file descriptors.
     pub fn new() -> io::Result<Waiting> {
         let (heard, bell) = UnixStream::pair()?;
         heard.set_nonblocking(true)?;
         bell.set_nonblocking(true)?;
-        Ok(Waiting { heard, bell, is_told_to_stop: Arc::default() })
+        Ok(Waiting { heard, bell, should_stop: Arc::default() })
     }
 
     /// A bell of this loop.
     ///
     /// # Errors
-    /// If the process can have no more descriptors.
+    /// If the process is out of file descriptors.
     pub fn bell(&self) -> io::Result<Bell> {
         self.bell.try_clone().map(Bell)
     }
 
     /// From now on SIGTERM and SIGINT do not end the process. They end a wait, and
-    /// [`Waiting::is_told_to_stop`] reports them.
+    /// [`Waiting::should_stop`] reports them.
     ///
     /// # Errors
     /// If the handlers cannot be installed.
     pub fn watch_signals(&self) -> io::Result<()> {
         for signal in [SIGTERM, SIGINT] {
-            // In this order, so that whoever hears the bell sees the flag.
-            flag::register(signal, self.is_told_to_stop.clone())?;
+            // Set the flag first, so that the loop sees it when it wakes.
+            flag::register(signal, self.should_stop.clone())?;
             pipe::register(signal, self.bell.try_clone()?)?;
         }
         Ok(())
     }
 
     /// Whether a signal has asked the process to stop.
-    pub fn is_told_to_stop(&self) -> bool {
-        self.is_told_to_stop.load(Ordering::Relaxed)
+    pub fn should_stop(&self) -> bool {
+        self.should_stop.load(Ordering::Relaxed)
     }
 
     /// Waits for a datagram at `socket`, if there is one, for a bell, or for the time `left`. It
     /// may also end early for no reason.
     ///
     /// # Errors
-    /// If the system refuses to wait.
+    /// If `poll` fails.
     pub fn wait(&mut self, socket: Option<&UdpSocket>, left: Micros) -> io::Result<Woken> {
         let timeout = Timespec {
             tv_sec: (left.0 / 1_000_000).cast_signed(),
@@ -103,12 +101,12 @@ impl Waiting {
         let woken = match socket {
             None => {
                 let mut watched = [heard];
-                poll_once(&mut watched, &timeout)?;
+                poll_once(&mut watched, Some(&timeout))?;
                 Woken { by_socket: false, by_bell: by_bell(&watched[0]) }
             }
             Some(socket) => {
                 let mut watched = [heard, PollFd::new(socket, PollFlags::IN)];
-                poll_once(&mut watched, &timeout)?;
+                poll_once(&mut watched, Some(&timeout))?;
                 let by_socket = !watched[1].revents().is_empty();
                 Woken { by_socket, by_bell: by_bell(&watched[0]) }
             }
@@ -121,8 +119,8 @@ impl Waiting {
     }
 }
 
-fn poll_once(watched: &mut [PollFd<'_>], timeout: &Timespec) -> io::Result<()> {
-    match poll(watched, Some(timeout)) {
+fn poll_once(watched: &mut [PollFd<'_>], timeout: Option<&Timespec>) -> io::Result<()> {
+    match poll(watched, timeout) {
         Ok(_) | Err(Errno::INTR) => Ok(()),
         Err(error) => Err(error.into()),
     }
@@ -131,18 +129,15 @@ fn poll_once(watched: &mut [PollFd<'_>], timeout: &Timespec) -> io::Result<()> {
 /// Waits until there is room to send at `socket`. A signal ends this early.
 ///
 /// # Errors
-/// If the system refuses to wait.
+/// If `poll` fails.
 pub(super) fn wait_for_room(socket: &UdpSocket) -> io::Result<()> {
-    match poll(&mut [PollFd::new(socket, PollFlags::OUT)], None) {
-        Ok(_) | Err(Errno::INTR) => Ok(()),
-        Err(error) => Err(error.into()),
-    }
+    poll_once(&mut [PollFd::new(socket, PollFlags::OUT)], None)
 }
 
 /// Makes this thread's timers exact. By default Linux lets a wait last 50 us longer than asked, so
 /// that it can end several waits together.
 pub(super) fn make_timers_exact() {
-    // If this fails, timers are later, and nothing else.
+    // A failure only makes timers less exact.
     #[cfg(target_os = "linux")]
     let _ = rustix::thread::set_current_timer_slack(std::num::NonZeroU64::new(1));
 }
@@ -150,7 +145,7 @@ pub(super) fn make_timers_exact() {
 /// Measures how late the timers of a replica go off on this machine: one for each of `waits`.
 ///
 /// # Errors
-/// If the process can have no more descriptors, or if the system refuses to wait.
+/// If the process is out of file descriptors, or `poll` fails.
 pub fn timer_lateness(waits: impl Iterator<Item = Micros> + Send) -> io::Result<Vec<Micros>> {
     // A thread of its own, since exact timers are a thread's property.
     let measure = || {

@@ -73,12 +73,12 @@ pub struct EarlyOk {
     pub holders: usize,
 }
 
-/// A put that was refused although it stood in a log where it could still be committed (rule R1).
+/// A put that was refused while its log entry could still be committed (rule R1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EarlyRefusal {
     /// When it was refused.
     pub at: Micros,
-    /// The replica that refused it, and had taken it in.
+    /// The replica that appended and then refused it.
     pub by: Member,
     /// The request's name in records.
     pub request: RequestId,
@@ -117,15 +117,15 @@ pub struct RunFold {
     pub newest_term: Option<(Term, Member, Micros)>,
     /// Which replicas lead.
     leads: Vec<bool>,
-    /// Where the puts that wait for an answer are, for each replica that took one in.
+    /// The log positions of unanswered puts, by the replica that appended them.
     taken: FxHashMap<(Member, RequestId), (Index, Term)>,
     /// The terms of committed entries, by index.
     committed: Vec<Term>,
-    /// Refusals whose grounds the same step must still record: a commit is recorded after what it
-    /// leads to.
-    doubted: Vec<EarlyRefusal>,
-    /// For each replica, of whom it needs a majority, and of whom it did before: what was committed
-    /// then may be answered later.
+    /// Refusals that a commit later in the same step must justify. A commit is recorded after its
+    /// consequences.
+    unjustified: Vec<EarlyRefusal>,
+    /// Each replica's current and previous voters. A put committed by the previous voters may be
+    /// answered after the change.
     voters: Vec<[MemberSet; 2]>,
     /// For each replica, the terms of its log's entries, by index.
     logs: Vec<Vec<Term>>,
@@ -178,25 +178,25 @@ impl RunFold {
                 let known = self.committed.len().min(through as usize);
                 let new = self.logs[source.rank()].get(known..through as usize);
                 self.committed.extend(new.unwrap_or_default());
-                self.settle_doubts();
+                self.drop_justified();
             }
             _ => {}
         }
     }
 
-    /// A put that was taken in is refused. That is right if an entry of another term is committed
-    /// in its place, or one of a higher term before it (rules R1, R22).
+    /// Notes that an appended put was refused. That is correct if an entry of another term is
+    /// committed at its index, or one of a higher term before it (rules R1, R22).
     fn on_refusal(&mut self, record: &Record, request: RequestId) {
         let (at, by) = (record.at, record.source);
         if let Some((index, term)) = self.taken.remove(&(by, request)) {
-            self.doubted.push(EarlyRefusal { at, by, request, index, term });
+            self.unjustified.push(EarlyRefusal { at, by, request, index, term });
         }
     }
 
-    /// Drops the doubts that what is committed has settled.
-    fn settle_doubts(&mut self) {
-        let RunFold { doubted, committed, .. } = self;
-        doubted.retain(|refusal| {
+    /// Drops the pending refusals that committed entries justify.
+    fn drop_justified(&mut self) {
+        let RunFold { unjustified, committed, .. } = self;
+        unjustified.retain(|refusal| {
             let upto = committed.len().min(refusal.index as usize);
             let beyond = committed[..upto].last().is_some_and(|term| *term > refusal.term);
             let other = committed.get(refusal.index as usize - 1);
@@ -204,20 +204,22 @@ impl RunFold {
         });
     }
 
-    /// A step of `source` begins: what it refused in an earlier one has its grounds by now.
-    fn end_doubts(&mut self, source: Member) {
-        if self.doubted.is_empty() {
+    /// Called when `source` begins a step. Any refusal of it that is still unjustified came too
+    /// early.
+    fn check_refusals(&mut self, source: Member) {
+        if self.unjustified.is_empty() {
             return;
         }
-        self.settle_doubts();
+        self.drop_justified();
         if self.early_refusal.is_none() {
-            self.early_refusal = self.doubted.iter().find(|refusal| refusal.by == source).copied();
+            self.early_refusal =
+                self.unjustified.iter().find(|refusal| refusal.by == source).copied();
         }
-        self.doubted.retain(|refusal| refusal.by != source);
+        self.unjustified.retain(|refusal| refusal.by != source);
     }
 
     /// How many of `voters` other than `leader` hold the entry.
-    fn holders(&self, (leader, voters): (Member, MemberSet), index: Index, term: Term) -> usize {
+    fn holders(&self, leader: Member, voters: MemberSet, index: Index, term: Term) -> usize {
         let holds = |member: &Member| {
             let log = self.logs.get(member.rank());
             log.and_then(|log| log.get(index as usize - 1)) == Some(&term)
@@ -230,19 +232,19 @@ impl RunFold {
             self.answered.resize(index as usize, false);
         }
         let first = !std::mem::replace(&mut self.answered[index as usize - 1], true);
-        // Anyone may repeat what a leader has answered (rule R42).
+        // Any replica may repeat a leader's answer (rule R42).
         if first && !self.leads[record.source.rank()] {
             self.unled.get_or_insert((record.at, record.source));
         }
         self.committed_puts += u64::from(first);
-        let [now_in, before] = self.voters[record.source.rank()];
-        let holders = |voters| self.holders((record.source, voters), index, term);
+        let [current, before] = self.voters[record.source.rank()];
+        let holders = |voters| self.holders(record.source, voters, index, term);
         if let Fact::Answered { client, request, .. } = record.fact
             && first
-            && holders(now_in) < now_in.len() / 2
+            && holders(current) < current.len() / 2
             && holders(before) < before.len() / 2
         {
-            let holders = holders(now_in);
+            let holders = holders(current);
             let (at, by) = (record.at, record.source);
             self.early.push(EarlyOk { at, by, client, request, holders });
         }
@@ -255,7 +257,7 @@ impl Sink for RunFold {
             return;
         }
         if record.fact.begins_step() {
-            self.end_doubts(record.source);
+            self.check_refusals(record.source);
         }
         match record.fact {
             Fact::Sent { to, kind, why, .. } => {
@@ -274,7 +276,7 @@ impl Sink for RunFold {
                 self.on_refusal(record, request);
             }
             Fact::State(event) => self.on_state(record.at, record.source, event),
-            // If its log says who decides, that follows.
+            // If its log has a configuration, a `MembersChanged` record follows.
             Fact::Began { .. } => {
                 self.voters[record.source.rank()] = [MemberSet::all(self.logs.len()); 2];
             }
@@ -292,8 +294,8 @@ mod tests {
 
     const PUT: RequestId = 7;
 
-    /// What a fold of three replicas says when replica 0 has taken in a put as entry 2 of term 1,
-    /// cut it off for one entry of term 2 from index `first` on, and then `facts` followed.
+    /// Replica 0 of three appends a put as entry 2 of term 1, and truncates from index `first` for
+    /// an entry of term 2. Then `facts` follow. Returns the early refusal that the fold finds.
     fn early(first: Index, facts: &[Fact]) -> Option<EarlyRefusal> {
         let client = Address(20);
         let state = |event| Fact::State(event);

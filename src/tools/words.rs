@@ -1,4 +1,4 @@
-//! Numbers with their nouns, in the same form wherever people read them.
+//! Formats numbers and phrases for people.
 
 /// A number with groups of three digits and at most `decimals` decimals, without trailing zeros. A
 /// number too small for that keeps one significant digit, so that only 0 is printed as 0.
@@ -29,11 +29,11 @@ pub fn counted(value: u64, one: &str, many: &str) -> String {
     format!("{} {}", count(value), if value == 1 { one } else { many })
 }
 
-/// What it means that the check `name` of a run has failed.
+/// The message for a failure of the check `name`.
 pub fn failed_check(name: &str) -> &str {
     match name {
         "no incorrect message" => "a replica sent an incorrect message",
-        "no replica ended by itself" => "a replica ended by itself",
+        "no replica ended by itself" => "a replica exited unexpectedly",
         "a put was acknowledged" => "no put was acknowledged",
         "enough gets were answered" => "too few gets were answered",
         "enough puts were answered" => "too few puts were answered",

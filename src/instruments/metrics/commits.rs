@@ -1,4 +1,4 @@
-//! Requests and commits: what clients wait for, and how long each stage of a commit takes.
+//! Request latency, and the time that each stage of a commit takes.
 
 use std::collections::VecDeque;
 
@@ -15,15 +15,15 @@ use super::family::{
 };
 use super::tally::{Observations, Tally};
 
-/// The most requests whose arrival is remembered in the queue, and in the map beside it. It bounds
-/// memory and is far above the number that can wait at once.
+/// The capacity of the queue of waiting requests, and of the map beside it. It bounds memory and is
+/// far above the number that can wait at once.
 const MOST_WAITING: usize = 65_536;
 /// A request that takes at least this long is remembered with its MID. On a machine's loopback a
 /// request takes a tenth of it.
 const SLOW: Micros = Micros::from_millis(10);
 /// The longest MID that is remembered, in characters.
 const LONGEST_MID: usize = 100;
-const OPERATIONS: [&str; 2] = ["get", "put"];
+pub(super) const OPERATIONS: [&str; 2] = ["get", "put"];
 const OUTCOMES: [AnswerKind; 3] = [AnswerKind::Ok, AnswerKind::Fail, AnswerKind::Redirect];
 
 /// Requests of clients, from arrival to answer.
@@ -81,8 +81,8 @@ impl Requests {
     ) {
         let asked = self.waiting.take(request);
         // A new leader also answers puts that clients sent to an earlier leader (rule R3).
-        let told = if index > 0 { OperationKind::Put } else { OperationKind::Get };
-        let operation = asked.map_or(told, |asked| asked.operation);
+        let inferred = if index > 0 { OperationKind::Put } else { OperationKind::Get };
+        let operation = asked.map_or(inferred, |asked| asked.operation);
         let place = [operation as usize, outcome as usize];
         let (count, duration) = &mut self.answered[place[0]][place[1]];
         count.add(1);
@@ -100,11 +100,9 @@ impl Requests {
             }
         }
     }
-}
 
-impl Requests {
-    /// Notes that the answer just told is for the request `mid`. If it was slow, its MID is kept
-    /// beside its duration. The replica started at `start_unix_seconds`.
+    /// Keeps `mid` as the exemplar of the latest answer, if that was slow. The replica started at
+    /// `start_unix_seconds`.
     pub fn on_answering(&mut self, mid: &str, start_unix_seconds: f64) {
         let Some(Slow { place: [operation, outcome], took, at }) = self.slow.take() else {
             return;
@@ -112,7 +110,7 @@ impl Requests {
         // OpenMetrics allows 128 characters, the label's name included.
         if mid.chars().count() <= LONGEST_MID {
             let unix_seconds = start_unix_seconds + at.as_seconds();
-            self.answered[operation][outcome].1.tell_exemplar(took, mid, unix_seconds);
+            self.answered[operation][outcome].1.set_exemplar(took, mid, unix_seconds);
         }
     }
 }
@@ -135,20 +133,19 @@ struct Asked {
     operation: OperationKind,
 }
 
-/// Requests that are not answered yet. Most answers come in the order of the requests, or at once.
-/// Their requests are then at one end of the queue. A request that an answer has passed by is moved
-/// to a map.
+/// Unanswered requests. Most are answered in order or immediately, so they are at one end of the
+/// queue. A request that a later one overtakes moves to a map.
 #[derive(Default)]
 struct Waiting {
     queue: VecDeque<Asked>,
-    passed_by: FxHashMap<RequestId, Asked>,
+    overtaken: FxHashMap<RequestId, Asked>,
 }
 
 impl Waiting {
     fn add(&mut self, asked: Asked) {
-        if self.passed_by.len() >= MOST_WAITING {
+        if self.overtaken.len() >= MOST_WAITING {
             // A put that another leader has answered (rule R3) is never answered here.
-            self.passed_by.clear();
+            self.overtaken.clear();
         }
         if self.queue.len() >= MOST_WAITING {
             self.queue.pop_front();
@@ -164,7 +161,7 @@ impl Waiting {
         if self.queue.front().filter(is_it).is_some() {
             return self.queue.pop_front();
         }
-        self.passed_by.remove(&request).or_else(|| self.pass_by(request))
+        self.overtaken.remove(&request).or_else(|| self.pass_by(request))
     }
 
     /// Looks for `request` from the front on, and moves the requests before it to the map.
@@ -173,7 +170,7 @@ impl Waiting {
             if asked.request == request {
                 return Some(asked);
             }
-            self.passed_by.insert(asked.request, asked);
+            self.overtaken.insert(asked.request, asked);
         }
         None
     }
@@ -182,7 +179,7 @@ impl Waiting {
 /// A batch that is not committed yet.
 struct Batch {
     last: Index,
-    /// When its oldest entry was taken in.
+    /// When its oldest entry was appended.
     begun: Micros,
     sent: Micros,
 }
@@ -191,8 +188,7 @@ struct Batch {
 pub(super) struct Commits {
     batched: Observations,
     quorum: Observations,
-    /// The sum of both. It is no stage, and no page lists it, but what was built on it goes on
-    /// (`docs/promises.md`).
+    /// The sum of both stages. It is undocumented and kept for compatibility (`docs/promises.md`).
     total: Observations,
     entries: Observations,
     floor: Tally,
@@ -200,8 +196,8 @@ pub(super) struct Commits {
     floor_of_batch: u64,
     /// The sum of these floors over all batches sent.
     pub floor_sum: u64,
-    /// Entries in the log that are in no batch yet: the last index taken in at each moment, and
-    /// when.
+    /// Entries that are not in a batch yet: the last index appended at each moment, and that
+    /// moment.
     taken: VecDeque<(Index, Micros)>,
     under_way: VecDeque<Batch>,
 }
@@ -234,7 +230,7 @@ impl Commits {
         self.under_way.clear();
     }
 
-    /// Notes that this leader took in entries up to `last`.
+    /// Notes that this leader appended entries up to `last`.
     pub fn on_taken(&mut self, now: Micros, last: Index) {
         match self.taken.back_mut() {
             Some((index, since)) if *since == now => *index = last,
@@ -301,7 +297,7 @@ mod tests {
             assert!(waiting.take(request).is_none(), "{request} is gone");
             assert!(waiting.take(77).is_none(), "nobody asked that");
         }
-        assert!(waiting.queue.is_empty() && waiting.passed_by.is_empty());
+        assert!(waiting.queue.is_empty() && waiting.overtaken.is_empty());
     }
 
     #[test]
@@ -314,7 +310,7 @@ mod tests {
                 assert!(waiting.take(request - 100).is_some(), "{request}");
             }
             assert!(waiting.queue.len() <= MOST_WAITING);
-            assert!(waiting.passed_by.len() <= MOST_WAITING + 100);
+            assert!(waiting.overtaken.len() <= MOST_WAITING + 100);
         }
     }
 

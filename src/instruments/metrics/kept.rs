@@ -1,5 +1,4 @@
-//! The metrics of a kept run: the same families as while it went on, as far as records tell them.
-//! What they do not tell is left out.
+//! The metrics of a saved run. Families that cannot be computed from its records are left out.
 
 use laconic_budget::RunInfo;
 use laconic_raft::{Member, MemberSet, Micros};
@@ -16,8 +15,8 @@ use super::family::{
 use super::open_metrics::{OpenMetrics, ended_now};
 use crate::recorder::KnownState;
 
-/// What only the replica itself knows.
-const UNTOLD: [&Family; 7] = [
+/// Families that need the replica's state, which is not recorded.
+const UNRECORDED: [&Family; 7] = [
     &APPLIED_INDEX,
     &BUILD_INFO,
     &LEASE_REMAINING,
@@ -27,7 +26,7 @@ const UNTOLD: [&Family; 7] = [
     &TELEMETRY_COST,
 ];
 
-/// What messages and requests tell of a program that is not ours.
+/// Families that can be computed from a foreign program's messages and requests.
 const OF_MESSAGES: [&Family; 14] = [
     &MESSAGES_SENT,
     &MESSAGES_RECEIVED,
@@ -62,7 +61,7 @@ pub struct KeptMetrics {
 }
 
 impl KeptMetrics {
-    /// For the run that `info` describes; `is_ours` says whether its replicas are.
+    /// Starts the metrics of the run `info`. `is_ours` is false for a foreign program.
     pub fn new(info: RunInfo, is_ours: bool) -> KeptMetrics {
         let limits = info.profile_limits();
         let mut metrics =
@@ -90,23 +89,23 @@ impl KeptMetrics {
     fn sample(&mut self, now: Micros, member: Member) {
         let state = &self.states[member.rank()];
         let (is_ours, has_first_knobs) = (self.is_ours, self.has_first_knobs);
-        let is_told = |family: &Family| {
+        let include = |family: &Family| {
             let is = |other: &&Family| other.name == family.name;
-            let is_known = match family.name {
-                name if name == ROLE.name => state.role.is_some(),
-                name if name == TERM.name => state.term.is_some(),
-                name if name == COMMIT_INDEX.name => state.commit.is_some(),
-                name if name == LAST_INDEX.name => is_ours || state.last().is_some(),
-                name if name == LEADER.name => is_ours,
-                name if [TUNING.name, TUNING_CHOICE.name].contains(&name) => has_first_knobs,
-                _ => true,
-            };
-            let can_be_told =
-                if is_ours { !UNTOLD.iter().any(is) } else { OF_MESSAGES.iter().any(is) };
-            is_known && can_be_told
+            let known = [
+                (&ROLE, state.role.is_some()),
+                (&TERM, state.term.is_some()),
+                (&COMMIT_INDEX, state.commit.is_some()),
+                (&LAST_INDEX, is_ours || state.last().is_some()),
+                (&LEADER, is_ours),
+                (&TUNING, has_first_knobs),
+                (&TUNING_CHOICE, has_first_knobs),
+            ];
+            let is_known = known.iter().all(|(other, is_known)| !is(other) || *is_known);
+            let is_recorded =
+                if is_ours { !UNRECORDED.iter().any(is) } else { OF_MESSAGES.iter().any(is) };
+            is_known && is_recorded
         };
-        let tuning = &self.info.tuning;
-        self.metrics.sample_known(now, member, (tuning, state), is_told);
+        self.metrics.sample_known(now, member, &self.info.tuning, state, include);
     }
 
     fn sample_all(&mut self, now: Micros) {
@@ -121,7 +120,6 @@ impl KeptMetrics {
 }
 
 impl Sink for KeptMetrics {
-    /// Takes in the run's next record.
     fn record(&mut self, record: &Record) {
         while self.sample_at < record.at {
             self.sample_all(self.sample_at);

@@ -1,4 +1,4 @@
-//! The knobs of a run: a profile, often with shorter times, and often with some knobs turned.
+//! Generates the knobs of a run: a profile, often with shorter times and some random changes.
 
 use laconic_raft::Tuning;
 use laconic_raft::tuning::{Control, FanOut, HeartbeatAnswers, HeartbeatTo, Reads, ResendFrom};
@@ -6,8 +6,8 @@ use laconic_raft::tuning::{Control, FanOut, HeartbeatAnswers, HeartbeatTo, Reads
 use super::case::Options;
 use crate::random_stream::RandomStream;
 
-/// The simulator that works at the course's pace cannot pass on what more replicas say with short
-/// resend timeouts.
+/// The largest cluster that runs at the course's pace. With short resend timeouts, more replicas
+/// would overload the simulator.
 pub(super) const MOST_PACED: usize = 9;
 
 /// One of `items`.
@@ -20,7 +20,7 @@ pub(super) fn one_in(random: &mut RandomStream, n: u64) -> bool {
     random.below(n) == 0
 }
 
-/// A profile's name, and the knobs that were made of it.
+/// Picks a profile and varies its knobs. Returns its name and the knobs.
 pub(super) fn draw_tuning(
     random: &mut RandomStream,
     replicas: usize,
@@ -35,19 +35,19 @@ pub(super) fn draw_tuning(
         2_000_001.. => &[4, 8],
         _ => &[1, 1, 2, 4],
     };
-    keep_if_sound(&mut tuning, among(random, parts), divide_times);
+    change_if_valid(&mut tuning, |tuning| divide_times(tuning, among(random, parts)));
     if one_in(random, 2) {
         turn_some(random, &mut tuning);
     }
     (name, tuning)
 }
 
-/// Turns some knobs.
+/// Changes some knobs at random.
 fn turn_some(random: &mut RandomStream, tuning: &mut Tuning) {
     for knob in 0..KNOBS {
         if one_in(random, 6) {
             let drawn = random.below(1 << 32);
-            keep_if_sound(tuning, drawn, |tuning, drawn| turn(tuning, knob, drawn));
+            change_if_valid(tuning, |tuning| turn(tuning, knob, drawn));
         }
     }
 }
@@ -56,7 +56,7 @@ fn turn_some(random: &mut RandomStream, tuning: &mut Tuning) {
 pub(super) fn lengthen_promise(tuning: &mut Tuning) {
     let spare = if tuning.inquiries > 0 { 0 } else { tuning.heartbeat_interval_us };
     let longest = tuning.election_timeout_min_us.saturating_sub(spare);
-    keep_if_sound(tuning, longest, |tuning, longest| {
+    change_if_valid(tuning, |tuning| {
         tuning.promise_us = longest;
         tuning.promise_under_load_us = 0;
         tuning.election_timeout_under_load_us = 0;
@@ -65,15 +65,15 @@ pub(super) fn lengthen_promise(tuning: &mut Tuning) {
     });
 }
 
-/// Reads by a round of messages, promises that no read rests on.
+/// Confirms reads with a round of messages, so that no read depends on promises.
 pub(super) fn confirm_reads(tuning: &mut Tuning) {
-    keep_if_sound(tuning, 0, |tuning, _| tuning.reads = Reads::Confirm);
+    change_if_valid(tuning, |tuning| tuning.reads = Reads::Confirm);
 }
 
-/// No pre-votes, and nothing that rests on them. Without promises too, this is the election of the
-/// paper; with them, whoever comes back has a higher term than those who may not hear of it.
+/// Turns off pre-votes and the features that need them. Without promises, this is the Raft paper's
+/// election. With promises, a returning replica has a higher term, which the others must ignore.
 pub(super) fn without_pre_vote(tuning: &mut Tuning, promises: bool) {
-    keep_if_sound(tuning, u64::from(promises), |tuning, promises| {
+    change_if_valid(tuning, |tuning| {
         tuning.pre_vote = false;
         tuning.inquiries = 0;
         tuning.quiet = false;
@@ -81,19 +81,19 @@ pub(super) fn without_pre_vote(tuning: &mut Tuning, promises: bool) {
         tuning.election_timeout_under_load_us = 0;
         tuning.promise_under_load_us = 0;
         let most = tuning.election_timeout_min_us.saturating_sub(tuning.heartbeat_interval_us);
-        tuning.promise_us = if promises > 0 { tuning.promise_us.min(most) } else { 0 };
-        if promises == 0 {
+        tuning.promise_us = if promises { tuning.promise_us.min(most) } else { 0 };
+        if !promises {
             tuning.reads = Reads::Confirm;
             tuning.lease_margin_us = 0;
         }
     });
 }
 
-/// No pre-votes, no promises, leaders that nothing but a higher term deposes, and the paper's
-/// election timeouts (§9.3).
+/// The Raft paper's behaviour: no pre-votes, promises or quorum check, and its election timeouts
+/// (§9.3).
 pub(super) fn as_in_the_paper(tuning: &mut Tuning) {
     without_pre_vote(tuning, false);
-    keep_if_sound(tuning, 0, |tuning, _| {
+    change_if_valid(tuning, |tuning| {
         tuning.check_quorum = false;
         tuning.heartbeat_interval_us = tuning.heartbeat_interval_us.min(50_000);
         (tuning.election_timeout_min_us, tuning.election_timeout_max_us) = (150_000, 300_000);
@@ -102,7 +102,7 @@ pub(super) fn as_in_the_paper(tuning: &mut Tuning) {
 
 /// Batches go along chains, which are sent again as chains when something is lost.
 pub(super) fn turn_to_chains(tuning: &mut Tuning, drawn: u64) {
-    keep_if_sound(tuning, drawn, |tuning, drawn| {
+    change_if_valid(tuning, |tuning| {
         tuning.fan_out = FanOut::Chain;
         tuning.chain_length = [0, 0, 2, 3][drawn as usize % 4];
         tuning.silence_is_loss_above_per_mille = [0, 0, 10, 50][(drawn >> 2) as usize % 4];
@@ -111,7 +111,7 @@ pub(super) fn turn_to_chains(tuning: &mut Tuning, drawn: u64) {
     });
 }
 
-/// What replicas are retuned to: some knobs turned, or another profile.
+/// The knobs for a retuning: some random changes, or another profile.
 pub(super) fn draw_other_tuning(
     random: &mut RandomStream,
     replicas: usize,
@@ -126,10 +126,10 @@ pub(super) fn draw_other_tuning(
     other
 }
 
-/// Does `change` unless the knobs break a rule then.
-fn keep_if_sound(tuning: &mut Tuning, value: u64, change: impl FnOnce(&mut Tuning, u64)) {
+/// Applies `change` if the result is valid.
+fn change_if_valid(tuning: &mut Tuning, change: impl FnOnce(&mut Tuning)) {
     let mut changed = tuning.clone();
-    change(&mut changed, value);
+    change(&mut changed);
     if changed.check().is_ok() {
         *tuning = changed;
     }
@@ -157,7 +157,7 @@ fn divide_times(tuning: &mut Tuning, by: u64) {
 /// How many knobs [`turn`] knows.
 const KNOBS: u64 = 24;
 
-/// Turns one knob to a place that `drawn` stands for.
+/// Sets one knob to a value selected by `drawn`.
 fn turn(tuning: &mut Tuning, knob: u64, drawn: u64) {
     fn of<T: Copy>(drawn: u64, items: &[T]) -> T {
         items[drawn as usize % items.len()]

@@ -8,6 +8,7 @@ use laconic_replica::record::AnswerKind;
 use md5::{Digest, Md5};
 use rustc_hash::FxHashMap;
 
+use super::counts::Counts;
 use super::incoming::{CLIENTS, Incorrect, address_of, client_address, client_at, excerpt};
 use crate::history::{Action, ClientOperation};
 use crate::random_stream::{Probability, RandomStream, scramble};
@@ -29,7 +30,8 @@ pub(super) struct Attempt {
     pub sent_to: Member,
     /// The replica that gave the first answer.
     pub answered_by: Option<Member>,
-    /// When the client first asked for this. What is sent on is asked again, in another attempt.
+    /// When the client first sent this operation. A redirect starts a new attempt but keeps this
+    /// time.
     pub wanted_since: Micros,
 }
 
@@ -49,19 +51,6 @@ pub(super) struct SecondAnswer {
 pub(super) struct Outgoing {
     pub to: Member,
     pub request: Request,
-}
-
-/// What the clients count.
-#[derive(Clone, Debug, Default)]
-pub(super) struct ClientCounts {
-    pub gets: u64,
-    pub puts: u64,
-    pub ungenerated_gets: u64,
-    pub acknowledged_gets: u64,
-    pub acknowledged_puts: u64,
-    pub redirects: u64,
-    pub get_failures: u64,
-    pub put_failures: u64,
 }
 
 /// One client.
@@ -86,7 +75,7 @@ pub(super) struct Clients {
     client_random: RandomStream,
     /// The keys of all clients, where they share them.
     shared: Option<Vec<Text>>,
-    /// Up to how many bytes values are made longer; 0: they are not.
+    /// The maximum padded length of values; 0 for no padding.
     value_bytes: u64,
     length_random: RandomStream,
     first_mid: u64,
@@ -97,7 +86,8 @@ pub(super) struct Clients {
     pub latencies: Vec<Micros>,
     /// Times from when a client first asked to the `ok`, in order of answers.
     pub waits: Vec<Micros>,
-    pub tally: ClientCounts,
+    /// The run's counts. `Course` adds those of messages between replicas.
+    pub counts: Counts,
 }
 
 impl Clients {
@@ -126,12 +116,12 @@ impl Clients {
             second_answers: Vec::new(),
             latencies: Vec::new(),
             waits: Vec::new(),
-            tally: ClientCounts::default(),
+            counts: Counts::default(),
         }
     }
 
-    /// Creates the next request of the schedule, which is an `operation` or, if that is not given,
-    /// what the mix has; `None` if no replica lives that could get it.
+    /// Creates the next request. Its kind is `operation`, or is drawn from the mix. Returns `None`
+    /// if no replica is alive.
     pub fn create(
         &mut self,
         now: Micros,
@@ -152,16 +142,16 @@ impl Clients {
         };
         let action = self.lengthen(action);
         match action {
-            Action::Get { .. } => self.tally.gets += 1,
-            Action::Put { .. } => self.tally.puts += 1,
+            Action::Get { .. } => self.counts.gets += 1,
+            Action::Put { .. } => self.counts.puts += 1,
         }
         if wants_get && matches!(action, Action::Put { .. }) {
-            self.tally.ungenerated_gets += 1;
+            self.counts.ungenerated_gets += 1;
         }
-        self.attempt(now, number, (key, action), living, now)
+        self.attempt(now, number, key, action, living, now)
     }
 
-    /// Makes the value of a put longer, where the scenario says so. Few are as long as they may be.
+    /// Pads the value of a put if the scenario asks for it. Long values are rare.
     fn lengthen(&mut self, action: Action) -> Action {
         match action {
             Action::Put { value } if self.value_bytes > 0 => {
@@ -173,7 +163,7 @@ impl Clients {
         }
     }
 
-    /// Takes in an answer. After a `redirect` or `fail` the client asks again at once.
+    /// Handles an answer. After `redirect` or `fail` the client retries at once.
     pub fn on_answer(
         &mut self,
         now: Micros,
@@ -187,7 +177,7 @@ impl Clients {
         let attempt = &mut self.attempts[index];
         match attempt.operation.answered {
             None => {}
-            // To whichever client it goes.
+            // It is a duplicate, whichever client it is addressed to.
             Some((_, AnswerKind::Ok)) => {
                 self.second_answers.push(SecondAnswer { attempt: index, at: now, by: from });
                 return Ok(None);
@@ -209,8 +199,8 @@ impl Clients {
             Outcome::Redirect => Ok(self.ask_again(now, index, number, living)),
             Outcome::Fail => {
                 match self.attempts[index].operation.action {
-                    Action::Get { .. } => self.tally.get_failures += 1,
-                    Action::Put { .. } => self.tally.put_failures += 1,
+                    Action::Get { .. } => self.counts.get_failures += 1,
+                    Action::Put { .. } => self.counts.put_failures += 1,
                 }
                 Ok(self.ask_again(now, index, number, living))
             }
@@ -234,12 +224,12 @@ impl Clients {
         let client = &mut self.clients[number];
         match &mut operation.action {
             Action::Put { value } => {
-                self.tally.acknowledged_puts += 1;
+                self.counts.acknowledged_puts += 1;
                 client.acknowledge(&operation.key, value);
                 Ok(())
             }
             Action::Get { value: found } => {
-                self.tally.acknowledged_gets += 1;
+                self.counts.acknowledged_gets += 1;
                 *found = value.cloned();
                 let value = value.ok_or_else(|| Incorrect::NoValue(operation.mid.clone()))?;
                 // Where keys are shared, another client may have written since. The check of the
@@ -267,17 +257,18 @@ impl Clients {
         number: usize,
         living: MemberSet,
     ) -> Option<Outgoing> {
-        self.tally.redirects += 1;
+        self.counts.redirects += 1;
         let Attempt { operation, wanted_since, .. } = &self.attempts[index];
         let (key, action) = (operation.key.clone(), operation.action.clone());
-        self.attempt(now, number, (key, action), living, *wanted_since)
+        self.attempt(now, number, key, action, living, *wanted_since)
     }
 
     fn attempt(
         &mut self,
         now: Micros,
         number: usize,
-        (key, action): (Text, Action),
+        key: Text,
+        action: Action,
         living: MemberSet,
         wanted_since: Micros,
     ) -> Option<Outgoing> {

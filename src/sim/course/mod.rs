@@ -12,15 +12,15 @@
 //! - [`score`]: counts, checks and tiers (§5); [`summary`]: their text.
 //!
 //! An engine loops as the course's simulator does. It reads one datagram from each replica's socket
-//! and hands each to [`Course::on_datagram`], then calls [`Course::fire_due`], and carries out the
-//! effects in order, until [`Course::is_over`]. The engine keeps the datagram: effects refer to the
-//! one just handed in. When a replica is killed, the engine drops what the replica had sent and
-//! nobody had read, together with the socket.
+//! and passes each to [`Course::on_datagram`], then calls [`Course::fire_due`], and carries out the
+//! effects in order, until [`Course::is_over`]. The engine keeps the datagram; effects refer to the
+//! latest one. When a replica is killed, the engine drops its socket with all unread datagrams.
 //!
-//! Where the course's simulator would crash (a leader that is no replica), the message counts as
-//! incorrect here. All else follows the interface to the letter.
+//! A message that names an unknown leader would crash the course's simulator. Here it counts as
+//! incorrect. Everything else follows the interface exactly.
 
 mod clients;
+mod counts;
 mod effect;
 mod faults;
 pub mod incoming;
@@ -40,7 +40,7 @@ use clients::{Clients, Outgoing};
 use faults::Cluster;
 use incoming::{Content, Incoming, Incorrect, Unreadable, address_of, client_at, replica_at};
 use schedule::{Due, Schedule};
-use score::{Conclusion, Ended, Traffic};
+use score::{Conclusion, Ended};
 
 pub use effect::{Effect, Incident, LossReason, Over};
 pub use faults::Life;
@@ -55,7 +55,6 @@ pub struct Course {
     schedule: Schedule,
     clients: Clients,
     cluster: Cluster,
-    traffic: Traffic,
     incidents: Vec<Incident>,
 }
 
@@ -69,19 +68,17 @@ impl Course {
             schedule: Schedule::new(scenario),
             clients: Clients::new(scenario, seed),
             cluster: Cluster::new(scenario, seed),
-            traffic: Traffic::default(),
             incidents: Vec::new(),
         }
     }
 
-    /// Has clients ask what is given, at these times after `start_wait`, and not what the scenario
-    /// says.
+    /// Replaces the scenario's requests with these. Times count from the end of `start_wait`.
     pub(crate) fn give(&mut self, requests: Vec<(Micros, OperationKind)>) {
         self.schedule.give(requests);
     }
 
-    /// Takes in one datagram that was read from the socket of `from` at `now`, and appends what is
-    /// to be done, in order. `incoming` is the result of [`incoming::parse`].
+    /// Handles a datagram read from the socket of `from` at `now`, and appends its effects in
+    /// order. `incoming` is the result of [`incoming::parse`].
     pub fn on_datagram(
         &mut self,
         now: Micros,
@@ -99,7 +96,7 @@ impl Course {
             }
         };
         if let Err(what) = result {
-            self.traffic.incorrect += 1;
+            self.clients.counts.incorrect += 1;
             if self.incidents.len() < INCIDENTS_KEPT {
                 self.incidents.push(Incident { at: now, from, what });
             }
@@ -136,11 +133,12 @@ impl Course {
 
     /// Notes that the virtual network has lost a delivery which the rules here let pass.
     pub fn on_lost(&mut self, reason: LossReason) {
+        let counts = &mut self.clients.counts;
         match reason {
-            LossReason::Dropped => self.traffic.lost_by_random += 1,
-            LossReason::CutOff => self.traffic.cut_off += 1,
-            LossReason::Dead => self.traffic.to_the_dead += 1,
+            LossReason::Dropped | LossReason::CutOff => counts.dropped += 1,
+            LossReason::Dead => counts.to_the_dead += 1,
         }
+        counts.cut_off += u64::from(reason == LossReason::CutOff);
     }
 
     /// Whether something was due before `edge` and has not been fired.
@@ -163,14 +161,14 @@ impl Course {
     /// Notes that the machine's full socket refused a datagram to a replica. Such datagrams are
     /// counted (interface §5).
     pub fn on_blocked(&mut self) {
-        self.traffic.blocked += 1;
+        self.clients.counts.blocked += 1;
     }
 
     /// Why the run is over at `now`, if it is.
     pub fn is_over(&self, now: Micros) -> Option<Over> {
         if self.living().is_empty() {
             Some(Over::NobodyLives)
-        } else if self.traffic.messages >= self.scenario.max_packets {
+        } else if self.clients.counts.messages >= self.scenario.max_packets {
             Some(Over::MaxPackets)
         } else {
             (now >= self.ends_at()).then_some(Over::TimeIsUp)
@@ -179,7 +177,7 @@ impl Course {
 
     /// When the run's time is up: `start_wait + lifetime + end_wait`.
     pub fn ends_at(&self) -> Micros {
-        self.scenario.start_wait + self.scenario.lifetime + self.scenario.end_wait
+        self.scenario.duration()
     }
 
     /// Replicas that live, as the simulator believes.
@@ -187,7 +185,7 @@ impl Course {
         self.cluster.living
     }
 
-    /// The replica that the simulator takes for the leader.
+    /// The replica that the simulator believes to be the leader.
     pub fn believed_leader(&self) -> Option<Member> {
         self.cluster.leader
     }
@@ -199,14 +197,14 @@ impl Course {
 
     /// Messages between replicas, by the simulator's count.
     pub fn messages(&self) -> u64 {
-        self.traffic.messages
+        self.clients.counts.messages
     }
 
     /// Ends the run at `now` and judges it.
     pub fn conclude(self, now: Micros) -> Conclusion {
         let over = self.is_over(now);
-        let Course { scenario, seed, clients, cluster, traffic, incidents, .. } = self;
-        let ended = Ended { scenario, seed, at: now, over, clients, cluster, traffic, incidents };
+        let Course { scenario, seed, clients, cluster, incidents, .. } = self;
+        let ended = Ended { scenario, seed, at: now, over, clients, cluster, incidents };
         score::conclude(ended)
     }
 
@@ -262,7 +260,7 @@ impl Course {
         receivers: MemberSet,
         effects: &mut Vec<Effect>,
     ) {
-        self.traffic.messages += match message.destination {
+        self.clients.counts.messages += match message.destination {
             Address::EVERYONE => self.scenario.replicas as u64 - 1,
             _ => 1,
         };

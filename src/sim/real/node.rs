@@ -10,16 +10,17 @@ use super::process::{Launcher, Process};
 use crate::scenario::Found;
 
 /// A replica.
+#[derive(Default)]
 pub(super) struct Node {
     /// The simulator's socket for this replica; `None` after the replica was killed or has ended.
     pub socket: Option<UdpSocket>,
     /// The address of the replica's own socket, once it has sent something.
     peer: Option<SocketAddr>,
-    /// That of the process before, if it was launched again. What it had sent is still read.
+    /// The address of the previous process after a restart. Its datagrams are still read.
     former: Option<SocketAddr>,
     /// The replica's process; `None` once the socket is closed.
     pub process: Option<Process>,
-    /// A process that was told to stop, until another takes its place.
+    /// A process that got SIGTERM and has not been replaced yet.
     leaving: Option<Process>,
 }
 
@@ -27,14 +28,8 @@ impl Node {
     /// Opens a socket for `member` and launches it.
     pub fn launch(launcher: &Launcher, member: Member, replicas: usize) -> Result<Node, RealError> {
         let (socket, port) = open().map_err(RealError::Socket)?;
-        let process = launcher.launch((member, false), port, replicas)?;
-        Ok(Node {
-            socket: Some(socket),
-            peer: None,
-            former: None,
-            process: Some(process),
-            leaving: None,
-        })
+        let process = launcher.launch(member, false, port, replicas)?;
+        Ok(Node { socket: Some(socket), process: Some(process), ..Node::default() })
     }
 
     /// Reads one datagram into `bytes`, if there is one and it is from the replica. The first
@@ -48,8 +43,8 @@ impl Node {
         (from == peer).then_some(length)
     }
 
-    /// Tells the replica's process to stop, of which the course learns nothing.
-    pub fn tell_to_stop(&mut self) {
+    /// Sends SIGTERM to the replica. The course is not notified.
+    pub fn terminate(&mut self) {
         self.leaving = self.process.take();
         self.leaving.iter().for_each(Process::terminate);
     }
@@ -58,21 +53,22 @@ impl Node {
     pub fn launch_again(
         &mut self,
         launcher: &Launcher,
-        (member, found): (Member, Found),
+        member: Member,
+        found: Found,
         replicas: usize,
     ) -> Result<(), RealError> {
         let Some(socket) = self.socket.as_ref().filter(|_| self.process.is_none()) else {
             return Ok(());
         };
         let port = socket.local_addr().map_err(RealError::Socket)?.port();
-        // It has the folder.
+        // Kill the old process, which may still lock the data folder.
         self.leaving = None;
         self.former = self.peer.take();
         let joins = found == Found::New;
         if joins {
             launcher.lose_disk(member)?;
         }
-        self.process = Some(launcher.launch((member, joins), port, replicas)?);
+        self.process = Some(launcher.launch(member, joins, port, replicas)?);
         Ok(())
     }
 

@@ -71,8 +71,8 @@ pub enum RealError {
         /// The system's error.
         source: io::Error,
     },
-    /// What a replica has stored could not get another name.
-    #[error("{}: cannot be put aside: {source}", folder.display())]
+    /// A replica's data folder could not be renamed.
+    #[error("{}: cannot be renamed: {source}", folder.display())]
     Disk {
         /// The replica's folder.
         folder: PathBuf,

@@ -14,12 +14,13 @@ use crate::course::Effect;
 
 /// The name for messages whose `type` is not a string.
 const NO_TYPE: &str = "(no type)";
-/// How long records wait in memory at most: so much of its end a run loses that is killed.
+/// How long records stay buffered. A killed run loses at most this much.
 const FLUSH_INTERVAL: Micros = Micros::from_seconds(1);
 /// How many characters of a type are kept.
 const MOST_LETTERS: usize = 40;
 
 /// The log of a run's traffic.
+#[derive(Default)]
 pub(super) struct TrafficLog {
     /// The accounts, by replica. They stay empty for foreign replicas, whose `n` may mean something
     /// else.
@@ -44,13 +45,7 @@ impl TrafficLog {
     /// An empty log for `replicas` replicas; `numbered` says whether their messages have numbers.
     pub fn new(replicas: usize, numbered: bool) -> TrafficLog {
         let accounts = vec![Account::default(); replicas];
-        TrafficLog {
-            accounts,
-            by_type: BTreeMap::new(),
-            numbered,
-            file: None,
-            flush_due: FLUSH_INTERVAL,
-        }
+        TrafficLog { accounts, numbered, flush_due: FLUSH_INTERVAL, ..TrafficLog::default() }
     }
 
     /// Writes records to `file` from now on.

@@ -34,7 +34,7 @@ impl Scenario {
         Scenario::parse_noting(name, file, text).map(|(scenario, _)| scenario)
     }
 
-    /// As [`Scenario::parse`], and also returns what is odd in the file.
+    /// Like [`Scenario::parse`], but also returns warnings.
     ///
     /// # Errors
     /// As [`Scenario::parse`].
@@ -181,7 +181,7 @@ fn late_events(file: &str, scenario: &Scenario) -> Vec<Warning> {
     late.map(warning).collect()
 }
 
-/// Faults that change nothing: whoever wrote them meant something else.
+/// Faults without effect, which are probably mistakes.
 fn idle_faults(file: &str, scenario: &Scenario) -> Vec<Warning> {
     let end = scenario.lifetime + scenario.end_wait;
     let told = |fault: &Fault| {
@@ -227,7 +227,7 @@ fn clock_drift(top: &Fields, replicas: usize) -> Result<Vec<i32>, ScenarioError>
     let key = "clock_drift_ppm";
     let rates = top.list(key)?;
     if rates.len() > replicas {
-        let rule = format!("must have at most one entry a replica, not {}", rates.len());
+        let rule = format!("must have at most one entry per replica, not {}", rates.len());
         return Err(top.refuse(key, rule));
     }
     let within = |rate: &i64| (-MOST_DRIFT_PPM..=MOST_DRIFT_PPM).contains(rate);

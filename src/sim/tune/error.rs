@@ -13,7 +13,7 @@ pub enum TuneError {
     #[error(transparent)]
     Experiment(#[from] ExperimentError),
     /// The user interrupted it. What is done is kept.
-    #[error("interrupted after {done} of {planned} runs: the same command goes on from there")]
+    #[error("interrupted after {done} of {planned} runs: repeat the command to resume")]
     Interrupted {
         /// Runs that are kept.
         done: u64,
@@ -34,7 +34,7 @@ pub enum TuneError {
         /// Number of shards.
         shards: u64,
     },
-    /// The folder holds what another search has left.
+    /// The folder belongs to a different search.
     #[error("{path}: holds another search, with another {key}: name another folder, or --force")]
     OtherSearch {
         /// The journal's path.

@@ -1,14 +1,12 @@
-//! The knobs that a search turns: each once, with its range, how values are spread over it, and to
-//! which others it is tied.
+//! The knobs that a search varies, with their ranges, scales and dependencies.
 //!
-//! A place in the search is one number from 0 to 1 for each row of [`KNOBS`]. Where knobs depend on
-//! each other, only one of them is free: the others are drawn as multiples of it, so that most
-//! places keep the rules. [`Tuning::check`] has the last word.
+//! A point in the search space has one number from 0 to 1 per row of [`KNOBS`]. A dependent knob is
+//! drawn as a multiple of the knob that it depends on, so that most points pass [`Tuning::check`].
 //!
-//! What keeps a cluster safe stays as in the base profile: `lease_margin_us`, `startup_silence_us`,
-//! `pre_vote`, `check_quorum`, and how reads are made safe. So does what belongs to the simulator's
-//! sockets (`answer_window`, `answer_interval_us`, `batch_most_bytes`), and what is there only to
-//! compare with (`heartbeat_always`, `eager_commit`).
+//! Safety settings keep their base values: `lease_margin_us`, `startup_silence_us`, `pre_vote`,
+//! `check_quorum` and `reads`. So do the limits for the simulator's sockets (`answer_window`,
+//! `answer_interval_us`, `batch_most_bytes`) and the knobs that exist only for comparison
+//! (`heartbeat_always`, `eager_commit`).
 
 use laconic_raft::Tuning;
 use laconic_raft::tuning::{FanOut, HeartbeatAnswers, HeartbeatTo, ResendFrom};
@@ -17,7 +15,7 @@ use serde_json::json;
 /// How the values of a knob are spread over its range.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Spread {
-    /// Equal factors are equally far apart.
+    /// A logarithmic scale.
     Logarithm {
         /// The least value.
         low: f64,
@@ -31,14 +29,14 @@ pub enum Spread {
         /// The largest value.
         high: f64,
     },
-    /// Equal differences are equally far apart.
+    /// A linear scale.
     Linear {
         /// The least value.
         low: f64,
         /// The largest value.
         high: f64,
     },
-    /// One of so many choices, by its number.
+    /// An index into this many choices.
     Choice(usize),
 }
 
@@ -72,13 +70,13 @@ impl Spread {
     }
 }
 
-/// A knob that a search turns.
-pub struct Knob {
+/// A knob that a search varies.
+pub struct Dimension {
     /// The knob's name in a profile.
     pub name: &'static str,
-    /// What a larger value, or another choice, gives and takes.
+    /// The trade-off of changing it.
     pub trade: &'static str,
-    /// What it is a multiple of, and from how much to how much of it, where it is tied.
+    /// Its range relative to another knob, if it depends on one.
     pub tied: Option<&'static str>,
     /// The range, and how values are spread over it.
     pub spread: Spread,
@@ -99,7 +97,7 @@ fn number_of<T: PartialEq>(choices: &[T], wanted: &T) -> f64 {
     choices.iter().position(|choice| choice == wanted).unwrap_or(0) as f64
 }
 
-/// `value` with two digits that count: what a person would write.
+/// Rounds `value` to two significant digits.
 fn round(value: f64) -> u64 {
     let step = 10f64.powf((value.max(1.0).log10().floor() - 1.0).max(0.0));
     ((value / step).round() * step) as u64
@@ -121,7 +119,7 @@ fn least_timeout_us(tuning: &Tuning) -> u64 {
 /// A knob that is a number and depends on no other.
 macro_rules! number {
     ($field:ident, $spread:expr, $trade:expr) => {
-        Knob {
+        Dimension {
             name: stringify!($field),
             trade: $trade,
             tied: None,
@@ -135,7 +133,7 @@ macro_rules! number {
 /// A knob that is one of a few choices and depends on no other.
 macro_rules! choice {
     ($field:ident, $choices:expr, $trade:expr) => {
-        Knob {
+        Dimension {
             name: stringify!($field),
             trade: $trade,
             tied: None,
@@ -147,13 +145,13 @@ macro_rules! choice {
 }
 
 /// The knobs, each after those that it is tied to.
-pub static KNOBS: [Knob; 20] = [
+pub static KNOBS: [Dimension; 20] = [
     number!(
         heartbeat_interval_us,
         Spread::Logarithm { low: 60_000.0, high: 1_600_000.0 },
         "longer: fewer idle messages, later detection"
     ),
-    Knob {
+    Dimension {
         name: "resend_timeout_us",
         trade: "shorter: losses cost less time, more resends",
         tied: Some("at most a heartbeat interval"),
@@ -163,40 +161,40 @@ pub static KNOBS: [Knob; 20] = [
             tuning.resend_timeout_us = round(value).min(tuning.heartbeat_interval_us);
         },
     },
-    Knob {
+    Dimension {
         name: "heartbeat_to",
         trade: "watchers: fewer idle messages",
         tied: None,
         spread: Spread::Choice(HEARERS.len()),
         get: |tuning| number_of(&HEARERS, &tuning.heartbeat_to),
         set: |tuning, value| {
-            // Without inquiries everyone must hear (rule R30).
+            // Without inquiries, all followers need heartbeats (rule R30).
             if tuning.inquiries > 0 {
                 tuning.heartbeat_to = HEARERS[value as usize];
             }
         },
     },
-    Knob {
+    Dimension {
         name: "inquiries",
         trade: "more: losses start fewer elections",
         tied: None,
         spread: Spread::Choice(5),
         get: |tuning| tuning.inquiries.saturating_sub(1) as f64,
         set: |tuning, value| {
-            // A profile without inquiries stays one.
+            // Do not turn inquiries on if the base profile has none.
             if tuning.inquiries > 0 {
                 tuning.inquiries = value as u64 + 1;
             }
         },
     },
-    Knob {
+    Dimension {
         name: "promise_us",
         trade: "longer: outlives more lost heartbeats",
         tied: Some("half to 4 heartbeat intervals, 1 without inquiries"),
         spread: Spread::Logarithm { low: 0.5, high: 4.0 },
         get: |tuning| ratio(tuning.promise_us, tuning.heartbeat_interval_us),
         set: |tuning, value| {
-            // A profile without promises stays one.
+            // Do not turn promises on if the base profile has none.
             if tuning.promise_us > 0 {
                 let wanted = round(value * tuning.heartbeat_interval_us as f64);
                 let asks = tuning.inquiries > 0;
@@ -206,7 +204,7 @@ pub static KNOBS: [Knob; 20] = [
             }
         },
     },
-    Knob {
+    Dimension {
         name: "promise_under_load_us",
         trade: "shorter: a dead leader is replaced sooner",
         tied: Some("a tenth to all of the promise"),
@@ -218,7 +216,7 @@ pub static KNOBS: [Knob; 20] = [
             tuning.promise_under_load_us = wanted.max(least).min(tuning.promise_us);
         },
     },
-    Knob {
+    Dimension {
         name: "election_timeout_min_us",
         trade: "longer: fewer needless elections, later ones",
         tied: Some("1 to 2.5 times promise and heartbeat interval (R18)"),
@@ -229,9 +227,9 @@ pub static KNOBS: [Knob; 20] = [
             tuning.election_timeout_min_us = round(value * least as f64).max(least);
         },
     },
-    Knob {
+    Dimension {
         name: "election_timeout_max_us",
-        trade: "more: two stand at once more rarely",
+        trade: "more: fewer split votes",
         tied: Some("1.1 to 2.5 times the shortest"),
         spread: Spread::Logarithm { low: 1.1, high: 2.5 },
         get: |tuning| ratio(tuning.election_timeout_max_us, tuning.election_timeout_min_us),
@@ -243,7 +241,7 @@ pub static KNOBS: [Knob; 20] = [
     },
     choice!(fan_out, FAN_OUTS, "chain: fewest messages, a delay for each hop"),
     choice!(chain_length, CHAINS, "shorter: fewer delays, more messages"),
-    number!(chain_most_entries, Spread::Choice(4), "0: fewest messages, else several wait less"),
+    number!(chain_most_entries, Spread::Choice(4), "0: fewest messages, more: faster bursts"),
     choice!(heartbeat_answers, ANSWERS, "everyone: silence is seen at once"),
     number!(
         linger_us,
@@ -256,7 +254,7 @@ pub static KNOBS: [Knob; 20] = [
         "less: fewer batches, entries wait for others"
     ),
     number!(quorum_spares, Spread::Choice(3), "more: a lost answer costs no time"),
-    Knob {
+    Dimension {
         name: "probe_interval_us",
         trade: "longer: fewer messages to the dead",
         tied: Some("1 to 8 heartbeat intervals"),
@@ -276,12 +274,12 @@ pub static KNOBS: [Knob; 20] = [
     number!(
         lag_most_entries,
         Spread::Logarithm { low: 4.0, high: 1_024.0 },
-        "more: fewer catch-ups, a longer way back"
+        "more: fewer catch-ups, each of them longer"
     ),
     number!(
         hold_time_us,
         Spread::Logarithm { low: 20_000.0, high: 3_000_000.0 },
-        "longer: fewer clients are sent on, and later"
+        "longer: fewer redirects, but later ones"
     ),
 ];
 
@@ -303,7 +301,7 @@ pub fn place_of(tuning: &Tuning) -> Place {
 }
 
 /// The row of the knob `name`, if a search turns it.
-pub fn knob(name: &str) -> Option<&'static Knob> {
+pub fn knob(name: &str) -> Option<&'static Dimension> {
     KNOBS.iter().find(|knob| knob.name == name)
 }
 

@@ -108,9 +108,9 @@ impl Trial<'_> {
         row(self.experiment, self.before, TOGETHER, &changes, all)
     }
 
-    /// The best changes with which the runs pass: all together or, if that fails, the one that
-    /// saves most, and with it, in order of savings, each other with which the runs still pass and
-    /// save more.
+    /// The best combination of changes with which the runs pass. It starts from the row that saves
+    /// most, then adds each other finding, in order of savings, if the runs still pass and save
+    /// more.
     fn recommend(
         &self,
         rows: &[VerifiedRow],
@@ -124,11 +124,8 @@ impl Trial<'_> {
             return Ok(None);
         };
         let single = |row: &&&VerifiedRow| row.name != TOGETHER;
-        let mut best = if single(&best) {
-            Recommendation { findings: vec![best.name], row: (*best).clone() }
-        } else {
-            Recommendation { findings: together.to_vec(), row: (*best).clone() }
-        };
+        let findings = if single(&best) { vec![best.name] } else { together.to_vec() };
+        let mut best = Recommendation { findings, row: (*best).clone() };
         for other in good.iter().filter(single) {
             if best.findings.contains(&other.name) {
                 continue;

@@ -1,5 +1,5 @@
-//! The loop of the virtual engine: who acts next, the simulator's turn, and what it decides.
-//! `deliveries`: what becomes of datagrams; `outages`: replicas that fail and come back.
+//! The virtual engine's loop: picks the next process to act, and runs the simulator's turns.
+//! `deliveries` forwards datagrams; `outages` crashes and restarts replicas.
 
 mod deliveries;
 mod outages;
@@ -103,7 +103,7 @@ impl<'a> Engine<'a> {
             .map(|rank| {
                 let drift = scenario.clock_drift_ppm.get(rank).copied().unwrap_or(0);
                 let disk = scenario.has_disks().then_some(most_kept);
-                Node::new(rank, replicas, options, (drift, pacing.is_on(), disk))
+                Node::new(rank, replicas, options, drift, pacing.is_on(), disk)
             })
             .collect();
         nodes.iter().for_each(|node| observer.join(&node.replica));
@@ -143,12 +143,12 @@ impl<'a> Engine<'a> {
         })
     }
 
-    /// Has clients ask what is given, at these times after `start_wait`.
+    /// Replaces the scenario's requests with these. Times count from the end of `start_wait`.
     pub fn give(&mut self, requests: Vec<(Micros, OperationKind)>) {
         self.course.give(requests);
     }
 
-    /// Does the run.
+    /// Runs the scenario to its end.
     pub fn run(mut self) -> Result<VirtualRun, RecordFileError> {
         self.launch();
         while !self.over && self.splitter.observer.goes_on() {
@@ -203,21 +203,16 @@ impl<'a> Engine<'a> {
     /// Begins and ends the faults that are due.
     fn disturb(&mut self) {
         self.now = self.now.max(self.disturbance.next_at);
-        for (member, change) in self.disturbance.go_on(self.now, self.course.believed_leader()) {
+        for (member, change) in self.disturbance.advance(self.now, self.course.believed_leader()) {
             let rank = member.rank();
+            self.nodes[rank].change(change);
             match change {
-                Change::Tell => self.tell_to_stop(rank),
+                Change::Stop => self.terminate(rank),
                 Change::Crash => self.end(self.now, member, true),
-                Change::End(FaultKind::Restart { found, .. }) => self.bring_back(rank, found),
-                Change::End(FaultKind::Leave { .. }) => {
-                    self.nodes[rank].change(change);
-                    self.bring_back(rank, Found::New);
-                }
-                Change::End(FaultKind::FullDisk { .. }) => {
-                    self.nodes[rank].change(change);
-                    self.bring_back(rank, Found::Kept);
-                }
-                _ => self.nodes[rank].change(change),
+                Change::End(FaultKind::Restart { found, .. }) => self.restart(rank, found),
+                Change::End(FaultKind::Leave { .. }) => self.restart(rank, Found::New),
+                Change::End(FaultKind::FullDisk { .. }) => self.restart(rank, Found::Kept),
+                _ => {}
             }
         }
     }
@@ -225,7 +220,7 @@ impl<'a> Engine<'a> {
     /// Lets the replica act that wakes first, if that is before `until`. Returns false if none
     /// does.
     fn run_next_node(&mut self, until: Micros) -> bool {
-        // This is asked before every turn: one pass that compares nothing but times.
+        // This is a hot path, so it makes one pass and compares only times.
         let (mut first, mut at) = (None, until);
         for (rank, node) in self.nodes.iter().enumerate() {
             if node.wake_at < at {
@@ -260,10 +255,10 @@ impl<'a> Engine<'a> {
         }
     }
 
-    /// Lets a replica take in what has arrived.
+    /// Runs one turn of a replica.
     fn run_node(&mut self, rank: usize) {
         self.nodes[rank].begin();
-        while self.nodes[rank].take_in(&mut self.splitter) {
+        while self.nodes[rank].handle_next(&mut self.splitter) {
             self.check_step(rank);
         }
         self.send(rank);
@@ -271,7 +266,7 @@ impl<'a> Engine<'a> {
         self.splitter.observer.acted(self.now, node.local(self.now), &node.replica);
     }
 
-    /// Holds the invariants against a replica's step.
+    /// Checks the invariants after a replica's step.
     fn check_step(&mut self, rank: usize) {
         if self.broken.is_none() {
             self.broken = self.find_broken(rank).err().map(|broken| (self.now, broken));
@@ -290,7 +285,7 @@ impl<'a> Engine<'a> {
         grounds.after_step(raft, clocks_agree.then_some(*now), raft_of)
     }
 
-    /// Lets a replica send what its turn has made.
+    /// Sends the datagrams of a replica's turn.
     fn send(&mut self, rank: usize) {
         let Engine { nodes, options, .. } = self;
         if let Some(arrival) = nodes[rank].send(options) {
@@ -302,7 +297,7 @@ impl<'a> Engine<'a> {
             let is_outdated = self.nodes[rank].is_outdated();
             self.end(at, Member(rank as u8), false);
             if is_outdated {
-                self.bring_back(rank, Found::New);
+                self.restart(rank, Found::New);
             }
         }
     }
@@ -352,7 +347,7 @@ impl<'a> Engine<'a> {
             }
             if self.course.majority() != majority {
                 let majority = self.course.majority().unwrap_or_default();
-                self.tell(now, Fact::Partitioned { majority });
+                self.record(now, Fact::Partitioned { majority });
             }
             let sends = matches!(self.effects.first(), Some(Effect::Send { .. }));
             if sends && std::mem::take(&mut looking) {
@@ -392,12 +387,8 @@ impl<'a> Engine<'a> {
             }),
             Payload::Request { .. } | Payload::Peer { .. } => Content::Replica,
         };
-        let incoming = Incoming {
-            source: datagram.source,
-            destination: datagram.destination,
-            leader: datagram.leader,
-            content,
-        };
+        let Datagram { source, destination, leader, .. } = *datagram;
+        let incoming = Incoming { source, destination, leader, content };
         let from = *from;
         if let Payload::Peer { number, .. } = &datagram.payload {
             let everyone = datagram.destination == Address::EVERYONE;
@@ -417,17 +408,15 @@ impl<'a> Engine<'a> {
             match effect {
                 Effect::Deliver { to } => self.forward(now, to, handed.as_ref()),
                 Effect::Lost { to, reason } => {
-                    self.tell_fate(now, to, handed.as_ref(), reason.into());
+                    self.record_fate(now, to, handed.as_ref(), reason.into());
                 }
-                Effect::Send { to, request } => {
-                    now = self.ask(now, to, request);
-                }
+                Effect::Send { to, request } => now = self.ask(now, to, request),
                 Effect::Kill { member } => {
                     // The replica may have acted since this turn began.
                     while self.run_next_node(now) {}
                     self.sample(now, member.rank());
                     self.nodes[member.rank()].kill();
-                    self.tell(now, Fact::Killed { member, by_itself });
+                    self.record(now, Fact::Killed { member, by_itself });
                     now += self.options.delays.exit_us.draw(&mut self.random);
                 }
             }
@@ -436,7 +425,7 @@ impl<'a> Engine<'a> {
         now
     }
 
-    fn tell(&mut self, at: Micros, fact: Fact) {
+    fn record(&mut self, at: Micros, fact: Fact) {
         self.splitter.record(&Record { at, source: SIMULATOR, fact });
     }
 
@@ -468,7 +457,7 @@ impl<'a> Engine<'a> {
     }
 }
 
-/// Of all nodes, what `of` gives for one.
+/// Concatenates the list `of` of all nodes.
 fn gather(nodes: &[Node], of: impl Fn(&Node) -> &[Text]) -> Vec<Text> {
     nodes.iter().flat_map(|node| of(node).iter().cloned()).collect()
 }
