@@ -422,5 +422,5 @@ fn a_folder_that_cannot_be_written_is_a_line_and_the_replica_serves_on() {
     replica.child.stderr.take().unwrap().read_to_string(&mut printed).unwrap();
     assert_eq!(printed.lines().count(), 1, "{printed}");
     let wanted = format!("LACONIC_BLACK_BOX: {}: ", file.display());
-    assert!(printed.contains(&wanted) && printed.contains("serving on without it"), "{printed}");
+    assert!(printed.contains(&wanted) && printed.contains("continuing without it"), "{printed}");
 }

@@ -333,7 +333,7 @@ fn a_misspelt_key_is_named_with_the_nearest_and_refused_if_strict() {
     ] {
         desk.write("mine.json", with(keys));
         let line =
-            format!("laconic: mine.json: {key}: no key of a scenario, did you mean {nearest}?");
+            format!("laconic: mine.json: {key}: unknown scenario key, did you mean {nearest}?");
         let warned = desk.run("sim mine.json --seed 1");
         assert_eq!((warned.status, warned.err), (0, format!("{line} (ignored)\n")));
         let refused = desk.run("sim mine.json --seed 1 --strict");
@@ -341,7 +341,7 @@ fn a_misspelt_key_is_named_with_the_nearest_and_refused_if_strict() {
     }
     desk.write("mine.json", with("\"comment\": \"mine\""));
     let warned = desk.run("sim mine.json --seed 1");
-    assert_eq!(warned.err, "laconic: mine.json: comment: no key of a scenario (ignored)\n");
+    assert_eq!(warned.err, "laconic: mine.json: comment: unknown scenario key (ignored)\n");
     // The course's own files have this key outside `tests`.
     desk.write("mine.json", with("\"maximum_get_generation_fail_fraction\": 0.4"));
     assert_eq!(desk.run("sim mine.json --seed 1 --strict").err, "");
@@ -407,7 +407,7 @@ fn all_names_are_tried_before_anything_runs() {
         (&*format!("{long} --profile none"), "", 2, "\"none\""),
         (&*format!("{long} --replica ./none"), "", 4, "none: cannot be launched"),
         (&*format!("{long} --replica ./file"), "", 4, "file: cannot be launched"),
-        (long, "LACONIC_LOG", 2, "LACONIC_LOG: \"a=b=c\" is no log filter"),
+        (long, "LACONIC_LOG", 2, "LACONIC_LOG: \"a=b=c\" is not a log filter"),
         (long, "LACONIC_SPANS", 2, "LACONIC_SPANS: \"a=b=c\" is neither"),
         ("sim large --out kept --open-metrics none/x.om", "", 4, "none/x.om: No such file"),
         ("sim simple-2 --repeat 9 --out file/runs", "", 4, "file/runs/simple-2-seed-"),
@@ -650,7 +650,7 @@ fn thresholds_that_do_not_rise_are_a_warning_and_an_error_if_strict() {
              {first}, {second}, {third}"
         );
         let warned = desk.run("sim mine.json --seed 1");
-        let remedy = "the first that holds counts";
+        let remedy = "the first matching threshold counts";
         assert_eq!((warned.status, warned.err), (0, format!("{line} ({remedy})\n")));
         assert!(warned.out.contains(&format!("  {tier:<12}failures: 0,")), "{}", warned.out);
         desk.run("sim mine.json --seed 1 --strict").assert_refused(2, &[&line]);

@@ -120,7 +120,7 @@ fn a_program_that_cannot_be_started_is_told_with_what_to_do() {
     refused(None, 0, &["there is no such file", "--replica ./4730kvstore"]);
     refused(Some("#!/bin/sh\n"), 0o644, &["chmod +x ./replica"]);
     refused(Some("import json\n"), 0o755, &["no #! line", "#!/usr/bin/env python3"]);
-    refused(Some("#!/bin/sh\r\n"), 0o755, &["line ends of Windows"]);
+    refused(Some("#!/bin/sh\r\n"), 0o755, &["Windows line endings"]);
     refused(Some("#!/no/python\n"), 0o755, &["its first line names /no/python"]);
 }
 

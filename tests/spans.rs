@@ -254,7 +254,7 @@ fn a_file_that_is_torn_is_drawn_up_to_there_and_a_foreign_one_is_named() {
     fs::write(path(2), "{}\n").unwrap();
     let (counts, printed) = drawn(2);
     assert_eq!((counts[2], printed.lines().count()), (0, 1));
-    assert!(printed.contains("spans/0002.json: no span file"), "{printed}");
+    assert!(printed.contains("spans/0002.json: not a span file"), "{printed}");
 }
 
 /// Runs a replica with this environment until it has said hello and `meanwhile` is done. Then

@@ -7,9 +7,9 @@ use indicatif::ProgressBar;
 use laconic_budget::text;
 use laconic_budget::tuning_file;
 use laconic_sim::tune::{
-    Finalist, Journal, Objective, Progress, Runner, Search, TuneError, Verdict, Watcher, Weights,
-    conclude, document, files_of_a_search, finalists, gather, leave_finalists, profile_text,
-    write_front,
+    Finalist, Objective, Progress, Runner, Search, SearchJournal, TuneError, Verdict, Watcher,
+    Weights, conclude, document, files_of_a_search, finalists, gather, leave_finalists,
+    profile_text, write_front,
 };
 use laconic_tools::interrupt;
 use laconic_tools::journal::Shard;
@@ -171,7 +171,7 @@ fn search_shard(
     force: bool,
 ) -> Result<ExitStatus, Failure> {
     let folder = ending.out.join(format!("shard-{}-of-{}", shard.number, shard.of));
-    let journal = Journal::open(&folder, &search.head_of_shard(), force).map_err(failure)?;
+    let journal = SearchJournal::open(&folder, &search.head_of_shard(), force).map_err(failure)?;
     let watcher = Bar::new(search);
     let mut runner = Runner::new(search, &journal, &watcher);
     let found = finalists(search, &mut runner);
@@ -211,7 +211,7 @@ impl Ending {
         force: bool,
     ) -> Result<ExitStatus, Failure> {
         let head = if of_shards.is_some() { search.head() } else { search.head_of_shard() };
-        let journal = Journal::open(&self.out, &head, force).map_err(failure)?;
+        let journal = SearchJournal::open(&self.out, &head, force).map_err(failure)?;
         let watcher = Bar::new(search);
         let mut runner = Runner::new(search, &journal, &watcher);
         let found = of_shards.map_or_else(|| finalists(search, &mut runner), Ok);

@@ -3,6 +3,7 @@
 
 use super::core::{Context, Core};
 use super::event::Output;
+use super::inquiry;
 use super::joining::ask_leader;
 use super::message::{Position, PreVote};
 use super::question::Question;
@@ -28,6 +29,10 @@ impl Raft {
             (Some(Question::Remove(other)), _) => self.remove_member(now, other, asked.last, out),
             (Some(Question::Join(life)), Role::Leader(leader)) => {
                 leader.add_learner(&mut Context { core: &mut self.core, now, out }, member, life);
+            }
+            // In a quiet cluster, only a request reveals that the leader is gone (rule R30).
+            (Some(Question::Join(_)), role) if self.core.tuning.quiet => {
+                inquiry::on_leader_wanted(role, &mut Context { core: &mut self.core, now, out });
             }
             _ => {}
         }
