@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use laconic::raft::tuning::{FanOut, Reads, ResendFrom};
-use laconic::raft::{Member, Micros, Raft, Stored, Tuning};
+use laconic_raft::tuning::{FanOut, Reads, ResendFrom};
+use laconic_raft::{Member, Micros, Raft, Stored, Tuning};
 
 use crate::node::Node;
 
@@ -167,7 +167,7 @@ impl Bounds {
     /// fixed and silence is never taken for loss. Election timeouts are all the same, since the
     /// explorer chooses whose runs out first.
     pub fn tuning(&self) -> Tuning {
-        let fast = laconic::tuning_file::load("fast").expect("a profile").tuning;
+        let fast = laconic_budget::tuning_file::load("fast").expect("a profile").tuning;
         let promise_us = if self.pre_vote { UNIT_US } else { 0 };
         let tuning = Tuning {
             heartbeat_interval_us: UNIT_US,

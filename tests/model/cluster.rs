@@ -6,9 +6,9 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use laconic::raft::grounds::Grounds;
-use laconic::raft::invariants::check_all;
-use laconic::raft::{Deposed, Event, Marks, Member, Micros, Output, Raft};
+use laconic_raft::grounds::Grounds;
+use laconic_raft::invariants::check_all;
+use laconic_raft::{Deposed, Event, Marks, Member, Micros, Output, Raft};
 use rustc_hash::FxHashMap;
 
 use crate::bounds::{Bounds, Clocks, Start};

@@ -5,7 +5,7 @@ use std::fmt;
 use std::hash::BuildHasher;
 use std::time::Instant;
 
-use laconic::raft::Marks;
+use laconic_raft::Marks;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use crate::bounds::Bounds;

@@ -1,7 +1,7 @@
 //! The history that the properties need: leaders, committed entries, and the answers before each
 //! read. It is independent of the library's invariants, so that a bug there cannot hide one here.
 
-use laconic::raft::{Event, Index, Member, Output, Raft, Term, Ticket};
+use laconic_raft::{Event, Index, Member, Output, Raft, Term, Ticket};
 
 /// The past of a cluster, as far as a later fault can depend on it.
 #[derive(Clone, Debug, Default, Hash)]

@@ -2,8 +2,8 @@
 
 use std::rc::Rc;
 
-use laconic::raft::message::PreVoteReply;
-use laconic::raft::{Event, Message, Output};
+use laconic_raft::message::PreVoteReply;
+use laconic_raft::{Event, Message, Output};
 
 use crate::cluster::{Cell, Cluster, KeptNode, State, Step};
 use crate::node::{Act, Letter, Node, Print, print_of};

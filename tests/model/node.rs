@@ -3,7 +3,7 @@
 use std::hash::{Hash, Hasher};
 use std::rc::Rc;
 
-use laconic::raft::{
+use laconic_raft::{
     Cause, Input, Member, Message, Micros, Output, Raft, RoleName, Round, Stored, Term,
 };
 use xxhash_rust::xxh3::xxh3_128;

@@ -1,7 +1,7 @@
 //! Would the explorer find a fault? Bugs of the core, planted one at a time. In the project there
 //! is nothing to find, so this is only run in the copy that has them (`tests/planted/README.md`).
 
-use laconic::raft::tuning::FanOut::{self, Star, Thrifty};
+use laconic_raft::tuning::FanOut::{self, Star, Thrifty};
 
 use crate::bounds::Bounds;
 use crate::explore::explore;

@@ -1,6 +1,6 @@
 //! Prints a path through the states.
 
-use laconic::raft::{Event, Message, Output};
+use laconic_raft::{Event, Message, Output};
 
 use crate::cluster::{Action, Cluster, Next, State};
 use crate::node::Act;

@@ -9,7 +9,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::replica::{Replica, Seen, ready};
+use super::replica::{Replica, Seen, ready};
 
 pub const PROGRAM: &str = env!("CARGO_BIN_EXE_laconic");
 /// Longer than anything here takes, even on a busy machine.

@@ -1,14 +1,13 @@
 //! The tuning commands: comparing, searching for and explaining profiles, and forking a run.
 
-mod desk;
-
 use std::fs;
 use std::path::Path;
 use std::process::Stdio;
 
-use desk::{Desk, Done, wait_until};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
+
+use crate::desk::{Desk, Done, wait_until};
 
 /// The row of a comparison for an objective and a profile.
 fn row<'a>(comparison: &'a Value, objective: &str, profile: &str) -> &'a Value {
@@ -83,7 +82,7 @@ const SHORT: &str = "tune short.json --runs 170 --validate 4";
 
 fn desk_with_short() -> Desk {
     let desk = Desk::new();
-    desk.write("short.json", include_str!("../scenarios/short.json"));
+    desk.write("short.json", include_str!("../../scenarios/short.json"));
     desk
 }
 

@@ -9,7 +9,7 @@ use std::process::Command;
 use rustix::process::{Signal, geteuid};
 use serde_json::{Value, json};
 
-use crate::cluster::{CLIENT, Cluster, PROGRAM};
+use super::cluster::{CLIENT, Cluster, PROGRAM};
 
 /// A put of `x` that can be sent again as it is.
 fn put(mid: &str, value: &str) -> Value {
@@ -27,7 +27,7 @@ fn send_until_ok(cluster: &mut Cluster, request: &Value) {
         }
         cluster.carry_for(100);
         let is_ok = |answer| -> bool {
-            let answer: crate::cluster::Answer = answer;
+            let answer: super::cluster::Answer = answer;
             answer.is_ok && request["MID"] == answer.mid
         };
         if cluster.answers.drain(..).any(is_ok) {

@@ -1,7 +1,5 @@
 //! The program as a user meets it: help, errors, output and exit status.
 
-mod desk;
-
 use std::fs;
 use std::io::{BufRead, BufReader, Read};
 use std::net::UdpSocket;
@@ -9,9 +7,10 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use desk::{Desk, Done, PATIENCE, PROGRAM, wait_until};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use serde_json::Value;
+
+use crate::desk::{Desk, Done, PATIENCE, PROGRAM, wait_until};
 
 /// The columns of the terminal that the output is made for.
 const WIDTH: usize = 80;
@@ -219,7 +218,7 @@ fn no_output_takes_the_place_of_another_file_of_the_command() {
 fn text_files_may_begin_with_a_byte_order_mark_and_devices_are_refused() {
     let desk = Desk::new();
     keep_run(&desk);
-    desk.write("mine.json", "\u{feff}".to_owned() + include_str!("../scenarios/simple-1.json"));
+    desk.write("mine.json", "\u{feff}".to_owned() + include_str!("../../scenarios/simple-1.json"));
     desk.write("mine.toml", "\u{feff}base = \"course\"\n");
     let done = desk.run("sim mine.json --profile mine.toml --seed 1 --strict");
     assert_eq!((done.status, done.err.as_str()), (0, ""));
@@ -235,7 +234,7 @@ fn text_files_may_begin_with_a_byte_order_mark_and_devices_are_refused() {
 #[test]
 fn what_a_file_says_cannot_control_the_terminal() {
     let desk = Desk::new();
-    let scenario = include_str!("../scenarios/simple-1.json");
+    let scenario = include_str!("../../scenarios/simple-1.json");
     let key = r#"{"a\u001b[31mred\nlaconic: fine": 1,"#;
     desk.write("mine.json", scenario.replacen('{', key, 1));
     let refused = desk.run("sim mine.json --strict");
@@ -355,7 +354,7 @@ fn a_misspelt_key_is_named_with_the_nearest_and_refused_if_strict() {
     desk.run("sim simple-2 --profile corse").assert_refused(2, &["did you mean course?"]);
     desk.write(
         "mine.toml",
-        include_str!("../profiles/course.toml").replace("pre_vote =", "prevote ="),
+        include_str!("../../profiles/course.toml").replace("pre_vote =", "prevote ="),
     );
     let refused = desk.run("sim simple-2 --profile mine.toml");
     refused.assert_refused(2, &["unknown field `prevote`, did you mean pre_vote?"]);
@@ -364,7 +363,7 @@ fn a_misspelt_key_is_named_with_the_nearest_and_refused_if_strict() {
 #[test]
 fn a_bad_profile_is_refused_with_line_key_and_rule() {
     let desk = Desk::new();
-    let course = include_str!("../profiles/course.toml");
+    let course = include_str!("../../profiles/course.toml");
     let line = course.lines().position(|line| line.starts_with("pre_vote =")).unwrap() + 1;
     desk.write("mine.toml", course.replace("pre_vote = true", "pre_vote = 7"));
     let place = format!("mine.toml:{line}: pre_vote");

@@ -1,7 +1,5 @@
 //! What happens during a run: to its folder, and to its replicas when it is interrupted.
 
-mod desk;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -9,12 +7,13 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Instant;
 
-use desk::{Desk, Done, PROGRAM, wait_until};
 use laconic::raft::Event;
 use laconic::record::{Fact, Record};
 use laconic::recorder::read_box;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
+
+use crate::desk::{Desk, Done, PROGRAM, wait_until};
 
 #[test]
 fn a_folder_that_holds_a_run_is_refused_and_force_replaces_what_is_ours() {
@@ -51,7 +50,7 @@ fn a_folder_that_holds_a_run_is_refused_and_force_replaces_what_is_ours() {
 fn a_profile_and_a_program_are_kept_by_name() {
     let desk = Desk::new();
     fs::create_dir(desk.path().join("mine")).unwrap();
-    desk.write("mine/loud.toml", include_str!("../profiles/eager.toml"));
+    desk.write("mine/loud.toml", include_str!("../../profiles/eager.toml"));
     assert_eq!(desk.run("sim simple-1 --seed 1 --profile mine/loud.toml --out run").status, 0);
     let told = fs::read_to_string(desk.path().join("run/run.json")).unwrap();
     let run: Value = serde_json::from_str(&told).unwrap();
@@ -150,7 +149,9 @@ fn a_kept_run_has_the_metrics_that_it_had_while_it_went_on() {
     let desk = Desk::new();
     // Both exports must end at the same second.
     let run = |words| {
-        desk::Done::of(desk.command(words).env("SOURCE_DATE_EPOCH", "1800000000").output().unwrap())
+        crate::desk::Done::of(
+            desk.command(words).env("SOURCE_DATE_EPOCH", "1800000000").output().unwrap(),
+        )
     };
     assert_eq!(run("sim crash-4 --seed 2 --out run --open-metrics run.om").status, 0);
     let then = newest(&fs::read_to_string(desk.path().join("run.om")).unwrap());

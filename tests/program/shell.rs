@@ -1,16 +1,15 @@
 //! Shell integration (completions, man pages, opening a browser, progress bars) and imperfect input
 //! (hand-written files, programs that cannot start).
 
-mod desk;
-
 use std::fs::{self, File, OpenOptions};
 use std::io::Read;
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Stdio;
 
-use desk::{Desk, Done, wait_until};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
+
+use crate::desk::{Desk, Done, wait_until};
 
 #[test]
 fn shells_complete_every_command() {

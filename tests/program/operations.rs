@@ -6,13 +6,10 @@ use std::path::Path;
 
 use rustix::process::Signal;
 
-#[path = "operations/cluster.rs"]
 mod cluster;
-#[path = "operations/lost.rs"]
 mod lost;
-#[path = "../benches/load/replica.rs"]
+#[path = "../../benches/load/replica.rs"]
 mod replica;
-#[path = "operations/trouble.rs"]
 mod trouble;
 
 use cluster::Cluster;

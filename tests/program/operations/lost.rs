@@ -6,8 +6,8 @@ use std::path::Path;
 use rustix::process::Signal;
 use serde_json::json;
 
-use crate::cluster::Cluster;
-use crate::copy;
+use super::cluster::Cluster;
+use super::copy;
 
 /// The newest segment in a folder.
 fn newest(folder: &Path) -> std::path::PathBuf {

@@ -20,9 +20,9 @@ mod story;
 #[path = "../planted/with_bug.rs"]
 mod with_bug;
 
-use laconic::raft::Mark;
-use laconic::raft::tuning::FanOut::{self, Broadcast, Chain, Star, Thrifty};
-use laconic::raft::tuning::Reads;
+use laconic_raft::Mark;
+use laconic_raft::tuning::FanOut::{self, Broadcast, Chain, Star, Thrifty};
+use laconic_raft::tuning::Reads;
 
 use bounds::{Bounds, Clocks, Start, Trips};
 use cluster::Seen;
