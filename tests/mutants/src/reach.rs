@@ -52,7 +52,13 @@ fn tests_of(target: &str, program: &Path) -> Result<Vec<Test>, Problem> {
         Test { program: program.to_owned(), full_name, name }
     });
     let kept = |test: &Test| {
-        !ignored.contains(&test.name) && !LEFT_OUT.iter().any(|word| test.full_name.contains(word))
+        let is_virtual = target != "program"
+            || ["tune::", "virtual_runs::", "spans::"]
+                .iter()
+                .any(|part| test.name.starts_with(part));
+        is_virtual
+            && !ignored.contains(&test.name)
+            && !LEFT_OUT.iter().any(|word| test.full_name.contains(word))
     };
     Ok(tests.filter(kept).collect())
 }
