@@ -99,6 +99,10 @@ pub(super) struct Core {
     /// The last non-member that asked for a vote. A new leader notifies it of its removal (rule
     /// R41).
     pub outsider: Option<Member>,
+    /// Whether the caller provides snapshots and decides who the members are (`managed`).
+    pub is_managed: bool,
+    /// The learner, with its first life, that such a caller allows to become a voter.
+    pub promotes: Option<(Member, u32)>,
     /// Coverage marks of the rare branches taken so far.
     pub marks: Incidental<Marks>,
 }
@@ -151,6 +155,26 @@ impl Core {
         let (index, members) = self.configuration(Index::MAX);
         let (_, before) = self.configuration(index.saturating_sub(1));
         members.gone.without(before.gone).iter().last()
+    }
+
+    /// Whether this member is the only voter.
+    pub fn is_alone(&self) -> bool {
+        self.is_managed && self.voters() == MemberSet::only(self.me)
+    }
+
+    /// The last index that only a snapshot can bring to a follower; 0: none (rule R45).
+    pub fn snapshot_through(&self) -> Index {
+        if self.is_managed { self.log.cleaned_through() } else { 0 }
+    }
+
+    /// Whether `members` has enough voters to work.
+    pub fn is_viable(&self, members: &Configuration) -> bool {
+        members.voters.len() > usize::from(!self.is_managed)
+    }
+
+    /// Whether the learner `member` may become a voter.
+    pub fn may_promote(&self, member: Member, members: &Configuration) -> bool {
+        !self.is_managed || self.promotes == Some((member, members.since(member)))
     }
 
     /// The other voters.

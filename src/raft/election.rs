@@ -61,6 +61,10 @@ pub(super) fn begin(role: &mut Role, context: &mut Context<'_>) {
         core.told_timeout = Micros(0);
     }
     core.reset_election(*now);
+    if core.is_alone() {
+        become_candidate(role, context, MemberSet::EMPTY);
+        return lead(role, context, None);
+    }
     // Too few members replied in the last election, so ask the others first.
     let met_before = core.met.filter(|met| met.len() < core.others_needed());
     let spared = core.leader.filter(|leader| !core.has_met(*leader));

@@ -69,7 +69,7 @@ fn answer_later(context: &mut Context<'_>, from: Member, request: PreVote) -> Di
 }
 
 /// The inquiry under way, or a new one.
-fn begin<'a>(context: &'a mut Context<'_>) -> &'a mut Inquiry {
+pub(super) fn begin<'a>(context: &'a mut Context<'_>) -> &'a mut Inquiry {
     let Context { core, now, .. } = context;
     // After giving up on the leader, only wait for the promise to expire.
     let (asked, next_at) =

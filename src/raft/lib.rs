@@ -19,6 +19,7 @@ mod life;
 mod limits;
 mod lingering;
 pub mod log;
+mod managed;
 mod mark;
 mod membership;
 pub mod message;

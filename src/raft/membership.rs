@@ -27,7 +27,7 @@ impl Raft {
                 self.check_disk_of(now, member, life, asked.last.index, out);
             }
             (Some(Question::Remove(other)), _) => self.remove_member(now, other, asked.last, out),
-            (Some(Question::Join(life)), Role::Leader(leader)) => {
+            (Some(Question::Join(life)), Role::Leader(leader)) if !self.core.is_managed => {
                 leader.add_learner(&mut Context { core: &mut self.core, now, out }, member, life);
             }
             // In a quiet cluster, only a request reveals that the leader is gone (rule R30).

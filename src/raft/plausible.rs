@@ -27,7 +27,9 @@ pub(super) fn is_plausible(core: &Core, from: Member, message: &Message) -> bool
         let answer = matches!(message, Message::PreVoteReply(_) | Message::VoteReply(_));
         return answer && message.term() == 0;
     }
-    let reachable = core.log.last_index() + MOST_ENTRIES_AHEAD;
+    // With snapshots, a new member can be any distance behind.
+    let ahead = if core.is_managed { Index::MAX / 4 } else { MOST_ENTRIES_AHEAD };
+    let reachable = core.log.last_index() + ahead;
     match message {
         Message::Append(append) => is_plausible_append(core, from, append, reachable),
         Message::AppendReply(reply) => is_plausible_reply(core, reply, reachable),

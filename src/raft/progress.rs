@@ -69,6 +69,8 @@ pub struct Progress {
     pub suspect: bool,
     /// Whether it is unknown where the follower's log agrees. It gets no entries then.
     pub probing: bool,
+    /// Whether the follower lacks entries that the leader has dropped (rule R45).
+    pub needs_snapshot: bool,
     /// Refusals of earlier rounds are ignored, because this round already responds to them.
     pub settled_round: Round,
     /// The election timeout that the follower uses since the last append (rule R29). Retuning the
@@ -122,7 +124,7 @@ impl Progress {
             self.answered_at = round.at;
         }
         self.lease_until = self.lease_until.max(round.at + round.lease);
-        self.probing = false;
+        (self.probing, self.needs_snapshot) = (false, false);
         let rose = through > self.matched;
         self.matched = self.matched.max(through);
         let awaited = self.awaiting.is_some();

@@ -74,6 +74,8 @@ impl Raft {
             asks_at: Micros::NEVER,
             lives: Lives::default(),
             outsider: None,
+            is_managed: false,
+            promotes: None,
             marks: Incidental::default(),
             tuning: Incidental { value: tuning },
         };
@@ -149,12 +151,17 @@ impl Raft {
     /// Transfers leadership to a healthy follower, if this member leads and has one (rule R38).
     /// This member steps down at once.
     pub fn hand_over(&mut self, now: Micros, out: &mut Vec<Output>) {
+        self.hand_over_to(now, self.core.others(), out);
+    }
+
+    /// Like [`Raft::hand_over`], with a successor from `candidates`.
+    pub fn hand_over_to(&mut self, now: Micros, candidates: MemberSet, out: &mut Vec<Output>) {
         let Raft { core, role } = self;
         let context = &mut Context { core, now, out };
         let Role::Leader(leader) = role else {
             return;
         };
-        let healthy = leader.healthy(context.core);
+        let healthy = MemberSet(leader.healthy(context.core).0 & candidates.0);
         if leader.transfer_leadership(context, healthy) {
             step_down(role, context, Deposed::HandedOver);
             context.core.promise_until = context.core.promise_until.min(now);
@@ -255,7 +262,7 @@ impl Raft {
     }
 
     /// The leader's state; `None` if this member does not lead.
-    const fn leadership(&self) -> Option<&Leader> {
+    pub(super) const fn leadership(&self) -> Option<&Leader> {
         match &self.role {
             Role::Leader(leader) => Some(leader),
             _ => None,
@@ -457,7 +464,7 @@ fn on_append(role: &mut Role, context: &mut Context<'_>, mut append: Append) -> 
 }
 
 /// Enters `term` as a follower (§5.1). A leader steps down.
-fn become_follower(role: &mut Role, context: &mut Context<'_>, term: Term) {
+pub(super) fn become_follower(role: &mut Role, context: &mut Context<'_>, term: Term) {
     step_down(role, context, Deposed::HigherTerm);
     *role = Role::Follower;
     context.start_term(term);

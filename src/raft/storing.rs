@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::fingerprint::Incidental;
 use super::log::Log;
 use super::types::{Entry, Index, Member, Micros, Term};
 
@@ -74,8 +75,10 @@ pub(super) struct Storing {
     under_way: Option<Index>,
     /// The log is stored up to here.
     through: Index,
-    /// Whether another member's new life still has to be written.
+    /// Whether a snapshot or another member's new life still has to be written.
     pub has_news: bool,
+    /// Whether the write in progress changes more than the log.
+    writes_state: Incidental<bool>,
 }
 
 impl Storing {
@@ -101,7 +104,15 @@ impl Storing {
         let Stored { term, voted_for, longest_promise, .. } = *stored;
         let taken = (term, voted_for, longest_promise);
         let (next, through) = (last + 1, last);
-        Storing { longest_promise, taken, next, under_way: None, through, has_news: false }
+        Storing {
+            longest_promise,
+            taken,
+            next,
+            under_way: None,
+            through,
+            has_news: false,
+            writes_state: Incidental { value: false },
+        }
     }
 
     /// Whether something is being stored.
@@ -114,8 +125,20 @@ impl Storing {
         self.next <= last || self.taken != (term, voted_for, self.longest_promise) || self.has_news
     }
 
+    /// Whether everything except new entries is synced.
+    pub fn has_state(&self, term: Term, voted_for: Option<Member>) -> bool {
+        !*self.writes_state && !self.lacks(term, voted_for, 0)
+    }
+
+    /// A snapshot up to `last` replaced the log after `commit`. The next write stores it.
+    pub fn replace(&mut self, commit: Index, last: Index) {
+        self.truncate_from(commit + 1);
+        (self.next, self.has_news) = (last + 1, true);
+    }
+
     /// Starts a write of this state. Returns its first entry and the longest promise.
     pub fn take(&mut self, term: Term, voted_for: Option<Member>, last: Index) -> (Index, Micros) {
+        *self.writes_state = !self.has_state(term, voted_for);
         self.taken = (term, voted_for, self.longest_promise);
         (self.under_way, self.has_news) = (Some(last), false);
         (std::mem::replace(&mut self.next, last + 1), self.longest_promise)
@@ -123,6 +146,7 @@ impl Storing {
 
     /// Completes the write in progress. Returns false if there is none.
     pub fn finish(&mut self) -> bool {
+        *self.writes_state = false;
         let stored = self.under_way.take();
         self.through = self.through.max(stored.unwrap_or(0));
         stored.is_some()

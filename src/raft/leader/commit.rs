@@ -137,7 +137,13 @@ impl Leader {
         let needed = core.others_needed();
         let held_by = |others| kth_largest(core, others, |m| self.progress[m.rank()].matched);
         let (matched, own) = (held_by(needed), core.own_copy_through());
-        if own >= matched { matched } else { own.max(held_by(needed + 1)) }
+        if core.is_alone() {
+            own
+        } else if own >= matched {
+            matched
+        } else {
+            own.max(held_by(needed + 1))
+        }
     }
 
     /// Commits what a quorum holds, if it ends in an entry of the leader's own term. Older entries
@@ -199,7 +205,10 @@ impl Leader {
         if was_suspect && !progress.suspect {
             context.emit(Event::Trusted { member: from });
         }
-        if progress.probing {
+        progress.needs_snapshot = refusal.refused <= context.core.snapshot_through();
+        if progress.needs_snapshot {
+            progress.probing = true;
+        } else if progress.probing {
             // It is not known yet where the logs agree, so no entries are sent.
             context.mark(Mark::HintShowedNone);
             self.probe(context, from, Cause::Probe);
@@ -293,7 +302,7 @@ impl Leader {
     }
 
     pub fn has_lease(&self, core: &Core, now: Micros) -> bool {
-        self.lease_until(core).is_some_and(|until| now < until)
+        core.is_alone() || self.lease_until(core).is_some_and(|until| now < until)
     }
 
     /// Shortens the lease to the promises of the current voters.

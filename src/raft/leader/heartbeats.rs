@@ -243,7 +243,7 @@ impl Leader {
     /// calls this, so the fixed timeout is checked first. Measured timeouts are never shorter.
     pub fn is_in_touch(&self, core: &Core, now: Micros) -> bool {
         let fixed = core.tuning.resend_timeout_us;
-        self.lease.is_in_touch(now, Micros(fixed * 2)) || {
+        self.lease.is_in_touch(now, Micros(fixed * 2)) || core.is_alone() || {
             let timeouts = self.prompt(core).iter().map(|member| core.resend_timeout(member, 1).0);
             self.lease.is_in_touch(now, Micros(timeouts.max().unwrap_or(fixed) * 2))
         }
@@ -267,7 +267,7 @@ impl Leader {
     pub fn quorum_lost_at(&self, core: &Core) -> Micros {
         let since =
             if core.tuning.is_sparse() { self.waits_since } else { Some(self.lease.renewed_at()) };
-        let Some(since) = since.filter(|_| core.tuning.check_quorum) else {
+        let Some(since) = since.filter(|_| core.tuning.check_quorum && !core.is_alone()) else {
             return Micros::NEVER;
         };
         since + core.tuning.election_timeout_min() + core.asking_everyone_takes()
@@ -282,7 +282,7 @@ impl Leader {
     pub fn asks_again_at(&self, core: &Core, lost_at: Micros) -> Micros {
         let AskingEveryone { wanted, times, asked_at } = self.everyone;
         let is_enough = wanted || times >= core.everyone_questions();
-        if !core.tuning.check_quorum || core.tuning.inquiries == 0 || is_enough {
+        if !core.tuning.check_quorum || core.tuning.inquiries == 0 || is_enough || core.is_alone() {
             return Micros::NEVER;
         }
         if times > 0 {

@@ -4,6 +4,7 @@ use super::{Leader, Shipment};
 use crate::configuration::Configuration;
 use crate::core::{Context, Core};
 use crate::event::Disposition;
+use crate::lease::Lease;
 use crate::mark::Mark;
 use crate::message::{Cause, Position, Route, Transfer};
 use crate::progress::{Progress, SentRound};
@@ -20,7 +21,7 @@ impl Leader {
             return;
         };
         let next = members.taking_in(member, joined_in);
-        if members.since(member) < joined_in && next.voters.len() > 1 {
+        if members.since(member) < joined_in && context.core.is_viable(&next) {
             context.mark(Mark::LearnerBegun);
             let counts_from = self.rounds.newest + 1;
             let progress = Progress::new(1, context.now);
@@ -38,6 +39,10 @@ impl Leader {
 
     /// Appends a new configuration to the log.
     pub fn configure(&mut self, context: &mut Context<'_>, next: &Configuration) {
+        if context.core.is_alone() {
+            // Check-quorum starts when there is a second voter.
+            self.lease = Lease::new(context.now);
+        }
         self.propose(context, next.encode());
         context.emit(next.event());
         let core = &context.core;
@@ -73,7 +78,12 @@ impl Leader {
         let is_settled = core.commit >= self.opened.max(*index);
         let member = found.learner.or(dismissed).filter(|_| is_settled)?;
         let overdue = self.overdue_at(core, member, false);
-        Some((overdue.unwrap_or_default(), member))
+        let progress = &self.progress[member.rank()];
+        let has_all = progress.next > self.batched_through && progress.knows(core.commit);
+        let stays = found.learner == Some(member) && !core.may_promote(member, found);
+        let is_idle = progress.needs_snapshot || (stays && has_all);
+        let idle_until = is_idle.then(|| progress.addressed_at + core.tuning.heartbeat_interval());
+        Some((overdue.or(idle_until).unwrap_or_default(), member))
     }
 
     /// When that non-voter needs its next append.
@@ -113,7 +123,8 @@ impl Leader {
         }
         // A voter must be able to vote, which requires knowing that its readmission is committed.
         let lag = context.core.tuning.lag_most_entries;
-        if progress.knows(index) && progress.matched + lag >= self.batched_through {
+        let is_ready = progress.knows(index) && progress.matched + lag >= self.batched_through;
+        if is_ready && context.core.may_promote(member, found) {
             let next = found.taken_in();
             context.mark(Mark::LearnerTakenIn);
             self.configure(context, &next);
@@ -130,7 +141,7 @@ impl Leader {
             return;
         };
         let is_news = known.index >= index && core.log.holds(known);
-        let next = members.without(member).filter(|next| is_news && next.voters.len() > 1);
+        let next = members.without(member).filter(|next| is_news && core.is_viable(next));
         if let Some(next) = &next {
             context.mark(Mark::MemberLetGo);
             self.configure(context, next);

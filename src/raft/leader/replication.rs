@@ -152,6 +152,8 @@ impl Leader {
     pub fn ship(&mut self, context: &mut Context<'_>, what: Shipment) {
         let Shipment { route, first, last, cause, wants_answer, question } = what;
         let Context { core, now, out } = context;
+        // Dropped entries are never sent (rule R45). A follower that lacks them refuses this.
+        let first = first.max(core.snapshot_through() + 1);
         let last = if first <= last {
             let cut = core.log.cut(first, last, core.tuning.batch_most_bytes);
             core.marks.add_if(cut < last, Mark::AppendCutByBytes);
@@ -182,7 +184,7 @@ impl Leader {
             progress.sent(Leg { round, hops, place }, first, awaited, *now);
             progress.told_commit = core.commit;
             progress.tell_timeout(round, timeout_by);
-            if first <= progress.next {
+            if first <= progress.next.max(core.snapshot_through() + 1) {
                 progress.next = progress.next.max(last + 1);
             }
         }
@@ -301,6 +303,13 @@ impl Leader {
             || (lag > 0
                 && core.log.encoded_bytes(next, self.batched_through)
                     > core.tuning.batch_most_bytes / 2)
+    }
+
+    /// Sends `member` the commit index and the committed entries it lacks.
+    pub fn send_commit(&mut self, context: &mut Context<'_>, member: Member) {
+        let (first, last) = (self.progress[member.rank()].next, context.core.commit);
+        let (route, cause, wants_answer) = (Route::direct(member), Cause::Commit, false);
+        self.ship(context, Shipment { route, first, last, cause, wants_answer, question: 0 });
     }
 
     /// With `eager_commit`, sends each member a message for the commit index alone, as etcd does.

@@ -37,7 +37,7 @@ mod tests;
 use std::io;
 use std::sync::Arc;
 
-use laconic_raft::{Entry, Index, Life, Stored, Unstored};
+use laconic_raft::{Entry, Index, Life, Stored, Term, Unstored};
 
 use batch::Batch;
 use segment::Header;
@@ -298,6 +298,25 @@ impl<F: Files> Store<F> {
         let is_news = self.segments.first().is_some_and(|(first, _)| first < needed);
         let header = Header { segment: *needed, ..self.header.clone() };
         is_news.then_some(Snapshot { header, rows })
+    }
+
+    /// Replaces the whole log with `rows`, the base of a snapshot from a member in `term` (rule R46).
+    /// The caller must have synced that snapshot, and must repeat this after a crash.
+    ///
+    /// # Errors
+    /// Any I/O error. The store must not be used again.
+    pub fn replace_log(&mut self, term: Term, rows: Vec<(Index, Entry)>) -> Result<(), StoreError> {
+        // First drop the uncommitted entries, or a restart would append them to the snapshot.
+        let mut state =
+            Unstored { after: self.state.commit.min(self.state.after), ..self.state.clone() };
+        if term > state.term {
+            (state.term, state.voted_for) = (term, None);
+        }
+        self.write(&state)?;
+        self.sync()?;
+        let snapshot = Snapshot { header: self.header.clone(), rows };
+        snapshot.write(&mut self.files)?;
+        self.retire(&snapshot)
     }
 
     /// Removes the files that the written `snapshot` replaces.

@@ -46,6 +46,11 @@ impl Membership {
         Ok(Membership { addresses, me: Member(rank as u8) })
     }
 
+    /// A cluster of `count` members whose IDs are their ranks.
+    pub fn of_ranks(me: Member, count: usize) -> Membership {
+        Membership { addresses: (0..count as u16).map(Address).collect(), me }
+    }
+
     /// This replica's rank.
     pub fn me(&self) -> Member {
         self.me

@@ -1,0 +1,14 @@
+//! The messages of etcd's v3 API, with its field numbers. Messages with the same fields share a type.
+
+#![allow(missing_docs, reason = "etcd's API reference documents each field")]
+
+mod cluster;
+mod kv;
+mod lease;
+mod watch;
+
+pub use cluster::*;
+pub use kv::*;
+pub use lease::*;
+pub use prost::bytes::Bytes;
+pub use watch::*;

@@ -1,0 +1,22 @@
+//! A multi-version key-value store with etcd's semantics, replicated by the Raft core. Like the
+//! core, it reads no clock and opens no socket, so the server and the simulator run the same code.
+//!
+//! - [`api`] has the messages of etcd's v3 API, and [`Error`] its errors.
+//! - [`command`] defines the log entries, and [`state`] applies them. A copy of the state is a
+//!   cheap, immutable view.
+//! - [`watch`] reads events from such views.
+//! - [`node`] is one member. It turns requests and messages into actions for its caller.
+//! - [`frame`] encodes the messages between members, and [`snapshot`] the whole state.
+//! - [`disk`] keeps the log and the snapshots in files.
+
+pub mod api;
+pub mod command;
+pub mod disk;
+mod error;
+pub mod frame;
+pub mod node;
+pub mod snapshot;
+pub mod state;
+pub mod watch;
+
+pub use error::Error;

@@ -1,0 +1,25 @@
+//! One member of the store, without I/O.
+//!
+//! The caller passes in everything that has arrived, calls [`Node::turn`], and performs the returned
+//! actions. A write passes through these files:
+//!
+//! 1. `requests` keeps it until it is answered, and passes it to the leader.
+//! 2. `leading` proposes it, and later notifies the followers of its commit.
+//! 3. `syncing` writes the log, and holds back messages until that is safe.
+//! 4. `applying` starts the job in `apply`, and answers the client with its result.
+//!
+//! `turn` connects them to the core.
+
+mod apply;
+mod applying;
+mod leading;
+mod parts;
+mod requests;
+mod settings;
+mod syncing;
+mod timers;
+mod turn;
+
+pub use apply::{Applied, ApplyJob};
+pub use parts::{Action, Node, RequestId};
+pub use settings::Settings;

@@ -1,0 +1,157 @@
+//! The state of a [`Node`], and the actions that it returns.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use laconic_raft::{Index, Member, MemberSet, Message, Micros, Raft, Term, Ticket};
+use laconic_replica::record::Record;
+
+use super::apply::ApplyJob;
+use super::settings::Settings;
+use super::timers::LeaseTimers;
+use crate::disk::WriteJob;
+use crate::error::Error;
+use crate::frame::{Ask, Query};
+use crate::snapshot::Snapshot;
+use crate::state::{Outcome, RANKS, Revision, State};
+
+/// The number of a client's request at one member.
+pub type RequestId = u64;
+
+/// Something that the caller of a [`Node`] must do.
+#[derive(Debug)]
+pub enum Action {
+    /// Send an encoded frame.
+    Send(Member, Vec<u8>),
+    /// Send an encoded frame and a snapshot. Then call [`Node::on_snapshot_sent`], even on failure.
+    SendSnapshot(Member, Vec<u8>, Box<Snapshot>),
+    /// Write and sync, then call [`Node::on_written`].
+    Write(Box<WriteJob>),
+    /// Save a snapshot and retire the older files. Then call [`Node::on_saved`], even on failure.
+    Save(Box<Snapshot>),
+    /// Run the job, then call [`Node::on_applied`].
+    Apply(Box<ApplyJob>),
+    /// A write has finished.
+    Written(RequestId, Result<Outcome, Error>),
+    /// A read or a query has finished. [`Node::state`] is now recent enough to answer it.
+    Read(RequestId, Result<i64, Error>),
+    /// Record a fact.
+    Record(Record),
+}
+
+/// One member of the store.
+#[derive(Debug)]
+pub struct Node {
+    pub(super) raft: Raft,
+    pub(super) settings: Settings,
+    pub(super) life: u32,
+    pub(super) now: Micros,
+    pub(super) actions: Vec<Action>,
+    /// The number of the last message sent.
+    pub(super) number: u64,
+    /// Whether the fact that starts the current step is recorded.
+    pub(super) is_in_step: bool,
+    pub(super) state: State,
+    pub(super) applying: Applying,
+    pub(super) syncing: Syncing,
+    pub(super) requests: Requests,
+    /// Reset whenever this member starts or stops leading.
+    pub(super) leading: Leading,
+    /// The followers to which a snapshot is on its way.
+    pub(super) receiving: MemberSet,
+    /// After a snapshot, the log is not truncated and no other is sent before this time.
+    pub(super) snapshot_pause: Micros,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Applying {
+    pub is_busy: bool,
+    pub digests: VecDeque<u64>,
+    /// When to free the history before a compacted revision.
+    pub release: Option<(Micros, Revision)>,
+    /// The request that raises the corruption alarm.
+    pub alarm: RequestId,
+}
+
+/// A message that waits for a sync.
+#[derive(Debug)]
+pub(super) struct Held {
+    pub to: Member,
+    pub message: Message,
+    /// When to acknowledge the synced part, if the disk takes that long.
+    pub late_at: Micros,
+    /// Whether the write in progress covers it.
+    pub is_covered: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Syncing {
+    pub held: Vec<Held>,
+    /// The term and the number of entries of the write in progress.
+    pub writing: Option<(Term, u32)>,
+    pub synced_term: Term,
+    /// When to sync entries that no message waits for.
+    pub lazy_at: Option<Micros>,
+    /// A snapshot from the leader that the next write must store.
+    pub installed: Option<Snapshot>,
+    /// A snapshot that is saved when the log is synced up to it.
+    pub unsaved: Option<Snapshot>,
+    pub is_saving: bool,
+    /// The entries applied since the last snapshot, and their size.
+    pub entries: u64,
+    pub bytes: u64,
+}
+
+#[derive(Debug)]
+pub(super) enum Work {
+    Write(Arc<[u8]>),
+    Read(Option<Query>),
+}
+
+#[derive(Debug)]
+pub(super) struct Pending {
+    pub work: Work,
+    pub since: Micros,
+    /// The term of the leader that it was passed to.
+    pub sent_in: Option<Term>,
+    /// Whether the leader has answered this read.
+    pub is_answered: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Requests {
+    pub last_id: RequestId,
+    pub pending: BTreeMap<RequestId, Pending>,
+    /// The size of the pending writes.
+    pub bytes: usize,
+    pub unsent: Vec<RequestId>,
+    /// The results of reads, by the index that must be applied first.
+    pub answered: BTreeMap<(Index, RequestId), i64>,
+    /// When the pending reads were last repeated.
+    pub retried_at: Micros,
+}
+
+/// Work that waits until the leader has confirmed its role.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Confirming {
+    Ask(Member, Ask),
+    /// The expiry of the leases that had run out at this time.
+    Expiry(Micros),
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Leading {
+    /// Commands that the core has not accepted yet, with their origin and timeout.
+    pub queue: VecDeque<(Member, Micros, Arc<[u8]>)>,
+    /// The uncommitted entries for which a follower's client waits.
+    pub awaited: VecDeque<(Index, Member)>,
+    pub last_ticket: Ticket,
+    pub confirming: BTreeMap<Ticket, Confirming>,
+    /// Confirmed work, with the commit index at that time.
+    pub confirmed: Vec<(Index, Confirming)>,
+    /// `None` until the term's first entry is applied.
+    pub timers: Option<LeaseTimers>,
+    pub is_expiring: bool,
+    /// The earliest time for the next commit notice to each follower.
+    pub notice_at: [Micros; RANKS],
+}

@@ -1,0 +1,57 @@
+//! A member's timers and limits.
+
+use laconic_raft::tuning::{FanOut, HeartbeatTo};
+use laconic_raft::{Micros, Tuning};
+
+/// A member's timers and limits.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// The core's knobs.
+    pub tuning: Tuning,
+    /// How long a request may wait before it fails.
+    pub request_timeout: Micros,
+    /// The shortest time between two commit notices to a follower whose clients are not waiting.
+    pub notice_interval: Micros,
+    /// A snapshot is saved after this many entries.
+    pub snapshot_entries: u64,
+    /// It is also saved when the new entries exceed both this size and the size of the state.
+    pub snapshot_bytes: u64,
+    /// How many applied entries stay in memory for slow followers.
+    pub kept_entries: u64,
+}
+
+impl Settings {
+    /// The default minimum election timeout. A closed connection reveals a crash sooner.
+    pub const ELECTION_TIMEOUT: Micros = Micros::from_seconds(2);
+
+    /// The settings that go with a minimum election timeout.
+    pub fn new(election_timeout: Micros) -> Settings {
+        let percent = |share| election_timeout.0 * share / 100;
+        let tuning = Tuning {
+            heartbeat_interval_us: percent(65).min(10_000_000),
+            // Every follower has clients, and must notice when it is cut off.
+            heartbeat_to: HeartbeatTo::Everyone,
+            election_timeout_min_us: percent(100),
+            election_timeout_max_us: percent(130),
+            startup_silence_us: 0,
+            promise_us: percent(40),
+            promise_under_load_us: 0,
+            lease_margin_us: percent(4),
+            // TCP repairs losses, so a missing reply means a slow or crashed follower.
+            resend_timeout_us: percent(3),
+            silence_is_loss_above_per_mille: 1_000,
+            probe_interval_us: 0,
+            fan_out: FanOut::Thrifty,
+            lag_most_entries: 256,
+            ..Tuning::default()
+        };
+        Settings {
+            tuning,
+            request_timeout: Micros::from_seconds(5) + election_timeout,
+            notice_interval: Micros::from_millis(5),
+            snapshot_entries: 100_000,
+            snapshot_bytes: 32 << 20,
+            kept_entries: 5_000,
+        }
+    }
+}

@@ -1,0 +1,180 @@
+//! A member whose caller has a state machine with snapshots, and decides who the members are (rules
+//! R45 to R48).
+//!
+//! Such a member never sends a cleaned entry. A follower that needs one gets the caller's snapshot.
+//! Its cluster may have a single voter, and ranks that no member uses.
+
+use super::core::Context;
+use super::event::{Event, Output};
+use super::inquiry;
+use super::leader::Leader;
+use super::log::Log;
+use super::message::Cause;
+use super::role::Role;
+use super::step::{Raft, become_follower};
+use super::types::{Index, Member, MemberSet, Micros, Term};
+
+impl Raft {
+    /// Puts a restored member under its caller's management. Call this before the first step, and
+    /// after [`Raft::check_disk`].
+    pub fn manage(&mut self) {
+        let core = &mut self.core;
+        core.is_managed = true;
+        core.lives.silent = MemberSet(core.lives.silent.0 & core.others().0);
+        // The first election may start early: pre-votes keep it from disturbing a leader.
+        let earliest = core.silent_until.max(core.promise_until);
+        let spread = if core.is_alone() { 0 } else { core.election_at.since(earliest).0 / 4 };
+        core.election_at = earliest + Micros(spread);
+    }
+
+    /// Drops the commands up to `through`, which the caller has applied. Only committed and synced
+    /// entries are dropped (rule R45).
+    pub fn truncate_front(&mut self, through: Index) {
+        self.clean(through, |_| false);
+    }
+
+    /// The part of a snapshot at the committed index `through` that the core needs: the terms up to
+    /// there, and the configuration.
+    pub fn snapshot_base(&self, through: Index) -> Log {
+        let mut base = self.core.log.clone();
+        base.truncate_from(through + 1);
+        base.clean(through, |_| false);
+        base
+    }
+
+    /// The followers that need entries which this leader has dropped.
+    pub fn needs_snapshot(&self) -> MemberSet {
+        let needs = |member: &Member| {
+            self.leadership().is_some_and(|leader| leader.progress[member.rank()].needs_snapshot)
+        };
+        self.core.peers().iter().filter(needs).collect()
+    }
+
+    /// Handles a snapshot that a member in `term` sent (rule R46). Returns whether it replaced the
+    /// log. The caller must then replace its state machine, and store the snapshot before the next
+    /// write. Otherwise the log has all entries of the snapshot, or the snapshot is outdated.
+    pub fn install(&mut self, now: Micros, term: Term, base: &Log, out: &mut Vec<Output>) -> bool {
+        let Raft { core, role } = self;
+        let context = &mut Context { core, now, out };
+        if term > context.core.term {
+            become_follower(role, context, term);
+        }
+        let last = base.last();
+        if term < context.core.term
+            || last.index <= context.core.commit
+            || matches!(role, Role::Leader(_))
+        {
+            return false;
+        }
+        *role = Role::Follower;
+        // Entries after a matching one may have been acknowledged, so they must stay.
+        let replaces = !context.core.log.holds(last);
+        if replaces {
+            let core = &mut context.core;
+            core.log = base.clone();
+            core.storing.iter_mut().for_each(|storing| storing.replace(core.commit, last.index));
+            let (first, members) = (core.commit + 1, core.configuration(last.index).1);
+            context.emit(Event::Appended { first, last: last.index, term: last.term });
+            context.emit(members.event());
+        }
+        context.commit_through(last.index);
+        replaces
+    }
+
+    /// Makes a leader ask `member` how much of the log it has, as after a snapshot or a reconnect.
+    pub fn probe(&mut self, now: Micros, member: Member, out: &mut Vec<Output>) {
+        self.as_leader(now, out, |leader, context| {
+            leader.progress[member.rank()].needs_snapshot = false;
+            leader.probe(context, member, Cause::Probe);
+        });
+    }
+
+    /// Reports that the connection to `member` has closed. A leader suspects it, and a follower checks
+    /// on its leader, without waiting for a timeout.
+    pub fn on_unreachable(&mut self, now: Micros, member: Member, out: &mut Vec<Output>) {
+        let is_leader = self.trusted_leader() == Some(member);
+        let context = &mut Context { core: &mut self.core, now, out };
+        match &mut self.role {
+            Role::Leader(leader) => {
+                leader.suspect(context, member);
+                leader.maybe_widen(context);
+            }
+            Role::Follower if is_leader => {
+                inquiry::begin(context);
+            }
+            _ => {}
+        }
+    }
+
+    /// The leader, unless it has failed to answer an inquiry.
+    pub fn trusted_leader(&self) -> Option<Member> {
+        self.core.leader.filter(|_| !self.core.given_up)
+    }
+
+    /// The healthy voters that were not sent all that this leader has committed.
+    pub fn lacks_commit(&self) -> MemberSet {
+        let (Some(leader), core) = (self.leadership(), &self.core) else {
+            return MemberSet::EMPTY;
+        };
+        let lacks = |member: &Member| {
+            let progress = &leader.progress[member.rank()];
+            // A follower that lags is catching up, one acknowledged append at a time.
+            progress.told_commit.min(progress.next - 1) < core.commit && !leader.lags(core, *member)
+        };
+        leader.healthy(core).iter().filter(lacks).collect()
+    }
+
+    /// Sends `member` the commit index and the committed entries it lacks. It does not reply, so it
+    /// need not sync them yet (rule R47).
+    pub fn send_commit(&mut self, now: Micros, member: Member, out: &mut Vec<Output>) {
+        self.as_leader(now, out, |leader, context| leader.send_commit(context, member));
+    }
+
+    /// The last synced index. `None` while the term, vote or promise is not synced (rule R47).
+    pub fn synced_through(&self) -> Option<Index> {
+        let storing = self.core.storing.as_ref()?;
+        storing.has_state(self.core.term, self.core.voted_for).then(|| storing.through())
+    }
+
+    /// Whether a read request that `member` sent in `term` confirms this leader by itself, because
+    /// the two are a quorum (rule R48).
+    pub fn is_confirmed_by(&self, member: Member, term: Term) -> bool {
+        let core = &self.core;
+        let is_quorum = core.others_needed() <= 1 && core.others().contains(member);
+        let is_settled = self.leadership().is_some_and(|leader| leader.settled(core).is_some());
+        is_settled && is_quorum && term == core.term
+    }
+
+    /// Makes `member`, whose first life is `since`, the learner. It becomes a voter when it has
+    /// caught up, if `promotes` is set. Repeat the call until the configuration shows the result.
+    pub fn admit(
+        &mut self,
+        now: Micros,
+        member: Member,
+        since: u32,
+        promotes: bool,
+        out: &mut Vec<Output>,
+    ) {
+        self.core.promotes = promotes.then_some((member, since));
+        self.as_leader(now, out, |leader, context| leader.add_learner(context, member, since));
+    }
+
+    /// Whether this leader knows that `member` is alive and has nearly all of the log.
+    pub fn is_caught_up(&self, member: Member) -> bool {
+        self.leadership().is_some_and(|leader| {
+            let progress = &leader.progress[member.rank()];
+            progress.is_healthy() && progress.matched > 0 && !leader.lags(&self.core, member)
+        })
+    }
+
+    fn as_leader(
+        &mut self,
+        now: Micros,
+        out: &mut Vec<Output>,
+        act: impl FnOnce(&mut Leader, &mut Context<'_>),
+    ) {
+        if let Raft { core, role: Role::Leader(leader) } = self {
+            act(leader, &mut Context { core, now, out });
+        }
+    }
+}
