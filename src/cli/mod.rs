@@ -4,6 +4,7 @@
 mod budget;
 mod calibrate;
 mod campaign;
+mod cluster;
 mod compare;
 mod failure;
 mod import;
@@ -16,6 +17,7 @@ mod output;
 mod postmortem;
 mod profiles;
 mod records;
+mod serve;
 mod shard;
 mod sim;
 mod top;
@@ -62,6 +64,8 @@ struct Arguments {
 #[derive(Subcommand)]
 enum Command {
     Sim(sim::SimArguments),
+    Cluster(cluster::ClusterArguments),
+    Serve(serve::ServeArguments),
     Budget(budget::BudgetArguments),
     Import(import::ImportArguments),
     Lexicon(lexicon::LexiconArguments),
@@ -182,11 +186,15 @@ fn upgrade_legacy_arguments(mut arguments: Vec<OsString>) -> Vec<OsString> {
 const REPLICA_NAMES: [&str; 2] = ["4730kvstore", "3700kvstore"];
 
 /// Runs the program with `arguments`, the first of which is its name.
-pub fn main(arguments: Vec<OsString>) -> ExitCode {
+pub fn main(mut arguments: Vec<OsString>) -> ExitCode {
     interrupt::survive_file_size_limit();
     let name = arguments.first().and_then(|name| Path::new(name).file_name());
     if REPLICA_NAMES.iter().any(|replica| name == Some(replica.as_ref())) {
         return service::run(&arguments[1..]);
+    }
+    // Under etcd's name, an existing unit or manifest needs no change at all.
+    if name == Some("etcd".as_ref()) {
+        arguments.insert(1, "serve".into());
     }
     let command = with_negative_numbers(Arguments::command());
     let matched = command.try_get_matches_from(upgrade_legacy_arguments(arguments));
@@ -198,6 +206,8 @@ pub fn main(arguments: Vec<OsString>) -> ExitCode {
     };
     let result = match parsed.command {
         Command::Sim(arguments) => sim::run(&arguments),
+        Command::Cluster(arguments) => cluster::run(&arguments),
+        Command::Serve(arguments) => serve::run(&arguments),
         Command::Budget(arguments) => budget::run(&arguments),
         Command::Import(arguments) => import::run(&arguments),
         Command::Lexicon(arguments) => lexicon::run(&arguments),

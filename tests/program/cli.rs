@@ -227,7 +227,8 @@ fn text_files_may_begin_with_a_byte_order_mark_and_devices_are_refused() {
     assert_eq!(desk.run("budget run").status, 0);
     desk.run("sim /dev/zero").assert_refused(2, &["/dev/zero: ", "more than 64 MB"]);
     desk.run("sim simple-1 --profile /dev/zero").assert_refused(2, &["/dev/zero: more than"]);
-    desk.run("campaign --seeds 1..3 -o /dev/full").assert_refused(2, &["/dev/full: is not a results file"]);
+    desk.run("campaign --seeds 1..3 -o /dev/full")
+        .assert_refused(2, &["/dev/full: is not a results file"]);
 }
 
 /// Otherwise a file's keys could colour the terminal or imitate the program's output.
@@ -238,7 +239,8 @@ fn what_a_file_says_cannot_control_the_terminal() {
     let key = r#"{"a\u001b[31mred\nlaconic: fine": 1,"#;
     desk.write("mine.json", scenario.replacen('{', key, 1));
     let refused = desk.run("sim mine.json --strict");
-    refused.assert_refused(2, &["mine.json: a\\u{1b}[31mred\\nlaconic: fine: unknown scenario key"]);
+    refused
+        .assert_refused(2, &["mine.json: a\\u{1b}[31mred\\nlaconic: fine: unknown scenario key"]);
 }
 
 #[test]

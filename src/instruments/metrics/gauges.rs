@@ -4,8 +4,8 @@ use std::fs;
 use std::time::Duration;
 
 use laconic_budget::Limits;
-use laconic_raft::{Member, Micros, RoleName, Tuning};
-use laconic_replica::Replica;
+use laconic_raft::{Index, Member, Micros, Raft, RoleName, Tuning};
+
 use laconic_replica::wire::Membership;
 use metrics::Gauge;
 use rustc_hash::FxHashMap;
@@ -99,17 +99,17 @@ impl StateGauges {
     }
 
     /// Sets all gauges to the state of `replica` at `now`.
-    pub fn publish(&self, now: Micros, replica: &Replica) {
-        let status = replica.status();
+    pub fn publish(&self, now: Micros, raft: &Raft, applied: Index) {
+        let status = raft.status();
         self.set(status.term, status.commit, status.last.index, status.role, status.leader);
-        self.applied.set(replica.applied() as f64);
+        self.applied.set(applied as f64);
         self.lease.set(status.lease_until.map_or(0.0, |until| until.since(now).as_seconds()));
         for peer in self.peers.iter().flatten() {
             peer.lag.set(0.0);
             peer.round_trip.set(0.0);
             peer.loss.set(0.0);
         }
-        for follower in replica.raft().followers() {
+        for follower in raft.followers() {
             let Some(peer) = &self.peers[follower.member.rank()] else {
                 continue;
             };

@@ -30,4 +30,4 @@ pub use kept::KeptMetrics;
 pub use open_metrics::{EPOCH_SECONDS, OpenMetrics, ended_now};
 pub use seen::{SeenHandle, SeenMetrics};
 pub use sink::MetricsSink;
-pub use status::status_json;
+pub use status::{core_status_json, status_json};

@@ -25,7 +25,7 @@ pub fn ended_now(duration: Micros) -> u64 {
     let fixed = std::env::var("SOURCE_DATE_EPOCH").ok().and_then(|text| text.parse().ok());
     let present =
         || SystemTime::now().duration_since(UNIX_EPOCH).map_or(EPOCH_SECONDS, |at| at.as_secs());
-    fixed.unwrap_or_else(present).saturating_sub(duration.0.div_ceil(1_000_000))
+    fixed.unwrap_or_else(present).saturating_sub(duration.0 / 1_000_000 + 1)
 }
 
 /// The samples of one series, in order of time.

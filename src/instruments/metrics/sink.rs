@@ -1,7 +1,7 @@
 //! The fold as a whole: records go in, metrics come out.
 
 use laconic_budget::Limits;
-use laconic_raft::{Disposition, Event, Kind, Member, Micros, Tuning};
+use laconic_raft::{Disposition, Event, Index, Kind, Member, Micros, Raft, Tuning};
 use laconic_replica::Replica;
 use laconic_replica::record::{Fact, Record, Sink, Work};
 use laconic_replica::wire::{Garbage, Membership};
@@ -88,8 +88,24 @@ impl MetricsSink {
 
     /// Sets the gauges to the state of `replica` at `now`.
     pub fn publish(&mut self, now: Micros, replica: &Replica) {
-        self.state.publish(now, replica);
-        self.publish_costs(now, replica.raft().tuning());
+        self.publish_core(now, replica.raft(), replica.applied());
+    }
+
+    /// Like [`MetricsSink::publish`], for a core with any state machine.
+    pub fn publish_core(&mut self, now: Micros, raft: &Raft, applied: Index) {
+        self.state.publish(now, raft, applied);
+        self.publish_costs(now, raft.tuning());
+    }
+
+    /// Sets the size of a cluster that does not use all of its ranks.
+    pub fn publish_members(&mut self, count: usize, tuning: &Tuning) {
+        self.exporter.gauge(&super::family::REPLICAS, &[]).set(count as f64);
+        self.commits.retune(tuning, count);
+    }
+
+    /// Counts a write that this leader commits for a follower, which answers the client.
+    pub fn count_forwarded_write(&mut self) {
+        self.requests.writes += 1;
     }
 
     /// Sets the gauges from a replica's recorded `state` and its knobs.

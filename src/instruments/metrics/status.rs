@@ -1,15 +1,21 @@
 //! A replica's state as JSON, for `/status`.
 
-use laconic_raft::Micros;
+use laconic_raft::{Index, Micros, Raft};
 use laconic_replica::Replica;
+use laconic_replica::wire::Membership;
 use serde_json::{Value, json};
 
 /// The state of `replica` at `now`. Times are in microseconds since its start; members are named by
 /// ID.
 pub fn status_json(now: Micros, replica: &Replica) -> Value {
-    let (status, members) = (replica.status(), replica.members());
+    core_status_json(now, replica.raft(), replica.members(), replica.applied())
+}
+
+/// Like [`status_json`], for a core with any state machine.
+pub fn core_status_json(now: Micros, raft: &Raft, members: &Membership, applied: Index) -> Value {
+    let status = raft.status();
     let id = |member| members.address(member).to_string();
-    let followers = replica.raft().followers().map(|follower| {
+    let followers = raft.followers().map(|follower| {
         json!({
             "id": id(follower.member),
             "matched": follower.matched,
@@ -30,10 +36,10 @@ pub fn status_json(now: Micros, replica: &Replica) -> Value {
         "last": {"term": status.last.term, "index": status.last.index},
         "commit": status.commit,
         "heard_commit": status.heard_commit,
-        "applied": replica.applied(),
+        "applied": applied,
         "lease_until_us": status.lease_until.map(|until| until.0),
         "promise_until_us": status.promise_until.0,
         "followers": followers.collect::<Vec<_>>(),
-        "tuning": replica.raft().tuning(),
+        "tuning": raft.tuning(),
     })
 }

@@ -17,6 +17,8 @@ use crate::command::{Lease, Write};
 use crate::error::Error;
 use txn::Txn;
 
+/// What a lease or a member costs towards the quota.
+const ITEM_BYTES: u64 = 128;
 /// The longest lease that etcd grants, in seconds.
 const MOST_TTL: i64 = 9_000_000_000;
 
@@ -51,6 +53,11 @@ impl State {
     pub fn new(members: Members) -> State {
         let (keys, members) = (Keys::new(-1), Arc::new(members));
         State { index: 0, keys, leases: OrdMap::new(), alarms: OrdSet::new(), members }
+    }
+
+    /// The size that counts towards the quota, in bytes. It is roughly the state's memory.
+    pub fn size(&self) -> u64 {
+        self.keys.bytes() + (self.leases.len() + self.members.seats.len()) as u64 * ITEM_BYTES
     }
 
     /// Whether any member has raised an alarm of this type.

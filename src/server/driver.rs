@@ -1,0 +1,169 @@
+//! The loop that passes events to the node and performs its actions.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use laconic_mvcc::Error;
+use laconic_mvcc::api::alarm;
+use laconic_mvcc::node::{Action, Node, RequestId};
+use laconic_mvcc::state::Outcome;
+use laconic_raft::MemberSet;
+use laconic_replica::clock::MonotonicClock;
+use tokio::sync::{mpsc, watch};
+
+use crate::failure::{Failure, REPLACE};
+use crate::handle::{Event, Handle, Reply, View};
+use crate::observe::Instruments;
+use crate::peers::Peers;
+use crate::workers::{LogJob, Workers};
+
+/// The most events in one turn.
+const TURN_EVENTS: usize = 256;
+const LONGEST_SLEEP: Duration = Duration::from_secs(60);
+
+pub struct Driver {
+    pub node: Node,
+    pub clock: MonotonicClock,
+    pub handle: Arc<Handle>,
+    pub peers: Arc<Peers>,
+    pub workers: Workers,
+    pub instruments: Instruments,
+    pub views: watch::Sender<Arc<View>>,
+    pub writes: HashMap<RequestId, Reply<Outcome>>,
+    pub reads: HashMap<RequestId, Reply<i64>>,
+}
+
+pub fn view_of(node: &Node, connected: MemberSet, is_ready: bool) -> Arc<View> {
+    let (raft, state) = (node.raft(), node.state().clone());
+    Arc::new(View {
+        state,
+        term: raft.term(),
+        commit: raft.commit(),
+        leader: raft.trusted_leader(),
+        configured: raft.configuration(),
+        connected,
+        is_ready,
+    })
+}
+
+impl Driver {
+    /// Runs the member until it stops.
+    pub async fn run(mut self, mut events: mpsc::Receiver<Event>) -> Result<(), Failure> {
+        let mut arrived = Vec::new();
+        loop {
+            let actions = self.node.turn(self.clock.now());
+            // An answered client must find its result in the view.
+            self.publish();
+            actions.into_iter().for_each(|action| self.perform(action));
+            self.instruments.flush();
+            if self.node.raft().outdated().is_some() {
+                let cause = format!("another member knows a later state of this folder: {REPLACE}");
+                return Err(Failure::environment(self.handle.flags.folder().display(), cause));
+            }
+            if self.node.raft().is_dismissed()
+                && self.node.state().index == self.node.raft().commit()
+            {
+                tracing::warn!("this member was removed from the cluster");
+                return Ok(());
+            }
+            let wait = Duration::from_micros(self.node.deadline().since(self.clock.now()).0);
+            if wait.is_zero() && events.is_empty() {
+                // A timer would take a millisecond.
+                tokio::task::yield_now().await;
+                continue;
+            }
+            let _ = tokio::time::timeout(
+                wait.min(LONGEST_SLEEP),
+                events.recv_many(&mut arrived, TURN_EVENTS),
+            )
+            .await;
+            if let Some(end) = arrived.drain(..).find_map(|event| self.handle(event)) {
+                return end;
+            }
+        }
+    }
+
+    /// Returns the member's result if the event stops it.
+    fn handle(&mut self, event: Event) -> Option<Result<(), Failure>> {
+        let (now, node) = (self.clock.now(), &mut self.node);
+        match event {
+            Event::Write(write, reply) => drop(self.writes.insert(node.write(now, write), reply)),
+            Event::Read(query, reply) => drop(self.reads.insert(node.read(now, query), reply)),
+            Event::Call(call) => call(node, now),
+            Event::Connected(member, true) => {
+                self.views.send_modify(|view| Arc::make_mut(view).connected.insert(member));
+                if node.raft().configuration().has(member) {
+                    node.on_connected(now, member);
+                }
+            }
+            Event::Connected(member, false) => {
+                self.views.send_modify(|view| Arc::make_mut(view).connected.remove(member));
+                node.on_disconnected(now, member);
+            }
+            Event::Ready => self.views.send_modify(|view| Arc::make_mut(view).is_ready = true),
+            Event::Observe(reply) => drop(reply.send(Ok(self.instruments.publish(
+                now,
+                node,
+                &self.handle,
+                self.writes.len(),
+            )))),
+            Event::Stop(result) => return Some(result),
+        }
+        None
+    }
+
+    /// Publishes a new view if clients could see a difference.
+    fn publish(&self) {
+        let (old, state, raft) = (self.handle.view(), self.node.state(), self.node.raft());
+        let before = (old.state.index, old.state.keys.history_from(), old.term, old.leader);
+        if before == (state.index, state.keys.history_from(), raft.term(), raft.trusted_leader()) {
+            return;
+        }
+        self.views.send_replace(view_of(&self.node, old.connected, old.is_ready));
+        if !Arc::ptr_eq(&old.state.members, &state.members) {
+            self.peers.learn(&state.members);
+        }
+        for (kind, text) in [
+            (alarm::NO_SPACE, "NOSPACE: the quota is exceeded"),
+            (alarm::CORRUPT, "CORRUPT: the members' states differ"),
+        ] {
+            if state.has_alarm(kind) && !old.state.has_alarm(kind) {
+                tracing::error!("alarm {text}");
+            }
+        }
+        if old.state.keys.bytes() > state.keys.bytes()
+            || old.state.keys.history_from() != state.keys.history_from()
+        {
+            // Freeing a long history takes time.
+            tokio::task::spawn_blocking(move || drop(old));
+        }
+    }
+
+    fn perform(&mut self, action: Action) {
+        match action {
+            Action::Send(to, bytes) => self.peers.send(to, bytes),
+            Action::SendSnapshot(to, frame, snapshot) => {
+                drop(tokio::spawn(self.peers.clone().send_snapshot(to, frame, snapshot)))
+            }
+            Action::Write(job) => drop(self.workers.log.send(LogJob::Write(job))),
+            Action::Save(snapshot) => drop(self.workers.save.send(snapshot)),
+            Action::Apply(job) => drop(self.workers.apply.send(job)),
+            Action::Written(id, result) => {
+                if matches!(result, Err(Error::Timeout | Error::TooManyRequests)) {
+                    metrics::counter!("etcd_server_proposals_failed_total").increment(1);
+                }
+                answer(self.writes.remove(&id), result);
+            }
+            Action::Read(id, result) => answer(self.reads.remove(&id), result),
+            Action::Record(record) => self.instruments.record(&record, &self.node),
+        }
+    }
+}
+
+/// The client may have left, and the node's own writes have none.
+fn answer<T>(client: Option<Reply<T>>, result: Result<T, Error>) {
+    if let Some(client) = client {
+        let _ = client.send(result);
+    }
+}

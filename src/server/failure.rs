@@ -1,0 +1,44 @@
+//! Why a member does not start, or stops.
+
+use std::fmt::Display;
+
+use laconic_replica::store::StoreError;
+
+/// Why a member does not start, or stops. It prints as one line.
+#[derive(Debug, thiserror::Error)]
+pub enum Failure {
+    /// A flag or a file that it names is wrong.
+    #[error("{0}")]
+    Input(String),
+    /// A port, the disk or another member failed.
+    #[error("{0}")]
+    Environment(String),
+}
+
+/// The advice for a member whose data is lost.
+pub(crate) const REPLACE: &str =
+    "replace this member with `etcdctl member remove` and `member add`";
+
+impl Failure {
+    pub(crate) fn input(place: impl Display, cause: impl Display) -> Failure {
+        Failure::Input(format!("{place}: {cause}"))
+    }
+
+    pub(crate) fn environment(place: impl Display, cause: impl Display) -> Failure {
+        Failure::Environment(format!("{place}: {cause}"))
+    }
+}
+
+impl From<StoreError> for Failure {
+    fn from(error: StoreError) -> Failure {
+        match error {
+            StoreError::Dismissed { folder } => {
+                Failure::environment(folder, "this member was removed from the cluster")
+            }
+            StoreError::Missing { .. } | StoreError::Shortened { .. } => {
+                Failure::environment(error, REPLACE)
+            }
+            _ => Failure::Environment(error.to_string()),
+        }
+    }
+}

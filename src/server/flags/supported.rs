@@ -1,0 +1,215 @@
+//! The supported flags. Names and meanings are etcd's, except under "Laconic only".
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::builder::BoolishValueParser;
+use clap::{ArgAction, Parser, value_parser};
+use laconic_mvcc::node::Settings;
+use laconic_raft::Micros;
+use laconic_raft::tuning::Reads;
+
+use super::url::Url;
+use crate::failure::Failure;
+
+/// The etcd version whose behaviour clients may expect. Kubernetes needs 3.5.13 or later before it
+/// relies on progress requests.
+pub const ETCD_VERSION: &str = "3.5.21";
+
+/// Run one member of a cluster with etcd's v3 API
+#[derive(Debug, Parser)]
+#[command(
+    name = "laconic serve",
+    no_binary_name = true,
+    after_help = "\
+Every flag can also be a variable (--data-dir is ETCD_DATA_DIR) or a key in the YAML file of \
+--config-file. That file replaces all flags and variables, as in etcd."
+)]
+pub struct Flags {
+    /// This member's name
+    #[arg(long, default_value = "default")]
+    pub name: String,
+    /// The data folder [default: NAME.etcd]
+    #[arg(long, value_name = "DIR")]
+    pub data_dir: Option<PathBuf>,
+    /// Where to listen for clients
+    #[arg(
+        long,
+        value_name = "URLS",
+        value_delimiter = ',',
+        default_value = "http://localhost:2379"
+    )]
+    pub listen_client_urls: Vec<Url>,
+    /// The client URLs in the member list [default: the listen URLs]
+    #[arg(long, value_name = "URLS", value_delimiter = ',')]
+    pub advertise_client_urls: Vec<Url>,
+    /// Where to listen for other members
+    #[arg(
+        long,
+        value_name = "URLS",
+        value_delimiter = ',',
+        default_value = "http://localhost:2380"
+    )]
+    pub listen_peer_urls: Vec<Url>,
+    /// Where other members reach this one
+    #[arg(
+        long,
+        value_name = "URLS",
+        value_delimiter = ',',
+        default_value = "http://localhost:2380"
+    )]
+    pub initial_advertise_peer_urls: Vec<Url>,
+    /// More places that serve only metrics and health checks
+    #[arg(long, value_name = "URLS", value_delimiter = ',')]
+    pub listen_metrics_urls: Vec<Url>,
+    /// All members at the first start [default: only this one]
+    #[arg(long, value_name = "NAME=URL,...", value_delimiter = ',', value_parser = named_url)]
+    pub initial_cluster: Vec<(String, Url)>,
+    /// Whether to found a cluster, or to join one after `member add`
+    #[arg(long, value_name = "STATE", default_value = "new", value_parser = ["new", "existing"])]
+    pub initial_cluster_state: String,
+    /// Distinguishes clusters that have the same URLs
+    #[arg(long, value_name = "TEXT", default_value = "etcd-cluster")]
+    pub initial_cluster_token: String,
+    /// The time between heartbeats [default: 65 % of the election timeout]
+    #[arg(long, value_name = "MS", value_parser = value_parser!(u64).range(1..=10_000))]
+    pub heartbeat_interval: Option<u64>,
+    /// The minimum election timeout [default: 2000]
+    #[arg(long, value_name = "MS", value_parser = value_parser!(u64).range(50..=50_000))]
+    pub election_timeout: Option<u64>,
+    /// The least severe messages to log
+    #[arg(long, value_name = "LEVEL", default_value = "info", value_parser = ["debug", "info", "warn", "error", "panic", "fatal"])]
+    pub log_level: String,
+
+    /// Refuse puts above this size of keys and history; 0 means 2 GiB
+    #[arg(long, value_name = "BYTES", default_value_t = 0, help_heading = "Limits")]
+    pub quota_backend_bytes: i64,
+    /// The largest write
+    #[arg(long, value_name = "BYTES", default_value_t = 1_572_864, value_parser = value_parser!(u32).range(1..=32 << 20), help_heading = "Limits")]
+    pub max_request_bytes: u32,
+    /// The most operations in a transaction
+    #[arg(long, value_name = "N", default_value_t = 128, help_heading = "Limits")]
+    pub max_txn_ops: usize,
+    /// The most open requests on one connection
+    #[arg(long, value_name = "N", default_value_t = 10_000, help_heading = "Limits")]
+    pub max_concurrent_streams: u32,
+    /// Save a snapshot after this many entries
+    #[arg(long, value_name = "N", default_value_t = 100_000, value_parser = value_parser!(u64).range(1..), help_heading = "Limits")]
+    pub snapshot_count: u64,
+    /// Whether the retention is a time or a number of revisions
+    #[arg(long, value_name = "MODE", default_value = "periodic", value_parser = ["periodic", "revision"], help_heading = "Limits")]
+    pub auto_compaction_mode: String,
+    /// How much history to keep: hours, a time such as 5m, or revisions; 0 keeps all
+    #[arg(long, value_name = "AMOUNT", default_value = "0", help_heading = "Limits")]
+    pub auto_compaction_retention: String,
+    /// The time between progress notifications to an idle watcher
+    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = duration, help_heading = "Limits")]
+    pub watch_progress_notify_interval: Duration,
+
+    /// The certificate for client connections, in PEM
+    #[arg(long, value_name = "FILE", requires = "key_file", help_heading = "TLS")]
+    pub cert_file: Option<PathBuf>,
+    /// Its private key
+    #[arg(long, value_name = "FILE", requires = "cert_file", help_heading = "TLS")]
+    pub key_file: Option<PathBuf>,
+    /// Require client certificates from these authorities
+    #[arg(long, value_name = "FILE", help_heading = "TLS")]
+    pub trusted_ca_file: Option<PathBuf>,
+    /// Require client certificates; needs --trusted-ca-file
+    #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t, value_parser = BoolishValueParser::new(), help_heading = "TLS")]
+    pub client_cert_auth: bool,
+    /// The certificate for connections between members
+    #[arg(long, value_name = "FILE", requires_all = ["peer_key_file", "peer_trusted_ca_file"], help_heading = "TLS")]
+    pub peer_cert_file: Option<PathBuf>,
+    /// Its private key
+    #[arg(long, value_name = "FILE", requires = "peer_cert_file", help_heading = "TLS")]
+    pub peer_key_file: Option<PathBuf>,
+    /// The authorities that sign the members' certificates
+    #[arg(long, value_name = "FILE", help_heading = "TLS")]
+    pub peer_trusted_ca_file: Option<PathBuf>,
+    /// Members that use TLS always check each other's certificates
+    #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t, value_parser = BoolishValueParser::new(), help_heading = "TLS")]
+    pub peer_client_cert_auth: bool,
+    /// The oldest protocol version to accept
+    #[arg(long, value_name = "VERSION", default_value = "TLS1.2", value_parser = ["TLS1.2", "TLS1.3"], help_heading = "TLS")]
+    pub tls_min_version: String,
+    /// The cipher suites to allow with TLS 1.2
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = "TLS")]
+    pub cipher_suites: Vec<String>,
+
+    /// Allow http URLs on addresses other than loopback
+    #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t, value_parser = BoolishValueParser::new(), help_heading = "Laconic only")]
+    pub allow_plaintext: bool,
+    /// Confirm every read with a quorum, so that no read depends on clocks
+    #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t, value_parser = BoolishValueParser::new(), help_heading = "Laconic only")]
+    pub confirm_reads: bool,
+    /// Found the cluster with the data from `etcdctl snapshot save`
+    #[arg(long, value_name = "FILE", help_heading = "Laconic only")]
+    pub restore: Option<PathBuf>,
+    /// The most client connections
+    #[arg(long, value_name = "N", default_value_t = 10_000, help_heading = "Laconic only")]
+    pub max_connections: u32,
+    /// The most watchers
+    #[arg(long, value_name = "N", default_value_t = 100_000, help_heading = "Laconic only")]
+    pub max_watchers: u32,
+    /// Keep the last records in this folder, for `laconic postmortem`
+    #[arg(long, value_name = "DIR", env = "LACONIC_BLACK_BOX", help_heading = "Laconic only")]
+    pub black_box: Option<PathBuf>,
+    /// Keep all records in this folder, for `laconic trace`; it grows without limit
+    #[arg(long, value_name = "DIR", env = "LACONIC_OUT", help_heading = "Laconic only")]
+    pub out: Option<PathBuf>,
+    /// For `laconic cluster`: print a line when ready, and stop when standard input closes
+    #[arg(long, action = ArgAction::Set, default_value_t, hide = true)]
+    pub supervised: bool,
+}
+
+fn named_url(text: &str) -> Result<(String, Url), &'static str> {
+    let (name, url) = text
+        .trim()
+        .split_once('=')
+        .filter(|(name, _)| !name.is_empty())
+        .ok_or("must be NAME=URL")?;
+    Ok((name.to_owned(), url.parse()?))
+}
+
+/// etcd's configuration file writes a time as nanoseconds.
+fn duration(text: &str) -> Result<Duration, humantime::DurationError> {
+    text.parse().map(Duration::from_nanos).or_else(|_| humantime::parse_duration(text))
+}
+
+impl Flags {
+    pub fn folder(&self) -> PathBuf {
+        self.data_dir.clone().unwrap_or_else(|| format!("{}.etcd", self.name).into())
+    }
+
+    /// The quota in bytes. A negative flag disables it.
+    pub fn quota(&self) -> u64 {
+        match self.quota_backend_bytes {
+            0 => 2 << 30,
+            bytes => bytes.try_into().unwrap_or(u64::MAX),
+        }
+    }
+
+    pub fn settings(&self) -> Result<Settings, Failure> {
+        let timeout = self.election_timeout.map_or(Settings::ELECTION_TIMEOUT, Micros::from_millis);
+        let mut settings = Settings::new(timeout);
+        settings.snapshot_entries = self.snapshot_count;
+        settings.kept_entries = settings.kept_entries.min(self.snapshot_count);
+        let tuning = &mut settings.tuning;
+        if let Some(interval) = self.heartbeat_interval.map(Micros::from_millis) {
+            if interval > tuning.heartbeat_interval() {
+                return Err(Failure::input(
+                    "--heartbeat-interval",
+                    "must be at most 65 % of --election-timeout",
+                ));
+            }
+            tuning.heartbeat_interval_us = interval.0;
+            tuning.resend_timeout_us = tuning.resend_timeout_us.min(interval.0);
+        }
+        if self.confirm_reads {
+            tuning.reads = Reads::Confirm;
+        }
+        tuning.check().map_err(|violation| Failure::input("--election-timeout", violation))?;
+        Ok(settings)
+    }
+}

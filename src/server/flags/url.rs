@@ -1,0 +1,51 @@
+//! The URLs in flags and in the member list.
+
+use std::fmt;
+use std::str::FromStr;
+
+use hyper::Uri;
+
+/// `http://HOST:PORT` or `https://HOST:PORT`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Url {
+    pub is_tls: bool,
+    /// A name or an IP address, without brackets.
+    pub host: String,
+    pub port: u16,
+}
+
+impl FromStr for Url {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Url, Self::Err> {
+        let parse = || {
+            let uri: Uri = text.trim().parse().ok()?;
+            let scheme = uri.scheme_str().filter(|scheme| ["http", "https"].contains(scheme))?;
+            let host = uri.host()?.trim_matches(['[', ']']).to_owned();
+            (uri.path() == "/").then_some(Url {
+                is_tls: scheme == "https",
+                host,
+                port: uri.port_u16()?,
+            })
+        };
+        parse().ok_or("must be http://HOST:PORT or https://HOST:PORT")
+    }
+}
+
+impl fmt::Display for Url {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (scheme, Url { host, port, .. }) = (if self.is_tls { "https" } else { "http" }, self);
+        if host.contains(':') {
+            write!(f, "{scheme}://[{host}]:{port}")
+        } else {
+            write!(f, "{scheme}://{host}:{port}")
+        }
+    }
+}
+
+/// URLs as the member list has them.
+pub fn sorted<'a>(urls: impl IntoIterator<Item = &'a Url>) -> Vec<String> {
+    let mut texts: Vec<String> = urls.into_iter().map(Url::to_string).collect();
+    texts.sort();
+    texts
+}

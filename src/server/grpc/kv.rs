@@ -1,0 +1,89 @@
+//! The KV service.
+
+use std::sync::Arc;
+
+use laconic_mvcc::Error;
+use laconic_mvcc::api::*;
+use laconic_mvcc::command::Write;
+use laconic_mvcc::state::Outcome;
+
+use crate::handle::Handle;
+
+/// Refuses a write of `bytes` that would exceed the quota, and raises the alarm.
+pub async fn check_quota(handle: &Handle, bytes: usize) -> Result<(), Error> {
+    if handle.view().state.has_alarm(alarm::NO_SPACE) {
+        // The alarm may just have been cleared at another member.
+        if handle.linearizable().await?.state.has_alarm(alarm::NO_SPACE) {
+            return Err(Error::NoSpace);
+        }
+    }
+    if handle.view().state.size() + bytes as u64 <= handle.flags.quota() {
+        return Ok(());
+    }
+    let (action, member_id) = (alarm_action::ACTIVATE, handle.identity.member_id);
+    handle.write(Write::Alarm(AlarmRequest { action, member_id, alarm: alarm::NO_SPACE })).await?;
+    Err(Error::NoSpace)
+}
+
+/// Makes a write that returns only a header.
+pub async fn write(handle: &Handle, write: Write) -> Result<HeaderResponse, Error> {
+    let Outcome::Done(revision) = handle.write(write).await? else {
+        unreachable!("this write has no result")
+    };
+    Ok(HeaderResponse { header: handle.header_at(revision) })
+}
+
+async fn execute(handle: &Handle, request: Request) -> Result<Response, Error> {
+    request.check(handle.flags.max_txn_ops)?;
+    if request.any(|part| !matches!(part, Request::Range(_))) {
+        if request.encoded_len() > handle.flags.max_request_bytes as usize {
+            return Err(Error::TooLarge);
+        }
+        if request.has_put() {
+            check_quota(handle, request.encoded_len()).await?;
+        }
+        let Outcome::Keys(response) = handle.write(Write::Keys(request.into())).await? else {
+            unreachable!("a write of keys returns a response")
+        };
+        return Ok(response);
+    }
+    // A transaction with only comparisons is linearizable too.
+    let is_serializable = request.any(|_| true)
+        && !request.any(|part| matches!(part, Request::Range(range) if !range.serializable));
+    if !is_serializable {
+        if handle.view().is_learner(handle.identity.member_id) {
+            return Err(Error::NotForLearner);
+        }
+        handle.linearizable().await?;
+    }
+    match &request {
+        Request::Range(range) if range.range_end.is_empty() => handle.view().state.read(&request),
+        _ => handle.scan(move |state| state.read(&request)).await,
+    }
+}
+
+macro_rules! method {
+    ($name:ident, $variant:ident, $request:ty, $response:ty) => {
+        pub async fn $name(handle: Arc<Handle>, request: $request) -> Result<$response, Error> {
+            let answer = execute(&handle, Request::$variant(request)).await?;
+            let Response::$variant(mut response) = answer else {
+                unreachable!("a response has the type of its request")
+            };
+            handle.complete(&mut response.header);
+            Ok(response)
+        }
+    };
+}
+
+method!(range, Range, RangeRequest, RangeResponse);
+method!(put, Put, PutRequest, PutResponse);
+method!(delete_range, DeleteRange, DeleteRangeRequest, DeleteRangeResponse);
+method!(txn, Txn, TxnRequest, TxnResponse);
+
+/// Every compaction is `physical`: the versions are gone when it is answered.
+pub async fn compact(
+    handle: Arc<Handle>,
+    request: CompactionRequest,
+) -> Result<HeaderResponse, Error> {
+    write(&handle, Write::Compact(request.revision)).await
+}

@@ -1,0 +1,73 @@
+//! The Watch service.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use laconic_mvcc::Error;
+use laconic_mvcc::api::{Bytes, WatchRequest, WatchResponse};
+use laconic_mvcc::watch::{Watchers, refusal};
+use tokio::sync::SemaphorePermit;
+use tokio::time::{Instant, MissedTickBehavior, interval_at};
+
+use super::call::{Requests, Responses};
+use crate::handle::Handle;
+
+/// No view is held while this waits, so a client that never reads keeps no old state alive.
+pub async fn watch(
+    handle: Arc<Handle>,
+    mut requests: Requests<WatchRequest>,
+    responses: Responses<WatchResponse>,
+) -> Result<(), Error> {
+    let mut watchers = Watchers::new(handle.flags.max_request_bytes as usize);
+    let (mut views, mut permits, mut is_sending) = (handle.views.clone(), Vec::new(), true);
+    let period = match handle.flags.watch_progress_notify_interval {
+        Duration::ZERO => Duration::from_secs(600),
+        period => period.clamp(Duration::from_millis(100), Duration::from_secs(1 << 30)),
+    };
+    let mut ticks = interval_at(Instant::now() + period, period);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        views.mark_unchanged();
+        let mut ready = watchers.poll(&handle.view().state.keys);
+        permits.truncate(watchers.count());
+        tokio::select! {
+            biased;
+            request = requests.next(), if is_sending => {
+                is_sending = request.is_some();
+                let request = request.unwrap_or_default();
+                ready.extend(on_request(&handle, &mut watchers, &mut permits, request));
+            }
+            _ = ticks.tick() => watchers.tick(),
+            () = std::future::ready(()), if !ready.is_empty() => {}
+            changed = views.changed() => changed.map_err(|_| Error::Stopped)?,
+        }
+        for mut response in ready {
+            handle.complete(&mut response.header);
+            responses.send(response).await?;
+        }
+    }
+}
+
+fn on_request<'a>(
+    handle: &'a Handle,
+    watchers: &mut Watchers,
+    permits: &mut Vec<SemaphorePermit<'a>>,
+    request: WatchRequest,
+) -> Option<WatchResponse> {
+    let keys = &handle.view().state.keys;
+    if request.progress.is_some() {
+        watchers.request_progress();
+    }
+    let Some(mut create) = request.create else {
+        return watchers.cancel(keys, request.cancel?.watch_id);
+    };
+    let Ok(permit) = handle.watchers.try_acquire() else {
+        return Some(refusal(keys, "too many watchers"));
+    };
+    permits.push(permit);
+    // These are slices that would keep the connection's whole buffer alive.
+    for bound in [&mut create.key, &mut create.range_end] {
+        *bound = Bytes::copy_from_slice(bound);
+    }
+    Some(watchers.create(keys, create))
+}

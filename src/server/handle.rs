@@ -1,0 +1,181 @@
+//! How other threads reach the driver.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use laconic_mvcc::Error;
+use laconic_mvcc::api::ResponseHeader;
+use laconic_mvcc::command::Write;
+use laconic_mvcc::frame::Query;
+use laconic_mvcc::node::Node;
+use laconic_mvcc::state::{Members, Outcome, State};
+use laconic_raft::{Configuration, Index, Member, MemberSet, Micros, Term};
+use prost::Message;
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+
+use crate::failure::Failure;
+use crate::flags::Flags;
+
+/// Who a member is. This is stored in its data folder and never changes.
+#[derive(Clone, PartialEq, Message)]
+pub struct Identity {
+    #[prost(fixed64, tag = "1")]
+    pub cluster_id: u64,
+    #[prost(fixed64, tag = "2")]
+    pub member_id: u64,
+    #[prost(uint32, tag = "3")]
+    pub rank: u32,
+    /// Its first life.
+    #[prost(uint32, tag = "4")]
+    pub since: u32,
+    /// The members that founded the cluster.
+    #[prost(message, required, tag = "5")]
+    pub initial: Members,
+    /// The members when this one joined. It needs their URLs before it has any log.
+    #[prost(message, required, tag = "6")]
+    pub known: Members,
+}
+
+impl Identity {
+    pub fn me(&self) -> Member {
+        Member(self.rank as u8)
+    }
+}
+
+/// An immutable view of a member.
+#[derive(Clone)]
+pub struct View {
+    pub state: State,
+    pub term: Term,
+    pub commit: Index,
+    pub leader: Option<Member>,
+    /// The core's committed configuration.
+    pub configured: Configuration,
+    /// This member, and those that it has a connection to.
+    pub connected: MemberSet,
+    /// Whether this member has caught up since its start.
+    pub is_ready: bool,
+}
+
+impl View {
+    pub fn is_learner(&self, id: u64) -> bool {
+        self.state.members.find(id).is_ok_and(|(_, member)| member.is_learner)
+    }
+
+    /// Whether the member with this rank and first life is removed, and no quorum needs it any more.
+    pub fn is_removed(&self, rank: Member, since: u32) -> bool {
+        since < self.configured.since(rank) || self.configured.has_let_go(rank, since)
+    }
+}
+
+pub type Reply<T> = oneshot::Sender<Result<T, Error>>;
+type Call = Box<dyn FnOnce(&mut Node, Micros) + Send>;
+
+/// Something for the driver to handle.
+pub enum Event {
+    Write(Write, Reply<Outcome>),
+    Read(Option<Query>, Reply<i64>),
+    Call(Call),
+    Connected(Member, bool),
+    Ready,
+    /// Refresh the gauges. The reply is `/status`, and the source of `/metrics`.
+    Observe(Reply<(String, laconic_instruments::metrics::MetricsHandle)>),
+    Stop(Result<(), Failure>),
+}
+
+impl Event {
+    pub fn call(call: impl FnOnce(&mut Node, Micros) + Send + 'static) -> Event {
+        Event::Call(Box::new(call))
+    }
+}
+
+/// What all threads of a member share.
+pub struct Handle {
+    pub flags: Arc<Flags>,
+    pub identity: Identity,
+    pub events: mpsc::Sender<Event>,
+    pub views: watch::Receiver<Arc<View>>,
+    pub request_timeout: Duration,
+    /// Room for watchers.
+    pub watchers: Semaphore,
+    /// Room for reads that may take long. Each holds its result in memory.
+    pub scans: Arc<Semaphore>,
+}
+
+impl Handle {
+    pub fn view(&self) -> Arc<View> {
+        self.views.borrow().clone()
+    }
+
+    pub fn is_leader(&self) -> bool {
+        self.view().leader == Some(self.identity.me())
+    }
+
+    /// Passes an event to the driver. If that has stopped, the process is about to exit.
+    pub async fn send(&self, event: Event) {
+        let _ = self.events.send(event).await;
+    }
+
+    pub async fn ask<T>(&self, event: impl FnOnce(Reply<T>) -> Event) -> Result<T, Error> {
+        let (reply, answer) = oneshot::channel();
+        self.send(event(reply)).await;
+        answer.await.unwrap_or(Err(Error::Stopped))
+    }
+
+    pub async fn write(&self, write: Write) -> Result<Outcome, Error> {
+        self.ask(|reply| Event::Write(write, reply)).await
+    }
+
+    pub async fn query(&self, query: Query) -> Result<i64, Error> {
+        self.ask(|reply| Event::Read(Some(query), reply)).await
+    }
+
+    /// A view that contains every write that was answered before this call.
+    pub async fn linearizable(&self) -> Result<Arc<View>, Error> {
+        self.ask(|reply| Event::Read(None, reply)).await?;
+        Ok(self.view())
+    }
+
+    /// Waits for a view that satisfies `test`, at most for the request timeout.
+    pub async fn until(&self, test: impl Fn(&View) -> bool) -> Result<(), Error> {
+        let mut views = self.views.clone();
+        let waited =
+            tokio::time::timeout(self.request_timeout, views.wait_for(|view| test(view))).await;
+        waited.map_err(|_| Error::Timeout)?.map(drop).map_err(|_| Error::Stopped)
+    }
+
+    /// Runs a read that may take long on a thread of its own.
+    pub async fn scan<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&State) -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
+        let (permit, view) = (self.scans.clone().acquire_owned().await, self.view());
+        let done = tokio::task::spawn_blocking(move || (read(&view.state), permit)).await;
+        done.map_err(|_| Error::Stopped)?.0
+    }
+
+    /// The header of a response at `revision`.
+    pub fn header_at(&self, revision: i64) -> Option<ResponseHeader> {
+        let Identity { cluster_id, member_id, .. } = self.identity;
+        Some(ResponseHeader {
+            cluster_id,
+            member_id,
+            revision,
+            raft_term: self.views.borrow().term,
+        })
+    }
+
+    pub fn header(&self) -> Option<ResponseHeader> {
+        self.header_at(self.view().state.keys.revision())
+    }
+
+    /// Completes a header that has only its revision.
+    pub fn complete(&self, header: &mut Option<ResponseHeader>) {
+        *header = self.header_at(header.take().unwrap_or_default().revision);
+    }
+}
+
+/// A random number for IDs and seeds.
+pub fn random() -> u64 {
+    std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), ())
+}

@@ -1,0 +1,105 @@
+//! The HTTP endpoints: health checks, version, status and metrics.
+
+use hyper::header::{CONTENT_TYPE, HeaderValue};
+use hyper::{Response, StatusCode, Uri};
+use laconic_instruments::metrics::exposition::Format;
+use laconic_mvcc::api::alarm;
+use metrics_exporter_prometheus::PrometheusHandle;
+use serde_json::json;
+use tonic::body::Body;
+
+use crate::flags::ETCD_VERSION;
+use crate::handle::{Event, Handle};
+
+const JSON: &str = "application/json";
+const TEXT: &str = "text/plain; charset=utf-8";
+
+fn page(is_good: bool, kind: &'static str, body: impl ToString) -> Response<Body> {
+    let mut response = Response::new(Body::new(body.to_string()));
+    *response.status_mut() = if is_good { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
+    response
+}
+
+fn has(uri: &Uri, key: &str, value: &str) -> bool {
+    form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes())
+        .any(|pair| pair.0 == key && pair.1 == value)
+}
+
+pub async fn answer(handle: &Handle, series: &PrometheusHandle, uri: &Uri) -> Response<Body> {
+    match uri.path() {
+        "/health" => {
+            let reason = health(handle, uri).await.err().unwrap_or_default();
+            page(
+                reason.is_empty(),
+                JSON,
+                json!({"health": reason.is_empty().to_string(), "reason": reason}),
+            )
+        }
+        "/livez" | "/healthz" => checks(handle, uri, &["serializable_read"]).await,
+        "/readyz" => {
+            checks(handle, uri, &["data_corruption", "serializable_read", "linearizable_read"])
+                .await
+        }
+        "/version" => page(true, JSON, json!({"etcdserver": ETCD_VERSION, "etcdcluster": "3.5.0"})),
+        path @ ("/metrics" | "/status") => match handle.ask(Event::Observe).await {
+            Ok((status, _)) if path == "/status" => page(true, JSON, status),
+            Ok((_, own)) => {
+                page(true, Format::Text.content_type(), own.render(Format::Text) + &series.render())
+            }
+            Err(error) => page(false, TEXT, error),
+        },
+        _ => {
+            let known = "/health, /livez, /readyz, /version, /status and /metrics";
+            let mut response =
+                page(false, TEXT, format!("not found: HTTP serves {known}; use gRPC for keys\n"));
+            *response.status_mut() = StatusCode::NOT_FOUND;
+            response
+        }
+    }
+}
+
+async fn health(handle: &Handle, uri: &Uri) -> Result<(), String> {
+    for (kind, name) in [(alarm::NO_SPACE, "NOSPACE"), (alarm::CORRUPT, "CORRUPT")] {
+        if handle.view().state.has_alarm(kind) && !has(uri, "exclude", name) {
+            return Err(format!("ALARM {name}"));
+        }
+    }
+    check(
+        handle,
+        if has(uri, "serializable", "true") { "serializable_read" } else { "linearizable_read" },
+    )
+    .await
+}
+
+async fn check(handle: &Handle, name: &str) -> Result<(), String> {
+    let passed = match name {
+        "data_corruption" if handle.view().state.has_alarm(alarm::CORRUPT) => {
+            return Err("ALARM CORRUPT".into());
+        }
+        "linearizable_read" if handle.view().leader.is_none() => {
+            return Err("RAFT NO LEADER".into());
+        }
+        "linearizable_read" if !handle.view().is_ready => return Err("CATCHING UP".into()),
+        "linearizable_read" => handle.linearizable().await.map(drop),
+        // A local read needs only a view, so check that the driver still makes them.
+        _ => handle.ask(|reply| Event::call(|_, _| reply.send(Ok(())).unwrap_or(()))).await,
+    };
+    passed.map_err(|error| format!("RANGE ERROR:{error}"))
+}
+
+async fn checks(handle: &Handle, uri: &Uri, names: &[&str]) -> Response<Body> {
+    let (mut lines, mut is_good) = (String::new(), true);
+    for name in names.iter().filter(|name| !has(uri, "exclude", name)) {
+        let result = check(handle, name).await;
+        is_good &= result.is_ok();
+        lines += &result.map_or_else(
+            |cause| format!("[-]{name} failed: {cause}\n"),
+            |()| format!("[+]{name} ok\n"),
+        );
+    }
+    if is_good && !uri.query().is_some_and(|query| query.contains("verbose")) {
+        lines.clear();
+    }
+    page(is_good, TEXT, lines + if is_good { "ok\n" } else { "" })
+}

@@ -1,0 +1,122 @@
+//! The connections on which this member receives.
+
+use std::io::{self, ErrorKind};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use laconic_mvcc::frame::{Body, Frame};
+use laconic_mvcc::snapshot::Snapshot;
+use laconic_mvcc::state::{Members, RANKS, Seat};
+use laconic_raft::Member;
+use prost::Message;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, BufStream};
+use tokio_util::io::SyncIoBridge;
+
+use super::handshake::{Hello, MAGIC, MOST_HELLO_BYTES, Welcome, read_message, write_message};
+use super::outbound::{Peers, QUEUE_BYTES};
+use crate::handle::Event;
+use crate::listen::{Connection, HANDSHAKE_TIMEOUT, reject};
+
+fn invalid(why: impl Into<String>) -> io::Error {
+    io::Error::new(ErrorKind::InvalidData, why.into())
+}
+
+impl Peers {
+    /// Serves a connection on a peer port.
+    pub async fn serve(self: Arc<Peers>, connection: Connection, address: IpAddr) {
+        let mut stream = BufStream::new(connection);
+        let served = async {
+            match tokio::time::timeout(HANDSHAKE_TIMEOUT, self.greet(&mut stream)).await?? {
+                Some((rank, seat)) => self.receive(stream, rank, &seat).await,
+                None => Ok(()),
+            }
+        };
+        if let Err(error) = served.await
+            && error.kind() == ErrorKind::InvalidData
+        {
+            reject("cluster", address, error);
+        }
+    }
+
+    /// Answers the `Hello`. Returns the caller, if it is a member.
+    async fn greet(
+        &self,
+        stream: &mut BufStream<Connection>,
+    ) -> io::Result<Option<(Member, Seat)>> {
+        let mut magic = [0; MAGIC.len()];
+        stream.read_exact(&mut magic).await?;
+        if magic != *MAGIC {
+            return Err(invalid("it is not a Laconic member, and this is the peer port"));
+        }
+        let hello = Hello::decode(&*read_message(stream, MOST_HELLO_BYTES).await?)?;
+        let (identity, view, rank) =
+            (&self.handle.identity, self.handle.view(), Member(hello.rank as u8));
+        let mut welcome = Welcome { cluster_id: identity.cluster_id, ..Welcome::default() };
+        match &hello.seat {
+            None => {
+                (welcome.initial, welcome.members) =
+                    (identity.initial.clone(), Members::clone(&view.state.members))
+            }
+            Some(_) if hello.cluster_id != identity.cluster_id => {
+                welcome.refusal = format!(
+                    "a member of cluster {:x} called one of cluster {:x}",
+                    hello.cluster_id, identity.cluster_id
+                );
+            }
+            Some(_)
+                if hello.to != identity.member_id
+                    || hello.rank as usize >= RANKS
+                    || rank == identity.me() =>
+            {
+                welcome.refusal = format!(
+                    "a call for member {:x} reached member {:x}",
+                    hello.to, identity.member_id
+                );
+            }
+            Some(seat) => welcome.is_removed = view.is_removed(rank, seat.since),
+        }
+        write_message(stream, &welcome.encode_to_vec()).await?;
+        stream.flush().await?;
+        if !welcome.refusal.is_empty() {
+            return Err(invalid(welcome.refusal));
+        }
+        Ok(hello.seat.filter(|_| !welcome.is_removed).map(|seat| (rank, seat)))
+    }
+
+    async fn receive(
+        &self,
+        mut stream: BufStream<Connection>,
+        from: Member,
+        seat: &Seat,
+    ) -> io::Result<()> {
+        self.on_hello(from, seat);
+        let received = metrics::counter!("etcd_network_peer_received_bytes_total", "From" => format!("{:x}", seat.member.id));
+        // A removed member learns of its removal when it connects again.
+        while !self.handle.view().is_removed(from, seat.since) {
+            let bytes = read_message(&mut stream, QUEUE_BYTES).await?;
+            received.increment(bytes.len() as u64);
+            let frame =
+                Frame::decode(&bytes).ok_or_else(|| invalid("it sent a malformed message"))?;
+            if frame.body == Body::Snapshot {
+                let mut input = SyncIoBridge::new(stream);
+                let decode = move || {
+                    Snapshot::decode(&mut input).map(|snapshot| (snapshot, input.into_inner()))
+                };
+                let (snapshot, mut stream) =
+                    tokio::task::spawn_blocking(decode).await?.map_err(io::Error::other)?;
+                tracing::info!(index = snapshot.state.index, "received a snapshot");
+                self.handle
+                    .send(Event::call(move |node, now| {
+                        node.receive(now, from, frame, Some(snapshot))
+                    }))
+                    .await;
+                stream.write_u8(0).await?;
+                return stream.shutdown().await;
+            }
+            self.handle
+                .send(Event::call(move |node, now| node.receive(now, from, frame, None)))
+                .await;
+        }
+        Ok(())
+    }
+}

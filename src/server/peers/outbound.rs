@@ -1,0 +1,214 @@
+//! The connections on which this member sends: one to each other member, and one for each snapshot.
+
+use std::io::{self, Write};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use laconic_mvcc::snapshot::Snapshot;
+use laconic_mvcc::state::{Members, RANKS, Seat};
+use laconic_raft::Member;
+use metrics::counter;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, BufStream};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, watch};
+use tokio::time::timeout;
+use tokio_util::io::SyncIoBridge;
+
+use super::handshake::{Hello, dial, write_message};
+use crate::handle::{Event, Handle};
+use crate::listen::Connection;
+use crate::tls::Tls;
+
+/// The limits of the queue to one member. Further frames are dropped, and the core resends.
+const QUEUE_FRAMES: usize = 16_384;
+pub const QUEUE_BYTES: u32 = 80 << 20;
+/// A frame that has waited this long for a connection is dropped.
+const STALE_AFTER: Duration = Duration::from_secs(2);
+const REDIAL_AFTER: Duration = Duration::from_millis(500);
+/// How long a follower may take to confirm a snapshot after its last byte.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(30);
+
+struct Queued {
+    bytes: Vec<u8>,
+    at: Instant,
+    _room: OwnedSemaphorePermit,
+}
+
+struct Link {
+    /// The latest known member with this rank.
+    seat: watch::Sender<Option<Seat>>,
+    queue: mpsc::Sender<Queued>,
+    room: Arc<Semaphore>,
+    /// Signalled when that member has connected to this one, so it is up.
+    is_up: Notify,
+}
+
+/// The links to all ranks.
+pub struct Peers {
+    pub(super) handle: Arc<Handle>,
+    tls: Option<Arc<Tls>>,
+    links: Vec<Link>,
+}
+
+impl Peers {
+    pub fn start(handle: Arc<Handle>, tls: Option<Arc<Tls>>) -> Arc<Peers> {
+        let link = |_| {
+            let (queue, queued) = mpsc::channel(QUEUE_FRAMES);
+            let room = Arc::new(Semaphore::new(QUEUE_BYTES as usize));
+            (Link { seat: watch::Sender::new(None), queue, room, is_up: Notify::new() }, queued)
+        };
+        let (links, queues): (Vec<_>, Vec<_>) = (0..RANKS).map(link).unzip();
+        let peers = Arc::new(Peers { handle, tls, links });
+        peers.learn(&peers.handle.identity.known);
+        peers.learn(&peers.handle.view().state.members);
+        for (rank, queued) in (0..).map(Member).zip(queues) {
+            if rank != peers.handle.identity.me() {
+                tokio::spawn(peers.clone().keep_connected(rank, queued));
+            }
+        }
+        peers
+    }
+
+    /// Updates the members' addresses.
+    pub fn learn(&self, members: &Members) {
+        members.ranked().for_each(|(rank, seat)| self.set_seat(rank, seat));
+    }
+
+    /// A member has connected. Its own word counts, because this member's log may be far behind.
+    pub(super) fn on_hello(&self, rank: Member, seat: &Seat) {
+        let link = &self.links[rank.rank()];
+        let is_newer = link.seat.borrow().as_ref().is_none_or(|known| known.since < seat.since);
+        if is_newer || (!self.handle.is_leader() && !self.handle.view().connected.contains(rank)) {
+            self.set_seat(rank, seat);
+        }
+        link.is_up.notify_one();
+    }
+
+    fn set_seat(&self, rank: Member, seat: &Seat) {
+        self.links[rank.rank()].seat.send_if_modified(|known| {
+            let is_news =
+                known.as_ref().is_none_or(|known| known.since <= seat.since && known != seat);
+            is_news.then(|| *known = Some(seat.clone())).is_some()
+        });
+    }
+
+    fn seat(&self, rank: Member) -> Option<Seat> {
+        self.links[rank.rank()].seat.borrow().clone()
+    }
+
+    pub fn send(&self, to: Member, bytes: Vec<u8>) {
+        let link = &self.links[to.rank()];
+        if let Ok(_room) = link.room.clone().try_acquire_many_owned(bytes.len() as u32) {
+            let _ = link.queue.try_send(Queued { bytes, at: Instant::now(), _room });
+        }
+    }
+
+    async fn connect(&self, to: &Seat) -> io::Result<BufStream<Connection>> {
+        let identity = &self.handle.identity;
+        let own = self.seat(identity.me()).filter(|seat| seat.since == identity.since);
+        let seat = own.or_else(|| identity.known.seats.get(identity.me().rank()).cloned());
+        let hello =
+            Hello { cluster_id: identity.cluster_id, to: to.member.id, rank: identity.rank, seat };
+        let (stream, welcome) = dial(&to.member.peer_urls, self.tls.as_deref(), &hello).await?;
+        if welcome.is_removed {
+            tracing::warn!("this member was removed from the cluster");
+            self.handle.send(Event::Stop(Ok(()))).await;
+        }
+        Ok(stream)
+    }
+
+    async fn keep_connected(self: Arc<Peers>, rank: Member, mut queued: mpsc::Receiver<Queued>) {
+        let link = &self.links[rank.rank()];
+        let (mut seats, mut last_error) = (link.seat.subscribe(), String::new());
+        loop {
+            let is_needed = |seat: &Seat| {
+                let view = self.handle.view();
+                !view.is_removed(rank, seat.since)
+                    && (seat.removed_at == 0 || view.configured.has(rank))
+            };
+            let Some(seat) = self.seat(rank).filter(is_needed) else {
+                let _ = seats.changed().await;
+                continue;
+            };
+            let id = format!("{:x}", seat.member.id);
+            let failures = counter!("etcd_network_peer_sent_failures_total", "To" => id.clone());
+            match self.connect(&seat).await {
+                Ok(stream) => {
+                    tracing::info!("connected to member {id}");
+                    last_error.clear();
+                    self.handle.send(Event::Connected(rank, true)).await;
+                    let is_replaced = |now: &Option<Seat>| {
+                        now.as_ref().is_some_and(|now| now.since != seat.since)
+                    };
+                    tokio::select! {
+                        _ = pump(stream, &mut queued, id) => {}
+                        _ = seats.wait_for(is_replaced) => {}
+                    }
+                    self.handle.send(Event::Connected(rank, false)).await;
+                }
+                Err(error) => {
+                    failures.increment(1);
+                    if std::mem::replace(&mut last_error, error.to_string()) != last_error {
+                        tracing::warn!("cannot reach member {id}: {error}");
+                    }
+                    let _ = timeout(REDIAL_AFTER, link.is_up.notified()).await;
+                }
+            }
+            // Without a pause, a member that closes each connection would cause a busy loop.
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    }
+
+    pub async fn send_snapshot(
+        self: Arc<Peers>,
+        to: Member,
+        frame: Vec<u8>,
+        snapshot: Box<Snapshot>,
+    ) {
+        let (seat, index) = (self.seat(to).unwrap_or_default(), snapshot.state.index);
+        let id = format!("{:x}", seat.member.id);
+        let sent = counter!("etcd_network_peer_sent_bytes_total", "To" => id.clone());
+        let transfer = async {
+            let mut stream = self.connect(&seat).await?;
+            write_message(&mut stream, &frame).await?;
+            let mut out = SyncIoBridge::new(stream);
+            let encode = move || {
+                snapshot.encode(|piece| {
+                    out.write_all(piece).inspect(|()| sent.increment(piece.len() as u64))
+                })?;
+                out.flush().map(|()| out.into_inner())
+            };
+            let mut stream = tokio::task::spawn_blocking(encode).await??;
+            timeout(CONFIRM_TIMEOUT, stream.read_u8()).await?
+        };
+        match transfer.await {
+            Ok(_) => tracing::info!(index, "sent a snapshot to member {id}"),
+            Err(error) => tracing::warn!("cannot send a snapshot to member {id}: {error}"),
+        }
+        self.handle.send(Event::call(move |node, now| node.on_snapshot_sent(now, to))).await;
+    }
+}
+
+/// Writes queued frames until the connection closes. No frame is ever sent twice (rule R49).
+async fn pump(
+    mut stream: BufStream<Connection>,
+    queued: &mut mpsc::Receiver<Queued>,
+    id: String,
+) -> io::Result<()> {
+    let (sent, opened) =
+        (counter!("etcd_network_peer_sent_bytes_total", "To" => id), Instant::now());
+    loop {
+        let frame = tokio::select! {
+            biased;
+            _ = stream.read_u8() => None,
+            frame = queued.recv() => frame,
+        };
+        let Some(frame) = frame else { return Ok(()) };
+        if frame.at + STALE_AFTER > opened {
+            write_message(&mut stream, &frame.bytes).await?;
+            sent.increment(frame.bytes.len() as u64);
+        }
+        if queued.is_empty() {
+            stream.flush().await?;
+        }
+    }
+}

@@ -1,0 +1,228 @@
+//! Starts a member, and stops it on a signal.
+
+use std::io::{self, Write as _};
+use std::sync::Arc;
+use std::time::Duration;
+
+use laconic_mvcc::Error;
+use laconic_mvcc::api::Member;
+use laconic_mvcc::command::Write;
+use laconic_mvcc::node::Node;
+use laconic_raft::MemberSet;
+use laconic_replica::clock::MonotonicClock;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use tokio::runtime::{Builder, Runtime};
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::{Semaphore, mpsc, watch};
+use tracing::Level;
+
+use crate::compactor::Retention;
+use crate::driver::{Driver, view_of};
+use crate::failure::Failure;
+use crate::flags::{self, Flags, Invocation, sorted};
+use crate::handle::{Event, Handle, random};
+use crate::observe::{self, Instruments};
+use crate::peers::Peers;
+use crate::tls::Tls;
+use crate::workers::Workers;
+use crate::{bootstrap, clients, listen};
+
+/// The most connections on the peer ports, and on the metrics ports.
+const OTHER_CONNECTIONS: usize = 128;
+/// File descriptors that clients may not use, so that the log and the peers always get one.
+const RESERVED_FILES: u64 = 2 * OTHER_CONNECTIONS as u64 + 64;
+const CONCURRENT_SCANS: usize = 8;
+const QUEUED_EVENTS: usize = 1_024;
+
+/// Runs `laconic serve` with these arguments, until a signal or the member's removal.
+///
+/// # Errors
+/// If the member cannot start, or its disk fails.
+pub fn serve(arguments: &[String]) -> Result<(), Failure> {
+    let (flags, warnings) = match flags::read(arguments)? {
+        Invocation::Serve(flags, warnings) => (flags, warnings),
+        Invocation::Print(text) => {
+            // The reader may have closed the pipe.
+            let _ = io::stdout().write_all(text.as_bytes());
+            return Ok(());
+        }
+    };
+    start_logging(flags.log_level.parse().unwrap_or(Level::ERROR));
+    warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+    let failed = |error| Failure::environment("cannot start threads", error);
+    let core = Builder::new_current_thread().enable_all().build().map_err(failed)?;
+    let clients =
+        Builder::new_multi_thread().thread_name("clients").enable_all().build().map_err(failed)?;
+    let result = core.block_on(run(flags.into(), &clients));
+    // Let the last answers leave.
+    std::thread::sleep(Duration::from_millis(100));
+    [core, clients].into_iter().for_each(Runtime::shutdown_background);
+    result
+}
+
+fn start_logging(level: Level) {
+    use tracing_subscriber::prelude::*;
+    let lines = tracing_subscriber::fmt::layer()
+        .with_writer(io::stderr)
+        .with_ansi(false)
+        .with_target(false)
+        .log_internal_errors(false);
+    let ours = tracing_subscriber::filter::Targets::new().with_target("laconic", level);
+    tracing_subscriber::registry().with(lines).with(ours).init();
+    // A member that has lost a thread would look alive and do nothing.
+    let report = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        report(panic);
+        std::process::abort();
+    }));
+}
+
+/// Raises the limit on open files, and returns how many client connections fit into it.
+fn client_room(flags: &Flags) -> usize {
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+    let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    files.saturating_sub(RESERVED_FILES).max(files / 4).min(flags.max_connections.into()) as usize
+}
+
+async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<(), Failure> {
+    let (settings, retention, series) =
+        (flags.settings()?, Retention::of(&flags)?, observe::install()?);
+    let (client_tls, peer_tls) = (Tls::for_clients(&flags)?, Tls::for_peers(&flags)?);
+    let entered = client_threads.enter();
+    let client_ports = listen::open(
+        "--listen-client-urls",
+        &flags.listen_client_urls,
+        client_tls.as_ref(),
+        flags.allow_plaintext,
+    )?;
+    let metrics_ports = listen::open(
+        "--listen-metrics-urls",
+        &flags.listen_metrics_urls,
+        client_tls.as_ref(),
+        true,
+    )?;
+    drop(entered);
+    // Check the peer ports before anything is stored. They stay closed during the bootstrap, or
+    // founders that start together would wait for each other.
+    let open_peer_ports = || {
+        listen::open(
+            "--listen-peer-urls",
+            &flags.listen_peer_urls,
+            peer_tls.as_ref(),
+            flags.allow_plaintext,
+        )
+    };
+    open_peer_ports()?;
+    let (identity, mut disk, recovered) = bootstrap::open(&flags, peer_tls.as_deref()).await?;
+    let (peer_ports, me, clock) = (open_peer_ports()?, identity.me(), MonotonicClock::start());
+    tracing::info!(
+        "starting member {:x} of cluster {:x}; its ID in metrics and records is {me}",
+        identity.member_id,
+        identity.cluster_id
+    );
+
+    let request_timeout = Duration::from_micros(settings.request_timeout.0);
+    let node = Node::new(me, settings, random(), clock.now(), recovered);
+    let (events, arrived) = mpsc::channel(QUEUED_EVENTS);
+    let views = watch::Sender::new(view_of(&node, MemberSet::only(me), false));
+    let (watchers, scans) =
+        (Semaphore::new(flags.max_watchers as usize), Arc::new(Semaphore::new(CONCURRENT_SCANS)));
+    let handle = Arc::new(Handle {
+        flags,
+        identity,
+        events,
+        views: views.subscribe(),
+        request_timeout,
+        watchers,
+        scans,
+    });
+    let instruments = Instruments::open(&handle, &node, clock, disk.files().beside()?);
+    let (workers, peers) =
+        (Workers::start(disk, &handle.events)?, Peers::start(handle.clone(), peer_tls));
+
+    let room = Arc::new(Semaphore::new(OTHER_CONNECTIONS));
+    for port in peer_ports {
+        let peers = peers.clone();
+        tokio::spawn(port.accept(room.clone(), |connection, from| peers.serve(connection, from)));
+    }
+    for (ports, most, has_grpc) in [
+        (client_ports, client_room(&handle.flags), true),
+        (metrics_ports, OTHER_CONNECTIONS, false),
+    ] {
+        let room = Arc::new(Semaphore::new(most));
+        for port in ports {
+            let site = clients::Site { handle: handle.clone(), series: series.clone(), has_grpc };
+            client_threads.spawn(port.accept(room.clone(), |connection, _| site.serve(connection)));
+        }
+    }
+    client_threads.spawn(async move {
+        // Histograms keep each sample until this runs.
+        loop {
+            tokio::time::sleep(Duration::from_secs(10)).await;
+            series.run_upkeep();
+        }
+    });
+    if let Some(retention) = retention {
+        tokio::spawn(retention.enforce(handle.clone()));
+    }
+    tokio::spawn(announce(handle.clone()));
+    tokio::spawn(stop_on_signal(handle.clone()));
+    let (writes, reads) = Default::default();
+    Driver { node, clock, handle, peers, workers, instruments, views, writes, reads }
+        .run(arrived)
+        .await
+}
+
+/// Publishes this member's name and URLs. Once that is applied, it has caught up and may serve.
+async fn announce(handle: Arc<Handle>) {
+    let Flags { name, advertise_client_urls: advertised, listen_client_urls, supervised, .. } =
+        &*handle.flags;
+    let client_urls = sorted(if advertised.is_empty() { listen_client_urls } else { advertised });
+    let member = Member {
+        id: handle.identity.member_id,
+        name: name.clone(),
+        client_urls,
+        ..Member::default()
+    };
+    while let Err(error) = handle.write(Write::UpdateMember(member.clone())).await {
+        if error == Error::MemberNotFound {
+            // It is being removed.
+            return;
+        }
+        tracing::info!("waiting for a quorum and for the log");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    handle.send(Event::Ready).await;
+    tracing::info!("ready to serve client requests at {}", sorted(listen_client_urls).join(","));
+    if let Err(error) = sd_notify::notify(&[sd_notify::NotifyState::Ready]) {
+        tracing::warn!("cannot notify systemd: {error}");
+    }
+    if *supervised {
+        let _ = writeln!(io::stdout(), "ready");
+    }
+}
+
+/// Waits for a signal. A leader then transfers its role, so that clients need not wait for a timeout.
+async fn stop_on_signal(handle: Arc<Handle>) -> io::Result<()> {
+    let (mut terminate, mut interrupt) =
+        (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+    let orphaned =
+        async { tokio::task::spawn_blocking(|| io::copy(&mut io::stdin(), &mut io::sink())).await };
+    tokio::select! {
+        _ = terminate.recv() => {}
+        _ = interrupt.recv() => {}
+        _ = orphaned, if handle.flags.supervised => {}
+    }
+    tracing::info!("stopping");
+    let (connected, me) = (handle.view().connected, handle.identity.me());
+    if handle.is_leader() && connected.len() > 1 {
+        handle.send(Event::call(move |node, now| node.hand_over(now, connected))).await;
+        let replaced = handle.until(|view| {
+            view.connected.len() == 1 || view.leader.is_some_and(|leader| leader != me)
+        });
+        let _ = tokio::time::timeout(Duration::from_secs(1), replaced).await;
+    }
+    handle.send(Event::Stop(Ok(()))).await;
+    Ok(())
+}

@@ -1,0 +1,148 @@
+//! TLS settings from certificate files. Renewed files apply to the next connection, as in etcd.
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::SystemTime;
+
+use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
+use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio_rustls::rustls::server::WebPkiClientVerifier;
+use tokio_rustls::rustls::{self, ClientConfig, RootCertStore, ServerConfig};
+use tokio_rustls::{TlsAcceptor, TlsConnector};
+
+use crate::failure::Failure;
+use crate::flags::Flags;
+
+/// The settings for accepting and for opening connections.
+#[derive(Clone)]
+pub struct Loaded {
+    pub acceptor: TlsAcceptor,
+    pub connector: TlsConnector,
+    modified: [Option<SystemTime>; 3],
+}
+
+struct Sources {
+    certificate: PathBuf,
+    key: PathBuf,
+    authorities: Option<PathBuf>,
+    provider: Arc<CryptoProvider>,
+}
+
+/// The certificates for clients, or those for members.
+pub struct Tls {
+    sources: Sources,
+    loaded: Mutex<Loaded>,
+}
+
+impl Tls {
+    pub fn for_clients(flags: &Flags) -> Result<Option<Arc<Tls>>, Failure> {
+        if flags.client_cert_auth && flags.trusted_ca_file.is_none() {
+            return Err(Failure::input("--client-cert-auth", "needs --trusted-ca-file"));
+        }
+        Tls::new(flags, &flags.cert_file, &flags.key_file, &flags.trusted_ca_file)
+    }
+
+    pub fn for_peers(flags: &Flags) -> Result<Option<Arc<Tls>>, Failure> {
+        if flags.peer_client_cert_auth && flags.peer_cert_file.is_none() {
+            return Err(Failure::input("--peer-client-cert-auth", "needs --peer-cert-file"));
+        }
+        Tls::new(flags, &flags.peer_cert_file, &flags.peer_key_file, &flags.peer_trusted_ca_file)
+    }
+
+    fn new(
+        flags: &Flags,
+        certificate: &Option<PathBuf>,
+        key: &Option<PathBuf>,
+        authorities: &Option<PathBuf>,
+    ) -> Result<Option<Arc<Tls>>, Failure> {
+        let Some((certificate, key)) = certificate.clone().zip(key.clone()) else {
+            return Ok(None);
+        };
+        #[allow(deprecated, reason = "ring lacks post-quantum key exchange; docs/cluster.md says so")]
+        let mut provider = ring::default_provider();
+        provider.cipher_suites.retain(|suite| {
+            // Go also knows some suites without the name of their hash.
+            let name = suite.suite().as_str().unwrap_or_default();
+            let is_listed = flags
+                .cipher_suites
+                .iter()
+                .any(|listed| [name, name.trim_end_matches("_SHA256")].contains(&listed.trim()));
+            suite.tls13().is_some()
+                || (flags.tls_min_version == "TLS1.2"
+                    && (is_listed || flags.cipher_suites.is_empty()))
+        });
+        let sources = Sources {
+            certificate,
+            key,
+            authorities: authorities.clone(),
+            provider: provider.into(),
+        };
+        Ok(Some(Arc::new(Tls { loaded: Mutex::new(sources.load()?), sources })))
+    }
+
+    /// The current settings. While the files are invalid, the previous ones stay in use.
+    pub fn current(&self) -> Loaded {
+        let modified = self.sources.modified();
+        let mut loaded = self.loaded.lock().unwrap_or_else(PoisonError::into_inner);
+        if std::mem::replace(&mut loaded.modified, modified) != modified {
+            match self.sources.load() {
+                Ok(new) => *loaded = new,
+                Err(error) => tracing::warn!("{error}; the previous certificate stays in use"),
+            }
+        }
+        loaded.clone()
+    }
+}
+
+fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Failure> {
+    let all = CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+    let all = all.map_err(|error| Failure::input(path.display(), error))?;
+    if all.is_empty() {
+        Err(Failure::input(path.display(), "has no certificate in PEM format"))
+    } else {
+        Ok(all)
+    }
+}
+
+impl Sources {
+    fn modified(&self) -> [Option<SystemTime>; 3] {
+        [Some(&self.certificate), Some(&self.key), self.authorities.as_ref()]
+            .map(|path| path?.metadata().ok()?.modified().ok())
+    }
+
+    fn load(&self) -> Result<Loaded, Failure> {
+        let (modified, chain) = (self.modified(), certificates(&self.certificate)?);
+        let key = PrivateKeyDer::from_pem_file(&self.key);
+        let key = key.map_err(|error| {
+            Failure::input(self.key.display(), format!("no private key: {error}"))
+        })?;
+        let (mut roots, mut verifier) =
+            (RootCertStore::empty(), WebPkiClientVerifier::no_client_auth());
+        if let Some(path) = &self.authorities {
+            roots.add_parsable_certificates(certificates(path)?);
+            let builder = WebPkiClientVerifier::builder_with_provider(
+                roots.clone().into(),
+                self.provider.clone(),
+            );
+            verifier = builder.build().map_err(|error| Failure::input(path.display(), error))?;
+        }
+        let build = || -> Result<Loaded, rustls::Error> {
+            let server = ServerConfig::builder_with_provider(self.provider.clone())
+                .with_safe_default_protocol_versions()?;
+            let mut server = server
+                .with_client_cert_verifier(verifier)
+                .with_single_cert(chain.clone(), key.clone_key())?;
+            server.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+            let client = ClientConfig::builder_with_provider(self.provider.clone())
+                .with_safe_default_protocol_versions()?;
+            let client = client.with_root_certificates(roots).with_client_auth_cert(chain, key)?;
+            Ok(Loaded {
+                acceptor: Arc::new(server).into(),
+                connector: Arc::new(client).into(),
+                modified,
+            })
+        };
+        build().map_err(|error| Failure::input(self.certificate.display(), error))
+    }
+}
