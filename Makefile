@@ -1,4 +1,4 @@
-# `make` builds the replica under the name that the course's simulator looks for.
+# `make` builds ./laconic with all features, and a copy with the name that the course expects.
 
 .PHONY: all install dist test check bench clean
 
@@ -9,8 +9,9 @@ PROFILE = fast
 program = target/$(PROFILE)/laconic
 
 4730kvstore: FORCE
-	cargo build --profile $(PROFILE) --locked --features top
+	cargo build --profile $(PROFILE) --locked --features top,serve
 	cp -f $(program) $@
+	cp -f $(program) laconic
 
 FORCE:
 
@@ -41,11 +42,11 @@ test:
 
 check:
 	cargo fmt --check
-	cargo clippy --locked --all-targets -- -D warnings
+	cargo clippy --locked --workspace --features top,serve --all-targets -- -D warnings
 
 bench:
 	cargo bench --locked
 
 clean:
 	cargo clean
-	rm -f 4730kvstore
+	rm -f 4730kvstore laconic

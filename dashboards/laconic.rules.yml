@@ -50,10 +50,13 @@ groups:
         expr: >-
           sum by (job, cluster) (rate(laconic_commit_floor_messages_total[1m]))
           / (laconic:commits:rate1m > 0)
+      # Commit notices are no waste where followers have clients, as with `laconic serve`.
       - record: laconic:waste:ratio_rate1m
         expr: >-
           (sum by (job, cluster) (
-          laconic:messages_sent:rate1m{cause=~"resend|catch_up|probe|commit|retry"})
+          laconic:messages_sent:rate1m{cause=~"resend|catch_up|probe|retry"}
+          or (laconic:messages_sent:rate1m{cause="commit"}
+          unless on (job, cluster) etcd_server_has_leader))
           or 0 * sum by (job, cluster) (laconic:messages_sent:rate1m))
           / (sum by (job, cluster) (laconic:messages_sent:rate1m) > 0)
       - record: laconic:resend:ratio_rate1m

@@ -5,11 +5,11 @@
 
 use std::sync::Arc;
 
-use laconic::raft::message::{
+use laconic_raft::message::{
     Append, AppendReply, Hint, Position, PreVote, PreVoteReply, Refusal, Repeated, Route, Vote,
     VoteReply,
 };
-use laconic::raft::{Cause, Entry, Input, Member, MemberSet, Message, Micros, Output, Raft};
+use laconic_raft::{Cause, Entry, Input, Member, MemberSet, Message, Micros, Output, Raft};
 use libfuzzer_sys::arbitrary::{Result, Unstructured};
 use libfuzzer_sys::fuzz_target;
 
@@ -147,7 +147,8 @@ fn input(bytes: &mut Unstructured, raft: &Raft, now: &mut Micros, ticket: u64) -
 fn run(bytes: &mut Unstructured) -> Result<()> {
     let count = if bytes.arbitrary()? { 3 } else { 5 };
     let names = ["course", "fast", "quiet", "lossy", "adaptive", "textbook", "wan", "eager"];
-    let tuning = laconic::tuning_file::load(*bytes.choose(&names)?).expect("a profile").tuning;
+    let tuning =
+        laconic_budget::tuning_file::load(*bytes.choose(&names)?).expect("a profile").tuning;
     let mut now = Micros(0);
     let mut raft = Raft::new(Member(0), count, tuning, 7, now);
     let mut committed: Vec<Entry> = Vec::new();

@@ -1,8 +1,8 @@
 //! Bytes that are a datagram: what they say, written and read again, is the same.
 #![no_main]
 
-use laconic::interface::Address;
-use laconic::wire::{Membership, decode, decode_bad_request, encode, encoded_length};
+use laconic_replica::interface::Address;
+use laconic_replica::wire::{Membership, decode, decode_bad_request, encode, encoded_length};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|bytes: &[u8]| {
@@ -15,7 +15,7 @@ fuzz_target!(|bytes: &[u8]| {
     let mut written = Vec::new();
     encode(&members, &datagram, &mut written);
     assert_eq!(written.len(), encoded_length(&members, &datagram));
-    if written.len() <= laconic::wire::MOST_DATAGRAM_BYTES {
+    if written.len() <= laconic_replica::wire::MOST_DATAGRAM_BYTES {
         assert_eq!(decode(&members, &written).as_ref(), Ok(&datagram));
     }
 });

@@ -4,8 +4,8 @@
 
 use std::io::Write;
 
-use laconic::archive::read_records;
-use laconic::record::frame;
+use laconic_archive::read_records;
+use laconic_replica::record::frame;
 use libfuzzer_sys::fuzz_target;
 use xxhash_rust::xxh3::xxh3_64;
 

@@ -1,7 +1,7 @@
 //! Text that is a scenario: what it says, written and read again, is the same.
 #![no_main]
 
-use laconic::sim::scenario::Scenario;
+use laconic_sim::scenario::Scenario;
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|text: &str| {

@@ -152,7 +152,10 @@ pub(super) fn draw_run(
     let spans = open_spans(run, records.start_us(), &mut problems);
     let highest = spans.iter().map(SpanFile::rank).fold(highest, u8::max);
     let requests = read_history(run).unwrap_or_else(|problem| {
-        problems.push(problem.to_string());
+        // Only the simulator records what its clients saw.
+        if run.join("simulator.bin").exists() || run.join("run.json").exists() {
+            problems.push(problem.to_string());
+        }
         Vec::new()
     });
     let failed = |error| Failure::io(output, error);
@@ -212,5 +215,5 @@ fn summary(arrows: &Arrows) -> String {
         .map(|(count, how)| format!("{count} {how}"))
         .collect();
     let (counted, unread) = (arrows.counted(), arrows.unread);
-    format!("{counted} messages ({}), and {unread} never read by the simulator", parts.join(", "))
+    format!("{counted} messages ({}), and {unread} never read", parts.join(", "))
 }

@@ -9,14 +9,13 @@ use laconic_archive::{FileHeader, RecordFile};
 use laconic_instruments::metrics::{MetricsHandle, MetricsSink, core_status_json};
 use laconic_instruments::recorder::{BlackBox, BoxHeader};
 use laconic_mvcc::node::Node;
-use laconic_mvcc::state::RANKS;
 use laconic_raft::{Event, Micros, To};
 use laconic_replica::clock::MonotonicClock;
 use laconic_replica::interface::OperationKind;
 use laconic_replica::record::{Fact, Record, Sink};
 use laconic_replica::store::Folder;
 use laconic_replica::wire::Membership;
-use metrics::{counter, gauge, histogram};
+use metrics::{counter, describe_counter, gauge, histogram};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 
 use crate::failure::Failure;
@@ -54,6 +53,9 @@ pub fn install() -> Result<PrometheusHandle, Failure> {
     ] {
         counter!(format!("etcd_{name}_total")).increment(0);
     }
+    describe_counter!(REJECTED, "Connections that were rejected, by reason.");
+    describe_counter!(SYNCS, "Writes that were synced to disk, by cause.");
+    describe_counter!(REQUESTS, "Requests that needed consensus, by the role of this member.");
     gauge!("etcd_server_version", "server_version" => ETCD_VERSION).set(1);
     installed.map_err(|error| Failure::environment("metrics", error))
 }
@@ -92,7 +94,11 @@ impl Instruments {
             keep_previous(folder, &name);
             or_warn(BlackBox::create(
                 &folder.join(name),
-                BoxHeader { source, replicas: RANKS as u8, clock_start_us },
+                BoxHeader {
+                    source,
+                    replicas: handle.identity.known.seats.len() as u8,
+                    clock_start_us,
+                },
             ))
         });
         let records = handle.flags.out.as_ref().and_then(|out| {

@@ -59,7 +59,10 @@ impl Tls {
         let Some((certificate, key)) = certificate.clone().zip(key.clone()) else {
             return Ok(None);
         };
-        #[allow(deprecated, reason = "ring lacks post-quantum key exchange; docs/cluster.md says so")]
+        #[allow(
+            deprecated,
+            reason = "ring lacks post-quantum key exchange; docs/cluster.md says so"
+        )]
         let mut provider = ring::default_provider();
         provider.cipher_suites.retain(|suite| {
             // Go also knows some suites without the name of their hash.
