@@ -55,9 +55,9 @@ pub async fn status(handle: Arc<Handle>, (): ()) -> Result<StatusResponse, Error
     })
 }
 
-/// Compaction frees the space at once, so there is nothing to do.
-pub async fn defragment(handle: Arc<Handle>, (): ()) -> Result<HeaderResponse, Error> {
-    Ok(HeaderResponse { header: handle.header() })
+/// Compaction frees the space at once, so there is nothing to do. etcd's response is empty too.
+pub async fn defragment(_: Arc<Handle>, (): ()) -> Result<(), Error> {
+    Ok(())
 }
 
 /// The response is field 1 with the value 1, `SERVING`.
@@ -132,7 +132,7 @@ fn send_backup(
     send(checksum.finish().as_ref(), 0)
 }
 
-pub async fn move_leader(handle: Arc<Handle>, request: MemberId) -> Result<HeaderResponse, Error> {
+pub async fn move_leader(handle: Arc<Handle>, request: MemberId) -> Result<(), Error> {
     if !handle.is_leader() {
         return Err(Error::NotLeader);
     }
@@ -145,6 +145,5 @@ pub async fn move_leader(handle: Arc<Handle>, request: MemberId) -> Result<Heade
         .filter(|(rank, _)| view.configured.voters.contains(*rank));
     let (rank, _) = target.ok_or(Error::BadTransferee)?;
     handle.send(Event::call(move |node, now| node.hand_over(now, MemberSet::only(rank)))).await;
-    handle.until(|view| view.leader == Some(rank)).await?;
-    Ok(HeaderResponse { header: handle.header() })
+    handle.until(|view| view.leader == Some(rank)).await
 }
