@@ -297,8 +297,8 @@ mod tests {
     use crate::message::{Sending, example};
     use laconic_replica::interface::{Address, OperationKind};
 
-    /// The way by which a read was proved, if member 1 takes in a message of this kind at 50, then
-    /// begins the steps that are told, and answers at 60 what it was asked at `asked_at`.
+    /// How a read at `asked_at` was confirmed, if member 1 receives this kind of message at 50,
+    /// takes the given steps, and answers at 60.
     fn proved(kind: Kind, asked_at: u64, steps: usize, outcome: AnswerKind) -> bool {
         let by = Member(1);
         let mut requests = Requests::new(3);

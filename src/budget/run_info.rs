@@ -270,7 +270,7 @@ fn read(path: &Path) -> Result<String, FactsError> {
 mod tests {
     use super::*;
 
-    /// Whoever copies the line must get the same run: what is usual need not be said.
+    /// The command must reproduce the run, and omits default values.
     #[test]
     fn the_command_names_what_is_not_usual() {
         let told = |own_scenario, engine: &str, timing: &str, profile: &str| {

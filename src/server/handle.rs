@@ -16,7 +16,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use crate::failure::Failure;
 use crate::flags::Flags;
 
-/// Who a member is. This is stored in its data folder and never changes.
+/// A member's identity. It is stored in the data folder and never changes.
 #[derive(Clone, PartialEq, Message)]
 pub struct Identity {
     #[prost(fixed64, tag = "1")]

@@ -14,7 +14,7 @@ pub enum Role {
     Voter,
     /// It gets entries, and has no vote.
     Learner,
-    /// It belongs to the cluster no more.
+    /// The member was removed.
     Removed,
 }
 

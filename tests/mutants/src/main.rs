@@ -195,7 +195,7 @@ impl Trial<'_> {
         kills
     }
 
-    /// Tries the mutants of the queue, so many at a time.
+    /// Tries the queued mutants in parallel.
     fn run(&self, jobs: usize, results: &mut Results) -> Result<(), Problem> {
         let mut reaching: HashMap<usize, Vec<usize>> = HashMap::new();
         for (test, reach) in self.reaches.iter().enumerate() {

@@ -53,7 +53,7 @@ pub enum Outcome {
 /// Not counted in a test's time limit: it starts, and the machine may be busy.
 const SLACK: Duration = Duration::from_secs(5);
 
-/// So many tests are tried first because they have caught most.
+/// The number of tests that are tried first, because they have caught the most mutants.
 const PROMISING: usize = 5;
 
 /// How many times as long as without a mutant a test may take.
