@@ -66,4 +66,14 @@ pub enum Error {
     Unhealthy,
     #[error("etcdserver: corrupt cluster")]
     Corrupt,
+    #[error("etcdserver: requested lease not found")]
+    SessionNotFound,
+    #[error("mutex: session is expired")]
+    SessionExpired,
+    #[error("election: not leader")]
+    NotElected,
+    #[error("election: no leader")]
+    NoCandidate,
+    #[error("\"leader\" field must be provided")]
+    NoLeaderKey,
 }

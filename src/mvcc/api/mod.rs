@@ -3,11 +3,13 @@
 #![allow(missing_docs, reason = "etcd's API reference documents each field")]
 
 mod cluster;
+mod election;
 mod kv;
 mod lease;
 mod watch;
 
 pub use cluster::*;
+pub use election::*;
 pub use kv::*;
 pub use lease::*;
 pub use prost::bytes::Bytes;

@@ -52,6 +52,11 @@ fn status(error: Error) -> Status {
         | Error::Stopped
         | Error::Unhealthy => Code::Unavailable,
         Error::Corrupt => Code::DataLoss,
+        Error::SessionNotFound
+        | Error::SessionExpired
+        | Error::NotElected
+        | Error::NoCandidate
+        | Error::NoLeaderKey => Code::Unknown,
     };
     Status::new(code, error.to_string())
 }

@@ -2,6 +2,7 @@
 
 mod call;
 mod cluster;
+mod election;
 mod kv;
 mod lease;
 mod maintenance;
@@ -42,6 +43,13 @@ pub async fn route(handle: Arc<Handle>, request: Request<Incoming>) -> Answer {
         "Maintenance/Hash" | "Maintenance/HashKV" => call.unary(maintenance::hash).await,
         "Maintenance/Snapshot" => call.stream(maintenance::snapshot).await,
         "Maintenance/MoveLeader" => call.unary(maintenance::move_leader).await,
+        "/v3lockpb.Lock/Lock" => call.unary(election::lock).await,
+        "/v3lockpb.Lock/Unlock" => call.unary(election::unlock).await,
+        "/v3electionpb.Election/Campaign" => call.unary(election::campaign).await,
+        "/v3electionpb.Election/Proclaim" => call.unary(election::proclaim).await,
+        "/v3electionpb.Election/Leader" => call.unary(election::leader).await,
+        "/v3electionpb.Election/Observe" => call.stream(election::observe).await,
+        "/v3electionpb.Election/Resign" => call.unary(election::resign).await,
         "/grpc.health.v1.Health/Check" => call.unary(maintenance::health).await,
         path if path.starts_with("Auth/") => {
             Status::unimplemented("Laconic has no users and roles: use client certificates")

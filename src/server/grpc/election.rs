@@ -1,0 +1,187 @@
+//! The Lock and Election services. They use the same keys as etcd's client library: each candidate
+//! puts `NAME/LEASE`, and the oldest of these keys wins.
+
+use std::sync::Arc;
+
+use laconic_mvcc::Error;
+use laconic_mvcc::api::*;
+use laconic_mvcc::state::{Keys, Revision, in_range};
+
+use super::call::{Requests, Responses};
+use super::{kv, lease};
+use crate::handle::Handle;
+
+/// The lease of a candidate that brings none, in seconds.
+const DEFAULT_TTL: i64 = 60;
+
+/// The range of the candidates' keys.
+struct Queue {
+    start: Bytes,
+    end: Bytes,
+}
+
+impl Queue {
+    fn of(name: &[u8]) -> Queue {
+        Queue { start: [name, b"/"].concat().into(), end: [name, b"0"].concat().into() }
+    }
+
+    fn first(&self, keys: &Keys, revision: Revision) -> Option<KeyValue> {
+        let all = keys.range(&self.start, &self.end, revision);
+        all.min_by_key(|version| version.create_revision).cloned()
+    }
+
+    /// The candidate just before the one that was created at `revision`.
+    fn before(&self, keys: &Keys, revision: Revision) -> Option<KeyValue> {
+        let all = keys.range(&self.start, &self.end, keys.revision());
+        let older = all.filter(|version| version.create_revision < revision);
+        older.max_by_key(|version| version.create_revision).cloned()
+    }
+
+    /// The first readable revision after `seen` at which the queue may differ, or the current one.
+    fn next_change(&self, keys: &Keys, seen: Revision) -> Revision {
+        if seen < keys.compacted() {
+            return keys.compacted();
+        }
+        let found = keys.history(seen + 1).find(|(_, changes)| {
+            changes.iter().any(|change| in_range(&change.new.key, &self.start, &self.end))
+        });
+        found.map_or(keys.revision(), |(revision, _)| revision)
+    }
+}
+
+fn exists(keys: &Keys, key: &[u8], create_revision: Revision) -> bool {
+    keys.get(key).is_some_and(|version| version.create_revision == create_revision)
+}
+
+/// A transaction that runs `request` if the candidate's key has its create revision.
+fn if_unchanged(candidate: &LeaderKey, request: Request) -> TxnRequest {
+    let compare = Compare {
+        target: compare_target::CREATE,
+        key: candidate.key.clone(),
+        create_revision: candidate.create_revision,
+        ..Compare::default()
+    };
+    TxnRequest { compare: vec![compare], success: vec![request.into()], failure: Vec::new() }
+}
+
+fn put(candidate: &LeaderKey, value: Bytes) -> TxnRequest {
+    let (key, lease) = (candidate.key.clone(), candidate.lease);
+    if_unchanged(candidate, Request::Put(PutRequest { key, value, lease, ..PutRequest::default() }))
+}
+
+fn delete(candidate: &LeaderKey) -> TxnRequest {
+    let request = DeleteRangeRequest { key: candidate.key.clone(), ..Default::default() };
+    if_unchanged(candidate, Request::DeleteRange(request))
+}
+
+/// Deletes a candidate's key if its client stops waiting.
+struct Withdrawal(Option<(Arc<Handle>, TxnRequest)>);
+
+impl Drop for Withdrawal {
+    fn drop(&mut self) {
+        if let Some((handle, request)) = self.0.take() {
+            tokio::spawn(kv::txn(handle, request));
+        }
+    }
+}
+
+/// Creates the candidate's key, or finds the one from an earlier call with the same lease.
+async fn enqueue(handle: &Arc<Handle>, request: CampaignRequest) -> Result<LeaderKey, Error> {
+    let CampaignRequest { name, mut lease, value } = request;
+    if lease == 0 {
+        let request = LeaseGrantRequest { ttl: DEFAULT_TTL, id: 0 };
+        lease = lease::grant(handle.clone(), request).await?.id;
+    }
+    let key = [&name, format!("/{lease:x}").as_bytes()].concat().into();
+    let mut candidate = LeaderKey { name, key, create_revision: 0, lease };
+    match kv::txn(handle.clone(), put(&candidate, value.clone())).await {
+        Err(Error::LeaseNotFound) => return Err(Error::SessionNotFound),
+        result => result?,
+    };
+    let own = handle.view().state.keys.get(&candidate.key).ok_or(Error::SessionExpired)?.clone();
+    candidate.create_revision = own.create_revision;
+    if own.value != value {
+        kv::txn(handle.clone(), put(&candidate, value)).await?;
+    }
+    Ok(candidate)
+}
+
+pub async fn campaign(
+    handle: Arc<Handle>,
+    request: CampaignRequest,
+) -> Result<CampaignResponse, Error> {
+    let (queue, mut views) = (Queue::of(&request.name), handle.views.clone());
+    let own = enqueue(&handle, request).await?;
+    let mut withdrawal = Withdrawal(Some((handle.clone(), delete(&own))));
+    loop {
+        let Some(other) = queue.before(&handle.view().state.keys, own.create_revision) else {
+            break;
+        };
+        let left =
+            views.wait_for(|view| !exists(&view.state.keys, &other.key, other.create_revision));
+        left.await.map_err(|_| Error::Stopped)?;
+    }
+    let keys = &handle.linearizable().await?.state.keys;
+    withdrawal.0 = None;
+    if !exists(keys, &own.key, own.create_revision) {
+        return Err(Error::SessionExpired);
+    }
+    Ok(CampaignResponse { header: handle.header_at(keys.revision()), leader: Some(own) })
+}
+
+pub async fn lock(handle: Arc<Handle>, request: CampaignRequest) -> Result<LockResponse, Error> {
+    let CampaignResponse { header, leader } = campaign(handle, request).await?;
+    Ok(LockResponse { header, key: leader.unwrap_or_default().key })
+}
+
+pub async fn unlock(handle: Arc<Handle>, key: Bytes) -> Result<HeaderResponse, Error> {
+    let request = DeleteRangeRequest { key, ..Default::default() };
+    Ok(HeaderResponse { header: kv::delete_range(handle, request).await?.header })
+}
+
+pub async fn proclaim(
+    handle: Arc<Handle>,
+    request: ProclaimRequest,
+) -> Result<HeaderResponse, Error> {
+    let leader = request.leader.ok_or(Error::NoLeaderKey)?;
+    let TxnResponse { header, succeeded, .. } =
+        kv::txn(handle, put(&leader, request.value)).await?;
+    succeeded.then_some(HeaderResponse { header }).ok_or(Error::NotElected)
+}
+
+pub async fn resign(
+    handle: Arc<Handle>,
+    request: ProclaimRequest,
+) -> Result<HeaderResponse, Error> {
+    let leader = request.leader.ok_or(Error::NoLeaderKey)?;
+    Ok(HeaderResponse { header: kv::txn(handle, delete(&leader)).await?.header })
+}
+
+pub async fn leader(handle: Arc<Handle>, name: Bytes) -> Result<LeaderResponse, Error> {
+    let keys = &handle.linearizable().await?.state.keys;
+    let first = Queue::of(&name).first(keys, keys.revision()).ok_or(Error::NoCandidate)?;
+    Ok(LeaderResponse { header: handle.header_at(keys.revision()), kv: Some(first) })
+}
+
+/// Sends the current leader, and then each proclamation and each new leader.
+pub async fn observe(
+    handle: Arc<Handle>,
+    mut requests: Requests<Bytes>,
+    responses: Responses<LeaderResponse>,
+) -> Result<(), Error> {
+    let queue = Queue::of(&requests.next().await.unwrap_or_default());
+    let mut seen = handle.linearizable().await?.state.keys.revision() - 1;
+    let (mut views, mut sent) = (handle.views.clone(), None);
+    loop {
+        let kv = {
+            let newer = views.wait_for(|view| view.state.keys.revision() > seen);
+            let view = newer.await.map_err(|_| Error::Stopped)?.clone();
+            seen = queue.next_change(&view.state.keys, seen);
+            queue.first(&view.state.keys, seen)
+        };
+        if kv.is_some() && kv != sent {
+            sent.clone_from(&kv);
+            responses.send(LeaderResponse { header: handle.header_at(seen), kv }).await?;
+        }
+    }
+}
