@@ -1,0 +1,55 @@
+"""Fixtures. Each worker has its own network, so ports never collide."""
+
+from collections.abc import Generator, Iterator
+from pathlib import Path
+
+import pytest
+
+from members import COMMANDS, Lab, Store, isolate
+from rpc import Client
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _isolated() -> None:
+    isolate()
+
+
+@pytest.fixture
+def lab(tmp_path: Path) -> Iterator[Lab]:
+    lab = Lab(tmp_path)
+    with lab.cleanup:
+        yield lab
+    for log in tmp_path.rglob("*.log"):
+        assert "panicked at" not in log.read_text(), log.read_text()
+
+
+@pytest.fixture(params=COMMANDS)
+def store(request: pytest.FixtureRequest) -> Store:
+    """Runs the test on Laconic and on etcd."""
+    name: Store = request.param
+    return name
+
+
+@pytest.fixture
+def client(lab: Lab, store: Store) -> Client:
+    return lab.single(store=store).client
+
+
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    """Starts the long tests first. A worker takes two tests at the start."""
+    long = [item for item in items if item.get_closest_marker("long")]
+    items[:] = [item for item in items if item not in long]
+    for place, item in enumerate(long):
+        items.insert(2 * place, item)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(
+    item: pytest.Function,
+) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    """Adds the end of each log to a failure."""
+    report = yield
+    if report.failed and isinstance(lab := (item.funcargs or {}).get("lab"), Lab):
+        for log in sorted(lab.folder.rglob("*.log")):
+            report.sections.append((log.name, "\n".join(log.read_text().splitlines()[-12:])))
+    return report

@@ -1,0 +1,70 @@
+"""Members in their own network namespaces, with a router that loses and delays their packets.
+
+The router is a thread, because some kernels lack netem. Clients use separate, reliable links.
+"""
+
+import fcntl
+import heapq
+import os
+import random
+import select
+import struct
+import threading
+import time
+
+from members import Lab, Member, run
+
+TUNSETIFF = 0x4004_54CA
+IFF_TUN_NO_PI = 0x1001
+
+
+class Network:
+    def __init__(self, lab: Lab) -> None:
+        self.loss = 0.0
+        self.delay = 0.0
+        self.cut: set[tuple[Member, Member]] = set()
+        """The senders and receivers between which no packet passes."""
+        self.devices: list[int] = []
+        self.members = [self.attach(lab, rank) for rank in range(3)]
+        self.stopped = threading.Event()
+        router = threading.Thread(target=self.route)
+        router.start()
+        lab.cleanup.callback(router.join)
+        lab.cleanup.callback(self.stopped.set)
+
+    def attach(self, lab: Lab, rank: int) -> Member:
+        holder = lab.spawn(f"net{rank}", "unshare", "-n", "sh", "-c", "echo up; exec sleep 900")
+        holder.wait_for("up")
+        pid, host = holder.child.pid, f"10.0.{rank}.2"
+        self.devices.append(device := os.open("/dev/net/tun", os.O_RDWR))
+        lab.cleanup.callback(os.close, device)
+        fcntl.ioctl(device, TUNSETIFF, struct.pack("16sH22x", b"peers", IFF_TUN_NO_PI))
+        outside = f"""link set peers netns {pid}
+            link add name member{rank} up type veth peer name clients netns {pid}
+            address add 10.0.{rank}.1/24 dev member{rank}"""
+        inside = f"""link set peers up
+            link set clients up
+            address add {host}/24 dev clients
+            address add {host}/32 dev peers
+            route add 10.0.0.0/16 dev peers"""
+        enter = ["nsenter", "--net", f"--target={pid}"]
+        run("ip", "-batch", "-", input=outside)
+        lab.cleanup.callback(run, "ip", "link", "delete", f"member{rank}")
+        run(*enter, "ip", "-batch", "-", input=inside)
+        member = Member(lab, host=host)
+        member.command = [*enter, *member.command, "--allow-plaintext"]
+        return member
+
+    def route(self) -> None:
+        waiting: list[tuple[float, int, bytes]] = []
+        while not self.stopped.is_set():
+            pause = max(waiting[0][0] - time.monotonic(), 0) if waiting else 0.1
+            for device in select.select(self.devices, [], [], pause)[0]:
+                packet = os.read(device, 2_000)
+                is_ipv4, sender, receiver = packet[0] >> 4 == 4, packet[14], packet[18]
+                is_open = is_ipv4 and (self.members[sender], self.members[receiver]) not in self.cut
+                if is_open and random.random() >= self.loss:
+                    due = time.monotonic() + self.delay * random.uniform(0.5, 1.5)
+                    heapq.heappush(waiting, (due, self.devices[receiver], packet))
+            while waiting and waiting[0][0] <= time.monotonic():
+                os.write(*heapq.heappop(waiting)[1:])

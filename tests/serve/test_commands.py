@@ -1,0 +1,119 @@
+"""`laconic cluster`, and the ways to configure `laconic serve`."""
+
+import os
+import re
+import signal
+import socket
+
+import pytest
+
+from members import LACONIC, PORTS, ROOT, Lab, Member, etcdctl, run, until
+from rpc import PATIENCE
+
+
+def test_lines_of_the_readme(lab: Lab) -> None:
+    ((start, use),) = re.findall(r"    make\n +(.*) &\n +(.*)\n", (ROOT / "README.md").read_text())
+    (lab.folder / "laconic").symlink_to(LACONIC)
+    lab.spawn("cluster", *start.split()).wait_for("is ready")
+    assert run(*use.split()) == "OK\n"
+
+
+def test_cluster_stops_on_ctrl_c_and_continues(lab: Lab) -> None:
+    port = next(PORTS)
+    cluster = lab.spawn("first", LACONIC, "cluster", "data", "--port", port)
+    cluster.wait_for("crashes")
+    assert run(*re.findall("etcdctl .*", cluster.log())[0].split()) == "OK\n"
+    assert "data" in run(LACONIC, "cluster", lab.folder / "data", status=4)
+    pids = [int(file.read_text()) for file in lab.folder.glob("data/*.pid")]
+    cluster.signal(signal.SIGINT)
+    assert cluster.wait() == 0
+    assert [os.path.exists(f"/proc/{pid}") for pid in pids] == [False] * 3
+    lab.spawn("second", LACONIC, "cluster", "data").wait_for("is ready")
+    assert run(*etcdctl(f"127.0.0.1:{port + 4}"), "get", "hello") == "hello\nworld\n"
+
+
+def test_members_stop_when_the_cluster_command_is_killed(lab: Lab) -> None:
+    port = next(PORTS)
+    cluster = lab.spawn("cluster", LACONIC, "cluster", "data", "--port", port)
+    cluster.wait_for("is ready")
+    cluster.kill()
+    until(lambda: not run("ss", "-Htln", f"sport >= {port}"))
+
+
+def test_cluster_reports_a_wrong_flag_of_its_members(lab: Lab) -> None:
+    command = LACONIC, "cluster", lab.folder, "--port", next(PORTS), "--", "--nonsense"
+    assert "--nonsense: unknown flag" in run(*command, status=2)
+
+
+def test_busy_port_is_named(lab: Lab) -> None:
+    member = Member(lab)
+    with socket.create_server(("127.0.0.1", member.port + 1)):
+        assert f"--listen-peer-urls {member.peer_url}" in run(*member.command, status=4)
+        output = run(LACONIC, "cluster", member.folder, "--port", member.port, status=4)
+    assert str(member.port + 1) in output and "--port" in output
+
+
+@pytest.mark.parametrize(
+    ("flag", "advice"),
+    [
+        ("--nonsense", "--help"),
+        ("--name", "needs a value"),
+        ("--wal-dir=log", "--data-dir"),
+        ("--force-new-cluster", "--restore"),
+        ("--auto-tls", "--cert-file"),
+        ("--client-cert-auth", "--trusted-ca-file"),
+        ("--listen-client-urls=http://0.0.0.0:9", "--allow-plaintext"),
+        ("--listen-peer-urls=http://0.0.0.0:9", "--allow-plaintext"),
+        ("--listen-client-urls=https://127.0.0.1:9", "--cert-file"),
+        ("--listen-client-urls=127.0.0.1", "http://HOST:PORT"),
+        ("--initial-cluster=other=http://127.0.0.1:9", "must list"),
+        ("--auto-compaction-retention=soon", "such as 5m"),
+        ("--heartbeat-interval=5000", "--election-timeout"),
+        ("--config-file=missing.yml", "missing.yml"),
+    ],
+)
+def test_wrong_flag_gets_one_line_of_advice(lab: Lab, flag: str, advice: str) -> None:
+    (line,) = run(*Member(lab).command, flag, status=2).splitlines()
+    assert advice in line
+
+
+def test_every_flag_of_etcd_is_known() -> None:
+    flags = re.findall(r"^  (--[\w-]+)", run("etcd", "--help", status=None), re.MULTILINE)
+    assert len(flags) > 50
+    for flag in flags:
+        output = run(LACONIC, "serve", f"{flag}=x", "--snapshot-count=x", status=2)
+        assert "unknown flag" not in output
+
+
+@pytest.mark.parametrize("source", ["variables", "file"])
+def test_settings_without_flags(lab: Lab, source: str) -> None:
+    member = Member(lab)
+    settings = dict(flag[2:].split("=") for flag in member.command[2:])
+    settings |= {"max-wals": "5", "election-timeout": "1000", "heartbeat-interval": "100"}
+    del member.command[2:]
+    if source == "file":
+        lines = [f"{name}: {value}" for name, value in settings.items()]
+        lines += ["wal-dir:", "proxy: 'off'", "peer-transport-security:", "  auto-tls: false"]
+        (lab.folder / "etcd.yml").write_text("\n".join(lines))
+        member.start("--config-file", "etcd.yml")
+    else:
+        names = {name: "ETCD_" + name.upper().replace("-", "_") for name in settings}
+        member.start(env={names[name]: value for name, value in settings.items()})
+    member.wait_until_ready()
+    assert f"{member.name}, {member.peer_url}, {member.url}" in member.etcdctl("member", "list")
+    assert re.search("max.wals is ignored", member.process.log(), re.IGNORECASE)
+
+
+def test_systemd_is_notified_when_the_member_is_ready(lab: Lab) -> None:
+    member, path = Member(lab), str(lab.folder / "notify")
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
+        systemd.bind(path)
+        systemd.settimeout(PATIENCE)
+        member.start(env={"NOTIFY_SOCKET": path})
+        assert systemd.recv(100).strip() == b"READY=1"
+    assert member.client.put(b"a") == 2
+
+
+def test_folder_of_etcd_is_refused(lab: Lab) -> None:
+    folder = lab.single(store="etcd").folder
+    assert "data of etcd" in run(*Member(lab).command, f"--data-dir={folder}", status=2)
