@@ -13,7 +13,7 @@ use metrics_exporter_prometheus::PrometheusHandle;
 
 use crate::handle::Handle;
 use crate::listen::Connection;
-use crate::{grpc, pages};
+use crate::{authority, grpc, pages};
 
 #[derive(Clone)]
 pub struct Site {
@@ -47,7 +47,8 @@ impl Site {
                 })
             }
         });
-        if let Err(error) = builder.serve_connection(TokioIo::new(connection), service).await {
+        let connection = TokioIo::new(authority::replace(connection));
+        if let Err(error) = builder.serve_connection(connection, service).await {
             tracing::debug!("a client's connection failed: {error}");
         }
     }

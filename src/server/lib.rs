@@ -7,6 +7,7 @@
 //!   reach the driver through a `handle`, and read from immutable views of the state.
 //! - `tls` and `listen` secure the ports, and `observe` feeds the instruments.
 
+mod authority;
 mod bootstrap;
 mod clients;
 mod compactor;
