@@ -101,7 +101,7 @@ fn whoever_may_not_look_into_the_folder_is_told_so() {
     if geteuid().is_root() {
         command.uid(65_534);
     } else {
-        fs::set_permissions(&folder, Permissions::from_mode(0)).unwrap();
+        fs::set_permissions(&folder, Permissions::from_mode(0o0)).unwrap();
     }
     // Where this program lies may be closed to others as well.
     let Ok(told) = command.output() else {
