@@ -140,7 +140,7 @@ impl Watchers {
                 };
             }
         }
-        // A client resumes after the notified revision, so that must not be before a watcher's start.
+        // A client resumes after the notified revision, so that must not precede a watcher's start.
         let has_started = |watcher: &Watcher| watcher.next == keys.revision() + 1;
         let is_due =
             std::mem::take(&mut self.owes_progress) && self.watchers.values().all(has_started);
@@ -185,6 +185,8 @@ impl Watcher {
         let excluded_by = if is_delete { filter::NO_DELETE } else { filter::NO_PUT };
         let is_wanted = in_range(&change.new.key, &request.key, &request.range_end)
             && !request.filters.contains(&excluded_by);
+        // A transaction can delete a key and create it again.
+        let has_previous = has_previous && change.new.version != 1;
         let previous = change.old.as_deref().filter(|_| request.prev_kv && has_previous);
         is_wanted.then(|| Event {
             is_delete,

@@ -162,7 +162,7 @@ async fn new_identity(flags: &Flags, tls: Option<&Tls>) -> Result<Identity, Fail
         })?;
         if !member.client_urls.is_empty() {
             return Err(format!(
-                "member {:x} has already been bootstrapped, but its data folder is empty: {REPLACE}",
+                "member {:x} has already been bootstrapped, but its folder is empty: {REPLACE}",
                 member.id
             ));
         }

@@ -1,10 +1,10 @@
 //! `laconic serve`: a member of the multi-version store as a process, with etcd's v3 API.
 //!
 //! - `flags` reads etcd's flags, `bootstrap` finds or creates the member, and `serve` starts it.
-//! - `driver` runs the member's `Node` on a thread that it shares only with `peers`. `workers` write
-//!   to the disk and apply entries on their own threads.
-//! - `clients` accepts connections on other threads, and passes requests to `grpc` and `pages`. They
-//!   reach the driver through a `handle`, and read from immutable views of the state.
+//! - `driver` runs the member's `Node` on a thread that it shares only with `peers`. `workers`
+//!   write to the disk and apply entries on their own threads.
+//! - `clients` accepts connections on other threads, and passes requests to `grpc` and `pages`.
+//!   They reach the driver through a `handle`, and read from immutable views of the state.
 //! - `tls` and `listen` secure the ports, and `observe` feeds the instruments.
 
 mod authority;

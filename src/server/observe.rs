@@ -210,7 +210,9 @@ impl Instruments {
             if let Some((seat, trip)) =
                 state.members.seats.get(follower.member.rank()).zip(follower.round_trip)
             {
-                histogram!("etcd_network_peer_round_trip_time_seconds", "To" => format!("{:x}", seat.member.id)).record(trip.as_seconds());
+                let id = format!("{:x}", seat.member.id);
+                histogram!("etcd_network_peer_round_trip_time_seconds", "To" => id)
+                    .record(trip.as_seconds());
             }
         }
         (core_status_json(now, raft, &self.ranks, state.index).to_string(), self.metrics.handle())

@@ -203,7 +203,7 @@ async fn announce(handle: Arc<Handle>) {
     }
 }
 
-/// Waits for a signal. A leader then transfers its role, so that clients need not wait for a timeout.
+/// Waits for a signal. A leader then transfers its role, so that clients need not wait.
 async fn stop_on_signal(handle: Arc<Handle>) -> io::Result<()> {
     let (mut terminate, mut interrupt) =
         (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);

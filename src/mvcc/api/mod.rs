@@ -1,4 +1,4 @@
-//! The messages of etcd's v3 API, with its field numbers. Messages with the same fields share a type.
+//! The messages of etcd's v3 API, with its field numbers. Identical messages share a type.
 
 #![allow(missing_docs, reason = "etcd's API reference documents each field")]
 

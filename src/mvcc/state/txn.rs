@@ -149,11 +149,19 @@ fn range(keys: &Keys, request: &RangeRequest) -> Result<RangeResponse, Error> {
     };
     let descends = request.sort_order == sort_order::DESCEND;
     let is_sorted = request.sort_target == sort_target::KEY && !descends;
+    // Without an order and without filters, etcd sorts only the first `limit + 1` keys.
+    let filters = [
+        request.min_mod_revision,
+        request.max_mod_revision,
+        request.min_create_revision,
+        request.max_create_revision,
+    ];
+    let needs_all = !is_sorted && (request.sort_order != sort_order::NONE || filters != [0; 4]);
     // `count` covers the whole range, whatever the limit and the filters.
     let (mut count, mut found) = (0, Vec::new());
     for version in keys.range(&request.key, &request.range_end, revision) {
         count += 1;
-        if (!is_sorted || found.len() <= limit) && is_wanted(version) {
+        if (needs_all || found.len() <= limit) && is_wanted(version) {
             found.push(version);
         }
     }

@@ -78,14 +78,16 @@ pub struct Flags {
     #[arg(long, value_name = "MS", value_parser = value_parser!(u64).range(50..=50_000))]
     pub election_timeout: Option<u64>,
     /// The least severe messages to log
-    #[arg(long, value_name = "LEVEL", default_value = "info", value_parser = ["debug", "info", "warn", "error", "panic", "fatal"])]
+    #[arg(long, value_name = "LEVEL", default_value = "info")]
+    #[arg(value_parser = ["debug", "info", "warn", "error", "panic", "fatal"])]
     pub log_level: String,
 
     /// Refuse puts above this size of keys and history; 0 means 2 GiB
     #[arg(long, value_name = "BYTES", default_value_t = 0, help_heading = "Limits")]
     pub quota_backend_bytes: i64,
     /// The largest write
-    #[arg(long, value_name = "BYTES", default_value_t = 1_572_864, value_parser = value_parser!(u32).range(1..=32 << 20), help_heading = "Limits")]
+    #[arg(long, value_name = "BYTES", default_value_t = 1_572_864)]
+    #[arg(value_parser = value_parser!(u32).range(1..=32 << 20), help_heading = "Limits")]
     pub max_request_bytes: u32,
     /// The most operations in a transaction
     #[arg(long, value_name = "N", default_value_t = 128, help_heading = "Limits")]
@@ -94,16 +96,19 @@ pub struct Flags {
     #[arg(long, value_name = "N", default_value_t = 10_000, help_heading = "Limits")]
     pub max_concurrent_streams: u32,
     /// Save a snapshot after this many entries
-    #[arg(long, value_name = "N", default_value_t = 100_000, value_parser = value_parser!(u64).range(1..), help_heading = "Limits")]
+    #[arg(long, value_name = "N", default_value_t = 100_000)]
+    #[arg(value_parser = value_parser!(u64).range(1..), help_heading = "Limits")]
     pub snapshot_count: u64,
     /// Whether the retention is a time or a number of revisions
-    #[arg(long, value_name = "MODE", default_value = "periodic", value_parser = ["periodic", "revision"], help_heading = "Limits")]
+    #[arg(long, value_name = "MODE", default_value = "periodic")]
+    #[arg(value_parser = ["periodic", "revision"], help_heading = "Limits")]
     pub auto_compaction_mode: String,
     /// How much history to keep: hours, a time such as 5m, or revisions; 0 keeps all
     #[arg(long, value_name = "AMOUNT", default_value = "0", help_heading = "Limits")]
     pub auto_compaction_retention: String,
     /// The time between progress notifications to an idle watcher
-    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = duration, help_heading = "Limits")]
+    #[arg(long, value_name = "TIME", default_value = "10m")]
+    #[arg(value_parser = duration, help_heading = "Limits")]
     pub watch_progress_notify_interval: Duration,
 
     /// The certificate for client connections, in PEM
@@ -116,7 +121,8 @@ pub struct Flags {
     #[arg(long, value_name = "FILE", help_heading = "TLS")]
     pub trusted_ca_file: Option<PathBuf>,
     /// Require client certificates; needs --trusted-ca-file
-    #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t, value_parser = BoolishValueParser::new(), help_heading = "TLS")]
+    #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t)]
+    #[arg(value_parser = BoolishValueParser::new(), help_heading = "TLS")]
     pub client_cert_auth: bool,
     /// The certificate for connections between members
     #[arg(long, value_name = "FILE", requires_all = ["peer_key_file", "peer_trusted_ca_file"], help_heading = "TLS")]
@@ -128,20 +134,24 @@ pub struct Flags {
     #[arg(long, value_name = "FILE", help_heading = "TLS")]
     pub peer_trusted_ca_file: Option<PathBuf>,
     /// Members that use TLS always check each other's certificates
-    #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t, value_parser = BoolishValueParser::new(), help_heading = "TLS")]
+    #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t)]
+    #[arg(value_parser = BoolishValueParser::new(), help_heading = "TLS")]
     pub peer_client_cert_auth: bool,
     /// The oldest protocol version to accept
-    #[arg(long, value_name = "VERSION", default_value = "TLS1.2", value_parser = ["TLS1.2", "TLS1.3"], help_heading = "TLS")]
+    #[arg(long, value_name = "VERSION", default_value = "TLS1.2")]
+    #[arg(value_parser = ["TLS1.2", "TLS1.3"], help_heading = "TLS")]
     pub tls_min_version: String,
     /// The cipher suites to allow with TLS 1.2
     #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = "TLS")]
     pub cipher_suites: Vec<String>,
 
     /// Allow http URLs on addresses other than loopback
-    #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t, value_parser = BoolishValueParser::new(), help_heading = "Laconic only")]
+    #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t)]
+    #[arg(value_parser = BoolishValueParser::new(), help_heading = "Laconic only")]
     pub allow_plaintext: bool,
     /// Confirm every read with a quorum, so that no read depends on clocks
-    #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t, value_parser = BoolishValueParser::new(), help_heading = "Laconic only")]
+    #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t)]
+    #[arg(value_parser = BoolishValueParser::new(), help_heading = "Laconic only")]
     pub confirm_reads: bool,
     /// Found the cluster with the data from `etcdctl snapshot save`
     #[arg(long, value_name = "FILE", help_heading = "Laconic only")]

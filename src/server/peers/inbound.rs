@@ -90,7 +90,8 @@ impl Peers {
         seat: &Seat,
     ) -> io::Result<()> {
         self.on_hello(from, seat);
-        let received = metrics::counter!("etcd_network_peer_received_bytes_total", "From" => format!("{:x}", seat.member.id));
+        let id = format!("{:x}", seat.member.id);
+        let received = metrics::counter!("etcd_network_peer_received_bytes_total", "From" => id);
         // A removed member learns of its removal when it connects again.
         while !self.handle.view().is_removed(from, seat.since) {
             let bytes = read_message(&mut stream, QUEUE_BYTES).await?;
