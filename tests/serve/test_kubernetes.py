@@ -16,20 +16,20 @@ def test_kubernetes_while_a_follower_and_then_the_leader_are_killed(lab: Lab) ->
     addresses = {f"m{rank + 1}": f"127.0.0.1:{port + 2 * rank}" for rank in range(3)}
 
     def kill(is_leader: bool) -> None:
+        """kubectl never repeats a write that a kill has cut off, so the script pauses for it."""
+
         def has_role(name: str) -> bool:
             return metric(addresses[name], "etcd_server_is_leader") == is_leader
 
+        assert os.WIFSTOPPED(os.waitpid(script.child.pid, os.WUNTRACED)[1]), script.log()
         name = until(lambda: next(filter(has_role, addresses), None))
         os.kill(int((lab.folder / f"data/{name}.pid").read_text()), signal.SIGKILL)
         cluster.wait_for(f"{name} stopped")
+        script.signal(signal.SIGCONT)
         until(lambda: page(addresses[name], "/readyz")[0] == 200)
 
     endpoints = ",".join(f"http://{address}" for address in addresses.values())
-    script = lab.spawn("kubernetes", HERE / "kubernetes.sh", endpoints)
-    # A write in flight at a killed member fails, and kubectl does not repeat it. So the kills come
-    # while the controllers write, or while the script only waits.
-    script.wait_for("a deployment")
+    script = lab.spawn("kubernetes", HERE / "kubernetes.sh", endpoints, "--pause")
     kill(is_leader=False)
-    script.wait_for("listed in pages")
     kill(is_leader=True)
     assert script.child.wait() == 0, script.log()

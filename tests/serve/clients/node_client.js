@@ -29,7 +29,7 @@ async function main(client) {
   await show("lock twice", client.lock("lock").do(() => client.lock("lock").acquire()));
   const election = client.election("vote");
   await once(election.campaign("one"), "elected");
-  await show("election", election.getLeader());
+  await show("election", election.observe().then((observer) => observer.leader()));
 }
 
 main(new Etcd3({ hosts: process.argv[2] })).then(() => process.exit(0));

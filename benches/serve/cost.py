@@ -1,0 +1,150 @@
+"""Runs Kubernetes alternately on etcd and Laconic, and prints what three members cost.
+
+docs/research/cluster.md describes the method.
+"""
+
+import contextlib
+import json
+import os
+import signal
+import statistics
+import sys
+import tempfile
+import time
+from collections import Counter
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+from members import HERE, LACONIC, Lab, Member, Store, isolate, page, run
+
+Figures = dict[str, float]
+
+IDLE_SECONDS = 26
+IDLE_MINIMUM = 3 / 1.3
+SAMPLES = 1_000
+WRITES = "Txn", "Put", "DeleteRange", "Compact", "LeaseGrant"
+SYNCS = {
+    "laconic": ["laconic_syncs_total"],
+    "etcd": [
+        f"etcd_disk_{kind}_duration_seconds_count" for kind in ("wal_fsync", "backend_commit")
+    ],
+}
+
+
+def minimum_messages(member: Member) -> float:
+    """The fewest messages for this member's requests so far, if they share none."""
+    calls: Counter[str] = Counter()
+    for line in page(member.metrics, "/metrics")[1].splitlines():
+        if line.startswith("grpc_server_started_total{"):
+            calls[line.split('grpc_method="')[1].split('"')[0]] += int(line.split()[-1])
+    writes = sum(calls[method] for method in WRITES)
+    return 3 * writes if member.metric("etcd_server_is_leader") else 4 * writes + 2 * calls["Range"]
+
+
+def counters(store: Store, members: list[Member]) -> Figures:
+    figures = {
+        "commits": members[0].client.call("Status").raftIndex,
+        "minimum": sum(map(minimum_messages, members)),
+        "syncs": sum(member.metric(name) for member in members for name in SYNCS[store]),
+    }
+    if store == "laconic":
+        figures["messages"] = sum(one.metric("laconic_messages_sent_total") for one in members)
+    return figures
+
+
+def usage(members: list[Member]) -> Figures:
+    stats = [Path(f"/proc/{one.process.child.pid}/stat").read_text().split() for one in members]
+    return {
+        "seconds": time.monotonic(),
+        "cpu": sum(int(stat[13]) + int(stat[14]) for stat in stats) / os.sysconf("SC_CLK_TCK"),
+        "bytes": sum(member.process.figure("io", "write_bytes") for member in members),
+    }
+
+
+@contextlib.contextmanager
+def captured(members: list[Member]) -> Iterator[Path]:
+    """Captures the peer ports. Both stores pay for this, although only etcd needs it."""
+    lab, ports = members[0].lab, " or ".join(f"tcp port {one.port + 1}" for one in members)
+    path = lab.folder / f"{next(lab.numbers)}.pcap"
+    tcpdump = lab.spawn(
+        path.stem, "tcpdump", "-i", "lo", "--immediate-mode", "-B", 65536, "-w", path, ports
+    )
+    tcpdump.wait_for("listening on")
+    yield path
+    tcpdump.signal(signal.SIGINT)
+    tcpdump.wait_for("\n0 packets dropped by kernel")
+
+
+def measure(store: Store, members: list[Member], work: Callable[[], object]) -> Figures:
+    """How much each counter grows during `work`."""
+    with captured(members) as capture:
+        before = counters(store, members) | usage(members)
+        work()
+        after = usage(members) | counters(store, members)
+    figures = {name: after[name] - before[name] for name in after}
+    if store == "etcd":
+        run(LACONIC, "import", "etcd", capture, "-o", imported := capture.with_suffix(".run"))
+        lines = run(LACONIC, "records", imported, "--as", "message-log").splitlines()
+        figures["messages"] = sum("kind" in json.loads(line) for line in lines)
+    return figures
+
+
+def latencies(members: list[Member]) -> Figures:
+    figures = {}
+    for method, fields in ("Put", {"key": b"a", "value": bytes(1_000)}), ("Range", {"key": b"a"}):
+        for role, chosen in ("the leader", members[:1]), ("a follower", members[1:]):
+            calls, times = [member.client.method(method) for member in chosen], []
+            for number in range(SAMPLES):
+                began = time.perf_counter()
+                calls[number % len(calls)](fields)
+                times.append((time.perf_counter() - began) * 1e3)
+            percentiles = statistics.quantiles(times, n=100)
+            figures[f"{method} at {role}, median, ms"] = percentiles[49]
+            figures[f"{method} at {role}, p99, ms"] = percentiles[98]
+    return figures
+
+
+def one_round(store: Store) -> Figures:
+    with tempfile.TemporaryDirectory() as folder, (lab := Lab(Path(folder))).cleanup:
+        members = lab.cluster(store=store)
+        term = members[0].client.call("Status").raftTerm
+        endpoints = ",".join(member.url for member in members)
+        busy = measure(store, members, lambda: run(HERE / "kubernetes.sh", endpoints))
+        memory = sum(member.process.memory("VmHWM") for member in members)
+        # Let delayed syncs finish.
+        time.sleep(6)
+        idle = measure(store, members, lambda: time.sleep(IDLE_SECONDS))
+        assert members[0].client.call("Status").raftTerm == term, "the leader has changed"
+        minimum = busy["minimum"] + IDLE_MINIMUM * busy["seconds"]
+        return {
+            "duration, s": busy["seconds"],
+            "commits": busy["commits"],
+            "messages per commit": busy["messages"] / busy["commits"],
+            "messages / minimum": busy["messages"] / minimum,
+            "syncs per commit": busy["syncs"] / busy["commits"],
+            "written, MB": busy["bytes"] / 1e6,
+            "CPU time, s": busy["cpu"],
+            "peak memory, MB": memory / 1e6,
+            "idle: messages per second": idle["messages"] / idle["seconds"],
+            "idle: syncs": idle["syncs"],
+            "idle: CPU, % of a core": 100 * idle["cpu"] / idle["seconds"],
+        } | latencies(members)
+
+
+def summary(values: list[float]) -> str:
+    median = statistics.median(values)
+    form = ",.0f" if median >= 20 else ".2f"
+    return f"{median:{form}} ({min(values):{form}} to {max(values):{form}})"
+
+
+def main() -> None:
+    isolate()
+    rounds = [(one_round("etcd"), one_round("laconic")) for _ in range(int(sys.argv[1]))]
+    print("| median (range) | etcd | Laconic |\n| --- | --- | --- |")
+    for name in rounds[0][0]:
+        etcd, ours = (summary([pair[side][name] for pair in rounds]) for side in range(2))
+        print(f"| {name} | {etcd} | {ours} |")
+
+
+if __name__ == "__main__":
+    main()
