@@ -34,14 +34,16 @@ impl Site {
             .initial_connection_window_size(8 << 20)
             // Clients cancel many requests at once when they shut down or time out.
             .max_pending_accept_reset_streams(1_000);
+        let backlog = grpc::Backlog::new();
         let service = service_fn(move |request: Request<Incoming>| {
             let Site { handle, series, has_grpc } = self.clone();
+            let backlog = backlog.clone();
             let kind = request.headers().get(CONTENT_TYPE);
             let is_grpc = has_grpc
                 && kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
             async move {
                 Ok::<_, Infallible>(if is_grpc {
-                    grpc::route(handle, request).await
+                    grpc::route(handle, &backlog, request).await
                 } else {
                     pages::answer(&handle, &series, request.uri()).await
                 })

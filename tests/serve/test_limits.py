@@ -2,8 +2,11 @@
 
 import resource
 import signal
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from aetcd.rpc import rpc_pb2
 
 from members import Lab, until
 from rpc import ALL, PATIENCE, Client, Watch, fails, put
@@ -38,6 +41,23 @@ def test_1000_connections(lab: Lab) -> None:
     for client in clients:
         client.channel.close()
     until(lambda: extra.put(b"a") and member.process.open_files() <= files)
+
+
+def test_client_that_never_reads_its_ranges(lab: Lab) -> None:
+    """The responses have 600 MB. A streaming call lets the client leave them unread."""
+    member = lab.single()
+    for key in range(4):
+        member.client.put(b"%d" % key, bytes(MB))
+    channel = lab.connect(member.address, options={"http2.bdp_probe": 0}).channel
+    request = rpc_pb2.RangeRequest(**ALL).SerializeToString()
+    calls: list[Iterator[bytes]] = [
+        channel.unary_stream("/etcdserverpb.KV/Range")(request) for _ in range(150)
+    ]
+    until(lambda: member.metric("grpc_server_started_total", "Range") > len(calls))
+    assert member.client.call("Range", **ALL).count == 4
+    assert member.process.memory("VmHWM") < 250 * MB
+    with ThreadPoolExecutor(len(calls)) as pool:
+        assert all(pool.map(lambda call: len(next(call)) > 4 * MB, calls))
 
 
 @pytest.mark.long

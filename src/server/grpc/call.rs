@@ -15,6 +15,7 @@ use tonic::{Code, Status, Streaming};
 use tonic_prost::ProstCodec;
 use tower::service_fn;
 
+use super::backlog::{Backlog, Share};
 use crate::handle::Handle;
 
 /// gRPC accepts this much more than the largest request, as in etcd.
@@ -203,6 +204,38 @@ impl Call {
         R: Message + 'static,
         F: Future<Output = Result<R, Error>> + Send,
     {
+        self.answer(|handle, request| async move { Ok((handler(handle, request).await?, None)) })
+            .await
+    }
+
+    /// The same, but the response waits for room in `backlog` if the request only reads.
+    pub async fn large<Q, R, F>(
+        self,
+        handler: fn(Arc<Handle>, Q) -> F,
+        is_read: fn(&Q) -> bool,
+        backlog: &Backlog,
+    ) -> Answer
+    where
+        Q: Message + Default + Clone + 'static,
+        R: Message + 'static,
+        F: Future<Output = Result<R, Error>> + Send,
+    {
+        let fitted = |handle: Arc<Handle>, request: Q| async move {
+            if is_read(&request) {
+                backlog.clone().fit(|| handler(handle.clone(), request.clone())).await
+            } else {
+                Ok((handler(handle, request).await?, None))
+            }
+        };
+        self.answer(fitted).await
+    }
+
+    async fn answer<Q, R, F>(self, handler: impl Fn(Arc<Handle>, Q) -> F + Copy) -> Answer
+    where
+        Q: Message + Default + 'static,
+        R: Message + 'static,
+        F: Future<Output = Result<(R, Option<Share>), Error>> + Send,
+    {
         let (mut codec, head) = (self.codec(), &self.head);
         let service = service_fn(|request: tonic::Request<Streaming<Q>>| async move {
             let (meter, mut requests) = (head.meter("unary"), request.into_inner());
@@ -211,11 +244,19 @@ impl Call {
                 let request = request.ok_or_else(|| Status::internal("the request is missing"))?;
                 requests.trailers().await?;
                 head.admit().await.map_err(status)?;
-                handler(head.handle.clone(), request).await.inspect(count_sent).map_err(status)
+                handler(head.handle.clone(), request).await.map_err(status)
             };
-            meter.finish(answer.await).map(tonic::Response::new)
+            let (response, share) = meter.finish(answer.await)?;
+            count_sent(&response);
+            let mut response = tonic::Response::new(response);
+            response.extensions_mut().insert(share);
+            Ok(response)
         });
-        Box::pin(codec.client_streaming(service, self.request)).await
+        let mut answer = Box::pin(codec.client_streaming(service, self.request)).await;
+        match answer.extensions_mut().remove::<Option<Share>>().flatten() {
+            Some(share) => answer.map(|body| share.attach(body)),
+            None => answer,
+        }
     }
 
     /// Serves a call with streams. The handler is dropped when the client leaves.

@@ -33,9 +33,17 @@ pub async fn write(handle: &Handle, write: Write) -> Result<HeaderResponse, Erro
     Ok(HeaderResponse { header: handle.header_at(revision) })
 }
 
+fn writes(request: &Request) -> bool {
+    request.any(|part| !matches!(part, Request::Range(_)))
+}
+
+pub fn only_reads(txn: &TxnRequest) -> bool {
+    !txn.success.iter().chain(&txn.failure).flat_map(|op| &op.request).any(writes)
+}
+
 async fn execute(handle: &Handle, request: Request) -> Result<Response, Error> {
     request.check(handle.flags.max_txn_ops)?;
-    if request.any(|part| !matches!(part, Request::Range(_))) {
+    if writes(&request) {
         if request.encoded_len() > handle.flags.max_request_bytes as usize {
             return Err(Error::TooLarge);
         }

@@ -1,5 +1,6 @@
 //! etcd's gRPC services, one in each file.
 
+mod backlog;
 mod call;
 mod cluster;
 mod election;
@@ -15,16 +16,17 @@ use hyper::body::Incoming;
 use tonic::Status;
 
 use crate::handle::Handle;
+pub use backlog::Backlog;
 use call::{Answer, Call};
 
-pub async fn route(handle: Arc<Handle>, request: Request<Incoming>) -> Answer {
+pub async fn route(handle: Arc<Handle>, backlog: &Backlog, request: Request<Incoming>) -> Answer {
     let uri = request.uri().clone();
     let call = Call::new(handle, request);
     match uri.path().strip_prefix("/etcdserverpb.").unwrap_or(uri.path()) {
-        "KV/Range" => call.unary(kv::range).await,
+        "KV/Range" => call.large(kv::range, |_| true, backlog).await,
         "KV/Put" => call.unary(kv::put).await,
         "KV/DeleteRange" => call.unary(kv::delete_range).await,
-        "KV/Txn" => call.unary(kv::txn).await,
+        "KV/Txn" => call.large(kv::txn, kv::only_reads, backlog).await,
         "KV/Compact" => call.unary(kv::compact).await,
         "Watch/Watch" => call.stream(watch::watch).await,
         "Lease/LeaseGrant" => call.unary(lease::grant).await,
