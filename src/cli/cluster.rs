@@ -59,6 +59,19 @@ fn address(port: u16) -> String {
     format!("127.0.0.1:{port}")
 }
 
+/// Copies all black boxes before a restart replaces one. Returns the copy's path for a shell.
+fn copy_boxes(folder: &Path) -> io::Result<String> {
+    let copy = folder.join("crash");
+    fs::create_dir_all(&copy)?;
+    for entry in fs::read_dir(folder.join("boxes"))? {
+        let entry = entry?;
+        if entry.file_type()?.is_file() {
+            fs::copy(entry.path(), copy.join(entry.file_name()))?;
+        }
+    }
+    Ok(shell_word(&copy.to_string_lossy()))
+}
+
 impl Member {
     fn new(arguments: &ClusterArguments, port: u16, rank: u16) -> io::Result<Member> {
         let (folder, name) = (&arguments.folder, format!("m{}", rank + 1));
@@ -114,6 +127,14 @@ impl Member {
     fn supervise(&mut self, folder: &Path) -> io::Result<Option<Failure>> {
         let file = |ending| folder.join(format!("{}.{ending}", self.name));
         if self.start_at.take_if(|at| Instant::now() >= *at).is_some() {
+            if self.is_ready {
+                match copy_boxes(folder) {
+                    Ok(copy) => {
+                        complain(format!("{} restarts; see `laconic postmortem {copy}`", self.name))
+                    }
+                    Err(error) => complain(format!("cannot copy the black boxes: {error}")),
+                }
+            }
             let child = self.child.insert(self.command.spawn()?);
             self.ready = child
                 .stdout
@@ -198,7 +219,7 @@ fn announce(folder: &Path, port: u16) -> Result<(), Failure> {
   watch     laconic top --discovery {folder}/targets.json
   metrics   http://{first}/metrics
   logs      {folder}/m1.log, m2.log, m3.log
-  crashes   laconic postmortem {folder}/boxes
+  crashes   laconic postmortem {folder}/boxes, or {folder}/crash after a restart
 "
     ))
 }

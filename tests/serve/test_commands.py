@@ -32,6 +32,14 @@ def test_cluster_stops_on_ctrl_c_and_continues(lab: Lab) -> None:
     assert run(*etcdctl(f"127.0.0.1:{port + 4}"), "get", "hello") == "hello\nworld\n"
 
 
+def test_cluster_keeps_the_black_boxes_when_it_restarts_a_member(lab: Lab) -> None:
+    port = next(PORTS)
+    lab.spawn("cluster", LACONIC, "cluster", "data", "--port", port).wait_for("is ready")
+    os.kill(int((lab.folder / "data/m2.pid").read_text()), signal.SIGKILL)
+    until(lambda: (lab.folder / "data/m2.log").read_text().count("ready to serve") == 2)
+    assert "Replica 0001 fell silent" in run(LACONIC, "postmortem", lab.folder / "data/crash")
+
+
 def test_members_stop_when_the_cluster_command_is_killed(lab: Lab) -> None:
     port = next(PORTS)
     cluster = lab.spawn("cluster", LACONIC, "cluster", "data", "--port", port)
