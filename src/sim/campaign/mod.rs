@@ -18,7 +18,8 @@ mod draw_knobs;
 mod draw_troubles;
 pub mod judge;
 mod members;
-mod panics;
+#[doc(hidden)]
+pub mod panics;
 pub mod results;
 pub mod runner;
 pub mod shrink;

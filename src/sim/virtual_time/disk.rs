@@ -30,7 +30,7 @@ struct VirtualFile {
 
 /// The files of one replica.
 #[derive(Clone, Debug)]
-pub(super) struct Disk {
+pub struct Disk {
     /// The files by inode number, because names can change.
     files: BTreeMap<u64, VirtualFile>,
     made: u64,

@@ -28,6 +28,8 @@ use laconic_replica::record::ClientRequest;
 use super::scenario::Scenario;
 use engine::Engine;
 
+#[doc(hidden)]
+pub use disk::Disk;
 pub use laconic_replica::Observer;
 pub use node::true_time;
 pub use observed::{Outage, VirtualRun};

@@ -1,0 +1,162 @@
+//! The state of a virtual cluster. Times are true times, unless they are passed to a node.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use laconic_mvcc::Error;
+use laconic_mvcc::disk::Disk;
+use laconic_mvcc::node::{Node, RequestId, Settings};
+use laconic_mvcc::state::{Members, RANKS};
+use laconic_raft::{Index, Member, Micros, Term};
+use laconic_sim::random_stream::RandomStream;
+
+use crate::files::SharedFiles;
+use crate::judge::{Asked, Judge};
+use crate::watching::Watch;
+
+/// How often each kind of event happened in a run.
+pub type Counts = BTreeMap<&'static str, u64>;
+
+/// What stays the same during a run.
+#[derive(Clone, Debug)]
+pub struct Setup {
+    pub members: u64,
+    pub settings: Settings,
+    /// The shortest time of a message, a sync and an apply job. The longest is twice that.
+    pub latency: Micros,
+    pub sync: Micros,
+    pub apply: Micros,
+    /// How much faster than true time a clock may run, in parts per thousand.
+    pub drift: u64,
+}
+
+/// The machine of one member.
+pub struct Host {
+    pub id: u64,
+    pub rank: Member,
+    pub since: u32,
+    /// The members when it joined.
+    pub known: Arc<Members>,
+    pub files: SharedFiles,
+    /// The speed of its clock, in parts per thousand.
+    pub rate: u64,
+    pub process: Option<Process>,
+    /// Whether it never starts again.
+    pub is_retired: bool,
+    pub paused_until: Micros,
+    /// No sync ends before this time.
+    pub stalled_until: Micros,
+}
+
+/// One life of a member.
+pub struct Process {
+    pub node: Node,
+    pub disk: Disk<SharedFiles>,
+    pub life: u32,
+    pub started: Micros,
+    pub turn_at: Micros,
+    /// How many turns in a row have asked for another at once.
+    pub busy_turns: u32,
+    /// When the log's thread has done all its jobs.
+    pub log_free_at: Micros,
+    /// The term and the last index on disk.
+    pub synced: (Term, Index),
+    /// The commit index and the applied index that the judge has seen.
+    pub checked: (Index, Index),
+    pub asked: BTreeMap<RequestId, Asked>,
+    pub links: [Link; RANKS],
+}
+
+/// The connection on which a process sends to one rank.
+#[derive(Default)]
+pub struct Link {
+    /// The latest known host with that rank.
+    pub host: Option<usize>,
+    /// The host and life at the other end, while it is open.
+    pub peer: Option<(usize, u32)>,
+    pub last_arrival: Micros,
+    /// The frames that wait for a connection, and since when.
+    pub waiting: Vec<(Micros, Vec<u8>)>,
+}
+
+pub struct Event {
+    /// The host and life in which it happens. It waits for a pause, and is lost in a crash.
+    pub owner: Option<(usize, u32)>,
+    pub run: Box<dyn FnOnce(&mut Cluster)>,
+}
+
+pub struct Cluster {
+    pub setup: Setup,
+    pub random: RandomStream,
+    pub now: Micros,
+    /// By time and serial number.
+    pub events: BTreeMap<(Micros, u64), Event>,
+    pub serial: u64,
+    pub hosts: Vec<Host>,
+    /// Until when nothing gets from one host to another.
+    pub blocked: BTreeMap<(usize, usize), Micros>,
+    /// Until then, frames get lost and disks fail in the middle of a snapshot.
+    pub flaky_until: Micros,
+    /// The host that the operator is removing.
+    pub leaving: Option<usize>,
+    pub watches: Vec<Watch>,
+    pub judge: Judge,
+    /// The latest answer: the value of a query, or else 0.
+    pub answer: Option<Result<i64, Error>>,
+    pub counts: Counts,
+    /// A line for each event, if they are wanted.
+    pub story: Option<String>,
+}
+
+impl Cluster {
+    pub fn process(&mut self, host: usize) -> &mut Process {
+        self.hosts[host].process.as_mut().expect("the member runs")
+    }
+
+    pub fn node(&self, host: usize) -> &Node {
+        &self.hosts[host].process.as_ref().expect("the member runs").node
+    }
+
+    pub fn life(&self, host: usize) -> Option<u32> {
+        self.hosts[host].process.as_ref().map(|process| process.life)
+    }
+
+    pub fn running(&self) -> Vec<usize> {
+        (0..self.hosts.len()).filter(|host| self.life(*host).is_some()).collect()
+    }
+
+    pub fn any_running(&mut self) -> Option<usize> {
+        let running = self.running();
+        self.random.pick(&running).copied()
+    }
+
+    pub fn host_of(&self, id: u64) -> Option<usize> {
+        self.hosts.iter().position(|host| host.id == id)
+    }
+
+    /// The leader with the highest term.
+    pub fn leader(&self) -> Option<usize> {
+        let leaders = self.running().into_iter().filter(|host| self.node(*host).raft().is_leader());
+        leaders.max_by_key(|host| self.node(*host).raft().term())
+    }
+
+    pub fn one_in(&mut self, count: u64) -> bool {
+        self.random.below(count) == 0
+    }
+
+    /// A time between `least` and twice that.
+    pub fn about(&mut self, least: Micros) -> Micros {
+        least + Micros(self.random.below(least.0))
+    }
+
+    pub fn count(&mut self, name: &'static str) {
+        *self.counts.entry(name).or_default() += 1;
+    }
+
+    pub fn note(&mut self, host: usize, text: fmt::Arguments<'_>) {
+        if let Some(story) = &mut self.story {
+            *story += &format!("{} member {}: {text}\n", self.now, self.hosts[host].rank.0);
+        }
+    }
+}

@@ -1,0 +1,168 @@
+//! Checks answers and states against the model.
+//!
+//! The committed log gives the order of the writes. A history is linearizable if each write returns
+//! the model's result at its entry, and each read sees all that was committed when it began.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use laconic_mvcc::Error;
+use laconic_mvcc::api::{Bytes, Request};
+use laconic_mvcc::command::{Command, Lease, Write};
+use laconic_mvcc::frame::Query;
+use laconic_mvcc::node::RequestId;
+use laconic_mvcc::state::{Members, Outcome, State};
+use laconic_raft::{Configuration, Entry, Index, Member, Micros, Raft, Term};
+use prost::Message;
+
+use crate::model::Model;
+
+/// What a client asks for.
+#[derive(Clone, Debug)]
+pub enum Call {
+    Write(Write),
+    Read(Request),
+    Query(Query),
+}
+
+/// A call that waits for its answer.
+pub struct Asked {
+    pub call: Call,
+    pub at: Micros,
+    /// The last committed index at that time.
+    pub commit: Index,
+}
+
+/// The rank and life of a request's member, and its number there.
+pub type Name = (u32, u32, RequestId);
+
+#[derive(Default)]
+pub struct Judge {
+    pub model: Model,
+    /// The latest members that any state has shown.
+    pub members: Arc<Members>,
+    /// The latest committed configuration entry.
+    pub configuration: Option<Configuration>,
+    pub leaders: BTreeMap<Term, Member>,
+    /// How much faster than true time a clock may run, in parts per thousand.
+    pub drift: u64,
+    /// Whether a test has made the states differ.
+    pub expects_divergence: bool,
+    /// When each lease expired, by the index of its grant.
+    pub expired: BTreeMap<Index, Micros>,
+    /// Until when each lease must last.
+    promised: BTreeMap<Index, Micros>,
+    log: Vec<Entry>,
+    results: BTreeMap<Name, (Write, Option<Result<Outcome, Error>>)>,
+    members_at: BTreeMap<Index, Arc<Members>>,
+}
+
+impl Judge {
+    /// The highest index that any member has committed.
+    pub fn commit(&self) -> Index {
+        self.log.len() as Index
+    }
+
+    /// Checks a member's role, and the entries that it has committed after `checked`.
+    pub fn check_core(&mut self, now: Micros, raft: &Raft, checked: Index) {
+        assert_eq!(raft.outdated(), None, "an intact disk counts as outdated");
+        if raft.is_leader() {
+            let first = *self.leaders.entry(raft.term()).or_insert(raft.member());
+            assert_eq!(first, raft.member(), "a term has two leaders");
+        }
+        for index in checked.max(raft.log().cleaned_through()) + 1..=raft.commit() {
+            let entry = raft.log().entry(index).expect("a committed entry is in the log");
+            match self.log.get(index as usize - 1) {
+                Some(first) => assert!(first == entry, "two entries are committed at {index}"),
+                None => self.append(now, entry),
+            }
+        }
+    }
+
+    fn append(&mut self, now: Micros, entry: &Entry) {
+        self.log.push(entry.clone());
+        let mut command = Command::default();
+        match Configuration::decode(&entry.command) {
+            Some(configuration) => self.configuration = Some(configuration),
+            None => command.merge(&*entry.command).expect("an entry is a command"),
+        }
+        let result = self.model.apply(command.write.as_ref());
+        let Some(write) = command.write else { return };
+        match (&write, &result) {
+            (Write::Grant(new), Some(Ok(_))) => {
+                self.promise(self.model.latest().leases[&new.id], now)
+            }
+            (Write::Expire(lease), Some(Ok(_))) => {
+                self.expired.insert(lease.granted, now);
+                self.check_expiry(*lease);
+            }
+            (Write::Alarm(_), _) => assert!(self.expects_divergence, "a false alarm is raised"),
+            _ => {}
+        }
+        let name = (command.origin, command.life, command.request);
+        let is_new = self.results.insert(name, (write, result)).is_none();
+        assert!(is_new || command.request == 0, "write {name:?} is applied twice");
+    }
+
+    fn promise(&mut self, lease: Lease, from: Micros) {
+        let length = Micros(lease.ttl as u64 * 1_000_000_000 / (1_000 + self.drift));
+        let until = self.promised.entry(lease.granted).or_default();
+        *until = (from + length).max(*until);
+        self.check_expiry(lease);
+    }
+
+    fn check_expiry(&self, lease: Lease) {
+        let (until, expired) = (&self.promised[&lease.granted], self.expired.get(&lease.granted));
+        assert!(expired.is_none_or(|at| at >= until), "{lease:?} expires before {until} s");
+    }
+
+    pub fn check_state(&mut self, state: &State) {
+        let (point, keys) = (&self.model.points[state.index as usize], &state.keys);
+        let has_keys_of =
+            |at: i64| keys.range(&Bytes::new(), &[0], at).eq(self.model.keys[at as usize].values());
+        let is_equal = (keys.revision(), keys.compacted()) == (point.revision, point.compacted)
+            && has_keys_of(point.revision)
+            && state.leases.values().eq(point.leases.values());
+        assert!(is_equal || self.expects_divergence, "the state at {} is wrong", state.index);
+        if self.members_at.last_key_value().is_none_or(|(last, _)| *last < state.index) {
+            self.members = state.members.clone();
+        }
+        let first = self.members_at.entry(state.index).or_insert(state.members.clone());
+        assert_eq!(*first, state.members, "the members at {} differ", state.index);
+    }
+
+    /// Checks the answer to a write that did not time out.
+    pub fn check_write(&self, name: Name, asked: &Asked, result: &Result<Outcome, Error>) {
+        let (write, expected) = self.results.get(&name).expect("an answered write is committed");
+        assert!(matches!(&asked.call, Call::Write(own) if own == write), "{name:?} was changed");
+        if let Some(expected) = expected.as_ref().filter(|_| !self.expects_divergence) {
+            assert_eq!(result, expected, "the answer to {write:?} is wrong");
+        }
+    }
+
+    /// Checks a read that is answered from `state`, or a query that is answered with `value`.
+    pub fn check_read(&mut self, asked: &Asked, state: &State, value: i64) {
+        let (first, last) = (asked.commit as usize, state.index as usize);
+        assert!(first <= last, "a read is stale: it sees index {last}, not {first}");
+        // Everything that a lease was during the call, newest first.
+        let points = self.model.points[first..=last].iter().rev();
+        let during = |id| points.map(move |point| point.leases.get(&id).copied());
+        match (&asked.call, value) {
+            (Call::Read(request), _) => {
+                let expected = self.model.read(state.index, request);
+                assert_eq!(state.read(request), expected, "the answer to {request:?} is wrong");
+            }
+            (&Call::Query(Query::Renew(id)), 0) | (&Call::Query(Query::Remaining(id)), -1) => {
+                assert!(during(id).any(|lease| lease.is_none()), "lease {id} is reported missing");
+            }
+            (&Call::Query(Query::Renew(id)), ttl) => {
+                let lease = during(id).flatten().find(|lease| lease.ttl == ttl);
+                self.promise(lease.expect("a renewed lease exists"), asked.at);
+            }
+            (&Call::Query(Query::Remaining(id)), _) => {
+                assert!(during(id).any(|lease| lease.is_some()), "lease {id} is reported alive");
+            }
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,26 @@
+//! Runs the multi-version store in virtual time, with faults, and checks every answer. The members
+//! and their file formats are the real ones. Equal seeds give equal runs.
+//!
+//! - `cluster` has the machines and the event queue, and `engine` advances the time.
+//! - `process`, `network` and `files` stand in for the server, TCP and the file system.
+//! - `workload`, `faults` and `operator` draw requests, faults and membership changes.
+//! - `judge` and `watching` compare the answers with `model`. A violation is a panic.
+//! - `campaign` makes one run out of these, and checks that the cluster recovers.
+
+mod campaign;
+mod cluster;
+mod engine;
+mod faults;
+mod files;
+mod judge;
+mod model;
+mod network;
+mod operator;
+mod process;
+#[cfg(test)]
+mod tests;
+mod watching;
+mod workload;
+
+pub use campaign::{story, try_seed};
+pub use cluster::Counts;

@@ -1,0 +1,182 @@
+//! The simplest store that can answer the workload: a full copy of the keys for each revision. It
+//! shares only message types with the real one.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use laconic_mvcc::Error;
+use laconic_mvcc::api::*;
+use laconic_mvcc::command::{Lease, Write};
+use laconic_mvcc::state::Outcome;
+use laconic_raft::Index;
+
+type Map = BTreeMap<Bytes, KeyValue>;
+
+/// The state after one log entry.
+#[derive(Clone)]
+pub struct Point {
+    pub revision: i64,
+    pub compacted: i64,
+    pub leases: BTreeMap<i64, Lease>,
+}
+
+pub struct Model {
+    /// By revision.
+    pub keys: Vec<Map>,
+    /// By log index.
+    pub points: Vec<Point>,
+}
+
+pub fn covers(key: &Bytes, start: &Bytes, end: &Bytes) -> bool {
+    if end.is_empty() { key == start } else { key >= start && (**end == [0] || key < end) }
+}
+
+fn select(keys: &Map, start: &Bytes, end: &Bytes) -> Vec<KeyValue> {
+    keys.values().filter(|found| covers(&found.key, start, end)).cloned().collect()
+}
+
+fn holds(keys: &Map, compare: &Compare) -> bool {
+    let found = keys.get(&compare.key).cloned().unwrap_or_default();
+    let order = match compare.target {
+        compare_target::VERSION => found.version.cmp(&compare.version),
+        compare_target::CREATE => found.create_revision.cmp(&compare.create_revision),
+        _ => found.mod_revision.cmp(&compare.mod_revision),
+    };
+    [order.is_eq(), order.is_gt(), order.is_lt(), order.is_ne()][compare.result as usize]
+}
+
+impl Default for Model {
+    fn default() -> Model {
+        let first = Point { revision: 1, compacted: -1, leases: BTreeMap::new() };
+        Model { keys: vec![Map::new(); 2], points: vec![first] }
+    }
+}
+
+impl Model {
+    pub fn latest(&self) -> &Point {
+        &self.points[self.points.len() - 1]
+    }
+
+    /// Applies the next entry. Returns `None` unless it concerns keys or leases.
+    pub fn apply(&mut self, write: Option<&Write>) -> Option<Result<Outcome, Error>> {
+        let mut point = self.latest().clone();
+        let mut keys = self.keys[point.revision as usize].clone();
+        let result = write.and_then(|write| self.change(&mut point, &mut keys, write));
+        if matches!(result, Some(Ok(_))) && self.keys.last() != Some(&keys) {
+            self.keys.push(keys);
+            point.revision += 1;
+        }
+        let done = Outcome::Done(point.revision);
+        self.points.push(point);
+        Some(result?.map(|response| response.map_or(done, Outcome::Keys)))
+    }
+
+    fn change(
+        &self,
+        point: &mut Point,
+        keys: &mut Map,
+        write: &Write,
+    ) -> Option<Result<Option<Response>, Error>> {
+        Some(match *write {
+            Write::Keys(ref op) => self.run(point, keys, op.request.as_ref()?).map(Some),
+            Write::Compact(revision) if revision <= point.compacted => Err(Error::Compacted),
+            Write::Compact(revision) if revision > point.revision => Err(Error::FutureRevision),
+            Write::Compact(revision) => {
+                point.compacted = revision;
+                Ok(None)
+            }
+            Write::Grant(ref new) if point.leases.contains_key(&new.id) => Err(Error::LeaseExists),
+            Write::Grant(LeaseGrantRequest { id, ttl }) => {
+                point.leases.insert(id, Lease { id, ttl, granted: self.points.len() as Index });
+                Ok(None)
+            }
+            Write::Expire(lease) if point.leases.get(&lease.id) != Some(&lease) => {
+                Err(Error::LeaseNotFound)
+            }
+            Write::Revoke(id) | Write::Expire(Lease { id, .. }) => {
+                keys.retain(|_, found| found.lease != id);
+                point.leases.remove(&id).map(|_| None).ok_or(Error::LeaseNotFound)
+            }
+            _ => return None,
+        })
+    }
+
+    /// The answer to a read after the entry at `index`.
+    pub fn read(&self, index: Index, request: &Request) -> Result<Response, Error> {
+        let point = &self.points[index as usize];
+        self.run(point, &mut self.keys[point.revision as usize].clone(), request)
+    }
+
+    fn run(&self, point: &Point, keys: &mut Map, request: &Request) -> Result<Response, Error> {
+        let header = |keys: &Map| {
+            let revision = point.revision + i64::from(*keys != self.keys[point.revision as usize]);
+            Some(ResponseHeader { revision, ..ResponseHeader::default() })
+        };
+        Ok(match request {
+            Request::Range(range) => {
+                let source = match range.revision {
+                    ..=0 => &*keys,
+                    at if at > point.revision => return Err(Error::FutureRevision),
+                    at if at < point.compacted => return Err(Error::Compacted),
+                    at => &self.keys[at as usize],
+                };
+                let mut kvs = select(source, &range.key, &range.range_end);
+                let count = kvs.len() as i64;
+                let more = (1..count).contains(&range.limit);
+                kvs.truncate(if more { range.limit } else { count } as usize);
+                Response::Range(RangeResponse { header: header(keys), kvs, more, count })
+            }
+            Request::Put(put) if put.lease != 0 && !point.leases.contains_key(&put.lease) => {
+                return Err(Error::LeaseNotFound);
+            }
+            Request::Put(put) => {
+                let (old, revision) = (keys.get(&put.key), point.revision + 1);
+                let new = KeyValue {
+                    key: put.key.clone(),
+                    create_revision: old.map_or(revision, |old| old.create_revision),
+                    mod_revision: revision,
+                    version: old.map_or(0, |old| old.version) + 1,
+                    value: put.value.clone(),
+                    lease: put.lease,
+                };
+                let prev_kv = keys.insert(put.key.clone(), new).filter(|_| put.prev_kv);
+                Response::Put(PutResponse { header: header(keys), prev_kv })
+            }
+            Request::DeleteRange(delete) => {
+                let found = select(keys, &delete.key, &delete.range_end);
+                keys.retain(|_, version| !found.contains(version));
+                let deleted = found.len() as i64;
+                let prev_kvs = if delete.prev_kv { found } else { Vec::new() };
+                Response::DeleteRange(DeleteRangeResponse {
+                    header: header(keys),
+                    deleted,
+                    prev_kvs,
+                })
+            }
+            Request::Txn(txn) => {
+                let succeeded = txn.compare.iter().all(|compare| holds(keys, compare));
+                let ops = if succeeded { &txn.success } else { &txn.failure };
+                let requests = ops.iter().flat_map(|op| &op.request);
+                let results: Vec<_> = requests.map(|op| self.run(point, keys, op)).collect();
+                // etcd checks all puts before any range.
+                if results.contains(&Err(Error::LeaseNotFound)) {
+                    return Err(Error::LeaseNotFound);
+                }
+                let responses =
+                    results.into_iter().map(|result| Ok(ResponseOp { response: Some(result?) }));
+                let responses = responses.collect::<Result<_, Error>>()?;
+                Response::Txn(TxnResponse { header: header(keys), succeeded, responses })
+            }
+        })
+    }
+
+    /// The differences between `revision` and the one before, by key.
+    pub fn events(&self, revision: i64) -> impl Iterator<Item = Event> {
+        let (old, new) = (&self.keys[revision as usize - 1], &self.keys[revision as usize]);
+        let keys: BTreeSet<&Bytes> = old.keys().chain(new.keys()).collect();
+        keys.into_iter().filter(|key| old.get(*key) != new.get(*key)).map(move |key| {
+            let gone = KeyValue { key: key.clone(), mod_revision: revision, ..KeyValue::default() };
+            let kv = new.get(key).cloned().or(Some(gone));
+            Event { is_delete: !new.contains_key(key), kv, prev_kv: old.get(key).cloned() }
+        })
+    }
+}

@@ -1,0 +1,61 @@
+//! A client that watches a range, and checks that it gets each event once and in order.
+
+use laconic_mvcc::api::{Event, WatchCreateRequest, WatchResponse};
+use laconic_mvcc::state::Keys;
+use laconic_mvcc::watch::Watchers;
+
+use crate::model::{Model, covers};
+
+pub struct Watch {
+    /// Its start is the first revision that the client has not seen.
+    pub request: WatchCreateRequest,
+    /// The host and life that serve the stream.
+    pub stream: Option<((usize, u32), Watchers)>,
+}
+
+impl Watch {
+    /// Reads all that `server` has, after resuming there if necessary. Returns the number of events.
+    pub fn read(&mut self, server: (usize, u32), keys: &Keys, model: &Model) -> u64 {
+        let open = self.stream.take().filter(|(own, _)| *own == server);
+        let (_, mut watchers) = open.unwrap_or_else(|| {
+            let mut watchers = Watchers::new(usize::MAX);
+            assert!(!watchers.create(keys, self.request.clone()).canceled, "a watch is refused");
+            (server, watchers)
+        });
+        watchers.request_progress();
+        let mut count = 0;
+        while let Some(response) = watchers.poll(keys).pop() {
+            if response.canceled {
+                assert!(self.request.start_revision < keys.compacted(), "a watch is cancelled");
+                assert_eq!(response.compact_revision, keys.compacted(), "a watch cannot resume");
+                self.request.start_revision = response.compact_revision;
+                return count;
+            }
+            count += response.events.len() as u64;
+            self.check(response, keys.compacted(), model);
+        }
+        assert!(self.request.start_revision > keys.revision(), "a watch stays behind");
+        self.stream = Some((server, watchers));
+        count
+    }
+
+    fn check(&mut self, response: WatchResponse, compacted: i64, model: &Model) {
+        let WatchCreateRequest { key, range_end, start_revision: first, .. } = &mut self.request;
+        let (last, mut events) = (response.header.unwrap_or_default().revision, response.events);
+        let place = |event: &Event| {
+            event.kv.as_ref().map(|kv| (kv.mod_revision, kv.key.clone())).unwrap_or_default()
+        };
+        let is_ordered = last + 1 >= *first && events.is_sorted_by_key(|event| place(event).0);
+        assert!(is_ordered, "a watch goes back");
+        events.sort_by_key(place);
+        let all = (*first..=last).flat_map(|revision| model.events(revision));
+        let mut expected =
+            Vec::from_iter(all.filter(|event| covers(&place(event).1, key, range_end)));
+        for (expected, event) in expected.iter_mut().zip(&events) {
+            // A compaction may have dropped the previous version.
+            expected.prev_kv.take_if(|_| event.prev_kv.is_none() && place(event).0 <= compacted);
+        }
+        assert_eq!(events, expected, "a watch gets the wrong events");
+        *first = last + 1;
+    }
+}

@@ -1,0 +1,125 @@
+//! Random requests. They share a few keys and leases, so that they conflict.
+
+use laconic_mvcc::api::*;
+use laconic_mvcc::command::Write;
+use laconic_mvcc::frame::Query;
+
+use crate::cluster::Cluster;
+use crate::judge::Call;
+use crate::watching::Watch;
+
+const KEYS: &[u8] = b"abcdef";
+const LEASES: u64 = 3;
+const WATCHES: u64 = 3;
+pub const LONGEST_TTL: u64 = 5;
+
+/// A put of one fixed key.
+pub fn put() -> Call {
+    let put = PutRequest { key: "a".into(), ..PutRequest::default() };
+    Call::Write(Write::Keys(Request::Put(put).into()))
+}
+
+/// A read of that key.
+pub fn get() -> Call {
+    Call::Read(Request::Range(RangeRequest { key: "a".into(), ..RangeRequest::default() }))
+}
+
+impl Cluster {
+    /// Sends one request or a burst.
+    pub fn send_requests(&mut self) {
+        for _ in 0..if self.one_in(16) { 12 } else { 1 } {
+            let Some(host) = self.any_running() else { return };
+            let id = 1 + self.number(LEASES);
+            let call = match self.number(24) {
+                0..=4 => Call::Read(self.range()),
+                5..=8 => Call::Query(Query::Renew(id)),
+                9 => Call::Query(Query::Remaining(id)),
+                10 | 11 => {
+                    let ttl = 2 + self.number(LONGEST_TTL - 1);
+                    Call::Write(Write::Grant(LeaseGrantRequest { id, ttl }))
+                }
+                12 if self.one_in(3) => Call::Write(Write::Revoke(id)),
+                12 => Call::Write(Write::Compact(self.revision())),
+                13..=16 => Call::Write(Write::Keys(self.transaction().into())),
+                _ => Call::Write(Write::Keys(self.operation().into())),
+            };
+            self.ask(host, call);
+        }
+    }
+
+    /// Lets one watcher read, usually from the same member as before.
+    pub fn read_watch(&mut self) {
+        let place = self.number(WATCHES) as usize;
+        while self.watches.len() <= place {
+            let (key, range_end, start_revision) = (self.key(), self.end(), self.revision().max(1));
+            let request = WatchCreateRequest {
+                key,
+                range_end,
+                start_revision,
+                prev_kv: true,
+                ..Default::default()
+            };
+            self.watches.push(Watch { request, stream: None });
+        }
+        let before = self.watches[place].stream.as_ref().map(|((host, _), _)| *host);
+        let host = before.filter(|_| !self.one_in(5)).or(self.any_running()).unwrap_or(0);
+        if let Some(process) = &self.hosts[host].process {
+            let (server, keys) = ((host, process.life), &process.node.state().keys);
+            let events = self.watches[place].read(server, keys, &self.judge.model);
+            *self.counts.entry("watch events").or_default() += events;
+        }
+    }
+
+    fn number(&mut self, bound: u64) -> i64 {
+        self.random.below(bound) as i64
+    }
+
+    fn key(&mut self) -> Bytes {
+        KEYS[self.number(KEYS.len() as u64) as usize..][..1].into()
+    }
+
+    fn end(&mut self) -> Bytes {
+        ["", "g", "\0"][self.number(3) as usize].into()
+    }
+
+    /// A revision near the current one. It may be negative, compacted or in the future.
+    fn revision(&mut self) -> i64 {
+        self.judge.model.latest().revision + 1 - self.number(12)
+    }
+
+    fn range(&mut self) -> Request {
+        let (key, range_end, limit) = (self.key(), self.end(), self.number(4));
+        let revision = self.revision() * self.number(2);
+        Request::Range(RangeRequest { key, range_end, limit, revision, ..RangeRequest::default() })
+    }
+
+    fn operation(&mut self) -> Request {
+        let (key, prev_kv) = (self.key(), self.one_in(2));
+        if self.one_in(5) {
+            let range_end = if self.one_in(2) { self.key() } else { Bytes::new() };
+            return Request::DeleteRange(DeleteRangeRequest { key, range_end, prev_kv });
+        }
+        let copies = if self.one_in(20) { 200 } else { 1 };
+        let value = self.number(100_000).to_string().repeat(copies).into();
+        let lease = self.number(LEASES + 1) * self.number(2);
+        Request::Put(PutRequest { key, value, lease, prev_kv, ..PutRequest::default() })
+    }
+
+    fn transaction(&mut self) -> Request {
+        let compare = Compare {
+            result: self.number(4) as i32,
+            target: self.number(3) as i32,
+            key: self.key(),
+            version: self.number(3),
+            create_revision: self.revision(),
+            mod_revision: self.revision(),
+            ..Compare::default()
+        };
+        let [success, failure] = [3, 2].map(|length| {
+            let draw = |_| if self.one_in(3) { self.range() } else { self.operation() }.into();
+            (0..length).map(draw).collect()
+        });
+        let txn = Request::Txn(TxnRequest { compare: vec![compare], success, failure });
+        if txn.check(usize::MAX).is_ok() { txn } else { self.transaction() }
+    }
+}
