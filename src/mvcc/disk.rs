@@ -144,7 +144,7 @@ impl<F: Files> Disk<F> {
         if let Some(snapshot) = &job.snapshot {
             size = save(self.store.files(), snapshot)?;
             self.store.replace_log(snapshot.base.last().term, snapshot.rows())?;
-            self.retire(snapshot)?;
+            self.drop_before(snapshot)?;
         }
         self.store.set_lives(&job.lives);
         Ok(size + self.store.write(&job.unstored)?)
@@ -158,11 +158,17 @@ impl<F: Files> Disk<F> {
         self.store.sync()
     }
 
-    /// Removes the files that the saved `snapshot` replaces. No write may be waiting for its sync.
+    /// Removes the files that the saved `snapshot` replaces. No write or save may be in progress.
     ///
     /// # Errors
     /// Any I/O error. The files remain valid.
     pub fn retire(&mut self, snapshot: &Snapshot) -> Result<(), StoreError> {
+        // An earlier save may have failed to remove its file.
+        self.remove(|name| name.starts_with(PREFIX) && name.ends_with(UNFINISHED))?;
+        self.drop_before(snapshot)
+    }
+
+    fn drop_before(&mut self, snapshot: &Snapshot) -> Result<(), StoreError> {
         self.saved = self.saved.max(snapshot.state.index);
         let saved = self.saved;
         self.remove(|name| index_of(name).is_some_and(|index| index < saved))?;

@@ -69,6 +69,7 @@ fn run(cluster: &mut Cluster) -> Result<(), String> {
         cluster.run_for(RECOVERY + Micros::from_seconds(LONGEST_TTL));
         check_recovery(cluster);
         check_rest(cluster);
+        check_speed(cluster);
         check_space(cluster);
     });
     cluster.counts.insert("leaders elected", cluster.judge.leaders.len() as u64);
@@ -108,8 +109,17 @@ fn check_rest(cluster: &mut Cluster) {
     let (before, leaders) = (sent(cluster), cluster.judge.leaders.len());
     cluster.run_for(Micros(4 * cluster.setup.settings.tuning.heartbeat_interval_us));
     let (idle, followers) = (sent(cluster) - before, cluster.running().len() as u64 - 1);
-    assert!(idle <= 20 * followers, "an idle cluster sends {idle} messages");
+    assert!(idle <= 12 * followers, "an idle cluster sends {idle} messages");
     assert_eq!(cluster.judge.leaders.len(), leaders, "an idle cluster changes its leader");
+}
+
+/// From now on, no request waits for a timeout or a heartbeat.
+fn check_speed(cluster: &mut Cluster) {
+    let Setup { latency, sync, apply, ref settings, .. } = cluster.setup;
+    cluster.patience = Micros(16 * (latency + sync + apply).0) + settings.notice_interval;
+    let span = Micros(4 * (latency + sync).0);
+    cluster.repeat(Micros(span.0 / 16), cluster.now + span, Cluster::send_requests);
+    cluster.run_for(span + cluster.patience);
 }
 
 /// Every member answers, and has dropped the old entries after enough new ones.

@@ -104,6 +104,8 @@ pub struct Cluster {
     pub judge: Judge,
     /// The latest answer: the value of a query, or else 0.
     pub answer: Option<Result<i64, Error>>,
+    /// The longest time that an answer may take.
+    pub patience: Micros,
     pub counts: Counts,
     /// A line for each event, if they are wanted.
     pub story: Option<String>,

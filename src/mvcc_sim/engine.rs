@@ -9,7 +9,7 @@ use crate::cluster::{Cluster, Event, Setup};
 use crate::judge::Judge;
 
 /// A run with more events has a message storm.
-const MOST_EVENTS: u64 = 2_000_000;
+const MOST_EVENTS: u64 = 300_000;
 
 impl Cluster {
     pub fn new(seed: u64, setup: Setup) -> Cluster {
@@ -30,6 +30,7 @@ impl Cluster {
             watches: Vec::new(),
             judge,
             answer: None,
+            patience: Micros::NEVER,
             counts: Default::default(),
             story: None,
         };

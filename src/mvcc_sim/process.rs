@@ -178,6 +178,8 @@ impl Cluster {
     ) -> Option<Asked> {
         let asked = self.process(host).asked.remove(&id)?;
         let is_late = answer == Err(Error::Timeout);
+        let took = self.now.since(asked.at);
+        assert!(took <= self.patience, "request {id} takes {took} s in a healthy cluster");
         self.answer = Some(answer);
         self.count(if is_late { "requests timed out" } else { "requests answered" });
         (!is_late).then_some(asked)

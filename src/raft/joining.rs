@@ -18,6 +18,10 @@ pub(super) fn ask(context: &mut Context<'_>) {
         return;
     }
     core.asks_at = *now + Micros(core.tuning.election_timeout_min_us / ASKS_A_TIMEOUT);
+    if core.is_managed && core.may_vote() {
+        // It may stay a learner for good, so it asks again only after an election timeout.
+        core.asks_at = Micros::NEVER;
+    }
     let question = Question::Join(core.joined_in);
     ask_leader(context, question);
 }

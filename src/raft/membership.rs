@@ -26,7 +26,9 @@ impl Raft {
             (Some(Question::Started(life)), _) => {
                 self.check_disk_of(now, member, life, asked.last.index, out);
             }
-            (Some(Question::Remove(other)), _) => self.remove_member(now, other, asked.last, out),
+            (Some(Question::Remove(other)), _) if !self.core.is_managed => {
+                self.remove_member(now, other, asked.last, out)
+            }
             (Some(Question::Join(life)), Role::Leader(leader)) if !self.core.is_managed => {
                 leader.add_learner(&mut Context { core: &mut self.core, now, out }, member, life);
             }

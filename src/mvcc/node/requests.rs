@@ -66,7 +66,9 @@ impl Node {
 
     /// Passes the new requests to the leader. Plain reads share one message, and so do writes.
     pub(super) fn dispatch_requests(&mut self) {
-        let Some(leader) = self.raft.trusted_leader() else {
+        // A new member must not announce itself before the core has admitted it. The operator would
+        // count on it and make the next change.
+        let Some(leader) = self.raft.trusted_leader().filter(|_| self.raft.may_vote()) else {
             let requests = &mut self.requests;
             return requests.unsent.retain(|id| requests.pending.contains_key(id));
         };
