@@ -42,6 +42,16 @@ impl Raft {
         base
     }
 
+    /// Whether this leader still has to send the entry at `index` to a healthy member.
+    pub fn is_unsent(&self, index: Index) -> bool {
+        let learner = self.core.log.members().and_then(|members| members.learner);
+        self.leadership().is_some_and(|leader| {
+            let members = self.core.others().iter().chain(learner);
+            let mut all = members.map(|member| &leader.progress[member.rank()]);
+            all.any(|progress| progress.is_healthy() && progress.next <= index)
+        })
+    }
+
     /// The followers that need entries which this leader has dropped.
     pub fn needs_snapshot(&self) -> MemberSet {
         let needs = |member: &Member| {

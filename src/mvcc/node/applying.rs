@@ -96,8 +96,9 @@ impl Node {
         if keys.history_from() < keys.compacted() {
             self.applying.release.get_or_insert((self.now + HISTORY_GRACE, keys.compacted()));
         }
-        let is_due = self.syncing.entries >= settings.snapshot_entries
-            || self.syncing.bytes >= settings.snapshot_bytes.max(keys.bytes());
+        let most_bytes = settings.snapshot_bytes.max(keys.bytes());
+        let is_due =
+            self.syncing.entries >= settings.snapshot_entries || self.syncing.bytes >= most_bytes;
         if is_due && !self.syncing.is_saving {
             (self.syncing.is_saving, self.syncing.entries, self.syncing.bytes) = (true, 0, 0);
             self.syncing.unsaved = Some(self.snapshot());
@@ -107,8 +108,14 @@ impl Node {
         let dropped = |times| {
             log.back_from(self.state.index, settings.kept_entries * times, KEPT_BYTES * times) - 1
         };
-        let is_needed = !self.receiving.is_empty() || self.now < self.snapshot_pause;
-        if !is_needed && dropped(2) > log.cleaned_through() {
+        if dropped(2) <= log.cleaned_through() {
+            return;
+        }
+        // Entries stay for a follower that is catching up, until a new snapshot would be cheaper.
+        let is_needed = !self.receiving.is_empty()
+            || self.now < self.snapshot_pause
+            || self.raft.is_unsent(dropped(1));
+        if !is_needed || log.encoded_bytes(log.cleaned_through() + 1, dropped(1)) > 2 * most_bytes {
             self.raft.truncate_front(dropped(1));
         }
     }

@@ -202,6 +202,8 @@ impl Node {
     pub(super) fn leader_deadline(&self) -> Micros {
         let notices =
             self.raft.lacks_commit().iter().map(|member| self.leading.notice_at[member.rank()]);
-        notices.fold(self.expiry_at(), Micros::min)
+        let waiting = self.raft.needs_snapshot().without(self.receiving);
+        let snapshots = waiting.iter().map(|_| self.snapshot_pause);
+        notices.chain(snapshots).fold(self.expiry_at(), Micros::min)
     }
 }
