@@ -14,6 +14,8 @@ use crate::workload::{LONGEST_TTL, get, put};
 const FAULTS_END: Micros = Micros::from_seconds(30);
 /// The time to elect a leader, to catch up and to finish membership changes.
 const RECOVERY: Micros = Micros::from_seconds(15);
+/// An upper bound for the entries of the last burst of requests.
+const BURST_BYTES: u64 = 48_000;
 /// An upper bound for a small put in the log's files.
 const PUT_BYTES: u64 = 512;
 
@@ -105,10 +107,10 @@ fn check_recovery(cluster: &mut Cluster) {
 
 /// An idle cluster keeps its leader, and sends little more than heartbeats and their replies.
 fn check_rest(cluster: &mut Cluster) {
-    let sent = |cluster: &Cluster| cluster.counts.get("messages").copied().unwrap_or(0);
-    let (before, leaders) = (sent(cluster), cluster.judge.leaders.len());
+    let (before, leaders) = (cluster.counted("messages"), cluster.judge.leaders.len());
     cluster.run_for(Micros(4 * cluster.setup.settings.tuning.heartbeat_interval_us));
-    let (idle, followers) = (sent(cluster) - before, cluster.running().len() as u64 - 1);
+    let (idle, followers) =
+        (cluster.counted("messages") - before, cluster.running().len() as u64 - 1);
     assert!(idle <= 12 * followers, "an idle cluster sends {idle} messages");
     assert_eq!(cluster.judge.leaders.len(), leaders, "an idle cluster changes its leader");
 }
@@ -116,10 +118,12 @@ fn check_rest(cluster: &mut Cluster) {
 /// From now on, no request waits for a timeout or a heartbeat.
 fn check_speed(cluster: &mut Cluster) {
     let Setup { latency, sync, apply, ref settings, .. } = cluster.setup;
-    cluster.patience = Micros(16 * (latency + sync + apply).0) + settings.notice_interval;
+    // A follower that lags gets one append per round trip.
+    let trips = 16 + BURST_BYTES / settings.tuning.batch_most_bytes;
+    cluster.patience = Micros(trips * (latency + sync + apply).0) + settings.notice_interval;
     let span = Micros(4 * (latency + sync).0);
     cluster.repeat(Micros(span.0 / 16), cluster.now + span, Cluster::send_requests);
-    cluster.run_for(span + cluster.patience);
+    cluster.run_for(span + cluster.patience + Micros::from_seconds(LONGEST_TTL));
 }
 
 /// Every member answers, and has dropped the old entries after enough new ones.

@@ -156,6 +156,10 @@ impl Cluster {
         *self.counts.entry(name).or_default() += 1;
     }
 
+    pub fn counted(&self, name: &str) -> u64 {
+        self.counts.get(name).copied().unwrap_or(0)
+    }
+
     pub fn note(&mut self, host: usize, text: fmt::Arguments<'_>) {
         if let Some(story) = &mut self.story {
             *story += &format!("{} member {}: {text}\n", self.now, self.hosts[host].rank.0);

@@ -8,6 +8,8 @@
 //! - `campaign` makes one run out of these, and checks that the cluster recovers.
 
 mod campaign;
+#[cfg(test)]
+mod cases;
 mod cluster;
 mod engine;
 mod faults;
@@ -17,8 +19,6 @@ mod model;
 mod network;
 mod operator;
 mod process;
-#[cfg(test)]
-mod tests;
 mod watching;
 mod workload;
 

@@ -1,0 +1,153 @@
+//! Faults of reads and watches that other implementations of etcd's API have had.
+
+use laconic_mvcc::Error;
+use laconic_mvcc::api::*;
+use laconic_mvcc::command::Write;
+use laconic_mvcc::snapshot::Snapshot;
+use laconic_mvcc::state::{Members, Outcome, State};
+use laconic_mvcc::watch::{NO_WATCH, Watchers};
+
+fn put(key: &'static str, bytes: usize) -> Request {
+    Request::Put(PutRequest { key: key.into(), value: vec![0; bytes].into(), ..Default::default() })
+}
+
+fn all(revision: i64, limit: i64) -> Request {
+    let (key, range_end) = ("a".into(), "z".into());
+    Request::Range(RangeRequest { key, range_end, revision, limit, ..Default::default() })
+}
+
+fn txn(requests: [Request; 2]) -> Request {
+    Request::Txn(TxnRequest { success: requests.map(Into::into).into(), ..Default::default() })
+}
+
+fn apply(state: &mut State, request: Request) -> Result<Outcome, Error> {
+    state.apply(Write::Keys(request.into()))
+}
+
+/// Revisions 2 to 4 put a, b and c. Revision 5 deletes a, and 6 puts d.
+fn state() -> State {
+    let mut state = State::new(Members::default());
+    let delete = Request::DeleteRange(DeleteRangeRequest { key: "a".into(), ..Default::default() });
+    for request in [put("a", 1), put("b", 1), put("c", 1), delete, put("d", 1)] {
+        apply(&mut state, request).unwrap();
+    }
+    state
+}
+
+/// That state after a compaction: at once, with the history freed, and restored from a snapshot.
+fn compacted(revision: i64) -> [State; 3] {
+    let (mut state, mut bytes) = (state(), Vec::new());
+    state.apply(Write::Compact(revision)).unwrap();
+    let snapshot = Snapshot { base: Default::default(), state: state.clone() };
+    snapshot.encode(|piece| std::io::Write::write_all(&mut bytes, piece)).unwrap();
+    state.keys.release_history(revision);
+    [snapshot.state, state, Snapshot::decode(&*bytes).unwrap().state]
+}
+
+fn range(state: &State, revision: i64, limit: i64) -> RangeResponse {
+    let Ok(Response::Range(range)) = state.read(&all(revision, limit)) else { panic!("no range") };
+    range
+}
+
+fn watch(state: &State, start_revision: i64) -> Watchers {
+    let (mut watchers, key, range_end) = (Watchers::new(1 << 20), "a".into(), "z".into());
+    let request = WatchCreateRequest { key, range_end, start_revision, ..Default::default() };
+    watchers.create(&state.keys, request);
+    watchers
+}
+
+/// The revisions of the events in the next response.
+fn next(watchers: &mut Watchers, state: &State) -> Vec<i64> {
+    let events = watchers.poll(&state.keys).remove(0).events;
+    events.into_iter().map(|event| event.kv.unwrap().mod_revision).collect()
+}
+
+#[test]
+fn a_key_at_a_compacted_revision_is_an_error_and_not_missing() {
+    for state in compacted(4) {
+        assert_eq!(state.read(&all(3, 0)), Err(Error::Compacted));
+        assert_eq!(range(&state, 4, 0).count, 3);
+    }
+}
+
+#[test]
+fn a_range_at_an_old_revision_has_the_current_one_in_its_header() {
+    let found = range(&state(), 2, 0);
+    assert_eq!((found.count, found.header.unwrap().revision), (1, 6));
+}
+
+#[test]
+fn the_count_is_not_cut_to_the_limit() {
+    let found = range(&state(), 0, 1);
+    assert_eq!((found.kvs.len(), found.count, found.more), (1, 3, true));
+}
+
+#[test]
+fn a_negative_revision_reads_the_current_one() {
+    compacted(4).iter().for_each(|state| assert_eq!(range(state, -7, 0), range(state, 6, 0)));
+}
+
+#[test]
+fn members_agree_about_a_range_at_a_revision_inside_a_transaction() {
+    for revision in 1..9 {
+        let results = compacted(4).map(|mut state| {
+            (apply(&mut state, txn([put("a", 1), all(revision, 0)])), state.keys.revision())
+        });
+        assert!(results.iter().all(|result| *result == results[0]));
+        assert_eq!(results[0].1, if (4..=6).contains(&revision) { 7 } else { 6 });
+    }
+}
+
+#[test]
+fn a_transaction_cannot_put_one_key_twice() {
+    assert_eq!(txn([put("a", 1), put("a", 2)]).check(128), Err(Error::DuplicateKey));
+    let nested = txn([put("a", 1), txn([put("b", 1), put("a", 2)])]);
+    assert_eq!(nested.check(128), Err(Error::DuplicateKey));
+}
+
+#[test]
+fn a_watch_that_starts_at_the_compacted_revision_gets_its_deletion() {
+    compacted(5).iter().for_each(|state| assert_eq!(next(&mut watch(state, 5), state), [5, 6]));
+}
+
+#[test]
+fn a_watch_that_fell_behind_a_compaction_is_told_where_to_resume() {
+    let [recent, later @ ..] = compacted(5);
+    assert_eq!(next(&mut watch(&state(), 4), &recent), [4, 5, 6]);
+    for later in later {
+        let mut watchers = watch(&state(), 4);
+        let response = watchers.poll(&later.keys).remove(0);
+        assert_eq!((response.canceled, response.compact_revision, watchers.count()), (true, 5, 0));
+    }
+}
+
+#[test]
+fn a_progress_notification_does_not_overtake_an_event() {
+    let mut state = state();
+    let mut watchers = watch(&state, 0);
+    watchers.request_progress();
+    apply(&mut state, put("a", 1)).unwrap();
+    assert_eq!(next(&mut watchers, &state), [7]);
+    let progress = watchers.poll(&state.keys).remove(0);
+    assert_eq!((progress.watch_id, progress.header.unwrap().revision), (NO_WATCH, 7));
+}
+
+#[test]
+fn a_client_that_never_reads_keeps_no_version_alive() {
+    let mut state = state();
+    let _unread = watch(&state, 2);
+    let first = std::sync::Arc::downgrade(&state.keys.history(2).next().unwrap().1[0].new);
+    state.apply(Write::Compact(6)).unwrap();
+    state.keys.release_history(6);
+    assert!(first.upgrade().is_none());
+}
+
+#[test]
+fn the_events_of_one_transaction_are_not_split() {
+    let mut state = state();
+    let mut watchers = watch(&state, 0);
+    for _ in 0..2 {
+        apply(&mut state, txn([put("a", 700_000), put("b", 700_000)])).unwrap();
+    }
+    assert_eq!([(); 2].map(|()| next(&mut watchers, &state)), [[7, 7], [8, 8]]);
+}

@@ -1,0 +1,46 @@
+//! The numbers of messages and syncs in `docs/research/cluster.md`.
+
+use laconic_mvcc::api::Member;
+use laconic_mvcc::command::Write;
+
+use super::script::{seconds, started};
+use crate::cluster::Cluster;
+use crate::judge::Call;
+use crate::workload::get;
+
+/// The messages and syncs of `work`.
+fn cost<T>(cluster: &mut Cluster, work: impl FnOnce(&mut Cluster) -> T) -> [u64; 2] {
+    cluster.counts.clear();
+    work(cluster);
+    ["messages", "syncs"].map(|name| cluster.counted(name))
+}
+
+#[test]
+fn r47_a_put_costs_two_syncs_and_four_messages_or_five_at_a_follower() {
+    let (mut cluster, [leader, one, other]) = started();
+    for (host, messages) in [(leader, 4), (one, 5), (other, 5)] {
+        assert_eq!(cost(&mut cluster, |cluster| cluster.puts(host, 10)), [10 * messages, 20]);
+    }
+    assert_eq!([leader, one, other].map(|host| cluster.revision_at(host)), [32; 3]);
+}
+
+#[test]
+fn a_read_costs_two_messages_or_none_under_the_lease() {
+    let (mut cluster, [leader, follower, _]) = started();
+    assert_eq!(cost(&mut cluster, |cluster| cluster.call(leader, get())), [0, 0]);
+    cluster.run_for(seconds(1));
+    assert_eq!(cost(&mut cluster, |cluster| cluster.call(follower, get())), [2, 0]);
+    assert_eq!(cost(&mut cluster, |cluster| cluster.call(leader, get()))[0], 2);
+}
+
+#[test]
+fn an_idle_cluster_sends_three_messages_a_heartbeat_and_two_more_for_a_learner() {
+    let (mut cluster, [leader, _, _]) = started();
+    cluster.run_for(seconds(10));
+    assert_eq!(cost(&mut cluster, |cluster| cluster.run_for(seconds(13))), [30, 0]);
+    let learner = Member { id: 9, is_learner: true, ..Member::default() };
+    cluster.call(leader, Call::Write(Write::AddMember(learner))).unwrap();
+    cluster.start_new_members();
+    cluster.run_for(seconds(10));
+    assert_eq!(cost(&mut cluster, |cluster| cluster.run_for(seconds(13))), [50, 0]);
+}

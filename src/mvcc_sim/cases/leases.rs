@@ -1,0 +1,66 @@
+//! The leases of clients when leaders change.
+
+use laconic_mvcc::Error;
+use laconic_mvcc::api::LeaseGrantRequest;
+use laconic_mvcc::command::Write;
+use laconic_mvcc::frame::Query;
+
+use super::script::{MOMENT, seconds, started};
+use crate::cluster::Cluster;
+use crate::judge::Call;
+
+const RENEW: Call = Call::Query(Query::Renew(1));
+
+/// A cluster with a new lease of 5 s.
+fn leased() -> (Cluster, [usize; 3]) {
+    let (mut cluster, hosts) = started();
+    cluster.call(hosts[0], Call::Write(Write::Grant(LeaseGrantRequest { id: 1, ttl: 5 }))).unwrap();
+    (cluster, hosts)
+}
+
+#[test]
+fn r50_a_lease_does_not_expire_early_after_a_leader_change() {
+    let (mut cluster, [leader, follower, _]) = leased();
+    cluster.run_for(seconds(4));
+    assert_eq!(cluster.call(follower, RENEW), Ok(5));
+    cluster.retire(leader);
+    cluster.run_for(seconds(5));
+    assert!(cluster.judge.expired.is_empty());
+    cluster.run_for(seconds(3));
+    assert_eq!(cluster.call(follower, RENEW), Ok(0));
+}
+
+#[test]
+fn r50_a_paused_leader_does_not_revoke_a_lease_that_the_new_leader_renewed() {
+    let (mut cluster, [leader, follower, _]) = leased();
+    cluster.hosts[leader].paused_until = cluster.now + seconds(8);
+    for _ in 0..15 {
+        assert_eq!(cluster.call(follower, RENEW), Ok(5));
+        cluster.run_for(seconds(1));
+    }
+    assert_eq!((cluster.call(leader, RENEW), cluster.judge.leaders.len()), (Ok(5), 2));
+}
+
+#[test]
+fn r50_a_lease_neither_expires_nor_is_renewed_without_a_quorum() {
+    let (mut cluster, [leader, one, other]) = leased();
+    // The leader is still in office when the lease runs out.
+    cluster.run_for(seconds(4));
+    cluster.puts(leader, 1);
+    cluster.retire(other);
+    cluster.crash(one, true, seconds(20));
+    cluster.run_for(seconds(1) - MOMENT - MOMENT);
+    assert_eq!(cluster.call(leader, RENEW), Err(Error::Timeout));
+    cluster.run_for(seconds(12));
+    assert_eq!(cluster.call(leader, RENEW), Ok(5));
+}
+
+#[test]
+fn r50_a_keep_alive_fails_once_the_expiry_is_proposed() {
+    let (mut cluster, [leader, _, _]) = leased();
+    cluster.setup.sync = MOMENT;
+    let is_proposed =
+        |cluster: &Cluster| cluster.node(leader).raft().log().last_index() > cluster.judge.commit();
+    assert!(cluster.run_until(seconds(6), is_proposed));
+    assert_eq!(cluster.call(leader, RENEW), Ok(0));
+}

@@ -1,0 +1,8 @@
+//! Tests with scripted faults. The judge checks every answer in them too.
+
+mod costs;
+mod leases;
+mod requests;
+mod script;
+mod seeds;
+mod snapshots;

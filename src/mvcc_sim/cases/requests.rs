@@ -1,0 +1,108 @@
+//! Reads and writes with slow disks, old leaders and wrong states.
+
+use laconic_mvcc::Error;
+use laconic_mvcc::api::{KeyValue, alarm};
+
+use super::script::{MOMENT, seconds, short_log, started, started_with};
+use crate::workload::{get, put};
+
+#[test]
+fn r47_a_slow_disk_does_not_cost_the_leader_its_leadership() {
+    for slow in [0..1, 1..2, 0..2, 1..3, 0..3] {
+        let (mut cluster, hosts) = started::<3>();
+        for &host in &hosts[slow.clone()] {
+            cluster.hosts[host].stalled_until = cluster.now + seconds(20);
+        }
+        for host in [hosts[0], hosts[2]] {
+            let expected = if slow.len() == 1 { Ok(0) } else { Err(Error::Timeout) };
+            assert_eq!(cluster.call(host, put()), expected, "{slow:?}");
+            assert_eq!(cluster.call(host, get()), Ok(0), "{slow:?}");
+        }
+        cluster.run_for(seconds(20));
+        cluster.puts(hosts[0], 1);
+        assert_eq!(cluster.judge.leaders.len(), 1, "{slow:?}");
+    }
+}
+
+#[test]
+fn r47_an_answered_put_survives_a_power_failure_and_the_loss_of_the_leader() {
+    let (mut cluster, [leader, one, other]) = started();
+    for host in [one, other] {
+        cluster.hosts[host].stalled_until = cluster.now + seconds(1);
+    }
+    cluster.call(leader, put()).unwrap();
+    cluster.retire(leader);
+    [one, other].into_iter().for_each(|host| cluster.crash(host, true, MOMENT));
+    cluster.run_for(seconds(6));
+    assert_eq!(cluster.revision_at(one), 3);
+}
+
+#[test]
+fn r48_a_follower_reads_only_after_it_has_applied_the_commit_index() {
+    let (mut cluster, [leader, one, other]) = started();
+    cluster.setup.apply = MOMENT;
+    for host in [one, other, one, other] {
+        cluster.call(leader, put()).unwrap();
+        cluster.call(host, get()).unwrap();
+        assert_eq!(cluster.revision_at(host), cluster.revision_at(leader));
+    }
+}
+
+#[test]
+fn r48_a_follower_of_a_deposed_leader_serves_no_read() {
+    let (mut cluster, [leader, follower, majority @ ..]) = started::<5>();
+    cluster.partition(&majority, seconds(20));
+    majority.into_iter().for_each(|host| cluster.disconnect(host, leader));
+    cluster.puts(majority[0], 1);
+    assert!(cluster.node(leader).raft().is_leader());
+    assert_eq!(cluster.call(follower, get()), Err(Error::Timeout));
+}
+
+#[test]
+fn r49_a_put_with_an_unknown_outcome_is_not_repeated() {
+    // With more puts, a snapshot hides the outcome from the follower.
+    for (more, answer) in [(0, Ok(0)), (10, Err(Error::Timeout))] {
+        let (mut cluster, [leader, follower, _]) = started_with(0, short_log);
+        cluster.block(leader, follower, seconds(20));
+        cluster.ask(follower, put());
+        cluster.run_for(seconds(1));
+        cluster.puts(leader, more);
+        cluster.retire(leader);
+        cluster.answer = None;
+        cluster.run_for(seconds(10));
+        assert_eq!(
+            (cluster.answer, cluster.revision_at(follower)),
+            (Some(answer), 3 + more as i64)
+        );
+    }
+}
+
+#[test]
+fn r49_a_put_that_was_lost_with_its_leader_is_repeated_within_a_second() {
+    let (mut cluster, [leader, follower, _]) = started();
+    cluster.retire(leader);
+    cluster.patience = seconds(1);
+    cluster.puts(follower, 1);
+    assert_eq!(cluster.revision_at(follower), 3);
+}
+
+#[test]
+fn r51_a_member_whose_state_differs_is_noticed() {
+    for writer in 0..3 {
+        let (mut cluster, hosts @ [leader, odd, _]) = started_with(0, short_log);
+        cluster.puts(leader, 6);
+        cluster.crash(odd, false, seconds(1));
+        let (disk, mut recovered) = cluster.open(odd).unwrap();
+        recovered.state.keys.set(KeyValue {
+            key: "stray".into(),
+            version: 1,
+            ..KeyValue::default()
+        });
+        cluster.judge.expects_divergence = true;
+        cluster.start_from(odd, disk, recovered);
+        cluster.run_for(seconds(2));
+        cluster.puts(hosts[writer], 1);
+        assert!(hosts.iter().all(|host| cluster.node(*host).state().has_alarm(alarm::CORRUPT)));
+        assert_eq!(cluster.call(leader, put()), Err(Error::Corrupt));
+    }
+}
