@@ -79,6 +79,9 @@ pub struct Bounds {
     pub timeouts: u8,
     /// How often a replica may crash and restart. If this is not 0, all replicas have disks.
     pub restarts: u8,
+    /// How often a replica may truncate its log behind a snapshot. If this is not 0, all replicas
+    /// have disks and are managed (rules R45 and R46).
+    pub snapshots: u8,
     /// Whether the exploration leaves out what it need not look at.
     pub reduced: bool,
     /// Whether answers to terms and roles that have ended are forgotten. That takes less memory,
@@ -104,6 +107,7 @@ impl Default for Bounds {
             reads: 0,
             timeouts: 2,
             restarts: 0,
+            snapshots: 0,
             reduced: true,
             forgetful: false,
             large_puts: false,
@@ -124,7 +128,7 @@ impl Bounds {
             (1..self.members).all(|rank| new(rank, *seed).deadline() > soon + soon)
         };
         let seed = (0..).find(is_first).expect("a seed");
-        let node = |rank| match self.restarts {
+        let node = |rank| match self.restarts + self.snapshots {
             0 => Node { raft: new(rank, seed), now: Micros(0), disk: None, former: None },
             _ => {
                 let disk = Stored::default();
@@ -138,6 +142,9 @@ impl Bounds {
     /// A replica that finds this.
     pub fn restored(&self, me: Member, now: Micros, stored: Stored) -> Raft {
         let mut raft = Raft::restore(me, self.members.into(), self.tuning(), 0, now, stored);
+        if self.snapshots > 0 {
+            raft.manage();
+        }
         self.assume_trips(&mut raft);
         raft
     }
@@ -231,6 +238,9 @@ impl fmt::Display for Bounds {
         let Bounds { terms, proposals, reads, timeouts, restarts, .. } = self;
         write!(f, ", at most {terms} terms, {proposals} puts, {reads} reads, ")?;
         write!(f, "{timeouts} timeouts")?;
+        if self.snapshots > 0 {
+            write!(f, ", {} snapshots", self.snapshots)?;
+        }
         if *restarts > 0 { write!(f, ", {restarts} restarts") } else { Ok(()) }
     }
 }

@@ -204,6 +204,31 @@ fn a_second_leader_where_a_replica_dies_and_comes_back() {
     must_have_happened(&check(&bounds), &seen, &[Mark::VoteRefusedAsGiven]);
 }
 
+/// Any replica may truncate its log at any time. A leader's snapshot may arrive late, repeatedly or
+/// never, also at a follower that does not need it.
+fn with_a_snapshot() -> Bounds {
+    Bounds { snapshots: 1, timeouts: 1, pre_vote: false, ..from_a_leader(Thrifty) }
+}
+
+const SNAPSHOTS: [Seen; 3] = [Seen::SnapshotNeeded, Seen::SnapshotInstalled, Seen::ElectedInTerm2];
+
+#[test]
+fn a_second_leader_where_logs_are_truncated_and_snapshots_installed() {
+    must_have_happened(&check(&Bounds { proposals: 2, ..with_a_snapshot() }), &SNAPSHOTS, &[]);
+    must_have_happened(&check(&Bounds { restarts: 1, ..with_a_snapshot() }), &SNAPSHOTS, &[]);
+}
+
+#[test]
+#[ignore = "slow; run by .ci/run"]
+fn medium_bounds_with_snapshots() {
+    let all = [
+        Bounds { snapshots: 2, proposals: 2, ..with_a_snapshot() },
+        Bounds { timeouts: 2, pre_vote: true, ..with_a_snapshot() },
+        Bounds { restarts: 1, proposals: 2, ..with_a_snapshot() },
+    ];
+    all.iter().for_each(|bounds| must_have_happened(&check(bounds), &SNAPSHOTS, &[]));
+}
+
 #[test]
 fn acknowledgements_that_are_shared_by_what_one_drain_brings() {
     for fan_out in FAN_OUTS {

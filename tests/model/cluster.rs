@@ -51,6 +51,10 @@ pub enum Seen {
     ReadServed,
     /// A leader died, and came back without leading.
     LeaderRestarted,
+    /// A leader found that a follower lacks entries which it has dropped.
+    SnapshotNeeded,
+    /// A snapshot replaced a follower's log.
+    SnapshotInstalled,
 }
 
 /// How much of each bound is used.
@@ -64,6 +68,8 @@ pub struct Used {
     pub timeouts: u8,
     /// Restarts.
     pub restarts: u8,
+    /// Snapshots.
+    pub snapshots: u8,
 }
 
 impl Used {
@@ -73,6 +79,7 @@ impl Used {
             && self.reads <= other.reads
             && self.timeouts <= other.timeouts
             && self.restarts <= other.restarts
+            && self.snapshots <= other.snapshots
     }
 }
 
@@ -256,6 +263,9 @@ impl Cluster {
             if used.restarts < restarts {
                 add(Act::Restart);
             }
+            if used.snapshots < self.bounds.snapshots && node.raft.commit() > 0 {
+                add(Act::Snapshot);
+            }
         }
         if !is_free && may_time_out {
             actions.push(Action::Tick);
@@ -284,6 +294,13 @@ impl Cluster {
                 if self.nodes.get(before).node.raft.is_leader() {
                     self.seen.insert(Seen::LeaderRestarted);
                 }
+            }
+            Act::Snapshot => next.used.snapshots += 1,
+            Act::Deliver(_) if next.used.snapshots > 0 => {
+                let [old, new] = [before, node].map(|node| &self.nodes.get(node).node.raft);
+                let is_installed = new.log().cleaned_through() > old.log().cleaned_through();
+                self.seen.extend(is_installed.then_some(Seen::SnapshotInstalled));
+                self.seen.extend(new.needs_snapshot().iter().map(|_| Seen::SnapshotNeeded));
             }
             Act::Deliver(_) | Act::Wake | Act::Store => {}
         }

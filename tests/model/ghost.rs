@@ -14,6 +14,13 @@ pub struct Ghost {
     reads: Vec<(Ticket, Index)>,
 }
 
+/// Whether `raft` has this entry in its log or in its snapshot.
+fn holds(raft: &Raft, index: Index, term: Term, command: &[u8]) -> bool {
+    let is_dropped = index <= raft.log().cleaned_through();
+    let entry = raft.log().entry(index);
+    entry.is_some_and(|entry| entry.term == term && (is_dropped || *entry.command == *command))
+}
+
 impl Ghost {
     /// A read was asked for.
     pub fn asked(&mut self, ticket: Ticket) {
@@ -75,11 +82,7 @@ impl Ghost {
     /// Leader Completeness: what was committed in an earlier term is in the leader's log.
     fn check_leader(&self, raft: &Raft, term: Term) -> Result<(), String> {
         for ((of, command, committed_in), index) in self.committed.iter().zip(1..) {
-            let holds = raft
-                .log()
-                .entry(index)
-                .is_some_and(|entry| entry.term == *of && entry.command[..] == command[..]);
-            if *committed_in < term && !holds {
+            if *committed_in < term && !holds(raft, index, *of, command) {
                 let member = raft.member();
                 return Err(format!("{member} leads term {term} without committed entry {index}"));
             }
@@ -95,9 +98,7 @@ impl Ghost {
             };
             match self.committed.get_mut(index as usize - 1) {
                 None => self.committed.push((entry.term, entry.command.to_vec(), raft.term())),
-                Some((term, command, committed_in))
-                    if *term == entry.term && command[..] == entry.command[..] =>
-                {
+                Some((term, command, committed_in)) if holds(raft, index, *term, command) => {
                     *committed_in = raft.term().min(*committed_in);
                 }
                 Some(_) => return Err(format!("{member} commits another entry {index}")),

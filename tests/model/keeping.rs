@@ -3,10 +3,10 @@
 use std::rc::Rc;
 
 use laconic_raft::message::PreVoteReply;
-use laconic_raft::{Event, Message, Output};
+use laconic_raft::{Event, Message, Output, To};
 
 use crate::cluster::{Cell, Cluster, KeptNode, State, Step};
-use crate::node::{Act, Letter, Node, Print, print_of};
+use crate::node::{Act, Content, Letter, Node, Print, print_of};
 
 /// How many additions of a message to a cell are remembered. They can be worked out again.
 const MOST_REMEMBERED: usize = 4_000_000;
@@ -32,7 +32,7 @@ impl Cluster {
         let letters = self.inboxes.get(inbox).clone();
         if self.bounds.forgetful {
             let replica = &self.nodes.get(node).node;
-            let lives = |letter: &u32| !replica.has_outlived(&self.letters.get(*letter).message);
+            let lives = |letter: &u32| !replica.has_outlived(&self.letters.get(*letter).content);
             let alive: Vec<u32> = letters.iter().copied().filter(lives).collect();
             if alive.len() < letters.len() {
                 let alive = self.inbox(&alive);
@@ -114,17 +114,17 @@ impl Cluster {
             return Step::Nothing;
         }
         let from = acted.node.raft.member();
+        let (raft, mut contents) = (&acted.node.raft, Vec::new());
+        if act == Act::Snapshot && raft.is_leader() {
+            let base = raft.snapshot_base(raft.commit());
+            contents.push((To::Everyone, Content::Snapshot(raft.term(), base)));
+        }
         let node = self.node(acted.node);
-        let mut sent = Vec::new();
         let mut facts = Vec::new();
         for output in acted.outputs {
             match output {
                 Output::Send { to, message, .. } => {
-                    let message = without_name(message);
-                    for to in to.receivers(from, self.bounds.members.into()).iter() {
-                        let letter = Letter { from, to, message: message.clone() };
-                        sent.push((to.0, self.letters.number(print_of(&letter), letter)));
-                    }
+                    contents.push((to, Content::Message(without_name(message))));
                 }
                 Output::Commit { .. } | Output::ReadReady(_) | Output::Refused(..) => {
                     facts.push(output);
@@ -135,6 +135,13 @@ impl Cluster {
                     | Event::Truncated { .. },
                 ) => facts.push(output),
                 Output::Event(_) => {}
+            }
+        }
+        let mut sent = Vec::new();
+        for (to, content) in contents {
+            for to in to.receivers(from, self.bounds.members.into()).iter() {
+                let letter = Letter { from, to, content: content.clone() };
+                sent.push((to.0, self.letters.number(print_of(&letter), letter)));
             }
         }
         if node == before && sent.is_empty() && !matches!(act, Act::Read(_)) {

@@ -3,6 +3,7 @@
 use std::hash::{Hash, Hasher};
 use std::rc::Rc;
 
+use laconic_raft::log::Log;
 use laconic_raft::{
     Cause, Input, Member, Message, Micros, Output, Raft, RoleName, Round, Stored, Term,
 };
@@ -47,8 +48,17 @@ pub struct Letter {
     pub from: Member,
     /// The receiver.
     pub to: Member,
-    /// The message.
-    pub message: Message,
+    /// What was sent.
+    pub content: Content,
+}
+
+/// What one member can send to another.
+#[derive(Clone, Debug, Hash)]
+pub enum Content {
+    /// A message of the core.
+    Message(Message),
+    /// The sender's term, and the base of its snapshot.
+    Snapshot(Term, Log),
 }
 
 /// What happens to one replica. Messages are named by their numbers in the cluster.
@@ -70,6 +80,8 @@ pub enum Act {
     Store,
     /// It crashes and restarts at once from its disk.
     Restart,
+    /// It truncates its log behind a snapshot. A leader also sends that to all followers.
+    Snapshot,
 }
 
 /// The newest round that a replica had accepted, and its term.
@@ -148,10 +160,20 @@ impl Node {
         let mut node = self.clone();
         let mut outputs = Vec::new();
         let input = match act {
-            Act::Deliver(_) => letter.map_or(Input::Wake, |letter| Input::Message {
-                from: letter.from,
-                message: letter.message.clone(),
-            }),
+            Act::Deliver(_) => match letter.map(|letter| (letter.from, letter.content.clone())) {
+                Some((from, Content::Message(message))) => Input::Message { from, message },
+                Some((_, Content::Snapshot(term, base))) => {
+                    if node.raft.install(node.now, term, &base, &mut outputs) {
+                        node.disk = Some(Stored::of_cleaned(base));
+                    }
+                    Input::Wake
+                }
+                None => Input::Wake,
+            },
+            Act::Snapshot => {
+                node.raft.truncate_front(node.raft.commit());
+                return Ok(Acted { node, outputs });
+            }
             Act::Wake => Input::Wake,
             Act::TimeOut => {
                 node.now = node.now.max(node.raft.deadline());
@@ -223,9 +245,10 @@ impl Node {
         ends.into_iter().filter(|end| *end > self.now && *end != Micros::NEVER).min()
     }
 
-    /// Whether `message` is an answer to a term or a role that has ended here, so that it can
+    /// Whether `content` is an answer to a term or a role that has ended here, so that it can
     /// change nothing any more, since terms and roles only go on.
-    pub fn has_outlived(&self, message: &Message) -> bool {
+    pub fn has_outlived(&self, content: &Content) -> bool {
+        let Content::Message(message) = content else { return false };
         let (term, role) = (self.raft.term(), self.raft.status().role);
         let serves = |of: Term, needed| of > term || of == term && role == needed;
         match message {

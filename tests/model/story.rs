@@ -3,7 +3,7 @@
 use laconic_raft::{Event, Message, Output};
 
 use crate::cluster::{Action, Cluster, Next, State};
-use crate::node::Act;
+use crate::node::{Act, Content};
 
 /// Describes each transition between `states`, then the action `last` and its result.
 pub fn tell(cluster: &mut Cluster, states: &[State], last: Action) -> Vec<String> {
@@ -39,7 +39,11 @@ fn line(cluster: &Cluster, state: &State, action: Action) -> String {
         _ => None,
     };
     let what = match (act, letter) {
-        (_, Some(letter)) => format!("{} to {rank}: {}", letter.from.0, brief(&letter.message)),
+        (_, Some(letter)) => match &letter.content {
+            Content::Message(message) => format!("{} to {rank}: {}", letter.from.0, brief(message)),
+            Content::Snapshot(_, base) => format!("{rank} gets a snapshot up to {:?}", base.last()),
+        },
+        (Act::Snapshot, _) => format!("{rank} truncates its log behind a snapshot"),
         (Act::TimeOut, _) => format!("{rank} times out"),
         (Act::Expire, _) => format!("{rank}'s promise runs out"),
         (Act::Propose(_), _) => format!("{rank} is asked to put"),
