@@ -27,6 +27,7 @@ Examples:
   laconic campaign                      10,000 seeds
   laconic campaign --minutes 1          as many as a minute allows
   laconic campaign --seed 4711          reproduce one failure
+  laconic campaign --store --minutes 1  test the store of laconic serve instead
   laconic campaign --seeds 1..1000001 -o found.jsonl
                                         a million; after Ctrl-C the same command
                                         resumes the work
@@ -50,6 +51,9 @@ more runs; 2 bad input or usage; 4 the environment failed; 130 interrupted.")]
 pub struct CampaignArguments {
     #[command(subcommand)]
     command: Option<CampaignCommand>,
+    /// Test the store of laconic serve: transactions, watches, leases and snapshots
+    #[arg(long, conflicts_with_all = ["output", "force"])]
+    store: bool,
     /// The seeds to run, excluding B [default: 1..10001; unlimited with --minutes]
     #[arg(long, value_name = "A..B", value_parser = parse_seeds)]
     seeds: Option<Range<u64>>,
@@ -135,6 +139,13 @@ pub fn run(arguments: &CampaignArguments) -> Result<ExitStatus, Failure> {
     let options = Options::embedded();
     let pool = rayon::ThreadPoolBuilder::new().num_threads(arguments.jobs.map_or(0, usize::from));
     let pool = pool.build().map_err(Failure::environment)?;
+    if arguments.store {
+        #[cfg(feature = "serve")]
+        return pool
+            .install(|| super::store_campaign::run(&plan, arguments.minutes, &arguments.stories));
+        #[cfg(not(feature = "serve"))]
+        return Err(super::serve::not_built());
+    }
     let done: Vec<Block> = done.unwrap_or_default();
     let before = done.iter().map(|block| block.tally.runs + block.failures.len() as u64).sum();
     let watcher = Bar::new(&plan, arguments, &options, before);
