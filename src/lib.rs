@@ -1,4 +1,22 @@
-//! Laconic: a Raft key-value replica that knows why it sent every message, with a simulator and a web page | not exported |
+//! Laconic: a Raft key-value replica that knows why it sent every message, with a simulator and a
+//! message-budget profiler.
+//!
+//! This package contains the program ([`cli`]) and re-exports the library. Only these re-exported
+//! paths are stable (`docs/promises.md`). Each crate is a folder below `src/`.
+//! Read them in this order:
+//!
+//! | crate | job | re-exported as |
+//! | --- | --- | --- |
+//! | `raft` | the consensus core, without I/O | [`raft`] |
+//! | `tools` | text, files, signals and HTTP | [`columns`], [`interrupt`], [`journal`], [`nearest`], [`text_file`] |
+//! | `replica` | the key-value replica, its datagrams, records and disk format | [`replica`], [`clock`], [`control`], [`interface`], [`kv`], [`record`], [`store`], [`wire`] |
+//! | `archive` | the files of a kept run | [`archive`] |
+//! | `budget` | the profiler, its reports, and profiles | [`budget`], [`tuning_file`] |
+//! | `sim` | the simulator, and experiments that run on it | [`sim`], [`campaign`], [`tune`] |
+//! | `foreign` | explains the messages of other programs | [`foreign`] |
+//! | `instruments` | black boxes, traces, metrics, the terminal view | [`metrics`], [`recorder`], [`trace`], `top` |
+//! | `service` | a replica as a process | [`service`] |
+//! | `lab` | the simulator as a web page | not exported |
 //! | `mvcc` | a multi-version store with etcd's semantics, without I/O | not exported |
 //! | `mvcc_sim` | fault campaigns for that store | not exported |
 //! | `server` | that store as a process, with gRPC and TLS | not exported |
