@@ -8,7 +8,7 @@ use laconic_mvcc::Error;
 use laconic_mvcc::api::alarm;
 use laconic_mvcc::node::{Action, Node, RequestId};
 use laconic_mvcc::state::Outcome;
-use laconic_raft::MemberSet;
+use laconic_raft::{MemberSet, Micros};
 use laconic_replica::clock::MonotonicClock;
 use tokio::sync::{mpsc, watch};
 
@@ -21,6 +21,8 @@ use crate::workers::{LogJob, Workers};
 /// The most events in one turn.
 const TURN_EVENTS: usize = 256;
 const LONGEST_SLEEP: Duration = Duration::from_secs(60);
+/// A removed member may still have to answer the request that removed it.
+const LEAVE_AFTER: Micros = Micros::from_seconds(1);
 
 pub struct Driver {
     pub node: Node,
@@ -32,6 +34,8 @@ pub struct Driver {
     pub views: watch::Sender<Arc<View>>,
     pub writes: HashMap<RequestId, Reply<Outcome>>,
     pub reads: HashMap<RequestId, Reply<i64>>,
+    /// When a removed member exits.
+    pub leave_at: Micros,
 }
 
 pub fn view_of(node: &Node, connected: MemberSet, is_ready: bool) -> Arc<View> {
@@ -64,10 +68,15 @@ impl Driver {
             if self.node.raft().is_dismissed()
                 && self.node.state().index == self.node.raft().commit()
             {
+                self.handle(Event::Removed);
+            }
+            if self.clock.now() >= self.leave_at {
+                // `laconic cluster` expects this as the last line.
                 tracing::warn!("this member was removed from the cluster");
                 return Ok(());
             }
-            let wait = Duration::from_micros(self.node.deadline().since(self.clock.now()).0);
+            let deadline = self.node.deadline().min(self.leave_at);
+            let wait = Duration::from_micros(deadline.since(self.clock.now()).0);
             if wait.is_zero() && events.is_empty() {
                 // A timer would take a millisecond.
                 tokio::task::yield_now().await;
@@ -102,6 +111,7 @@ impl Driver {
                 node.on_disconnected(now, member);
             }
             Event::Ready => self.views.send_modify(|view| Arc::make_mut(view).is_ready = true),
+            Event::Removed => self.leave_at = self.leave_at.min(now + LEAVE_AFTER),
             Event::Observe(reply) => drop(reply.send(Ok(self.instruments.publish(
                 now,
                 node,

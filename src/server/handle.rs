@@ -78,6 +78,8 @@ pub enum Event {
     Call(Call),
     Connected(Member, bool),
     Ready,
+    /// Another member reports that this one was removed.
+    Removed,
     /// Refresh the gauges. The reply is `/status`, and the source of `/metrics`.
     Observe(Reply<(String, laconic_instruments::metrics::MetricsHandle)>),
     Stop(Result<(), Failure>),

@@ -8,7 +8,7 @@ use laconic_mvcc::Error;
 use laconic_mvcc::api::Member;
 use laconic_mvcc::command::Write;
 use laconic_mvcc::node::Node;
-use laconic_raft::MemberSet;
+use laconic_raft::{MemberSet, Micros};
 use laconic_replica::clock::MonotonicClock;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::runtime::{Builder, Runtime};
@@ -20,7 +20,7 @@ use crate::compactor::Retention;
 use crate::driver::{Driver, view_of};
 use crate::failure::Failure;
 use crate::flags::{self, Flags, Invocation, sorted};
-use crate::handle::{Event, Handle, random};
+use crate::handle::{Event, Handle, View, random};
 use crate::observe::{self, Instruments};
 use crate::peers::Peers;
 use crate::tls::Tls;
@@ -169,7 +169,8 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<(), Failure>
     tokio::spawn(announce(handle.clone()));
     tokio::spawn(stop_on_signal(handle.clone()));
     let (writes, reads) = Default::default();
-    Driver { node, clock, handle, peers, workers, instruments, views, writes, reads }
+    let leave_at = Micros::NEVER;
+    Driver { node, clock, handle, peers, workers, instruments, views, writes, reads, leave_at }
         .run(arrived)
         .await
 }
@@ -192,6 +193,13 @@ async fn announce(handle: Arc<Handle>) {
         }
         tracing::info!("waiting for a quorum and for the log");
         tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    // The operator may stop another member next, so a new one must already count for the quorum.
+    let has_joined = |view: &View| {
+        view.configured.voters.contains(handle.identity.me()) || view.is_learner(member.id)
+    };
+    while handle.until(has_joined).await == Err(Error::Timeout) {
+        tracing::info!("waiting to become a voter");
     }
     handle.send(Event::Ready).await;
     tracing::info!("ready to serve client requests at {}", sorted(listen_client_urls).join(","));

@@ -40,6 +40,19 @@ def test_cluster_keeps_the_black_boxes_when_it_restarts_a_member(lab: Lab) -> No
     assert "Replica 0001 fell silent" in run(LACONIC, "postmortem", lab.folder / "data/crash")
 
 
+def test_cluster_does_not_restart_a_removed_member(lab: Lab) -> None:
+    port = next(PORTS)
+    cluster = lab.spawn("first", LACONIC, "cluster", "data", "--port", port)
+    cluster.wait_for("is ready")
+    client = lab.connect(f"127.0.0.1:{port}")
+    client.call("MemberRemove", ID=client.call("Status").header.member_id)
+    cluster.wait_for("removed from the cluster")
+    cluster.signal(signal.SIGINT)
+    assert cluster.wait() == 0
+    assert "restarts" not in cluster.log()
+    lab.spawn("second", LACONIC, "cluster", "data").wait_for("is ready")
+
+
 def test_members_stop_when_the_cluster_command_is_killed(lab: Lab) -> None:
     port = next(PORTS)
     cluster = lab.spawn("cluster", LACONIC, "cluster", "data", "--port", port)

@@ -51,6 +51,7 @@ def test_lease_does_not_expire_while_there_is_no_quorum(lab: Lab, store: Store) 
     for follower in followers:
         follower.process.kill()
     time.sleep(TTL + 1)
+    until(lambda: leader.metric("etcd_server_has_leader") == 0)
     assert leader.client.get(b"a", serializable=True) is not None
     restarted = time.monotonic()
     followers[0].start()

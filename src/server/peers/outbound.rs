@@ -110,8 +110,8 @@ impl Peers {
             Hello { cluster_id: identity.cluster_id, to: to.member.id, rank: identity.rank, seat };
         let (stream, welcome) = dial(&to.member.peer_urls, self.tls.as_deref(), &hello).await?;
         if welcome.is_removed {
-            tracing::warn!("this member was removed from the cluster");
-            self.handle.send(Event::Stop(Ok(()))).await;
+            self.handle.send(Event::Removed).await;
+            return Err(io::Error::other("it no longer accepts this member"));
         }
         Ok(stream)
     }
