@@ -3,6 +3,7 @@
 use std::io::{self, ErrorKind};
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use laconic_mvcc::frame::{Body, Frame};
 use laconic_mvcc::snapshot::Snapshot;
@@ -27,7 +28,10 @@ impl Peers {
         let mut stream = BufStream::new(connection);
         let served = async {
             match tokio::time::timeout(HANDSHAKE_TIMEOUT, self.greet(&mut stream)).await?? {
-                Some((rank, seat)) => self.receive(stream, rank, &seat).await,
+                Some((rank, seat)) => tokio::select! {
+                    ended = self.receive(stream, rank, &seat) => ended,
+                    () = self.until_removed(rank, &seat) => Ok(()),
+                },
                 None => Ok(()),
             }
         };
@@ -35,6 +39,13 @@ impl Peers {
             && error.kind() == ErrorKind::InvalidData
         {
             reject("cluster", address, error);
+        }
+    }
+
+    /// Ends the connection of a removed member that sends nothing.
+    async fn until_removed(&self, rank: Member, seat: &Seat) {
+        while !self.handle.view().is_removed(rank, seat.since) {
+            tokio::time::sleep(Duration::from_secs(1)).await;
         }
     }
 
