@@ -8,6 +8,7 @@ use std::io::{self, Read, Write};
 use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
+use std::time::{Duration, Instant};
 
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
@@ -96,9 +97,13 @@ impl<T: Serialize + DeserializeOwned> Journal<T> {
             return Err(JournalError::Foreign(path.to_owned()));
         }
         // The lock is released however the process ends. On file systems without locks, continue
-        // without one.
-        if flock(&file, FlockOperation::NonBlockingLockExclusive) == Err(Errno::WOULDBLOCK) {
-            return Err(JournalError::InUse(path.to_owned()));
+        // without one. A process that is exiting, or a child just forked, can hold it for a moment.
+        let began = Instant::now();
+        while flock(&file, FlockOperation::NonBlockingLockExclusive) == Err(Errno::WOULDBLOCK) {
+            if began.elapsed() > Duration::from_secs(1) {
+                return Err(JournalError::InUse(path.to_owned()));
+            }
+            std::thread::sleep(Duration::from_millis(10));
         }
         let mut text = String::new();
         file.read_to_string(&mut text).map_err(failed)?;
