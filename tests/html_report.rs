@@ -430,9 +430,18 @@ fn window(value: &Value) -> (u64, u64) {
     (value[0].as_u64().unwrap(), value[1].as_u64().unwrap())
 }
 
-/// The diagram opens at the first election, in a window so short that single hops can be seen.
+/// The diagram opens at the first fault. Without one it opens at the first election, in a window so
+/// short that single hops can be seen.
 fn check_opening(shown: &Value, report: &Value) {
     let (from, to) = window(&shown["window"]);
+    let is_fault = |event: &&Value| ["killed", "partitioned"].iter().any(|it| event["kind"] == *it);
+    let fault = list(&report["events"]).iter().find(is_fault).map(|event| &event["at_us"]);
+    let dropped = list(&report["fates"]).iter().position(|fate| fate["fate"] == "dropped");
+    let lost = list(&report["space_time"]["messages"]).iter().find(|it| it[7] == json!(dropped));
+    if let Some(at_us) = fault.or(lost.map(|message| &message[0])) {
+        assert!((from..to).contains(&at_us.as_u64().unwrap()), "{from} to {to}: {at_us}");
+        return;
+    }
     let hop = report["trade_off"]["one_way_us"].as_u64().unwrap();
     assert!(to - from <= 45 * hop, "{from} to {to}: a hop takes {hop} µs");
     let elected = list(&report["events"]).iter().find(|event| event["kind"] == "leader").unwrap();

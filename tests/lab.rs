@@ -202,6 +202,7 @@ fn a_run_that_was_kept_is_shown_as_it_was() {
     assert_eq!(shown["report"], told[0]);
     assert_eq!(shown["stage"]["states"].as_array().unwrap().len(), 5);
     assert_eq!(lab.get("/export/report", "").0, 404);
+    assert_eq!(lab.get("/report", "").0, 200);
     let port = lab.address.rsplit(':').next().unwrap();
     let busy = laconic(&["lab", "--port", port]).output().unwrap();
     let line = String::from_utf8(busy.stderr).unwrap();
@@ -209,18 +210,62 @@ fn a_run_that_was_kept_is_shown_as_it_was() {
     assert!(line.contains("--port 0 takes any free one") && line.lines().count() == 1, "{line}");
 }
 
-/// What a browser saw: tests/browser/lab.mjs says what its keys mean.
-fn seen(lab: &Lab) -> Value {
+#[test]
+fn the_lab_the_terminal_and_the_report_show_one_median() {
+    let lab = Lab::start(&[]);
+    for scenario in ["simple-2", "crash-3", "partition-4"] {
+        let link = format!("scenario={scenario}");
+        let picture = lab.post("/run", &link);
+        let figure = list(&picture, "headline").iter().find(|of| of["name"] == "p50_latency_us");
+        let median_ms = figure.unwrap()["value"].as_f64().unwrap() / 1e3;
+        let printed = laconic(&["sim", scenario, "--seed", "1"]).output().unwrap().stdout;
+        let printed = String::from_utf8(printed).unwrap();
+        assert!(printed.contains(&format!("/{median_ms:.3} ms")), "{median_ms}: {printed}");
+        let report = String::from_utf8(lab.get(&format!("/report?{link}"), "").1).unwrap();
+        assert!(report.contains(&format!("<b>{median_ms} ms</b><span>median latency")), "{link}");
+    }
+}
+
+#[test]
+fn the_lab_and_the_report_start_with_what_went_wrong() {
+    let lab = Lab::start(&[]);
+    let problem = "1 of 400 requests was not answered.";
+    assert_eq!(lab.post("/run", "scenario=crash-3")["problems"], json!([problem]));
+    let report = |link| String::from_utf8(lab.get(&format!("/report?{link}"), "").1).unwrap();
+    let start = format!("<section id=\"headline\">\n<p id=\"problems\">{problem}</p>");
+    assert!(report("scenario=crash-3").contains(&start));
+    assert!(!report("scenario=simple-2").contains("id=\"problems\""));
+    assert!(lab.post("/parts", "").as_str().unwrap().contains("id=\"findings\""));
+}
+
+/// Runs a script of tests/browser on a new lab, and returns what it printed.
+fn browse(script: &str) -> String {
+    let lab = Lab::start(&[]);
     let project = Path::new(env!("CARGO_MANIFEST_DIR"));
     let output = Command::new("node")
-        .arg(project.join("tests/browser/lab.mjs"))
+        .arg(project.join("tests/browser").join(script))
         .arg(format!("http://{}/", lab.address))
+        .arg(env!("CARGO_BIN_EXE_laconic"))
         .env("NODE_PATH", project.join("target/browser/node_modules"))
         .output()
         .expect("node runs");
     let complaint = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{complaint}");
-    serde_json::from_slice(&output.stdout).unwrap()
+    String::from_utf8(output.stdout).unwrap()
+}
+
+#[test]
+#[ignore = "needs Chromium, Node and playwright-core in target/browser"]
+fn every_caption_is_true_of_its_run_and_false_of_an_altered_one() {
+    let checked = browse("lessons.mjs");
+    println!("{checked}");
+    assert_eq!(checked.lines().count(), 17);
+}
+
+#[test]
+#[ignore = "needs Chromium, Node and playwright-core in target/browser"]
+fn a_newcomer_can_read_steer_and_share_a_lesson() {
+    browse("newcomer.mjs");
 }
 
 fn list<'a>(value: &'a Value, key: &str) -> &'a Vec<Value> {
@@ -229,9 +274,8 @@ fn list<'a>(value: &'a Value, key: &str) -> &'a Vec<Value> {
 
 #[test]
 #[ignore = "needs Chromium, Node, playwright-core and axe-core in target/browser"]
-fn a_person_turns_what_there_is_and_sees_what_comes_of_it() {
-    let lab = Lab::start(&[]);
-    let seen = seen(&lab);
+fn every_setting_and_tool_changes_the_run() {
+    let seen: Value = serde_json::from_str(&browse("lab.mjs")).unwrap();
     assert_eq!(seen["complaints"], json!([]));
     assert_eq!(seen["elsewhere"], json!([]), "the page loads from elsewhere");
     assert_eq!(seen["accessibility"], json!([]));
@@ -248,20 +292,15 @@ fn a_person_turns_what_there_is_and_sees_what_comes_of_it() {
     }
     let turned = list(&seen, "dials").iter().filter(|dial| dial["refused"].is_null()).count();
     assert!(turned * 10 > 7 * list(&seen, "dials").len(), "{turned}");
-    for lesson in list(&seen, "lessons") {
-        assert_eq!(lesson["title"], lesson["wanted"]);
-        assert!(lesson["messages"].as_u64() > Some(0), "{lesson}");
-    }
-    assert!(list(&seen, "lessons").len() >= 10);
     let trouble = &seen["trouble"];
     assert!(trouble["moved_s"].as_f64().unwrap() > 1.0, "{trouble}");
-    assert!(trouble["events"].as_str().unwrap().contains("killed"), "{trouble}");
+    assert!(trouble["events"].as_str().unwrap().contains("crashes"), "{trouble}");
     assert_eq!(trouble["left"], 0);
     let fork = &seen["fork"];
     assert_eq!((&fork["diagrams"], &fork["undone"]), (&json!(2), &json!(1)), "{fork}");
     assert!(fork["changes"].as_str().unwrap().contains("What changed"), "{fork}");
     assert!(seen["finding"].as_str().unwrap().contains("expected to save"), "{}", seen["finding"]);
-    assert!(seen["followed"].as_str().unwrap().contains("the client has it after"));
+    assert!(seen["followed"].as_str().unwrap().contains("The client has the answer after"));
     let moved = &seen["played"];
     assert!(moved["later_us"].as_f64() > moved["before_us"].as_f64(), "{moved}");
     let machine = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();

@@ -7,7 +7,7 @@ use super::blocks::{Block, Table, heading, or_dash, table, two};
 use super::foreign;
 use super::report::{
     Books, BudgetReport, Change, ChangedKnob, Figure, Finding, FindingVerdict, Recommendation,
-    Reference, RunSummary, Spread, Verification, VerifiedRow,
+    Reference, RunSummary, RunVerdict, Spread, Verification, VerifiedRow,
 };
 use super::tables::{decisions, delays, events, latency, links, messages, phases_and_fates, story};
 use super::words::{
@@ -88,11 +88,23 @@ pub(super) fn verdict(run: &RunSummary) -> String {
     }
 }
 
+/// What went wrong, one sentence each: unanswered requests, then failed checks.
+pub fn problems(run: &RunSummary) -> Vec<String> {
+    let Some(RunVerdict { unanswered, failed_checks, .. }) = &run.verdict else {
+        return Vec::new();
+    };
+    let all = counted(run.puts + run.reads + unanswered, "request", "requests");
+    let verb = if *unanswered == 1 { "was" } else { "were" };
+    let lost = format!("{} of {all} {verb} not answered.", count(*unanswered));
+    let failed = failed_checks.iter().map(|name| format!("{}.", capital(failed_check(name))));
+    (*unanswered > 0).then_some(lost).into_iter().chain(failed).collect()
+}
+
 /// What a commit cost.
 pub(super) fn cost(report: &BudgetReport) -> String {
     let commit = report.figures.iter().find(|figure| figure.name == "messages_per_commit");
     let told = commit.and_then(|figure| {
-        let ratio = figure.ratio.map(|ratio| format!(", {} × the floor", number(ratio, 2)));
+        let ratio = figure.ratio.map(|ratio| format!(", {} × the minimum", number(ratio, 2)));
         let cost = number(figure.value?, 2);
         Some(format!("{cost} messages per commit{}", ratio.unwrap_or_default()))
     });
@@ -169,7 +181,7 @@ pub fn summary(report: &BudgetReport) -> Vec<Block> {
 
 fn headline(report: &BudgetReport) -> Vec<Block> {
     let run = &report.run;
-    let spent = spent(run).map(|(number, what)| format!("{number} {what}"));
+    let spent = spent(report).map(|(number, what)| format!("{number} {what}"));
     let told = |figure: &Figure| format!("{}. {}", figure.title, floor_means(figure));
     let mut lines = judged(run);
     if !run.knobs.is_empty() {
@@ -224,7 +236,9 @@ pub(super) fn opening(report: &BudgetReport) -> Vec<Block> {
 }
 
 /// The run's totals, each with its label.
-pub(super) fn spent(run: &RunSummary) -> [(String, &'static str); 8] {
+pub(super) fn spent(report: &BudgetReport) -> [(String, &'static str); 9] {
+    let run = &report.run;
+    let median_ms = report.latency.first().map(|row| number(row.total.p50_us as f64 / 1e3, 3));
     let of = |value, one, many| (count(value), if value == 1 { one } else { many });
     [
         of(run.messages, "message", "messages"),
@@ -233,6 +247,7 @@ pub(super) fn spent(run: &RunSummary) -> [(String, &'static str); 8] {
         of(run.reads, "read", "reads"),
         of(run.batches, "batch", "batches"),
         of(run.elections, "election won", "elections won"),
+        (median_ms.map_or("unknown".to_owned(), |ms| format!("{ms} ms")), "median latency"),
         (time(run.leaderless_us as f64), "without a leader"),
         (time(run.duration_us as f64), "in total"),
     ]

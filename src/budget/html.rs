@@ -14,6 +14,8 @@ use super::page::{elements, escaped};
 use super::report::{BudgetReport, Figure, FindingVerdict, SCHEMA};
 use super::words::{count, number};
 
+pub use super::document::problems;
+
 const PAGE: &str = include_str!("assets/page.html");
 const STYLE: &str = include_str!("assets/page.css");
 
@@ -179,6 +181,11 @@ fn text(element: &str, text: &str) -> String {
     format!("<{element}>{}</{name}>", escaped(text))
 }
 
+fn with_tooltip(words: &str, tooltip: &str) -> String {
+    let tooltip = escaped(tooltip).replace('"', "&quot;");
+    text(&format!("span class=\"beside word\" tabindex=\"0\" data-tip=\"{tooltip}\""), words)
+}
+
 fn section(id: &str, content: &str) -> String {
     format!("<section id=\"{id}\">\n{content}</section>\n")
 }
@@ -207,23 +214,25 @@ fn with_charts(report: &BudgetReport, names: &[&str], told: &[Block]) -> String 
 fn headline(report: &BudgetReport) -> String {
     let run = &report.run;
     let cards = report.figures.iter().map(|figure| {
-        let floor = figure.floor.map(|floor| format!("floor {}", number(floor, 2)));
+        let floor = figure.floor.map(|floor| format!("minimum {}", number(floor, 2)));
         let watched = figure.watched_floor.filter(|watched| Some(*watched) != figure.floor);
         let watched = watched.map(|watched| format!("with f watchers {}", number(watched, 2)));
-        let ratio = figure.ratio.map(|ratio| format!("{} × the floor", number(ratio, 2)));
+        let ratio = figure.ratio.map(|ratio| format!("{} × that", number(ratio, 2)));
         let beside = [floor, watched, ratio].into_iter().flatten().collect::<Vec<_>>().join(" · ");
         let value = figure.value.map_or_else(|| "–".to_owned(), |value| number(value, 2));
         [
             "<div class=\"card\">",
             &text("h3", figure.title),
             &text("span class=\"value\"", &value),
-            &text("span class=\"beside\"", &beside),
-            &text("p class=\"quiet\"", &floor_means(figure)),
+            &with_tooltip(
+                if beside.is_empty() { "no data" } else { &beside },
+                &floor_means(figure),
+            ),
             "</div>\n",
         ]
         .concat()
     });
-    let tiles = spent(run).map(|(number, what)| {
+    let tiles = spent(report).map(|(number, what)| {
         format!("<div class=\"tile\">{}{}</div>", text("b", &number), text("span", what))
     });
     let knobs = match knobs(run) {
@@ -232,7 +241,11 @@ fn headline(report: &BudgetReport) -> String {
             folded("Knobs that differ from the profile course", &elements(&[Block::List(knobs)]))
         }
     };
+    let problems = problems(run).join(" ");
+    let problems =
+        if problems.is_empty() { problems } else { text("p id=\"problems\"", &problems) };
     [
+        &problems,
         &elements(&opening(report)),
         "<div class=\"grid\">\n",
         &cards.collect::<String>(),

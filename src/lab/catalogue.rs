@@ -4,7 +4,6 @@
 use laconic_budget::tuning_file::{EMBEDDED, TuningFileError, explain, load};
 use laconic_raft::{choices_of, limits_of};
 use laconic_sim::scenario::names;
-use laconic_sim::tune::knob;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -15,10 +14,7 @@ use super::lessons::{Lesson, lessons};
 #[derive(Debug, Serialize)]
 struct KnobRow {
     name: String,
-    /// The reason for its value in the profile `course`.
-    reason: String,
-    /// Its trade-off, if the search varies it.
-    trade: Option<&'static str>,
+    meaning: String,
     /// Its range, if it is a number.
     limits: Option<(u64, u64)>,
     /// Its values, if it is a choice.
@@ -35,68 +31,98 @@ pub(super) struct Key {
     pub limits: Option<(f64, f64)>,
     /// The distance between two values.
     step: f64,
+    /// The page multiplies the value by this, to show percent or milliseconds.
+    scale: u32,
+    /// One sentence of help. Stars mark a word that it defines.
     about: &'static str,
 }
 
-const fn key(
-    name: &'static str,
-    label: &'static str,
-    limits: (f64, f64),
-    step: f64,
-    about: &'static str,
-) -> Key {
-    Key { name, label, limits: Some(limits), step, about }
+/// A switch, unless [`Key::number`] gives it a range.
+const fn key(name: &'static str, label: &'static str, about: &'static str) -> Key {
+    Key { name, label, limits: None, step: 1.0, scale: 1, about }
 }
 
-const fn switch(name: &'static str, label: &'static str, about: &'static str) -> Key {
-    Key { name, label, limits: None, step: 1.0, about }
+impl Key {
+    const fn number(self, least: f64, most: f64, step: f64) -> Key {
+        Key { limits: Some((least, most)), step, ..self }
+    }
+
+    const fn shown_times(self, scale: u32) -> Key {
+        Key { scale, ..self }
+    }
 }
 
 /// The keys of a scenario, in the page's order.
 pub(super) const KEYS: [Key; 14] = [
-    key("replicas", "replicas", (3.0, 21.0), 1.0, "size of the cluster"),
-    key("requests", "requests", (0.0, MOST_REQUESTS as f64), 10.0, "total number of requests"),
-    key("lifetime", "duration, s", (5.0, 600.0), 1.0, "how long requests are generated"),
-    key("mix", "share of gets", (0.0, 1.0), 0.01, "fraction of the requests that are gets"),
-    key("burst", "burst", (0.0, 256.0), 1.0, "requests that are due together; 0: one by one"),
-    key("drops", "lost", (0.0, 0.9), 0.01, "probability that a message between replicas is lost"),
-    key("network.one_way_ms", "one way, ms", (0.0, 200.0), 0.1, "added network delay"),
-    key("network.delayed", "held back", (0.0, 1.0), 0.01, "probability of an extra delay"),
-    key("network.delay_max_ms", "for up to, ms", (0.0, 500.0), 1.0, "the longest such delay"),
-    key("network.duplicates", "doubled", (0.0, 1.0), 0.01, "probability of a duplicate"),
+    key("replicas", "replicas", "A *replica* is a server that keeps a copy of the data.")
+        .number(3.0, 21.0, 1.0),
+    key("requests", "requests", "Each *request* reads or writes one value.").number(
+        0.0,
+        MOST_REQUESTS as f64,
+        10.0,
+    ),
+    key("drops", "lost messages, %", "The network loses this share of all messages.")
+        .number(0.0, 0.9, 0.01)
+        .shown_times(100),
+    key("network.one_way_ms", "delay, ms", "Each message takes this many extra milliseconds.")
+        .number(0.0, 200.0, 0.1),
+    key("lifetime", "duration, ms", "Requests are spread over this time, in whole seconds.")
+        .number(5.0, 600.0, 1.0)
+        .shown_times(1000),
+    key("start_wait", "quiet start, ms", "The first request comes after this time.")
+        .number(0.0, 20.0, 0.5)
+        .shown_times(1000),
+    key("mix", "reads, %", "This share of the requests reads, and the rest writes.")
+        .number(0.0, 1.0, 0.01)
+        .shown_times(100),
+    key("burst", "requests at once", "Clients send this many requests together.")
+        .number(0.0, 256.0, 1.0),
+    key("network.delayed", "late messages, %", "This share of all messages arrives late.")
+        .number(0.0, 1.0, 0.01)
+        .shown_times(100),
     key(
-        "value_bytes",
-        "value, bytes",
-        (0.0, 20_000.0),
-        100.0,
-        "length of the longest values; 0: short",
-    ),
-    key("start_wait", "quiet start, s", (0.0, 20.0), 0.5, "time before the first request"),
-    switch(
-        "shared_keys",
-        "clients share keys",
-        "several requests of one client at a time, on the same keys",
-    ),
-    switch("pace", "the course's pace", "the simulator works as slowly as the course's own"),
+        "network.delay_max_ms",
+        "late by up to, ms",
+        "A late message takes up to this much longer.",
+    )
+    .number(0.0, 500.0, 1.0),
+    key("network.duplicates", "duplicates, %", "This share of all messages arrives twice.")
+        .number(0.0, 1.0, 0.01)
+        .shown_times(100),
+    key("value_bytes", "value size, bytes", "Written values are padded to at most this size.")
+        .number(0.0, 20_000.0, 100.0),
+    key("shared_keys", "shared keys", "Clients read and write the same values at the same time."),
+    key("pace", "slow simulator", "The simulator is as slow as that of the university course."),
 ];
+
+/// A knob's meaning from the table of knobs, without links and references.
+fn meaning(knob: &str) -> String {
+    let start = format!("| `{knob}` | ");
+    let mut rows = include_str!("../../profiles/README.md").lines();
+    let cell = rows.find_map(|row| row.strip_prefix(&start)?.split(" | ").next());
+    let outside_parentheses = cell.unwrap_or_default().split(['(', ')']).step_by(2);
+    let text: String = outside_parentheses.map(str::trim_end).collect();
+    text.replace("_us`", "").replace(['`', '[', ']'], "").replace('_', " ")
+}
 
 /// The events and faults that can be added to the timeline, each with its label and defaults.
 fn troubles() -> Value {
     json!([
-        ["kill leader", {"type": "kill_leader"}],
-        ["kill follower", {"type": "kill_non_leader"}],
+        ["crash leader", {"type": "kill_leader"}],
+        ["crash follower", {"type": "kill_non_leader"}],
         ["cut leader off", {"type": "cut_leader"}],
         ["partition", {"type": "part_hard"}],
         ["partition, leader in majority", {"type": "part_easy"}],
         ["end partition", {"type": "part_end"}],
+        ["crash and restart", {"type": "restart", "replica": "leader", "lasts": 2}],
         ["pause", {"type": "pause", "replica": "leader", "lasts": 2}],
         ["slow", {"type": "slow", "replica": "leader", "turn_ms": 5, "lasts": 4}],
         ["mute", {"type": "mute", "replica": "leader", "lasts": 3}],
         ["deaf", {"type": "deaf", "replica": "leader", "lasts": 3}],
         ["loss", {"type": "loss", "fraction": 0.3, "lasts": 5}],
         ["delay", {"type": "delay", "fraction": 0.3, "most_ms": 50, "lasts": 5}],
-        ["doubles", {"type": "duplicates", "fraction": 0.3, "most_ms": 20, "lasts": 5}],
-        ["split", {"type": "split", "side": [0, 1], "lasts": 4}],
+        ["duplicates", {"type": "duplicates", "fraction": 0.3, "most_ms": 20, "lasts": 5}],
+        ["isolate", {"type": "split", "side": [0, 1], "lasts": 4}],
         ["cut one way", {"type": "cut", "from": [0], "to": [1], "lasts": 4}],
         ["small socket", {"type": "small_socket", "replica": "leader", "bytes": 8000, "lasts": 4}],
     ])
@@ -108,10 +134,9 @@ fn troubles() -> Value {
 /// If a built-in profile or lesson cannot be read. A test makes sure that they can.
 pub(super) fn catalogue() -> Result<Value, TuningFileError> {
     let knobs = explain("course")?.knobs.into_iter().map(|explained| KnobRow {
-        trade: knob(&explained.name).map(|knob| knob.trade),
         limits: limits_of(&explained.name),
         choices: choices_of(&explained.name),
-        reason: explained.reason,
+        meaning: meaning(&explained.name),
         name: explained.name,
     });
     let knobs: Vec<KnobRow> = knobs.collect();
@@ -151,7 +176,7 @@ mod tests {
         assert_eq!(knobs.len(), values.as_object().unwrap().len());
         for knob in knobs {
             let name = knob["name"].as_str().unwrap();
-            assert_ne!(knob["reason"], "", "{name}");
+            assert_ne!(knob["meaning"], "", "{name}");
             match &values[name] {
                 Value::String(word) => {
                     let choices = knob["choices"].as_array().unwrap();

@@ -49,7 +49,8 @@ pub(super) fn export(bench: &Bench, what: &str) -> Result<Option<Exported>, Stri
     Ok(Some(Exported { name: format!("{name}.{ending}"), kind, content }))
 }
 
-fn report(bench: &Bench) -> Result<String, String> {
+/// The full report as a page.
+pub(super) fn report(bench: &Bench) -> Result<String, String> {
     let experiment = &bench.experiment;
     let run = bench.run(&mut ())?;
     let rerun = experiment.analyse(&experiment.tuning, run).map_err(|error| error.to_string())?;

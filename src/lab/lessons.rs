@@ -1,28 +1,54 @@
-//! Lessons: links to instructive runs, each with a short explanation.
+//! Lessons: real runs, explained in captioned steps.
 
 use serde::{Deserialize, Serialize};
 
-/// An instructive run.
+/// A run, and the steps that explain it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Lesson {
-    /// Its name.
-    pub title: String,
-    /// What happens.
-    pub text: String,
-    /// What to look for.
-    pub look: String,
-    /// The run, as the part of the page's address after `?`.
-    pub link: String,
-    /// The moment at which the page opens, in seconds of the run.
-    pub at: f64,
-    /// How much of the run is shown then, in milliseconds.
-    pub shows_ms: f64,
-    /// The event kinds, message causes, message fates and failed checks that must be visible there.
-    pub sees: Vec<String>,
-    /// The figure that must be lower than in the compared run.
-    #[serde(default)]
-    pub less: Option<String>,
+    /// Its name in URLs.
+    id: String,
+    title: String,
+    /// The idea, and the words that the captions need.
+    intro: String,
+    /// The run's settings, as in the page's URL.
+    link: String,
+    /// The settings of a run that is shown beside it.
+    against: Option<String>,
+    /// The names of that run and of this one.
+    sides: Option<[String; 2]>,
+    /// The figure that must be lower than in that run.
+    less: Option<String>,
+    /// What the ring draws besides roles and messages.
+    shows: Vec<Detail>,
+    /// The event kinds, message causes, message fates and failed checks that the steps must show.
+    sees: Vec<String>,
+    steps: Vec<Step>,
+}
+
+/// An optional part of the ring.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Detail {
+    Clients,
+    Lease,
+    Log,
+    Term,
+    Timer,
+}
+
+/// A window of the run, with its caption.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Step {
+    from_ms: f64,
+    to_ms: f64,
+    /// The ranks of the highlighted replicas.
+    look: Vec<u8>,
+    /// If set, the ring shows only the messages of the request that was sent at this time.
+    request_ms: Option<f64>,
+    /// What happens in the window, or holds at its end.
+    caption: String,
 }
 
 #[derive(Deserialize)]
@@ -47,17 +73,13 @@ mod tests {
     use crate::picture::picture;
     use laconic_raft::Event;
     use laconic_replica::record::{Fact, Record};
-    use laconic_sim::delays::Delays;
-    use laconic_sim::tune::Experiment;
-    use laconic_sim::virtual_time::{Keep, VirtualOptions, run};
 
-    /// All that can be seen between two moments, in microseconds, and the checks that the run
-    /// fails.
-    fn seen(picture: &Value, from: f64, to: f64) -> BTreeSet<String> {
+    /// All that can be seen between two moments, and the checks that the run fails.
+    fn visible(picture: &Value, from_ms: f64, to_ms: f64) -> BTreeSet<String> {
         let report = &picture["report"];
-        let list = |value: &Value| value.as_array().unwrap().clone();
+        let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
         let word = |value: &Value| value.as_str().unwrap().to_owned();
-        let within = |at: &Value| (from..to).contains(&at.as_f64().unwrap());
+        let within = |at: &Value| (from_ms..=to_ms).contains(&(at.as_f64().unwrap() / 1e3));
         let events = list(&report["events"]).into_iter().filter(|event| within(&event["at_us"]));
         let messages = list(&report["space_time"]["messages"]);
         let messages = messages.into_iter().filter(|message| within(&message[0]));
@@ -78,10 +100,16 @@ mod tests {
     #[test]
     fn each_lesson_shows_what_it_promises() {
         let lessons = lessons();
-        assert!(lessons.len() >= 10);
-        for Lesson { title, link, at, shows_ms, sees, less, .. } in lessons {
-            let picture = json!(picture(&Bench::parse(&link).unwrap(), &|| true).unwrap());
-            let seen = seen(&picture, at * 1e6, at * 1e6 + shows_ms * 1e3);
+        assert_eq!(lessons.len(), 17);
+        for Lesson { title, link, against, steps, sees, less, .. } in lessons {
+            let bench = Bench { against, ..Bench::parse(&link).unwrap() };
+            let picture = json!(picture(&bench, &|| true).unwrap());
+            let sides = [&picture, &picture["before"]].into_iter().filter(|side| !side.is_null());
+            let mut seen = BTreeSet::new();
+            for Step { from_ms, to_ms, caption, .. } in steps {
+                assert!(from_ms < to_ms && caption.matches(". ").count() < 2, "{caption}");
+                seen.extend(sides.clone().flat_map(|side| visible(side, from_ms, to_ms)));
+            }
             assert!(!sees.is_empty(), "{title}");
             for promised in sees {
                 assert!(seen.contains(&promised), "{title}: no {promised} in {seen:?}");
@@ -101,18 +129,7 @@ mod tests {
     fn records_of(title: &str) -> Vec<Record> {
         let lessons = lessons();
         let lesson = lessons.iter().find(|lesson| lesson.title == title).unwrap();
-        let Experiment { scenario, tuning, .. } = &Bench::parse(&lesson.link).unwrap().experiment;
-        let seed = form_urlencoded::parse(lesson.link.as_bytes())
-            .find_map(|(key, value)| (key == "seed").then(|| value.parse().unwrap()));
-        let options = VirtualOptions {
-            seed: seed.unwrap_or(1),
-            tuning: tuning.clone(),
-            precise: false,
-            through_codec: false,
-            delays: Delays::embedded(),
-            records: Keep::Memory,
-        };
-        run(scenario, &options).unwrap().records
+        Bench::parse(&lesson.link).unwrap().run(&mut ()).unwrap().records
     }
 
     #[test]

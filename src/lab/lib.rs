@@ -4,7 +4,7 @@
 //! - `stage`: the replicas' states over time, and the path of each request;
 //! - `picture`: everything the page shows of a run; `export`: the run as files. Neither uses
 //!   threads, files or clocks. `spread`: the same run with other seeds;
-//! - `catalogue`: the available settings; `lessons`: instructive runs;
+//! - `catalogue`: the available settings; `lessons`: runs with captioned steps;
 //! - `page`: the HTML, with the report's styles and scripts and the lab's own;
 //! - `site`: routes, access checks and the limit on concurrent runs.
 

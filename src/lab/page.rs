@@ -9,12 +9,22 @@ const PAGE: &str = include_str!("assets/lab.html");
 const STYLE: &str = include_str!("assets/lab.css");
 
 /// The lab's own scripts, each before those that use it.
-const SCRIPTS: [&str; 6] = [
+const SCRIPTS: [&str; 16] = [
+    include_str!("assets/words.js"),
     include_str!("assets/link.js"),
     include_str!("assets/dials.js"),
+    include_str!("assets/settings.js"),
     include_str!("assets/troubles.js"),
-    include_str!("assets/stage.js"),
+    include_str!("assets/replay.js"),
+    include_str!("assets/pace.js"),
+    include_str!("assets/ring.js"),
+    include_str!("assets/members.js"),
+    include_str!("assets/diagrams.js"),
     include_str!("assets/player.js"),
+    include_str!("assets/actions.js"),
+    include_str!("assets/details.js"),
+    include_str!("assets/lesson.js"),
+    include_str!("assets/results.js"),
     include_str!("assets/lab.js"),
 ];
 

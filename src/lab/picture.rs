@@ -6,7 +6,7 @@ use laconic_raft::{Micros, Tuning};
 use laconic_replica::Replica;
 use laconic_replica::record::{ClientRequest, Record, Sink};
 use laconic_sim::outcome::RunOutcome;
-use laconic_sim::tune::{Examined, Objective, RunFigures};
+use laconic_sim::tune::{Examined, Objective};
 use laconic_sim::virtual_time::Observer;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -55,6 +55,8 @@ pub(super) struct Drawn {
     headline: Vec<Headline>,
     report: BudgetReport,
     stage: Stage,
+    /// The scenario with all its keys.
+    scenario: Value,
 }
 
 /// All that the page shows of a run.
@@ -66,8 +68,8 @@ pub(super) struct Picture {
     command: String,
     /// The output of `laconic sim --json`.
     outcome: Value,
-    /// The scenario with all its keys, and the knobs.
-    scenario: Value,
+    /// What went wrong, as the report says it.
+    problems: Vec<String>,
     knobs: Option<Tuning>,
     /// Warnings about the scenario.
     remarks: Vec<String>,
@@ -105,7 +107,10 @@ impl Sink for StageBuilder<'_> {
 }
 
 impl Observer for StageBuilder<'_> {
-    fn join(&mut self, _: &Replica) {}
+    fn join(&mut self, replica: &Replica) {
+        self.stage.timers.push(replica.deadline().0);
+    }
+
     fn sample(&mut self, _: Micros, _: Micros, _: &Replica) {}
 
     fn acted(&mut self, now: Micros, local: Micros, replica: &Replica) {
@@ -131,14 +136,15 @@ fn drawn(bench: &Bench, wanted: Wanted<'_>) -> Result<(Drawn, RunOutcome), NoPic
         return Err(NoPicture::Refused(format!("{rule}; laconic sim does larger ones")));
     }
     let examined = experiment.examine(&experiment.tuning, run).map_err(|e| e.to_string())?;
-    let Examined { mut rerun, mut outcome, figures, requests } = examined;
+    let Examined { mut rerun, mut outcome, requests, .. } = examined;
     outcome.setup.profile = bench.profile();
     rerun.report.run.profile = bench.profile();
     rerun.report.run.command = bench.command();
     let mut stage = builder.stage;
     stage.finish(&requests);
-    let headline = headline(&rerun.report, Some(&figures));
-    Ok((Drawn { headline, report: rerun.report, stage }, outcome))
+    let headline = headline(&rerun.report);
+    let scenario = experiment.scenario.to_json();
+    Ok((Drawn { headline, report: rerun.report, stage, scenario }, outcome))
 }
 
 /// The picture of the run `bench` and of the run that it is compared with.
@@ -152,10 +158,10 @@ pub(super) fn picture(bench: &Bench, wanted: Wanted<'_>) -> Result<Picture, NoPi
         html::changes(&changes)
     });
     Ok(Picture {
+        problems: html::problems(&drawn_run.report.run),
         drawn: drawn_run,
         command: bench.command(),
         outcome: json!(outcome),
-        scenario: bench.experiment.scenario.to_json(),
         knobs: Some(bench.experiment.tuning.clone()),
         remarks: bench.remarks.clone(),
         before,
@@ -163,8 +169,7 @@ pub(super) fn picture(bench: &Bench, wanted: Wanted<'_>) -> Result<Picture, NoPi
     })
 }
 
-/// The report's sections as HTML. They load separately, because they are further down the page and
-/// take as long to draw as the run takes.
+/// The report's sections as HTML. The page links to the report instead, but the route is released.
 pub(super) fn parts(bench: &Bench, wanted: Wanted<'_>) -> Result<String, NoPicture> {
     Ok(parts_of(&drawn(bench, wanted)?.0.report))
 }
@@ -180,12 +185,12 @@ pub(super) fn of_kept(kept: Kept) -> Picture {
     let mut stage = Stage::new(report.run.replicas);
     records.iter().for_each(|record| stage.record(record));
     stage.finish(&requests);
-    let headline = headline(&report, None);
+    let headline = headline(&report);
     Picture {
         command: report.run.command.clone(),
-        drawn: Drawn { headline, report, stage },
+        problems: html::problems(&report.run),
+        drawn: Drawn { headline, report, stage, scenario },
         outcome,
-        scenario,
         knobs: None,
         remarks: Vec::new(),
         before: None,
@@ -195,34 +200,30 @@ pub(super) fn of_kept(kept: Kept) -> Picture {
 
 /// What the floors of latency assume.
 const PUT_FLOOR: &str = "a put needs one round trip to a follower";
-const READ_FLOOR: &str = "enough requests are reads, which a leader can answer at once";
+const READ_FLOOR: &str = "enough answers are reads or redirects, which need no messages";
 
-/// The published figures, latency and leaderless time, each with its floor. Without `figures`,
-/// latency comes from the report and starts when a request reaches its replica.
-fn headline(report: &BudgetReport, figures: Option<&RunFigures>) -> Vec<Headline> {
+/// The published figures, latency and leaderless time, each with its floor.
+fn headline(report: &BudgetReport) -> Vec<Headline> {
     let told = report.figures.iter().map(|figure| Headline {
         name: figure.name,
-        title: match figure.name {
-            "idle_messages_per_second" => "idle, per second",
-            _ => figure.title,
-        },
+        title: figure.title,
         value: figure.value,
         floor: figure.floor,
         floor_means: figure.floor_means.clone(),
         is_time: false,
     });
     let one_way = report.trade_off.one_way_us as f64;
-    let (puts, reads) = (report.run.puts as f64, report.run.reads as f64);
+    let puts = report.run.puts as f64;
+    let answers = report.latency.first().map_or(0.0, |row| row.count as f64);
     let total = report.latency.first().map(|row| row.total);
-    let latency = |objective: Objective, share: f64, of_report: Option<u64>| {
-        // Reads can be answered at once. The floor of puts applies only if this percentile must
-        // include a put.
-        let is_put = puts > (puts + reads) * (1.0 - share);
-        let value = figures.map(|figures| figures.value(objective));
+    let latency = |objective: Objective, title, share: f64, value_us: Option<u64>| {
+        // Reads and redirects need no messages. The floor of puts applies only if this percentile
+        // must include a put.
+        let is_put = puts > answers * (1.0 - share);
         Headline {
             name: objective.name(),
-            title: objective.title(),
-            value: value.or(of_report.map(|us| us as f64)).filter(|_| puts + reads > 0.0),
+            title,
+            value: value_us.map(|us| us as f64),
             floor: Some(if is_put { 2.0 * one_way } else { 0.0 }),
             floor_means: if is_put { PUT_FLOOR } else { READ_FLOOR }.to_owned(),
             is_time: true,
@@ -238,8 +239,8 @@ fn headline(report: &BudgetReport, figures: Option<&RunFigures>) -> Vec<Headline
         is_time: true,
     };
     told.chain([
-        latency(Objective::P50LatencyUs, 0.5, total.map(|total| total.p50_us)),
-        latency(Objective::P99LatencyUs, 0.99, total.map(|total| total.p99_us)),
+        latency(Objective::P50LatencyUs, "Median latency", 0.5, total.map(|total| total.p50_us)),
+        latency(Objective::P99LatencyUs, "99th percentile", 0.99, total.map(|total| total.p99_us)),
         leaderless,
     ])
     .collect()
@@ -311,6 +312,14 @@ mod tests {
     fn a_run_that_nobody_wants_ends_at_once() {
         let bench = Bench::parse("requests=20000&lifetime=1000").unwrap();
         assert_eq!(picture(&bench, &|| false).unwrap_err(), NoPicture::Unwanted);
+    }
+
+    #[test]
+    fn a_replica_that_restarts_with_an_empty_disk_has_committed_nothing() {
+        let link = r#"network.faults=[{"type":"restart_all","disk":"empty","time":8,"lasts":1}]"#;
+        for state in pictured(link)["stage"]["states"][0].as_array().unwrap() {
+            assert!(state[4].as_u64() <= state[3].as_u64(), "{state}");
+        }
     }
 
     /// Changes at the same moment merge into one state.

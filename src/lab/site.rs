@@ -16,12 +16,13 @@ use hyper::header::{
     HeaderValue, ORIGIN, X_CONTENT_TYPE_OPTIONS,
 };
 use hyper::{Method, Request, Response, StatusCode};
+use laconic_budget::html::html;
 use laconic_tools::http::{self, Site};
 use serde::Serialize;
 use tokio::sync::Semaphore;
 
 use super::bench::Bench;
-use super::export::{Exported, export};
+use super::export::{Exported, export, report};
 use super::page::page;
 use super::picture::{Kept, NoPicture, Wanted, of_kept, parts, parts_of, picture, refusal};
 use super::spread::spread;
@@ -32,11 +33,13 @@ const MOST_LINK_BYTES: usize = 64_000;
 /// Forbids embedding the page. The rest of its content security policy is in the page.
 const FRAMES: &str = "frame-ancestors 'none'";
 
+const HTML: &str = "text/html; charset=utf-8";
+
 /// What the lab serves.
 struct Lab {
     page: Bytes,
-    /// The run that was kept and the parts of its report, as JSON, if the page shows one.
-    kept: Option<[Bytes; 2]>,
+    /// For a saved run, the responses of `/run`, `/parts` and `/report`.
+    kept: Option<[Bytes; 3]>,
     /// The accepted values of the `Host` header.
     hosts: [String; 3],
     /// Limits the number of concurrent runs.
@@ -54,7 +57,8 @@ pub fn serve(listener: TcpListener, address: SocketAddr, kept: Option<Kept>) -> 
     let page = page(kept.is_some()).map_err(io::Error::other)?;
     let kept = kept.map(|kept| -> serde_json::Result<_> {
         let parts = serde_json::to_vec(&parts_of(&kept.report))?;
-        Ok([serde_json::to_vec(&of_kept(kept))?.into(), parts.into()])
+        let report = html(std::slice::from_ref(&kept.report))?;
+        Ok([serde_json::to_vec(&of_kept(kept))?.into(), parts.into(), report.into()])
     });
     let port = address.port();
     let lab = Lab {
@@ -160,9 +164,14 @@ impl Lab {
         let path = request.uri().path().to_owned();
         let link = request.uri().query().unwrap_or_default().to_owned();
         match (request.method(), path.as_str(), &self.kept) {
-            (&Method::GET, "/", _) => Ok(response("text/html; charset=utf-8", self.page.clone())),
-            (&Method::POST, "/run", Some([json, _]))
-            | (&Method::POST, "/parts", Some([_, json])) => {
+            (&Method::GET, "/", _) => Ok(response(HTML, self.page.clone())),
+            (&Method::GET, "/report", Some([.., page])) => Ok(response(HTML, page.clone())),
+            (&Method::GET, "/report", None) => {
+                let page = self.work(move |_| report(&Bench::parse(&link)?)).await?;
+                Ok(response(HTML, page.map_err(|line| (StatusCode::BAD_REQUEST, line))?.into()))
+            }
+            (&Method::POST, "/run", Some([json, ..]))
+            | (&Method::POST, "/parts", Some([_, json, _])) => {
                 Ok(response("application/json", json.clone()))
             }
             (&Method::POST, "/run", None) => self.respond(request, picture).await,

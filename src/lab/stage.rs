@@ -46,7 +46,7 @@ pub(super) struct Request(
     Option<u64>,
     /// The replica that received it, and when.
     Option<(u8, u64)>,
-    /// When that replica answered.
+    /// When a replica answered.
     Option<u64>,
     /// The index of a put's entry; 0 if it has none.
     u64,
@@ -58,13 +58,15 @@ pub(super) struct Request(
     String,
     /// The key.
     String,
+    /// The replica that answered. After a crash it can be the next leader.
+    Option<u8>,
 );
 
 /// What is known of a request from the replicas' records.
 #[derive(Clone, Copy, Debug, Default)]
 struct Seen {
     taken: Option<(u8, u64)>,
-    replied_us: Option<u64>,
+    replied: Option<(u8, u64)>,
     index: u64,
 }
 
@@ -75,6 +77,8 @@ pub(super) struct Stage {
     states: Vec<Vec<State>>,
     /// By rank, leases and promises in order of time; empty for a run that was kept.
     leases: Vec<Vec<Lease>>,
+    /// By rank, when the first election timer ends; empty for a run that was kept.
+    pub timers: Vec<u64>,
     /// The requests, in order of creation.
     pub requests: Vec<Request>,
     #[serde(skip)]
@@ -89,6 +93,7 @@ impl Stage {
         Stage {
             states: vec![vec![State::default()]; replicas],
             leases: vec![Vec::new(); replicas],
+            timers: Vec::new(),
             requests: Vec::new(),
             seen: HashMap::new(),
             kept: 0,
@@ -138,18 +143,19 @@ impl Stage {
     pub fn finish(&mut self, requests: &[ClientRequest]) {
         let seen = std::mem::take(&mut self.seen);
         let told = |request: &ClientRequest| {
-            let Seen { taken, replied_us, index } =
+            let Seen { taken, replied, index } =
                 seen.get(&request.request).copied().unwrap_or_default();
             Request(
                 request.invoked_at_us,
                 request.answered_at_us,
                 taken,
-                replied_us,
+                replied.map(|(_, at_us)| at_us),
                 index,
                 request.operation.name(),
                 request.answer.map(AnswerKind::name),
                 request.client.to_string(),
                 request.key.to_string(),
+                replied.map(|(rank, _)| rank),
             )
         };
         self.requests = requests.iter().take(MOST_KEPT).map(told).collect();
@@ -165,7 +171,7 @@ impl Sink for Stage {
                 self.change(at, member, |state| (state.1, state.5) = (DEAD, None));
             }
             Fact::Began { term, last, .. } => self.change(at, source, |state| {
-                (state.1, state.2, state.3, state.5) = (RoleName::Follower as u8, term, last, None);
+                *state = State(at.0, RoleName::Follower as u8, term, last, 0, None);
             }),
             Fact::Asked { request, .. } if self.seen.len() < MOST_KEPT => {
                 let seen = self.seen.entry(request).or_default();
@@ -176,7 +182,7 @@ impl Sink for Stage {
             }
             Fact::Answered { request, .. } => {
                 let seen = self.seen.entry(request).or_default();
-                seen.replied_us.get_or_insert(at.0);
+                seen.replied.get_or_insert((source.0, at.0));
             }
             _ => {}
         }

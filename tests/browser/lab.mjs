@@ -3,56 +3,10 @@
 
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
+import { after, browser, complaints, elsewhere, open, page, press, settle } from "./session.mjs";
 
-const require = createRequire(import.meta.url);
-const { chromium } = require("playwright-core");
-const axe = readFileSync(require.resolve("axe-core/axe.min.js"), "utf8");
-
-const address = process.argv[2];
-const browser = await chromium.launch({
-  executablePath: "/usr/bin/chromium",
-  args: ["--headless", "--no-sandbox", "--disable-gpu", "--disable-background-networking"],
-});
-const context = await browser.newContext({ viewport: { width: 1280, height: 900 }, bypassCSP: true });
-const page = await context.newPage();
-const [complaints, elsewhere] = [[], []];
-page.on(
-  "console",
-  (message) => ["error", "warning"].includes(message.type()) && complaints.push(message.text()),
-);
-page.on("pageerror", (error) => complaints.push(error.stack || String(error)));
-page.on("request", (request) => {
-  if (!request.url().startsWith(address)) elsewhere.push(request.url());
-});
-
-/** Waits until what is out of sight is drawn, too: that comes after the next frame. */
-const settle = () =>
-  page.evaluate(
-    () => new Promise((done) => requestAnimationFrame(() => setTimeout(() => setTimeout(done)))),
-  );
-
-/** Waits until something has been shown, or refused, after `act`. */
-async function after(act) {
-  const before = await page.evaluate(() => {
-    document.getElementById("refusal").hidden = true;
-    return Number(document.body.dataset.shown ?? 0);
-  });
-  await act();
-  await page.waitForFunction(
-    (before) =>
-      Number(document.body.dataset.shown ?? 0) > before || !document.getElementById("refusal").hidden,
-    before,
-    { timeout: 60_000 },
-  );
-  await settle();
-}
-
-/** Opens a run in a fresh page. */
-async function open(link) {
-  await page.goto(`${address}${link}`);
-  await page.waitForFunction(() => document.body.dataset.shown > 0, null, { timeout: 60_000 });
-  await settle();
-}
+const axe = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
+const unfold = (name) => page.getByText(name, { exact: true }).click();
 
 /** Sets each row to another value, alone, and says what the page shows then. */
 async function turnDials() {
@@ -80,7 +34,8 @@ async function turnDials() {
             field.value = other.value;
           } else {
             const [value, most] = [Number(field.value), Number(field.max)];
-            const next = Number.isInteger(value) && most > 1 ? value + 1 : Math.min(most, value + 0.1);
+            const next =
+              Number.isInteger(value) && most > 1 ? value + 1 : Math.min(most, value + 0.1);
             field.value = next > most ? value - 1 : next;
           }
           field.dispatchEvent(new Event("change"));
@@ -98,29 +53,16 @@ async function turnDials() {
   return dials;
 }
 
-async function openLessons() {
-  const lessons = [];
-  const titles = await page.locator("#lessons option").allTextContents();
-  for (let at = 1; at < titles.length; at += 1) {
-    await after(() => page.locator("#lessons").selectOption(String(at - 1)));
-    lessons.push({
-      wanted: titles[at],
-      title: await page.locator("#lesson h2").textContent(),
-      messages: await page.locator("#space_time [data-at]").count(),
-    });
-  }
-  return lessons;
-}
-
 /** Adds the death of the leader to the time line, drags it, and takes it away again. */
 async function trouble() {
   await open("?scenario=simple-2");
   await page.evaluate(() => watch.seek(12_000_000));
-  await after(() => page.locator("#troubles select").selectOption({ label: "kill leader" }));
+  await after(() => page.locator("#troubles select").selectOption({ label: "crash leader" }));
   const pill = page.locator(".lanes button");
   const time = () =>
     page.evaluate(() => JSON.parse(new URLSearchParams(location.search).get("events"))[0].time);
   const first = await time();
+  await pill.scrollIntoViewIfNeeded();
   const box = await pill.boundingBox();
   await after(async () => {
     await page.mouse.move(box.x + 20, box.y + 10);
@@ -129,7 +71,8 @@ async function trouble() {
     await page.mouse.move(box.x + 120, box.y + 10, { steps: 3 });
     await page.mouse.up();
   });
-  await page.waitForTimeout(500);
+  await page.waitForFunction(() => running == null);
+  await settle();
   const moved = await time();
   const events = await page.locator("#space_time select").last().textContent();
   await after(() => page.getByRole("button", { name: "Remove" }).click());
@@ -141,19 +84,21 @@ async function fork() {
   await open("?scenario=simple-2");
   await page.evaluate(() => watch.seek(12_000_000));
   await after(() => page.locator("#fork").click());
+  await unfold("All settings");
   await after(() => page.locator("#dial-fan_out").selectOption("star"));
   await page.locator("#changes").waitFor();
   const diagrams = await page.locator("#diagrams section").count();
-  const changes = await page.locator("#changes").innerText();
+  const changes = await page.locator("#changes").textContent();
   await after(() => page.getByRole("button", { name: "Undo the fork" }).click());
   return { diagrams, changes, undone: await page.locator("#diagrams section").count() };
 }
 
 async function turnFinding() {
   await open("?scenario=simple-2&profile=textbook");
-  await after(() => page.locator(".finding .turn").first().click());
+  await unfold("Ways to send fewer messages");
+  await after(() => page.locator("#suggestions button").first().click());
   await page.locator("#promised").waitFor();
-  return page.locator("#promised").innerText();
+  return page.locator("#promised").textContent();
 }
 
 async function follow() {
@@ -168,7 +113,7 @@ async function play(link) {
   await open(link);
   await page.evaluate(() => watch.seek(12_000_000));
   const before_us = await page.evaluate(() => watch.moment());
-  await page.getByRole("button", { name: "Play" }).click();
+  await press("Play");
   const frames = await page.evaluate(
     () =>
       new Promise((done) => {
@@ -182,13 +127,14 @@ async function play(link) {
       }),
   );
   const later_us = await page.evaluate(() => watch.moment());
-  await page.getByRole("button", { name: "Pause" }).click();
+  await press("Pause");
   return { frames, before_us, later_us };
 }
 
 /** Moves a slider fifty times, as a hand does, and says how long the redraws took. */
 async function move() {
   await open("?scenario=simple-2");
+  await unfold("All settings");
   await page.evaluate(() => performance.clearMeasures());
   const slider = page.locator("[data-dial=linger_us] input[type=range]");
   for (let step = 0; step < 50; step += 1) {
@@ -206,7 +152,16 @@ async function move() {
 /** Serious faults that axe finds, in both themes. */
 async function accessibility() {
   const found = [];
-  for (const link of ["?scenario=crash-3", "?scenario=crash-3&against=seed%3D2&replicas=3"]) {
+  const links = [
+    "?lesson=commit&step=4",
+    "?scenario=crash-3",
+    "?scenario=crash-3&against=seed%3D2&replicas=3",
+  ];
+  for (const [link, colorScheme] of links.flatMap((link) => [
+    [link, "dark"],
+    [link, "light"],
+  ])) {
+    await page.emulateMedia({ colorScheme });
     await open(link);
     await page.waitForTimeout(800);
     await page.evaluate(axe);
@@ -215,7 +170,6 @@ async function accessibility() {
       if (["serious", "critical"].includes(impact))
         found.push(`${id}: ${nodes.map((node) => node.html.slice(0, 120)).slice(0, 3)}`);
     }
-    await page.locator("#theme").click();
   }
   return found;
 }
@@ -224,7 +178,12 @@ async function accessibility() {
 async function narrow() {
   await page.setViewportSize({ width: 390, height: 844 });
   const wide = [];
-  for (const link of ["?scenario=crash-3", "?scenario=wan&against=seed%3D2", "?replicas=21"]) {
+  for (const link of [
+    "?scenario=crash-3",
+    "?scenario=wan&against=seed%3D2",
+    "?replicas=21",
+    "?lesson=budget&step=4",
+  ]) {
     await open(link);
     await page.waitForTimeout(500);
     const beyond = await page.evaluate(() => document.documentElement.scrollWidth - innerWidth);
@@ -234,12 +193,10 @@ async function narrow() {
 }
 
 try {
-  await open("");
+  await open("?scenario=simple-2");
   const dials = await turnDials();
-  const lessons = await openLessons();
   const seen = {
     dials,
-    lessons,
     trouble: await trouble(),
     fork: await fork(),
     finding: await turnFinding(),

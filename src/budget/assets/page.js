@@ -37,19 +37,21 @@ function number(value, digits = 2) {
 
 const counted = (count, one) => `${number(count)} ${one}${count === 1 ? "" : "s"}`;
 
-/** Microseconds in the one unit that suits them. */
-function time(us) {
+// The lab replaces `time`, `moment` and `replica` with its own wording.
+
+/** Microseconds in a fitting unit. */
+let time = (us) => {
   const size = Math.abs(us);
   if (size >= 1e6) return `${number(us / 1e6)}\u00a0s`;
   if (size >= 1e3) return `${number(us / 1e3)}\u00a0ms`;
   return `${number(us, 0)}\u00a0µs`;
-}
+};
 
-/** A moment of the run, to the millisecond, or to the microsecond where one is looked at so closely. */
-const moment = (us, digits = 3) => `${(us / 1e6).toFixed(digits)}\u00a0s`;
+/** A moment of the run: 3 digits give milliseconds, and 6 give microseconds. */
+let moment = (us, digits = 3) => `${(us / 1e6).toFixed(digits)}\u00a0s`;
 
 const words = (name) => name.replaceAll("_", " ");
-const replica = (rank) => rank.toString(16).toUpperCase().padStart(4, "0");
+let replica = (rank) => rank.toString(16).toUpperCase().padStart(4, "0");
 
 const tip = document.getElementById("tip");
 
@@ -65,7 +67,14 @@ function showTip(text, x, y) {
   });
 }
 
-addEventListener("pointermove", (event) => {
-  showTip(event.target.closest?.("[data-tip]")?.dataset.tip, event.clientX, event.clientY);
+for (const type of ["pointermove", "pointerdown"]) {
+  addEventListener(type, (event) => {
+    showTip(event.target.closest?.("[data-tip]")?.dataset.tip, event.clientX, event.clientY);
+  });
+}
+addEventListener("focusin", ({ target }) => {
+  if (target.dataset?.tip == null) return showTip(null);
+  const { x, y, width } = target.getBoundingClientRect();
+  showTip(target.dataset.tip, x + width / 2, y);
 });
 addEventListener("scroll", () => showTip(null), { passive: true });

@@ -4,6 +4,10 @@
 const SIZES_US = [1_000_000, 100_000, 10_000, 2_000];
 const LEAST_US = 40;
 const MOST_DRAWN = 3000;
+/** The room for the replicas' names, left of their lines. */
+const LABELS_PX = 64;
+/** An upper estimate of the mean width of a label's letters. */
+const LETTER_PX = 7;
 /** A window without a known hop: ten milliseconds. */
 const USUAL_HOP_US = 600;
 
@@ -129,9 +133,25 @@ function reach(report, event, end) {
   return Math.max(LEAST_US, Math.min(2e6, half, event.at_us, end - event.at_us));
 }
 
-/** The first election, from its campaign to a little after it; without one, the first messages. */
+/** The first crash or partition; without one, the first lost message. Undefined if there is none. */
+function firstFault({ events, fates, space_time }) {
+  const lost = (fate) =>
+    space_time.messages.find((message) => fates[message[7]].fate === fate)?.[0];
+  const event = events.find(({ kind }) => ["killed", "ended", "partitioned"].includes(kind));
+  const cut = lost("cut_off");
+  if (event && !(cut < event.at_us)) return event;
+  const at_us = cut ?? lost("dropped");
+  return at_us == null ? undefined : { kind: "lost", at_us };
+}
+
+/** The window that opens first: the first fault, else the first election, else the first messages. */
 function opening(report) {
   const hop = report.trade_off.one_way_us || USUAL_HOP_US;
+  const fault = firstFault(report);
+  if (fault) {
+    const half = fault.kind === "lost" ? 20 * hop : reach(report, fault, report.run.duration_us);
+    return { from: fault.at_us - half, to: fault.at_us + half };
+  }
   const won = report.events.find((event) => event.kind === "leader")?.at_us;
   if (won == null) {
     const first = report.space_time.messages[0]?.[0] ?? 0;
@@ -208,7 +228,7 @@ function ticksOf(from, to, wanted) {
 /** The diagram of a window, at a width. */
 function drawWindow(report, seen, { from, to }, width) {
   const replicas = report.run.replicas;
-  const [left, top] = [44, 22];
+  const [left, top] = [LABELS_PX, 22];
   const tall = replicas > 9 ? 26 : 54;
   const [room, height] = [width - left - 8, replicas * tall];
   const x = (us) => ((us - from) / (to - from)) * room;
@@ -218,6 +238,15 @@ function drawWindow(report, seen, { from, to }, width) {
   const rows = [...Array(replicas).keys()];
   const { ticks, step } = ticksOf(from, to, width < 500 ? 3 : 7);
   const digits = Math.max(0, Math.ceil(-Math.log10(step / 1000)));
+  // An event's label stays inside the diagram, and is left out if it would cover an earlier one.
+  let labelsEnd = 0;
+  const label = ({ at_us, text }) => {
+    const size = LETTER_PX * text.length;
+    const start = Math.min(x(at_us) + 4, room - size);
+    if (start < labelsEnd) return null;
+    labelsEnd = start + size;
+    return s("text", { x: start, y: 12, class: "fill-bad" }, text);
+  };
   inner.append(
     ...partitions(report)
       .filter((cut) => cut.from < to && cut.to > from)
@@ -250,15 +279,7 @@ function drawWindow(report, seen, { from, to }, width) {
         "g",
         { class: "event", "data-tip": `${moment(event.at_us, 6)}\n${event.text}` },
         line(x(event.at_us), top - 4, x(event.at_us), top + height, { class: "dashed stroke-bad" }),
-        s(
-          "text",
-          {
-            x: x(event.at_us) + (x(event.at_us) > 0.7 * room ? -4 : 4),
-            y: 12,
-            class: `fill-bad ${x(event.at_us) > 0.7 * room ? "end" : ""}`,
-          },
-          seen.events.length < 5 ? event.text : "",
-        ),
+        label(event),
       ),
     ),
     ...seen.answers.map(([at, member, ok]) =>
@@ -289,6 +310,29 @@ function drawWindow(report, seen, { from, to }, width) {
       ),
     ),
   );
+}
+
+const CAUSES = {
+  replicate: "The leader copies new writes to its followers.",
+  resend: "No reply came in time, so the leader asks again.",
+  catch_up: "This follower is behind, so the leader sends what it lacks.",
+  probe: "The leader checks whether a silent follower is back.",
+  heartbeat: "The leader says that it leads, so that no follower starts an election.",
+  confirm: "The leader checks that it still leads before it answers a read.",
+  commit: "The leader announces which writes are now safe.",
+  campaign: "A server without a leader asks the others to elect it.",
+  retry: "Too few votes came, so the candidate asks again.",
+  inquiry: "A follower checks whether its silent leader is alive.",
+};
+
+/** Why a message was sent, in plain words. */
+function whySent({ cause, form }) {
+  const role = {
+    relay: " A follower passes that on.",
+    ack: " This is a reply, and says yes.",
+    reject: " This is a reply, and says no.",
+  };
+  return CAUSES[cause] + (role[form] ?? "");
 }
 
 /** The tooltip of a message: its purpose, content, outcome, cause and effects. */
@@ -327,9 +371,9 @@ function sampleKey(report) {
   const has = (vote, forms) =>
     sorts.some(([kind, , form]) => kind.includes("vote") === vote && forms.includes(form));
   const samples = [
-    [false, ["own", "relay"], "append"],
-    [false, ["ack"], "yes to an append"],
-    [false, ["reject"], "no to an append"],
+    [false, ["own", "relay"], "from the leader"],
+    [false, ["ack"], "yes to the leader"],
+    [false, ["reject"], "no to the leader"],
     [true, ["own"], "asks for a vote"],
     [true, ["ack"], "vote given"],
     [true, ["reject"], "vote refused"],
@@ -363,6 +407,9 @@ function sampleKey(report) {
     mark("M0 3h14v8h-14z", "fill-accent faint", "leads"),
     report.causes
       .filter((cause) => charged.has(cause))
-      .map((cause) => mark("M1 1h12v12h-12z", `fill-${cause}`, words(cause))),
+      .map((cause) => {
+        const name = h("span", { class: "word", "data-tip": CAUSES[cause] }, words(cause));
+        return mark("M1 1h12v12h-12z", `fill-${cause}`, name);
+      }),
   );
 }

@@ -4,6 +4,7 @@
 /**
  * The diagram of a report. A twin pans and zooms with its peers, has a window, id and title of its own, and leaves the page's
  * URL alone. With a `room` (the width of an earlier diagram), it is drawn before it is inserted into the page.
+ * One that `isBare` has no introduction and no key.
  */
 function spaceTime(report, twin) {
   const { messages, left_out } = report.space_time;
@@ -78,7 +79,7 @@ function spaceTime(report, twin) {
     },
     h("option", { value: "" }, "event…"),
     report.events.map((event, at) =>
-      h("option", { value: at }, `${(event.at_us / 1e6).toFixed(2)} s: ${event.text}`),
+      h("option", { value: at }, `${moment(event.at_us)}: ${event.text}`),
     ),
   );
   const said = h("output", {});
@@ -127,7 +128,9 @@ function spaceTime(report, twin) {
   });
   const timeAt = (event) => {
     const box = drawing.getBoundingClientRect();
-    return state.from + ((event.clientX - box.left - 44) / (box.width - 52)) * size();
+    return (
+      state.from + ((event.clientX - box.left - LABELS_PX) / (box.width - LABELS_PX - 8)) * size()
+    );
   };
   // The wheel scrolls the page unless the diagram has been chosen, or Ctrl is held.
   figure.addEventListener(
@@ -149,7 +152,8 @@ function spaceTime(report, twin) {
     // The button may have been released elsewhere.
     if (event.buttons !== 1) drag = null;
     if (drag) {
-      const moved = ((drag.x - event.clientX) / (drawing.clientWidth - 52)) * (drag.to - drag.from);
+      const moved =
+        ((drag.x - event.clientX) / (drawing.clientWidth - LABELS_PX - 8)) * (drag.to - drag.from);
       if (Math.abs(drag.x - event.clientX) > 3) show(drag.from + moved, drag.to + moved);
     }
   });
@@ -158,14 +162,15 @@ function spaceTime(report, twin) {
     figure.querySelectorAll(".near").forEach((one) => one.classList.remove("near"));
     if (!chosen) return;
     const message = messageOf(report, Number(chosen.dataset.at));
-    chosen.dataset.tip = tell(report, message);
+    chosen.dataset.tip = twin?.isBare ? whySent(message) : tell(report, message);
     const chain = [...(effectsOf(report).get(message.at) ?? [])];
     for (let at = message.at; at >= 0; at = messages[at][11]) chain.push(at);
     chain.forEach((at) => figure.querySelector(`[data-at="${at}"]`)?.classList.add("near"));
   });
   new ResizeObserver(() => {
     // One that was taken out of the page has no width.
-    if ([0, room.width].includes(drawing.clientWidth)) return;
+    if ([0, Number(drawing.firstChild?.getAttribute("width"))].includes(drawing.clientWidth))
+      return;
     room.width = drawing.clientWidth;
     update();
   }).observe(drawing);
@@ -178,6 +183,35 @@ function spaceTime(report, twin) {
     if (named?.report === report && figure.isConnected) show(named.from, named.to, true);
   };
   if (!twin) addEventListener("hashchange", follow);
+  const controls = h(
+    "div",
+    { class: "controls" },
+    previous,
+    slider,
+    next,
+    said,
+    button("−", "zoom out", () => zoom(2)),
+    button("+", "zoom in", () => zoom(0.5)),
+    sizes,
+    report.events.length > 0 && jump,
+  );
+  const omitted =
+    left_out > 0 &&
+    h(
+      "p",
+      { class: "quiet" },
+      `${number(left_out)} further messages of the run are counted above but not drawn here.`,
+    );
+  if (twin?.isBare) {
+    return h(
+      "section",
+      { id: twin.id },
+      twin.title && h("h3", {}, twin.title),
+      figure,
+      controls,
+      omitted,
+    );
+  }
   return h(
     "section",
     { id: twin?.id ?? "space_time" },
@@ -187,18 +221,7 @@ function spaceTime(report, twin) {
       {},
       "Each line is a replica and each arrow a message. Hover over an arrow to see its purpose, cause and outcome.",
     ),
-    h(
-      "div",
-      { class: "controls" },
-      previous,
-      slider,
-      next,
-      said,
-      button("−", "zoom out", () => zoom(2)),
-      button("+", "zoom in", () => zoom(0.5)),
-      sizes,
-      report.events.length > 0 && jump,
-    ),
+    controls,
     sampleKey(report),
     figure,
     h(
@@ -219,11 +242,6 @@ function spaceTime(report, twin) {
       " go to the next and the previous event. ",
       twin ? "Both diagrams move together." : "The URL links to this time window.",
     ),
-    left_out > 0 &&
-      h(
-        "p",
-        { class: "quiet" },
-        `${number(left_out)} further messages of the run are counted above but not drawn here.`,
-      ),
+    omitted,
   );
 }

@@ -94,7 +94,7 @@ impl FrontPlot {
         let above = (highest - lowest) * 0.05;
         let x = Scale::new(Spacing::Logarithm, least * 0.95, most * 1.05);
         let y = Scale::new(Spacing::Linear, lowest - above, highest + above);
-        let mut plane = Plane::new(x, y, ("median latency", "messages per commit"));
+        let mut plane = Plane::new(x, y, ("median time to ok", "messages per commit"));
         plane.left_ticks(&y.ticks(5), |messages| number(messages, 2));
         plane.ticks_below(&x.round_values(), time);
         for ((messages, told), colour) in self.floors.iter().zip(FLOOR_COLOURS.iter().cycle()) {

@@ -1,5 +1,5 @@
 "use strict";
-// The time line: faults are put there, dragged and changed; the run's own events stand below them.
+// The timeline, where faults are added, dragged and edited. The leaderships are drawn below them.
 
 /** The keys of the link that hold events and faults with an end. */
 const LISTS = ["events", "network.faults"];
@@ -7,14 +7,17 @@ const LANE_PX = 30;
 /** How far an arrow key moves a fault, in seconds. */
 const NUDGE_S = 0.1;
 
-/** The faults of the scenario, each with the list that it stands in. */
+/** The faults of the scenario, each with the list that holds it. */
 function troublesOf(scenario) {
   return LISTS.flatMap((list) =>
     (valueAt(scenario, list) ?? []).map((trouble, place) => ({ list, place, trouble })),
   );
 }
 
-/** The time line. `momentOf` says where the player stands, `seek` moves it. */
+const nameOf = ({ type }) =>
+  catalogue.troubles.find(([, known]) => known.type === type)?.[0] ?? words(type);
+
+/** The timeline. `momentOf` returns the player's moment, and `seek` moves it. */
 function timeline(momentOf, seek) {
   const section = document.getElementById("troubles");
   const bar = h("div", { class: "lanes" });
@@ -24,7 +27,7 @@ function timeline(momentOf, seek) {
   const add = h(
     "select",
     { "aria-label": "add a fault", onchange: put },
-    h("option", { value: "" }, "add a fault…"),
+    h("option", { value: "" }, "Add a fault…"),
     catalogue.troubles.map(([name], place) => h("option", { value: place }, name)),
   );
   let scenario = null;
@@ -41,7 +44,7 @@ function timeline(momentOf, seek) {
     turn({ [list]: troubles }, step);
   }
 
-  /** Changes one fault; what is set by hand is seen at once, before the run is. */
+  /** Changes one fault, and draws it without waiting for the run. */
   function change({ list, place }, changes) {
     const troubles = listed(list);
     troubles[place] = { ...troubles[place], ...changes };
@@ -71,9 +74,9 @@ function timeline(momentOf, seek) {
   function pill(entry, lane) {
     const { trouble } = entry;
     const from = begin() + trouble.time;
-    const name = words(trouble.type);
-    const until = trouble.lasts == null ? "" : ` for ${number(trouble.lasts)} s`;
-    const told = `${name} at ${number(from)} s${until}`;
+    const name = nameOf(trouble);
+    const until = trouble.lasts == null ? "" : ` for ${time(trouble.lasts * 1e6)}`;
+    const told = `${name} at ${moment(from * 1e6)}${until}`;
     const isChosen = chosen?.list === entry.list && chosen.place === entry.place;
     const button = h(
       "button",
@@ -81,7 +84,8 @@ function timeline(momentOf, seek) {
       name,
     );
     Object.assign(button.style, { left: percent(from), top: `${lane * LANE_PX}px` });
-    if (trouble.lasts != null) button.style.minWidth = percent(trouble.lasts);
+    if (trouble.lasts != null)
+      button.style.minWidth = percent(Math.min(trouble.lasts, length - from));
     const secondsAt = (event) => {
       const box = bar.getBoundingClientRect();
       return ((event.clientX - box.left) / box.width) * length;
@@ -90,7 +94,7 @@ function timeline(momentOf, seek) {
       const box = button.getBoundingClientRect();
       const atEnd = trouble.lasts != null && box.right - event.clientX < 10;
       const offset = secondsAt(event) - from;
-      // The button is drawn anew while it is dragged, so the bar follows the pointer.
+      // The button is replaced while it is dragged, so the bar follows the pointer.
       bar.setPointerCapture(event.pointerId);
       chosen = { list: entry.list, place: entry.place };
       bar.onpointermove = (moved) => {
@@ -117,26 +121,33 @@ function timeline(momentOf, seek) {
     return button;
   }
 
-  /** What the chosen fault has besides its type. */
+  /** Shows inputs for the chosen fault. */
   function edit() {
-    const entry = chosen && troublesOf(scenario).find(
-      ({ list, place }) => list === chosen.list && place === chosen.place,
-    );
+    const entry =
+      chosen &&
+      troublesOf(scenario).find(
+        ({ list, place }) => list === chosen.list && place === chosen.place,
+      );
     if (!entry) return editor.replaceChildren(add);
     const fields = Object.entries(entry.trouble).filter(([key]) => key !== "type");
     editor.replaceChildren(
       add,
-      h("strong", {}, words(entry.trouble.type)),
+      h("strong", {}, nameOf(entry.trouble)),
       ...fields.map(([key, value]) => {
         const isNumber = typeof value === "number" && key !== "replica";
-        const text = Array.isArray(value) ? value.join(" ") : value;
+        const isSeconds = ["time", "lasts"].includes(key);
+        const text = isSeconds ? scaled(value, 1000) : [value].flat().join(" ");
         const input = h("input", { type: isNumber ? "number" : "text", step: "any", value: text });
         input.addEventListener("change", () => {
-          const ranks = () => input.value.split(/[\s,]+/).filter(Boolean).map(Number);
-          const one = input.value === "leader" ? "leader" : Number(input.value);
+          const ranks = () =>
+            input.value
+              .split(/[\s,]+/)
+              .filter(Boolean)
+              .map(Number);
+          const one = isSeconds ? input.valueAsNumber / 1000 : parsed(input.value);
           change(entry, { [key]: Array.isArray(value) ? ranks() : one });
         });
-        return h("label", {}, words(key.replace(/_ms$/, ", ms")), input);
+        return h("label", {}, isSeconds ? `${key}, ms` : words(key.replace(/_ms$/, ", ms")), input);
       }),
       h("button", { type: "button", onclick: () => remove(entry) }, "Remove"),
     );
@@ -148,7 +159,10 @@ function timeline(momentOf, seek) {
     const pills = troublesOf(scenario).map((entry) => {
       const { trouble } = entry;
       const left = ((begin() + trouble.time) / length) * width;
-      const room = Math.max(((trouble.lasts ?? 0) / length) * width, 9 * trouble.type.length + 16);
+      const room = Math.max(
+        ((trouble.lasts ?? 0) / length) * width,
+        8 * nameOf(trouble).length + 16,
+      );
       let lane = ends.findIndex((end) => end <= left);
       if (lane < 0) lane = ends.length;
       ends[lane] = left + room;
@@ -171,7 +185,7 @@ function timeline(momentOf, seek) {
   });
   return {
     show(picture) {
-      // While one is dragged, what the hand does is newer than what the run had.
+      // A fault that is being dragged is newer than the run.
       if (bar.onpointermove) return;
       scenario = structuredClone(picture.scenario);
       length = picture.report.run.duration_us / 1e6;

@@ -300,7 +300,7 @@ impl<F: Files> Store<F> {
         is_news.then_some(Snapshot { header, rows })
     }
 
-    /// Replaces the whole log with `rows`, the base of a snapshot from a member in `term` (rule R46).
+    /// Replaces the whole log with `rows`, the base of a snapshot from a member in `term` (R46).
     /// The caller must have synced that snapshot, and must repeat this after a crash.
     ///
     /// # Errors

@@ -58,8 +58,8 @@ impl Objective {
     pub const fn title(self) -> &'static str {
         match self {
             Objective::MessagesPerCommit => "messages per commit",
-            Objective::P50LatencyUs => "median latency",
-            Objective::P99LatencyUs => "99th percentile",
+            Objective::P50LatencyUs => "median time to ok",
+            Objective::P99LatencyUs => "p99 time to ok",
             Objective::LeaderlessUs => "without a leader",
             Objective::FailedChecks => "failed checks",
             Objective::Unanswered => "unanswered",

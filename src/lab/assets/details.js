@@ -1,0 +1,162 @@
+"use strict";
+// Explains what was clicked: a server, a message or a request.
+
+const FOLLOW_MS = 3000;
+
+const details = (() => {
+  const place = part("details");
+  const nothing = { message: null, server: null, request: null };
+
+  function clear() {
+    const hasLog = activeLesson()?.shows.includes("log") ?? true;
+    const hasTimer =
+      activeLesson()?.shows.includes("timer") && watch.run().state(0, watch.moment()).term === 0;
+    const key = [
+      hasTimer && "Each orange ring is a timer.",
+      "Each arrow is a message.",
+      hasLog && "A server fills an entry's box once it knows that the entry is safe.",
+      "Click an arrow or a server.",
+    ];
+    place.replaceChildren(h("p", { class: "quiet" }, key.filter(Boolean).join(" ")));
+    part("told").replaceChildren();
+    remember(nothing);
+  }
+
+  function server(rank) {
+    const [run, at] = [watch.run(), watch.moment()];
+    if (!run.ranks.includes(rank)) return;
+    const offer = ([label, act]) => {
+      const press = () => {
+        act();
+        remember(nothing);
+        dispatchEvent(new Event("acted"));
+      };
+      return fill(button(label, press), { disabled: !act }, []);
+    };
+    place.replaceChildren(
+      h(
+        "div",
+        { class: "card" },
+        h("h3", {}, `Server ${rank}: ${run.state(rank, at).role}`),
+        !catalogue.kept && [
+          h("div", { class: "controls" }, actionsFor(run, rank, at).map(offer)),
+          h(
+            "p",
+            { class: "quiet" },
+            "A crashed server stays down. An isolated one runs, but cannot reach the others.",
+          ),
+        ],
+      ),
+    );
+    remember({ ...nothing, server: rank });
+  }
+
+  /** `name` is the message's index, after "before-" if it belongs to the compared run. */
+  function message(name, target = place) {
+    const { report } = watch.runs().at(name.startsWith("before-") ? 0 : -1);
+    const index = Number(name.replace("before-", ""));
+    if (!report.space_time.messages[index]) return;
+    const sent = messageOf(report, index);
+    const fate = sent.lost ? "It never arrives." : `It takes ${time(sent.ended - sent.sent)}.`;
+    target.replaceChildren(
+      h(
+        "div",
+        { class: "card" },
+        h("h3", {}, `From ${replica(sent.from)} to ${replica(sent.to)}`),
+        h("p", {}, explained(`${whySent(sent)} ${fate}`)),
+        h(
+          "details",
+          {},
+          h("summary", {}, "Technical details"),
+          h("p", { class: "quiet lines" }, tell(report, sent)),
+        ),
+      ),
+    );
+    remember({ ...nothing, message: name });
+  }
+
+  /** Shows only a request's own messages, and tells its story. Without `at`, it plays them. */
+  function request(index, at) {
+    const run = watch.run();
+    if (!run.requests[index]) return;
+    const {
+      asked_us: from,
+      answered_us,
+      taken,
+      replied_us,
+      replier,
+      index: entry,
+      operation,
+      answer,
+    } = requestOf(run.requests[index]);
+    const { to, count, only } = run.trail(index);
+    const story = [
+      `A program, the *client*, sends a ${operation} at ${moment(from)}.`,
+      taken && `Server ${taken[0]} receives it after ${time(taken[1] - from)}.`,
+      entry > 0 && `Copying it to other servers takes ${counted(count, "message")}.`,
+      answer &&
+        replied_us &&
+        `Server ${replier} answers ${answer === "ok" ? "OK" : "“try again”"}.`,
+      answered_us ? `The client has the answer after ${time(to - from)}.` : "It is never answered.",
+    ]
+      .filter(Boolean)
+      .join(" ");
+    diagrams.frame(from, to);
+    watch.seek(from);
+    watch.focus(at ?? from, { from, only });
+    for (const target of [place, part("told")])
+      target.replaceChildren(h("div", { class: "card" }, explained(story)));
+    remember({ ...nothing, request: index });
+    if (at == null) watch.animate({ from, to, playMs: FOLLOW_MS });
+  }
+
+  function clicked({ target }) {
+    const chosen = target.closest("[data-at],[data-request],[data-rank]")?.dataset;
+    if (!chosen) return;
+    const isBefore = target.closest("#space_time_before, .ring:not(:last-child)");
+    const isInDiagram = target.closest("#diagrams");
+    watch.pause();
+    if (chosen.rank != null) server(Number(chosen.rank));
+    else if (chosen.at != null)
+      message(`${isBefore ? "before-" : ""}${chosen.at}`, isInDiagram ? part("told") : place);
+    else if (!isBefore) request(Number(chosen.request));
+    (isInDiagram ? part("told") : place).scrollIntoView({ block: "nearest" });
+  }
+
+  part("scene").addEventListener("click", clicked);
+  part("diagrams").addEventListener("click", clicked);
+  part("rings").addEventListener("keydown", (event) => event.key === "Enter" && clicked(event));
+  part("follow").addEventListener("click", () => {
+    const requests = watch.run()?.requests ?? [];
+    const next =
+      spot.request == null ? countUntil(requests, watch.moment()) : Number(spot.request) + 1;
+    if (requests.length === 0) setText(part("told"), "This run has no requests.");
+    else {
+      // A request that is turned away causes no messages.
+      const isServed = (row) => [null, "ok"].includes(requestOf(row).answer);
+      const served = requests.findIndex((row, index) => index >= next && isServed(row));
+      request(served < 0 ? Math.max(0, requests.findIndex(isServed)) : served);
+    }
+  });
+  addEventListener("moved", clear);
+
+  return {
+    clear,
+    /** Goes to the next or the previous message. */
+    step(direction) {
+      const { messages } = watch.run().report.space_time;
+      const nearest = countUntil(messages, watch.moment()) - (direction < 0 ? 1 : 0);
+      const index = /^\d+$/.test(spot.message) ? Number(spot.message) + direction : nearest;
+      if (!messages[index]) return;
+      const [sent, , , ended, lost] = messages[index];
+      watch.seek(lost ? sent + 0.6 * watch.run().hop : ended);
+      message(String(index));
+    },
+    /** Shows what a URL names. */
+    restore(named) {
+      if (named.server != null) server(Number(named.server));
+      else if (named.message != null) message(named.message);
+      else if (named.request != null) request(Number(named.request), watch.moment());
+    },
+  };
+})();
