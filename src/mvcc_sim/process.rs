@@ -178,6 +178,10 @@ impl Cluster {
     ) -> Option<Asked> {
         let asked = self.process(host).asked.remove(&id)?;
         let is_late = answer == Err(Error::Timeout);
+        assert!(
+            is_late || self.node(host).raft().may_vote(),
+            "a member serves before its admission"
+        );
         let took = self.now.since(asked.at);
         assert!(took <= self.patience, "request {id} takes {took} s in a healthy cluster");
         self.answer = Some(answer);

@@ -2,8 +2,13 @@
 
 use laconic_mvcc::Error;
 use laconic_mvcc::api::{KeyValue, alarm};
+use laconic_mvcc::command::Write;
+use laconic_mvcc::frame::{Body, Frame};
+use laconic_raft::message::PreVote;
+use laconic_raft::{Cause, Input, Message};
 
 use super::script::{MOMENT, seconds, short_log, started, started_with};
+use crate::judge::Call;
 use crate::workload::{get, put};
 
 #[test]
@@ -84,6 +89,30 @@ fn r49_a_put_that_was_lost_with_its_leader_is_repeated_within_a_second() {
     cluster.patience = seconds(1);
     cluster.puts(follower, 1);
     assert_eq!(cluster.revision_at(follower), 3);
+}
+
+#[test]
+fn r49_a_leader_ignores_a_write_that_was_forwarded_in_an_earlier_term() {
+    let (mut cluster, [leader, follower, _]) = started();
+    let (raft, from) = (cluster.node(leader).raft(), cluster.hosts[follower].rank);
+    let body = Body::Forward(vec![raft.log().entry(raft.commit()).unwrap().command.clone()]);
+    let late = Frame { number: 1, term: raft.term() - 1, body };
+    cluster.input(leader, |node, now| node.receive(now, from, late, None));
+    cluster.run_for(MOMENT);
+    assert_eq!(cluster.revision_at(leader), 2);
+}
+
+/// Two such members would pass on each other's questions without end.
+#[test]
+fn a_question_from_outside_the_configuration_gets_only_a_reply() {
+    let (mut cluster, [leader, follower, removed]) = started();
+    cluster.call(leader, Call::Write(Write::RemoveMember(cluster.hosts[removed].id))).unwrap();
+    cluster.run_for(MOMENT);
+    let (mut raft, mut sent) = (cluster.node(follower).raft().clone(), Vec::new());
+    let (term, last, from) = (raft.term() + 1, raft.log().last(), cluster.hosts[removed].rank);
+    let message = Message::PreVote(PreVote { term, last, cause: Cause::Inquiry, question: 1 });
+    raft.step(cluster.now, Input::Message { from, message }, &mut sent);
+    assert_eq!(sent.len(), 1);
 }
 
 #[test]

@@ -86,6 +86,9 @@ fn r46_a_crash_at_any_point_of_an_installation_leaves_usable_files() {
         // The leader pauses for an election timeout before it sends another snapshot.
         cluster.run_for(seconds(2));
         cluster.puts(old, 1);
+        cluster.run_for(seconds(6));
+        cluster.retire(old);
+        assert_eq!(cluster.open(old).unwrap().1.stored.log.last_index(), cluster.judge.commit());
     }
 }
 
