@@ -130,7 +130,9 @@ fn check_speed(cluster: &mut Cluster) {
 fn check_space(cluster: &mut Cluster) {
     let Settings { snapshot_entries, kept_entries, .. } = cluster.setup.settings;
     let hosts = cluster.running();
-    for &host in hosts.iter().cycle().take(hosts.len() + snapshot_entries as usize) {
+    // A segment stays until a snapshot has passed all its entries, even overwritten ones.
+    let puts = cluster.highest_written - cluster.judge.commit() + snapshot_entries;
+    for &host in hosts.iter().cycle().take(hosts.len() + puts as usize) {
         let (rank, began) = (cluster.hosts[host].rank.0, cluster.now);
         let is_served = cluster.call(host, put()).and(cluster.call(host, get())).is_ok();
         assert!(is_served, "member {rank} does not serve a client from {began} s on");

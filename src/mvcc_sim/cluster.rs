@@ -100,6 +100,8 @@ pub struct Cluster {
     pub flaky_until: Micros,
     /// The host that the operator is removing.
     pub leaving: Option<usize>,
+    /// The highest index that any member has written to its disk.
+    pub highest_written: Index,
     pub watches: Vec<Watch>,
     pub judge: Judge,
     /// The latest answer: the value of a query, or else 0.

@@ -27,6 +27,7 @@ impl Cluster {
             blocked: Default::default(),
             flaky_until: Micros(0),
             leaving: None,
+            highest_written: 0,
             watches: Vec::new(),
             judge,
             answer: None,

@@ -60,7 +60,8 @@ impl Cluster {
                 "broken connections"
             }
             9 | 10 => {
-                self.hosts[host].paused_until = end;
+                // Shortening a pause would let new events overtake those that wait for its end.
+                self.hosts[host].paused_until = end.max(self.hosts[host].paused_until);
                 "pauses"
             }
             11 | 12 => {

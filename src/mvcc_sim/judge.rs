@@ -73,7 +73,7 @@ impl Judge {
         for index in checked.max(raft.log().cleaned_through()) + 1..=raft.commit() {
             let entry = raft.log().entry(index).expect("a committed entry is in the log");
             match self.log.get(index as usize - 1) {
-                Some(first) => assert!(first == entry, "two entries are committed at {index}"),
+                Some(first) => assert_eq!(first, entry, "two entries are committed at {index}"),
                 None => self.append(now, entry),
             }
         }

@@ -57,10 +57,12 @@ impl Cluster {
 
     pub fn keep_dialling(&mut self, host: usize) {
         for rank in 0..RANKS {
-            if let Link { host: Some(to), peer: None, .. } = self.process(host).links[rank]
+            // A member closes its connections from removed ones.
+            if let Link { host: Some(to), peer, .. } = self.process(host).links[rank]
                 && self.life(to).is_some()
+                && (peer.is_none() || self.rejects(to, host))
             {
-                self.dial_soon(host, to);
+                self.disconnect(host, to);
             }
         }
         self.at_host(host, self.now + REDIAL_AFTER, move |cluster| cluster.keep_dialling(host));

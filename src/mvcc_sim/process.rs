@@ -200,6 +200,7 @@ impl Cluster {
     fn write(&mut self, host: usize, job: WriteJob) {
         let (begin, end) = self.log_job(host);
         let synced = (job.unstored.term, job.unstored.after + job.unstored.entries.len() as Index);
+        self.highest_written = self.highest_written.max(synced.1);
         let midway = begin + Micros(self.random.below(end.since(begin).0));
         self.at_host(host, midway, move |cluster| {
             if job.snapshot.is_some() {

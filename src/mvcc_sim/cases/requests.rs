@@ -1,4 +1,4 @@
-//! Reads and writes with slow disks, old leaders and wrong states.
+//! Reads and writes with slow disks, old leaders, removed members and wrong states.
 
 use laconic_mvcc::Error;
 use laconic_mvcc::api::{KeyValue, alarm};
@@ -113,6 +113,21 @@ fn a_question_from_outside_the_configuration_gets_only_a_reply() {
     let message = Message::PreVote(PreVote { term, last, cause: Cause::Inquiry, question: 1 });
     raft.step(cluster.now, Input::Message { from, message }, &mut sent);
     assert_eq!(sent.len(), 1);
+}
+
+#[test]
+fn two_members_elect_a_leader_after_a_crash_has_lost_a_removal() {
+    let (mut cluster, [leader, removed]) = started();
+    cluster.ask(leader, Call::Write(Write::RemoveMember(cluster.hosts[removed].id)));
+    let before = cluster.judge.commit();
+    cluster.run_until(MOMENT, |cluster| cluster.judge.commit() > before);
+    cluster.hosts[leader].stalled_until = cluster.now + seconds(1_000);
+    cluster.run_for(seconds(4));
+    cluster.crash(leader, true, MOMENT);
+    cluster.hosts[leader].stalled_until = cluster.now;
+    cluster.run_for(seconds(6));
+    cluster.puts(leader, 1);
+    assert!(cluster.hosts[removed].is_retired);
 }
 
 #[test]

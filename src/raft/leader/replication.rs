@@ -152,6 +152,10 @@ impl Leader {
     pub fn ship(&mut self, context: &mut Context<'_>, what: Shipment) {
         let Shipment { route, first, last, cause, wants_answer, question } = what;
         let Context { core, now, out } = context;
+        // A member with its own uncommitted removal cannot lead, and refuses shorter logs. If the
+        // leader then lost that entry in a crash, two members could never elect another.
+        let is_outside = core.is_managed && route.first().is_some_and(|to| core.is_outside(to));
+        let last = if is_outside { last.min(core.commit) } else { last };
         // Dropped entries are never sent (rule R45). A follower that lacks them refuses this.
         let first = first.max(core.snapshot_through() + 1);
         let last = if first <= last {
