@@ -178,6 +178,10 @@ impl Cluster {
     ) -> Option<Asked> {
         let asked = self.process(host).asked.remove(&id)?;
         let is_late = answer == Err(Error::Timeout);
+        assert!(
+            is_late || self.node(host).raft().may_vote(),
+            "a member serves before its admission"
+        );
         let took = self.now.since(asked.at);
         assert!(took <= self.patience, "request {id} takes {took} s in a healthy cluster");
         self.answer = Some(answer);
@@ -196,6 +200,7 @@ impl Cluster {
     fn write(&mut self, host: usize, job: WriteJob) {
         let (begin, end) = self.log_job(host);
         let synced = (job.unstored.term, job.unstored.after + job.unstored.entries.len() as Index);
+        self.highest_written = self.highest_written.max(synced.1);
         let midway = begin + Micros(self.random.below(end.since(begin).0));
         self.at_host(host, midway, move |cluster| {
             if job.snapshot.is_some() {
