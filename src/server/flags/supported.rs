@@ -125,7 +125,8 @@ pub struct Flags {
     #[arg(value_parser = BoolishValueParser::new(), help_heading = "TLS")]
     pub client_cert_auth: bool,
     /// The certificate for connections between members
-    #[arg(long, value_name = "FILE", requires_all = ["peer_key_file", "peer_trusted_ca_file"], help_heading = "TLS")]
+    #[arg(long, value_name = "FILE", requires_all = ["peer_key_file", "peer_trusted_ca_file"])]
+    #[arg(help_heading = "TLS")]
     pub peer_cert_file: Option<PathBuf>,
     /// Its private key
     #[arg(long, value_name = "FILE", requires = "peer_cert_file", help_heading = "TLS")]
