@@ -1,7 +1,7 @@
 //! The whole state as a stream of bytes, for the disk, for followers and for backups.
 //!
 //! After the magic line come chunks: a length (4 bytes), a checksum (8 bytes, XXH3 seeded with the
-//! previous checksum) and a protobuf message. Numbers are little-endian. An empty chunk is the last.
+//! previous checksum) and a protobuf message. Numbers are little-endian. An empty chunk ends it.
 
 use std::io::{self, ErrorKind, Read};
 

@@ -14,7 +14,7 @@ pub struct Watch {
 }
 
 impl Watch {
-    /// Reads all that `server` has, after resuming there if necessary. Returns the number of events.
+    /// Reads all that `server` has, after resuming there if necessary. Returns the event count.
     pub fn read(&mut self, server: (usize, u32), keys: &Keys, model: &Model) -> u64 {
         let open = self.stream.take().filter(|(own, _)| *own == server);
         let (_, mut watchers) = open.unwrap_or_else(|| {

@@ -99,8 +99,8 @@ impl Raft {
         });
     }
 
-    /// Reports that the connection to `member` has closed. A leader suspects it, and a follower checks
-    /// on its leader, without waiting for a timeout.
+    /// Reports that the connection to `member` has closed. A leader suspects it, and a follower
+    /// checks on its leader, without waiting for a timeout.
     pub fn on_unreachable(&mut self, now: Micros, member: Member, out: &mut Vec<Output>) {
         let is_leader = self.trusted_leader() == Some(member);
         let context = &mut Context { core: &mut self.core, now, out };

@@ -1,7 +1,7 @@
 //! One member of the store, without I/O.
 //!
-//! The caller passes in everything that has arrived, calls [`Node::turn`], and performs the returned
-//! actions. A write passes through these files:
+//! The caller passes in everything that has arrived, calls [`Node::turn`], and performs the
+//! returned actions. A write passes through these files:
 //!
 //! 1. `requests` keeps it until it is answered, and passes it to the leader.
 //! 2. `leading` proposes it, and later notifies the followers of its commit.
