@@ -222,7 +222,10 @@ pub(super) fn on_pre_vote(
     request: PreVote,
 ) -> Disposition {
     let seems_not_to_know = request.takes_in().is_none() && context.core.is_outside(from);
-    if seems_not_to_know && context.core.leader.is_some() && !context.core.is_managed {
+    // Two removed members would otherwise report each other without end.
+    let is_report = request.takes_out().is_some_and(|member| member != from);
+    if seems_not_to_know && !is_report && context.core.leader.is_some() && !context.core.is_managed
+    {
         // Only the leader can notify a removed member, which may never ask the leader itself (rule
         // R41).
         ask_leader(context, Question::Remove(from));

@@ -57,7 +57,7 @@ fn to(sent: &[Datagram], rank: u8) -> Vec<Append> {
 }
 
 #[test]
-fn r39_who_has_forgotten_all_neither_votes_nor_stands_nor_counts() {
+fn r39_a_replica_with_an_empty_disk_neither_votes_nor_campaigns_nor_counts() {
     let new = Stored { joined_in: 1, ..Stored::default() };
     let mut durable = Durable::finding(each_answered(), new);
     for asks in [vote_request(9, (8, 50)), pre_vote_request(10, (8, 50))] {
@@ -74,7 +74,7 @@ fn r39_who_has_forgotten_all_neither_votes_nor_stands_nor_counts() {
 }
 
 #[test]
-fn r39_what_a_member_has_forgotten_counts_no_more() {
+fn r39_entries_on_a_lost_disk_no_longer_count() {
     let mut solo = Solo::new(3, each_answered());
     solo.lead_all();
     solo.hear_from_life(1, 2, take_me_in());
@@ -204,7 +204,7 @@ fn r41_a_leader_that_is_to_leave_hands_over_first() {
 
 /// A copy of an old question may come when the member is back with a new disk.
 #[test]
-fn r41_whoever_wants_a_member_to_leave_knows_the_members_as_they_are() {
+fn r41_a_removal_needs_the_current_membership() {
     let mut solo = Solo::new(4, each_answered());
     solo.lead_all();
     let before = solo.raft().log().last();
@@ -277,6 +277,13 @@ fn r41_a_follower_sends_the_leader_to_a_removed_member() {
     assert!(to(&solo.wait(ms(50)), 3).is_empty(), "it knows");
     solo.hear(2, take_out(3, solo.raft().log().last()));
     assert!(!to(&solo.wait(ms(1)), 3).is_empty(), "it seems not to know");
+}
+
+#[test]
+fn r41_a_report_of_a_removed_member_causes_no_further_report() {
+    let mut solo = told(4, &Configuration::first(4).without(Member(3)).unwrap());
+    let sent = solo.hear(3, take_out(2, solo.raft().log().last()));
+    assert_eq!(questions(&sent).count(), 0, "{sent:?}");
 }
 
 /// It may be the only one with an entry that makes it a voter.
