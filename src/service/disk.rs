@@ -170,7 +170,8 @@ impl Disk {
 
     /// The disk's free space, if known. Warns once when it gets low.
     pub fn check_space(&mut self) -> Option<Room> {
-        let room = self.store.files().room().ok()?;
+        // A file system without a limit, such as ramfs, reports the size 0.
+        let room = self.store.files().room().ok().filter(|room| room.size > 0)?;
         let least = FEW_SEGMENTS * SEGMENT_BYTES as u64;
         let is_low = room.free < least.max(room.size / 10);
         if is_low && !self.is_warned {

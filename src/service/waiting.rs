@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_sent_and_is_read_ends_no_wait() {
+    fn reading_a_sent_datagram_ends_no_wait() {
         let mut waiting = Waiting::new().unwrap();
         let (near, far) = (udp(), udp());
         near.connect(far.local_addr().unwrap()).unwrap();
