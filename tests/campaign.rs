@@ -171,7 +171,7 @@ fn stopped_early(seed: u64, options: &Options) -> Case {
 }
 
 #[test]
-fn what_is_not_answered_in_time_is_found_unless_the_run_leaves_no_time() {
+fn a_late_answer_is_found_unless_the_run_leaves_no_time() {
     let options = Options::embedded();
     let mut case = stopped_early(1, &options);
     assert!(case.is_fair());

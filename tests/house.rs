@@ -292,7 +292,7 @@ fn citations_are_found_in_every_form_that_they_have() {
 }
 
 #[test]
-fn what_is_cited_is_there_to_be_read() {
+fn every_cited_section_exists() {
     let citable = citable();
     let mut count = 0;
     for path in files_below(CITING) {
@@ -360,7 +360,7 @@ fn tests_of_rules() -> BTreeMap<u32, BTreeSet<String>> {
 #[test]
 fn every_rule_has_a_test_and_every_such_test_a_rule() {
     let rules = rule_numbers();
-    assert_eq!(rules, (1..=44).collect::<Vec<u32>>());
+    assert_eq!(rules, (1..=51).collect::<Vec<u32>>());
     let tests = tests_of_rules();
     let without: Vec<String> = rules
         .iter()

@@ -153,7 +153,7 @@ fn a_link_with_forty_faults_opens() {
 }
 
 #[test]
-fn whatever_is_asked_the_lab_lives_on_in_bounded_memory() {
+fn the_lab_survives_any_request_in_bounded_memory() {
     let lab = Lab::start(&[]);
     let refused = |link: &str| lab.post("/run", link)["refused"].as_str().unwrap().to_owned();
     assert!(refused("requests=1000000000").contains("requests: must be"));

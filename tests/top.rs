@@ -97,7 +97,7 @@ fn view_of_21() -> View {
 }
 
 #[test]
-fn what_does_not_fit_is_scrolled_to_and_the_keys_are_explained() {
+fn a_long_screen_scrolls_and_the_keys_are_explained() {
     use ratatui::crossterm::event::KeyCode;
     let view = view_of_21();
     let mut viewport = Viewport::default();
@@ -125,7 +125,7 @@ fn what_does_not_fit_is_scrolled_to_and_the_keys_are_explained() {
 /// A leader that is cut off still claims to lead for a while, but the replicas that answer do not
 /// follow it.
 #[test]
-fn who_claims_to_lead_without_a_quorum_is_not_said_to_lead() {
+fn a_leader_without_a_quorum_is_not_shown_as_leader() {
     let deposed = |change: fn(&mut Scrape)| {
         let mut view = View::default();
         let mut scrapes = recorded("second");
@@ -219,7 +219,7 @@ fn one_that_dies_and_comes_back_is_an_event_and_a_small_screen_does_no_harm() {
 }
 
 #[test]
-fn what_answers_otherwise_is_gone_and_a_bad_discovery_file_is_named() {
+fn a_port_with_another_program_is_gone_and_a_bad_discovery_file_is_named() {
     let target = Target { name: "0001".into(), address: "127.0.0.1:1".into() };
     assert!(scrape(&target).reading.is_err());
     assert!(Reading::parse("<html>", "").unwrap_err().starts_with("/status: "));

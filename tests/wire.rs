@@ -264,7 +264,7 @@ fn garbage_is_told_apart() {
 }
 
 #[test]
-fn what_names_no_client_no_mid_or_no_operation_is_no_bad_request() {
+fn a_datagram_with_no_client_no_mid_or_no_operation_is_no_bad_request() {
     for text in [
         r#"{"src":"0015","type":"get","MID":7}"#,
         r#"{"src":"0015","type":"put","MID":"\ud800"}"#,

@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_is_named_and_the_rest_is_read() {
+    fn unreadable_data_is_named_and_the_rest_is_read() {
         let run = tempfile::tempdir().unwrap();
         write(&run.path().join("0000.bin"), Member(0), 0, &[1, 2]);
         let whole = std::fs::read(run.path().join("0000.bin")).unwrap();

@@ -475,7 +475,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_linger_does() {
+    fn the_effect_of_a_linger() {
         let arrivals: Vec<Micros> = [0, 10, 20, 100, 100].map(Micros).to_vec();
         let lingered = |linger, most| batches_by_linger(&arrivals, Micros(linger), most);
         assert_eq!(lingered(0, None), Lingered { batches: 4, mean_wait_us: 0.0 });

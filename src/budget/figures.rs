@@ -343,7 +343,7 @@ mod tests {
     use laconic_replica::record::{Fact, Record};
 
     #[test]
-    fn what_is_stored_stands_beside_the_least_that_would_do() {
+    fn disk_costs_are_shown_beside_their_minimum() {
         let mut disks = Disks::default();
         disks.put_bytes = 40;
         assert!(stored(&disks, 4, 1, Micros(0), 2).is_empty(), "nothing was stored");

@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_spent_to_the_limit_is_within_it() {
+    fn a_cost_at_the_limit_is_within_it() {
         let limits = Limits { leaderless_us: Some(5.0), ..Limits::default() };
         let exceeded = |spent| {
             let spent = Spent { leaderless_us: spent, ..Spent::default() };

@@ -83,7 +83,7 @@ mod tests {
     use crate::tuning_file;
 
     #[test]
-    fn who_hears_follows_the_knobs() {
+    fn the_set_of_listeners_follows_the_knobs() {
         let hearing = |profile| Hearing::of(&tuning_file::load(profile).unwrap().tuning);
         assert_eq!(hearing("fast"), Hearing::Everyone);
         assert_eq!(hearing("course"), Hearing::Watchers);
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_dead_listens_to_nobody() {
+    fn a_dead_replica_is_not_a_listener() {
         let listeners = |living| {
             [Hearing::Everyone, Hearing::Watchers, Hearing::Nobody]
                 .map(|hearing| hearing.listeners(living, 5))

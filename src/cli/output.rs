@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_written_is_named_and_nothing_is_made() {
+    fn an_unwritable_output_is_named_and_nothing_is_made() {
         let folder = tempfile::tempdir().unwrap();
         let path = |name: &str| folder.path().join(name);
         std::fs::write(path("file"), "kept").unwrap();

@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_sender_and_receiver_log_counts_once_and_a_repeated_message_twice() {
+    fn a_message_logged_at_both_ends_counts_once_and_a_repeated_message_twice() {
         let mut logs = Logs::new(Names::default());
         let line = "1->2 MsgHeartbeat Term:1 Log:0/0";
         let described = describe::find(line).unwrap().description;

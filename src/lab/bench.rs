@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_told_in_one_line_with_its_key() {
+    fn an_error_is_reported_in_one_line_with_its_key() {
         for (link, told) in [
             ("scenario=simple-22", "scenario: unknown name \"simple-22\", did you mean simple-2?"),
             ("scenario=/etc/passwd", "scenario: unknown name \"/etc/passwd\""),

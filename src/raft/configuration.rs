@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_an_entry_says_of_the_members_is_read_as_it_was_meant() {
+    fn a_membership_entry_survives_a_round_trip() {
         let first = Configuration::first(5);
         let learns = first.taking_in(Member(2), 1_700_000_000);
         assert_eq!((learns.voters.len(), learns.learner), (4, Some(Member(2))));

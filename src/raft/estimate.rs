@@ -300,7 +300,7 @@ mod tests {
 
     /// A tenth of 100 messages: a standard deviation is 3 %, and two messages more may be lost.
     #[test]
-    fn what_the_loss_is_at_most_is_two_standard_deviations_above_the_average() {
+    fn the_upper_loss_estimate_is_two_standard_deviations_above_the_average() {
         let mut loss = Loss::default();
         for message in 0..100 {
             if message % 10 == 9 { loss.lost() } else { loss.arrived(1) }
@@ -311,7 +311,7 @@ mod tests {
 
     /// Requests and replies are lost at the same rate.
     #[test]
-    fn what_silences_count_for_is_the_loss_of_one_message() {
+    fn silences_count_as_the_loss_of_one_message() {
         for loss_ppm in [0, 10_000, 100_000, 400_000, 900_000] {
             let arrive = 1.0 - loss_ppm as f64 / 1e6;
             let (lost, arrived) = (1.0 - arrive * arrive, 2.0 * arrive * arrive);
@@ -323,7 +323,7 @@ mod tests {
 
     /// A rise of the loss shows first in the short memory.
     #[test]
-    fn what_the_loss_is_at_most_rises_soon_but_not_with_each_message() {
+    fn the_upper_loss_estimate_rises_soon_but_not_with_each_message() {
         let mut loss = Loss { known: LONG_MEMORY, ..Loss::default() };
         (0..2).for_each(|_| loss.lost());
         assert!(loss.at_most_ppm() < 10_000, "{}", loss.at_most_ppm());
@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_loss_is_at_most_comes_down_as_more_is_known() {
+    fn the_upper_loss_estimate_comes_down_as_more_is_known() {
         let mut loss = Loss::default();
         assert!(loss.at_most_ppm() >= 30_000, "nothing is known");
         let mut bound = |messages| {

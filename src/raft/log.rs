@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn what_reaches_back_has_as_many_entries_and_bytes_as_are_allowed() {
+    fn an_append_that_reaches_back_has_as_many_entries_and_bytes_as_are_allowed() {
         let ten = log(&[1; 10]);
         let each = (10 + ENTRY_FRAMING_BYTES) as u64;
         assert_eq!(ten.back_from(10, 4, 1 << 20), 7);

@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_held_is_owed_no_answer_but_later_rounds_are() {
+    fn a_held_entry_is_owed_no_answer_but_later_rounds_are() {
         let owes = |round, through| {
             let mut progress = awaited(4);
             progress.settle_held(round, through);

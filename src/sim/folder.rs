@@ -209,7 +209,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_run_left_is_cleared_and_nothing_else() {
+    fn the_files_of_a_run_are_cleared_and_nothing_else() {
         let out = tempfile::tempdir().unwrap();
         let path = |name: &str| out.path().join(name);
         for part in ["records", "boxes", "spans"] {

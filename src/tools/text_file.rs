@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn what_controls_a_terminal_is_shown_and_nothing_else() {
+    fn only_control_characters_are_escaped() {
         assert_eq!(printable("a\u{1b}[31mred\n\u{9b}x"), "a\\u{1b}[31mred\\n\\u{9b}x");
         let words = "näher \"a\" \\ µs → 日本";
         assert_eq!(printable(words), words);

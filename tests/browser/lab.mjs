@@ -35,7 +35,9 @@ async function turnDials() {
           } else {
             const [value, most] = [Number(field.value), Number(field.max)];
             const next =
-              Number.isInteger(value) && most > 1 ? value + 1 : Math.min(most, value + 0.1);
+              Number.isInteger(value) && most > 1
+                ? value + (Number(field.step) || 1)
+                : Math.min(most, value + 0.1);
             field.value = next > most ? value - 1 : next;
           }
           field.dispatchEvent(new Event("change"));

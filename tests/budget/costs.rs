@@ -50,7 +50,7 @@ fn textbook_raft_costs_2_n_minus_1_a_command_and_as_much_each_150_ms() {
 }
 
 #[test]
-fn what_etcd_does_costs_4_n_minus_1_an_isolated_command() {
+fn etcd_costs_4_n_minus_1_per_isolated_command() {
     for replicas in [3, 5, 7] {
         let scenario = isolated_puts(replicas, 300);
         let report = analysed(&scenario, &tuning("eager"), true, 1).report;

@@ -26,7 +26,7 @@ fn of_puts(report: &BudgetReport, stage: &str) -> Option<u64> {
 
 /// The virtual disk takes 120 µs or longer, and a put waits for two followers, one after the other.
 #[test]
-fn what_puts_wait_for_syncs_is_a_stage_and_latencies_add_up() {
+fn the_wait_for_syncs_is_a_stage_and_latencies_add_up() {
     for seed in 1..=5 {
         let restarts = scenario("scenarios/restarts.json");
         let report = analysed(&restarts, &tuning("course"), false, seed).report;

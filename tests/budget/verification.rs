@@ -68,7 +68,7 @@ fn commit_messages_and_chains_save_what_is_expected() {
 /// The change that saves most may be too quiet for the simulator, or break a run in another way.
 /// Then the report says so. A recommended change passes wherever the run passed without it.
 #[test]
-fn what_is_recommended_passes_and_what_fails_says_why() {
+fn a_recommended_change_passes_and_a_failing_one_says_why() {
     let mut failing = Vec::new();
     for (name, profile) in [("simple-2", "fast"), ("simple-2", "textbook"), ("crash-1", "quiet")] {
         let verification = verified(scenario(name), tuning(profile), false);
@@ -98,7 +98,7 @@ fn what_is_recommended_passes_and_what_fails_says_why() {
 }
 
 #[test]
-fn what_finds_nothing_expects_nothing() {
+fn an_empty_finding_expects_no_saving() {
     for profile in ["course", "quiet", "textbook", "eager"] {
         let experiment = Experiment {
             scenario: scenario("simple-2"),
@@ -118,7 +118,7 @@ fn what_finds_nothing_expects_nothing() {
 
 /// A suggested change must be valid, and a controller must not undo it.
 #[test]
-fn what_a_finding_recommends_can_be_done() {
+fn a_recommended_change_is_valid() {
     for name in COURSE.into_iter().chain(["wan", "lossy"]) {
         for (profile, _) in EMBEDDED {
             let tuning = tuning(profile);

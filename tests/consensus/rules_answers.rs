@@ -137,7 +137,7 @@ fn r03_a_new_leader_answers_what_lies_above_the_commit_index_it_had_heard_of() {
 
 /// Voters report the commit index that they have heard. Puts up to it have already been answered.
 #[test]
-fn r03_what_voters_have_heard_to_be_committed_is_not_answered_again() {
+fn r03_a_put_that_voters_know_as_committed_is_not_answered_again() {
     for seed in 0..20 {
         let mut cluster = Cluster::new(5, seed, fast());
         let leader = cluster.elect();
@@ -159,7 +159,7 @@ fn r03_what_voters_have_heard_to_be_committed_is_not_answered_again() {
 }
 
 #[test]
-fn r03_what_a_leader_had_heard_to_be_committed_it_does_not_answer_again() {
+fn r03_a_put_that_the_leader_knew_as_committed_is_not_answered_again() {
     for heard in [0, 1, 2] {
         let mut solo = Solo::new(3, fast());
         solo.hear(1, Message::Append(append(1, 1, (0, 0), &[1, 1])));
@@ -307,7 +307,7 @@ fn r05_clients_of_a_dead_leader_make_no_storm() {
 }
 
 #[test]
-fn r05_what_is_kept_too_long_is_sent_on_to_anyone() {
+fn r05_a_request_held_too_long_is_redirected_to_any_replica() {
     let mut solo = Solo::new(3, fast());
     assert_eq!(answers(&solo.put("k", "P")), []);
     assert_eq!(answers(&solo.wait(ms(499))), []);

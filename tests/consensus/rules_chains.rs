@@ -44,7 +44,7 @@ fn r32_the_last_hop_of_a_chain_repeats_the_answer_that_was_lost() {
 }
 
 #[test]
-fn r32_what_the_others_are_not_known_to_hold_is_relayed() {
+fn r32_entries_that_the_others_may_lack_are_relayed() {
     let longer = resend(9, &[ME, Member(2)], (0, 0), &[1, 1, 1]);
     let to_another = resend(9, &[ME, Member(3)], (0, 0), &[1, 1]);
     let heartbeat = Append { cause: Cause::Heartbeat, ..resend(9, &[ME, Member(2)], (1, 2), &[]) };
@@ -120,7 +120,7 @@ fn r32_an_answer_that_repeats_what_is_known_is_news_for_its_own_round() {
 
 /// Silence along a chain may be the silence of another hop.
 #[test]
-fn r16_nobody_in_a_lossy_chain_is_suspected_before_it_was_asked_directly() {
+fn r16_no_follower_in_a_lossy_chain_is_suspected_before_it_was_asked_directly() {
     let (mut solo, ..) = broken_chain();
     let mut asked = MemberSet::EMPTY;
     let suspects = loop {

@@ -112,7 +112,7 @@ fn r35_a_batch_is_stored_when_it_goes() {
 }
 
 #[test]
-fn r36_who_comes_back_keeps_its_longest_promise() {
+fn r36_a_returning_replica_keeps_its_longest_promise() {
     let mut durable = Durable::new(each_answered());
     for promise in [800, 50] {
         let asks =
@@ -151,7 +151,7 @@ fn r37_only_what_was_replaced_for_good_is_forgotten() {
 }
 
 #[test]
-fn r37_who_is_far_behind_gets_what_is_left() {
+fn r37_a_follower_far_behind_gets_what_is_left() {
     let (mut durable, _) = leader_with_a_put();
     let mut sent = Vec::new();
     for value in ["1", "2", "3", "4", "5", "6"] {

@@ -48,7 +48,7 @@ fn r28_a_follower_that_hears_nothing_asks_its_leader_and_starts_no_election() {
 /// A follower is cut off from its leader alone. The others ask the leader before they grant its
 /// pre-vote, and find that the leader lives.
 #[test]
-fn r28_nobody_is_deposed_on_one_members_word() {
+fn r28_no_leader_is_deposed_on_one_members_word() {
     for tuning in [asking(), watched()] {
         let mut cluster = Cluster::new(5, 4, tuning);
         let leader = cluster.elect();
@@ -455,7 +455,7 @@ fn r30_a_watch_is_not_handed_to_one_that_may_not_know() {
 /// A watcher asks before its replacement has replied. It must keep watching, because the message to
 /// the replacement may have been lost.
 #[test]
-fn r30_who_is_relieved_watches_until_the_other_is_known_to_know() {
+fn r30_a_replaced_watcher_continues_until_its_successor_confirms() {
     let mut solo = Solo::new(3, watched());
     solo.lead_all();
     let told = |append: &Append| append.election_timeout >= ms(10_000);
@@ -495,7 +495,7 @@ fn r30_who_is_relieved_watches_until_the_other_is_known_to_know() {
 /// After a retuning to heartbeats for everyone, former non-watchers must get them at once.
 /// Otherwise a crashed watcher is never replaced. A fault campaign found this.
 #[test]
-fn r30_who_was_not_to_watch_hears_again_when_everyone_is_to() {
+fn r30_a_non_watcher_gets_heartbeats_when_they_go_to_all() {
     let scenario = Scenario { requests: 5, ..Scenario::load("simple-1").expect("embedded") };
     let tuning = watched();
     let everyone = Tuning { heartbeat_to: HeartbeatTo::Everyone, ..tuning.clone() };
@@ -519,7 +519,7 @@ fn r30_who_was_not_to_watch_hears_again_when_everyone_is_to() {
 /// The leader has crashed, and the only other member has a shorter log and cannot win. If the
 /// non-watcher kept its timeout of minutes, there would be no leader.
 #[test]
-fn r30_who_was_not_to_watch_waits_no_longer_in_a_new_term() {
+fn r30_a_non_watcher_waits_no_longer_in_a_new_term() {
     let mut solo = Solo::new(3, Tuning { pre_vote: false, ..fast() });
     let told = Append { election_timeout: Micros::from_seconds(120), ..append(1, 1, (0, 0), &[1]) };
     solo.hear(1, Message::Append(told));
@@ -634,7 +634,7 @@ fn r31_each_round_brings_the_lease_that_it_asked_for() {
 }
 
 #[test]
-fn what_rests_on_inquiries_is_refused_without_them() {
+fn a_knob_that_needs_inquiries_is_refused_without_them() {
     let key = |tuning: Tuning| tuning.check().expect_err("refused").key;
     assert_eq!(key(Tuning { inquiries: 0, ..quiet() }), "quiet");
     let patient = Tuning {

@@ -67,7 +67,7 @@ fn r43_a_starting_replica_votes_if_the_others_do_not_object() {
 }
 
 #[test]
-fn r43_who_is_not_answered_votes_after_an_election_timeout() {
+fn r43_a_replica_without_replies_votes_after_an_election_timeout() {
     let mut durable = beginning(3);
     let timeout = durable.solo.raft().tuning().election_timeout_min();
     durable.solo.wait(timeout);
@@ -93,7 +93,7 @@ fn r43_an_old_copy_of_a_disk_is_told_so() {
 }
 
 #[test]
-fn r43_what_is_known_of_others_lives_survives_a_restart() {
+fn r43_knowledge_of_others_lives_survives_a_restart() {
     let mut other = Durable::new(fast());
     other.solo.hear(1, begins(3, 5, (1, 9)));
     other.store();

@@ -195,7 +195,7 @@ fn r14_a_hop_that_refuses_tells_the_leader_and_relays_nothing() {
 }
 
 #[test]
-fn r14_what_is_not_for_this_hop_is_dropped() {
+fn r14_a_relay_for_another_hop_is_dropped() {
     let routes = [&[Member(2), ME][..], &[ME, Member(1)], &[ME, Member(9)]];
     for route in routes {
         let mut solo = follower(&[1]);

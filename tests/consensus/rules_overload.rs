@@ -74,7 +74,7 @@ fn r33_refusals_wait_for_room_and_the_oldest_give_way() {
 }
 
 #[test]
-fn r33_what_is_held_for_want_of_a_leader_counts() {
+fn r33_a_request_that_waits_for_a_leader_counts() {
     let mut solo = Solo::new(3, narrow());
     for put in 0..10 {
         assert_eq!(solo.put("k", &format!("p{put}")), []);
@@ -119,7 +119,7 @@ fn r33_reads_that_have_waited_for_a_write_leave_their_places() {
 /// Answers that only wait for room count too: a leader's confirmed reads, and a deposed leader's
 /// redirects.
 #[test]
-fn r33_what_waits_for_room_counts() {
+fn r33_an_answer_that_waits_for_room_counts() {
     let tuning = Tuning { answer_window: 8, answer_interval_us: 1_000_000, ..narrow() };
     let mut solo = Solo::new(3, tuning.clone());
     solo.lead_all();

@@ -72,7 +72,7 @@ fn r27_a_backlog_at_a_failover_goes_out_in_windows() {
 /// A leader is cut off while committed puts are unanswered. The next leader answers them, and the
 /// old one answers none of them again when it is back.
 #[test]
-fn r27_what_a_deposed_leader_had_not_answered_somebody_answers() {
+fn r27_the_open_puts_of_a_deposed_leader_are_answered() {
     let tuning = Tuning { answer_interval_us: 100_000, ..fast() };
     let mut cluster = Cluster::new(3, 4, tuning);
     let old = cluster.elect();
@@ -135,7 +135,7 @@ fn r27_a_leader_that_is_elected_again_answers_the_rest() {
 /// Puts that another leader announced as committed were answered by that leader. A deposed leader
 /// applies them, and does not answer them when it leads again.
 #[test]
-fn r27_what_the_next_leader_told_is_not_answered_again() {
+fn r27_a_put_that_the_next_leader_answered_is_not_answered_again() {
     let mut solo = Solo::new(3, Tuning { answer_interval_us: 1_000_000, ..fast() });
     solo.lead_all();
     for number in 0..PUTS {
@@ -211,7 +211,7 @@ fn r27_a_replica_waits_for_room_only_if_it_has_something_to_answer() {
 /// Confirmed reads and redirects that wait for room go out one per interval, even if nothing
 /// arrives.
 #[test]
-fn r27_what_waits_for_room_needs_no_message_to_go_on() {
+fn r27_an_answer_that_waits_for_room_needs_no_message_to_go_on() {
     let tuning = Tuning { answer_window: 8, answer_interval_us: 10_000, ..fast() };
     let asked: Vec<String> = (0..20).map(|number| format!("k{number}")).collect();
     let ask_all = |solo: &mut Solo, outcome: &Outcome| {

@@ -105,7 +105,7 @@ fn r16_a_leader_that_was_given_up_is_a_suspect_until_it_answers() {
 /// Two members return from a partition without an election. The first asks the leader and gets its
 /// missing entries with the reply. The leader contacts the second.
 #[test]
-fn r28_who_comes_back_asks_its_leader_and_is_sent_what_it_lacks() {
+fn r28_a_returning_replica_asks_its_leader_and_is_sent_what_it_lacks() {
     let mut asked = 0;
     for seed in 0..20 {
         let mut cluster = Cluster::new(5, seed, course());
@@ -141,7 +141,7 @@ fn r28_who_comes_back_asks_its_leader_and_is_sent_what_it_lacks() {
 /// Cut off alone, a member asks its leader twice, then the others, those again several times; and
 /// from then on each time its leader and the others once.
 #[test]
-fn r28_who_stands_again_asks_its_leader_once_and_the_others_less_often() {
+fn r28_a_repeated_candidate_asks_its_leader_once_and_the_others_less_often() {
     let mut solo = Solo::new(5, Tuning { inquiries: 2, ..course() });
     solo.wait(ms(10));
     let heard = |round, last, entries: &[Term]| {

@@ -147,7 +147,7 @@ fn r08_the_append_says_how_long_the_promise_is() {
 }
 
 #[test]
-fn r08_what_is_refused_promises_nothing() {
+fn r08_a_refusal_promises_nothing() {
     let mut solo = Solo::new(3, fast());
     let asks = Append { promise: ms(800), ..append(1, 1, (1, 7), &[1]) };
     solo.hear(1, Message::Append(asks));

@@ -236,7 +236,7 @@ fn r19_a_silent_follower_gets_empty_probes_not_its_backlog() {
 
 /// A resend that is cut at the byte limit leaves a rest, which is sent at once afterwards.
 #[test]
-fn r19_what_a_cut_left_out_follows_at_once() {
+fn r19_the_rest_of_a_shortened_append_follows_at_once() {
     let tuning = Tuning { batch_most_bytes: 1_000, batch_most_entries: 4, ..fast() };
     let mut cluster = Cluster::new(3, 2, Tuning { fan_out: FanOut::Star, ..tuning });
     let leader = cluster.elect();

@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn what_bursts_cost_is_known_where_it_is_plain() {
+    fn the_cost_of_bursts_is_known_in_simple_cases() {
         // A put alone costs its message, and so does each of two if waiting never pays.
         assert!((bursts_us(Burst::Constant(1), 400) - 400.0).abs() < 1e-9);
         assert!((bursts_us(Burst::Constant(2), 50) - 50.0).abs() < 1e-9);

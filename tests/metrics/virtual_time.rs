@@ -189,7 +189,7 @@ fn the_text_is_open_metrics_family_by_family_in_the_order_of_time() {
 
 /// Over all lives of the replicas, and as their records count it.
 #[test]
-fn what_is_stored_is_counted() {
+fn stored_data_is_counted() {
     let scenario = Scenario::load("scenarios/restarts.json").unwrap();
     let (run, text) = observed(&scenario, &options(1, tuning("course")));
     let mut stored = [0, 0, 0, 0];

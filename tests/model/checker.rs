@@ -241,7 +241,7 @@ fn acknowledgements_that_are_shared_by_what_one_drain_brings() {
 /// The reductions are sound: with and without them, replicas reach the same states after as few
 /// timeouts.
 #[test]
-fn what_is_left_out_leads_nowhere_else() {
+fn omitted_steps_reach_no_other_states() {
     let one = |fan_out| Bounds { timeouts: 1, ..from_a_leader(fan_out) };
     let all = [
         Bounds { timeouts: 1, ..Bounds::default() },

@@ -113,7 +113,7 @@ fn every_help_has_examples_and_fits_a_terminal() {
 }
 
 #[test]
-fn what_is_built_in_is_listed() {
+fn built_in_names_are_listed() {
     let desk = Desk::new();
     let text = desk.run("list");
     assert_eq!((text.status, text.err.as_str()), (0, ""));
@@ -233,7 +233,7 @@ fn text_files_may_begin_with_a_byte_order_mark_and_devices_are_refused() {
 
 /// Otherwise a file's keys could colour the terminal or imitate the program's output.
 #[test]
-fn what_a_file_says_cannot_control_the_terminal() {
+fn text_from_a_file_cannot_control_the_terminal() {
     let desk = Desk::new();
     let scenario = include_str!("../../scenarios/simple-1.json");
     let key = r#"{"a\u001b[31mred\nlaconic: fine": 1,"#;
@@ -266,7 +266,7 @@ fn a_record_file_that_is_missing_is_named_by_every_reader() {
 }
 
 #[test]
-fn what_was_written_is_said_in_one_line() {
+fn written_files_are_named_in_one_line() {
     let desk = Desk::new();
     let done = desk.run("sim simple-1 --seed 1 --out run --report r.html --trace t.json");
     let wanted = "Written: run (next: laconic budget run), r.html, t.json (for ui.perfetto.dev)";

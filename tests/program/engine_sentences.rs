@@ -220,7 +220,7 @@ fn when_a_kill_falls_due_in_the_same_bunch_as_a_request_to_the_leader_that_reque
 }
 
 #[test]
-fn what_a_replica_had_sent_and_the_simulator_had_not_read_when_it_is_killed_is_not_counted() {
+fn unread_messages_of_a_killed_replica_are_not_counted() {
     let mut scenario = Scenario::load("crash-3").unwrap();
     scenario.lifetime = Micros::from_seconds(12);
     scenario.requests = 6_000;

@@ -153,7 +153,7 @@ fn replicas_that_end_by_themselves_fail_the_run_at_once() {
 }
 
 #[test]
-fn what_a_killed_replica_has_launched_is_killed_with_it() {
+fn the_children_of_a_killed_replica_are_killed_with_it() {
     let bench = Bench::new();
     let note = bench.0.path().join("grandchildren");
     let stubborn = "(trap '' TERM; exec sleep 600) &";

@@ -320,7 +320,7 @@ fn spans_are_written_while_the_replica_runs() {
 }
 
 #[test]
-fn what_stands_in_the_way_is_one_line_and_the_replica_serves() {
+fn an_obstacle_is_one_line_and_the_replica_serves() {
     let full = tempfile::tempdir().unwrap();
     fs::create_dir(full.path().join("spans")).unwrap();
     symlink("/dev/full", full.path().join("spans/0001.json")).unwrap();

@@ -393,7 +393,7 @@ fn a_quiet_run_is_all_arrows_that_arrive_and_every_put_can_be_followed() {
 }
 
 #[test]
-fn what_a_controller_decides_is_a_counter_of_its_replica_and_a_moment_with_the_reason() {
+fn a_controllers_decision_is_a_counter_of_its_replica_and_a_moment_with_the_reason() {
     let kept = Kept::of("simple-2 --seed 1 --profile adaptive");
     kept.assert_accounts();
     let lines = laconic(kept.folder.path(), "records run --text").stdout;
@@ -592,7 +592,7 @@ fn sim_draws_the_same_and_leaves_nothing_else() {
 }
 
 #[test]
-fn what_cannot_be_drawn_is_one_line_and_the_rest_is_drawn() {
+fn bad_input_is_one_line_and_the_rest_is_drawn() {
     let folder = tempfile::tempdir().unwrap();
     let refused = |words: &str, status: i32, named: &str| {
         let output = laconic(folder.path(), words);

@@ -242,7 +242,7 @@ fn a_search_from_the_papers_raft_finds_a_profile_that_keeps_its_word() {
 }
 
 #[test]
-fn what_cannot_be_searched_is_refused_in_one_line() {
+fn an_impossible_search_is_refused_in_one_line() {
     let desk = desk_with_short();
     for (words, status, named) in [
         (
@@ -349,7 +349,7 @@ fn a_check_that_fails_only_with_the_knobs_has_status_1() {
 }
 
 #[test]
-fn what_cannot_be_forked_is_refused_in_one_line() {
+fn an_impossible_fork_is_refused_in_one_line() {
     let desk = Desk::new();
     keep(&desk, "simple-1 --seed 1");
     for (words, named) in [

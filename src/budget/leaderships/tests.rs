@@ -120,7 +120,7 @@ fn of_a_long_leadership_the_latest_entries_and_batches_are_remembered() {
 /// f others prove a batch. An acknowledgement beyond them, or one whose way is not known from its
 /// beginning, is no part of the proof.
 #[test]
-fn what_committed_a_batch_are_the_first_ways_of_f_others() {
+fn the_first_paths_of_f_followers_commit_a_batch() {
     let sending = |at, number, why, kind, first| {
         let (term, entries, bytes, phase) = (1, 0, 90, Phase::Steady);
         let at = Micros(at);

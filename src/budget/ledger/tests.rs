@@ -74,7 +74,7 @@ fn a_number_that_is_skipped_or_never_told_of_is_a_fault() {
 }
 
 #[test]
-fn what_is_over_is_forgotten() {
+fn finished_work_is_forgotten() {
     let mut ledger = Ledger::new(3, 10);
     for number in 1..=10_000 {
         sent(&mut ledger, number * 10, number);

@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_people_type_is_told_as_it_is_to_be_written() {
+    fn a_mistyped_value_gets_its_correct_spelling() {
         for (key, value, told) in [
             ("linger_us", " 2ms", "takes microseconds: 2000"),
             ("linger_us", "\"1.5 ms\" # long", "takes microseconds: 1500"),

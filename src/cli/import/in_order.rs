@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_is_a_little_late_gets_its_place_and_the_others_are_counted() {
+    fn a_slightly_late_item_gets_its_place_and_the_others_are_counted() {
         let mut order = InOrder::default();
         let times = (0..MOST_WAITING as u64 * 2).map(|time| time ^ 63);
         let mut gone: Vec<u64> = times.filter_map(|at| order.add(Micros(at), at)).collect();

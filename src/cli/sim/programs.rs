@@ -242,7 +242,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_looks_like_a_formula_stays_text_in_a_spreadsheet() {
+    fn a_formula_stays_text_in_a_spreadsheet() {
         let row = ["=1+1", "a \"b\"", "-3.5", "-", "@x"].map(str::to_owned);
         assert_eq!(csv_line(&row), "\"'=1+1\",\"a \"\"b\"\"\",\"-3.5\",\"'-\",\"'@x\"\r\n");
     }

@@ -55,7 +55,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_run_leaves_is_known_before_within_a_factor_of_three() {
+    fn the_size_of_a_run_is_predicted_within_a_factor_of_three() {
         for name in ["simple-1", "simple-2", "crash-4", "advanced-3", "large"] {
             let folder = tempfile::tempdir().unwrap();
             let scenario = Scenario::load(name).unwrap();

@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn what_goes_to_a_part_of_the_same_member_is_not_sent() {
+    fn a_message_within_one_member_is_not_counted() {
         let local = find("1->AppendThread MsgStorageAppend Term:2 Log:2/5 Responses:[").unwrap();
         assert!(!local.description.is_sent() && local.has_answers);
         assert!(!find("None->1 MsgHup Term:0 Log:0/0").unwrap().description.is_sent());

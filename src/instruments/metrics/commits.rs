@@ -301,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_never_answered_takes_bounded_room_and_later_requests_are_found() {
+    fn unanswered_requests_take_bounded_room_and_later_requests_are_found() {
         let mut waiting = Waiting::default();
         for request in 0..5 * MOST_WAITING as u64 {
             waiting.add(asked(request));

@@ -68,7 +68,7 @@ mod tests {
     use laconic_raft::{Cause, Micros, To, Why};
 
     #[test]
-    fn who_sends_or_accepts_entries_has_them_once() {
+    fn a_replica_that_sends_or_accepts_entries_has_them_once() {
         let (from, to, kind, term) = (Member(0), Member(1), Kind::Append, 3);
         let why = Why::Own(Cause::Replicate);
         let at = |source, fact| Record { at: Micros(1), source, fact };

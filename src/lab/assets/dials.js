@@ -61,7 +61,13 @@ function dial({ name, label, about, limits, step = 1, scale = 1, choices, turned
   } else if (limits) {
     const { place, value } = scaleOf(limits, step);
     const [min, max] = limits.map((limit) => scaled(limit, scale));
-    const exact = h("input", { ...field, type: "number", min, max, step: "any" });
+    const exact = h("input", {
+      ...field,
+      type: "number",
+      min,
+      max,
+      step: step === 1 && scale > 1 ? scale : "any",
+    });
     const slider = h("input", { type: "range", min: 0, max: SLIDER_STEPS, "aria-label": label });
     const submit = () => turned(exact.value === "" ? null : scaled(exact.valueAsNumber, 1 / scale));
     exact.addEventListener("change", submit);

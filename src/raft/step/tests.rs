@@ -98,7 +98,7 @@ fn a_leader_is_believed_in_for_the_timeout_that_it_stated_but_no_longer_than_the
 }
 
 #[test]
-fn who_gives_others_time_waits_two_resends_at_least() {
+fn a_replica_that_yields_waits_two_resends_at_least() {
     let mut core = core(course());
     (core.election_at, core.early_candidacy_at) = (ms(8), Some(ms(1)));
     core.defer_election(ms(5));
@@ -171,7 +171,7 @@ fn a_chain_falls_apart_where_it_would_seldom_get_through() {
 }
 
 #[test]
-fn who_lags_by_more_entries_or_half_the_bytes_of_an_append_is_sent_what_it_lacks() {
+fn a_follower_behind_by_more_entries_or_half_the_bytes_of_an_append_is_sent_what_it_lacks() {
     let mut core = core(Tuning { lag_most_entries: 4, batch_most_bytes: 2_000, ..course() });
     for _ in 0..20 {
         core.log.push(Entry { term: 1, command: [7u8; 10].into() });

@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_idle_is_judged_by_time_and_a_few_puts_not_at_all() {
+    fn idleness_is_judged_by_time_and_a_few_puts_not_at_all() {
         let mut spending = Spending::new(5, Micros(0));
         let message = sent(To::Member(Member(1)), Kind::Append, Cause::Resend);
         let mut judged = |messages: u64, puts: u64, now| {

@@ -372,7 +372,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_routed_stands_at_the_place_of_its_code() {
+    fn routing_fates_are_each_indexed_by_its_code() {
         for (code, fate) in Fate::ROUTED.into_iter().enumerate() {
             assert_eq!(fate as usize, code, "{fate:?}");
         }

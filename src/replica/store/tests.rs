@@ -44,7 +44,7 @@ fn fill(store: &mut Store<Folder>, entries: impl IntoIterator<Item = Unstored>) 
 }
 
 #[test]
-fn what_was_stored_is_found_again_across_segments() {
+fn stored_data_is_found_again_across_segments() {
     let folder = tempfile::tempdir().unwrap();
     let (mut store, opened) = open(folder.path()).unwrap();
     let nothing = Stored::default();
@@ -76,7 +76,7 @@ fn a_long_batch_finds_room() {
 
 /// However the two ways take turns, and wherever blocks begin.
 #[test]
-fn what_goes_past_the_cache_stands_beside_what_goes_through_it() {
+fn direct_and_cached_writes_can_be_mixed() {
     let folder = tempfile::tempdir().unwrap();
     let mut files = Folder::take(folder.path()).unwrap();
     files.create("file", 50_000).unwrap();
@@ -129,7 +129,7 @@ fn a_torn_end_is_cut_and_damage_before_sound_batches_stops_the_replica() {
 }
 
 #[test]
-fn what_is_not_this_replicas_is_refused_in_one_line() {
+fn a_foreign_folder_is_refused_in_one_line() {
     let folder = tempfile::tempdir().unwrap();
     let (mut store, _) = open(folder.path()).unwrap();
     fill(&mut store, (1..=60).map(|index| entry(index, 1)));
@@ -288,7 +288,7 @@ fn a_folder_that_another_process_has_for_a_moment_is_waited_for() {
 }
 
 #[test]
-fn what_is_put_aside_is_kept_and_a_new_store_begins() {
+fn files_put_aside_are_kept_and_a_new_store_begins() {
     let folder = tempfile::tempdir().unwrap();
     for round in 1..3 {
         let (mut store, opened) = open(folder.path()).unwrap();

@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_foreign_replica_calls_n_is_its_own_business() {
+    fn the_field_n_of_a_foreign_replica_is_ignored() {
         let mut ledger = TrafficLog::new(3, false);
         routed(&mut ledger, r#"{"type":"append","n":9}"#, 1);
         assert_eq!(ledger.accounts[1], Account::default());

@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_kept_is_there_again_and_a_torn_last_line_is_dropped() {
+    fn saved_lines_are_read_again_and_a_torn_last_line_is_dropped() {
         let folder = tempfile::tempdir().unwrap();
         let head = json!({"seed": 1, "runs": 9});
         let journal = SearchJournal::open(folder.path(), &head, false).unwrap();

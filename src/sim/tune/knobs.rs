@@ -381,7 +381,7 @@ mod tests {
 
     /// So that a line of a profile has 100 columns at most.
     #[test]
-    fn what_a_knob_gives_and_takes_is_said_in_few_words() {
+    fn the_trade_off_of_a_knob_is_said_in_few_words() {
         for knob in &KNOBS {
             assert!((10..=44).contains(&knob.trade.len()), "{}", knob.name);
         }

@@ -324,7 +324,7 @@ mod tests {
     /// must survive, and the batch in progress must be complete or absent. Some syncs fail, and
     /// later ones wrongly report success.
     #[test]
-    fn what_was_stored_survives_every_crash() {
+    fn stored_data_survives_every_crash() {
         let members = Membership::new(Address(1), &[Address(0), Address(2)]).unwrap();
         let (mut crashes, mut lost, mut kept, mut cleaned) = (0, 0, 0, 0);
         for seed in 0..2_000 {

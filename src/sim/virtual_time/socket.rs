@@ -155,7 +155,7 @@ mod tests {
 
     /// As `r27_room_comes_back_in_quarters_and_the_system_does_not_say_so` finds it in Linux.
     #[test]
-    fn what_is_read_makes_room_once_it_is_a_quarter_of_the_whole() {
+    fn read_data_makes_room_once_it_is_a_quarter_of_the_whole() {
         let mut socket = Socket::new();
         (0..256).for_each(|n| socket.send(Micros(n), 1, n));
         for (reads, last) in [(63, 256), (1, 257)] {
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn what_arrives_later_takes_no_room_before() {
+    fn a_later_datagram_takes_no_room_before() {
         let mut socket = Socket::new();
         (0..300).for_each(|n| socket.send(Micros(1_000 + n), 1, n));
         socket.send(Micros(5), 1, 300);

@@ -64,7 +64,7 @@ fn a_replica_whose_disk_has_rotted_refuses_to_begin_or_has_lost_nothing() {
 }
 
 #[test]
-fn what_a_slow_disk_stores_takes_longer() {
+fn a_write_to_a_slow_disk_takes_longer() {
     let latency = |sync| {
         let slow = |rank| FaultKind::SlowDisk { whom: Whom::Replica(Member(rank)), sync };
         let run = run_with((0..5).map(|rank| fault(slow(rank))).collect(), 1);

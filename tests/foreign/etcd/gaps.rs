@@ -137,7 +137,7 @@ fn translated(packets: &[Packet], share: usize) -> Vec<Packet> {
 }
 
 #[test]
-fn what_is_captured_before_and_after_its_addresses_are_translated_counts_once() {
+fn a_packet_captured_before_and_after_its_addresses_are_translated_counts_once() {
     let expected = heard(&read(&kept()).unwrap().0);
     // Some copies may be missing.
     for share in [1, 2, 3] {

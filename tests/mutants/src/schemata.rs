@@ -342,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_asked_only_to_note_a_branch_is_known() {
+    fn a_condition_that_only_marks_a_branch_is_recognised() {
         let text = "fn f(c: &mut C) {\n    c.mark_if(c.a > 1, Mark::A);\n    c.add(c.b > 1);\n}\n";
         let idle: Vec<&str> =
             idle("src/a.rs", text).unwrap().into_iter().map(|bytes| &text[bytes]).collect();
@@ -350,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_compiler_says_of_a_place_is_said_of_the_innermost_mutant() {
+    fn a_compiler_error_belongs_to_the_innermost_mutant() {
         let mutants = [
             mutant(Genre::BinaryOperator, TEXT, "+", "-"),
             mutant(Genre::BinaryOperator, TEXT, "*", "/"),

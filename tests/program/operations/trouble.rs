@@ -90,7 +90,7 @@ fn commands_reach_a_replica_whose_folder_has_a_long_name() {
 }
 
 #[test]
-fn whoever_may_not_look_into_the_folder_is_told_so() {
+fn a_missing_permission_is_reported() {
     let data = tempfile::tempdir().unwrap();
     let folder = data.path().join("closed");
     fs::create_dir(&folder).unwrap();

@@ -131,7 +131,7 @@ fn damage_is_counted_and_the_rest_is_read() {
 }
 
 #[test]
-fn what_is_no_box_of_ours_is_named() {
+fn a_file_that_is_not_a_black_box_is_named() {
     let bench = Bench::new();
     drop(bench.fill(2, 1));
     bench.change(|bytes| bytes[8] = 99);

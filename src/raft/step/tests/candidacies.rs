@@ -26,7 +26,7 @@ fn r28_a_second_candidacy_in_vain_asks_each_of_the_silent_once() {
 /// The first candidacy is repeated in full as often as those that were met would be a quorum: the
 /// silent may be dead.
 #[test]
-fn r28_who_has_met_a_quorum_asks_as_if_for_the_first_time() {
+fn r28_a_replica_that_met_a_quorum_asks_as_if_for_the_first_time() {
     let mut driven = Driven::standing(5, direct(), 1);
     for from in [2, 3] {
         let request = pre_vote(1, (0, 0), Cause::Campaign);
@@ -94,7 +94,7 @@ fn r29_a_new_leader_begins_with_the_loss_that_was_told() {
 /// Rule R18: after a failed candidacy, the member hears from a candidate that cannot win. That also
 /// shows that the candidate is reachable.
 #[test]
-fn r18_who_waits_after_a_candidacy_in_vain_stands_when_a_shorter_log_asks() {
+fn r18_a_failed_candidate_campaigns_when_a_shorter_log_asks() {
     let mut driven = follower(5, direct(), append(1, 2));
     until_it_stands(&mut driven);
     retries_until_silent(&mut driven);
@@ -142,7 +142,7 @@ fn r28_a_leader_that_stepped_down_for_want_of_answers_asks_the_others_once() {
 /// Rule R18: a shorter log is refused whether or not the leader is alive. Once the leader is given
 /// up, the refusing member campaigns itself, unless a viable candidate has also asked.
 #[test]
-fn r18_who_asks_with_a_shorter_log_is_refused_at_once_and_replaced() {
+fn r18_a_candidate_with_a_shorter_log_is_refused_at_once_and_replaced() {
     // The logs of those that ask; the own one has two entries of term 1.
     let cases: [(&[(u8, u64)], bool); 4] = [
         (&[(2, 1)], true),
@@ -187,7 +187,7 @@ fn r28_a_pre_vote_for_a_term_that_has_begun_is_refused_at_once_and_names_the_lea
 
 /// It has been away while others elected that one.
 #[test]
-fn r28_who_is_told_of_a_leader_of_a_later_term_asks_that_one() {
+fn r28_a_replica_that_learns_of_a_leader_of_a_later_term_asks_that_one() {
     let cases = [(Some(Member(3)), true), (Some(Member(0)), false), (None, false)];
     for (leader, expected) in cases {
         let mut driven = Driven::standing(5, direct(), 1);
@@ -204,7 +204,7 @@ fn r28_who_is_told_of_a_leader_of_a_later_term_asks_that_one() {
 /// The only follower that it asks for a pre-vote refuses its shorter log each time. (A fault
 /// campaign found it: the other was never asked, and a client waited for five seconds.)
 #[test]
-fn r28_who_has_heard_no_leader_in_its_term_asks_the_one_that_a_refusal_names() {
+fn r28_a_replica_without_a_leader_in_its_term_asks_the_one_that_a_refusal_names() {
     let is_asked = |known: Option<Member>, term| {
         let mut driven = Driven::standing(3, direct(), 1);
         (driven.raft.core.term, driven.raft.core.leader) = (4, known);

@@ -204,7 +204,7 @@ fn r07_a_candidate_of_a_lower_term_is_told_the_own_term() {
 }
 
 #[test]
-fn what_comes_from_no_other_member_is_dropped() {
+fn a_message_from_a_stranger_is_dropped() {
     for (rank, expected) in [
         (0, Disposition::Implausible),
         (4, Disposition::Accepted),
@@ -247,7 +247,7 @@ fn a_leader_grants_no_pre_vote_also_without_a_promise() {
 
 /// A yes would say that it knows of no leader either.
 #[test]
-fn r28_who_is_asked_whether_it_leads_and_does_not_says_no() {
+fn r28_a_follower_asked_whether_it_leads_says_no() {
     let mut driven = Driven::new(5, direct(), 1);
     let out = driven.hear(Member(3), pre_vote(1, (0, 0), Cause::Inquiry));
     assert_eq!(answers(&out), [(3, 0, false)]);
@@ -350,7 +350,7 @@ fn r28_the_way_to_the_leader_is_measured_from_the_question_that_was_answered() {
 }
 
 #[test]
-fn r28_who_asked_for_a_vote_meanwhile_is_refused_once_when_the_leader_is_heard() {
+fn r28_a_waiting_candidate_is_refused_once_when_the_leader_is_heard() {
     let mut driven = follower(5, direct(), append(1, 0));
     for (from, index) in [(2, 0), (3, 0), (2, 1)] {
         let request = pre_vote(2, (u64::from(index > 0), index), Cause::Campaign);

@@ -48,7 +48,7 @@ fn of_two_followers_one_can_be_slow() {
 
 /// A follower that lacks a single entry may lack more bytes than an append carries with the batch.
 #[test]
-fn who_lacks_more_than_an_append_carries_is_in_no_quorum() {
+fn a_follower_that_lacks_more_than_an_append_carries_is_in_no_quorum() {
     let mut core = core(Tuning { fan_out: FanOut::Star, ..course() });
     for _ in 0..3 {
         core.log.push(Entry { term: 1, command: [7u8; 10].into() });

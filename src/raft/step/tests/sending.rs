@@ -6,7 +6,7 @@ use crate::message::{Position, PreVote};
 
 /// A suspect would be asked again and again for what it was sent only along with all others.
 #[test]
-fn nobody_waits_for_a_suspect_to_answer_a_batch_but_for_its_answer_to_a_probe() {
+fn a_suspect_must_answer_probes_but_not_batches() {
     let mut leading = Driven::leading(5, Tuning { fan_out: FanOut::Broadcast, ..course() });
     leading.leader().progress[1].suspect = true;
     for entries in [1, 2] {
@@ -26,7 +26,7 @@ fn nobody_waits_for_a_suspect_to_answer_a_batch_but_for_its_answer_to_a_probe() 
 /// The entries of one term are a row that begins at the same index in each log. So the end of a log
 /// that has to be truncated shows as much.
 #[test]
-fn r28_who_comes_back_with_entries_that_were_replaced_is_sent_what_follows_the_common_part() {
+fn r28_a_follower_with_replaced_entries_is_sent_what_follows_the_common_part() {
     let mut leading = Driven::leading(5, course());
     leading.raft.core.term = 3;
     (0..3).for_each(|_| leading.propose());
@@ -62,7 +62,7 @@ fn r31_a_batch_asks_for_the_promise_of_load_also_when_it_is_sent_again() {
 }
 
 #[test]
-fn r28_who_comes_back_is_sent_what_its_log_lacks_and_nothing_else() {
+fn r28_a_returning_replica_is_sent_what_its_log_lacks_and_nothing_else() {
     let mut leading = Driven::leading(5, course());
     (0..3).for_each(|_| leading.propose());
     let leader = leading.leader();

@@ -289,7 +289,7 @@ fn r06_a_leader_out_of_touch_refuses_puts_and_asks_everyone_for_a_client_that_wa
 }
 
 #[test]
-fn who_has_heard_of_a_commit_by_a_batch_is_not_told_of_it_again() {
+fn a_commit_that_a_batch_announced_is_not_sent_again() {
     let mut leading = Driven::leading(5, Tuning { eager_commit: true, ..direct() });
     leading.now += ms(1);
     let first = leading.put();

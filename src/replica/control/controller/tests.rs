@@ -20,7 +20,7 @@ fn link(round_trip_us: u64, loss_ppm: u64) -> Link {
 
 /// Otherwise batches would cost more than the price by which they linger.
 #[test]
-fn who_switches_the_controller_on_over_course_gets_chains_for_batches_of_any_length() {
+fn the_controller_on_top_of_course_uses_chains_for_batches_of_any_length() {
     let course = Tuning::default();
     assert!(course.chain_most_entries > 0);
     let tuning = Tuning { control: Control::Adaptive, ..course };
@@ -105,7 +105,7 @@ fn a_resend_timeout_is_three_round_trips_and_stays_while_it_is_near() {
 }
 
 #[test]
-fn what_is_tied_to_a_plan_follows_it() {
+fn a_knob_tied_to_a_plan_follows_it() {
     let plan = Plan {
         inquiries: 3,
         heartbeat_interval: Micros(900_000),
@@ -307,7 +307,7 @@ fn a_timeout_at_most_doubles_or_halves_at_once() {
 }
 
 #[test]
-fn who_does_not_lead_keeps_the_heartbeats_of_the_last_leader_unless_there_were_none() {
+fn a_follower_keeps_the_heartbeats_of_the_last_leader_unless_there_were_none() {
     let after = |inquiries| {
         let change = |tuning: &mut Tuning| {
             (tuning.inquiries, tuning.heartbeat_to) = (inquiries, HeartbeatTo::Everyone);

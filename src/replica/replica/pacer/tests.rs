@@ -74,7 +74,7 @@ fn r27_a_window_that_is_just_full_has_no_room() {
 /// A leader sends more than the socket holds to members that were away. What it sent last is lost,
 /// and what it sent first is read late.
 #[test]
-fn r27_what_is_sent_into_a_full_socket_does_not_make_the_oldest_read() {
+fn r27_a_datagram_sent_into_a_full_socket_does_not_make_the_oldest_read() {
     let (mut pacer, now) = (pacer(128), Micros(50));
     let long = 50_000;
     let fitting = SOCKET_BYTES / socket_charge(long);
@@ -185,7 +185,7 @@ fn only_the_latest_appends_are_remembered() {
 /// For a leader that only reads, heartbeats are the proofs. It may answer at the rate that the
 /// latest ones have shown, and a window more for each heartbeat.
 #[test]
-fn r27_what_was_read_fast_is_taken_to_be_read_fast() {
+fn r27_a_fast_reader_is_assumed_to_stay_fast() {
     let mut pacer = pacer(100);
     let mut rates = Vec::new();
     for beat in 1..=20 {
@@ -241,7 +241,7 @@ fn r27_where_the_system_looks_time_tells_nothing() {
 /// What other replicas have sent lies there from the first look on. That is no less than
 /// nothing read, and an answer to an append proves that it was read, too.
 #[test]
-fn r27_what_others_have_sent_takes_up_room_as_well() {
+fn r27_datagrams_of_others_take_up_room_as_well() {
     let mut pacer = pacer(100);
     pacer.on_look(Micros(0), Some(60 * SMALL_CHARGE));
     assert_eq!(answer_all(&mut pacer, Micros(10)), 40);
@@ -314,7 +314,7 @@ fn r27_a_late_proof_of_what_time_has_told_starts_no_new_interval() {
 
 /// If answers are sent late, the simulator has had no time to read them.
 #[test]
-fn r27_what_leaves_late_is_read_late() {
+fn r27_a_datagram_that_leaves_late_is_read_late() {
     let start = Micros(1_000_000);
     let after = |intervals: u64| start + Micros(INTERVAL.0 * intervals);
     let mut pacer = pacer(10);
