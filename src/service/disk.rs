@@ -155,13 +155,20 @@ impl Disk {
         let snapshot = unwritten.or_else(|| {
             self.store.snapshot(replica.clean_log_keeping(CLEANED_AFTER, MOST_RECALLED)?)
         })?;
-        match self.store.files().beside() {
+        // A snapshot that fills the disk, even briefly, could fail the log's next segment.
+        let needed = (snapshot.bytes() + SEGMENT_BYTES) as u64;
+        let folder = if self.check_space().is_some_and(|room| room.free < needed) {
+            Err(format!("{}: too little disk space", self.store.files().name()))
+        } else {
+            self.store.files().beside().map_err(|error| error.to_string())
+        };
+        match folder {
             Ok(mut folder) => Some(thread::spawn(move || {
                 let written = snapshot.write(&mut folder);
                 (snapshot, written)
             })),
             Err(error) => {
-                tracing::warn!("{error}: no snapshot is written");
+                tracing::warn!("{error}: old segments are kept until a snapshot succeeds");
                 self.unwritten = Some((now + SNAPSHOT_AGAIN_AFTER, snapshot));
                 None
             }

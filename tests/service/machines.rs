@@ -1,17 +1,14 @@
 //! Disks that are full, and a machine that has slept. Few machines let a test have these.
 
 use std::fs::File;
-use std::io::{BufRead, BufReader, Write};
-use std::os::fd::AsFd;
+use std::io::Write;
 use std::process::Command;
-use std::thread;
-use std::time::{Duration, Instant};
 
 use laconic::archive::read_records;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::{PATIENCE, PROGRAM, Running, append, lost_lenses};
+use crate::{PROGRAM, Running, append, lost_lenses};
 
 /// A replica with a disk of its own, which `mount` makes.
 fn with_disk(mount: &str) -> Command {
@@ -65,21 +62,7 @@ fn a_snapshot_that_does_not_fit_on_the_disk_stops_no_replica() {
         let reply = replica.read_until(|reply| reply["type"] == "append_reply");
         assert_eq!(reply["through"], before + 50, "{reply}");
     }
-    // The snapshot fails on another thread, so wait for both warnings.
-    let log =
-        File::from(replica.child.0.stderr.as_ref().unwrap().as_fd().try_clone_to_owned().unwrap());
-    let warnings = thread::spawn(|| {
-        let (mut log, mut printed) = (BufReader::new(log), String::new());
-        let has_both = |text: &str| text.contains("snapshot") && text.contains("nearly full");
-        while !has_both(&printed) && log.read_line(&mut printed).unwrap() > 0 {}
-        printed
-    });
-    let began = Instant::now();
-    while !warnings.is_finished() && began.elapsed() < PATIENCE {
-        thread::sleep(Duration::from_millis(20));
-    }
-    let (status, rest) = replica.stop(Signal::TERM);
-    let printed = warnings.join().unwrap() + &rest;
+    let (status, printed) = replica.stop(Signal::TERM);
     assert_eq!(status.code(), Some(0), "{printed}");
     assert!(printed.contains("old segments are kept until a snapshot succeeds"), "{printed}");
     assert!(printed.contains("the disk is nearly full"), "{printed}");

@@ -53,6 +53,12 @@ impl Snapshot {
         })
     }
 
+    /// The length of its file.
+    pub fn bytes(&self) -> usize {
+        let rows = self.rows.iter().map(|(_, entry)| 20 + entry.command.len());
+        HEADER_BYTES + 16 + rows.sum::<usize>()
+    }
+
     fn encode(&self) -> Vec<u8> {
         let mut bytes = self.header.encode().to_vec();
         bytes.extend([0; 8]);
@@ -65,6 +71,7 @@ impl Snapshot {
         }
         let checksum = xxh3_64_with_seed(&bytes[HEADER_BYTES + 8..], self.header.id);
         bytes[HEADER_BYTES..HEADER_BYTES + 8].copy_from_slice(&checksum.to_le_bytes());
+        debug_assert_eq!(bytes.len(), self.bytes());
         bytes
     }
 }
