@@ -13,9 +13,6 @@ use super::bounds;
 use super::limits::{Limits, StatedBy};
 use super::report::{ChangedKnob, RunVerdict};
 
-/// The profile of a run for which none was named.
-const COURSE: &str = include_str!("../../profiles/course.toml");
-
 /// How a run was done, and what the simulator counted.
 #[derive(Clone, Debug)]
 pub struct RunInfo {
@@ -227,15 +224,12 @@ impl RunInfo {
 
     /// The knobs that differ from those of the profile `course`.
     pub fn changed_knobs(&self) -> Vec<ChangedKnob> {
-        let Ok(course) = toml::from_str::<Tuning>(COURSE) else {
-            return Vec::new();
-        };
         let tell = |KnobChange { name, before, after }| ChangedKnob {
             knob: name,
             course: before,
             run: after,
         };
-        changed_knobs(&course, &self.tuning).into_iter().map(tell).collect()
+        changed_knobs(&Tuning::default(), &self.tuning).into_iter().map(tell).collect()
     }
 
     /// What the course's simulator demands of the run, in messages.
@@ -288,7 +282,7 @@ mod tests {
                 mix: 0.5,
                 drops: 0.0,
                 maximum_appends_batched_fraction: 0.0,
-                tuning: toml::from_str(COURSE).unwrap(),
+                tuning: Tuning::default(),
                 counted: 0,
                 limits: Vec::new(),
                 verdict: None,

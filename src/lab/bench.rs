@@ -9,6 +9,8 @@
 //! | `against` | another link: the run to compare with |
 //! | any other | a key of a scenario file, with dots between its parts |
 
+use std::sync::OnceLock;
+
 use laconic_budget::tuning_file::{self, EMBEDDED};
 use laconic_budget::{turn, written};
 use laconic_raft::{Micros, Tuning};
@@ -144,12 +146,16 @@ impl Bench {
 
 /// The knobs of the built-in profile `name`. Files are not read.
 fn profile(name: &str) -> Result<Tuning, String> {
+    // Every redraw needs the profile, and parsing it is slow.
+    static PARSED: [OnceLock<Result<Tuning, String>>; EMBEDDED.len()] =
+        [const { OnceLock::new() }; EMBEDDED.len()];
     let known = || EMBEDDED.iter().map(|(name, _)| *name);
-    if !known().any(|known| known == name) {
+    let Some(place) = known().position(|known| known == name) else {
         let hint = did_you_mean(name, known());
         return Err(format!("profile: unknown name {name:?}{hint}"));
-    }
-    tuning_file::load(name).map(|profile| profile.tuning).map_err(|error| error.to_string())
+    };
+    let parse = || tuning_file::load(name).map(|file| file.tuning).map_err(|e| e.to_string());
+    PARSED[place].get_or_init(parse).clone()
 }
 
 fn turned(tuning: &Tuning, knobs: &[(String, Value)]) -> Result<Tuning, String> {

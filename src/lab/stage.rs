@@ -109,7 +109,11 @@ impl Stage {
             return;
         };
         let mut next = State(at.0, last.1, last.2, last.3, last.4, last.5);
+        let unchanged = next;
         change(&mut next);
+        if next == unchanged {
+            return;
+        }
         if last.0 == at.0 {
             states.pop();
         } else if self.kept >= MOST_KEPT {

@@ -25,13 +25,16 @@ function fill(element, attributes, children) {
   return element;
 }
 
+/** Creating a format is much slower than using it. */
+const numberFormats = {};
+
 /** A number for people; one too small for its digits keeps one significant digit, so that only 0 is 0. */
 function number(value, digits = 2) {
   if (value == null) return "–";
   const tiny = value !== 0 && Math.abs(value) < 0.5 * 10 ** -digits;
-  return value.toLocaleString(
-    "en",
-    tiny ? { maximumSignificantDigits: 1 } : { maximumFractionDigits: digits },
+  const options = tiny ? { maximumSignificantDigits: 1 } : { maximumFractionDigits: digits };
+  return (numberFormats[tiny ? "tiny" : digits] ??= new Intl.NumberFormat("en", options)).format(
+    value,
   );
 }
 

@@ -31,6 +31,12 @@ const diagrams = (() => {
     mark();
   }
 
+  function drawKey() {
+    if (part("key").open && reports[0])
+      part("key").lastChild.replaceChildren(sampleKey(reports[0]));
+  }
+  part("key").addEventListener("toggle", drawKey);
+
   function draw(runs, titles) {
     peers = [panned];
     const [from, to] = view;
@@ -49,7 +55,7 @@ const diagrams = (() => {
       return section;
     });
     place.replaceChildren(...sections);
-    part("key").lastChild.replaceChildren(sampleKey(runs.at(-1).report));
+    drawKey();
     mark();
   }
 

@@ -77,8 +77,13 @@ function dial({ name, label, about, limits, step = 1, scale = 1, choices, turned
     });
     row.append(exact, reset, slider);
     show = (value) => {
-      if (document.activeElement !== exact) exact.value = scaled(value, scale);
-      if (document.activeElement !== slider) slider.value = place(value);
+      for (const [input, wanted] of [
+        [exact, scaled(value, scale)],
+        [slider, Math.round(place(value))],
+      ]) {
+        if (input !== document.activeElement && input.valueAsNumber !== wanted)
+          input.value = wanted;
+      }
     };
   } else {
     const tick = h("input", { ...field, type: "checkbox", onchange: () => turned(tick.checked) });
