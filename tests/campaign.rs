@@ -76,8 +76,10 @@ fn seeds_that_once_found_a_fault_find_none() {
     // just down; a learner that another replaced; an undone membership change that was not
     // reported; two elections without pre-votes that asked dead members first; a controller that
     // kept running after it was turned off, except on a restarted replica.
-    // The first: a quiet leader that lost its disk was never readmitted.
+    // The first two: a suspect that campaigned waited for a rare probe; a quiet leader that lost
+    // its disk was never readmitted.
     let seeds = [
+        600_317_441,
         500_086_495,
         23_192,
         113_521,

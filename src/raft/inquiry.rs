@@ -27,8 +27,10 @@ pub(super) fn on_pre_vote(
     let leader_is_asked_first = core.inquiries() > 0;
     // A removed member is notified whatever it asks (rule R41).
     let is_outside = core.is_outside(from);
+    // Where probes are rare, a suspect that campaigns must not wait for the next (rule R16).
+    let answers_all = leader_is_asked_first || core.tuning.probe_interval_us > 0;
     if let Role::Leader(leader) = role
-        && (leader_is_asked_first || request.cause == Cause::Inquiry || is_outside)
+        && (answers_all || request.cause == Cause::Inquiry || is_outside)
     {
         leader.answer_inquiry(context, from, request);
         return Disposition::Accepted;
