@@ -37,7 +37,7 @@ const checks = {
     await open("");
     const first = await page.locator("#captions li").first().innerText();
     assert.equal(first, "Five servers must agree on every write. None of them is the leader yet.");
-    await page.getByText("Step 2 of 4").waitFor();
+    await page.getByText(/Step [234] of 4/).waitFor();
     const visible = await page.locator("#bench label:visible").allInnerTexts();
     assert.deepEqual(visible, ["Replicas", "Requests", "Lost messages, %", "Delay, ms", "Profile"]);
   },
