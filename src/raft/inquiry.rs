@@ -28,9 +28,10 @@ pub(super) fn on_pre_vote(
     // A removed member is notified whatever it asks (rule R41).
     let is_outside = core.is_outside(from);
     // Where probes are rare, a suspect that campaigns must not wait for the next (rule R16).
-    let answers_all = leader_is_asked_first || core.tuning.probe_interval_us > 0;
+    let awaits_probe = core.tuning.probe_interval_us > 0
+        && matches!(role, Role::Leader(leader) if leader.progress[from.rank()].suspect);
     if let Role::Leader(leader) = role
-        && (answers_all || request.cause == Cause::Inquiry || is_outside)
+        && (leader_is_asked_first || awaits_probe || request.cause == Cause::Inquiry || is_outside)
     {
         leader.answer_inquiry(context, from, request);
         return Disposition::Accepted;
