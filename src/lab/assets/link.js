@@ -39,8 +39,9 @@ function readAddress() {
 function address() {
   const shown = Object.entries(spot).filter(([, value]) => value != null);
   const query = new URLSearchParams([...shown, ...(activeLesson() ? [] : link)]);
-  // An empty query would open the first lesson.
-  return query.size === 0 && !catalogue.kept ? "?scenario=simple-2" : `?${query}`;
+  if (query.size > 0) return `?${query}`;
+  // An empty query would open the first lesson, except for a saved run.
+  return catalogue.kept ? location.search : "?scenario=simple-2";
 }
 
 let addressTimer = null;
