@@ -148,8 +148,7 @@ const details = (() => {
       const nearest = countUntil(messages, watch.moment()) - (direction < 0 ? 1 : 0);
       const index = /^\d+$/.test(spot.message) ? Number(spot.message) + direction : nearest;
       if (!messages[index]) return;
-      const [sent, , , ended, lost] = messages[index];
-      watch.seek(lost ? sent + 0.6 * watch.run().hop : ended);
+      watch.seek(watch.run().arrivals[index]);
       message(String(index));
     },
     /** Shows what a URL names. */

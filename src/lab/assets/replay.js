@@ -36,6 +36,7 @@ function replay({ report, stage }, scenario) {
     to,
     index,
   ]);
+  const arrivals = flights.map(([, arrived]) => arrived);
   stage.requests.forEach((row, index) => {
     const { asked_us, answered_us, taken, replied_us, replier } = requestOf(row);
     if (taken) flights.push([asked_us, Math.max(taken[1], asked_us + 1), CLIENTS, taken[0], index]);
@@ -75,6 +76,8 @@ function replay({ report, stage }, scenario) {
     report,
     scenario,
     hop,
+    /** By message, when its arrow is complete. */
+    arrivals,
     faultsAt,
     requests: stage.requests,
     ranks: [...Array(report.run.replicas).keys()],
