@@ -77,7 +77,7 @@ mod tests {
     /// All that can be seen between two moments, and the checks that the run fails.
     fn visible(picture: &Value, from_ms: f64, to_ms: f64) -> BTreeSet<String> {
         let report = &picture["report"];
-        let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
+        let list = |value: &Value| value.as_array().unwrap().clone();
         let word = |value: &Value| value.as_str().unwrap().to_owned();
         let within = |at: &Value| (from_ms..=to_ms).contains(&(at.as_f64().unwrap() / 1e3));
         let events = list(&report["events"]).into_iter().filter(|event| within(&event["at_us"]));
@@ -88,7 +88,8 @@ mod tests {
             let fate = word(&report["fates"][message[7].as_u64().unwrap() as usize]["fate"]);
             [cause, fate]
         });
-        let failed = list(&picture["outcome"]["checks"]).into_iter();
+        // A compared run has no outcome.
+        let failed = picture.get("outcome").into_iter().flat_map(|of| list(&of["checks"]));
         let failed = failed.filter(|check| check["passed"] == false);
         events
             .map(|event| word(&event["kind"]))
