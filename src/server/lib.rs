@@ -7,8 +7,6 @@
 //!   They reach the driver through a `handle`, and read from immutable views of the state.
 //! - `tls` and `listen` secure the ports, and `observe` feeds the instruments.
 
-#![cfg(feature = "serve")]
-
 mod authority;
 mod bootstrap;
 mod clients;
