@@ -17,9 +17,9 @@
 //! | `instruments` | black boxes, traces, metrics, the terminal view | [`metrics`], [`recorder`], [`trace`], `top` |
 //! | `service` | a replica as a process | [`service`] |
 //! | `lab` | the simulator as a web page | not exported |
-//! | `mvcc` | a multi-version store with etcd's semantics, without I/O | not exported |
-//! | `mvcc_sim` | fault campaigns for that store | not exported |
-//! | `server` | that store as a process, with gRPC and TLS | not exported |
+//! | `store/mvcc` | a multi-version store with etcd's semantics, without I/O | not exported |
+//! | `store/sim` | fault campaigns for that store | not exported |
+//! | `store/server` | that store as a process, with gRPC and TLS | not exported |
 //!
 //! Two principles apply everywhere. The core is pure, and every fact is recorded once. Counts,
 //! checks and charts are all computed from the records.

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use indicatif::HumanCount;
-use laconic_mvcc_sim::{Counts, story, try_seed};
 use laconic_sim::campaign::results::Plan;
+use laconic_store_sim::{Counts, story, try_seed};
 use laconic_tools::columns::Columns;
 use laconic_tools::interrupt;
 use rayon::prelude::*;

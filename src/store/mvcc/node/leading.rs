@@ -1,0 +1,209 @@
+//! The leader's work: proposals, queries, lease expiry, membership, and commit notices.
+
+use std::sync::Arc;
+
+use laconic_raft::{Handled, Index, Input, Member, Micros, Term};
+use laconic_replica::record::Fact;
+use prost::Message;
+
+use super::parts::{Action, Confirming, Node};
+use super::requests::names;
+use super::timers::LeaseTimers;
+use crate::command::Write;
+use crate::frame::{Answer, Ask, Body, Query};
+
+/// The most entries that may be appended and not yet applied.
+const MAX_UNAPPLIED: Index = 5_000;
+/// The most leases that expire in one turn.
+const MAX_EXPIRIES: usize = 1_000;
+
+/// The first fields of a command.
+#[derive(Message)]
+struct Origin {
+    #[prost(uint32, tag = "2")]
+    life: u32,
+    #[prost(uint64, tag = "3")]
+    request: u64,
+}
+
+impl Node {
+    pub(super) fn enqueue(&mut self, origin: Member, commands: Vec<Arc<[u8]>>) {
+        let until = self.now + self.settings.request_timeout;
+        self.leading.queue.extend(commands.into_iter().map(|command| (origin, until, command)));
+    }
+
+    pub(super) fn on_ask(&mut self, from: Member, term: Term, ask: Ask) {
+        if self.raft.is_confirmed_by(from, term) {
+            self.leading.confirmed.push((self.raft.commit(), Confirming::Ask(from, ask)));
+        } else {
+            self.confirm(Confirming::Ask(from, ask));
+        }
+    }
+
+    fn confirm(&mut self, work: Confirming) {
+        self.leading.last_ticket += 1;
+        self.leading.confirming.insert(self.leading.last_ticket, work);
+        self.step(Input::Read { ticket: self.leading.last_ticket });
+    }
+
+    pub(super) fn lead(&mut self) {
+        if !self.raft.is_leader() {
+            return;
+        }
+        if self.leading.timers.is_none() && self.applied_term() == self.raft.term() {
+            // Clients could not renew without a leader, and need time to find this one (rule R50).
+            let start = self.now + Micros(self.settings.tuning.election_timeout_min_us / 2);
+            let timers = self.leading.timers.insert(LeaseTimers::default());
+            self.state.leases.values().for_each(|lease| timers.restart(*lease, start));
+        }
+        if self.now >= self.expiry_at() {
+            self.leading.is_expiring = true;
+            self.confirm(Confirming::Expiry(self.now));
+        }
+        for (index, work) in std::mem::take(&mut self.leading.confirmed) {
+            if self.serve(index, work).is_none() {
+                self.leading.confirmed.push((index, work));
+            }
+        }
+        self.propose();
+        self.send_snapshots();
+        self.reconcile_members();
+    }
+
+    /// Does confirmed work. `None`: it must wait until more is applied.
+    fn serve(&mut self, index: Index, work: Confirming) -> Option<()> {
+        match work {
+            Confirming::Ask(from, ask) => {
+                let value = ask.query.map_or(Some(0), |query| self.query(index, query))?;
+                let answer = Answer { ask, index: index.max(self.state.index), value };
+                if from == self.raft.member() {
+                    self.on_answer(answer);
+                } else {
+                    self.send(from, Body::Answer(answer));
+                    self.leading.notice_at[from.rank()] = self.now;
+                }
+            }
+            Confirming::Expiry(time) => {
+                let timers = self.leading.timers.as_mut()?;
+                let expired = std::iter::from_fn(|| timers.pop_expired(time)).take(MAX_EXPIRIES);
+                // These are never forwarded: a later leader may have renewed the lease (rule R50).
+                for lease in expired.collect::<Vec<_>>() {
+                    let command = self.command(0, Write::Expire(lease));
+                    self.leading.queue.push_back((self.raft.member(), Micros::NEVER, command));
+                }
+                self.leading.is_expiring = false;
+            }
+        }
+        Some(())
+    }
+
+    /// `None`: the state is not recent enough, or the lease's expiry is being committed.
+    fn query(&mut self, index: Index, query: Query) -> Option<i64> {
+        let timers = self.leading.timers.as_mut().filter(|_| self.state.index >= index)?;
+        match query {
+            Query::Renew(id) => timers.get(id).map_or(Some(0), |(lease, deadline)| {
+                deadline?;
+                timers.restart(lease, self.now);
+                Some(lease.ttl)
+            }),
+            Query::Remaining(id) => timers.get(id).map_or(Some(-1), |(_, deadline)| {
+                Some((deadline?.since(self.now).0 / 1_000_000) as i64)
+            }),
+            Query::CaughtUp(id) => {
+                let found = self.state.members.find(id);
+                Some(found.is_ok_and(|(rank, _)| self.raft.is_caught_up(rank)).into())
+            }
+        }
+    }
+
+    fn propose(&mut self) {
+        while self.raft.accepts_proposals(self.now)
+            && self.raft.log().last_index() < self.state.index + MAX_UNAPPLIED
+            && let Some((origin, _, command)) = self.leading.queue.pop_front()
+        {
+            let Origin { life, request } = Origin::decode(&*command).unwrap_or_default();
+            if let Some(Handled::Put(index)) = self.step(Input::Propose { ticket: 0, command }) {
+                let (client, request) = names(origin.0.into(), life, request);
+                self.record(Fact::Taken { client, request, index, term: self.raft.term() });
+                self.leading.awaited.push_back((index, origin));
+            }
+        }
+        if !self.leading.queue.is_empty() {
+            self.leading.queue.retain(|(_, until, _)| self.now < *until);
+            self.step(Input::LeaderWanted);
+        }
+    }
+
+    /// Sends new commits to the followers. One whose client waits gets them at once. The others get
+    /// at most one notice an interval, so in a burst the next append usually replaces it.
+    pub(super) fn send_notices(&mut self) {
+        let now = self.now;
+        while let Some(&(index, origin)) = self.leading.awaited.front()
+            && index <= self.raft.commit()
+        {
+            self.leading.awaited.pop_front();
+            self.leading.notice_at[origin.rank()] = now;
+        }
+        for member in self.raft.lacks_commit().iter() {
+            if now >= self.leading.notice_at[member.rank()] {
+                self.leading.notice_at[member.rank()] = now + self.settings.notice_interval;
+                self.drive(|raft, out| raft.send_commit(now, member, out));
+            }
+        }
+    }
+
+    fn send_snapshots(&mut self) {
+        if self.now < self.snapshot_pause {
+            return;
+        }
+        for member in self.raft.needs_snapshot().without(self.receiving).iter() {
+            self.receiving.insert(member);
+            let frame = self.encode(member, Body::Snapshot);
+            self.actions.push(Action::SendSnapshot(member, frame, Box::new(self.snapshot())));
+        }
+    }
+
+    /// The transfer of a snapshot to `member` has ended, with or without success.
+    pub fn on_snapshot_sent(&mut self, now: Micros, member: Member) {
+        self.receiving.remove(member);
+        self.snapshot_pause = now + self.settings.tuning.election_timeout_min();
+        self.on_connected(now, member);
+    }
+
+    /// Takes one step from the core's configuration towards the members in the state.
+    fn reconcile_members(&mut self) {
+        if self.leading.timers.is_none() {
+            // The state may lack changes that earlier leaders have carried out.
+            return;
+        }
+        let (now, me) = (self.now, self.raft.member());
+        let (members, configured) = (self.state.members.clone(), self.raft.configuration());
+        let removed = members.ranked().filter(|(rank, slot)| {
+            configured.has(*rank) && (slot.removed_at > 0 || configured.since(*rank) < slot.since)
+        });
+        // The leader removes itself last, by handing over to a voter that stays.
+        if let Some((rank, _)) = removed.min_by_key(|(rank, _)| *rank == me) {
+            self.drive(|raft, out| raft.take_out(now, rank, out));
+        }
+        let joining = members.current().filter(|(rank, _)| !configured.voters.contains(*rank));
+        let next = joining
+            .min_by_key(|(rank, member)| (configured.learner != Some(*rank), member.is_learner));
+        if let Some((rank, member)) = next {
+            let since = members.slots[rank.rank()].since;
+            self.drive(|raft, out| raft.admit(now, rank, since, !member.is_learner, out));
+        }
+    }
+
+    fn expiry_at(&self) -> Micros {
+        let timers = self.leading.timers.as_ref().filter(|_| !self.leading.is_expiring);
+        timers.map_or(Micros::NEVER, LeaseTimers::next_deadline)
+    }
+
+    pub(super) fn leader_deadline(&self) -> Micros {
+        let notices =
+            self.raft.lacks_commit().iter().map(|member| self.leading.notice_at[member.rank()]);
+        let waiting = self.raft.needs_snapshot().without(self.receiving);
+        let snapshots = waiting.iter().map(|_| self.snapshot_pause);
+        notices.chain(snapshots).fold(self.expiry_at(), Micros::min)
+    }
+}

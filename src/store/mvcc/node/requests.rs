@@ -1,0 +1,201 @@
+//! The requests of this member's own clients, from their arrival to their answer.
+
+use std::sync::Arc;
+
+use laconic_raft::{Index, Input, Micros, Term};
+use laconic_replica::interface::{Address, OperationKind};
+use laconic_replica::record::{AnswerKind, Fact};
+use prost::Message;
+
+use super::parts::{Action, Node, Pending, RequestId, Work};
+use crate::command::{Command, Write};
+use crate::error::Error;
+use crate::frame::{Answer, Ask, Body, Query};
+use crate::state::Outcome;
+
+/// The limits on pending requests. One more is refused at once.
+const MAX_PENDING: usize = 10_000;
+const MAX_PENDING_BYTES: usize = 64 << 20;
+
+/// How records name the clients of the member with this rank, and one of their requests.
+pub(super) fn names(origin: u32, life: u32, request: RequestId) -> (Address, u64) {
+    (
+        Address(0xC000 + origin as u16),
+        u64::from(origin) << 56 ^ u64::from(life as u16) << 40 ^ request,
+    )
+}
+
+impl Node {
+    /// Starts a write. It ends with an [`Action::Written`].
+    pub fn write(&mut self, now: Micros, write: Write) -> RequestId {
+        let command = self.command(self.requests.last_id + 1, write);
+        self.requests.bytes += command.len();
+        self.start(now, OperationKind::Put, Work::Write(command))
+    }
+
+    /// Starts a linearizable read, or a query. It ends with an [`Action::Read`].
+    pub fn read(&mut self, now: Micros, query: Option<Query>) -> RequestId {
+        self.start(now, OperationKind::Get, Work::Read(query))
+    }
+
+    /// Encodes a log entry. Request 0 has no client.
+    pub(super) fn command(&self, request: RequestId, write: Write) -> Arc<[u8]> {
+        let (origin, life) = (self.raft.member().0.into(), self.life);
+        let (seen_index, seen_digest) = (self.state.index, self.state.keys.digest());
+        Command { origin, life, request, seen_index, seen_digest, write: Some(write) }
+            .encode_to_vec()
+            .into()
+    }
+
+    fn start(&mut self, now: Micros, operation: OperationKind, work: Work) -> RequestId {
+        self.now = now;
+        self.requests.last_id += 1;
+        let id = self.requests.last_id;
+        let (client, request) = names(self.raft.member().0.into(), self.life, id);
+        self.record(Fact::Asked { client, request, operation });
+        self.requests
+            .pending
+            .insert(id, Pending { work, since: now, sent_in: None, is_answered: false });
+        if self.requests.pending.len() > MAX_PENDING || self.requests.bytes > MAX_PENDING_BYTES {
+            self.fail(id, Error::TooManyRequests);
+        } else {
+            self.requests.unsent.push(id);
+        }
+        id
+    }
+
+    /// Passes the new requests to the leader. Plain reads share one message, and so do writes.
+    pub(super) fn dispatch_requests(&mut self) {
+        // A new member must not announce itself before the core has admitted it. The operator would
+        // count on it and make the next change.
+        let Some(leader) = self.raft.trusted_leader().filter(|_| self.raft.may_vote()) else {
+            let requests = &mut self.requests;
+            return requests.unsent.retain(|id| requests.pending.contains_key(id));
+        };
+        let (term, life) = (self.raft.term(), self.life);
+        let (mut commands, mut asks, mut newest_read) = (Vec::new(), Vec::new(), None);
+        for request in std::mem::take(&mut self.requests.unsent) {
+            let Some(pending) = self.requests.pending.get_mut(&request) else { continue };
+            pending.sent_in = Some(term);
+            match &pending.work {
+                Work::Write(command) => commands.push(command.clone()),
+                Work::Read(None) => newest_read = newest_read.max(Some(request)),
+                Work::Read(query) => asks.push(Ask { life, request, query: *query }),
+            }
+        }
+        asks.extend(newest_read.map(|request| Ask { life, request, query: None }));
+        if self.raft.is_leader() {
+            self.enqueue(leader, commands);
+            return asks.into_iter().for_each(|ask| self.on_ask(leader, term, ask));
+        }
+        if !commands.is_empty() {
+            self.send(leader, Body::Forward(commands));
+        }
+        asks.into_iter().for_each(|ask| self.send(leader, Body::Ask(ask)));
+    }
+
+    /// An answer to a plain read also serves the earlier ones: they arrived before it was sent.
+    pub(super) fn on_answer(&mut self, answer: Answer) {
+        let Answer { ask, index, value } = answer;
+        if ask.life != self.life {
+            return;
+        }
+        let first = if ask.query.is_some() { ask.request } else { 0 };
+        for (id, pending) in self.requests.pending.range_mut(first..=ask.request) {
+            if matches!(pending.work, Work::Read(query) if query == ask.query)
+                && !pending.is_answered
+            {
+                pending.is_answered = true;
+                self.requests.answered.insert((index, *id), value);
+            }
+        }
+    }
+
+    pub(super) fn finish_reads(&mut self) {
+        while let Some(first) = self.requests.answered.first_entry()
+            && first.key().0 <= self.state.index
+        {
+            let ((_, id), value) = first.remove_entry();
+            if self.finish(id, AnswerKind::Ok, 0).is_some() {
+                self.actions.push(Action::Read(id, Ok(value)));
+            }
+        }
+    }
+
+    pub(super) fn finish_write(
+        &mut self,
+        id: RequestId,
+        index: Index,
+        result: Result<Outcome, Error>,
+    ) {
+        if self.finish(id, AnswerKind::Ok, index).is_some() {
+            self.actions.push(Action::Written(id, result));
+        }
+    }
+
+    pub(super) fn fail(&mut self, id: RequestId, error: Error) {
+        match self.finish(id, AnswerKind::Fail, 0) {
+            Some(Work::Write(_)) => self.actions.push(Action::Written(id, Err(error))),
+            Some(Work::Read(_)) => self.actions.push(Action::Read(id, Err(error))),
+            None => {}
+        }
+    }
+
+    fn finish(&mut self, id: RequestId, outcome: AnswerKind, index: Index) -> Option<Work> {
+        let Pending { work, .. } = self.requests.pending.remove(&id)?;
+        if let Work::Write(command) = &work {
+            self.requests.bytes -= command.len();
+        }
+        let (client, request) = names(self.raft.member().0.into(), self.life, id);
+        let term = self.raft.log().position(index).term;
+        self.record(Fact::Answered { client, request, outcome, index, term });
+        Some(work)
+    }
+
+    /// Sends the unanswered reads again, which is always safe.
+    pub(super) fn repeat_reads(&mut self) {
+        self.requests.retried_at = self.now;
+        self.repeat(|pending, _| matches!(pending.work, Work::Read(_)) && !pending.is_answered);
+    }
+
+    /// Sends the writes again that went to a leader before `applied_term`. All committed entries of
+    /// those terms are applied, so these writes can never take effect (rule R49).
+    pub(super) fn repeat_lost_writes(&mut self, applied_term: Term) {
+        self.repeat(|pending, sent_in| {
+            matches!(pending.work, Work::Write(_)) && sent_in < applied_term
+        });
+    }
+
+    fn repeat(&mut self, is_lost: impl Fn(&Pending, Term) -> bool) {
+        for (id, pending) in &mut self.requests.pending {
+            if pending.sent_in.is_some_and(|term| is_lost(pending, term)) {
+                pending.sent_in = None;
+                self.requests.unsent.push(*id);
+            }
+        }
+    }
+
+    /// Fails the requests that have timed out. If others are slow, checks on the leader.
+    pub(super) fn expire_requests(&mut self) {
+        while let Some((id, oldest)) = self.requests.pending.first_key_value()
+            && self.now >= oldest.since + self.settings.request_timeout
+        {
+            self.fail(*id, Error::Timeout);
+        }
+        if self.now >= self.request_deadline() {
+            let requests = &mut self.requests;
+            requests.answered.retain(|(_, id), _| requests.pending.contains_key(id));
+            self.repeat_reads();
+            self.step(Input::LeaderWanted);
+        }
+    }
+
+    pub(super) fn request_deadline(&self) -> Micros {
+        let Some((_, oldest)) = self.requests.pending.first_key_value() else {
+            return Micros::NEVER;
+        };
+        let patience = Micros(self.settings.tuning.election_timeout_min_us / 2);
+        let retry_at = oldest.since.max(self.requests.retried_at) + patience;
+        retry_at.min(oldest.since + self.settings.request_timeout)
+    }
+}

@@ -1,0 +1,127 @@
+//! The members that the operator has asked for. The leader changes the core's configuration, one
+//! step at a time, until it matches them.
+
+use laconic_raft::Member as Rank;
+use prost::Message;
+
+use crate::api::Member;
+use crate::error::Error;
+
+/// The number of ranks in the core. A removed member's rank is reused only when all were used.
+pub const RANKS: usize = 12;
+/// The largest cluster.
+pub const MAX_MEMBERS: usize = 9;
+/// The lives reserved for each member that uses a rank.
+const LIVES_PER_SLOT: u32 = 1 << 22;
+
+/// The latest member with a given rank.
+#[derive(Clone, PartialEq, Message)]
+pub struct Slot {
+    /// The member as clients see it.
+    #[prost(message, required, tag = "1")]
+    pub member: Member,
+    /// Its first life; 0 for an initial member (rule R39).
+    #[prost(uint32, tag = "2")]
+    pub since: u32,
+    /// The index of its removal; 0 while it is a member.
+    #[prost(uint64, tag = "3")]
+    pub removed_at: u64,
+}
+
+/// The members of a cluster.
+#[derive(Clone, PartialEq, Message)]
+pub struct Members {
+    /// The slots that were ever used, by rank.
+    #[prost(message, repeated, tag = "1")]
+    pub slots: Vec<Slot>,
+}
+
+impl Members {
+    /// The members of a new cluster, in the order of their ranks.
+    pub fn initial(members: impl IntoIterator<Item = Member>) -> Members {
+        Members {
+            slots: members.into_iter().map(|member| Slot { member, ..Slot::default() }).collect(),
+        }
+    }
+
+    /// All slots, including those of removed members.
+    pub fn ranked(&self) -> impl Iterator<Item = (Rank, &Slot)> {
+        (0..).map(Rank).zip(&self.slots)
+    }
+
+    /// The current members.
+    pub fn current(&self) -> impl Iterator<Item = (Rank, &Member)> {
+        self.ranked()
+            .filter(|(_, slot)| slot.removed_at == 0)
+            .map(|(rank, slot)| (rank, &slot.member))
+    }
+
+    /// The current member with this ID.
+    ///
+    /// # Errors
+    /// If there is none.
+    pub fn find(&self, id: u64) -> Result<(Rank, &Member), Error> {
+        self.current().find(|(_, member)| member.id == id).ok_or(Error::MemberNotFound)
+    }
+
+    fn slot(&mut self, id: u64) -> Result<&mut Slot, Error> {
+        let (rank, _) = self.find(id)?;
+        Ok(&mut self.slots[rank.rank()])
+    }
+
+    fn check_urls(&self, new: &Member) -> Result<(), Error> {
+        let others = self.current().filter(|(_, member)| member.id != new.id);
+        let mut used = others.flat_map(|(_, member)| &member.peer_urls);
+        if used.any(|url| new.peer_urls.contains(url)) { Err(Error::PeerUrlExists) } else { Ok(()) }
+    }
+
+    pub(super) fn add(&mut self, member: Member) -> Result<(), Error> {
+        self.check_urls(&member)?;
+        // Every new member starts as the core's only learner.
+        if self.current().any(|(_, other)| other.is_learner) {
+            return Err(Error::TooManyLearners);
+        }
+        if self.current().any(|(_, other)| other.name.is_empty()) {
+            return Err(Error::NotEnoughStarted);
+        }
+        if self.current().count() == MAX_MEMBERS {
+            return Err(Error::TooManyMembers);
+        }
+        if self.slots.len() < RANKS {
+            self.slots.push(Slot { member, since: LIVES_PER_SLOT, removed_at: 0 });
+            return Ok(());
+        }
+        let free = self.slots.iter_mut().filter(|slot| slot.removed_at > 0);
+        let slot = free.min_by_key(|slot| slot.removed_at).ok_or(Error::TooManyMembers)?;
+        let since = slot.since.checked_add(LIVES_PER_SLOT).ok_or(Error::TooManyMembers)?;
+        *slot = Slot { member, since, removed_at: 0 };
+        Ok(())
+    }
+
+    pub(super) fn update(&mut self, new: Member) -> Result<(), Error> {
+        self.find(new.id)?;
+        self.check_urls(&new)?;
+        let member = &mut self.slot(new.id)?.member;
+        if new.peer_urls.is_empty() {
+            (member.name, member.client_urls) = (new.name, new.client_urls);
+        } else {
+            member.peer_urls = new.peer_urls;
+        }
+        Ok(())
+    }
+
+    pub(super) fn remove(&mut self, id: u64, index: u64) -> Result<(), Error> {
+        let remains =
+            |other: &Member| other.id != id && !other.is_learner && !other.name.is_empty();
+        if !self.current().any(|(_, other)| remains(other)) {
+            return Err(Error::NotEnoughStarted);
+        }
+        self.slot(id)?.removed_at = index;
+        Ok(())
+    }
+
+    pub(super) fn promote(&mut self, id: u64) -> Result<(), Error> {
+        let was_learner = std::mem::take(&mut self.slot(id)?.member.is_learner);
+        if was_learner { Ok(()) } else { Err(Error::NotLearner) }
+    }
+}

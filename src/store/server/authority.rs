@@ -1,0 +1,109 @@
+//! Replaces the `:authority` header of HTTP/2 requests, which the server never reads.
+//!
+//! etcd's Go client 3.4 puts a whole URL there in maintenance calls, such as `etcdctl endpoint
+//! status`. The `h2` crate rejects these requests, and has no option to accept them.
+//!
+//! The new value is never longer than the old one. The server's HPACK table therefore keeps every
+//! entry that the client's has, at the same index (RFC 7541, section 4).
+
+use std::io;
+use std::ops::Range;
+
+use prost::bytes::BytesMut;
+use prost::encoding::decode_varint;
+use tokio_util::codec::{Decoder, FramedRead};
+use tokio_util::io::StreamReader;
+
+use crate::listen::{Connection, Stream};
+
+const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+const FRAME_HEADER_BYTES: usize = 9;
+const MAX_FRAME_BYTES: usize = 16 << 10;
+const HEADERS: u8 = 1;
+const PADDED_OR_PRIORITY: u8 = 0x28;
+/// The index of `:authority` in HPACK's static table.
+const AUTHORITY: usize = 1;
+/// A string of length 1.
+const REPLACEMENT: &[u8] = b"\x01x";
+
+pub fn replace(connection: Connection) -> impl Stream {
+    let (input, output) = tokio::io::split(connection);
+    tokio::io::join(StreamReader::new(FramedRead::new(input, Frames::default())), output)
+}
+
+#[derive(Default)]
+struct Frames {
+    is_http2: bool,
+    /// How many of the next bytes pass unchanged.
+    unchanged: usize,
+}
+
+impl Decoder for Frames {
+    type Item = BytesMut;
+    type Error = io::Error;
+
+    fn decode(&mut self, input: &mut BytesMut) -> io::Result<Option<BytesMut>> {
+        if self.unchanged == 0 {
+            let Some(header) = input.first_chunk::<FRAME_HEADER_BYTES>() else { return Ok(None) };
+            let [high, middle, low, kind, flags, ..] = *header;
+            let size = FRAME_HEADER_BYTES + u32::from_be_bytes([0, high, middle, low]) as usize;
+            if !self.is_http2 {
+                self.is_http2 = PREFACE.starts_with(header);
+                self.unchanged = if self.is_http2 { PREFACE.len() } else { usize::MAX };
+            } else if kind == HEADERS && flags & PADDED_OR_PRIORITY == 0 && size <= MAX_FRAME_BYTES
+            {
+                return Ok((input.len() >= size).then(|| rewrite(input.split_to(size))));
+            } else {
+                self.unchanged = size;
+            }
+        }
+        let count = self.unchanged.min(input.len());
+        self.unchanged -= count;
+        Ok((count > 0).then(|| input.split_to(count)))
+    }
+}
+
+fn rewrite(frame: BytesMut) -> BytesMut {
+    let Some(old) = find_authority(&frame) else { return frame };
+    let mut new = BytesMut::from(&frame[..old.start]);
+    new.extend_from_slice(REPLACEMENT);
+    new.extend_from_slice(&frame[old.end..]);
+    let length = (new.len() - FRAME_HEADER_BYTES) as u32;
+    new[..3].copy_from_slice(&length.to_be_bytes()[1..]);
+    new
+}
+
+/// The place of the authority and its length, if the frame spells it out (RFC 7541, section 6).
+fn find_authority(frame: &[u8]) -> Option<Range<usize>> {
+    let rest = &mut &frame[FRAME_HEADER_BYTES..];
+    loop {
+        let (mask, is_literal) = match rest.first()? {
+            0x80.. => (0x7f, false),
+            0x40.. => (0x3f, true),
+            0x20.. => (0x1f, false),
+            _ => (0x0f, true),
+        };
+        let index = take_integer(rest, mask)?;
+        if !is_literal {
+            continue;
+        }
+        if index == 0 {
+            take_string(rest)?;
+        }
+        let start = frame.len() - rest.len();
+        if !take_string(rest)?.is_empty() && index == AUTHORITY {
+            return Some(start..frame.len() - rest.len());
+        }
+    }
+}
+
+fn take_integer(rest: &mut &[u8], mask: u8) -> Option<usize> {
+    let prefix = rest.split_off_first()? & mask;
+    let more = if prefix == mask { decode_varint(rest).ok()? } else { 0 };
+    usize::try_from(more).ok()?.checked_add(prefix.into())
+}
+
+fn take_string<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let length = take_integer(rest, 0x7f)?;
+    rest.split_off(..length)
+}

@@ -1,0 +1,70 @@
+//! Limits the memory of the ranges that a client has requested but not read.
+
+use std::sync::Arc;
+
+use http_body_util::BodyExt;
+use laconic_mvcc::Error;
+use prost::Message;
+use prost::bytes::Bytes;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tonic::body::Body;
+
+/// A larger response is sent alone.
+const MAX_BYTES: usize = 64 << 20;
+/// A smaller response never waits. The limit on streams bounds their number.
+const SMALL_BYTES: usize = 16 << 10;
+
+/// The unread responses of one connection.
+#[derive(Clone)]
+pub struct Backlog(Arc<Semaphore>);
+
+/// One response's share of a backlog.
+#[derive(Clone)]
+pub struct Share {
+    _permit: Arc<OwnedSemaphorePermit>,
+}
+
+struct Chunk {
+    bytes: Bytes,
+    _share: Share,
+}
+
+impl AsRef<[u8]> for Chunk {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+impl Backlog {
+    pub fn new() -> Backlog {
+        Backlog(Arc::new(Semaphore::new(MAX_BYTES)))
+    }
+
+    /// Runs `read`. If its response does not fit, drops it, waits for room and reads again.
+    pub async fn fit<R: Message, F: Future<Output = Result<R, Error>>>(
+        self,
+        read: impl Fn() -> F,
+    ) -> Result<(R, Option<Share>), Error> {
+        let mut response = read().await?;
+        let size = response.encoded_len().min(MAX_BYTES);
+        if size < SMALL_BYTES {
+            return Ok((response, None));
+        }
+        let mut permit = self.0.clone().try_acquire_many_owned(size as u32).ok();
+        if permit.is_none() {
+            drop(response);
+            permit = self.0.acquire_many_owned(size as u32).await.ok();
+            response = read().await?;
+        }
+        Ok((response, permit.map(|permit| Share { _permit: Arc::new(permit) })))
+    }
+}
+
+impl Share {
+    /// Keeps this share until the last byte of `body` is sent.
+    pub fn attach(self, body: Body) -> Body {
+        Body::new(body.map_frame(move |frame| {
+            frame.map_data(|bytes| Bytes::from_owner(Chunk { bytes, _share: self.clone() }))
+        }))
+    }
+}

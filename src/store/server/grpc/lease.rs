@@ -1,0 +1,65 @@
+//! The Lease service.
+
+use std::sync::Arc;
+
+use laconic_mvcc::Error;
+use laconic_mvcc::api::*;
+use laconic_mvcc::command::Write;
+use laconic_mvcc::frame::Query;
+
+use super::call::{Requests, Responses};
+use super::kv::{check_quota, write};
+use crate::handle::{Handle, random};
+
+/// The shortest lease, in seconds. This is etcd's value with its default timers.
+const MIN_TTL: i64 = 2;
+
+pub async fn grant(
+    handle: Arc<Handle>,
+    request: LeaseGrantRequest,
+) -> Result<LeaseResponse, Error> {
+    check_quota(&handle, 0).await?;
+    let id = if request.id == 0 { (random() >> 2 | 1 << 62) as i64 } else { request.id };
+    let ttl = request.ttl.max(MIN_TTL);
+    let HeaderResponse { header } =
+        write(&handle, Write::Grant(LeaseGrantRequest { ttl, id })).await?;
+    Ok(LeaseResponse { header, id, ttl })
+}
+
+pub async fn revoke(handle: Arc<Handle>, request: LeaseId) -> Result<HeaderResponse, Error> {
+    write(&handle, Write::Revoke(request.id)).await
+}
+
+pub async fn keep_alive(
+    handle: Arc<Handle>,
+    mut requests: Requests<LeaseId>,
+    responses: Responses<LeaseResponse>,
+) -> Result<(), Error> {
+    while let Some(LeaseId { id }) = requests.next().await {
+        // Taken first, so that the lease was not revoked at or before this revision.
+        let header = handle.header();
+        let ttl = handle.query(Query::Renew(id)).await?;
+        responses.send(LeaseResponse { header, id, ttl }).await?;
+    }
+    Ok(())
+}
+
+pub async fn time_to_live(
+    handle: Arc<Handle>,
+    request: LeaseTimeToLiveRequest,
+) -> Result<LeaseTimeToLiveResponse, Error> {
+    let (id, ttl) = (request.id, handle.query(Query::Remaining(request.id)).await?);
+    let state = &handle.view().state;
+    let header = handle.header_at(state.keys.revision());
+    let Some(lease) = state.leases.get(&id).filter(|_| ttl >= 0) else {
+        return Ok(LeaseTimeToLiveResponse { header, id, ttl: -1, ..Default::default() });
+    };
+    let keys = if request.keys { state.keys.of_lease(id) } else { Vec::new() };
+    Ok(LeaseTimeToLiveResponse { header, id, ttl, granted_ttl: lease.ttl, keys })
+}
+
+pub async fn list(handle: Arc<Handle>, (): ()) -> Result<LeaseLeasesResponse, Error> {
+    let leases =
+        handle.linearizable().await?.state.leases.keys().map(|&id| LeaseId { id }).collect();
+    Ok(LeaseLeasesResponse { header: handle.header(), leases })
+}

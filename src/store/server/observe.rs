@@ -1,0 +1,220 @@
+//! Feeds a member's records to the instruments, and exports the series that etcd's dashboards use.
+
+use std::fmt::Display;
+use std::fs;
+use std::path::Path;
+use std::time::SystemTime;
+
+use laconic_archive::{FileHeader, RecordFile};
+use laconic_instruments::metrics::{MetricsHandle, MetricsSink, core_status_json};
+use laconic_instruments::recorder::{BlackBox, BoxHeader};
+use laconic_mvcc::node::Node;
+use laconic_raft::{Event, Micros, To};
+use laconic_replica::clock::MonotonicClock;
+use laconic_replica::interface::OperationKind;
+use laconic_replica::record::{Fact, Record, Sink};
+use laconic_replica::store::Folder;
+use laconic_replica::wire::Membership;
+use metrics::{counter, describe_counter, gauge, histogram};
+use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
+
+use crate::failure::Failure;
+use crate::flags::ETCD_VERSION;
+use crate::handle::Handle;
+use crate::listen::REJECTED;
+use crate::workers::SYNCS;
+
+const REQUESTS: &str = "laconic_consensus_requests_total";
+
+/// Installs the recorder for the series of the server. Counters start at 0, so that `increase()`
+/// sees their first event.
+pub fn install() -> Result<PrometheusHandle, Failure> {
+    let buckets: Vec<f64> =
+        (0..17).map(|doublings| 0.000_125 * f64::from(1 << doublings)).collect();
+    let installed = PrometheusBuilder::new()
+        .set_buckets(&buckets)
+        .and_then(PrometheusBuilder::install_recorder);
+    for reason in ["tls", "plaintext", "cluster", "limit"] {
+        counter!(REJECTED, "reason" => reason).increment(0);
+    }
+    for cause in ["entries", "state", "snapshot", "catch_up"] {
+        counter!(SYNCS, "cause" => cause).increment(0);
+    }
+    for at in ["leader", "follower"] {
+        for operation in ["write", "read"] {
+            counter!(REQUESTS, "operation" => operation, "at" => at).increment(0);
+        }
+    }
+    for name in [
+        "server_leader_changes_seen",
+        "server_proposals_failed",
+        "network_client_grpc_sent_bytes",
+        "network_client_grpc_received_bytes",
+    ] {
+        counter!(format!("etcd_{name}_total")).increment(0);
+    }
+    describe_counter!(REJECTED, "Connections that were rejected, by reason.");
+    describe_counter!(SYNCS, "Writes that were synced to disk, by cause.");
+    describe_counter!(REQUESTS, "Requests that needed consensus, by the role of this member.");
+    gauge!("etcd_server_version", "server_version" => ETCD_VERSION).set(1);
+    installed.map_err(|error| Failure::environment("metrics", error))
+}
+
+pub struct Instruments {
+    ranks: Membership,
+    metrics: MetricsSink,
+    black_box: Option<BlackBox>,
+    records: Option<RecordFile>,
+    folder: Folder,
+    started: f64,
+}
+
+/// A broken instrument must not stop a member.
+fn or_warn<T>(result: Result<T, impl Display>) -> Option<T> {
+    result.inspect_err(|error| tracing::warn!("{error}; continuing without this file")).ok()
+}
+
+/// Moves the file of the previous start to `previous/`, because it may show a crash.
+fn keep_previous(folder: &Path, name: &str) {
+    let previous = folder.join("previous");
+    let _ = fs::create_dir_all(&previous)
+        .and_then(|()| fs::rename(folder.join(name), previous.join(name)));
+}
+
+impl Instruments {
+    pub fn open(
+        handle: &Handle,
+        node: &Node,
+        clock: MonotonicClock,
+        folder: Folder,
+    ) -> Instruments {
+        let (source, clock_start_us) = (handle.identity.me(), clock.start_us());
+        let black_box = handle.flags.black_box.as_ref().and_then(|folder| {
+            let name = format!("{source}.box");
+            keep_previous(folder, &name);
+            or_warn(BlackBox::create(
+                &folder.join(name),
+                BoxHeader {
+                    source,
+                    replicas: handle.identity.known.slots.len() as u8,
+                    clock_start_us,
+                },
+            ))
+        });
+        let records = handle.flags.out.as_ref().and_then(|out| {
+            let (folder, name) = (out.join("records"), format!("{source}.bin"));
+            keep_previous(&folder, &name);
+            or_warn(RecordFile::create(&folder.join(name), FileHeader { source, clock_start_us }))
+        });
+        let ranks = Membership::of_ranks(source, handle.identity.known.slots.len());
+        let metrics = MetricsSink::new(&ranks, node.raft().tuning(), &Default::default());
+        let started = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs_f64();
+        Instruments { ranks, metrics, black_box, records, folder, started }
+    }
+
+    /// Makes room for the series of new members. This resets the counters, like a restart.
+    fn cover(&mut self, ranks: usize, node: &Node) {
+        if ranks > self.ranks.count() {
+            self.ranks = Membership::of_ranks(self.ranks.me(), ranks);
+            self.metrics = MetricsSink::new(&self.ranks, node.raft().tuning(), &Default::default());
+            let (term, source) = (node.raft().term(), self.ranks.me());
+            let event = node.raft().leader().map(|leader| {
+                if leader == source {
+                    Event::BecameLeader { term, heard_commit: 0, opened: 0 }
+                } else {
+                    Event::LeaderHeard { leader, term }
+                }
+            });
+            event.into_iter().for_each(|event| {
+                self.metrics.record(&Record { at: Micros(0), source, fact: Fact::State(event) })
+            });
+        }
+    }
+
+    pub fn record(&mut self, record: &Record, node: &Node) {
+        match record.fact {
+            Fact::Sent { to: To::Member(peer), .. } | Fact::Received { from: peer, .. } => {
+                self.cover(peer.rank() + 1, node)
+            }
+            Fact::Asked { operation, .. } => {
+                let operation = if operation == OperationKind::Put { "write" } else { "read" };
+                let at = if node.raft().is_leader() { "leader" } else { "follower" };
+                counter!(REQUESTS, "operation" => operation, "at" => at).increment(1);
+            }
+            // The low byte of a client's ID is the rank of its member.
+            Fact::Taken { client, .. } if client.0 as u8 != record.source.0 => {
+                self.metrics.count_forwarded_write()
+            }
+            Fact::State(Event::BecameLeader { .. } | Event::LeaderHeard { .. }) => {
+                counter!("etcd_server_leader_changes_seen_total").increment(1);
+                tracing::info!("{} {}", record.source, record.fact);
+            }
+            Fact::State(Event::SteppedDown { .. } | Event::MembersChanged { .. }) => {
+                tracing::info!("{} {}", record.source, record.fact)
+            }
+            _ => {}
+        }
+        tracing::debug!("{record}");
+        self.metrics.record(record);
+        self.black_box.record(record);
+        self.records.record(record);
+    }
+
+    /// Writes buffered records, and drops an instrument whose file has failed.
+    pub fn flush(&mut self) {
+        self.records.take_if(|records| or_warn(records.flush()).is_none());
+        self.black_box
+            .take_if(|black_box| or_warn(black_box.failure().map_or(Ok(()), Err)).is_none());
+    }
+
+    /// Refreshes all gauges. Returns `/status`, and the source of Laconic's own series.
+    pub fn publish(
+        &mut self,
+        now: Micros,
+        node: &Node,
+        handle: &Handle,
+        pending: usize,
+    ) -> (String, MetricsHandle) {
+        let (raft, state) = (node.raft(), node.state());
+        self.cover(raft.log().members().map_or(0, |members| members.ranks()), node);
+        self.metrics.publish_start(self.started);
+        self.metrics.publish_core(now, raft, state.index);
+        self.metrics.publish_members(state.members.current().count(), raft.tuning());
+        self.metrics.process_gauges().publish();
+        if let Ok(room) = self.folder.room() {
+            self.metrics.publish_room(room.free, room.size);
+        }
+        let max_files = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
+        for (name, value) in [
+            ("etcd_server_has_leader", raft.trusted_leader().is_some().into()),
+            ("etcd_server_is_leader", raft.is_leader().into()),
+            ("etcd_server_is_learner", handle.view().is_learner(handle.identity.member_id).into()),
+            ("etcd_server_proposals_committed_total", raft.commit()),
+            ("etcd_server_proposals_applied_total", state.index),
+            ("etcd_server_proposals_pending", pending as u64),
+            ("etcd_server_quota_backend_bytes", handle.flags.quota()),
+            ("etcd_mvcc_db_total_size_in_bytes", state.size()),
+            ("etcd_mvcc_db_total_size_in_use_in_bytes", state.size()),
+            ("etcd_debugging_mvcc_keys_total", state.keys.count() as u64),
+            ("etcd_debugging_mvcc_current_revision", state.keys.revision() as u64),
+            ("etcd_debugging_mvcc_compact_revision", state.keys.compacted().max(0) as u64),
+            (
+                "etcd_debugging_mvcc_watcher_total",
+                u64::from(handle.flags.max_watchers) - handle.watchers.available_permits() as u64,
+            ),
+            ("process_max_fds", max_files.unwrap_or(u64::MAX)),
+        ] {
+            gauge!(name).set(value as f64);
+        }
+        for follower in raft.followers() {
+            if let Some((slot, trip)) =
+                state.members.slots.get(follower.member.rank()).zip(follower.round_trip)
+            {
+                let id = format!("{:x}", slot.member.id);
+                histogram!("etcd_network_peer_round_trip_time_seconds", "To" => id)
+                    .record(trip.as_seconds());
+            }
+        }
+        (core_status_json(now, raft, &self.ranks, state.index).to_string(), self.metrics.handle())
+    }
+}

@@ -1,0 +1,114 @@
+//! The start of a connection between members, and its framing.
+//!
+//! The caller sends a magic line and a `Hello`, and gets a `Welcome`. After that only the caller
+//! sends. Each message has its length before it, in 4 bytes, big-endian.
+
+use std::io::{self, ErrorKind};
+use std::time::Duration;
+
+use laconic_mvcc::state::{Members, Slot};
+use prost::Message;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufStream};
+use tokio::net::TcpStream;
+
+use crate::flags::Url;
+use crate::listen::{Connection, tune};
+use crate::tls::Tls;
+
+pub const MAGIC: &[u8; 15] = b"laconic peer 1\n";
+pub const MAX_HELLO_BYTES: u32 = 1 << 20;
+const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
+
+#[derive(Clone, Message)]
+pub struct Hello {
+    #[prost(fixed64, tag = "1")]
+    pub cluster_id: u64,
+    /// The ID of the member that the caller wants to reach.
+    #[prost(fixed64, tag = "2")]
+    pub to: u64,
+    #[prost(uint32, tag = "3")]
+    pub rank: u32,
+    /// The caller. `None`: it is not a member yet, and only wants the `Welcome`.
+    #[prost(message, optional, tag = "4")]
+    pub slot: Option<Slot>,
+}
+
+#[derive(Clone, Message)]
+pub struct Welcome {
+    /// Why the caller is rejected; empty if it is not.
+    #[prost(string, tag = "1")]
+    pub refusal: String,
+    /// Whether the caller was removed from the cluster.
+    #[prost(bool, tag = "2")]
+    pub is_removed: bool,
+    #[prost(fixed64, tag = "3")]
+    pub cluster_id: u64,
+    #[prost(message, required, tag = "4")]
+    pub initial: Members,
+    #[prost(message, required, tag = "5")]
+    pub members: Members,
+}
+
+pub async fn write_message(out: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> io::Result<()> {
+    out.write_u32(bytes.len() as u32).await?;
+    out.write_all(bytes).await
+}
+
+pub async fn read_message(
+    input: &mut (impl AsyncRead + Unpin),
+    max_bytes: u32,
+) -> io::Result<Vec<u8>> {
+    let length = input.read_u32().await?;
+    if length > max_bytes {
+        return Err(io::Error::new(ErrorKind::InvalidData, "not the peer protocol of Laconic"));
+    }
+    let mut bytes = vec![0; length as usize];
+    input.read_exact(&mut bytes).await?;
+    Ok(bytes)
+}
+
+/// Connects to the first of `urls` that accepts `hello`.
+pub async fn dial(
+    urls: &[String],
+    tls: Option<&Tls>,
+    hello: &Hello,
+) -> io::Result<(BufStream<Connection>, Welcome)> {
+    let mut failure = io::Error::other("no peer URL");
+    for url in urls {
+        let dialled = tokio::time::timeout(DIAL_TIMEOUT, dial_one(url, tls, hello)).await;
+        match dialled.unwrap_or(Err(ErrorKind::TimedOut.into())) {
+            Ok(opened) => return Ok(opened),
+            Err(error) => failure = io::Error::other(format!("{url}: {error}")),
+        }
+    }
+    Err(failure)
+}
+
+async fn dial_one(
+    url: &str,
+    tls: Option<&Tls>,
+    hello: &Hello,
+) -> io::Result<(BufStream<Connection>, Welcome)> {
+    let url: Url = url.parse().map_err(io::Error::other)?;
+    let stream = TcpStream::connect((url.host.as_str(), url.port)).await?;
+    tune(&stream)?;
+    // After a partition, a new connection works sooner than TCP's next retransmission.
+    #[cfg(target_os = "linux")]
+    rustix::net::sockopt::set_tcp_user_timeout(&stream, 5_000)?;
+    let mut stream: BufStream<Connection> = BufStream::new(if url.is_tls {
+        let tls = tls.ok_or_else(|| io::Error::other("https needs --peer-cert-file"))?;
+        let name = url.host.try_into().map_err(io::Error::other)?;
+        Box::new(tls.current().connector.connect(name, stream).await?)
+    } else {
+        Box::new(stream)
+    });
+    stream.write_all(MAGIC).await?;
+    write_message(&mut stream, &hello.encode_to_vec()).await?;
+    stream.flush().await?;
+    let welcome = Welcome::decode(&*read_message(&mut stream, MAX_HELLO_BYTES).await?)?;
+    if welcome.refusal.is_empty() {
+        Ok((stream, welcome))
+    } else {
+        Err(io::Error::other(welcome.refusal))
+    }
+}

@@ -1,0 +1,134 @@
+//! The connections on which this member receives.
+
+use std::io::{self, ErrorKind};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use laconic_mvcc::frame::{Body, Frame};
+use laconic_mvcc::snapshot::Snapshot;
+use laconic_mvcc::state::{Members, RANKS, Slot};
+use laconic_raft::Member;
+use prost::Message;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, BufStream};
+use tokio_util::io::SyncIoBridge;
+
+use super::handshake::{Hello, MAGIC, MAX_HELLO_BYTES, Welcome, read_message, write_message};
+use super::outbound::{Peers, QUEUE_BYTES};
+use crate::handle::Event;
+use crate::listen::{Connection, HANDSHAKE_TIMEOUT, reject};
+
+fn invalid(why: impl Into<String>) -> io::Error {
+    io::Error::new(ErrorKind::InvalidData, why.into())
+}
+
+impl Peers {
+    /// Serves a connection on a peer port.
+    pub async fn serve(self: Arc<Peers>, connection: Connection, address: IpAddr) {
+        let mut stream = BufStream::new(connection);
+        let served = async {
+            match tokio::time::timeout(HANDSHAKE_TIMEOUT, self.greet(&mut stream)).await?? {
+                Some((rank, slot)) => tokio::select! {
+                    ended = self.receive(stream, rank, &slot) => ended,
+                    () = self.until_removed(rank, &slot) => Ok(()),
+                },
+                None => Ok(()),
+            }
+        };
+        if let Err(error) = served.await
+            && error.kind() == ErrorKind::InvalidData
+        {
+            reject("cluster", address, error);
+        }
+    }
+
+    /// Ends the connection of a removed member that sends nothing.
+    async fn until_removed(&self, rank: Member, slot: &Slot) {
+        while !self.handle.view().is_removed(rank, slot.since) {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    }
+
+    /// Answers the `Hello`. Returns the caller, if it is a member.
+    async fn greet(
+        &self,
+        stream: &mut BufStream<Connection>,
+    ) -> io::Result<Option<(Member, Slot)>> {
+        let mut magic = [0; MAGIC.len()];
+        stream.read_exact(&mut magic).await?;
+        if magic != *MAGIC {
+            return Err(invalid("it is not a Laconic member, and this is the peer port"));
+        }
+        let hello = Hello::decode(&*read_message(stream, MAX_HELLO_BYTES).await?)?;
+        let (identity, view, rank) =
+            (&self.handle.identity, self.handle.view(), Member(hello.rank as u8));
+        let mut welcome = Welcome { cluster_id: identity.cluster_id, ..Welcome::default() };
+        match &hello.slot {
+            None => {
+                (welcome.initial, welcome.members) =
+                    (identity.initial.clone(), Members::clone(&view.state.members))
+            }
+            Some(_) if hello.cluster_id != identity.cluster_id => {
+                welcome.refusal = format!(
+                    "a member of cluster {:x} called one of cluster {:x}",
+                    hello.cluster_id, identity.cluster_id
+                );
+            }
+            Some(_)
+                if hello.to != identity.member_id
+                    || hello.rank as usize >= RANKS
+                    || rank == identity.me() =>
+            {
+                welcome.refusal = format!(
+                    "a call for member {:x} reached member {:x}",
+                    hello.to, identity.member_id
+                );
+            }
+            Some(slot) => welcome.is_removed = view.is_removed(rank, slot.since),
+        }
+        write_message(stream, &welcome.encode_to_vec()).await?;
+        stream.flush().await?;
+        if !welcome.refusal.is_empty() {
+            return Err(invalid(welcome.refusal));
+        }
+        Ok(hello.slot.filter(|_| !welcome.is_removed).map(|slot| (rank, slot)))
+    }
+
+    async fn receive(
+        &self,
+        mut stream: BufStream<Connection>,
+        from: Member,
+        slot: &Slot,
+    ) -> io::Result<()> {
+        self.on_hello(from, slot);
+        let id = format!("{:x}", slot.member.id);
+        let received = metrics::counter!("etcd_network_peer_received_bytes_total", "From" => id);
+        // A removed member learns of its removal when it connects again.
+        while !self.handle.view().is_removed(from, slot.since) {
+            let bytes = read_message(&mut stream, QUEUE_BYTES).await?;
+            received.increment(bytes.len() as u64);
+            let frame =
+                Frame::decode(&bytes).ok_or_else(|| invalid("it sent a malformed message"))?;
+            if frame.body == Body::Snapshot {
+                let mut input = SyncIoBridge::new(stream);
+                let decode = move || {
+                    Snapshot::decode(&mut input).map(|snapshot| (snapshot, input.into_inner()))
+                };
+                let (snapshot, mut stream) =
+                    tokio::task::spawn_blocking(decode).await?.map_err(io::Error::other)?;
+                tracing::info!(index = snapshot.state.index, "received a snapshot");
+                self.handle
+                    .send(Event::call(move |node, now| {
+                        node.receive(now, from, frame, Some(snapshot))
+                    }))
+                    .await;
+                stream.write_u8(0).await?;
+                return stream.shutdown().await;
+            }
+            self.handle
+                .send(Event::call(move |node, now| node.receive(now, from, frame, None)))
+                .await;
+        }
+        Ok(())
+    }
+}

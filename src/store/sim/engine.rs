@@ -1,0 +1,101 @@
+//! Creates a cluster, and runs its events in the order of their times.
+
+use laconic_mvcc::api::Member;
+use laconic_mvcc::state::Members;
+use laconic_raft::Micros;
+use laconic_sim::random_stream::RandomStream;
+
+use crate::cluster::{Cluster, Event, Setup};
+use crate::judge::Judge;
+
+/// A run with more events has a message storm.
+const MAX_EVENTS: u64 = 300_000;
+
+impl Cluster {
+    pub fn new(seed: u64, setup: Setup) -> Cluster {
+        let founder = |id| Member { id, name: "founder".into(), ..Member::default() };
+        let mut judge = Judge::default();
+        judge.members = Members::initial((1..=setup.members).map(founder)).into();
+        judge.drift = setup.drift;
+        let mut cluster = Cluster {
+            setup,
+            random: RandomStream::new(seed, "store", 0),
+            now: Micros(0),
+            events: Default::default(),
+            serial: 0,
+            hosts: Vec::new(),
+            blocked: Default::default(),
+            flaky_until: Micros(0),
+            leaving: None,
+            highest_written: 0,
+            watches: Vec::new(),
+            judge,
+            answer: None,
+            patience: Micros::NEVER,
+            counts: Default::default(),
+            story: None,
+        };
+        cluster.start_new_members();
+        cluster
+    }
+
+    pub fn at(&mut self, time: Micros, run: impl FnOnce(&mut Cluster) + 'static) {
+        self.schedule(time, Event { owner: None, run: Box::new(run) });
+    }
+
+    /// Schedules an event in the process that runs on `host` now, if there is one.
+    pub fn at_host(&mut self, host: usize, time: Micros, run: impl FnOnce(&mut Cluster) + 'static) {
+        if let Some(life) = self.life(host) {
+            self.schedule(time, Event { owner: Some((host, life)), run: Box::new(run) });
+        }
+    }
+
+    /// Calls `act` at random times until `end`, on average once per `gap`.
+    pub fn repeat(&mut self, gap: Micros, end: Micros, act: fn(&mut Cluster)) {
+        let time = self.now + Micros(self.random.below(2 * gap.0));
+        if time < end {
+            self.at(time, move |cluster| {
+                act(cluster);
+                cluster.repeat(gap, end, act);
+            });
+        }
+    }
+
+    fn schedule(&mut self, time: Micros, event: Event) {
+        self.serial += 1;
+        assert!(self.serial < MAX_EVENTS, "the members send messages without end");
+        self.events.insert((time, self.serial), event);
+    }
+
+    pub fn run_for(&mut self, span: Micros) {
+        self.run_until(span, |_| false);
+    }
+
+    /// Runs until `is_done`, but at most for `span`. Returns whether it is done.
+    pub fn run_until(&mut self, span: Micros, is_done: impl Fn(&Cluster) -> bool) -> bool {
+        let end = self.now + span;
+        while !is_done(self) {
+            let turns = self.hosts.iter().enumerate().filter_map(|(place, host)| {
+                Some((host.process.as_ref()?.turn_at.max(host.paused_until), place))
+            });
+            let (turn_at, host) = turns.min().unwrap_or((Micros::NEVER, 0));
+            self.now = turn_at.min(end);
+            if let Some(next) = self.events.first_entry().filter(|next| next.key().0 < self.now) {
+                let ((time, serial), event) = next.remove_entry();
+                self.now = time;
+                match event.owner {
+                    Some((host, life)) if self.life(host) != Some(life) => {}
+                    Some((host, _)) if time < self.hosts[host].paused_until => {
+                        self.events.insert((self.hosts[host].paused_until, serial), event);
+                    }
+                    _ => (event.run)(self),
+                }
+            } else if turn_at < end {
+                self.turn(host);
+            } else {
+                return false;
+            }
+        }
+        true
+    }
+}

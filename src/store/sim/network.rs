@@ -1,0 +1,192 @@
+//! The server's connections. Each keeps the order of its frames, but a new one can overtake an old
+//! one. Frames can be lost, and are never duplicated.
+
+use laconic_mvcc::frame::{Body, Frame};
+use laconic_mvcc::snapshot::Snapshot;
+use laconic_mvcc::state::{Members, RANKS};
+use laconic_raft::{Member, Message, Micros};
+
+use crate::cluster::{Cluster, Host, Link};
+
+const REDIAL_AFTER: Micros = Micros::from_millis(500);
+/// A frame that has waited this long for a connection is dropped.
+const STALE_AFTER: Micros = Micros::from_seconds(2);
+/// A connection breaks when its data gets no acknowledgement for this long.
+const TCP_TIMEOUT: Micros = Micros::from_seconds(5);
+
+impl Cluster {
+    fn link(&mut self, host: usize, to: usize) -> &mut Link {
+        let rank = self.hosts[to].rank.rank();
+        &mut self.process(host).links[rank]
+    }
+
+    fn blocked_until(&self, from: usize, to: usize) -> Micros {
+        self.blocked.get(&(from, to)).map_or(self.now, |until| self.now.max(*until))
+    }
+
+    fn can_connect(&self, from: usize, to: usize) -> bool {
+        let free_at = self.blocked_until(from, to).max(self.blocked_until(to, from));
+        self.life(to).is_some() && free_at.max(self.hosts[to].paused_until) <= self.now
+    }
+
+    /// Whether `host` knows that `other` was removed.
+    fn rejects(&self, host: usize, other: usize) -> bool {
+        let (Host { rank, since, .. }, raft) = (&self.hosts[other], self.node(host).raft());
+        let configured = raft.log().configuration(raft.commit());
+        configured
+            .is_some_and(|(_, all)| *since < all.since(*rank) || all.has_let_go(*rank, *since))
+    }
+
+    /// Gives `host` the addresses of `members`.
+    pub fn learn(&mut self, host: usize, members: &Members) {
+        for slot in &members.slots {
+            if let Some(other) = self.host_of(slot.member.id) {
+                self.meet(host, other);
+            }
+        }
+    }
+
+    fn meet(&mut self, host: usize, other: usize) {
+        if self.hosts[host].rank != self.hosts[other].rank
+            && self.link(host, other).host < Some(other)
+        {
+            self.link(host, other).host = Some(other);
+            self.disconnect(host, other);
+        }
+    }
+
+    pub fn keep_dialling(&mut self, host: usize) {
+        for rank in 0..RANKS {
+            // A member closes its connections from removed ones.
+            if let Link { host: Some(to), peer, .. } = self.process(host).links[rank]
+                && self.life(to).is_some()
+                && (peer.is_none() || self.rejects(to, host))
+            {
+                self.disconnect(host, to);
+            }
+        }
+        self.at_host(host, self.now + REDIAL_AFTER, move |cluster| cluster.keep_dialling(host));
+    }
+
+    fn dial_soon(&mut self, host: usize, to: usize) {
+        self.at_host(host, self.now + Micros::from_millis(10), move |cluster| {
+            cluster.dial(host, to)
+        });
+    }
+
+    fn dial(&mut self, host: usize, to: usize) {
+        let link = self.link(host, to);
+        let is_wanted = link.peer.is_none() && link.host == Some(to) && !self.rejects(host, to);
+        if !is_wanted || !self.can_connect(host, to) {
+            return;
+        }
+        if self.rejects(to, host) {
+            return self.dismiss(host);
+        }
+        let (rank, peer) = (self.hosts[to].rank, self.life(to).map(|life| (to, life)));
+        let open = Link { host: Some(to), peer, ..Link::default() };
+        for (since, bytes) in std::mem::replace(self.link(host, to), open).waiting {
+            if self.now < since + STALE_AFTER {
+                self.transmit(host, rank, bytes);
+            }
+        }
+        self.note(host, format_args!("connects to {}", rank.0));
+        if self.node(host).raft().configuration().has(rank) {
+            self.input(host, |node, now| node.on_connected(now, rank));
+        }
+        self.meet(to, host);
+        self.dial_soon(to, host);
+    }
+
+    /// Closes the connection from `host` to `to`.
+    pub fn disconnect(&mut self, host: usize, to: usize) {
+        let rank = self.hosts[to].rank;
+        if self.link(host, to).peer.take().is_some() {
+            self.note(host, format_args!("loses its connection to {}", rank.0));
+            self.input(host, |node, now| node.on_disconnected(now, rank));
+        }
+        self.dial_soon(host, to);
+    }
+
+    fn disconnect_after(&mut self, host: usize, peer: (usize, u32), delay: Micros) {
+        self.at_host(host, self.now + delay, move |cluster| {
+            if cluster.link(host, peer.0).peer == Some(peer) {
+                cluster.disconnect(host, peer.0);
+            }
+        });
+    }
+
+    /// The others notice after `delay` that the process on `host` is gone.
+    pub fn hang_up(&mut self, host: usize, delay: Micros) {
+        let Some(life) = self.life(host) else { return };
+        for other in self.running() {
+            self.disconnect_after(other, (host, life), delay.min(TCP_TIMEOUT));
+        }
+    }
+
+    pub fn send(&mut self, host: usize, to: Member, bytes: Vec<u8>) {
+        self.count("messages");
+        self.transmit(host, to, bytes);
+    }
+
+    fn transmit(&mut self, host: usize, to: Member, bytes: Vec<u8>) {
+        let (now, process) = (self.now, self.process(host));
+        let frame = Frame::decode(&bytes).expect("a frame can be decoded");
+        let is_synced = match &frame.body {
+            Body::Raft(Message::AppendReply(reply)) if reply.refusal.is_none() => {
+                (reply.term, reply.through) <= process.synced
+            }
+            Body::Raft(Message::Append(_) | Message::Vote(_) | Message::VoteReply(_)) => {
+                frame.term <= process.synced.0
+            }
+            _ => true,
+        };
+        assert!(is_synced, "a message reveals unsynced state: {frame:?}");
+        let link = &mut process.links[to.rank()];
+        let Some((to, life)) = link.peer else { return link.waiting.push((now, bytes)) };
+        let leaves = self.blocked_until(host, to);
+        if leaves > now + TCP_TIMEOUT {
+            return self.disconnect_after(host, (to, life), TCP_TIMEOUT);
+        }
+        if self.life(to) != Some(life) || (now < self.flaky_until && self.one_in(20)) {
+            return;
+        }
+        let arrival =
+            (leaves + self.about(self.setup.latency)).max(self.link(host, to).last_arrival);
+        self.link(host, to).last_arrival = arrival;
+        self.at_host(to, arrival, move |cluster| cluster.deliver(host, to, frame, None));
+    }
+
+    fn deliver(&mut self, from: usize, to: usize, frame: Frame, snapshot: Option<Snapshot>) {
+        let (rank, life) = (self.hosts[from].rank, self.process(to).life);
+        if self.rejects(to, from) {
+            self.disconnect_after(from, (to, life), self.setup.latency);
+        }
+        self.input(to, |node, now| node.receive(now, rank, frame, snapshot));
+    }
+
+    /// A snapshot has its own connection, so other frames overtake it.
+    pub fn send_snapshot(
+        &mut self,
+        host: usize,
+        rank: Member,
+        frame: Vec<u8>,
+        snapshot: &Snapshot,
+    ) {
+        let is_slow = self.now < self.flaky_until && self.one_in(2);
+        let end = self.now
+            + self.about(if is_slow { STALE_AFTER } else { Micros(self.setup.latency.0 * 8) });
+        let to = self.process(host).links[rank.rank()].host;
+        if let Some(to) = to.filter(|to| self.can_connect(host, *to)) {
+            let mut bytes = Vec::new();
+            let encoded = snapshot.encode(|piece| std::io::Write::write_all(&mut bytes, piece));
+            let copy = encoded.and_then(|()| Snapshot::decode(&*bytes)).expect("a valid snapshot");
+            let frame = Frame::decode(&frame).expect("a frame can be decoded");
+            self.at_host(to, end, move |cluster| cluster.deliver(host, to, frame, Some(copy)));
+        }
+        self.count("snapshots sent");
+        self.at_host(host, end + self.setup.latency, move |cluster| {
+            cluster.input(host, |node, now| node.on_snapshot_sent(now, rank));
+        });
+    }
+}

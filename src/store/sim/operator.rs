@@ -1,0 +1,98 @@
+//! An operator who adds, promotes and removes members, and replaces machines that are lost.
+
+use laconic_mvcc::api::Member;
+use laconic_mvcc::command::Write;
+use laconic_raft::Configuration;
+
+use crate::cluster::{Cluster, Host};
+use crate::files::SharedFiles;
+use crate::judge::Call;
+
+impl Cluster {
+    /// The latest committed configuration.
+    pub fn configuration(&self) -> Configuration {
+        let first = || Configuration::first(self.setup.members as usize);
+        self.judge.configuration.clone().unwrap_or_else(first)
+    }
+
+    pub fn start_new_members(&mut self) {
+        let known = self.judge.members.clone();
+        for (rank, member) in known.current() {
+            if self.host_of(member.id).is_some() {
+                continue;
+            }
+            if self.hosts.iter().any(|host| host.rank == rank) {
+                self.count("ranks reused");
+            }
+            let host = self.hosts.len();
+            self.hosts.push(Host {
+                id: member.id,
+                rank,
+                since: known.slots[rank.rank()].since,
+                known: known.clone(),
+                files: SharedFiles::new(self.random.below(u64::MAX)),
+                rate: 1_000 + self.setup.drift * self.random.below(3) / 2,
+                process: None,
+                is_retired: false,
+                paused_until: self.now,
+                stalled_until: self.now,
+            });
+            self.at(self.now, move |cluster| cluster.start(host));
+        }
+    }
+
+    /// Begins a random change.
+    pub fn change_members(&mut self) {
+        let (Some(host), members) = (self.any_running(), self.judge.members.clone()) else {
+            return;
+        };
+        let learner = members.current().find(|(_, member)| member.is_learner);
+        let stays = |member: &Member| {
+            member.id != self.hosts[host].id && !member.is_learner && !member.name.is_empty()
+        };
+        let may_leave = self.leaving.is_none() && members.current().any(|(_, other)| stays(other));
+        if let Some((_, learner)) = learner.filter(|_| self.one_in(2)) {
+            self.ask(host, Call::Write(Write::PromoteMember(learner.id)));
+        } else if (members.current().count() as u64) < self.setup.members + self.random.below(3) {
+            let (id, is_learner) = (self.random.below(u64::MAX), self.one_in(3));
+            self.ask(
+                host,
+                Call::Write(Write::AddMember(Member { id, is_learner, ..Member::default() })),
+            );
+        } else if may_leave {
+            self.leaving = Some(host);
+            if self.configuration().voters.len() >= 3 && self.one_in(3) {
+                self.count("machines lost");
+                self.retire(host);
+            }
+        }
+        self.continue_changes();
+    }
+
+    /// Repeats the steps that have not taken effect yet.
+    pub fn continue_changes(&mut self) {
+        self.start_new_members();
+        let members = self.judge.members.clone();
+        for (_, member) in members.current().filter(|(_, member)| member.name.is_empty()) {
+            let named = Member { name: "joiner".into(), ..member.clone() };
+            if let Some(host) = self.host_of(member.id) {
+                self.ask(host, Call::Write(Write::UpdateMember(named)));
+            }
+        }
+        let (Some(leaving), Some(host)) = (self.leaving, self.any_running()) else { return };
+        let (Host { id, rank, since, .. }, configured) =
+            (&self.hosts[leaving], self.configuration());
+        if members.find(*id).is_ok() {
+            self.ask(host, Call::Write(Write::RemoveMember(*id)));
+        } else if !configured.has(*rank) || configured.since(*rank) > *since {
+            self.count("members removed");
+            self.leaving = None;
+            // A member that the core has admitted must also exit by itself.
+            if configured.since(self.hosts[leaving].rank) < self.hosts[leaving].since
+                || self.one_in(2)
+            {
+                self.retire(leaving);
+            }
+        }
+    }
+}

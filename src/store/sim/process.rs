@@ -1,0 +1,256 @@
+//! Drives a node as the server does, with threads for the log, for snapshots and for applying.
+
+use laconic_mvcc::Error;
+use laconic_mvcc::disk::{self, Disk, Recovered, WriteJob};
+use laconic_mvcc::node::{Action, Node, RequestId};
+use laconic_mvcc::snapshot::Snapshot;
+use laconic_raft::{Index, Micros};
+use laconic_replica::Written;
+use laconic_replica::store::StoreError;
+
+use crate::cluster::{Cluster, Host, Process};
+use crate::files::SharedFiles;
+use crate::judge::{Asked, Call};
+
+/// Small, so that snapshots free segments.
+pub const SEGMENT_BYTES: usize = 4_096;
+const RESTART_AFTER: Micros = Micros::from_millis(300);
+/// Inputs that arrive within this time share a turn.
+const TURN: Micros = Micros(20);
+const MAX_BUSY_TURNS: u32 = 1_000;
+
+impl Cluster {
+    pub fn open(&mut self, host: usize) -> Result<(Disk<SharedFiles>, Recovered), StoreError> {
+        let Host { files, rank, since, id, .. } = &self.hosts[host];
+        Disk::open(files.clone(), *rank, *since, &self.hosts[0].known, *id, SEGMENT_BYTES)
+    }
+
+    pub fn start(&mut self, host: usize) {
+        if self.hosts[host].is_retired || self.life(host).is_some() {
+            return;
+        }
+        self.maybe_break_disk(host);
+        match self.open(host) {
+            Ok((disk, recovered)) => self.start_from(host, disk, recovered),
+            Err(StoreError::Dismissed { .. }) => self.dismiss(host),
+            Err(error) => self.on_disk_error(host, &error),
+        }
+    }
+
+    pub fn start_from(&mut self, host: usize, disk: Disk<SharedFiles>, recovered: Recovered) {
+        let (settings, seed) = (self.setup.settings.clone(), self.random.below(u64::MAX));
+        self.hosts[host].process = Some(Process {
+            life: recovered.life,
+            synced: (recovered.stored.term, recovered.stored.log.last_index()),
+            node: Node::new(self.hosts[host].rank, settings, seed, Micros(0), recovered),
+            disk,
+            started: self.now,
+            turn_at: self.now,
+            busy_turns: 0,
+            log_free_at: self.now,
+            checked: (0, 0),
+            asked: Default::default(),
+            links: Default::default(),
+        });
+        self.learn(host, &self.hosts[host].known.clone());
+        self.keep_dialling(host);
+    }
+
+    /// Ends the process, and starts it again after `down`.
+    pub fn crash(&mut self, host: usize, loses_power: bool, down: Micros) {
+        self.note(host, format_args!("stops; loses power: {loses_power}"));
+        self.hang_up(host, if loses_power { down } else { self.setup.latency });
+        let Host { process, files, paused_until, .. } = &mut self.hosts[host];
+        (*process, *paused_until) = (None, Micros(0));
+        files.left.set(u64::MAX);
+        if loses_power {
+            files.disk.borrow_mut().crash();
+        }
+        self.at(self.now + down, move |cluster| cluster.start(host));
+    }
+
+    /// The member exits because it believes that it was removed.
+    pub fn dismiss(&mut self, host: usize) {
+        assert!(self.judge.members.find(self.hosts[host].id).is_err(), "a current member exits");
+        self.retire(host);
+    }
+
+    pub fn retire(&mut self, host: usize) {
+        self.hosts[host].is_retired = true;
+        self.crash(host, false, Micros(0));
+    }
+
+    fn clock(&mut self, host: usize) -> Micros {
+        Micros(self.now.since(self.process(host).started).0 * self.hosts[host].rate / 1_000)
+    }
+
+    /// Passes something to the node, and schedules its turn.
+    pub fn input<T>(&mut self, host: usize, call: impl FnOnce(&mut Node, Micros) -> T) -> T {
+        let (clock, soon) = (self.clock(host), self.now + TURN);
+        let process = self.process(host);
+        process.turn_at = process.turn_at.min(soon);
+        call(&mut process.node, clock)
+    }
+
+    /// Sends a client's request to `host`.
+    pub fn ask(&mut self, host: usize, call: Call) {
+        self.at_host(host, self.now, move |cluster| {
+            let id = cluster.input(host, |node, now| match &call {
+                Call::Write(write) => node.write(now, write.clone()),
+                Call::Read(_) => node.read(now, None),
+                Call::Query(query) => node.read(now, Some(*query)),
+            });
+            cluster.note(host, format_args!("request {id}: {call:?}"));
+            let asked = Asked { call, at: cluster.now, commit: cluster.judge.commit() };
+            cluster.process(host).asked.insert(id, asked);
+        });
+    }
+
+    /// Sends a request and waits for its answer. No other request may be waiting.
+    pub fn call(&mut self, host: usize, call: Call) -> Result<i64, Error> {
+        self.answer = None;
+        self.ask(host, call);
+        self.run_until(Micros::from_seconds(60), |cluster| cluster.answer.is_some());
+        self.answer.expect("a request is answered or times out")
+    }
+
+    pub fn turn(&mut self, host: usize) {
+        let clock = self.clock(host);
+        let Host { process: Some(process), rate, .. } = &mut self.hosts[host] else { return };
+        let actions = process.node.turn(clock);
+        let wait = process.node.deadline().since(clock).min(Micros::from_seconds(60));
+        process.turn_at = self.now + Micros((wait.0 * 1_000).div_ceil(*rate));
+        process.busy_turns = if wait.0 == 0 { process.busy_turns + 1 } else { 0 };
+        assert!(process.busy_turns < MAX_BUSY_TURNS, "a member never sleeps");
+        let (raft, state) = (process.node.raft(), process.node.state());
+        let (commit, applied) =
+            std::mem::replace(&mut process.checked, (raft.commit(), state.index));
+        let is_done = raft.is_dismissed() && state.index == raft.commit();
+        self.judge.check_core(self.now, raft, commit);
+        if state.index != applied {
+            assert!(state.index > applied, "a state goes back");
+            self.judge.check_state(state);
+            let members = state.members.clone();
+            self.learn(host, &members);
+        }
+        actions.into_iter().for_each(|action| self.perform(host, action));
+        if is_done {
+            self.dismiss(host);
+        }
+    }
+
+    fn perform(&mut self, host: usize, action: Action) {
+        match action {
+            Action::Send(to, bytes) => self.send(host, to, bytes),
+            Action::SendSnapshot(to, frame, snapshot) => {
+                self.send_snapshot(host, to, frame, &snapshot)
+            }
+            Action::Write(job) => self.write(host, *job),
+            Action::Save(snapshot) => self.save(host, *snapshot),
+            Action::Apply(job) => {
+                let end = self.now + self.about(self.setup.apply);
+                self.at_host(host, end, move |cluster| {
+                    cluster.input(host, |node, now| node.on_applied(now, job.run()));
+                });
+            }
+            Action::Written(id, result) => {
+                if let Some(asked) = self.answered(host, id, result.clone().map(|_| 0)) {
+                    let name = (self.hosts[host].rank.0.into(), self.process(host).life, id);
+                    self.judge.check_write(name, &asked, &result);
+                }
+            }
+            Action::Read(id, result) => {
+                if let Some(asked) = self.answered(host, id, result) {
+                    let state = self.node(host).state().clone();
+                    self.judge.check_read(&asked, &state, result.expect("a read only times out"));
+                }
+            }
+            Action::Record(record) => self.note(host, format_args!("{:?}", record.fact)),
+        }
+    }
+
+    /// Ends a client's wait. Returns its call, unless that has timed out.
+    fn answered(
+        &mut self,
+        host: usize,
+        id: RequestId,
+        answer: Result<i64, Error>,
+    ) -> Option<Asked> {
+        let asked = self.process(host).asked.remove(&id)?;
+        let is_late = answer == Err(Error::Timeout);
+        assert!(
+            is_late || self.node(host).raft().may_vote(),
+            "a member serves before its admission"
+        );
+        let took = self.now.since(asked.at);
+        assert!(took <= self.patience, "request {id} takes {took} s in a healthy cluster");
+        self.answer = Some(answer);
+        self.count(if is_late { "requests timed out" } else { "requests answered" });
+        (!is_late).then_some(asked)
+    }
+
+    /// Queues a job on the log's thread, and returns when it begins and ends.
+    fn log_job(&mut self, host: usize) -> (Micros, Micros) {
+        let begin = self.now.max(self.process(host).log_free_at);
+        let end = begin.max(self.hosts[host].stalled_until) + self.about(self.setup.sync);
+        self.process(host).log_free_at = end;
+        (begin, end)
+    }
+
+    fn write(&mut self, host: usize, job: WriteJob) {
+        let (begin, end) = self.log_job(host);
+        let synced = (job.unstored.term, job.unstored.after + job.unstored.entries.len() as Index);
+        self.highest_written = self.highest_written.max(synced.1);
+        let midway = begin + Micros(self.random.below(end.since(begin).0));
+        self.at_host(host, midway, move |cluster| {
+            if job.snapshot.is_some() {
+                cluster.count("snapshots installed");
+                cluster.maybe_break_disk(host);
+            }
+            if let Err(error) = cluster.process(host).disk.write(&job) {
+                cluster.on_disk_error(host, &error);
+            }
+        });
+        self.at_host(host, end, move |cluster| {
+            if let Err(error) = cluster.process(host).disk.sync() {
+                return cluster.on_disk_error(host, &error);
+            }
+            cluster.count("syncs");
+            cluster.process(host).synced = synced;
+            let written = Written { bytes: 0, took: end.since(begin) };
+            cluster.input(host, |node, now| node.on_written(now, written));
+        });
+    }
+
+    fn save(&mut self, host: usize, snapshot: Snapshot) {
+        let end = self.now + self.about(Micros(self.setup.sync.0 * 4));
+        self.at_host(host, end, move |cluster| {
+            cluster.maybe_break_disk(host);
+            let saved = disk::save(&mut cluster.hosts[host].files, &snapshot);
+            cluster.note(host, format_args!("saves state {}: {saved:?}", snapshot.state.index));
+            let (_, end) = cluster.log_job(host);
+            cluster.at_host(host, end, move |cluster| {
+                if saved.and_then(|_| cluster.process(host).disk.retire(&snapshot)).is_ok() {
+                    cluster.count("snapshots saved");
+                }
+                cluster.input(host, |node, _| node.on_saved());
+            });
+        });
+    }
+
+    fn maybe_break_disk(&mut self, host: usize) {
+        if self.now < self.flaky_until && self.one_in(4) {
+            let left = &self.hosts[host].files.left;
+            left.set(left.get().min(self.random.below(24)));
+        }
+    }
+
+    fn on_disk_error(&mut self, host: usize, error: &StoreError) {
+        let is_injected = matches!(error, StoreError::System { source, .. }
+            if source.kind() != std::io::ErrorKind::InvalidData);
+        assert!(is_injected && self.hosts[host].files.is_failing(), "unusable files: {error}");
+        self.count("disk errors");
+        let loses_power = self.one_in(2);
+        self.crash(host, loses_power, RESTART_AFTER);
+    }
+}
