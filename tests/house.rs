@@ -128,6 +128,9 @@ fn is_row_of_table(line: &str) -> bool {
 fn lines_are_of_a_width_that_can_be_read() {
     for path in files_below(&["src", "tests", "benches"]).into_iter().filter(|path| is_rust(path)) {
         let text = fs::read_to_string(&path).unwrap();
+        if text.starts_with("// @generated") {
+            continue;
+        }
         for (place, line) in text.lines().enumerate().filter(|(_, line)| !is_row_of_table(line)) {
             let columns = line.chars().count();
             let place = place + 1;

@@ -6,6 +6,10 @@
 //! replica had in its folder, with the last value of each key, and messages between replicas. None
 //! of that is ever written anew.
 
+#[cfg(feature = "top")]
+#[path = "3281029/api.rs"]
+#[rustfmt::skip]
+mod api_3281029;
 mod durable;
 mod examples;
 mod library;
