@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand, ValueEnum};
-use laconic_archive::{RunRecords, read_history};
 use laconic_budget::report::{Model, Verification};
 use laconic_budget::{
     self as budget, Analysis, BudgetReport, Difference, RunInfo, chart, chart_names, document,
@@ -11,7 +10,8 @@ use laconic_budget::{
 };
 use laconic_foreign::Program;
 use laconic_raft::Micros;
-use laconic_replica::record::{Fact, SIMULATOR, Sink};
+use laconic_records::archive::{RunRecords, read_history};
+use laconic_records::{Fact, SIMULATOR, Sink};
 use laconic_sim::folder::files_of_a_run;
 use laconic_sim::scenario::Scenario;
 use laconic_sim::tune::{Experiment, model, verify};
@@ -128,7 +128,7 @@ pub(super) enum DiffFormat {
 enum Format {
     /// For the terminal, 80 columns
     Text,
-    /// A list with one object per run (schema: src/budget/report.rs)
+    /// A list with one object per run (schema: src/profiler/budget/report.rs)
     Json,
     /// For pages and pull requests
     Markdown,

@@ -7,12 +7,11 @@ use std::{fs, io};
 
 use clap::Args;
 use laconic_raft::Micros;
-use laconic_replica::store::{Files, Folder};
-use laconic_service as service;
 use laconic_sim::calibration::Samples;
 use laconic_sim::delays::{Delays, Syncs};
 use laconic_sim::real::RealOptions;
 use laconic_sim::scenario::Scenario;
+use laconic_wal::{Files, Folder};
 
 use super::compare::machine;
 use super::failure::{ExitStatus, Failure};
@@ -41,7 +40,7 @@ Examples:
                         how well virtual runs with these delays fit real ones
 Sync times are measured on the disk of the current folder.
 To build the measured delays into the program, run this in the source tree:
-  laconic calibrate --out src/sim/delays.json && cargo build --release")]
+  laconic calibrate --out src/course/sim/delays.json && cargo build --release")]
 pub struct CalibrateArguments {
     /// File to write [default: standard output]
     #[arg(long, value_name = "FILE")]
@@ -51,7 +50,7 @@ pub struct CalibrateArguments {
 /// Measures and writes.
 pub fn run(arguments: &CalibrateArguments) -> Result<ExitStatus, Failure> {
     arguments.out.iter().try_for_each(|path| check_file(path))?;
-    service::check_inherited().map_err(Failure::input)?;
+    laconic_process::check_inherited().map_err(Failure::input)?;
     let (timer_late, sync_us) = (timer_late()?, syncs()?);
     let mut samples = Samples::default();
     for name in RUNS {
@@ -105,7 +104,7 @@ fn syncs() -> Result<Syncs, Failure> {
 /// How late a replica's timers go off, in microseconds.
 fn timer_late() -> Result<Vec<u64>, Failure> {
     let waits = (0..TIMERS).map(|place| SHORTEST + Micros(place * 37 % 1_000));
-    let late = service::timer_lateness(waits)
+    let late = laconic_process::timer_lateness(waits)
         .map_err(|error| Failure::environment(format!("timers: {error}")))?;
     Ok(late.into_iter().map(|late| late.0).collect())
 }

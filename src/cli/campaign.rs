@@ -10,9 +10,9 @@ use laconic_sim::campaign::results::{self, Block, ENOUGH_RUNS, Found, MergeError
 use laconic_sim::campaign::runner::{Watcher, run_all};
 use laconic_sim::campaign::shrink::Shrunk;
 use laconic_sim::campaign::{Options, story};
-use laconic_tools::columns::Columns;
-use laconic_tools::interrupt;
-use laconic_tools::journal::Shard;
+use laconic_util::columns::Columns;
+use laconic_util::interrupt;
+use laconic_util::journal::Shard;
 
 use super::failure::{ExitStatus, Failure};
 use super::output::{check_file, check_folder, complain, print, progress_bar};

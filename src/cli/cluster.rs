@@ -9,9 +9,9 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use clap::{Args, value_parser};
-use laconic_replica::store::Folder;
-use laconic_tools::interrupt;
-use laconic_tools::text_file::shell_word;
+use laconic_util::interrupt;
+use laconic_util::text_file::shell_word;
+use laconic_wal::Folder;
 use serde_json::json;
 
 use super::failure::{ExitStatus, Failure};

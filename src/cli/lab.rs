@@ -42,7 +42,7 @@ pub fn run(arguments: &LabArguments) -> Result<ExitStatus, Failure> {
 
     use super::output::{open, print};
     use laconic_lab as lab;
-    use laconic_tools::http;
+    use laconic_util::http;
 
     let kept = arguments.run.as_deref().map(kept).transpose()?;
     let wanted = format!("127.0.0.1:{}", arguments.port);
@@ -65,8 +65,8 @@ pub fn run(arguments: &LabArguments) -> Result<ExitStatus, Failure> {
 /// The run in `folder`.
 #[cfg(feature = "lab")]
 fn kept(folder: &std::path::Path) -> Result<laconic_lab::Kept, Failure> {
-    use laconic_archive::{RunRecords, read_history};
     use laconic_budget::read_run;
+    use laconic_records::archive::{RunRecords, read_history};
 
     let report = super::budget::analyse(folder)?;
     let records = RunRecords::open(folder).map_err(Failure::input)?.collect();

@@ -3,7 +3,7 @@
 use clap::Args;
 use laconic_budget::tuning_file::ExplainedProfile;
 use laconic_sim::scenario::{Scenario, names};
-use laconic_tools::columns::Columns;
+use laconic_util::columns::Columns;
 use serde_json::json;
 
 use super::failure::{ExitStatus, Failure};

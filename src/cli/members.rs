@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use laconic_replica::interface::Address;
-use laconic_service::{Order, give};
+use laconic_process::{Order, give};
+use laconic_records::Address;
 
 use super::failure::{ExitStatus, Failure};
 use super::output;

@@ -34,8 +34,7 @@ use std::process::ExitCode;
 
 use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
-use laconic_service as service;
-use laconic_tools::interrupt;
+use laconic_util::interrupt;
 
 pub use failure::{ExitStatus, Failure};
 
@@ -192,7 +191,7 @@ pub fn main(mut arguments: Vec<OsString>) -> ExitCode {
     interrupt::survive_file_size_limit();
     let name = arguments.first().and_then(|name| Path::new(name).file_name());
     if REPLICA_NAMES.iter().any(|replica| name == Some(replica.as_ref())) {
-        return service::run(&arguments[1..]);
+        return laconic_process::run(&arguments[1..]);
     }
     // Under etcd's name, an existing unit or manifest needs no change at all.
     if name == Some("etcd".as_ref()) {
@@ -231,7 +230,11 @@ pub fn main(mut arguments: Vec<OsString>) -> ExitCode {
         Command::Members(arguments) => members::run(&arguments),
         Command::HandOver(arguments) => members::hand_over(&arguments),
         Command::Replica(arguments) => {
-            return service::run_with_data(&arguments.arguments, arguments.data, arguments.join);
+            return laconic_process::run_with_data(
+                &arguments.arguments,
+                arguments.data,
+                arguments.join,
+            );
         }
     };
     match result {

@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 
 use indicatif::{ProgressBar, ProgressStyle};
 use laconic_sim::folder::files_of_a_run;
-use laconic_tools::text_file::printable;
+use laconic_util::text_file::printable;
 use rustix::fs::{Access, access};
 
 use super::failure::Failure;

@@ -6,8 +6,8 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use laconic_archive::{RecordFileError, RunFiles, read_records};
 use laconic_instruments::recorder::{Postmortem, ReadBox, examine, read_box};
+use laconic_records::archive::{RecordFileError, RunFiles, read_records};
 
 use super::failure::{ExitStatus, Failure};
 use super::output::{complain, print};
@@ -70,7 +70,7 @@ fn text_of(postmortem: &Postmortem, json: bool) -> String {
 /// The boxes and records that could be read.
 struct BoxEvidence {
     boxes: Vec<(String, ReadBox)>,
-    simulator: Option<(u64, Vec<laconic_replica::record::Record>)>,
+    simulator: Option<(u64, Vec<laconic_records::Record>)>,
     complete: bool,
 }
 

@@ -3,13 +3,13 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
-use laconic_archive::{RunFiles, RunRecords, read_history};
 use laconic_budget::{RunInfo, read_run};
 use laconic_foreign::log::{self, Line, Request};
 use laconic_foreign::observe::LogExporter;
 use laconic_instruments::metrics::KeptMetrics;
 use laconic_raft::Micros;
-use laconic_replica::record::Sink;
+use laconic_records::Sink;
+use laconic_records::archive::{RunFiles, RunRecords, read_history};
 
 use super::failure::{ExitStatus, Failure};
 use super::output::{complain, print};
@@ -157,8 +157,8 @@ mod tests {
 
     use super::RecordsArguments;
     use laconic_raft::{Member, Micros};
-    use laconic_replica::record::Record;
-    use laconic_replica::record::samples::one_of_each;
+    use laconic_records::Record;
+    use laconic_records::samples::one_of_each;
 
     /// For each fact, its keys.
     type Keys = BTreeMap<String, BTreeSet<String>>;

@@ -1,7 +1,7 @@
 //! `--shard`: which part of the work this process does. It comes from the arguments or from a job
 //! scheduler.
 
-use laconic_tools::journal::Shard;
+use laconic_util::journal::Shard;
 
 /// The value of `--shard`. A missing number is read from the environment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,10 +6,6 @@ mod engines;
 mod programs;
 mod size;
 
-pub use arguments::SimArguments;
-pub(super) use arguments::parse_seed;
-pub(super) use engines::whole_real_run;
-
 use std::hash::{BuildHasher, RandomState};
 use std::path::{Path, PathBuf};
 
@@ -17,7 +13,7 @@ use laconic_budget as budget;
 use laconic_sim::folder::{self, Scratch};
 use laconic_sim::report::RunReport;
 use laconic_sim::scenario::{COURSE, Scenario};
-use laconic_tools::text_file::shell_word;
+use laconic_util::text_file::shell_word;
 
 use super::failure::{ExitStatus, Failure};
 use super::output::{check_files, claim, complain, open, print, print_styled, write};
@@ -25,6 +21,10 @@ use super::trace::{DrawingOptions, draw_run};
 use arguments::Job;
 use campaign::Campaign;
 use engines::{Done, Engine};
+
+pub use arguments::SimArguments;
+pub(super) use arguments::parse_seed;
+pub(super) use engines::whole_real_run;
 
 /// Runs what the arguments ask for.
 pub fn run(arguments: &SimArguments) -> Result<ExitStatus, Failure> {

@@ -7,8 +7,8 @@ use std::time::Instant;
 use indicatif::HumanCount;
 use laconic_sim::campaign::results::Plan;
 use laconic_store_sim::{Counts, story, try_seed};
-use laconic_tools::columns::Columns;
-use laconic_tools::interrupt;
+use laconic_util::columns::Columns;
+use laconic_util::interrupt;
 use rayon::prelude::*;
 
 use super::failure::{ExitStatus, Failure};

@@ -54,7 +54,7 @@ mod with_terminal {
     use crate::cli::failure::{ExitStatus, Failure};
     use crate::cli::top::TopArguments;
     use laconic_instruments::top::{Target, View, Viewport, draw, scrape, targets_of};
-    use laconic_tools::interrupt;
+    use laconic_util::interrupt;
 
     /// Time between two checks for keys, and so the longest delay of a signal.
     const KEYS: Duration = Duration::from_millis(50);

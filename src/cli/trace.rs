@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use laconic_archive::{RunFiles, RunRecords, read_history};
 use laconic_budget::read_run;
 use laconic_instruments::trace::{Arrows, SpanFile, Window, draw};
 use laconic_raft::Micros;
-use laconic_replica::record::SIMULATOR;
+use laconic_records::SIMULATOR;
+use laconic_records::archive::{RunFiles, RunRecords, read_history};
 use laconic_sim::folder::files_of_a_run;
 
 use super::failure::{ExitStatus, Failure};

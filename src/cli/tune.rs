@@ -11,9 +11,9 @@ use laconic_sim::tune::{
     Weights, conclude, document, files_of_a_search, finalists, gather, leave_finalists,
     profile_text, write_front,
 };
-use laconic_tools::interrupt;
-use laconic_tools::journal::Shard;
-use laconic_tools::text_file::shell_word;
+use laconic_util::interrupt;
+use laconic_util::journal::Shard;
+use laconic_util::text_file::shell_word;
 
 use super::compare::load_scenarios;
 use super::failure::{ExitStatus, Failure};

@@ -11,10 +11,9 @@ use laconic_foreign::etcd::tap::Tap;
 use laconic_instruments::metrics::{SeenHandle, SeenMetrics};
 use laconic_instruments::scrape::Endpoint;
 use laconic_raft::{Cause, Event, Member, Term};
-use laconic_replica::interface::OperationKind;
-use laconic_replica::record::{ClientRequest, Fact, Record, Sink};
-use laconic_tools::http::open;
-use laconic_tools::text_file;
+use laconic_records::{ClientRequest, Fact, OperationKind, Record, Sink};
+use laconic_util::http::open;
+use laconic_util::text_file;
 
 use super::failure::{ExitStatus, Failure};
 use super::output::print;

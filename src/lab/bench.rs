@@ -17,8 +17,8 @@ use laconic_raft::{Micros, Tuning};
 use laconic_sim::scenario::{Scenario, Warning, names};
 use laconic_sim::tune::Experiment;
 use laconic_sim::virtual_time::{Keep, Observer, Retuning, VirtualRun, run_retuned_observed};
-use laconic_tools::nearest::did_you_mean;
-use laconic_tools::text_file::shell_word;
+use laconic_util::nearest::did_you_mean;
+use laconic_util::text_file::shell_word;
 use serde_json::Value;
 
 /// The longest run, in simulated seconds.

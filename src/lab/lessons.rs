@@ -72,7 +72,7 @@ mod tests {
     use crate::bench::Bench;
     use crate::picture::picture;
     use laconic_raft::Event;
-    use laconic_replica::record::{Fact, Record};
+    use laconic_records::{Fact, Record};
 
     /// All that can be seen between two moments, and the checks that the run fails.
     fn visible(picture: &Value, from_ms: f64, to_ms: f64) -> BTreeSet<String> {

@@ -3,8 +3,8 @@
 
 use laconic_budget::{BudgetReport, diff, html};
 use laconic_raft::{Micros, Tuning};
+use laconic_records::{ClientRequest, Record, Sink};
 use laconic_replica::Replica;
-use laconic_replica::record::{ClientRequest, Record, Sink};
 use laconic_sim::outcome::RunOutcome;
 use laconic_sim::tune::{Examined, Objective};
 use laconic_sim::virtual_time::Observer;
@@ -328,7 +328,7 @@ mod tests {
         let mut stage = Stage::new(3);
         let source = laconic_raft::Member(1);
         for event in [Event::TermStarted { term: 2 }, Event::Committed { through: 7 }] {
-            let fact = laconic_replica::record::Fact::State(event);
+            let fact = laconic_records::Fact::State(event);
             stage.record(&Record { at: Micros(5), source, fact });
         }
         assert_eq!(

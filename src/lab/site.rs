@@ -17,7 +17,8 @@ use hyper::header::{
 };
 use hyper::{Method, Request, Response, StatusCode};
 use laconic_budget::html::html;
-use laconic_tools::http::{self, Site};
+use laconic_util::http;
+use laconic_util::http::Site;
 use serde::Serialize;
 use tokio::sync::Semaphore;
 

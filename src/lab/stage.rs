@@ -3,10 +3,8 @@
 use std::collections::HashMap;
 
 use laconic_raft::{Event, Member, Micros, RoleName};
+use laconic_records::{AnswerKind, ClientRequest, Fact, Record, RequestId, SIMULATOR, Sink};
 use laconic_replica::Replica;
-use laconic_replica::record::{
-    AnswerKind, ClientRequest, Fact, Record, RequestId, SIMULATOR, Sink,
-};
 use serde::Serialize;
 
 /// The limit on kept states and leases, and on kept requests. Later ones are not animated.

@@ -4,7 +4,7 @@ use laconic::raft::Micros;
 use laconic::sim::random_stream::RandomStream;
 
 /// The gaps between the requests of one edge of the course's simulator, in microseconds: quantiles
-/// in steps of 10 % (interface §4; the same as `request_us` of `src/sim/delays.json`).
+/// in steps of 10 % (interface §4; the same as `request_us` of `src/course/sim/delays.json`).
 pub const EDGE_GAPS_US: [u64; 11] = [82, 92, 104, 117, 131, 148, 207, 291, 407, 571, 800];
 
 /// A draw from the exponential distribution with mean `mean`, in the unit of `mean`. By comparisons

@@ -159,8 +159,11 @@ pub fn write_copy(changed: &BTreeMap<&str, String>) {
         paths.map(|path| (path.clone(), read(&path))).collect();
     files.extend(changed.iter().map(|(path, text)| (path.into(), text.clone())));
     let switch = "extern crate self as laconic_raft;\npub mod planted;\n";
-    for (root, more) in [("src/raft/lib.rs", switch), ("src/replica/lib.rs", "")] {
-        files.insert(root.into(), format!("#![allow(warnings)]\n{}{more}", read(Path::new(root))));
+    let roots =
+        [("src/raft/lib.rs", switch), ("src/wal/lib.rs", ""), ("src/course/replica/lib.rs", "")];
+    for (root, more) in roots {
+        let text = files.get_mut(Path::new(root)).unwrap();
+        *text = format!("#![allow(warnings)]\n{text}{more}");
     }
     files.insert("src/raft/planted.rs".into(), include_str!("switch.rs").to_owned());
     files.insert(".cargo/config.toml".into(), include_str!("config.toml").to_owned());

@@ -6,13 +6,12 @@ use std::path::PathBuf;
 use clap::Args;
 use laconic_budget::tuning_file;
 use laconic_raft::{Micros, Tuning};
-use laconic_service as service;
 use laconic_sim::delays::Delays;
 use laconic_sim::fold::MessageTable;
 use laconic_sim::real::RealOptions;
 use laconic_sim::scenario::Scenario;
 use laconic_sim::virtual_time::{self, Keep, VirtualOptions};
-use laconic_tools::columns::Columns;
+use laconic_util::columns::Columns;
 
 use crate::cli::failure::{ExitStatus, Failure};
 use crate::cli::output::print;
@@ -76,7 +75,7 @@ pub fn run(arguments: &EnginesArguments) -> Result<ExitStatus, Failure> {
         Some(file) => Delays::load(file).map_err(Failure::input)?,
         None => Delays::embedded(),
     };
-    service::check_inherited().map_err(Failure::input)?;
+    laconic_process::check_inherited().map_err(Failure::input)?;
     // Each line takes minutes, so it is printed as soon as it is known.
     let columns = Columns::of(&[12, 8, 7, 7, 9, 7, 7, 6], 1);
     let head = ["scenario", "messages", "virtual", "diff", "median us", "virtual", "diff", "share"];

@@ -3,7 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use laconic_foreign::etcd::capture::{Capture, CaptureError, Packet};
-use laconic_tools::text_file::{self, Stream};
+use laconic_util::text_file;
+use laconic_util::text_file::Stream;
 
 use crate::cli::failure::Failure;
 

@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use laconic_archive::RunRecords;
 use laconic_budget::read_run;
 use laconic_foreign::course::{judge, lines};
 use laconic_foreign::datagram::{self, Datagram};
@@ -12,10 +11,11 @@ use laconic_foreign::lexicon::{Lexicon, Suggestion, suggest};
 use laconic_foreign::log::Line;
 use laconic_foreign::symptoms::{Symptom, worst_first};
 use laconic_raft::Micros;
-use laconic_replica::record::Fact;
+use laconic_records::Fact;
+use laconic_records::archive::RunRecords;
 use laconic_sim::folder::PRINTED;
-use laconic_tools::text_file;
-use laconic_tools::words::count;
+use laconic_util::text_file;
+use laconic_util::words::count;
 use serde_json::{Value, json};
 
 use super::folder::{RunWriter, assumed_knobs, program, write_run};

@@ -16,8 +16,8 @@ use laconic_foreign::import::{Learnt, Tally};
 use laconic_foreign::infer::Timing;
 use laconic_raft::Micros;
 use laconic_sim::folder::begin;
-use laconic_tools::text_file::shell_word;
-use laconic_tools::words::counted;
+use laconic_util::text_file::shell_word;
+use laconic_util::words::counted;
 use serde_json::Value;
 
 use super::captures::Captures;

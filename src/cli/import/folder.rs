@@ -4,7 +4,6 @@ use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 
-use laconic_archive::{FileHeader, RecordFile};
 use laconic_budget::tuning_file;
 use laconic_foreign::Program;
 use laconic_foreign::import::{Importer, Learnt, Silences};
@@ -12,7 +11,8 @@ use laconic_foreign::infer::{Inferred, Timing};
 use laconic_foreign::log::Line;
 use laconic_foreign::symptoms::Fields;
 use laconic_raft::{Member, Micros, Tuning};
-use laconic_replica::record::{Record, SIMULATOR, Sink};
+use laconic_records::archive::{FileHeader, RecordFile};
+use laconic_records::{Record, SIMULATOR, Sink};
 use laconic_sim::folder::clear;
 use serde_json::{Value, json};
 

@@ -7,7 +7,7 @@ use std::thread::JoinHandle;
 
 use laconic_budget::{Analysis, BudgetReport, RunInfo};
 use laconic_foreign::Program;
-use laconic_replica::record::{ClientRequest, Record, Sink};
+use laconic_records::{ClientRequest, Record, Sink};
 use serde::Deserialize;
 use serde_json::Value;
 

@@ -7,7 +7,7 @@ use laconic_foreign::infer::Timing;
 use laconic_foreign::log::{Line, LogError, LogReader};
 use laconic_raft::{Member, Micros};
 use laconic_sim::folder::begin;
-use laconic_tools::text_file::{Stream, open_text, shell_word};
+use laconic_util::text_file::{Stream, open_text, shell_word};
 use serde_json::Value;
 
 use super::folder::{RunWriter, give_up, program, run_json};

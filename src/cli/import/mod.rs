@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use laconic_budget::{self as budget, BudgetReport};
-use laconic_tools::text_file::shell_word;
+use laconic_util::text_file::shell_word;
 
 use super::failure::{ExitStatus, Failure};
 use super::output::{claim, print, print_styled};

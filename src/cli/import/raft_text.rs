@@ -13,8 +13,8 @@ use laconic_foreign::names::Names;
 use laconic_foreign::raft_text::{Log, Logged, Logs, TimeReader};
 use laconic_raft::{Member, Micros};
 use laconic_sim::folder::begin;
-use laconic_tools::text_file::{Stream, open_text, printable, shell_word};
-use laconic_tools::words::counted;
+use laconic_util::text_file::{Stream, open_text, printable, shell_word};
+use laconic_util::words::counted;
 use serde_json::Value;
 
 use super::folder::{RunWriter, program, run_json};

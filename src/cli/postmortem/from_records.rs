@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
 
-use laconic_archive::{RunFiles, RunRecords};
 use laconic_instruments::recorder::{BoxHeader, ReadBox, SLOTS, SeenLogs};
 use laconic_raft::{Deposed, Event, Member, Micros};
-use laconic_replica::record::{Fact, Record, SIMULATOR};
+use laconic_records::archive::{RunFiles, RunRecords};
+use laconic_records::{Fact, Record, SIMULATOR};
 
 use crate::cli::failure::Failure;
 

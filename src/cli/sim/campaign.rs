@@ -3,8 +3,8 @@
 use indicatif::ProgressBar;
 use laconic_sim::outcome::RunOutcome;
 use laconic_sim::report::Line;
-use laconic_tools::columns::Columns;
-use laconic_tools::interrupt;
+use laconic_util::columns::Columns;
+use laconic_util::interrupt;
 use rayon::prelude::*;
 
 use super::arguments::Job;

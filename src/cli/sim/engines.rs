@@ -3,20 +3,19 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use laconic_archive::RunRecords;
 use laconic_budget::report::LimitRow;
 use laconic_budget::tuning_file::{self, Profile};
 use laconic_budget::{Analysis, BudgetReport, RunInfo};
 use laconic_instruments::metrics::{OpenMetrics, ended_now};
-use laconic_replica::record::{Record, Sink};
-use laconic_service as service;
+use laconic_records::archive::RunRecords;
+use laconic_records::{Record, Sink};
 use laconic_sim::delays::Delays;
 use laconic_sim::folder::{self, Scratch, Tuned};
 use laconic_sim::outcome::{RunMeasurements, RunOutcome, Setup, judge};
 use laconic_sim::real::{self, RealError, RealOptions, RealRun};
 use laconic_sim::scenario::Scenario;
 use laconic_sim::virtual_time::{self, Keep, VirtualOptions, VirtualRun};
-use laconic_tools::text_file::shell_word;
+use laconic_util::text_file::shell_word;
 use rustix::fs::{Access, access};
 use serde::Serialize;
 
@@ -90,7 +89,7 @@ impl Engine {
         match &arguments.replica {
             // Checked once here. Otherwise each run would fail for the same reason.
             Some(program) => check_program(program)?,
-            None if arguments.real => service::check_inherited().map_err(Failure::input)?,
+            None if arguments.real => laconic_process::check_inherited().map_err(Failure::input)?,
             None => {}
         }
         let foreign = arguments.replica.as_deref().map(file_name);

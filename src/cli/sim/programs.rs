@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 
 use laconic_budget::{self as budget, Block, Table, html, markdown, page, text};
 use laconic_foreign::symptoms::Disease;
-use laconic_tools::interrupt;
-use laconic_tools::text_file::printable;
-use laconic_tools::words::failed_check;
+use laconic_util::interrupt;
+use laconic_util::text_file::printable;
+use laconic_util::words::failed_check;
 use rustix::fs::{Access, access};
 
 use super::arguments::{Job, SimArguments};

@@ -6,8 +6,8 @@ use std::io;
 use std::sync::Arc;
 
 use laconic_raft::{Index, Life, Member, Stored, Unstored};
-use laconic_replica::store::{Files, Owner, Store, StoreError};
-use laconic_replica::wire::Membership;
+use laconic_records::Membership;
+use laconic_wal::{Files, Owner, Store, StoreError};
 
 use crate::snapshot::Snapshot;
 use crate::state::{Members, RANKS, State};

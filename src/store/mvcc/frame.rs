@@ -3,8 +3,9 @@
 use std::sync::{Arc, LazyLock};
 
 use laconic_raft::{Cause, Entry, Kind, Message as RaftMessage, Term, Why};
-use laconic_replica::interface::Address;
-use laconic_replica::wire::{self, Datagram, Membership, Payload};
+use laconic_records::{Address, Membership};
+use laconic_replica::wire;
+use laconic_replica::wire::{Datagram, Payload};
 use prost::{Message, Oneof};
 
 use crate::state::RANKS;

@@ -14,7 +14,7 @@ use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::{MAX_MEMBERS, Members, State};
 use laconic_raft::Entry;
 use laconic_raft::log::Log;
-use laconic_replica::store::{Files, Folder};
+use laconic_wal::{Files, Folder};
 use prost::Message;
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 

@@ -9,7 +9,7 @@ use laconic_mvcc::api::alarm;
 use laconic_mvcc::node::{Action, Node, RequestId};
 use laconic_mvcc::state::Outcome;
 use laconic_raft::{MemberSet, Micros};
-use laconic_replica::clock::MonotonicClock;
+use laconic_records::MonotonicClock;
 use tokio::sync::{mpsc, watch};
 
 use crate::failure::{Failure, REPLACE};

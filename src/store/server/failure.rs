@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use laconic_replica::store::StoreError;
+use laconic_wal::StoreError;
 
 /// Why a member does not start, or stops. It prints as one line.
 #[derive(Debug, thiserror::Error)]

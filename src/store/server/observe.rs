@@ -5,16 +5,13 @@ use std::fs;
 use std::path::Path;
 use std::time::SystemTime;
 
-use laconic_archive::{FileHeader, RecordFile};
 use laconic_instruments::metrics::{MetricsHandle, MetricsSink, core_status_json};
 use laconic_instruments::recorder::{BlackBox, BoxHeader};
 use laconic_mvcc::node::Node;
 use laconic_raft::{Event, Micros, To};
-use laconic_replica::clock::MonotonicClock;
-use laconic_replica::interface::OperationKind;
-use laconic_replica::record::{Fact, Record, Sink};
-use laconic_replica::store::Folder;
-use laconic_replica::wire::Membership;
+use laconic_records::archive::{FileHeader, RecordFile};
+use laconic_records::{Fact, Membership, MonotonicClock, OperationKind, Record, Sink};
+use laconic_wal::Folder;
 use metrics::{counter, describe_counter, gauge, histogram};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 

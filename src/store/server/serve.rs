@@ -9,7 +9,7 @@ use laconic_mvcc::api::Member;
 use laconic_mvcc::command::Write;
 use laconic_mvcc::node::Node;
 use laconic_raft::{MemberSet, Micros};
-use laconic_replica::clock::MonotonicClock;
+use laconic_records::MonotonicClock;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{SignalKind, signal};

@@ -8,8 +8,7 @@ use laconic_mvcc::disk::{self, Disk, WriteJob};
 use laconic_mvcc::node::ApplyJob;
 use laconic_mvcc::snapshot::Snapshot;
 use laconic_raft::Micros;
-use laconic_replica::Written;
-use laconic_replica::store::{Folder, StoreError};
+use laconic_wal::{Folder, StoreError, Written};
 use metrics::{counter, histogram};
 use tokio::sync::mpsc;
 

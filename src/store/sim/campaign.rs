@@ -1,10 +1,10 @@
 //! One run of a campaign: a random cluster works under faults, and must then recover.
 
+use laconic_campaign::panics::catch;
+use laconic_campaign::random_stream::RandomStream;
 use laconic_mvcc::node::Settings;
 use laconic_raft::tuning::Reads;
 use laconic_raft::{MemberSet, Micros};
-use laconic_sim::campaign::panics::catch;
-use laconic_sim::random_stream::RandomStream;
 
 use crate::cluster::{Cluster, Counts, Setup};
 use crate::faults::LONGEST_FAULT;

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+use laconic_campaign::SharedFiles;
+use laconic_campaign::random_stream::RandomStream;
 use laconic_mvcc::Error;
 use laconic_mvcc::disk::Disk;
 use laconic_mvcc::node::{Node, RequestId, Settings};
 use laconic_mvcc::state::{Members, RANKS};
 use laconic_raft::{Index, Member, Micros, Term};
-use laconic_sim::random_stream::RandomStream;
 
-use crate::files::SharedFiles;
 use crate::judge::{Asked, Judge};
 use crate::watching::Watch;
 

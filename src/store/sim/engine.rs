@@ -1,9 +1,9 @@
 //! Creates a cluster, and runs its events in the order of their times.
 
+use laconic_campaign::random_stream::RandomStream;
 use laconic_mvcc::api::Member;
 use laconic_mvcc::state::Members;
 use laconic_raft::Micros;
-use laconic_sim::random_stream::RandomStream;
 
 use crate::cluster::{Cluster, Event, Setup};
 use crate::judge::Judge;

@@ -13,7 +13,6 @@ mod cases;
 mod cluster;
 mod engine;
 mod faults;
-mod files;
 mod judge;
 mod model;
 mod network;

@@ -1,11 +1,11 @@
 //! An operator who adds, promotes and removes members, and replaces machines that are lost.
 
+use laconic_campaign::SharedFiles;
 use laconic_mvcc::api::Member;
 use laconic_mvcc::command::Write;
 use laconic_raft::Configuration;
 
 use crate::cluster::{Cluster, Host};
-use crate::files::SharedFiles;
 use crate::judge::Call;
 
 impl Cluster {

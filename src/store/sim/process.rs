@@ -1,15 +1,14 @@
 //! Drives a node as the server does, with threads for the log, for snapshots and for applying.
 
+use laconic_campaign::SharedFiles;
 use laconic_mvcc::Error;
 use laconic_mvcc::disk::{self, Disk, Recovered, WriteJob};
 use laconic_mvcc::node::{Action, Node, RequestId};
 use laconic_mvcc::snapshot::Snapshot;
 use laconic_raft::{Index, Micros};
-use laconic_replica::Written;
-use laconic_replica::store::StoreError;
+use laconic_wal::{StoreError, Written};
 
 use crate::cluster::{Cluster, Host, Process};
-use crate::files::SharedFiles;
 use crate::judge::{Asked, Call};
 
 /// Small, so that snapshots free segments.

@@ -74,9 +74,11 @@ pub struct Mutant {
 }
 
 impl Mutant {
-    /// `src/raft` of `src/raft/log.rs`.
+    /// The crate's folder: `src/raft` of `src/raft/log.rs`.
     pub fn folder(&self) -> &str {
-        let end = self.file.match_indices('/').nth(1).map_or(self.file.len(), |(at, _)| at);
+        let is_nested = ["src/course/", "src/profiler/"].iter().any(|at| self.file.starts_with(at));
+        let depth = 1 + usize::from(is_nested);
+        let end = self.file.match_indices('/').nth(depth).map_or(self.file.len(), |(at, _)| at);
         &self.file[..end]
     }
 

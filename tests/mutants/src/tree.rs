@@ -68,10 +68,11 @@ const PROFILE: [&str; 5] =
     ["--locked", "--profile", "mutants", "--config", "profile.mutants.codegen-units=16"];
 
 /// The roots of the crates with mutants, and how each gets the switch.
-const ROOTS: [(&str, &str); 3] = [
+const ROOTS: [(&str, &str); 4] = [
     ("src/raft/lib.rs", "pub mod mutant;"),
-    ("src/replica/lib.rs", "use laconic_raft::mutant;"),
-    ("src/budget/lib.rs", "use laconic_raft::mutant;"),
+    ("src/control/lib.rs", "use laconic_raft::mutant;"),
+    ("src/course/replica/lib.rs", "use laconic_raft::mutant;"),
+    ("src/profiler/budget/lib.rs", "use laconic_raft::mutant;"),
 ];
 
 impl Tree {

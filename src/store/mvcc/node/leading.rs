@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use laconic_raft::{Handled, Index, Input, Member, Micros, Term};
-use laconic_replica::record::Fact;
+use laconic_records::Fact;
 use prost::Message;
 
 use super::parts::{Action, Confirming, Node};

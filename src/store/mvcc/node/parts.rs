@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use laconic_raft::{Index, Member, MemberSet, Message, Micros, Raft, Term, Ticket};
-use laconic_replica::record::Record;
+use laconic_records::Record;
 
 use super::apply::ApplyJob;
 use super::settings::Settings;

@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use laconic_raft::{Index, Input, Micros, Term};
-use laconic_replica::interface::{Address, OperationKind};
-use laconic_replica::record::{AnswerKind, Fact};
+use laconic_records::{Address, AnswerKind, Fact, OperationKind};
 use prost::Message;
 
 use super::parts::{Action, Node, Pending, RequestId, Work};

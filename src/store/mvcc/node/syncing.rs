@@ -2,8 +2,8 @@
 
 use laconic_raft::message::AppendReply;
 use laconic_raft::{Member, Message, Micros};
-use laconic_replica::Written;
-use laconic_replica::record::Fact;
+use laconic_records::Fact;
+use laconic_wal::Written;
 
 use super::parts::{Action, Held, Node};
 use crate::disk::WriteJob;

@@ -3,7 +3,7 @@
 use laconic_raft::{
     Disposition, Event, Handled, Input, Member, MemberSet, Message, Micros, Output, Raft,
 };
-use laconic_replica::record::{Fact, Record, life_of, numbers_before};
+use laconic_records::{Fact, Record, life_of, numbers_before};
 
 use super::parts::{Action, Leading, Node, Syncing};
 use super::settings::Settings;

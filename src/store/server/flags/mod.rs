@@ -8,13 +8,13 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use clap::{CommandFactory, Parser};
-use laconic_tools::text_file;
+use laconic_util::text_file;
 use yaml_rust2::{Yaml, YamlLoader};
+
+use crate::failure::Failure;
 
 pub use supported::{ETCD_VERSION, Flags};
 pub use url::{Url, sorted};
-
-use crate::failure::Failure;
 
 /// A value, and the place where the operator wrote it.
 struct Given {

@@ -2,7 +2,7 @@
 
 use laconic_mvcc::command::Write;
 use laconic_raft::Micros;
-use laconic_replica::store::Files;
+use laconic_wal::Files;
 
 use super::script::{MOMENT, seconds, short_log, started, started_with};
 use crate::cluster::Cluster;

@@ -1,0 +1,376 @@
+//! A virtual disk. Synced data survives a crash. Of unsynced data, a crash loses all, none or
+//! random sectors, and may tear a sector. It may also undo changes of file names since the last
+//! sync of the folder.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use laconic_wal::Files;
+
+use crate::random_stream::{Probability, RandomStream};
+
+/// The unit of (almost always) atomic writes.
+const SECTOR_BYTES: usize = 512;
+
+/// The offset of a write, and the bytes that it replaced.
+type Replaced = (usize, Vec<u8>);
+
+/// A file, as its reader sees it.
+#[derive(Clone, Debug, Default)]
+struct VirtualFile {
+    content: Vec<u8>,
+    /// What was written since the last sync, oldest first.
+    unsynced: Vec<Replaced>,
+    /// Writes that a failed sync skipped. The next sync wrongly treats them as written.
+    left_out: Vec<Replaced>,
+    /// The length of the prefix before the latest synced write. After the first sync it is the
+    /// whole file, and before that `None`.
+    settled: Option<usize>,
+}
+
+/// The files of one replica.
+#[derive(Clone, Debug)]
+pub struct Disk {
+    /// The files by inode number, because names can change.
+    files: BTreeMap<u64, VirtualFile>,
+    made: u64,
+    /// The inode of each name, now and at the last sync of the folder.
+    names: BTreeMap<String, u64>,
+    synced_names: BTreeMap<String, u64>,
+    /// Whether there is no room: nothing can be written.
+    pub is_full: bool,
+    random: RandomStream,
+}
+
+impl Disk {
+    /// The empty disk of the replica `rank`.
+    pub fn new(seed: u64, rank: usize) -> Disk {
+        let (names, synced_names) = (BTreeMap::new(), BTreeMap::new());
+        let random = RandomStream::new(seed, "disk", rank as u64);
+        Disk { files: BTreeMap::new(), made: 0, names, synced_names, is_full: false, random }
+    }
+
+    /// Flips one bit of synced data. A file's last write is spared, because damage there would look
+    /// like a torn write.
+    pub fn rot(&mut self) {
+        let Disk { files, names, random, .. } = self;
+        let settled = |file: &VirtualFile| file.settled.unwrap_or(0);
+        let bytes: usize = names.values().filter_map(|file| files.get(file)).map(settled).sum();
+        let mut at = random.below(bytes.max(1) as u64) as usize;
+        for file in names.values() {
+            let Some(file) = files.get_mut(file) else {
+                continue;
+            };
+            let settled = settled(file);
+            if at < settled {
+                file.content[at] ^= 1 << random.below(8);
+                return;
+            }
+            at -= settled;
+        }
+    }
+
+    /// Truncates or removes the newest segment. The first segment is spared, because a replica that
+    /// finds nothing starts as a new one.
+    pub fn lose_end(&mut self, is_removed: bool) {
+        let Disk { files, names, random, .. } = self;
+        let is_segment = |name: &&String| name.starts_with("log-") && !name.ends_with("00000001");
+        let Some(newest) = names.keys().rfind(is_segment).cloned() else {
+            return;
+        };
+        if is_removed {
+            names.remove(&newest);
+        } else if let Some(file) = names.get(&newest).and_then(|file| files.get_mut(file)) {
+            file.content.truncate(random.below(file.content.len().max(1) as u64) as usize);
+        }
+        self.synced_names = self.names.clone();
+    }
+
+    /// How many of `bytes` fit on the disk, and an error if not all do.
+    fn room(&mut self, bytes: usize) -> (usize, io::Result<()>) {
+        if self.is_full && bytes > 0 {
+            return (
+                self.random.below(bytes as u64) as usize,
+                Err(io::ErrorKind::StorageFull.into()),
+            );
+        }
+        (bytes, Ok(()))
+    }
+
+    /// The machine loses its power.
+    pub fn crash(&mut self) {
+        let Disk { files, names, synced_names, random, .. } = self;
+        let mut known: Vec<String> = names.keys().chain(synced_names.keys()).cloned().collect();
+        known.sort();
+        known.dedup();
+        for name in known {
+            let before = synced_names.get(&name).copied();
+            if before != names.get(&name).copied() && random.below(2) == 0 {
+                match before {
+                    Some(file) => names.insert(name, file),
+                    None => names.remove(&name),
+                };
+            }
+        }
+        *synced_names = names.clone();
+        files.retain(|file, _| names.values().any(|named| named == file));
+        // Lose all unsynced sectors, none, or a random half.
+        let lost = Probability::of([0.0, 0.5, 0.5, 1.0][random.below(4) as usize]);
+        for file in files.values_mut() {
+            let unsynced = std::mem::take(&mut file.unsynced).into_iter().rev();
+            let left_out = std::mem::take(&mut file.left_out).into_iter().rev();
+            for (at, before) in unsynced.chain(left_out) {
+                for (place, sector) in before.chunks(SECTOR_BYTES).enumerate().rev() {
+                    if random.chance(lost) {
+                        let is_torn = random.below(8) == 0;
+                        let kept =
+                            if is_torn { random.below(sector.len() as u64) as usize } else { 0 };
+                        let from = at + place * SECTOR_BYTES;
+                        file.content[from + kept..from + sector.len()]
+                            .copy_from_slice(&sector[kept..]);
+                    }
+                }
+            }
+        }
+    }
+
+    fn file(&mut self, name: &str) -> io::Result<&mut VirtualFile> {
+        let file = self.names.get(name).and_then(|file| self.files.get_mut(file));
+        file.ok_or_else(|| io::ErrorKind::NotFound.into())
+    }
+
+    fn named(&mut self, name: &str) -> io::Result<u64> {
+        self.names.remove(name).ok_or_else(|| io::ErrorKind::NotFound.into())
+    }
+}
+
+impl Files for Disk {
+    fn names(&mut self) -> io::Result<Vec<String>> {
+        Ok(self.names.keys().cloned().collect())
+    }
+
+    fn read(&mut self, name: &str) -> io::Result<Vec<u8>> {
+        self.file(name).map(|file| file.content.clone())
+    }
+
+    fn create(&mut self, name: &str, bytes: usize) -> io::Result<()> {
+        let (room, made) = self.room(bytes);
+        self.made += 1;
+        let content = vec![0; room];
+        self.files.insert(self.made, VirtualFile { content, ..VirtualFile::default() });
+        self.names.insert(name.to_owned(), self.made);
+        made
+    }
+
+    fn write(&mut self, name: &str, at: usize, bytes: &[u8]) -> io::Result<()> {
+        let (room, written) = self.room(bytes.len());
+        let file = self.file(name)?;
+        let end = at + room;
+        file.content.resize(file.content.len().max(end), 0);
+        file.unsynced.push((at, file.content[at..end].to_vec()));
+        file.content[at..end].copy_from_slice(&bytes[..room]);
+        file.settled = file.settled.map(|settled| settled.min(at));
+        written
+    }
+
+    fn rename(&mut self, from: &str, to: &str) -> io::Result<()> {
+        let file = self.named(from)?;
+        self.names.insert(to.to_owned(), file);
+        Ok(())
+    }
+
+    fn remove(&mut self, name: &str) -> io::Result<()> {
+        self.named(name).map(drop)
+    }
+
+    fn sync(&mut self, name: &str) -> io::Result<()> {
+        let VirtualFile { content, unsynced, left_out, settled } = self.file(name)?;
+        if let Some(first) = unsynced.iter().map(|(at, _)| *at).min() {
+            *settled = Some(settled.map_or(content.len(), |_| first));
+        }
+        for (at, before) in unsynced.drain(..) {
+            // Rewriting a skipped range makes it durable.
+            let end = at + before.len();
+            left_out.retain(|(other, bytes)| *other >= end || other + bytes.len() <= at);
+        }
+        Ok(())
+    }
+
+    fn sync_folder(&mut self) -> io::Result<()> {
+        self.synced_names = self.names.clone();
+        let names = &self.names;
+        self.files.retain(|file, _| names.values().any(|named| named == file));
+        Ok(())
+    }
+
+    fn path(&self, name: &str) -> String {
+        name.to_owned()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use laconic_raft::{Entry, Life, Member, Micros, Stored, Unstored};
+    use laconic_records::{Address, Membership};
+    use laconic_wal::{Owner, Store, StoreError};
+
+    /// A disk that fails permanently after a given number of operations.
+    struct Failing<'a> {
+        disk: &'a mut Disk,
+        left: u64,
+    }
+
+    impl Failing<'_> {
+        fn next(&mut self) -> io::Result<&mut Disk> {
+            self.left = self.left.checked_sub(1).ok_or(io::ErrorKind::Other)?;
+            Ok(self.disk)
+        }
+    }
+
+    impl Files for Failing<'_> {
+        fn names(&mut self) -> io::Result<Vec<String>> {
+            self.disk.names()
+        }
+        fn read(&mut self, name: &str) -> io::Result<Vec<u8>> {
+            self.disk.read(name)
+        }
+        fn create(&mut self, name: &str, bytes: usize) -> io::Result<()> {
+            self.next()?.create(name, bytes)
+        }
+        fn write(&mut self, name: &str, at: usize, bytes: &[u8]) -> io::Result<()> {
+            self.next()?.write(name, at, bytes)
+        }
+        fn rename(&mut self, from: &str, to: &str) -> io::Result<()> {
+            self.next()?.rename(from, to)
+        }
+        fn remove(&mut self, name: &str) -> io::Result<()> {
+            self.next()?.remove(name)
+        }
+        fn sync(&mut self, name: &str) -> io::Result<()> {
+            let synced = self.next().and_then(|disk| disk.sync(name));
+            if synced.is_err() {
+                let file = self.disk.file(name)?;
+                file.left_out.append(&mut file.unsynced);
+            }
+            synced
+        }
+        fn sync_folder(&mut self) -> io::Result<()> {
+            self.next()?.sync_folder()
+        }
+        fn path(&self, name: &str) -> String {
+            self.disk.path(name)
+        }
+    }
+
+    /// A change of what is `known`: some entries more, perhaps in the place of others that are not
+    /// committed.
+    fn draw(random: &mut RandomStream, term: u64, known: &Stored) -> Unstored {
+        let after = known.log.last_index().saturating_sub(random.below(3)).max(known.commit);
+        let entry = |length: u64| {
+            let command = Arc::from(vec![term as u8; length as usize]);
+            Entry { term, command }
+        };
+        Unstored {
+            term,
+            voted_for: Some(Member(random.below(3) as u8)),
+            longest_promise: Micros(term),
+            commit: after,
+            after,
+            entries: (0..random.below(5)).map(|_| entry(random.below(700))).collect(),
+        }
+    }
+
+    /// The lives that are stored with `term`. They change in every third term.
+    fn lives_in(term: u64) -> Arc<[Life]> {
+        let life = Life { number: term as u32 / 3, mark: 7 };
+        vec![life; (term as usize / 3).min(3)].into()
+    }
+
+    fn is_needed(entry: &Entry) -> bool {
+        entry.command.len().is_multiple_of(2)
+    }
+
+    /// Whether all of `expected` was found, but for entries that a snapshot may leave out.
+    fn is_like(found: &Stored, expected: &Stored) -> bool {
+        let state = |one: &Stored| (one.term, one.voted_for, one.longest_promise, one.commit);
+        let (last, cleaned) = (expected.log.last_index(), found.log.cleaned_through());
+        let is_same = |index: u64| match (found.log.entry(index), expected.log.entry(index)) {
+            (Some(one), Some(other)) => {
+                let is_left_out = index <= cleaned && one.command.is_empty() && !is_needed(other);
+                one == other || (is_left_out && one.term == other.term)
+            }
+            _ => false,
+        };
+        state(found) == state(expected) && found.log.last_index() == last && (1..=last).all(is_same)
+    }
+
+    /// Puts a snapshot in the place of the first segments, if one of them would be free.
+    fn clean(store: &mut Store<Failing<'_>>, known: &Stored) -> Result<(), StoreError> {
+        let mut log = known.log.clone();
+        log.clean(known.commit, is_needed);
+        let rows = log.cleaned().map(|(last, entry)| (last, entry.clone())).collect();
+        let Some(snapshot) = store.snapshot(rows) else {
+            return Ok(());
+        };
+        snapshot.write(store.files())?;
+        store.retire(&snapshot)
+    }
+
+    /// The power fails after any operation and loses any part of the unsynced data. Stored batches
+    /// must survive, and the batch in progress must be complete or absent. Some syncs fail, and
+    /// later ones wrongly report success.
+    #[test]
+    fn stored_data_survives_every_crash() {
+        let members = Membership::new(Address(1), &[Address(0), Address(2)]).unwrap();
+        let (mut crashes, mut lost, mut kept, mut cleaned) = (0, 0, 0, 0);
+        for seed in 0..2_000 {
+            let mut random = RandomStream::new(seed, "test", 0);
+            let mut disk = Disk::new(seed, 1);
+            // The valid states: the last stored one, and the one being stored.
+            let mut possible = vec![Stored::default()];
+            let mut term = 0;
+            for _ in 0..8 {
+                let found = Store::open(disk.clone(), &Owner::of(&members), (9, None), 2_048);
+                let (store, opened) = found.unwrap_or_else(|error| panic!("seed {seed}: {error}"));
+                assert_eq!(store.lives(), lives_in(opened.stored.term), "seed {seed}");
+                let place = possible.iter().position(|one| is_like(&opened.stored, one));
+                assert!(place.is_some(), "seed {seed}: {:?}", opened.stored);
+                cleaned += usize::from(opened.stored.log.cleaned_through() > 0);
+                kept += usize::from(place == Some(1));
+                lost += usize::from(possible.len() == 2 && place == Some(0));
+                let mut known = opened.stored;
+                let files = Failing { disk: &mut disk, left: random.below(40) };
+                // It may also fail while the store is opened.
+                let mut opened = Store::open(files, &Owner::of(&members), (9, None), 2_048);
+                while let Ok((store, _)) = &mut opened {
+                    possible = vec![known.clone()];
+                    term += 1;
+                    let unstored = draw(&mut random, term, &known);
+                    let mut next = known.clone();
+                    next.take_in(&unstored);
+                    store.set_lives(&lives_in(term));
+                    if store.write(&unstored).and_then(|_| store.sync()).is_err() {
+                        possible.push(next);
+                        break;
+                    }
+                    known = next;
+                    possible = vec![known.clone()];
+                    if random.below(3) == 0 && clean(store, &known).is_err() {
+                        break;
+                    }
+                }
+                drop(opened);
+                crashes += 1;
+                // Or the process alone has failed. Then nothing is lost until the power fails, too.
+                if random.below(3) > 0 {
+                    disk.crash();
+                }
+            }
+        }
+        assert!(crashes > 10_000 && lost > 1_000 && kept > 1_000, "{crashes} {lost} {kept}");
+        assert!(cleaned > 1_000, "{cleaned}");
+    }
+}

@@ -1,0 +1,14 @@
+//! What the fault campaigns of the course's replica and of the store share.
+//!
+//! - [`random_stream`]: seeded random numbers, so that one seed gives one run.
+//! - [`Disk`]: a virtual disk that loses what a crash may lose. [`SharedFiles`] lets it outlive its
+//!   process and fail between any two operations.
+//! - [`panics`]: turns a member's panic into a violation.
+
+mod disk;
+pub mod panics;
+pub mod random_stream;
+mod shared_files;
+
+pub use disk::Disk;
+pub use shared_files::SharedFiles;

@@ -1,0 +1,192 @@
+//! Applies a scenario's `network.faults` during a run: which are active, and how they affect a
+//! delivery.
+
+use laconic_campaign::random_stream::{Probability, RandomStream};
+use laconic_raft::{Member, MemberSet, Micros};
+use laconic_records::Fate;
+
+use crate::scenario::{Fault, FaultKind, Scenario, Whom};
+
+/// The time from SIGTERM to the crash in a graceful restart.
+const NOTICE: Micros = Micros(2_000);
+
+/// The start or end of a fault's effect on a replica.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Change {
+    /// It is paused until this time.
+    Pause(Micros),
+    /// Its turns take up to this much longer.
+    Turn(Micros),
+    /// Its clock jumps ahead by this much.
+    Jump(Micros),
+    /// Its socket holds this many bytes.
+    Socket(u64),
+    /// Its syncs take up to this much longer.
+    Sync(Micros),
+    /// Its disk is full.
+    Full,
+    /// It is to leave the cluster from this time on.
+    Leave(Micros),
+    /// It gets SIGTERM.
+    Stop,
+    /// Its machine fails.
+    Crash,
+    /// This fault ends.
+    End(FaultKind),
+}
+
+/// An active fault.
+struct ActiveFault {
+    kind: FaultKind,
+    /// The affected replica, if any.
+    whom: Option<Member>,
+    /// The links that it cuts, from the first set to the second.
+    cut: Option<(MemberSet, MemberSet)>,
+    chance: Probability,
+    until: Micros,
+}
+
+/// All faults of a run.
+pub(super) struct Disturbance {
+    /// Those that have not begun, the next one last.
+    coming: Vec<Fault>,
+    active: Vec<ActiveFault>,
+    /// When the next one begins or ends.
+    pub next_at: Micros,
+    all: MemberSet,
+    random: RandomStream,
+}
+
+impl Disturbance {
+    pub fn new(scenario: &Scenario, seed: u64) -> Disturbance {
+        let all = MemberSet::all(scenario.replicas);
+        let faults = scenario.network.faults.iter().flat_map(|fault| fault.of_each(all.len()));
+        let mut coming: Vec<Fault> = faults.collect();
+        coming.iter_mut().for_each(|fault| fault.at += scenario.start_wait);
+        coming.sort_by_key(|fault| std::cmp::Reverse(fault.at));
+        let next_at = coming.last().map_or(Micros::NEVER, |fault| fault.at);
+        Disturbance {
+            coming,
+            active: Vec::new(),
+            next_at,
+            all,
+            random: RandomStream::new(seed, "faults", 0),
+        }
+    }
+
+    /// Ends and begins what is due at `now`. Returns what changes for which replica.
+    pub fn advance(&mut self, now: Micros, leader: Option<Member>) -> Vec<(Member, Change)> {
+        let mut changes = Vec::new();
+        self.active.retain(|fault| {
+            let is_over = fault.until <= now;
+            if let Some(member) = fault.whom.filter(|_| is_over) {
+                changes.push((member, Change::End(fault.kind)));
+            }
+            !is_over
+        });
+        while let Some(fault) = self.coming.pop_if(|fault| fault.at <= now) {
+            self.begin(now, fault, leader, &mut changes);
+        }
+        let ends = self.active.iter().map(|fault| fault.until).min();
+        let begins = self.coming.last().map(|fault| fault.at);
+        self.next_at = ends.into_iter().chain(begins).min().unwrap_or(Micros::NEVER);
+        changes
+    }
+
+    fn begin(
+        &mut self,
+        now: Micros,
+        fault: Fault,
+        leader: Option<Member>,
+        changes: &mut Vec<(Member, Change)>,
+    ) {
+        let mut kind = fault.kind;
+        let until = now + fault.lasts;
+        let mut affected = None;
+        let mut cut = match kind {
+            FaultKind::Cut { from, to } => Some((from, to)),
+            FaultKind::Split { side } => Some((side, self.all.without(side))),
+            _ => None,
+        };
+        if let Some(whom) = kind.whom() {
+            affected = whom.resolve(leader);
+            let Some(member) = affected else { return };
+            let mut apply = |change| changes.push((member, change));
+            match kind {
+                FaultKind::Restart { found, told: true, .. } => {
+                    apply(Change::Stop);
+                    let whom = Whom::Replica(member);
+                    let kind = FaultKind::Restart { whom, found, told: false };
+                    self.coming.push(Fault { kind, at: fault.at + NOTICE, ..fault });
+                    return self.coming.sort_by_key(|fault| std::cmp::Reverse(fault.at));
+                }
+                FaultKind::Restart { .. } => apply(Change::Crash),
+                FaultKind::Mute { .. } => cut = Some((MemberSet::only(member), self.all)),
+                FaultKind::Deaf { .. } => cut = Some((self.all, MemberSet::only(member))),
+                FaultKind::ClockJump { by, .. } => apply(Change::Jump(by)),
+                FaultKind::Slow { turn, .. } => apply(Change::Turn(turn)),
+                FaultKind::SlowDisk { sync, .. } => apply(Change::Sync(sync)),
+                FaultKind::FullDisk { .. } => apply(Change::Full),
+                FaultKind::Leave { .. } => apply(Change::Leave(now)),
+                FaultKind::SmallSocket { bytes, .. } => apply(Change::Socket(bytes)),
+                _ => apply(Change::Pause(until)),
+            }
+        }
+        let chance = Probability::of(kind.fraction().unwrap_or(0.0));
+        self.active.push(ActiveFault { kind, whom: affected, cut, chance, until });
+    }
+
+    /// Decides whether to duplicate a client's request. Returns the duplicate's delay.
+    pub fn repeat(&mut self) -> Option<Micros> {
+        let Disturbance { active, random, .. } = self;
+        active.iter().find_map(|fault| match fault.kind {
+            FaultKind::Repeats { most, .. } => {
+                random.chance(fault.chance).then(|| tail(random, most))
+            }
+            _ => None,
+        })
+    }
+
+    /// Applies the active faults to a delivery.
+    pub fn deliver(&mut self, from: Member, to: Member) -> Passage {
+        let mut passage = Passage { fate: Fate::Delivered, delay: Micros(0), copy: None };
+        for fault in &self.active {
+            if let Some((senders, receivers)) = fault.cut {
+                let parted = senders.contains(from) && receivers.contains(to);
+                let two_way = matches!(fault.kind, FaultKind::Split { .. });
+                let back = two_way && senders.contains(to) && receivers.contains(from);
+                if parted || back {
+                    return Passage { fate: Fate::CutOff, ..passage };
+                }
+            } else if self.random.chance(fault.chance) {
+                match fault.kind {
+                    FaultKind::Loss { .. } => return Passage { fate: Fate::Dropped, ..passage },
+                    FaultKind::Delay { most, .. } => {
+                        passage.delay += tail(&mut self.random, most);
+                    }
+                    FaultKind::Duplicates { most, .. } => {
+                        passage.copy = Some(tail(&mut self.random, most));
+                    }
+                    _ => {}
+                }
+            }
+        }
+        passage
+    }
+}
+
+/// What becomes of a delivery.
+pub(super) struct Passage {
+    /// Delivered, cut off or dropped.
+    pub fate: Fate,
+    /// How long it is held back.
+    pub delay: Micros,
+    /// How much later a second copy comes, if one does.
+    pub copy: Option<Micros>,
+}
+
+/// A delay of at most `most`. Half of all are shorter than a fifth of it.
+fn tail(random: &mut RandomStream, most: Micros) -> Micros {
+    let part = random.below(most.0 + 1);
+    Micros(random.below(part + 1))
+}

@@ -1,0 +1,51 @@
+//! Crashes and restarts replicas.
+
+use laconic_raft::{Member, Micros};
+use laconic_records::Fact;
+
+use super::super::observed::Outage;
+use super::Engine;
+use crate::scenario::Found;
+
+impl Engine<'_> {
+    /// Ends a replica's process at `at`. With `loses_power`, its machine crashes too. The course is
+    /// not notified.
+    pub(super) fn end(&mut self, at: Micros, member: Member, loses_power: bool) {
+        let rank = member.rank();
+        if self.nodes[rank].alive {
+            self.sample(at, rank);
+            let replica = &self.nodes[rank].replica;
+            self.grounds.note_end(replica.raft());
+            self.nodes[rank].end(at, loses_power);
+            self.outages.push(Outage { member, from: at, until: Micros::NEVER });
+            self.record(at, Fact::Killed { member, by_itself: false });
+        }
+    }
+
+    /// Simulates SIGTERM: the replica transfers leadership, and keeps running until its machine
+    /// crashes.
+    pub(super) fn terminate(&mut self, rank: usize) {
+        if self.nodes[rank].alive {
+            self.nodes[rank].hand_over(self.now, &mut self.splitter);
+            self.check_step(rank);
+            self.send(rank);
+        }
+    }
+
+    /// Restarts a replica with the disk state `found`, unless the simulator has killed it.
+    pub(super) fn restart(&mut self, rank: usize, found: Found) {
+        self.nodes[rank].change_disk(found);
+        if self.nodes[rank].restart(self.now, self.options, &mut self.splitter) {
+            if let Some(outage) = self.outages.iter_mut().rfind(|one| one.member.rank() == rank) {
+                outage.until = self.now;
+            }
+            self.invariants.note_begin(self.nodes[rank].replica.raft());
+            self.grounds.note_begin(self.nodes[rank].replica.raft());
+            if found == Found::Old {
+                self.grounds.note_outdated(self.nodes[rank].replica.raft().member());
+            }
+            self.check_step(rank);
+            self.send(rank);
+        }
+    }
+}

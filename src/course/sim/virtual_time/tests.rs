@@ -1,0 +1,75 @@
+//! Disks that are slow, full or rotten (`scenarios/disks.json`).
+
+use laconic_raft::{Member, Micros};
+use laconic_replica::Replica;
+
+use super::*;
+use crate::delays::Delays;
+use crate::scenario::{Fault, FaultKind, Found, Whom};
+
+/// A run of `scenarios/disks.json` with these faults alone.
+fn run_with(faults: Vec<Fault>, seed: u64) -> VirtualRun {
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../scenarios/disks.json");
+    let mut scenario = Scenario::load(file).unwrap();
+    scenario.network.faults = faults;
+    let options = VirtualOptions {
+        seed,
+        tuning: toml::from_str(include_str!("../../../../profiles/course.toml")).unwrap(),
+        precise: true,
+        through_codec: false,
+        delays: Delays::embedded(),
+        records: Keep::Nothing,
+    };
+    let run = run(&scenario, &options).unwrap();
+    assert_eq!(run.broken, None, "seed {seed}");
+    run
+}
+
+fn fault(kind: FaultKind) -> Fault {
+    Fault { kind, at: Micros::from_seconds(5), lasts: Micros::from_seconds(10) }
+}
+
+/// Whether the log of replica 1 lacks more at the end than a follower of an idle leader may lack.
+fn is_behind(run: &VirtualRun) -> bool {
+    let end = |replica: &Replica| replica.raft().log().last_index();
+    let lag = run.replicas[1].raft().tuning().lag_most_entries;
+    run.replicas.iter().any(|replica| end(&run.replicas[1]) + lag < end(replica))
+}
+
+#[test]
+fn a_full_disk_ends_a_replica_until_there_is_room_again() {
+    let whom = Whom::Replica(Member(1));
+    let run = run_with(vec![fault(FaultKind::FullDisk { whom })], 1);
+    let [outage] = run.outages[..] else {
+        panic!("{:?}", run.outages);
+    };
+    let second = |at: Micros| at.0 / 1_000_000;
+    assert_eq!((outage.member, second(outage.until)), (Member(1), 18));
+    assert!((8..10).contains(&second(outage.from)), "at the first write: {outage:?}");
+    assert!(!is_behind(&run));
+}
+
+#[test]
+fn a_replica_whose_disk_has_rotted_refuses_to_begin_or_has_lost_nothing() {
+    let whom = Whom::Replica(Member(1));
+    let kind = FaultKind::Restart { whom, found: Found::Rotten, told: false };
+    let mut refused = 0;
+    for seed in 1..=8 {
+        let run = run_with(vec![fault(kind)], seed);
+        let is_out = run.outages[0].until == Micros::NEVER;
+        refused += u32::from(is_out);
+        assert_eq!(is_behind(&run), is_out, "seed {seed}");
+    }
+    assert!(refused > 0);
+}
+
+#[test]
+fn a_write_to_a_slow_disk_takes_longer() {
+    let latency = |sync| {
+        let slow = |rank| FaultKind::SlowDisk { whom: Whom::Replica(Member(rank)), sync };
+        let run = run_with((0..5).map(|rank| fault(slow(rank))).collect(), 1);
+        run.conclusion.mean_latency.unwrap()
+    };
+    let (usual, slow) = (latency(Micros(0)), latency(Micros::from_millis(100)));
+    assert!(slow > usual + 0.01, "{usual} s, {slow} s");
+}

@@ -1,0 +1,362 @@
+//! The figures and tables of a report, made from the run's data.
+
+use std::collections::BTreeMap;
+
+use laconic_raft::{Cause, Micros, Tuning, Why};
+use laconic_records::Fate;
+
+use super::bounds;
+use super::disks::Disks;
+use super::leaderships::PastLeaderships;
+use super::ledger::Closed;
+use super::phases::Phase;
+use super::premise::{self, Hearing};
+use super::report::{
+    CauseShare, FateRow, Figure, LingerPoint, PhaseRow, Reference, TableRow, TradeOff,
+};
+use super::run_data::{OwnFloor, RunData};
+use super::run_info::RunInfo;
+use super::words::time;
+
+/// The lingers on the curve, in microseconds.
+pub const LINGERS_US: [u64; 9] = [0, 1_000, 2_000, 5_000, 10_000, 20_000, 50_000, 100_000, 200_000];
+
+/// The three message figures, and two storage figures if the replicas have disks.
+pub fn figures(run: &RunData) -> Vec<Figure> {
+    let mut figures = vec![a_commit(run), a_read(run), idle(run)];
+    let (floor, copies) = (&run.floor, run.info.others_needed() + 1);
+    figures.extend(stored(&run.disks, run.puts, floor.batches, floor.wait, copies));
+    figures
+}
+
+fn figure(name: &'static str, title: &'static str, floor_means: String) -> Figure {
+    let (value, floor, watched_floor, ratio) = (None, None, None, None);
+    Figure { name, title, value, floor, watched_floor, ratio, floor_means, excess: Vec::new() }
+}
+
+impl Figure {
+    /// Sets the value, the floor for the run's knobs, and the floor with f watchers.
+    fn with(
+        mut self,
+        value: f64,
+        floor: f64,
+        watched: f64,
+        by_cause: [(f64, f64); Cause::ALL.len()],
+    ) -> Figure {
+        (self.value, self.floor, self.watched_floor) = (Some(value), Some(floor), Some(watched));
+        self.ratio = (floor > 0.0).then(|| value / floor);
+        let shares = Cause::ALL.into_iter().zip(by_cause);
+        self.excess = shares
+            .map(|(cause, (spent, least))| CauseShare { cause: cause.name(), value: spent - least })
+            .filter(|share| share.value != 0.0)
+            .collect();
+        self.excess.sort_by(|one, other| other.value.total_cmp(&one.value));
+        self
+    }
+}
+
+fn a_commit(run: &RunData) -> Figure {
+    let OwnFloor { wait, batches, messages: floor, watched_messages } = run.floor;
+    let means = format!(
+        "the fewest batches that delay no put by more than {} in total, at {} messages each, \
+         assuming that {}",
+        time(wait.0 as f64),
+        run.least_a_batch(),
+        noticed(&run.info)
+    );
+    let figure = figure("messages_per_commit", "Messages per commit", means);
+    if run.puts == 0 {
+        return figure;
+    }
+    let puts = run.puts as f64;
+    let replicate = (batches * run.least_a_batch()).min(floor);
+    let by_cause = Cause::ALL.map(|cause| {
+        let least = match cause {
+            Cause::Replicate => replicate,
+            Cause::Heartbeat => floor - replicate,
+            _ => 0,
+        };
+        (run.ledger.charged(cause) as f64 / puts, least as f64 / puts)
+    });
+    let all = run.ledger.sum(|_| true).count as f64;
+    figure.with(all / puts, floor as f64 / puts, watched_messages as f64 / puts, by_cause)
+}
+
+fn a_read(run: &RunData) -> Figure {
+    let means = "none: a read is answered under a lease that other messages renew".to_owned();
+    let figure = figure("messages_per_read", "Messages per read", means);
+    if run.reads == 0 {
+        return figure;
+    }
+    let reads = run.reads as f64;
+    let by_cause = Cause::ALL.map(|cause| match cause {
+        Cause::Confirm => (run.ledger.charged(cause) as f64 / reads, 0.0),
+        _ => (0.0, 0.0),
+    });
+    figure.with(run.ledger.charged(Cause::Confirm) as f64 / reads, 0.0, 0.0, by_cause)
+}
+
+fn idle(run: &RunData) -> Figure {
+    let title = "Idle messages per second";
+    let figure = figure("idle_messages_per_second", title, noticed(&run.info));
+    let seconds: f64 = run.idle.iter().map(|time| time.length().as_seconds()).sum();
+    if seconds == 0.0 {
+        return figure;
+    }
+    let least = |hearing: Hearing| run.idle_floor(hearing) / seconds;
+    let (floor, watched) = (least(Hearing::of(&run.info.tuning)), least(Hearing::Watchers));
+    let sent =
+        |cause: Cause| run.idle.iter().map(|time| time.by_cause[cause as usize]).sum::<u64>();
+    let shares = Cause::ALL.map(|cause| {
+        let least = if cause == Cause::Heartbeat { floor } else { 0.0 };
+        (sent(cause) as f64 / seconds, least)
+    });
+    let value = shares.iter().map(|(sent, _)| sent).sum();
+    figure.with(value, floor, watched, shares)
+}
+
+/// The disk cost of a commit, if the replicas have disks. A put survives the loss of any f machines
+/// only if `copies` = f + 1 replicas have synced it. One sync serves a whole batch, so the floor is
+/// f + 1 syncs for each of the fewest `batches` that delay no put by more than `wait`. The proof is
+/// the same as for messages ([`bounds`]).
+fn stored(disks: &Disks, puts: u64, batches: u64, wait: Micros, copies: u64) -> Vec<Figure> {
+    if disks.syncs == 0 || puts == 0 {
+        return Vec::new();
+    }
+    let least_syncs = format!(
+        "each put on {copies} disks, with the fewest syncs that delay no put by more than {}",
+        time(wait.0 as f64)
+    );
+    let least_bytes = format!("key and value of each put on {copies} disks, and nothing else");
+    let a_commit = |figure: Figure, value: u64, floor: u64| {
+        let floor = floor as f64 / puts as f64;
+        figure.with(value as f64 / puts as f64, floor, floor, Default::default())
+    };
+    let syncs = figure("syncs_per_commit", "Syncs per commit", least_syncs);
+    let bytes = figure("stored_bytes_per_commit", "Bytes stored per commit", least_bytes);
+    vec![
+        a_commit(syncs, disks.syncs, copies * batches),
+        a_commit(bytes, disks.bytes, copies * disks.put_bytes),
+    ]
+}
+
+/// The run's assumption about failure detection, in words.
+fn noticed(info: &RunInfo) -> String {
+    Hearing::of(&info.tuning).noticed(premise::detection(&info.tuning))
+}
+
+/// What the same arrivals would have cost, from the provable least upwards.
+pub fn references(run: &RunData) -> Vec<Reference> {
+    let all = run.ledger.sum(|_| true).count as f64;
+    let reference = |(name, title, messages, premise): Labelled| Reference {
+        name,
+        title,
+        messages,
+        per_put: (run.puts > 0).then(|| messages / run.puts as f64),
+        ratio: (messages > 0.0).then(|| all / messages),
+        premise,
+    };
+    floors(run).into_iter().chain(rivals(run)).map(reference).collect()
+}
+
+/// A reference's name, its title, its messages and its premise.
+type Labelled = (&'static str, String, f64, String);
+
+/// The lower bounds, each with its assumptions (design §6).
+fn floors(run: &RunData) -> Vec<Labelled> {
+    let info = &run.info;
+    let others_needed = info.others_needed();
+    let OwnFloor { wait, messages: floor, watched_messages, .. } = run.floor;
+    let at_own_delay = run.led.batches.iter().map(|batch| {
+        bounds::messages_per_batch(others_needed, batch.delays.unwrap_or(others_needed + 1))
+    });
+    let wait = time(wait.0 as f64);
+    let mut floors = vec![
+        (
+            "floor_wait",
+            format!("floor, if no put waits over {wait}"),
+            floor as f64,
+            format!(
+                "No put is delayed by more than {wait} in total, transit takes no time, and {}.",
+                noticed(info)
+            ),
+        ),
+        (
+            "floor_delay",
+            "batches as sent, at their own delay".to_owned(),
+            at_own_delay.sum::<u64>() as f64,
+            "The run's own batches, each committed within the same number of one-way delays; \
+             resends and heartbeats are left out."
+                .to_owned(),
+        ),
+    ];
+    if watched_messages != floor {
+        let noticed = Hearing::Watchers.noticed(premise::detection(&info.tuning));
+        let watched = (
+            "floor_watchers",
+            "floor with f watchers".to_owned(),
+            watched_messages as f64,
+            format!(
+                "Like the floor, but {noticed}. One of them survives f − 1 more failures, so an \
+                 election still begins."
+            ),
+        );
+        floors.insert(usize::from(watched_messages > floor), watched);
+    }
+    if info.drops > 0.0 {
+        let percent = info.drops * 100.0;
+        floors.push((
+            "floor_loss",
+            format!("floor, with {percent:.0} % of messages lost"),
+            bounds::with_loss(floor as f64, info.drops),
+            "On average, if each message is lost independently and no sender can foresee it."
+                .to_owned(),
+        ));
+    }
+    floors
+}
+
+/// The costs of other protocols, and the simulator's required minimum.
+fn rivals(run: &RunData) -> [Labelled; 3] {
+    let info = &run.info;
+    let (replicas, others_needed) = (info.replicas as u64, info.others_needed());
+    let led: u64 = run.led.spans.iter().map(|span| (span.to - span.from).0).sum();
+    let commands = run.led.arrivals.len() as u64;
+    let star = bounds::thrifty_star(run.floor.batches, others_needed);
+    let textbook = bounds::textbook(commands, Micros(led), replicas);
+    [
+        (
+            "floor_simulator",
+            "the simulator's own floor".to_owned(),
+            info.simulator_floor(),
+            "The course's simulator fails a run that sends fewer messages.".to_owned(),
+        ),
+        (
+            "thrifty_star",
+            "thrifty star, batches alone".to_owned(),
+            star as f64,
+            "The fewest batches, each sent to f others, each of which answers; no heartbeats."
+                .to_owned(),
+        ),
+        (
+            "textbook",
+            "textbook Raft".to_owned(),
+            textbook as f64,
+            "The leader sends each command to every follower, and a heartbeat every 150 ms. Each \
+             message gets a reply."
+                .to_owned(),
+        ),
+    ]
+}
+
+/// Messages by kind and cause.
+pub fn table(run: &RunData) -> Vec<TableRow> {
+    let mut rows: BTreeMap<_, (u64, u64)> = BTreeMap::new();
+    for (cell, tally) in &run.ledger.cells {
+        let row = rows.entry((cell.kind, cell.why.cause(), cell.why)).or_default();
+        *row = (row.0 + tally.count, row.1 + tally.bytes);
+    }
+    let all: u64 = rows.values().map(|(count, _)| count).sum();
+    let row = |((kind, charged, why), (count, bytes)): ((_, Cause, Why), (u64, u64))| TableRow {
+        kind: laconic_raft::Kind::name(kind),
+        why: why.to_string(),
+        words: why.words(),
+        form: why.form().name(),
+        cause: charged.name(),
+        count,
+        bytes,
+        share: count as f64 / all.max(1) as f64,
+        per_put: (run.puts > 0).then(|| count as f64 / run.puts as f64),
+    };
+    rows.into_iter().map(row).collect()
+}
+
+/// Messages and time of each phase.
+pub fn phases(run: &RunData, durations: &[Micros; 5]) -> Vec<PhaseRow> {
+    let row = |(phase, duration): (Phase, &Micros)| PhaseRow {
+        phase: phase.name(),
+        duration_us: duration.0,
+        messages: run.ledger.count(|cell| cell.phase == phase),
+        by_cause: run.ledger.by_cause(|cell| cell.phase == phase),
+    };
+    Phase::ALL.into_iter().zip(durations).map(row).collect()
+}
+
+/// Messages by their fate.
+pub fn fates(run: &RunData) -> Vec<FateRow> {
+    let row = |fate: Fate| {
+        let sum = run.ledger.sum(|cell| cell.fate == fate);
+        FateRow {
+            fate: fate.name(),
+            count: sum.count,
+            bytes: sum.bytes,
+            by_cause: run.ledger.by_cause(|cell| cell.fate == fate),
+        }
+    };
+    Fate::ALL.into_iter().map(row).collect()
+}
+
+/// Messages of a batch against the hops until its commit, with the floor.
+pub fn trade_off(run: &RunData) -> TradeOff {
+    let others_needed = run.info.others_needed();
+    let mut points: BTreeMap<(u64, u64), u64> = BTreeMap::new();
+    for batch in &run.led.batches {
+        if let Some(proof) = batch.proof {
+            *points.entry((proof.hops, batch.messages + proof.others)).or_default() += 1;
+        }
+    }
+    let delays = 2..=others_needed.max(1) + 1;
+    TradeOff {
+        others_needed,
+        floor: delays.map(|d| (d, bounds::messages_per_batch(others_needed, d))).collect(),
+        one_way_us: run.evidence.one_way_us,
+        points: points.into_iter().map(|((hops, messages), n)| (hops, messages, n)).collect(),
+    }
+}
+
+/// Messages that a batch cost on average, without resends.
+pub fn messages_per_batch(ledger: &Closed, led: &PastLeaderships) -> f64 {
+    ledger.charged(Cause::Replicate) as f64 / led.batches.len().max(1) as f64
+}
+
+/// How many batches a longer linger would have merged, if each batch costs `each` messages.
+pub fn linger(tuning: &Tuning, led: &PastLeaderships, each: f64) -> Vec<LingerPoint> {
+    let arrivals: Vec<Micros> = led.arrivals.iter().map(|arrival| arrival.at).collect();
+    let most = Some(tuning.batch_most_entries);
+    let sent = led.batches.len() as f64;
+    let point = |linger_us| {
+        let lingered = bounds::batches_by_linger(&arrivals, Micros(linger_us), most);
+        LingerPoint {
+            linger_us,
+            batches: lingered.batches,
+            messages_saved: ((sent - lingered.batches as f64) * each).max(0.0),
+            added_wait_us: lingered.mean_wait_us,
+        }
+    };
+    LINGERS_US.into_iter().map(point).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use laconic_raft::Member;
+    use laconic_records::{Fact, Record};
+
+    #[test]
+    fn disk_costs_are_shown_beside_their_minimum() {
+        let mut disks = Disks::default();
+        disks.put_bytes = 40;
+        assert!(stored(&disks, 4, 1, Micros(0), 2).is_empty(), "nothing was stored");
+        for _ in 0..6 {
+            let fact = Fact::Stored { entries: 1, bytes: 100, took: Micros(9) };
+            disks.record(&Record { at: Micros(9), source: Member(0), fact }, false);
+        }
+        let figures = stored(&disks, 4, 2, Micros(500), 2);
+        let told = figures.iter().map(|one| (one.name, one.value, one.floor, one.ratio));
+        let expected = [
+            ("syncs_per_commit", Some(1.5), Some(1.0), Some(1.5)),
+            ("stored_bytes_per_commit", Some(150.0), Some(20.0), Some(7.5)),
+        ];
+        assert_eq!(told.collect::<Vec<_>>(), expected);
+    }
+}

@@ -1,0 +1,152 @@
+//! What every check shares: its result, and the knobs that it turns.
+
+use laconic_raft::Tuning;
+use laconic_raft::tuning::Control;
+use laconic_records::Knob;
+use serde_json::{Value, json};
+
+use crate::knobs::apply;
+use crate::report::{Change, Finding, FindingVerdict, Number};
+use crate::run_data::RunData;
+use crate::words::{measured, number};
+
+/// Savings below this share of all messages are not reported.
+const SIGNIFICANT_SHARE: f64 = 0.01;
+
+/// Savings of fewer messages than this are not reported.
+const FEWEST: f64 = 5.0;
+
+/// A check needs at least this many messages.
+const LEAST_MESSAGES: u64 = 50;
+
+/// Looks for one kind of waste.
+pub(super) type Check = fn(&RunData) -> Found;
+
+/// The result of a check.
+pub(super) struct Found {
+    pub verdict: FindingVerdict,
+    pub summary: String,
+    pub numbers: Vec<Number>,
+    pub changes: Vec<Change>,
+    pub advice: Option<String>,
+    pub expected_saving: f64,
+    pub too_quiet: bool,
+}
+
+impl Found {
+    /// There is nothing to save.
+    pub fn nothing(summary: impl Into<String>) -> Found {
+        Found {
+            verdict: FindingVerdict::Nothing,
+            summary: summary.into(),
+            numbers: Vec::new(),
+            changes: Vec::new(),
+            advice: None,
+            expected_saving: 0.0,
+            too_quiet: false,
+        }
+    }
+
+    /// The run is too short or too quiet to tell.
+    pub fn too_little(summary: impl Into<String>) -> Found {
+        Found { verdict: FindingVerdict::TooLittle, ..Found::nothing(summary) }
+    }
+
+    /// Something happened that no knob would have prevented.
+    pub fn noted(summary: impl Into<String>) -> Found {
+        Found { verdict: FindingVerdict::Found, ..Found::nothing(summary) }
+    }
+
+    /// Something happened that costs time or syncs, not messages, and this is what to do.
+    pub fn advised(summary: impl Into<String>, advice: impl Into<String>) -> Found {
+        Found { advice: Some(advice.into()), ..Found::noted(summary) }
+    }
+
+    /// `changes` would save `saving` messages. The first change is the main one, and the others are
+    /// required by it. A small saving or an impossible change is reported as nothing.
+    pub fn saving(
+        run: &RunData,
+        saving: f64,
+        changes: impl IntoIterator<Item = Change>,
+        summary: String,
+    ) -> Found {
+        let changes: Vec<Change> = changes.into_iter().collect();
+        if changes.is_empty() || !is_significant(run, saving) {
+            return Found::nothing(summary);
+        }
+        if let Some(obstacle) = obstacle(&run.info.tuning, &changes) {
+            return Found::nothing(format!("{summary} {obstacle}"));
+        }
+        let floor = run.info.simulator_floor();
+        let all = all_messages(run) as f64;
+        if all >= floor && all - saving < floor {
+            // Never suggest a change that makes the run fail.
+            let floor = number(floor, 0);
+            let why = format!(
+                "Do not change that here: the run would send fewer messages than the simulator \
+                 demands, {floor}, and fail."
+            );
+            return Found { too_quiet: true, ..Found::nothing(format!("{summary} {why}")) };
+        }
+        let expected_saving = saving;
+        Found { changes, expected_saving, ..Found::noted(summary) }
+    }
+
+    pub fn number(mut self, name: &'static str, value: f64, unit: &'static str) -> Found {
+        self.numbers.push(Number { name, value, unit, text: measured(value, unit) });
+        self
+    }
+}
+
+pub(super) fn is_significant(run: &RunData, messages: f64) -> bool {
+    messages >= FEWEST.max(all_messages(run) as f64 * SIGNIFICANT_SHARE)
+}
+
+pub(super) fn all_messages(run: &RunData) -> u64 {
+    run.ledger.count(|_| true)
+}
+
+/// The finding of a check.
+pub(super) fn make(
+    run: &RunData,
+    name: &'static str,
+    title: &'static str,
+    check: Check,
+) -> Finding {
+    let found = if all_messages(run) < LEAST_MESSAGES {
+        Found::too_little(format!("The run has fewer than {LEAST_MESSAGES} messages."))
+    } else {
+        check(run)
+    };
+    let Found { verdict, summary, numbers, changes, advice, expected_saving, too_quiet } = found;
+    Finding { name, title, verdict, summary, numbers, changes, advice, expected_saving, too_quiet }
+}
+
+/// Why `changes` cannot be made, as a sentence; `None` if they can.
+fn obstacle(tuning: &Tuning, changes: &[Change]) -> Option<String> {
+    let first = changes.first()?.knob;
+    if let Some(controlled) = controlled(tuning, first) {
+        return Some(controlled);
+    }
+    let rule = apply(tuning, changes).err()?;
+    Some(format!("The other knobs do not let {first} change: {rule}."))
+}
+
+/// A sentence that says that the controller sets `knob`; `None` if the operator does.
+pub(super) fn controlled(tuning: &Tuning, knob: &str) -> Option<String> {
+    let is_controlled = tuning.control == Control::Adaptive && knob.parse::<Knob>().is_ok();
+    is_controlled.then(|| format!("The controller sets {knob}."))
+}
+
+/// A change of `knob` from its value in `tuning`; `None` if it has the new value already.
+pub(super) fn turn(tuning: &Tuning, knob: &'static str, to: impl Into<Value>) -> Option<Change> {
+    let from = value_of(tuning, knob);
+    let to = to.into();
+    (from != to).then_some(Change { knob, from, to })
+}
+
+/// A knob's value, as a profile states it.
+fn value_of(tuning: &Tuning, knob: &str) -> Value {
+    // Numbers, flags and names always serialize.
+    json!(tuning).get(knob).cloned().unwrap_or_default()
+}

@@ -1,0 +1,107 @@
+//! Findings about resent, undeliverable and rejected messages.
+
+use laconic_raft::{Cause, Why};
+use laconic_records::Fate;
+
+use super::super::knobs::{heartbeat_with_resend_us, longest_heartbeat_us, longest_resend_us};
+use super::super::report::Change;
+use super::super::run_data::RunData;
+use super::super::words::{counted, number, time};
+use super::check::{Found, is_significant, turn};
+
+/// Finds resends whose first copy had arrived: the timeout is below the round trip.
+pub fn early_resends(run: &RunData) -> Found {
+    let (tuning, evidence) = (&run.info.tuning, &run.evidence);
+    let long = evidence.long_round_trip_us;
+    // One and a half times a round trip that nearly all stay below, in whole milliseconds.
+    let wanted_us = (long * 3 / 2).div_ceil(1_000) * 1_000;
+    let to = wanted_us.min(longest_resend_us(tuning)).max(tuning.resend_timeout_us);
+    let summary = format!(
+        "{} went out while the reply to the original was still in flight; 999 of 1,000 round \
+         trips take up to {}, the timeout is {}.",
+        counted(evidence.early_resends, "resend", "resends"),
+        time(long as f64),
+        time(tuning.resend_timeout_us as f64)
+    );
+    // A measured timeout is never shorter than the knob, so the knob is turned there too.
+    let mut changes: Vec<Change> = turn(tuning, "resend_timeout_us", to).into_iter().collect();
+    if !changes.is_empty() {
+        let heartbeat_us = heartbeat_with_resend_us(tuning, to);
+        changes.extend(turn(tuning, "heartbeat_interval_us", heartbeat_us));
+    }
+    let saving = evidence.early_resend_messages as f64;
+    Found::saving(run, saving, changes, summary)
+        .number("too early", evidence.early_resends as f64, "resends")
+        .number("with their answers", saving, "messages")
+        .number("needed", evidence.needed_resends as f64, "resends")
+}
+
+/// Finds resends of lost messages, which cannot be avoided.
+pub fn needed_resends(run: &RunData) -> Found {
+    let needed = run.evidence.needed_resends;
+    if !is_significant(run, needed as f64) {
+        let resends = counted(needed, "resend", "resends");
+        return Found::nothing(format!("{resends} replaced lost messages."));
+    }
+    Found::noted(format!(
+        "{} followed a lost message or reply. {} % of all messages were lost, and no knob avoids \
+         these resends.",
+        counted(needed, "resend", "resends"),
+        number(run.loss * 100.0, 1)
+    ))
+    .number("needed", needed as f64, "resends")
+    .number("lost", run.loss * 100.0, "% of messages")
+}
+
+/// Finds messages to dead replicas and to those behind a partition.
+pub fn dead_letters(run: &RunData) -> Found {
+    let tuning = &run.info.tuning;
+    let dead = run.ledger.count(|cell| cell.fate == Fate::Dead);
+    let cut_off = run.ledger.count(|cell| cell.fate == Fate::CutOff);
+    let in_vain = dead + cut_off;
+    let summary = format!(
+        "{} went to dead replicas and {} across a partition. After the leader notices the \
+         failure, it sends one per heartbeat interval.",
+        counted(dead, "message", "messages"),
+        counted(cut_off, "message", "messages")
+    );
+    if !is_significant(run, in_vain as f64) {
+        return Found::nothing(summary);
+    }
+    let is_in_vain = |fate| matches!(fate, Fate::Dead | Fate::CutOff);
+    let by_interval = run.ledger.count(|cell| {
+        let cause = cell.why.cause();
+        is_in_vain(cell.fate) && matches!(cause, Cause::Probe | Cause::Heartbeat)
+    });
+    let longest_us = longest_heartbeat_us(tuning);
+    let share = 1.0 - tuning.heartbeat_interval_us as f64 / longest_us as f64;
+    let saving = by_interval as f64 * share;
+    let changes = turn(tuning, "heartbeat_interval_us", longest_us);
+    let found = Found::saving(run, saving, changes, summary);
+    // These are reported even if no knob would prevent them.
+    let found = if found.changes.is_empty() { Found::noted(found.summary) } else { found };
+    found
+        .number("to the dead", dead as f64, "messages")
+        .number("cut off", cut_off as f64, "messages")
+        .number("at the heartbeat interval", by_interval as f64, "messages")
+}
+
+/// Finds refused appends, and what was sent to find where logs agree.
+pub fn rejections(run: &RunData) -> Found {
+    let refused = run.ledger.count(|cell| {
+        let of_election = matches!(cell.why.cause(), Cause::Campaign | Cause::Retry);
+        matches!(cell.why, Why::Reject(_)) && !of_election
+    });
+    let probed = run.ledger.charged(Cause::Probe);
+    let probes = counted(probed, "message was a probe", "messages were probes");
+    if refused == 0 {
+        return Found::nothing(format!("No append was refused; {probes}."));
+    }
+    let appends = counted(refused, "append was", "appends were");
+    Found::noted(format!(
+        "{appends} refused; {probes}. Conflict hints limit refusals to one or two per follower \
+         and leader change."
+    ))
+    .number("refused", refused as f64, "messages")
+    .number("probes, with answers", probed as f64, "messages")
+}

@@ -1,0 +1,183 @@
+//! Adapts a report to another program. The findings address its author and name none of our knobs.
+
+use laconic_raft::Member;
+use laconic_records::archive::{Program, Symptom};
+
+use super::blocks::{Block, heading, table};
+use super::report::{BudgetReport, EventRow, Finding, FindingVerdict, Model, ModelRow, TableRow};
+use super::words::{count, counted, number, percent, spaced, time};
+
+/// The report of a run whose replicas are `program`.
+pub fn report(mut report: BudgetReport, program: Program) -> BudgetReport {
+    let symptoms = program.symptoms.iter().map(finding);
+    report.findings.splice(0..0, symptoms);
+    if report.run.engine == "imported" {
+        // The course's minimum does not apply to an imported run.
+        report.references.retain(|reference| reference.name != "floor_simulator");
+    }
+    // A floor assumes timers, which are only estimated here. If it is above what was spent, the
+    // estimate is wrong.
+    for figure in &mut report.figures {
+        if figure.floor > figure.value {
+            (figure.floor, figure.watched_floor, figure.ratio) = (None, None, None);
+        }
+    }
+    let spent = report.run.messages as f64;
+    report.references.retain(|reference| {
+        // The simulator's floor is a requirement, not a bound, so a program can be below it.
+        let is_floor = reference.name.starts_with("floor") && reference.name != "floor_simulator";
+        !is_floor || reference.messages <= spent
+    });
+    report.run.messages += program.others();
+    report.run.bytes += program.others_bytes.values().sum::<u64>();
+    report.run.knobs.clear();
+    report.run.command.clone_from(&program.command);
+    let all = report.run.messages.max(1) as f64;
+    report.table.iter_mut().for_each(|row| row.share = row.count as f64 / all);
+    report.table.extend(program.others.iter().map(|(name, count)| TableRow {
+        kind: "other",
+        why: name.clone(),
+        words: format!("called {name}"),
+        form: "own",
+        cause: "unknown",
+        count: *count,
+        bytes: program.others_bytes.get(name).copied().unwrap_or_default(),
+        share: *count as f64 / all,
+        per_put: (report.run.puts > 0).then(|| *count as f64 / report.run.puts as f64),
+    }));
+    report.program = Some(program);
+    report
+}
+
+fn finding(symptom: &Symptom) -> Finding {
+    let Symptom { disease, what, example, change, saving } = symptom;
+    let summary = [what.clone()].into_iter().chain(example.clone()).chain([change.clone()]);
+    Finding {
+        name: disease.name(),
+        title: disease.title(),
+        verdict: FindingVerdict::Found,
+        summary: summary.collect::<Vec<_>>().join(" "),
+        numbers: Vec::new(),
+        changes: Vec::new(),
+        advice: None,
+        expected_saving: *saving as f64,
+        too_quiet: false,
+    }
+}
+
+/// The maximum number of leader silences that are listed.
+const MOST_SILENCES: usize = 3;
+
+/// When leaders fell silent, and how long there was no leader.
+pub(super) fn silences(report: &BudgetReport) -> Vec<Block> {
+    let names = report.program.iter().flat_map(|program| &program.names).collect::<Vec<_>>();
+    let name = |event: &EventRow| {
+        let rank = event.member.unwrap_or_default();
+        names
+            .get(usize::from(rank))
+            .map_or_else(|| Member(rank).to_string(), |name| (*name).clone())
+    };
+    let silent = || report.events.iter().filter(|event| event.kind == "silent");
+    let tell = |event: &EventRow| {
+        let begin =
+            format!("At {} the leader {} fell silent.", time(event.at_us as f64), name(event));
+        let is_next = |next: &&EventRow| next.kind == "leader" && next.at_us >= event.at_us;
+        match report.events.iter().find(is_next) {
+            Some(next) => {
+                let gap = time((next.at_us - event.at_us) as f64);
+                format!("{begin} There was no leader for {gap}, until {} took over.", name(next))
+            }
+            None => format!("{begin} There was no leader after that."),
+        }
+    };
+    let mut told: Vec<String> = silent().take(MOST_SILENCES).map(tell).collect();
+    let more = silent().count().saturating_sub(MOST_SILENCES);
+    if more > 0 {
+        told.push(format!("That happened {} more.", counted(more as u64, "time", "times")));
+    }
+    if told.is_empty() { Vec::new() } else { vec![Block::Paragraph(told.join(" "))] }
+}
+
+/// What a reader is to do next, as the end of a sentence.
+pub(super) fn advice(program: &Program) -> String {
+    match program.symptoms.len() {
+        0 if !program.missing.is_empty() => "too much is missing for advice".to_owned(),
+        0 => "no problems were found".to_owned(),
+        _ => "the first finding says what to fix first".to_owned(),
+    }
+}
+
+/// What was found, and what it would save.
+pub(super) fn sentences(report: &BudgetReport, finding: &Finding) -> Vec<String> {
+    let share = percent(finding.expected_saving / report.run.messages.max(1) as f64);
+    let saving = number(finding.expected_saving, 0);
+    let saved = (finding.expected_saving > 0.0)
+        .then(|| format!("That saves about {saving} messages ({share})."));
+    [Some(finding.summary.clone()), saved].into_iter().flatten().collect()
+}
+
+/// What the same requests cost in the model, by cause.
+pub(super) fn model(report: &BudgetReport) -> Vec<Block> {
+    let Some(Model { one_way_us, rows }) = &report.model else {
+        return Vec::new();
+    };
+    let sum = |of: fn(&ModelRow) -> u64| rows.iter().map(of).sum();
+    let all = ModelRow { cause: "all", seen: sum(|row| row.seen), predicted: sum(|r| r.predicted) };
+    let cells = |row: &ModelRow| {
+        let share = row.predicted as f64 / row.seen as f64;
+        let told = if row.seen == 0 { "-".to_owned() } else { percent(share) };
+        vec![spaced(row.cause), count(row.seen), count(row.predicted), told]
+    };
+    vec![
+        heading("The same requests in the model"),
+        Block::Paragraph(format!(
+            "In the model, Laconic's replicas behave like etcd: appends go to all followers, \
+             heartbeats are unconditional, each commit is announced at once, and reads need a \
+             round of messages. The one-way delay is {}.",
+            time(*one_way_us as f64)
+        )),
+        table(
+            &["why", "seen", "model", "model / seen"],
+            1,
+            rows.iter().chain([&all]).map(cells).collect(),
+        ),
+    ]
+}
+
+/// The confidence in the inferred causes, and the program's non-Raft messages.
+pub(super) fn part(report: &BudgetReport) -> Vec<Block> {
+    let Some(program) = &report.program else {
+        return Vec::new();
+    };
+    let [stated, sure, likely] = program.sureness();
+    let all = (stated + sure + likely).max(1) as f64;
+    let share = |count: u64| percent(count as f64 / all);
+    let mut blocks = vec![
+        heading("Confidence in the causes"),
+        Block::Paragraph(format!(
+            "The cause of a message is inferred from its content and timing: {} of the causes are \
+             stated, {} are certain, {} are likely.",
+            share(stated),
+            share(sure),
+            share(likely)
+        )),
+    ];
+    let rows = program.grounds.iter().map(|(ground, messages)| {
+        let sureness = if ground.is_sure() { "certain" } else { "likely" };
+        vec![ground.words().to_owned(), sureness.to_owned(), count(*messages), share(*messages)]
+    });
+    blocks.push(table(&["evidence", "cause", "messages", "share"], 2, rows.collect()));
+    if program.others() > 0 {
+        let others = counted(program.others(), "message is", "messages are");
+        blocks.push(Block::Paragraph(format!("{others} not part of Raft.")));
+    }
+    if !program.doubts.is_empty() {
+        blocks.push(Block::List(program.doubts.clone()));
+    }
+    if !program.names.is_empty() {
+        let names = program.names.iter().zip(0..);
+        let named = names.map(|(name, rank)| format!("{} is {name}", Member(rank)));
+        blocks.push(Block::Paragraph(format!("{}.", named.collect::<Vec<_>>().join(", "))));
+    }
+    blocks
+}

@@ -1,0 +1,137 @@
+//! The messages that a cluster sends while it has no requests.
+
+use laconic_raft::{Cause, Micros, Why};
+use laconic_records::{Fact, Record};
+
+use super::phases::Phase;
+
+/// Messages by the cause that they are charged to, in the order of [`Cause::ALL`].
+type ByCause = [u64; Cause::ALL.len()];
+
+/// A period without requests, and the messages sent in it.
+///
+/// The period starts one interval before its first heartbeat and ends with the last answered one,
+/// so it contains whole intervals. Partial intervals would distort the rate of a short run. Without
+/// heartbeats it is the whole pause.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct IdleTime {
+    /// Its beginning.
+    pub from: Micros,
+    /// Its end.
+    pub to: Micros,
+    /// The messages sent in it, with their answers.
+    pub by_cause: ByCause,
+}
+
+impl IdleTime {
+    /// How long it lasts.
+    pub fn length(&self) -> Micros {
+        self.to.since(self.from)
+    }
+}
+
+/// Finds the idle times of a run in its records.
+#[derive(Debug)]
+pub struct IdleTimes {
+    replicas: usize,
+    /// A shorter pause is not kept.
+    least: Micros,
+    /// When the leader last sent something that is a heartbeat too.
+    heard_at: Micros,
+    /// The start of the current pause; `None` while the cluster is not steady.
+    since: Option<Micros>,
+    /// What was sent since then.
+    sent: ByCause,
+    /// The start of the first heartbeat interval in the pause.
+    first_interval: Option<Micros>,
+    /// The idle time up to the last heartbeat that was answered.
+    measured: Option<IdleTime>,
+    /// The idle times, each with the length of its pause.
+    found: Vec<(Micros, IdleTime)>,
+}
+
+impl IdleTimes {
+    /// For `replicas` replicas. Pauses shorter than `least` are ignored.
+    pub fn new(replicas: usize, least: Micros) -> IdleTimes {
+        IdleTimes {
+            replicas,
+            least,
+            heard_at: Micros(0),
+            since: None,
+            sent: ByCause::default(),
+            first_interval: None,
+            measured: None,
+            found: Vec::new(),
+        }
+    }
+
+    /// Processes a record, after which the cluster is in `phase`.
+    pub fn record(&mut self, record: &Record, phase: Phase) {
+        let at = record.at;
+        match record.fact {
+            Fact::Asked { .. } => self.end(at),
+            Fact::Sent { why, .. } if is_for_requests(why.cause()) => self.end(at),
+            Fact::Sent { why, to, .. } => {
+                let receivers = to.receivers(record.source, self.replicas).len() as u64;
+                self.count(why, receivers);
+            }
+            _ => {}
+        }
+        if let Fact::Sent { why: Why::Own(cause), .. } = record.fact
+            && (is_for_requests(cause) || cause == Cause::Heartbeat)
+        {
+            self.heard_at = at;
+        }
+        if phase != Phase::Steady {
+            self.end(at);
+            self.since = None;
+        } else {
+            self.since.get_or_insert(at);
+        }
+    }
+
+    /// The idle times of a run that ended at `end`. Pauses shorter than the failure `detection`
+    /// time are ignored.
+    pub fn finish(mut self, end: Micros, detection: Micros) -> Vec<IdleTime> {
+        self.end(end);
+        let long = self.found.into_iter().filter(|(pause, _)| *pause >= detection);
+        long.map(|(_, idle)| idle).collect()
+    }
+
+    fn count(&mut self, why: Why, receivers: u64) {
+        let is_own = matches!(why, Why::Own(_));
+        if !is_own && self.sent == ByCause::default() {
+            // This answers a message from before the pause.
+            return;
+        }
+        self.sent[why.cause() as usize] += receivers;
+        match why {
+            Why::Own(Cause::Heartbeat) => {
+                self.first_interval.get_or_insert(self.heard_at);
+            }
+            Why::Ack(Cause::Heartbeat) => {
+                let (to, by_cause) = (self.heard_at, self.sent);
+                self.measured = self.first_interval.map(|from| IdleTime { from, to, by_cause });
+            }
+            _ => {}
+        }
+    }
+
+    /// Ends the pause at `at`, because of a request or because the cluster is no longer steady.
+    fn end(&mut self, at: Micros) {
+        let since = self.since.replace(at).unwrap_or(at);
+        let (measured, by_cause) = (self.measured.take(), std::mem::take(&mut self.sent));
+        self.first_interval = None;
+        let pause = at.since(since);
+        if pause >= self.least {
+            let whole = IdleTime { from: since, to: at, by_cause };
+            self.found.push((pause, measured.unwrap_or(whole)));
+        }
+    }
+}
+
+/// Whether messages of this cause are sent because something was asked.
+const fn is_for_requests(cause: Cause) -> bool {
+    use Cause::{CatchUp, Commit, Confirm, Replicate, Resend};
+    matches!(cause, Replicate | Resend | CatchUp | Confirm | Commit)
+}

@@ -1,0 +1,166 @@
+//! Finds incorrect answers, with the events that led to them.
+
+use std::collections::BTreeMap;
+
+use laconic_raft::{Member, Micros, Term};
+use laconic_records::{AnswerKind, OperationKind, Text};
+
+use super::symptom::{Disease, Seen, Symptom, seconds};
+use crate::log::Request;
+
+/// A put that was answered `ok`.
+#[derive(Clone, Debug)]
+struct Put {
+    client: laconic_records::Address,
+    value: Option<Text>,
+    answered_at: Micros,
+    by: Member,
+    holders: Option<usize>,
+}
+
+/// Checks answers against acknowledged puts.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Wrong {
+    others: usize,
+    /// For each key the acknowledged puts, by the time of their answers.
+    puts: BTreeMap<Text, Vec<Put>>,
+    /// Leader changes and crashes.
+    turns: Vec<(Micros, String)>,
+    early: Seen,
+    all: u64,
+    old: Seen,
+}
+
+impl Wrong {
+    pub fn new(replicas: usize) -> Wrong {
+        Wrong { others: replicas - 1, ..Wrong::default() }
+    }
+
+    pub fn on_leader(&mut self, at: Micros, leader: Member, term: Term) {
+        self.turns.push((at, format!("At {} {leader} became leader in term {term}.", seconds(at))));
+    }
+
+    pub fn on_killed(&mut self, at: Micros, member: Member) {
+        self.turns.push((at, format!("At {} {member} died.", seconds(at))));
+    }
+
+    pub fn on_answered(
+        &mut self,
+        at: Micros,
+        by: Member,
+        request: &Request,
+        holders: Option<usize>,
+    ) {
+        let is_ok = request.answer.is_some_and(|(_, kind)| kind == AnswerKind::Ok);
+        match request.operation {
+            OperationKind::Put if is_ok => self.on_put(at, by, request, holders),
+            OperationKind::Get if is_ok => self.on_get(at, by, request),
+            _ => {}
+        }
+    }
+
+    fn on_put(&mut self, at: Micros, by: Member, request: &Request, holders: Option<usize>) {
+        self.all += 1;
+        if let Some(holders) =
+            holders.filter(|holders| *holders < self.others / 2 + self.others % 2)
+        {
+            let others = self.others;
+            self.early.note(|| {
+                format!(
+                    "At {} {by} answered ok to a put of client {}, which {holders} of {others} \
+                     others had by then.",
+                    seconds(at),
+                    request.client
+                )
+            });
+        }
+        if request.value.is_none() {
+            // Without a value, no get can be checked against it.
+            return;
+        }
+        let put = Put {
+            client: request.client,
+            value: request.value.clone(),
+            answered_at: at,
+            by,
+            holders,
+        };
+        self.puts.entry(request.key.clone()).or_default().push(put);
+    }
+
+    /// A get is stale if it returns nothing, or a value older than the latest put acknowledged
+    /// before the get was sent.
+    fn on_get(&mut self, at: Micros, by: Member, request: &Request) {
+        let Some(puts) = self.puts.get(&request.key) else {
+            return;
+        };
+        let told = request.value.as_ref().filter(|value| !value.is_empty());
+        let before = puts.iter().filter(|put| put.answered_at < request.at);
+        let Some(latest) = before.clone().max_by_key(|put| put.answered_at) else {
+            return;
+        };
+        let is_older = match told {
+            None => true,
+            Some(value) => {
+                let same = |put: &&Put| put.value.as_ref() == Some(value);
+                latest.value.as_ref() != Some(value) && before.clone().any(|put| same(&put))
+            }
+        };
+        if !is_older || latest.value.is_none() {
+            return;
+        }
+        self.old.times += 1;
+        if self.old.example.is_empty() {
+            let had = latest.holders.map_or(String::new(), |holders| {
+                format!(" {holders} of {} others had been sent it by then.", self.others)
+            });
+            let mut story = vec![format!(
+                "At {} {} answered ok to a put of client {} on key {}.{had}",
+                seconds(latest.answered_at),
+                latest.by,
+                latest.client,
+                request.key
+            )];
+            let between = |turn: &&(Micros, String)| turn.0 > latest.answered_at && turn.0 <= at;
+            story.extend(self.turns.iter().filter(between).take(6).map(|(_, line)| line.clone()));
+            let value = if told.is_some() { "an older value" } else { "no value" };
+            story.push(format!("At {} {by} answered a get of that key with {value}.", seconds(at)));
+            self.old.example = story;
+        }
+    }
+
+    pub fn finish(self) -> Vec<Symptom> {
+        let mut found = Vec::new();
+        if self.old.times > 0 {
+            found.push(Symptom {
+                disease: Disease::OldValue,
+                what: format!(
+                    "{} gets returned a value that had been overwritten.",
+                    self.old.times
+                ),
+                example: self.old.example,
+                change: "Answer a put only when a majority has its entry; vote only for a \
+                         candidate whose log is at least as up to date; answer gets only as a \
+                         leader that has applied all that is committed."
+                    .to_owned(),
+                saving: 0,
+            });
+        }
+        if self.early.times * 50 > self.all {
+            found.push(Symptom {
+                disease: Disease::EarlyOk,
+                what: format!(
+                    "{} of {} puts were answered ok before a majority had them. If the leader \
+                     dies then, they are lost.",
+                    self.early.times, self.all
+                ),
+                example: self.early.example,
+                change: "Keep the client waiting until a majority has confirmed the entry, and \
+                         answer then."
+                    .to_owned(),
+                saving: 0,
+            });
+        }
+        found
+    }
+}

@@ -1,0 +1,24 @@
+//! Records on disk: what a run leaves in its folder, and how it is read again, even if damaged.
+//!
+//! - `file`: one source's records, frame after frame; `run`: all records of a run in time order;
+//! - `folder`: which files of a folder belong to the run;
+//! - `history`: what the clients saw;
+//! - [`datagram`]: what another program sent; `program`, `symptom`, `ground`: what was learned from
+//!   that.
+
+pub mod datagram;
+mod file;
+mod folder;
+mod ground;
+mod history;
+mod program;
+mod run;
+mod symptom;
+
+pub use file::{FileHeader, ReadRecords, RecordFile, RecordFileError, RecordReader, read_records};
+pub use folder::RunFiles;
+pub use ground::Ground;
+pub use history::{HistoryError, read_history};
+pub use program::Program;
+pub use run::RunRecords;
+pub use symptom::{Disease, Symptom};

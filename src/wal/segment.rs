@@ -1,0 +1,99 @@
+//! A segment: a file of batches, with a header that names their owner.
+
+use laconic_raft::MOST_MEMBERS;
+use laconic_records::Address;
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::error::{StoreError, VERSION};
+use super::owner::Owner;
+
+/// Length of a segment's header, in bytes.
+pub const HEADER_BYTES: usize = 128;
+const MAGIC: &[u8; 8] = b"laconic\n";
+const PREFIX: &str = "log-";
+
+/// What a segment's header says.
+#[derive(Clone, Debug)]
+pub struct Header {
+    /// The store's owner.
+    pub owner: Owner,
+    /// The store's own random number.
+    pub id: u64,
+    /// The segment's number, from 1; 0: there is none yet.
+    pub segment: u64,
+    /// The number of its first batch, and the checksum of the batch before that.
+    pub first: (u64, u64),
+    /// As in [`laconic_raft::Stored`].
+    pub joined_in: u32,
+    /// The segment's original size in bytes. 0: an earlier version did not record it.
+    pub size: u32,
+}
+
+impl Header {
+    /// The header as bytes.
+    pub fn encode(&self) -> [u8; HEADER_BYTES] {
+        let mut bytes = [0; HEADER_BYTES];
+        let ids = self.owner.ids();
+        bytes[..8].copy_from_slice(MAGIC);
+        bytes[8..12].copy_from_slice(&VERSION.to_le_bytes());
+        bytes[12..16].copy_from_slice(&(ids.len() as u32).to_le_bytes());
+        bytes[16..24].copy_from_slice(&self.id.to_le_bytes());
+        bytes[24..32].copy_from_slice(&self.segment.to_le_bytes());
+        for (place, id) in bytes[32..80].chunks_exact_mut(2).zip(ids) {
+            place.copy_from_slice(&id.0.to_le_bytes());
+        }
+        bytes[80..88].copy_from_slice(&self.first.0.to_le_bytes());
+        bytes[88..96].copy_from_slice(&self.first.1.to_le_bytes());
+        bytes[96..100].copy_from_slice(&self.joined_in.to_le_bytes());
+        bytes[100..104].copy_from_slice(&self.size.to_le_bytes());
+        let checksum = xxh3_64(&bytes[..HEADER_BYTES - 8]);
+        bytes[HEADER_BYTES - 8..].copy_from_slice(&checksum.to_le_bytes());
+        bytes
+    }
+
+    /// The header of the segment `name`; `None`: it is not whole.
+    ///
+    /// # Errors
+    /// If another program or another replica wrote it.
+    pub fn decode(
+        name: &str,
+        content: &[u8],
+        expected: &Owner,
+    ) -> Result<Option<Header>, StoreError> {
+        let word = |at: usize| -> u64 {
+            let part = content.get(at..at + 8).and_then(|part| part.try_into().ok());
+            part.map_or(0, u64::from_le_bytes)
+        };
+        let Some(header) = content.get(..HEADER_BYTES) else {
+            return Ok(None);
+        };
+        let checksum = xxh3_64(&header[..HEADER_BYTES - 8]);
+        if !header.starts_with(MAGIC) || word(HEADER_BYTES - 8) != checksum {
+            return Ok(None);
+        }
+        let (version, count) = (word(8) as u32, (word(8) >> 32) as usize);
+        if version != VERSION {
+            return Err(StoreError::Version { file: name.to_owned(), found: version });
+        }
+        let ids = header[32..80].chunks_exact(2).take(count.min(MOST_MEMBERS));
+        let ids = ids.map(|id| Address(u16::from_le_bytes([id[0], id[1]]))).collect();
+        let found = Owner::from_ids(ids);
+        if !found.is_still(expected) {
+            let (file, expected) = (name.to_owned(), expected.clone());
+            return Err(StoreError::Foreign { file, found, expected });
+        }
+        let (first, joined_in) = ((word(80), word(88)), word(96) as u32);
+        let (id, segment, size) = (word(16), word(24), (word(96) >> 32) as u32);
+        Ok(Some(Header { owner: found, id, segment, first, joined_in, size }))
+    }
+}
+
+/// The file name of a segment.
+pub fn name(segment: u64) -> String {
+    format!("{PREFIX}{segment:08}")
+}
+
+/// The segment that has this file name.
+pub fn number(name: &str) -> Option<u64> {
+    name.strip_prefix(PREFIX)?.parse().ok()
+}

@@ -1,0 +1,301 @@
+//! The store on folders of this machine, and on files that tests damage.
+
+use std::fs;
+use std::path::Path;
+use std::sync::Arc;
+
+use laconic_raft::{Entry, Member, Micros};
+use laconic_records::{Address, Membership};
+
+use super::*;
+
+fn owner(me: u16) -> Owner {
+    let others: Vec<Address> = (0..3).filter(|id| *id != me).map(Address).collect();
+    Owner::of(&Membership::new(Address(me), &others).unwrap())
+}
+
+fn open(folder: &Path) -> Result<(Store<Folder>, Opened), StoreError> {
+    Store::open(Folder::take(folder)?, &owner(1), (77, None), 4_096)
+}
+
+/// Entry `index` of `term`, after which the log ends.
+fn entry(index: u64, term: u64) -> Unstored {
+    let command = Arc::from(vec![index as u8; 100 + index as usize % 5]);
+    Unstored {
+        term,
+        voted_for: Some(Member(2)),
+        longest_promise: Micros(800),
+        commit: index - 1,
+        after: index - 1,
+        entries: Arc::from([Entry { term, command }]),
+    }
+}
+
+/// Stores `entries` in turn, and returns what should be found then.
+fn fill(store: &mut Store<Folder>, entries: impl IntoIterator<Item = Unstored>) -> Stored {
+    let mut expected = Stored::default();
+    for unstored in entries {
+        expected.take_in(&unstored);
+        store.write(&unstored).unwrap();
+        store.sync().unwrap();
+    }
+    expected
+}
+
+#[test]
+fn stored_data_is_found_again_across_segments() {
+    let folder = tempfile::tempdir().unwrap();
+    let (mut store, opened) = open(folder.path()).unwrap();
+    let nothing = Stored::default();
+    assert_eq!(opened, Opened { stored: nothing, life: 1, torn: None });
+    let entries = (1..=200).map(|index| entry(index, 3)).chain([entry(150, 4)]);
+    let expected = fill(&mut store, entries);
+    assert_eq!(expected.log.last_index(), 150, "the log was cut off");
+    drop(store);
+    let segments = fs::read_dir(folder.path()).unwrap().count();
+    assert!(segments > 5, "{segments}");
+    for life in 2..5 {
+        let (_, opened) = open(folder.path()).unwrap();
+        let stored = expected.clone();
+        assert_eq!(opened, Opened { stored, life, torn: None });
+    }
+}
+
+/// One batch larger than a segment has a segment to itself.
+#[test]
+fn a_long_batch_finds_room() {
+    let folder = tempfile::tempdir().unwrap();
+    let (mut store, _) = open(folder.path()).unwrap();
+    let command: Arc<[u8]> = Arc::from(vec![7; 60_000]);
+    let long = Unstored { entries: Arc::from([Entry { term: 1, command }]), ..entry(1, 1) };
+    let expected = fill(&mut store, [long, entry(2, 1)]);
+    drop(store);
+    assert_eq!(open(folder.path()).unwrap().1.stored, expected);
+}
+
+/// However the two ways take turns, and wherever blocks begin.
+#[test]
+fn direct_and_cached_writes_can_be_mixed() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut files = Folder::take(folder.path()).unwrap();
+    files.create("file", 50_000).unwrap();
+    let (mut expected, mut at) = (vec![0; 50_000], 10);
+    for (turn, length) in [100, 3_986, 1, 4_095, 4_096, 9_000, 7, 20_000, 3].iter().enumerate() {
+        let bytes = vec![turn as u8 + 1; *length];
+        match turn % 3 {
+            2 => files.write("file", at, &bytes).unwrap(),
+            _ => files.append("file", at, &bytes).unwrap(),
+        }
+        files.sync("file").unwrap();
+        expected[at..at + length].copy_from_slice(&bytes);
+        at += length;
+        assert!(files.read("file").unwrap() == expected, "after {turn}");
+    }
+}
+
+/// Damages the last segment that has batches, in the batch that lies `back` bytes before the end of
+/// what was written there.
+fn damage(folder: &Path, back: usize) -> String {
+    let mut files: Vec<_> = fs::read_dir(folder).unwrap().map(|one| one.unwrap().path()).collect();
+    files.sort();
+    let file = files.pop().unwrap();
+    let mut content = fs::read(&file).unwrap();
+    let end = content.iter().rposition(|byte| *byte != 0).unwrap();
+    content[end - back] ^= 0x10;
+    fs::write(&file, content).unwrap();
+    file.display().to_string()
+}
+
+#[test]
+fn a_torn_end_is_cut_and_damage_before_sound_batches_stops_the_replica() {
+    let folder = tempfile::tempdir().unwrap();
+    let (mut store, _) = open(folder.path()).unwrap();
+    let mut expected = fill(&mut store, (1..=8).map(|index| entry(index, 1)));
+    drop(store);
+    damage(folder.path(), 3);
+    let (store, opened) = open(folder.path()).unwrap();
+    expected.log.truncate_from(expected.log.last_index());
+    assert_eq!(opened.stored.log, expected.log);
+    assert!(opened.torn.is_some());
+    drop(store);
+    // The torn batch was overwritten, so it is not reported again.
+    assert!(open(folder.path()).unwrap().1.torn.is_none());
+    let file = damage(folder.path(), 600);
+    let before = fs::read(&file).unwrap();
+    let refused = open(folder.path()).unwrap_err().to_string();
+    assert!(refused.starts_with(&file) && refused.contains("damaged at byte"), "{refused}");
+    assert_eq!(fs::read(&file).unwrap(), before, "nothing is changed");
+}
+
+#[test]
+fn a_foreign_folder_is_refused_in_one_line() {
+    let folder = tempfile::tempdir().unwrap();
+    let (mut store, _) = open(folder.path()).unwrap();
+    fill(&mut store, (1..=60).map(|index| entry(index, 1)));
+    let in_use = open(folder.path()).unwrap_err().to_string();
+    assert!(in_use.ends_with("in use by another replica"), "{in_use}");
+    drop(store);
+    let other = Store::open(Folder::take(folder.path()).unwrap(), &owner(2), (5, None), 4_096);
+    let other = other.unwrap_err().to_string();
+    assert!(other.contains("belongs to replica 0001 with peers 0000 0002, not to 0002"), "{other}");
+    fs::remove_file(folder.path().join("log-00000002")).unwrap();
+    let missing = open(folder.path()).unwrap_err().to_string();
+    assert!(missing.contains("log-00000002: missing"), "{missing}");
+    for told in [in_use, other, missing] {
+        assert!(!told.contains('\n'), "{told}");
+    }
+}
+
+/// The folder's size depends on the thousand keys, not on how often they are put.
+#[test]
+fn a_folder_has_a_snapshot_and_the_segments_after_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let (mut store, _) = open(folder.path()).unwrap();
+    let mut known = Stored::default();
+    let (mut most, mut life) = (0, 1);
+    for index in 1..=2_000 {
+        let unstored = entry(index, 1 + index / 500);
+        known.take_in(&unstored);
+        store.write(&unstored).unwrap();
+        store.sync().unwrap();
+        if index % 50 == 0 {
+            // Ten keys: the last ten entries are needed.
+            let keys = |one: &Entry| known.log.range(index - 9, index).contains(one);
+            let mut log = known.log.clone();
+            log.clean(index, keys);
+            let rows = log.cleaned().map(|(last, entry)| (last, entry.clone())).collect();
+            if let Some(snapshot) = store.snapshot(rows) {
+                snapshot.write(&mut Folder::beside(store.files()).unwrap()).unwrap();
+                store.retire(&snapshot).unwrap();
+            }
+        }
+        if index % 333 == 0 {
+            drop(store);
+            let found;
+            (store, found) = open(folder.path()).unwrap();
+            life += 1;
+            assert_eq!((found.stored.log.last(), found.life), (known.log.last(), life));
+            assert_eq!(found.stored.log.entry(index), known.log.entry(index));
+        }
+        most = most.max(fs::read_dir(folder.path()).unwrap().count());
+    }
+    assert!(most < 8, "{most} files");
+    let (name, snapshot) = (1..)
+        .zip(fs::read_dir(folder.path()).unwrap())
+        .find_map(|(_, file)| {
+            let path = file.unwrap().path();
+            path.to_str()
+                .unwrap()
+                .contains("snapshot")
+                .then(|| (path.clone(), fs::read(&path).unwrap()))
+        })
+        .unwrap();
+    drop(store);
+    let mut damaged = snapshot.clone();
+    *damaged.last_mut().unwrap() ^= 1;
+    fs::write(&name, damaged).unwrap();
+    let refused = open(folder.path()).unwrap_err().to_string();
+    assert!(refused.contains("snapshot") && refused.contains("damaged"), "{refused}");
+}
+
+/// A store with entries in several segments, of which `damage` changes the files.
+fn after_damage(damage: impl FnOnce(&Path, &[String])) -> (tempfile::TempDir, StoreError) {
+    let folder = tempfile::tempdir().unwrap();
+    let (mut store, _) = open(folder.path()).unwrap();
+    fill(&mut store, (1..=100).map(|index| entry(index, 1)));
+    drop(store);
+    let files = fs::read_dir(folder.path()).unwrap();
+    let mut names: Vec<String> =
+        files.map(|file| file.unwrap().file_name().into_string().unwrap()).collect();
+    names.sort();
+    assert!(names.len() > 3);
+    damage(folder.path(), &names);
+    let refused = open(folder.path()).unwrap_err();
+    (folder, refused)
+}
+
+#[test]
+fn r44_segments_that_were_removed_at_the_end_are_missed() {
+    for removed in 1..3 {
+        let (_, refused) = after_damage(|folder, names| {
+            names.iter().rev().take(removed).for_each(|name| {
+                fs::remove_file(folder.join(name)).unwrap();
+            });
+        });
+        assert!(refused.is_loss() && refused.to_string().contains("missing"), "{refused}");
+    }
+}
+
+#[test]
+fn r44_a_segment_that_was_cut_off_is_damaged_wherever_it_ends() {
+    for left in [0, 100, 128, 200, 2_000, 4_095] {
+        let (_, refused) = after_damage(|folder, names| {
+            let newest = folder.join(names.last().unwrap());
+            fs::OpenOptions::new().write(true).open(newest).unwrap().set_len(left).unwrap();
+        });
+        assert!(refused.is_loss() && refused.to_string().contains("damaged"), "{left}: {refused}");
+    }
+}
+
+/// The power may fail while a segment is made. Nothing was acknowledged then that is in none.
+#[test]
+fn a_segment_that_was_being_made_is_no_damage() {
+    let folder = tempfile::tempdir().unwrap();
+    let (mut store, _) = open(folder.path()).unwrap();
+    let expected = fill(&mut store, (1..=60).map(|index| entry(index, 1)));
+    drop(store);
+    let next = fs::read_dir(folder.path()).unwrap().count() as u64 + 1;
+    for half_made in [0, 100, 4_096] {
+        fs::write(folder.path().join(segment::name(next)), vec![0; half_made]).unwrap();
+        assert_eq!(open(folder.path()).unwrap().1.stored.log, expected.log, "{half_made}");
+    }
+}
+
+/// As on a disk that has room again.
+#[test]
+fn a_snapshot_that_could_not_be_written_can_be_written_later() {
+    let folder = tempfile::tempdir().unwrap();
+    let (mut store, _) = open(folder.path()).unwrap();
+    let known = fill(&mut store, (1..=100).map(|index| entry(index, 1)));
+    let rows = known.log.rows(90).map(|(last, entry)| (last, entry.clone())).collect();
+    let snapshot = store.snapshot(rows).expect("segments would be free");
+    let in_its_way = folder.path().join(snapshot::UNFINISHED);
+    fs::create_dir(&in_its_way).unwrap();
+    let mut beside = store.files().beside().unwrap();
+    assert!(snapshot.write(&mut beside).is_err());
+    store.write(&entry(101, 1)).unwrap();
+    store.sync().unwrap();
+    fs::remove_dir(in_its_way).unwrap();
+    snapshot.write(&mut beside).unwrap();
+    store.retire(&snapshot).unwrap();
+    drop((store, beside));
+    assert_eq!(open(folder.path()).unwrap().1.stored.log.last_index(), 101);
+}
+
+/// As when a replica starts while its former process is still ending.
+#[test]
+fn a_folder_that_another_process_has_for_a_moment_is_waited_for() {
+    let folder = tempfile::tempdir().unwrap();
+    let other = Folder::take(folder.path()).unwrap();
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            std::thread::sleep(std::time::Duration::from_millis(200));
+            drop(other);
+        });
+        assert!(Folder::take(folder.path()).is_ok());
+    });
+}
+
+#[test]
+fn files_put_aside_are_kept_and_a_new_store_begins() {
+    let folder = tempfile::tempdir().unwrap();
+    for round in 1..3 {
+        let (mut store, opened) = open(folder.path()).unwrap();
+        assert_eq!(opened.life, 1);
+        fill(&mut store, (1..=60).map(|index| entry(index, 1)));
+        let files = fs::read_dir(folder.path()).unwrap().count() - (round - 1);
+        let aside = set_aside(store.files()).unwrap();
+        assert!(aside.ends_with(&format!("aside-{round}")), "{aside}");
+        assert_eq!(fs::read_dir(aside).unwrap().count(), files);
+    }
+}
