@@ -15,6 +15,7 @@
 #![allow(missing_docs)]
 
 pub mod cli;
+mod course_campaign;
 
 pub use budget::tuning_file;
 pub use sim::{campaign, tune};
@@ -166,12 +167,12 @@ pub mod sim {
             pub use laconic_sim::campaign::judge::{Violation, ViolationKind, judge};
         }
         pub mod results {
-            pub use laconic_sim::campaign::results::{
-                BLOCK, Block, ENOUGH_RUNS, Failure, Found, MergeError, Plan, merge, open,
-            };
+            pub use crate::course_campaign::{Block, Found, merge, open};
+            pub use laconic_campaign::results::{BLOCK, Failure, MergeError, Plan};
+            pub use laconic_sim::campaign::driver::ENOUGH_RUNS;
         }
         pub mod runner {
-            pub use laconic_sim::campaign::runner::{Watcher, run_all};
+            pub use crate::course_campaign::{Watcher, run_all};
         }
         pub mod shrink {
             pub use laconic_sim::campaign::shrink::{Shrunk, shrink, size};

@@ -1,23 +1,26 @@
 //! `laconic campaign`: random clusters with random faults, each run judged.
 
+mod course;
+mod progress;
+#[cfg(feature = "serve")]
+mod store;
+
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
-use indicatif::{HumanCount, ProgressBar};
-use laconic_sim::campaign::results::{self, Block, ENOUGH_RUNS, Found, MergeError, Plan, merge};
-use laconic_sim::campaign::runner::{Watcher, run_all};
-use laconic_sim::campaign::shrink::Shrunk;
-use laconic_sim::campaign::{Options, story};
-use laconic_util::columns::Columns;
+use indicatif::HumanCount;
+use laconic_campaign::results::{self, Found, MergeError, Plan, Shards, Tally};
+use laconic_campaign::runner::run_all;
+use laconic_sim::campaign::Options;
 use laconic_util::interrupt;
 use laconic_util::journal::Shard;
 
 use super::failure::{ExitStatus, Failure};
-use super::output::{check_file, check_folder, complain, print, progress_bar};
+use super::output::{check_file, check_folder, print};
 use super::shard::{AskedShard, parse_shard, shard_of};
 use super::sim::parse_seed;
+use progress::{Bar, Printed};
 
 /// Search for bugs in thousands of random clusters with random faults
 #[derive(Args)]
@@ -52,7 +55,7 @@ pub struct CampaignArguments {
     #[command(subcommand)]
     command: Option<CampaignCommand>,
     /// Test the store of laconic serve: transactions, watches, leases and snapshots
-    #[arg(long, conflicts_with_all = ["output", "force"])]
+    #[arg(long)]
     store: bool,
     /// The seeds to run, excluding B [default: 1..10001; unlimited with --minutes]
     #[arg(long, value_name = "A..B", value_parser = parse_seeds)]
@@ -72,7 +75,7 @@ pub struct CampaignArguments {
     /// Which part of the seeds to try: I/N, or /N in an indexed job of Kubernetes
     #[arg(long, value_name = "I/N", value_parser = parse_shard)]
     shard: Option<AskedShard>,
-    /// Save results to this file every 250 seeds, and resume from it
+    /// Save results to this file as they come, and resume from it
     #[arg(long, short, value_name = "FILE.jsonl")]
     output: Option<PathBuf>,
     /// Overwrite another campaign's results in --output
@@ -116,8 +119,28 @@ fn parse_minutes(text: &str) -> Result<f64, String> {
 /// Runs the campaign, or merges the results of one.
 pub fn run(arguments: &CampaignArguments) -> Result<ExitStatus, Failure> {
     if let Some(CampaignCommand::Merge(arguments)) = &arguments.command {
-        return merge_files(&arguments.files);
+        let shards = Shards::read(&arguments.files).map_err(failure)?;
+        return match shards.subject() {
+            None => merge::<Options>(shards),
+            #[cfg(feature = "serve")]
+            Some(_) => merge::<store::Store>(shards),
+            #[cfg(not(feature = "serve"))]
+            Some(_) => Err(super::serve::not_built()),
+        };
     }
+    if arguments.store {
+        #[cfg(feature = "serve")]
+        return run_seeds(&store::Store, arguments);
+        #[cfg(not(feature = "serve"))]
+        return Err(super::serve::not_built());
+    }
+    run_seeds(&Options::embedded(), arguments)
+}
+
+fn run_seeds<S: Printed>(
+    subject: &S,
+    arguments: &CampaignArguments,
+) -> Result<ExitStatus, Failure> {
     let variable = |name: &str| std::env::var(name).ok();
     let shard = match arguments.seed {
         Some(_) => Shard::WHOLE,
@@ -133,26 +156,29 @@ pub fn run(arguments: &CampaignArguments) -> Result<ExitStatus, Failure> {
     let output = arguments.output.as_deref().map(|path| path_of_shard(path, shard));
     output.iter().try_for_each(|path| check_file(path))?;
     check_folder(&arguments.stories)?;
-    let opened = output.as_ref().map(|path| results::open(path, &plan, arguments.force));
+    let opened =
+        output.as_ref().map(|path| results::open::<S::Tally>(path, &plan, arguments.force));
     let (journal, done) = opened.transpose().map_err(failure)?.unzip();
     interrupt::watch().map_err(Failure::environment)?;
-    let options = Options::embedded();
     let pool = rayon::ThreadPoolBuilder::new().num_threads(arguments.jobs.map_or(0, usize::from));
     let pool = pool.build().map_err(Failure::environment)?;
-    if arguments.store {
-        #[cfg(feature = "serve")]
-        return pool
-            .install(|| super::store_campaign::run(&plan, arguments.minutes, &arguments.stories));
-        #[cfg(not(feature = "serve"))]
-        return Err(super::serve::not_built());
-    }
-    let done: Vec<Block> = done.unwrap_or_default();
-    let before = done.iter().map(|block| block.tally.runs + block.failures.len() as u64).sum();
-    let watcher = Bar::new(&plan, arguments, &options, before);
-    let found = pool.install(|| run_all(&plan, &options, journal.as_ref(), done, &watcher));
-    watcher.bar.finish_and_clear();
+    let done = done.unwrap_or_default();
+    let before = done.iter().map(|block| block.tally.runs() + block.failures.len() as u64).sum();
+    let bar = Bar::new(subject, &plan, before, arguments.minutes, &arguments.stories);
+    let found = pool.install(|| run_all(&plan, subject, journal.as_ref(), done, &bar));
+    let seconds = bar.finish();
     let found = found.map_err(|error| Failure::journal(&error))?;
-    conclude(&plan, &found, &watcher, before)
+    let runs = found.tally.runs() + found.failures.len() as u64;
+    print(&S::results(&found))?;
+    let rate = (runs - before) as f64 / seconds.max(1e-9);
+    print(&format!("{seconds:.1} s, {rate:.0} runs per second\n"))?;
+    if interrupt::seen() && !bar.is_out_of_time() {
+        // A campaign with unlimited seeds has no planned number of runs.
+        let planned = (plan.seeds.end < u64::MAX).then(|| format!(" of {}", plan.count()));
+        let planned = planned.unwrap_or_default();
+        return Err(Failure::interrupted(format!("interrupted after {runs}{planned} runs")));
+    }
+    Ok(status_of(&found, plan.shard == Shard::WHOLE))
 }
 
 /// The results file of a shard, with the shard's number before the extension.
@@ -164,67 +190,10 @@ fn path_of_shard(path: &Path, shard: Shard) -> PathBuf {
     path.with_extension(format!("{}-of-{}.{ending}", shard.number, shard.of))
 }
 
-/// Prints the results of a finished campaign.
-fn conclude(
-    plan: &Plan,
-    found: &Found,
-    watcher: &Bar<'_>,
-    before: u64,
-) -> Result<ExitStatus, Failure> {
-    let runs = found.tally.runs + found.failures.len() as u64;
-    let seconds = watcher.start.elapsed().as_secs_f64();
-    print_results(found)?;
-    let rate = (runs - before) as f64 / seconds.max(1e-9);
-    print(&format!("{seconds:.1} s, {rate:.0} runs per second\n"))?;
-    if interrupt::seen() && !watcher.is_out_of_time() {
-        // A campaign with unlimited seeds has no planned number of runs.
-        let planned = if plan.seeds.end == u64::MAX {
-            String::new()
-        } else {
-            format!(" of {}", plan.count())
-        };
-        let words = format!("interrupted after {runs}{planned} runs");
-        return Err(Failure::interrupted(words));
-    }
-    Ok(status_of(found, plan.shard == Shard::WHOLE))
-}
-
 /// The exit status. A branch that was never taken fails only a whole campaign, not a shard.
-fn status_of(found: &Found, is_whole: bool) -> ExitStatus {
+fn status_of(found: &Found<impl Tally>, is_whole: bool) -> ExitStatus {
     let fails = !found.failures.is_empty() || (is_whole && found.is_too_weak());
     if fails { ExitStatus::CheckFailed } else { ExitStatus::Good }
-}
-
-/// Prints the table of marks, the failures and the sums.
-fn print_results(found: &Found) -> Result<(), Failure> {
-    let tally = &found.tally;
-    let mut text = String::new();
-    let columns = Columns::of(&[11, 0], 2);
-    for (mark, count) in tally.rarest_first() {
-        text += &columns.row(&[&HumanCount(count).to_string(), mark.name()]);
-    }
-    print(&(columns.row(&["runs with", "a branch of the core (src/raft/mark.rs)"]) + &text))?;
-    for failure in &found.failures {
-        let seed = failure.seed;
-        print(&format!("seed {seed}: {}: {}\n", failure.kind, failure.detail))?;
-        print(&format!("  laconic campaign --seed {seed}\n"))?;
-    }
-    let missing: Vec<&str> = tally.missing().into_iter().map(|mark| mark.name()).collect();
-    if !missing.is_empty() {
-        let many = if tally.runs >= ENOUGH_RUNS { "" } else { " (that takes more runs)" };
-        print(&format!("Never taken{many}: {}\n", missing.join(", ")))?;
-    }
-    print(&format!(
-        "{} runs good, {} wrong; {} requests, {} messages\n",
-        HumanCount(tally.runs),
-        HumanCount(found.failures.len() as u64),
-        HumanCount(tally.requests),
-        HumanCount(tally.messages)
-    ))?;
-    print(&format!(
-        "Stale reads in {} runs whose clocks or knob changes make leases unsafe\n",
-        HumanCount(tally.stale_reads)
-    ))
 }
 
 /// Why results cannot be used, with the exit status.
@@ -235,81 +204,11 @@ fn failure(error: MergeError) -> Failure {
     }
 }
 
-fn merge_files(files: &[PathBuf]) -> Result<ExitStatus, Failure> {
-    let (found, missing) = merge(files).map_err(failure)?;
-    print_results(&found)?;
+fn merge<S: Printed>(shards: Shards<'_>) -> Result<ExitStatus, Failure> {
+    let (found, missing) = shards.merge().map_err(failure)?;
+    print(&S::results(&found))?;
     if missing > 0 {
         print(&format!("Not tried: {} seeds\n", HumanCount(missing)))?;
     }
     Ok(status_of(&found, true))
-}
-
-/// Shows a campaign's progress on stderr, reports failures at once, and decides when to stop.
-struct Bar<'a> {
-    bar: ProgressBar,
-    start: Instant,
-    until: Option<Duration>,
-    stories: &'a Path,
-    options: &'a Options,
-}
-
-impl<'a> Bar<'a> {
-    fn new(
-        plan: &Plan,
-        arguments: &'a CampaignArguments,
-        options: &'a Options,
-        runs_before: u64,
-    ) -> Bar<'a> {
-        let endless = plan.seeds.end == u64::MAX;
-        let template = if endless {
-            "{spinner} {human_pos} runs, {per_sec}, {elapsed}"
-        } else {
-            "{bar:24} {human_pos}/{human_len} runs, {per_sec}, {eta} left"
-        };
-        let bar = progress_bar(plan.count(), template);
-        bar.set_position(runs_before);
-        bar.reset_eta();
-        let until = arguments.minutes.map(|minutes| Duration::from_secs_f64(minutes * 60.0));
-        Bar { bar, start: Instant::now(), until, stories: &arguments.stories, options }
-    }
-
-    fn is_out_of_time(&self) -> bool {
-        self.until.is_some_and(|until| self.start.elapsed() >= until)
-    }
-
-    /// Writes the story of a failing run. Returns its path.
-    fn leave_story(&self, seed: u64, shrunk: &Shrunk) -> std::io::Result<PathBuf> {
-        std::fs::create_dir_all(self.stories)?;
-        let path = self.stories.join(format!("seed-{seed}.txt"));
-        std::fs::write(&path, story::tell(&shrunk.case, &shrunk.violation, self.options))?;
-        Ok(path)
-    }
-}
-
-impl Watcher for Bar<'_> {
-    fn on_run(&self) {
-        self.bar.inc(1);
-    }
-
-    fn on_failure(&self, failure: &results::Failure, shrunk: Option<&Shrunk>) {
-        let seed = failure.seed;
-        let story = shrunk.map(|shrunk| self.leave_story(seed, shrunk));
-        self.bar.suspend(|| {
-            complain(format!("seed {seed}: {}: {}", failure.kind, failure.detail));
-            complain(format!("  again: laconic campaign --seed {seed}"));
-            match story {
-                Some(Ok(path)) => {
-                    let left = failure.smallest.unwrap_or_default();
-                    let path = path.display();
-                    complain(format!("  {path}: shrunk to {left} requests and faults"));
-                }
-                Some(Err(error)) => complain(format!("  {}: {error}", self.stories.display())),
-                None => {}
-            }
-        });
-    }
-
-    fn is_stopped(&self) -> bool {
-        interrupt::seen() || self.is_out_of_time()
-    }
 }

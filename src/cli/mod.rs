@@ -20,8 +20,6 @@ mod records;
 mod serve;
 mod shard;
 mod sim;
-#[cfg(feature = "serve")]
-mod store_campaign;
 mod top;
 mod trace;
 mod tune;

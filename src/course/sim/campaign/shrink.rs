@@ -4,14 +4,14 @@
 //! A smaller run draws different random numbers, so the bug often needs another seed. Each
 //! candidate is therefore tried with several.
 
+use laconic_campaign::Shrinker;
 use laconic_campaign::random_stream::scramble;
 use laconic_raft::{MemberSet, Micros};
 use laconic_records::{KnobChange, changed_knobs};
 use serde_json::json;
 
 use super::case::{Case, Options};
-use super::judge::{Violation, ViolationKind};
-use super::try_case;
+use super::judge::Violation;
 use crate::scenario::{FaultKind, Found, Scenario, Whom};
 
 /// Seeds per candidate in each phase. Few come first, because most candidates fail either quickly
@@ -22,27 +22,21 @@ const SEEDS: [u64; 3] = [8, 32, 128];
 const REQUESTS_AFTER_A_LEAP: [u64; 4] = [4, 8, 16, 32];
 
 /// A run that was made smaller.
-#[derive(Clone, Debug)]
-pub struct Shrunk {
-    /// The smallest case that was found.
-    pub case: Case,
-    /// What is wrong with it.
-    pub violation: Violation,
-    /// How many runs it took.
-    pub runs: u64,
+pub type Shrunk = laconic_campaign::Shrunk<Case, Violation>;
+
+/// Makes `case`, which shows `violation`, as small as `max_runs` runs allow.
+pub fn shrink(case: &Case, violation: &Violation, options: &Options, max_runs: u64) -> Shrunk {
+    Shrinker::shrink(options, case.clone(), violation.clone(), max_runs)
 }
 
-/// Makes `case`, which shows `violation`, as small as `most_runs` runs allow.
-pub fn shrink(case: &Case, violation: &Violation, options: &Options, most_runs: u64) -> Shrunk {
-    let best = Shrunk { case: case.clone(), violation: violation.clone(), runs: 0 };
-    let mut shrinker = Shrinker { options, kind: violation.kind, most_runs, seeds: 0, best };
+/// Applies all passes, with more seeds in each phase.
+pub(super) fn in_phases(shrinker: &mut Shrinker<'_, Options>) {
     for seeds in SEEDS {
-        shrinker.seeds = seeds;
-        shrinker.shorten();
-        shrinker.leap();
-        while shrinker.pass() {}
+        let mut passes = Passes { shrinker, seeds };
+        passes.shorten();
+        passes.leap();
+        while passes.pass() {}
     }
-    shrinker.best
 }
 
 /// The size of a case: its faults, events and requests.
@@ -51,16 +45,13 @@ pub fn size(case: &Case) -> usize {
     scenario.network.faults.len() + scenario.events.len() + scenario.requests as usize
 }
 
-struct Shrinker<'a> {
-    options: &'a Options,
-    kind: ViolationKind,
-    most_runs: u64,
-    /// With how many seeds a smaller case is tried now.
+struct Passes<'a, 'b> {
+    shrinker: &'a mut Shrinker<'b, Options>,
+    /// With how many seeds a smaller case is tried.
     seeds: u64,
-    best: Shrunk,
 }
 
-impl Shrinker<'_> {
+impl Passes<'_, '_> {
     /// Tries everything once. Returns whether anything became smaller.
     fn pass(&mut self) -> bool {
         let mut smaller = self.shorten();
@@ -77,28 +68,16 @@ impl Shrinker<'_> {
     /// Applies `change` to the best case, and keeps the result if it differs and has the same kind
     /// of violation.
     fn attempt(&mut self, change: impl FnOnce(&mut Case)) -> bool {
-        let mut changed = self.best.case.clone();
+        let mut changed = self.shrinker.best.case.clone();
         change(&mut changed);
-        if changed == self.best.case || changed.tuning.check().is_err() {
+        if changed == self.shrinker.best.case || changed.tuning.check().is_err() {
             return false;
         }
         let first = changed.run_seed;
-        for number in 0..self.seeds {
-            if self.best.runs >= self.most_runs {
-                return false;
-            }
-            self.best.runs += 1;
+        (0..self.seeds).any(|number| {
             changed.run_seed = if number == 0 { first } else { scramble(first ^ number) };
-            match try_case(&changed, self.options) {
-                Err(violation) if violation.kind == self.kind => {
-                    self.best.case = changed;
-                    self.best.violation = violation;
-                    return true;
-                }
-                _ => {}
-            }
-        }
-        false
+            self.shrinker.accepts(&changed)
+        })
     }
 
     /// Tries very few requests right away, at the same rate or over the same time. Small steps
@@ -116,7 +95,7 @@ impl Shrinker<'_> {
     /// Ends the requests at the violation, and the run soon after it.
     fn shorten(&mut self) -> bool {
         let mut smaller = false;
-        if let Some(at) = self.best.violation.at {
+        if let Some(at) = self.shrinker.best.violation.at {
             smaller |= self.attempt(|case| {
                 let Scenario { start_wait, lifetime, requests, .. } = case.scenario;
                 let asking = at.since(start_wait).min(lifetime);
@@ -131,10 +110,10 @@ impl Shrinker<'_> {
     /// Removes elements of a list, many at first and then one by one.
     fn remove_some<T: Clone>(&mut self, list: fn(&mut Scenario) -> &mut Vec<T>) -> bool {
         let mut smaller = false;
-        let mut count = list(&mut self.best.case.scenario).len();
+        let mut count = list(&mut self.shrinker.best.case.scenario).len();
         while count > 0 {
             let mut first = 0;
-            while first < list(&mut self.best.case.scenario).len() {
+            while first < list(&mut self.shrinker.best.case.scenario).len() {
                 let removed = self.attempt(|case| {
                     let list = list(&mut case.scenario);
                     let end = (first + count).min(list.len());
@@ -183,10 +162,10 @@ impl Shrinker<'_> {
     fn shrink_cluster(&mut self) -> bool {
         let mut smaller = false;
         loop {
-            let now = self.best.case.scenario.replicas;
+            let now = self.shrinker.best.case.scenario.replicas;
             // Replicas that lost their disks or refuse to start must remain a minority.
             let lost = |found| found != Found::Kept;
-            let least = (2 * self.best.case.lost_disks(lost).len() + 1).max(3);
+            let least = (2 * self.shrinker.best.case.lost_disks(lost).len() + 1).max(3);
             let mut counts =
                 [3, 5, now - 1, now - 2].into_iter().filter(|to| (least..now).contains(to));
             if !counts.any(|to| self.attempt(|case| reduce(&mut case.scenario, to))) {
@@ -198,7 +177,7 @@ impl Shrinker<'_> {
 
     fn shorten_faults(&mut self) -> bool {
         let mut smaller = false;
-        for place in 0..self.best.case.scenario.network.faults.len() {
+        for place in 0..self.shrinker.best.case.scenario.network.faults.len() {
             let halve = |case: &mut Case| {
                 let lasts = &mut case.scenario.network.faults[place].lasts;
                 // A millisecond is short enough for a reader.
@@ -213,8 +192,8 @@ impl Shrinker<'_> {
 
     /// Resets knobs to the profile's values, all at once or one by one.
     fn untune(&mut self) -> bool {
-        let name = self.best.case.profile;
-        let base = self.options.profiles.iter().find(|(known, _)| *known == name);
+        let name = self.shrinker.best.case.profile;
+        let base = self.shrinker.subject.profiles.iter().find(|(known, _)| *known == name);
         let Some((_, base)) = base.cloned() else {
             return false;
         };
@@ -222,7 +201,8 @@ impl Shrinker<'_> {
             return true;
         }
         let mut smaller = false;
-        for KnobChange { name, after, .. } in changed_knobs(&self.best.case.tuning, &base) {
+        for KnobChange { name, after, .. } in changed_knobs(&self.shrinker.best.case.tuning, &base)
+        {
             smaller |= self.attempt(|case| {
                 let mut knobs = json!(case.tuning);
                 knobs[&name] = after;

@@ -2,12 +2,12 @@
 
 use std::fmt::Write;
 
+use laconic_campaign::panics::catch;
 use laconic_raft::Micros;
 use laconic_records::{Record, SIMULATOR, changed_knobs};
 
 use super::case::{Case, Options};
 use super::judge::Violation;
-use super::panics::catch;
 use crate::virtual_time::Keep;
 
 /// The most records to print. A run that never recovers has very many.

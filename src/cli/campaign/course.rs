@@ -1,0 +1,37 @@
+//! The results of a campaign on the course's replica.
+
+use indicatif::HumanCount;
+use laconic_campaign::results::Found;
+use laconic_sim::campaign::driver::ENOUGH_RUNS;
+use laconic_sim::campaign::{Options, Tally};
+use laconic_util::columns::Columns;
+
+use super::progress::{Printed, failures};
+
+impl Printed for Options {
+    fn results(found: &Found<Tally>) -> String {
+        let (tally, columns) = (&found.tally, Columns::of(&[11, 0], 2));
+        let mut text = columns.row(&["runs with", "a branch of the core (src/raft/mark.rs)"]);
+        for (mark, count) in tally.rarest_first() {
+            text += &columns.row(&[&HumanCount(count).to_string(), mark.name()]);
+        }
+        text += &failures(found);
+        let missing: Vec<&str> = tally.missing().into_iter().map(|mark| mark.name()).collect();
+        if !missing.is_empty() {
+            let many = if tally.runs >= ENOUGH_RUNS { "" } else { " (that takes more runs)" };
+            text += &format!("Never taken{many}: {}\n", missing.join(", "));
+        }
+        let [good, wrong, requests, messages, stale] = [
+            tally.runs,
+            found.failures.len() as u64,
+            tally.requests,
+            tally.messages,
+            tally.stale_reads,
+        ]
+        .map(HumanCount);
+        text + &format!(
+            "{good} runs good, {wrong} wrong; {requests} requests, {messages} messages\n\
+             Stale reads in {stale} runs whose clocks or knob changes make leases unsafe\n"
+        )
+    }
+}

@@ -1,0 +1,87 @@
+//! The store of `laconic serve` as the subject of a campaign.
+
+use std::collections::BTreeMap;
+
+use indicatif::HumanCount;
+use laconic_campaign::results::{Found, Tally};
+use laconic_campaign::{Shrinker, Subject};
+use laconic_raft::Micros;
+use laconic_store_sim::{story, try_seed};
+use laconic_util::columns::Columns;
+use serde::{Deserialize, Serialize};
+
+use super::progress::{Printed, failures};
+
+pub struct Store;
+
+/// How often each kind of event happened in the good runs.
+#[derive(Default, Serialize, Deserialize)]
+pub struct Sums {
+    runs: u64,
+    counts: BTreeMap<String, u64>,
+}
+
+impl Sums {
+    fn add<'a>(&mut self, runs: u64, counts: impl IntoIterator<Item = (&'a str, u64)>) {
+        self.runs += runs;
+        for (name, count) in counts {
+            *self.counts.entry(name.to_owned()).or_default() += count;
+        }
+    }
+}
+
+impl Tally for Sums {
+    const SUBJECT: Option<&str> = Some("store");
+    const SEEDS_PER_LINE: u64 = 5;
+
+    fn runs(&self) -> u64 {
+        self.runs
+    }
+
+    fn join(&mut self, other: &Sums) {
+        self.add(other.runs, other.counts.iter().map(|(name, count)| (name.as_str(), *count)));
+    }
+}
+
+impl Subject for Store {
+    type Case = u64;
+    type Violation = String;
+    type Tally = Sums;
+
+    const MAX_SHRINKING_RUNS: u64 = 200;
+    /// Each story takes megabytes.
+    const MAX_SHRUNK: usize = 5;
+
+    fn draw(&self, seed: u64) -> u64 {
+        seed
+    }
+
+    fn run(&self, case: &u64, sums: &mut Sums) -> Result<(), String> {
+        try_seed(*case).map(|counts| sums.add(1, counts))
+    }
+
+    fn describe(violation: &String) -> (&str, Option<Micros>, &str) {
+        ("violation", None, violation)
+    }
+
+    fn shrink(_: &mut Shrinker<'_, Store>) {}
+
+    fn size(_: &u64) -> usize {
+        0
+    }
+
+    fn story(&self, case: &u64, _: &String) -> String {
+        story(*case)
+    }
+}
+
+impl Printed for Store {
+    fn results(found: &Found<Sums>) -> String {
+        let columns = Columns::of(&[13, 0], 2);
+        let row =
+            |(name, count): (&String, &u64)| columns.row(&[&HumanCount(*count).to_string(), name]);
+        let table: String = found.tally.counts.iter().map(row).collect();
+        let [good, wrong] = [found.tally.runs, found.failures.len() as u64].map(HumanCount);
+        format!("{table}{}{good} runs good, {wrong} wrong\n", failures(found))
+    }
+}
