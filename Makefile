@@ -1,15 +1,15 @@
-# `make` builds ./laconic with all features, and a copy with the name that the course expects.
+# `make` builds ./laconic as `cargo build --release` does, and a copy with the name that the course expects.
 
 .PHONY: all install dist test check bench clean
 
 all: 4730kvstore
 
-# A profile of Cargo.toml: `release` is built sooner.
-PROFILE = fast
-program = target/$(PROFILE)/laconic
+# A profile of Cargo.toml. Cargo calls the folder of `dev` debug.
+PROFILE = release
+program = target/$(PROFILE:dev=debug)/laconic
 
 4730kvstore: FORCE
-	cargo build --profile $(PROFILE) --locked --features top,serve
+	cargo build --profile $(PROFILE) --locked
 	cp -f $(program) $@
 	cp -f $(program) laconic
 
@@ -42,7 +42,7 @@ test:
 
 check:
 	cargo fmt --check
-	cargo clippy --locked --workspace --features top,serve --all-targets -- -D warnings
+	cargo clippy --locked --workspace --all-targets -- -D warnings
 
 bench:
 	cargo bench --locked

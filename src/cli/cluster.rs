@@ -27,7 +27,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 #[command(after_help = "\
 The members listen on loopback. Ctrl-C stops them, and the same command
 continues with their data. A killed member is restarted after 3 seconds.
-Needs a program built with the feature `serve`, as by make.
 
 Examples:
   laconic cluster data

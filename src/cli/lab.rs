@@ -32,7 +32,7 @@ pub struct LabArguments {
 /// Says how to get a program with this command.
 #[cfg(not(feature = "lab"))]
 pub fn run(_: &LabArguments) -> Result<ExitStatus, Failure> {
-    Err(Failure::input("built without the lab: cargo build --release --features lab"))
+    Err(Failure::input("built without the lab: build without --no-default-features"))
 }
 
 /// Serves the page until the program is ended.

@@ -7,8 +7,6 @@ use super::failure::{ExitStatus, Failure};
 /// Run one member of a cluster with etcd's v3 API
 #[derive(Args)]
 #[command(disable_help_flag = cfg!(feature = "serve"), after_help = "\
-Needs a program built with the feature `serve`, as by make.
-
 Example:
   laconic serve --name m1 --data-dir /var/lib/laconic")]
 pub struct ServeArguments {
@@ -18,7 +16,7 @@ pub struct ServeArguments {
 }
 
 pub(super) fn not_built() -> Failure {
-    Failure::input("built without the server: run make, or cargo build --features serve")
+    Failure::input("built without the server: build without --no-default-features")
 }
 
 #[cfg(not(feature = "serve"))]

@@ -12,8 +12,7 @@ use super::failure::{ExitStatus, Failure};
 #[command(after_help = "\
 Asks each replica for /metrics and /status at each interval; q or Escape quits,
 ? explains the keys and columns, arrows and PgUp/PgDn scroll. SIGTERM and SIGHUP
-end it too, with status 130, and restore the terminal. Needs a program built
-with the feature `top`: make, or cargo build --release --features top.
+end it too, with status 130, and restore the terminal.
 
 Examples:
   laconic sim simple-2 --real --metrics targets.json &
@@ -37,7 +36,7 @@ pub struct TopArguments {
 /// Says how to get a program with this command.
 #[cfg(not(feature = "top"))]
 pub fn run(_: &TopArguments) -> Result<ExitStatus, Failure> {
-    Err(Failure::input("built without the terminal view: cargo build --release --features top"))
+    Err(Failure::input("built without the terminal view: build without --no-default-features"))
 }
 
 #[cfg(feature = "top")]
