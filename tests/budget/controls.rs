@@ -9,7 +9,7 @@ use laconic::record::Fact;
 use laconic::sim::scenario::{Event, EventKind, Scenario};
 use rayon::prelude::*;
 
-use crate::books::{records, report};
+use crate::accounting::{records, report};
 use crate::disks::with_disks;
 use crate::{analysed, finding, is_found, scenario, seconds, tuning};
 

@@ -5,7 +5,7 @@ use laconic::raft::tuning::FanOut;
 use laconic::raft::{Member, Micros, Tuning};
 use laconic::sim::scenario::{Fault, FaultKind, Found, Scenario, Whom};
 
-use crate::books::assert_accounted_for;
+use crate::accounting::assert_accounted_for;
 use crate::{analysed, scenario, tuning};
 
 /// The same, where replicas have disks: one fails and comes back when no more requests are made.

@@ -1,7 +1,7 @@
 //! The message budget: its books, its floors, its findings with their controls, and its formats.
 
+mod accounting;
 mod altered;
-mod books;
 mod controls;
 mod costs;
 mod damage;

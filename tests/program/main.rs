@@ -2,14 +2,20 @@
 //! replicas overlap with tests which compute.
 
 mod black_box;
+#[cfg(feature = "serve")]
+mod campaigns;
 mod cli;
 mod desk;
 mod engine_sentences;
+mod metrics;
 mod operations;
+mod process;
 mod real;
 mod runs;
 mod shell;
 mod spans;
+#[cfg(feature = "top")]
+mod top;
 mod trace;
 mod tune;
 mod virtual_runs;

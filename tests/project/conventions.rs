@@ -15,7 +15,7 @@ const MOST_COLUMNS: usize = 100;
 
 /// Every file in or below `places`, which are files or folders of the project. What cargo builds of
 /// a crate of its own, as `tests/mutants` is one, is left out.
-fn files_below(places: &[&str]) -> Vec<PathBuf> {
+pub fn files_below(places: &[&str]) -> Vec<PathBuf> {
     fn walk(place: PathBuf, files: &mut Vec<PathBuf>) {
         if place.is_dir() {
             let below = fs::read_dir(place).unwrap().map(|entry| entry.unwrap().path());

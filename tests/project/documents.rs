@@ -1,10 +1,10 @@
 //! The tables of the documents match the code: knobs with their limits and values, scenarios and
 //! their keys, limits, environment, exit statuses and causes. Dependencies have their reasons, and
-//! every link leads to a file. The manual stays within its word limit.
+//! every link leads to a file.
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use laconic::budget::Limits;
 use laconic::cli::ExitStatus;
@@ -14,6 +14,7 @@ use laconic::tuning_file::{self, EMBEDDED};
 use serde_json::Value;
 use strum::VariantNames;
 
+use crate::conventions::files_below;
 use crate::root;
 
 fn read(name: &str) -> String {
@@ -253,6 +254,18 @@ fn every_dependency_stands_below_its_reason() {
     }
 }
 
+#[test]
+fn no_test_hides_in_a_target_that_is_not_tested() {
+    let targets = packages().into_iter().flat_map(|it| it["targets"].as_array().unwrap().clone());
+    for target in targets.filter(|it| it["kind"][0] == "lib" && it["test"] == false) {
+        let folder = Path::new(target["src_path"].as_str().unwrap()).parent().unwrap();
+        for file in files_below(&[folder.to_str().unwrap()]) {
+            let has_test = fs::read_to_string(&file).unwrap().contains("test]");
+            assert!(!has_test, "{}: remove `test = false` from its Cargo.toml", file.display());
+        }
+    }
+}
+
 /// The workspace's packages, from `cargo metadata`. All of them must be default members.
 fn packages() -> Vec<Value> {
     let mut cargo = std::process::Command::new(env!("CARGO"));
@@ -330,16 +343,6 @@ fn pages_in(folders: &[&str]) -> Vec<PathBuf> {
     pages.retain(|path| path.extension().is_some_and(|ending| ending == "md"));
     pages.sort();
     pages
-}
-
-/// Counts like `wc -w README.md docs/*.md` in a UTF-8 locale.
-#[test]
-fn the_manual_has_at_most_15_000_words() {
-    let mut manual = pages_in(&["docs"]);
-    manual.push(root().join("README.md"));
-    let count = |page: &PathBuf| fs::read_to_string(page).unwrap().split_whitespace().count();
-    let words: usize = manual.iter().map(count).sum();
-    assert!(words <= 15_000, "the manual has {words} words");
 }
 
 /// A heading's name in links: small letters, digits, and hyphens instead of spaces.

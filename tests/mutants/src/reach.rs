@@ -15,8 +15,8 @@ use crate::trials::{End, Test};
 
 /// The targets whose tests are deterministic and in one process. Those that spawn processes or use
 /// sockets have one of the words in their name that are left out.
-const TARGETS: [&str; 8] =
-    ["lib", "consensus", "control", "budget", "program", "wire", "html_report", "documents"];
+const TARGETS: [&str; 7] =
+    ["lib", "consensus", "course", "budget", "program", "html_report", "project"];
 
 /// What the names of left out tests contain: sockets, processes and the machine's clock.
 const LEFT_OUT: [&str; 3] = ["real::", "service::", "_real_"];

@@ -8,7 +8,7 @@ use laconic::archive::read_records;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::{PROGRAM, Running, append, lost_lenses};
+use super::{PROGRAM, Running, append, lost_lenses};
 
 /// A replica with a disk of its own, which `mount` makes.
 fn with_disk(mount: &str) -> Command {

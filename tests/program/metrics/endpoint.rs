@@ -87,7 +87,7 @@ fn the_page_says_how_many_series_a_replica_serves() {
         most % 1_000,
         served(5, true) - five
     );
-    let page = include_str!("../../docs/metrics.md").replace('\n', " ");
+    let page = include_str!("../../../docs/metrics.md").replace('\n', " ");
     assert!(page.contains(&told), "docs/metrics.md does not say: {told}");
 }
 

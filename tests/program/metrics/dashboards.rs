@@ -310,7 +310,7 @@ fn every_panel_and_every_rule_has_finite_data_in_a_real_run_with_faults_beside_a
     let [one, other] = &files;
     let mut prometheus = Prometheus::start(bench.path(), &[one, other], &[RECORDED, FAST_ALERTS]);
     let profile = bench.path().join("limited.toml");
-    let course = include_str!("../../profiles/course.toml");
+    let course = include_str!("../../../profiles/course.toml");
     let budget = "[budget]\nmessages_per_commit = 9\nidle_messages_per_second = 90\n";
     fs::write(&profile, format!("{course}\n{budget}")).unwrap();
     let scenarios = scenarios();

@@ -1,5 +1,5 @@
 //! `laconic top` on recorded answers of five replicas of a real run, one of them dead: golden
-//! screens, and how it treats wrong answers. `UPDATE=1 cargo test --features top --test top`
+//! screens, and how it treats wrong answers. `UPDATE=1 cargo test --test program top::`
 //! rewrites the screens.
 
 use std::fs::{self, File, OpenOptions};

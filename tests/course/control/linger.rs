@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use laconic::control::linger::Linger;
 use laconic::raft::{Micros, Tuning};
 
-use crate::arrivals::{Burst, bursts, changing, poisson};
-use crate::online;
-use crate::optimum::optimum;
-use crate::rivals::{
+use crate::control::arrivals::{Burst, bursts, changing, poisson};
+use crate::control::online;
+use crate::control::optimum::optimum;
+use crate::control::rivals::{
     ClientGo, Controlled, Copycat, Fixed, FoundationDb, Played, Policy, play, play_trace,
 };
 

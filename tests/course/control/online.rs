@@ -1,7 +1,7 @@
 //! A lower bound for online policies, even those that know the arrival distribution: the least
 //! expected cost per put for each generator.
 
-use crate::arrivals::{Burst, EDGE_GAPS_US};
+use crate::control::arrivals::{Burst, EDGE_GAPS_US};
 
 /// Arrivals of a Poisson process, in microseconds a put.
 ///
@@ -54,8 +54,8 @@ pub fn bursts_us(burst: Burst, price_us: u64) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::arrivals::{bursts, poisson};
-    use crate::rivals::{Fixed, play_trace};
+    use crate::control::arrivals::{bursts, poisson};
+    use crate::control::rivals::{Fixed, play_trace};
     use laconic::raft::{LingerRule, Micros};
 
     /// The cost of a put with a rule that never changes.

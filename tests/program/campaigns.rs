@@ -1,0 +1,40 @@
+//! The store's campaign is driven like the course's: it resumes, and its shards merge.
+
+use std::fs;
+
+use crate::desk::{Desk, Done};
+
+/// The printed results, without the line about the speed.
+fn results(done: &Done) -> Vec<&str> {
+    assert_eq!(done.status, 0, "{done:?}");
+    done.out.lines().filter(|line| !line.ends_with("runs per second")).collect()
+}
+
+#[test]
+fn a_store_campaign_resumes_without_repeating_a_seed() {
+    let desk = Desk::new();
+    let command = "campaign --store --seeds 1..7 -o found.jsonl";
+    let whole = desk.run(command);
+    assert_eq!(results(&whole).last(), Some(&"6 runs good, 0 wrong"));
+    let saved = || fs::read_to_string(desk.path().join("found.jsonl")).unwrap();
+    let lines = saved();
+    let kept = lines.split_inclusive('\n').filter(|line| !line.starts_with(r#"{"first":6"#));
+    desk.write("found.jsonl", kept.collect::<String>());
+    assert_eq!(saved().lines().count(), 2);
+    let part = desk.run("campaign merge found.jsonl");
+    assert!(part.out.ends_with("5 runs good, 0 wrong\nNot tried: 1 seeds\n"), "{part:?}");
+    assert_eq!(results(&desk.run(command)), results(&whole));
+    assert_eq!(results(&desk.run("campaign merge found.jsonl")), results(&whole));
+}
+
+#[test]
+fn results_of_the_two_campaigns_are_not_mixed() {
+    let desk = Desk::new();
+    // The second shard has no seeds, so it only writes its first line.
+    let store = desk.run("campaign --store --seeds 1..2 --shard 2/2 -o store.jsonl");
+    assert_eq!(results(&store), ["0 runs good, 0 wrong"]);
+    results(&desk.run("campaign --seeds 1..2 --shard 1/2 -o course.jsonl"));
+    let words = ["another subject (--store)"];
+    desk.run("campaign merge course.1-of-2.jsonl store.2-of-2.jsonl").assert_refused(2, &words);
+    desk.run("campaign --seeds 1..2 --shard 2/2 -o store.jsonl").assert_refused(2, &words);
+}
