@@ -9,8 +9,8 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use clap::{Args, value_parser};
-use laconic_util::interrupt;
 use laconic_util::text_file::shell_word;
+use laconic_util::{interrupt, private};
 use laconic_wal::Folder;
 use serde_json::json;
 
@@ -19,7 +19,8 @@ use super::output::{complain, print};
 
 const MEMBERS: u16 = 3;
 const RESTART_AFTER: Duration = Duration::from_secs(3);
-const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+/// A member needs up to 6 s to answer its last requests and to transfer leadership.
+const STOP_TIMEOUT: Duration = Duration::from_secs(8);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Run three durable members with etcd's v3 API on this machine
@@ -252,6 +253,7 @@ pub fn run(arguments: &ClusterArguments) -> Result<ExitStatus, Failure> {
     let folder = &arguments.folder;
     let _lock = Folder::take(folder).map_err(Failure::environment)?;
     let port = first_port(arguments)?;
+    private::restrict(&folder.join("crash"), "box");
     interrupt::watch().map_err(Failure::environment)?;
     let members: io::Result<Vec<Member>> =
         (0..MEMBERS).map(|rank| Member::new(arguments, port, rank)).collect();

@@ -5,5 +5,6 @@ pub mod http;
 pub mod interrupt;
 pub mod journal;
 pub mod nearest;
+pub mod private;
 pub mod text_file;
 pub mod words;

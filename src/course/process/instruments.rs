@@ -12,6 +12,7 @@ use laconic_raft::{Disposition, Micros};
 use laconic_records::archive::{FileHeader, RecordFile, RecordFileError};
 use laconic_records::{Fact, Garbage, Membership, MonotonicClock, Record, Sink, Work};
 use laconic_replica::Replica;
+use laconic_util::private;
 use laconic_wal::Room;
 use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::filter::{ParseError, Targets};
@@ -178,7 +179,9 @@ fn open_records(
         .map_err(|source| RecordFileError::Io { path: folder.clone(), source })?;
     let source = members.me();
     let path = folder.join(format!("{}.bin", members.address(source)));
-    RecordFile::create(&path, FileHeader { source, clock_start_us: clock.start_us() })
+    let file = RecordFile::create(&path, FileHeader { source, clock_start_us: clock.start_us() });
+    private::restrict(&folder, "bin");
+    file
 }
 
 fn open_black_box(
@@ -187,6 +190,7 @@ fn open_black_box(
     clock: &MonotonicClock,
 ) -> Result<BlackBox, BlackBoxError> {
     let source = members.me();
+    private::restrict(folder, "box");
     let path = folder.join(format!("{}.box", members.address(source)));
     let replicas = members.count() as u8;
     let header = BoxHeader { source, replicas, clock_start_us: clock.start_us() };

@@ -11,6 +11,7 @@ use laconic_mvcc::node::Node;
 use laconic_raft::{Event, Micros, To};
 use laconic_records::archive::{FileHeader, RecordFile};
 use laconic_records::{Fact, Membership, MonotonicClock, OperationKind, Record, Sink};
+use laconic_util::private;
 use laconic_wal::Folder;
 use metrics::{counter, describe_counter, gauge, histogram};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
@@ -76,6 +77,8 @@ fn keep_previous(folder: &Path, name: &str) {
     let previous = folder.join("previous");
     let _ = fs::create_dir_all(&previous)
         .and_then(|()| fs::rename(folder.join(name), previous.join(name)));
+    let (_, extension) = name.rsplit_once('.').unwrap_or_default();
+    [folder, &previous].into_iter().for_each(|folder| private::restrict(folder, extension));
 }
 
 impl Instruments {

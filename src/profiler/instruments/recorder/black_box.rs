@@ -2,11 +2,13 @@
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use laconic_raft::Member;
 use laconic_records::frame::FRAME_BYTES;
 use laconic_records::{Record, Sink, Upgrade, VERSION, frame};
+use laconic_util::private::FILE_MODE;
 
 use super::ring::Ring;
 
@@ -88,7 +90,8 @@ impl BlackBox {
             Err(error) if error.kind() != ErrorKind::NotFound => return Err(failed(path)(error)),
             _ => {}
         }
-        let file = File::options().read(true).write(true).create_new(true).open(path);
+        let file =
+            File::options().read(true).write(true).create_new(true).mode(FILE_MODE).open(path);
         let file = file.map_err(failed(path))?;
         let frames = slots.saturating_add(1);
         match Ring::new(file, encode_header(header, slots), frames) {
