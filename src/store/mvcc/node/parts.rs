@@ -129,6 +129,8 @@ pub(super) struct Requests {
     pub answered: BTreeMap<(Index, RequestId), i64>,
     /// When the pending reads were last repeated.
     pub retried_at: Micros,
+    /// The newest plain read that was passed to the leader, and when.
+    pub last_read: (RequestId, Micros),
 }
 
 /// Work that waits until the leader has confirmed its role.

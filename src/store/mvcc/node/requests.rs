@@ -73,8 +73,13 @@ impl Node {
         };
         let (term, life) = (self.raft.term(), self.life);
         let (mut commands, mut asks, mut newest_read) = (Vec::new(), Vec::new(), None);
+        let holds_reads = self.is_confirming_read();
         for request in std::mem::take(&mut self.requests.unsent) {
             let Some(pending) = self.requests.pending.get_mut(&request) else { continue };
+            if holds_reads && matches!(pending.work, Work::Read(None)) {
+                self.requests.unsent.push(request);
+                continue;
+            }
             pending.sent_in = Some(term);
             match &pending.work {
                 Work::Write(command) => commands.push(command.clone()),
@@ -82,7 +87,10 @@ impl Node {
                 Work::Read(query) => asks.push(Ask { life, request, query: *query }),
             }
         }
-        asks.extend(newest_read.map(|request| Ask { life, request, query: None }));
+        if let Some(request) = newest_read {
+            self.requests.last_read = (request, self.now);
+            asks.push(Ask { life, request, query: None });
+        }
         if self.raft.is_leader() {
             self.enqueue(leader, commands);
             return asks.into_iter().for_each(|ask| self.on_ask(leader, term, ask));
@@ -91,6 +99,16 @@ impl Node {
             self.send(leader, Body::Forward(commands));
         }
         asks.into_iter().for_each(|ask| self.send(leader, Body::Ask(ask)));
+    }
+
+    /// Whether new plain reads should wait for the previous one, and then share one confirmation.
+    /// They stop waiting if it is slow, because it may be lost.
+    fn is_confirming_read(&self) -> bool {
+        let (id, sent_at) = self.requests.last_read;
+        let read = self.requests.pending.get(&id);
+        read.is_some_and(|read| read.sent_in.is_some() && !read.is_answered)
+            && self.now < sent_at + Micros(self.settings.tuning.resend_timeout_us)
+            && self.raft.configuration().voters.len() > 1
     }
 
     /// An answer to a plain read also serves the earlier ones: they arrived before it was sent.
