@@ -90,11 +90,12 @@ def test_busy_port_is_named(lab: Lab) -> None:
         ("--initial-cluster=other=http://127.0.0.1:9", "must list"),
         ("--auto-compaction-retention=soon", "such as 5m"),
         ("--heartbeat-interval=5000", "--election-timeout"),
+        ("--lease-reads --confirm-reads", "contradicts"),
         ("--config-file=missing.yml", "missing.yml"),
     ],
 )
 def test_wrong_flag_gets_one_line_of_advice(lab: Lab, flag: str, advice: str) -> None:
-    (line,) = run(*Member(lab).command, flag, status=2).splitlines()
+    (line,) = run(*Member(lab).command, *flag.split(), status=2).splitlines()
     assert advice in line
 
 

@@ -24,10 +24,10 @@ def check(workload: Workload, members: list[Member]) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("confirm", ["false", "true"], ids=["lease reads", "confirmed reads"])
-def test_loss_delay_and_partitions(lab: Lab, confirm: str) -> None:
+@pytest.mark.parametrize("leases", ["true", "false"], ids=["lease reads", "confirmed reads"])
+def test_loss_delay_and_partitions(lab: Lab, leases: str) -> None:
     network = Network(lab)
-    members = found(network.members, "--snapshot-count=20", f"--confirm-reads={confirm}")
+    members = found(network.members, "--snapshot-count=20", f"--lease-reads={leases}")
     workload = Workload(lab, members)
     network.loss, network.delay = 0.1, 0.03
     workload.progress()

@@ -2,15 +2,36 @@
 
 import os
 import re
+import shlex
+import signal
+import socket
+import ssl
+import stat
+import time
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import grpc
 import pytest
 
-from members import Lab, Member, assert_same_keys, found, initial_cluster, page, run, until
+from members import (
+    LACONIC,
+    PORTS,
+    Lab,
+    Member,
+    assert_same_keys,
+    found,
+    initial_cluster,
+    leader_first,
+    page,
+    run,
+    until,
+)
 from rpc import fails
 
 REJECTED = "laconic_connections_rejected_total"
+REQUEST = shlex.split("openssl req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256")
+NOT_VALID = "the certificate is not valid for a known peer URL"
 
 
 class Authority:
@@ -18,23 +39,40 @@ class Authority:
 
     def __init__(self, lab: Lab, name: str, host: str = "127.0.0.1") -> None:
         self.lab = lab
-        self.ca, ca_key, self.cert, self.key = (
-            lab.folder / f"{name}.{ending}" for ending in ("ca", "ca-key", "cert", "key")
-        )
-        request = ["openssl", "req", "-x509", "-nodes", "-newkey", "ec"]
-        request += ["-pkeyopt", "ec_paramgen_curve:P-256"]
-        run(*request, "-subj", f"/CN={name}", "-out", self.ca, "-keyout", ca_key)
-        request += ["-subj", "/CN=member", "-addext", f"subjectAltName=IP:{host}"]
-        request += ["-addext", "basicConstraints=CA:FALSE"]
-        run(*request, "-CA", self.ca, "-CAkey", ca_key, "-out", self.cert, "-keyout", self.key)
+        self.ca, self.ca_key = lab.folder / f"{name}.ca", lab.folder / f"{name}.ca-key"
+        run(*REQUEST, "-subj", f"/CN={name}", "-out", self.ca, "-keyout", self.ca_key)
+        self.cert, self.key = self.issue(name, host)
 
-    def member(self) -> Member:
+    def issue(self, name: str, host: str | None) -> tuple[Path, Path]:
+        cert, key = self.lab.folder / f"{name}.cert", self.lab.folder / f"{name}.key"
+        request = [*REQUEST, "-subj", "/CN=member", "-addext", "basicConstraints=CA:FALSE"]
+        request += ["-addext", f"subjectAltName=IP:{host}"] if host else []
+        run(*request, "-CA", self.ca, "-CAkey", self.ca_key, "-out", cert, "-keyout", key)
+        return cert, key
+
+    def peer_flags(self, host: str | None) -> list[str]:
+        cert, key = self.issue(f"peer-{host}", host)
+        return [f"--peer-cert-file={cert}", f"--peer-key-file={key}"]
+
+    def member(self, host: str | None = None) -> Member:
+        """With a `host`, the member has a peer URL there and a certificate only for it."""
         member = Member(self.lab, scheme="https")
         files = {"cert": self.cert, "key": self.key, "trusted-ca": self.ca}
         for prefix in "--", "--peer-":
             member.command += [f"{prefix}{name}-file={file}" for name, file in files.items()]
         member.client = self.lab.connect(member.address, tls=tls(self.ca, self.key, self.cert))
+        if host:
+            self.move(member, host)
         return member
+
+    def move(self, member: Member, host: str) -> None:
+        member.peer_url = f"https://{host}:{member.port + 1}"
+        for flag in "--listen-peer-urls", "--initial-advertise-peer-urls":
+            member.command.append(f"{flag}={member.peer_url}")
+        member.command += self.peer_flags(host)
+
+    def cluster(self, size: int = 3) -> list[Member]:
+        return found([self.member(f"127.0.1.{number + 1}") for number in range(size)])
 
 
 def tls(*files: Path) -> grpc.ChannelCredentials:
@@ -99,6 +137,133 @@ def test_member_with_a_certificate_for_another_host_is_not_called(lab: Lab) -> N
     for member in members:
         member.start(initial_cluster(members))
     members[0].process.wait_for("not valid for name")
+
+
+@pytest.mark.parametrize("owner", ["a client", "another member", "another host"])
+def test_certificate_of_someone_else_cannot_act_as_a_member(lab: Lab, owner: str) -> None:
+    ours = Authority(lab, "ours")
+    leader, follower, victim = ours.cluster()
+    host = {"another member": follower.peer_url[8:17], "another host": "127.0.1.9"}.get(owner)
+    victim.process.kill()
+    victim.start(*ours.peer_flags(host))
+    for member in leader, follower:
+        member.process.wait_for(NOT_VALID)
+    victim.process.wait_for(NOT_VALID)
+
+
+def test_caller_cannot_name_its_own_peer_url(lab: Lab) -> None:
+    """The impostor's folder is from a twin of the cluster, in which that member has moved."""
+    ours = Authority(lab, "ours")
+    leader, follower, impostor = members = ours.cluster()
+    impostor_id = impostor.id()
+    ours.move(impostor, "127.0.1.9")
+    leader.client.call("MemberUpdate", ID=impostor_id, peerURLs=[impostor.peer_url])
+    for member in members:
+        member.process.signal(signal.SIGTERM)
+        member.process.wait()
+    for member in leader, follower:
+        member.start(f"--data-dir={member.folder}-real")
+    assert_same_keys([leader, follower])
+    impostor.start()
+    leader.process.wait_for(NOT_VALID)
+
+
+@pytest.mark.parametrize("change", ["joined", "moved"])
+def test_member_that_was_down_follows_a_leader_that_it_does_not_know(lab: Lab, change: str) -> None:
+    ours = Authority(lab, "ours")
+    leader, other, third, late = ours.cluster(size=4)
+    late.process.kill()
+    if change == "joined":
+        new = ours.member("127.0.1.9")
+        leader.client.call("MemberAdd", peerURLs=[new.peer_url])
+        new.start(initial_cluster([leader, new]), "--initial-cluster-state=existing")
+    else:
+        ours.move(new := third, "127.0.1.9")
+        leader.client.call("MemberUpdate", ID=new.id(), peerURLs=[new.peer_url])
+        new.restart()
+    new.wait_until_ready()
+    leader_first([leader, other, third, new])[0].client.call("MoveLeader", targetID=new.id())
+    late.restart()
+    assert leader_first([late, new])[0] is new
+
+
+def test_member_knows_a_new_one_from_the_part_of_its_log_that_is_not_applied(lab: Lab) -> None:
+    """After the restart, the first member can neither commit nor ask a third one."""
+    ours = Authority(lab, "ours")
+    (first,), new = ours.cluster(size=1), ours.member("127.0.1.9")
+    first.client.call("MemberAdd", peerURLs=[new.peer_url])
+    new.start(initial_cluster([first, new]), "--initial-cluster-state=existing")
+    new.wait_until_ready()
+    for member in first, new:
+        member.process.kill()
+    for member in first, new:
+        member.start()
+    assert_same_keys([first, new])
+
+
+@pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
+def test_expired_certificate_cannot_resume_its_session(lab: Lab, version: ssl.TLSVersion) -> None:
+    ours = Authority(lab, "ours")
+    (member,) = found([ours.member()])
+    (lab.folder / "index").touch()
+    (lab.folder / "ca.cnf").write_text(
+        "[ca]\ndefault_ca=ca\ndatabase=index\nserial=serial\nnew_certs_dir=.\npolicy=policy\n"
+        "default_md=sha256\nx509_extensions=leaf\n[policy]\nCN=supplied\n"
+        "[leaf]\nbasicConstraints=CA:FALSE\n"
+    )
+    end = datetime.now(UTC) + timedelta(seconds=8)
+    run(*shlex.split("openssl req -new -subj /CN=brief -out csr -key"), ours.key, cwd=lab.folder)
+    sign = shlex.split("openssl ca -batch -config ca.cnf -rand_serial -in csr -out brief -enddate")
+    run(*sign, f"{end:%y%m%d%H%M%S}Z", "-cert", ours.ca, "-keyfile", ours.ca_key, cwd=lab.folder)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.maximum_version = version
+    context.load_verify_locations(ours.ca)
+    context.load_cert_chain(lab.folder / "brief", ours.key)
+
+    def ask(session: ssl.SSLSession | None) -> ssl.SSLSession | None:
+        plain = socket.create_connection(("127.0.0.1", member.port))
+        with context.wrap_socket(plain, server_hostname="127.0.0.1", session=session) as secure:
+            secure.sendall(b"GET /version HTTP/1.0\r\n\r\n")
+            assert b"200 OK" in secure.recv(1_000)
+            return secure.session
+
+    session = ask(None)
+    until(lambda: time.time() > end.timestamp() + 1)
+    with pytest.raises(OSError):
+        ask(session)
+    member.process.wait_for("certificate expired")
+
+
+def shared(*folders: Path) -> list[Path]:
+    """The files in these folders that other users may read."""
+    files = [path for folder in folders for path in folder.rglob("*") if path.is_file()]
+    assert files
+    return [file for file in files if stat.S_IMODE(file.stat().st_mode) & 0o077]
+
+
+def test_records_and_black_boxes_are_private_also_earlier_ones(lab: Lab) -> None:
+    member, folders = Member(lab), [lab.folder / "boxes", lab.folder / "run"]
+    member.start("--black-box=boxes", "--out=run", umask=0o022)
+    member.wait_until_ready()
+    member.restart()
+    assert shared(*folders) == []
+    for name in "boxes/0007.box", "boxes/previous/0007.box", "run/records/previous/0007.bin":
+        (lab.folder / name).write_text("of a member that was removed")
+    (foreign := lab.folder / "boxes/notes.txt").write_text("not ours")
+    run("chmod", "-R", "a+rX", *folders)
+    member.restart()
+    assert shared(*folders) == [foreign]
+
+
+def test_copies_of_black_boxes_are_private_also_earlier_ones(lab: Lab) -> None:
+    (crash := lab.folder / "data/crash").mkdir(parents=True)
+    (crash / "0007.box").write_text("of an earlier crash")
+    command = LACONIC, "cluster", "data", "--port", next(PORTS)
+    lab.spawn("cluster", *command, umask=0o022).wait_for("is ready")
+    assert shared(crash, lab.folder / "data/boxes") == []
+    os.kill(int((lab.folder / "data/m2.pid").read_text()), signal.SIGKILL)
+    until(lambda: len(list(crash.iterdir())) == 4)
+    assert shared(crash) == []
 
 
 def test_renewed_certificates_apply_without_a_restart(lab: Lab) -> None:

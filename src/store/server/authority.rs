@@ -1,7 +1,8 @@
 //! Replaces the `:authority` header of HTTP/2 requests, which the server never reads.
 //!
 //! etcd's Go client 3.4 puts a whole URL there in maintenance calls, such as `etcdctl endpoint
-//! status`. The `h2` crate rejects these requests, and has no option to accept them.
+//! status`. gRPC's C library puts its list of addresses there. The `h2`
+//! crate rejects these requests, and has no option to accept them.
 //!
 //! The new value is never longer than the old one. The server's HPACK table therefore keeps every
 //! entry that the client's has, at the same index (RFC 7541, section 4).
@@ -11,12 +12,11 @@ use std::ops::Range;
 
 use prost::bytes::BytesMut;
 use prost::encoding::decode_varint;
+use tokio::io::AsyncRead;
 use tokio_util::codec::{Decoder, FramedRead};
 use tokio_util::io::StreamReader;
 
-use crate::listen::{Connection, Stream};
-
-const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+pub const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const FRAME_HEADER_BYTES: usize = 9;
 const MAX_FRAME_BYTES: usize = 16 << 10;
 const HEADERS: u8 = 1;
@@ -26,14 +26,12 @@ const AUTHORITY: usize = 1;
 /// A string of length 1.
 const REPLACEMENT: &[u8] = b"\x01x";
 
-pub fn replace(connection: Connection) -> impl Stream {
-    let (input, output) = tokio::io::split(connection);
-    tokio::io::join(StreamReader::new(FramedRead::new(input, Frames::default())), output)
+/// `input` starts with the [`PREFACE`].
+pub fn replace(input: impl AsyncRead + Unpin) -> impl AsyncRead + Unpin {
+    StreamReader::new(FramedRead::new(input, Frames { unchanged: PREFACE.len() }))
 }
 
-#[derive(Default)]
 struct Frames {
-    is_http2: bool,
     /// How many of the next bytes pass unchanged.
     unchanged: usize,
 }
@@ -47,15 +45,10 @@ impl Decoder for Frames {
             let Some(header) = input.first_chunk::<FRAME_HEADER_BYTES>() else { return Ok(None) };
             let [high, middle, low, kind, flags, ..] = *header;
             let size = FRAME_HEADER_BYTES + u32::from_be_bytes([0, high, middle, low]) as usize;
-            if !self.is_http2 {
-                self.is_http2 = PREFACE.starts_with(header);
-                self.unchanged = if self.is_http2 { PREFACE.len() } else { usize::MAX };
-            } else if kind == HEADERS && flags & PADDED_OR_PRIORITY == 0 && size <= MAX_FRAME_BYTES
-            {
+            if kind == HEADERS && flags & PADDED_OR_PRIORITY == 0 && size <= MAX_FRAME_BYTES {
                 return Ok((input.len() >= size).then(|| rewrite(input.split_to(size))));
-            } else {
-                self.unchanged = size;
             }
+            self.unchanged = size;
         }
         let count = self.unchanged.min(input.len());
         self.unchanged -= count;
@@ -87,11 +80,10 @@ fn find_authority(frame: &[u8]) -> Option<Range<usize>> {
         if !is_literal {
             continue;
         }
-        if index == 0 {
-            take_string(rest)?;
-        }
+        let is_authority =
+            index == AUTHORITY || (index == 0 && take_string(rest)? == b":authority");
         let start = frame.len() - rest.len();
-        if !take_string(rest)?.is_empty() && index == AUTHORITY {
+        if !take_string(rest)?.is_empty() && is_authority {
             return Some(start..frame.len() - rest.len());
         }
     }

@@ -1,19 +1,38 @@
 //! A client's connection. One port serves both gRPC and plain HTTP.
 
 use std::convert::Infallible;
-use std::sync::Arc;
+use std::io::{self, Cursor};
+use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use hyper::Request;
 use hyper::body::Incoming;
 use hyper::header::CONTENT_TYPE;
+use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use hyper_util::server::conn::auto::Builder;
 use metrics_exporter_prometheus::PrometheusHandle;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::time::{Instant, sleep_until, timeout};
+use tokio_util::sync::CancellationToken;
 
 use crate::handle::Handle;
-use crate::listen::Connection;
+use crate::listen::{Connection, HANDSHAKE_TIMEOUT, Stream};
 use crate::{authority, grpc, pages};
+
+/// How long a member that is not ready and has no leader delays an HTTP/2 handshake.
+const LEADERLESS_DELAY: Duration = Duration::from_millis(500);
+/// h2 closes a connection whose unread small frames, at 256 bytes each, fill half of this window.
+/// A client with many leases sends one frame for each. The window of a stream, 1 MiB, must stop it
+/// first.
+const CONNECTION_WINDOW_BYTES: u32 = 256 << 20;
+/// h2 closes a connection after this many resets of streams. After a stall, the socket's buffer
+/// can hold thousands of requests that the client has cancelled.
+const MAX_RESETS: usize = 100_000;
+/// A GOAWAY frame whose last stream is 0: no call was started. hyper cannot send it.
+const NOTHING_STARTED: &[u8] = b"\0\0\x20\x07\0\0\0\0\0\0\0\0\0\0\0\0\0this member is not ready";
 
 #[derive(Clone)]
 pub struct Site {
@@ -21,37 +40,140 @@ pub struct Site {
     pub series: PrometheusHandle,
     /// False on a metrics port.
     pub has_grpc: bool,
+    /// By this time a member that has just started should know a leader.
+    pub elected_by: Instant,
+}
+
+/// What the requests of one connection share.
+struct Session {
+    site: Site,
+    backlog: grpc::Backlog,
+    /// Whether this connection serves calls that need a quorum. The first such call decides.
+    is_admitted: OnceLock<bool>,
+    has_backup: AtomicBool,
+    /// Ends the connection after its running calls.
+    leave: CancellationToken,
+    /// Ends it at once with [`NOTHING_STARTED`].
+    refuse: CancellationToken,
 }
 
 impl Site {
-    pub async fn serve(self, connection: Connection) {
-        let mut builder = Builder::new(TokioExecutor::new());
-        builder.http1().timer(TokioTimer::new());
-        // One stream that waits must not use up the window of the whole connection.
-        builder
-            .http2()
-            .max_concurrent_streams(self.handle.flags.max_concurrent_streams)
-            .initial_connection_window_size(8 << 20)
-            // Clients cancel many requests at once when they shut down or time out.
-            .max_pending_accept_reset_streams(1_000);
-        let backlog = grpc::Backlog::new();
-        let service = service_fn(move |request: Request<Incoming>| {
-            let Site { handle, series, has_grpc } = self.clone();
-            let backlog = backlog.clone();
-            let kind = request.headers().get(CONTENT_TYPE);
-            let is_grpc = has_grpc
-                && kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
-            async move {
-                Ok::<_, Infallible>(if is_grpc {
-                    grpc::route(handle, &backlog, request).await
-                } else {
-                    pages::answer(&handle, &series, request.uri()).await
-                })
-            }
+    pub async fn serve(self, mut connection: Connection) {
+        // A metrics port answers until the process exits.
+        let leave = if self.has_grpc { self.handle.stopping.child_token() } else { <_>::default() };
+        let mut first = [0; 3];
+        let start = timeout(HANDSHAKE_TIMEOUT, connection.read_exact(&mut first));
+        let Some(Ok(Ok(_))) = leave.run_until_cancelled(start).await else { return };
+        let (input, output) = tokio::io::split(connection);
+        let input = Cursor::new(first).chain(input);
+        let session = Arc::new(Session {
+            site: self,
+            backlog: grpc::Backlog::new(),
+            is_admitted: OnceLock::new(),
+            has_backup: AtomicBool::new(false),
+            leave,
+            refuse: CancellationToken::new(),
         });
-        let connection = TokioIo::new(authority::replace(connection));
-        if let Err(error) = builder.serve_connection(connection, service).await {
+        let result = if authority::PREFACE.starts_with(&first) {
+            session.serve_http2(tokio::io::join(authority::replace(input), output)).await
+        } else {
+            session.serve_http1(tokio::io::join(input, output)).await
+        };
+        if let Err(error) = result {
             tracing::debug!("a client's connection failed: {error}");
         }
+    }
+
+    /// A gRPC client uses its other endpoints until this one completes the HTTP/2 handshake. etcd
+    /// delays that until it is ready. Without a leader that may be never, and the operator needs a
+    /// backup, so the delay is then short.
+    async fn delay_handshake(&self) {
+        let (mut views, until) = (self.handle.views.clone(), Instant::now() + LEADERLESS_DELAY);
+        tokio::select! {
+            _ = views.wait_for(|view| view.is_ready) => return,
+            () = sleep_until(until.max(self.elected_by)) => {}
+        }
+        let _ = views.wait_for(|view| view.is_ready || view.leader.is_none()).await;
+    }
+}
+
+impl Session {
+    async fn serve_http1(self: &Arc<Self>, stream: impl Stream) -> io::Result<()> {
+        let service = service_fn(|request| self.clone().answer(request));
+        let mut builder = http1::Builder::new();
+        builder.timer(TokioTimer::new());
+        let mut served = pin!(builder.serve_connection(TokioIo::new(stream), service));
+        if let Some(result) = self.leave.run_until_cancelled(&mut served).await {
+            return result.map_err(io::Error::other);
+        }
+        served.as_mut().graceful_shutdown();
+        served.await.map_err(io::Error::other)
+    }
+
+    async fn serve_http2(self: &Arc<Self>, mut stream: impl Stream) -> io::Result<()> {
+        if self.site.has_grpc {
+            let delay = timeout(HANDSHAKE_TIMEOUT, self.site.delay_handshake());
+            if self.leave.run_until_cancelled(delay).await.is_none() {
+                return Ok(());
+            }
+        }
+        let mut builder = http2::Builder::new(TokioExecutor::new());
+        builder
+            .max_concurrent_streams(self.site.handle.flags.max_concurrent_streams)
+            .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+            .max_pending_accept_reset_streams(MAX_RESETS)
+            .max_local_error_reset_streams(MAX_RESETS);
+        let service = service_fn(|request| self.clone().answer(request));
+        let serve = async {
+            let mut served = pin!(builder.serve_connection(TokioIo::new(&mut stream), service));
+            if let Some(result) = self.leave.run_until_cancelled(&mut served).await {
+                return result;
+            }
+            served.as_mut().graceful_shutdown();
+            served.await
+        };
+        if let Some(result) = self.refuse.run_until_cancelled(serve).await {
+            return result.map_err(io::Error::other);
+        }
+        let refuse = async {
+            stream.write_all(NOTHING_STARTED).await?;
+            stream.shutdown().await?;
+            // Closing with unread data would reset the socket, and the client could miss the frame.
+            tokio::io::copy(&mut stream, &mut tokio::io::sink()).await.map(drop)
+        };
+        timeout(LEADERLESS_DELAY, refuse).await?
+    }
+
+    async fn answer(
+        self: Arc<Self>,
+        request: Request<Incoming>,
+    ) -> Result<grpc::Answer, Infallible> {
+        let Site { handle, series, has_grpc, .. } = &self.site;
+        let kind = request.headers().get(CONTENT_TYPE);
+        if !has_grpc || !kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc")) {
+            return Ok(pages::answer(handle, series, request.uri()).await);
+        }
+        let path = request.uri().path();
+        if grpc::needs_no_quorum(path) {
+            self.has_backup.fetch_or(path.ends_with("/Snapshot"), Ordering::Relaxed);
+        } else if !self.is_admitted.get_or_init(|| handle.view().is_ready) {
+            return Ok(self.send_elsewhere(&request).await);
+        }
+        Ok(grpc::route(handle.clone(), &self.backlog, request).await)
+    }
+
+    /// Makes the client leave this connection and repeat its call, even if that is a write. gRPC
+    /// libraries do so once after [`NOTHING_STARTED`], but that frame would cut off a backup.
+    async fn send_elsewhere(&self, request: &Request<Incoming>) -> grpc::Answer {
+        if request.version() == hyper::Version::HTTP_2
+            && !grpc::is_go_client(request.headers())
+            && !self.has_backup.load(Ordering::Relaxed)
+        {
+            self.refuse.cancel();
+            // hyper drops this future with the connection.
+            std::future::pending::<()>().await;
+        }
+        self.leave.cancel();
+        grpc::not_started()
     }
 }

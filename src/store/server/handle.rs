@@ -12,6 +12,7 @@ use laconic_mvcc::state::{Members, Outcome, State};
 use laconic_raft::{Configuration, Index, Member, MemberSet, Micros, Term};
 use prost::Message;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio_util::sync::CancellationToken;
 
 use crate::failure::Failure;
 use crate::flags::Flags;
@@ -102,6 +103,8 @@ pub struct Handle {
     pub watchers: Semaphore,
     /// Room for reads that may take long. Each holds its result in memory.
     pub scans: Arc<Semaphore>,
+    /// Cancelled when this member stops taking clients.
+    pub stopping: CancellationToken,
 }
 
 impl Handle {

@@ -1,6 +1,7 @@
 //! `laconic serve`: a member of the multi-version store as a process, with etcd's v3 API.
 //!
 //! - `flags` reads etcd's flags, `bootstrap` finds or creates the member, and `serve` starts it.
+//!   `stop` ends it.
 //! - `driver` runs the member's `Node` on a thread that it shares only with `peers`. `workers`
 //!   write to the disk and apply entries on their own threads.
 //! - `clients` accepts connections on other threads, and passes requests to `grpc` and `pages`.
@@ -21,6 +22,7 @@ mod observe;
 mod pages;
 mod peers;
 mod serve;
+mod stop;
 mod tls;
 mod workers;
 

@@ -1,6 +1,6 @@
 //! Opens ports and accepts connections. Rejected ones are counted, and logged once.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::fmt::Display;
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, ToSocketAddrs};
@@ -11,6 +11,8 @@ use rustix::net::sockopt;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::Semaphore;
+use tokio::task::JoinHandle;
+use tokio_rustls::rustls::pki_types::CertificateDer;
 
 use crate::failure::Failure;
 use crate::flags::Url;
@@ -28,6 +30,13 @@ pub const REJECTED: &str = "laconic_connections_rejected_total";
 pub type Connection = Box<dyn Stream>;
 pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+
+/// The other end of an accepted connection.
+pub struct Caller {
+    pub address: IpAddr,
+    /// Its certificate, which a trusted authority has signed.
+    pub certificate: Option<CertificateDer<'static>>,
+}
 
 pub fn reject(reason: &'static str, from: IpAddr, detail: impl Display) {
     static LOGGED: Mutex<BTreeSet<(&str, IpAddr)>> = Mutex::new(BTreeSet::new());
@@ -95,44 +104,88 @@ pub fn open(
 
 impl Port {
     /// Runs `serve` for each connection, with at most as many at a time as `room` allows.
-    pub async fn accept<F: Future<Output = ()> + Send>(
+    pub async fn accept<F: Future<Output = ()> + Send + 'static>(
         self,
         room: Arc<Semaphore>,
-        serve: impl FnOnce(Connection, IpAddr) -> F + Clone + Send + 'static,
+        serve: impl FnOnce(Connection, Caller) -> F + Clone + Send + 'static,
     ) {
         loop {
-            let Ok((stream, from)) = self.listener.accept().await else {
-                // The process is out of file descriptors, or the client has left.
-                tokio::time::sleep(Duration::from_millis(50)).await;
-                continue;
-            };
+            let (stream, from) = self.next().await;
             let Ok(permit) = room.clone().try_acquire_owned() else {
-                reject("limit", from.ip(), "too many connections");
+                reject("limit", from, "too many connections");
                 continue;
             };
-            let (tls, serve) = (self.tls.clone(), serve.clone());
+            let served = run(stream, from, self.tls.clone(), serve.clone());
             tokio::spawn(async move {
-                let secured =
-                    tokio::time::timeout(HANDSHAKE_TIMEOUT, secure(stream, tls, from.ip())).await;
-                if let Ok(Some(connection)) = secured {
-                    serve(connection, from.ip()).await;
-                }
+                served.await;
                 drop(permit);
             });
         }
     }
+
+    /// Runs `serve` for each connection, and closes the oldest beyond `max`. Idle connections
+    /// therefore cannot lock out a health check.
+    pub async fn accept_newest<F: Future<Output = ()> + Send + 'static>(
+        self,
+        max: usize,
+        serve: impl FnOnce(Connection, Caller) -> F + Clone + Send + 'static,
+    ) {
+        let mut open = VecDeque::<JoinHandle<()>>::new();
+        loop {
+            let (stream, from) = self.next().await;
+            open.retain(|task| !task.is_finished());
+            if open.len() >= max
+                && let Some(oldest) = open.pop_front()
+            {
+                oldest.abort();
+                // This frees its file descriptor.
+                let _ = oldest.await;
+            }
+            open.push_back(tokio::spawn(run(stream, from, self.tls.clone(), serve.clone())));
+        }
+    }
+
+    async fn next(&self) -> (TcpStream, IpAddr) {
+        loop {
+            if let Ok((stream, from)) = self.listener.accept().await {
+                return (stream, from.ip());
+            }
+            // The process is out of file descriptors, or the client has left.
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    }
 }
 
-async fn secure(stream: TcpStream, tls: Option<Arc<Tls>>, from: IpAddr) -> Option<Connection> {
+async fn run<F: Future<Output = ()>>(
+    stream: TcpStream,
+    address: IpAddr,
+    tls: Option<Arc<Tls>>,
+    serve: impl FnOnce(Connection, Caller) -> F,
+) {
+    let secured = tokio::time::timeout(HANDSHAKE_TIMEOUT, secure(stream, tls, address)).await;
+    if let Ok(Some((connection, certificate))) = secured {
+        serve(connection, Caller { address, certificate }).await;
+    }
+}
+
+async fn secure(
+    stream: TcpStream,
+    tls: Option<Arc<Tls>>,
+    from: IpAddr,
+) -> Option<(Connection, Option<CertificateDer<'static>>)> {
     tune(&stream).ok()?;
     let mut first = [0];
     stream.peek(&mut first).await.ok().filter(|length| *length > 0)?;
     match (tls, first == [TLS_HANDSHAKE]) {
-        (None, false) => return Some(Box::new(stream)),
+        (None, false) => return Some((Box::new(stream), None)),
         (None, true) => reject("tls", from, "it uses TLS on a plaintext port"),
         (Some(_), false) => reject("plaintext", from, "it uses plaintext on a TLS port"),
         (Some(tls), true) => match tls.current().acceptor.accept(stream).await {
-            Ok(stream) => return Some(Box::new(stream)),
+            Ok(stream) => {
+                let certificate =
+                    stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
+                return Some((Box::new(stream), certificate));
+            }
             Err(error) if error.kind() == ErrorKind::InvalidData => reject("tls", from, error),
             Err(_) => {}
         },

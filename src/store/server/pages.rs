@@ -77,6 +77,7 @@ async fn check(handle: &Handle, name: &str) -> Result<(), String> {
         "data_corruption" if handle.view().state.has_alarm(alarm::CORRUPT) => {
             return Err("ALARM CORRUPT".into());
         }
+        "linearizable_read" if handle.stopping.is_cancelled() => return Err("STOPPING".into()),
         "linearizable_read" if handle.view().leader.is_none() => {
             return Err("RAFT NO LEADER".into());
         }

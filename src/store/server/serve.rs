@@ -1,4 +1,4 @@
-//! Starts a member, and stops it on a signal.
+//! Starts a member.
 
 use std::io::{self, Write as _};
 use std::sync::Arc;
@@ -10,22 +10,25 @@ use laconic_mvcc::command::Write;
 use laconic_mvcc::node::Node;
 use laconic_raft::{MemberSet, Micros};
 use laconic_records::MonotonicClock;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use rustix::fs::Mode;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit, umask};
 use tokio::runtime::{Builder, Runtime};
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::time::Instant;
 use tracing::Level;
 
+use crate::clients::Site;
 use crate::compactor::Retention;
 use crate::driver::{Driver, view_of};
 use crate::failure::Failure;
 use crate::flags::{self, Flags, Invocation, sorted};
 use crate::handle::{Event, Handle, View, random};
+use crate::listen::Port;
 use crate::observe::{self, Instruments};
 use crate::peers::Peers;
 use crate::tls::Tls;
 use crate::workers::Workers;
-use crate::{bootstrap, clients, listen};
+use crate::{bootstrap, listen, stop};
 
 /// The most connections on the peer ports, and on the metrics ports.
 const OTHER_CONNECTIONS: usize = 128;
@@ -47,6 +50,8 @@ pub fn serve(arguments: &[String]) -> Result<(), Failure> {
             return Ok(());
         }
     };
+    // Everything that a member writes is private.
+    umask(Mode::RWXG | Mode::RWXO);
     start_logging(flags.log_level.parse().unwrap_or(Level::ERROR));
     warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     let failed = |error| Failure::environment("cannot start threads", error);
@@ -123,6 +128,8 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<(), Failure>
     );
 
     let request_timeout = Duration::from_micros(settings.request_timeout.0);
+    let elected_by =
+        Instant::now() + 2 * Duration::from_micros(settings.tuning.election_timeout_min_us);
     let node = Node::new(me, settings, random(), clock.now(), recovered);
     let (events, arrived) = mpsc::channel(QUEUED_EVENTS);
     let views = watch::Sender::new(view_of(&node, MemberSet::only(me), false));
@@ -136,6 +143,7 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<(), Failure>
         request_timeout,
         watchers,
         scans,
+        stopping: Default::default(),
     });
     let instruments = Instruments::open(&handle, &node, clock, disk.files().beside()?);
     let (workers, peers) =
@@ -146,16 +154,8 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<(), Failure>
         let peers = peers.clone();
         tokio::spawn(port.accept(room.clone(), |connection, from| peers.serve(connection, from)));
     }
-    for (ports, most, has_grpc) in [
-        (client_ports, client_room(&handle.flags), true),
-        (metrics_ports, OTHER_CONNECTIONS, false),
-    ] {
-        let room = Arc::new(Semaphore::new(most));
-        for port in ports {
-            let site = clients::Site { handle: handle.clone(), series: series.clone(), has_grpc };
-            client_threads.spawn(port.accept(room.clone(), |connection, _| site.serve(connection)));
-        }
-    }
+    let site = Site { handle: handle.clone(), series: series.clone(), has_grpc: true, elected_by };
+    let drained = serve_clients(site, client_ports, metrics_ports, client_threads);
     client_threads.spawn(async move {
         // Histograms keep each sample until this runs.
         loop {
@@ -167,12 +167,35 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<(), Failure>
         tokio::spawn(retention.enforce(handle.clone()));
     }
     tokio::spawn(announce(handle.clone()));
-    tokio::spawn(stop_on_signal(handle.clone()));
+    tokio::spawn(stop::on_signal(handle.clone(), drained));
+    tokio::spawn(stop::on_removal(handle.clone()));
     let (writes, reads) = Default::default();
     let leave_at = Micros::NEVER;
     Driver { node, clock, handle, peers, workers, instruments, views, writes, reads, leave_at }
         .run(arrived)
         .await
+}
+
+/// Accepts clients until the member stops. The result waits until their connections have ended.
+fn serve_clients(
+    site: Site,
+    client_ports: Vec<Port>,
+    metrics_ports: Vec<Port>,
+    threads: &Runtime,
+) -> impl Future<Output = ()> + use<> {
+    let max = client_room(&site.handle.flags);
+    let room = Arc::new(Semaphore::new(max));
+    for port in client_ports {
+        let (site, stopping) = (site.clone(), site.handle.stopping.clone());
+        let accept = port.accept(room.clone(), |connection, _| site.serve(connection));
+        threads.spawn(stopping.run_until_cancelled_owned(accept));
+    }
+    let each = OTHER_CONNECTIONS / metrics_ports.len().max(1);
+    for port in metrics_ports {
+        let site = Site { has_grpc: false, ..site.clone() };
+        threads.spawn(port.accept_newest(each, |connection, _| site.serve(connection)));
+    }
+    async move { drop(room.acquire_many(max as u32).await) }
 }
 
 /// Publishes this member's name and URLs. Once that is applied, it has caught up and may serve.
@@ -209,28 +232,4 @@ async fn announce(handle: Arc<Handle>) {
     if *supervised {
         let _ = writeln!(io::stdout(), "ready");
     }
-}
-
-/// Waits for a signal. A leader then transfers its role, so that clients need not wait.
-async fn stop_on_signal(handle: Arc<Handle>) -> io::Result<()> {
-    let (mut terminate, mut interrupt) =
-        (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
-    let orphaned =
-        async { tokio::task::spawn_blocking(|| io::copy(&mut io::stdin(), &mut io::sink())).await };
-    tokio::select! {
-        _ = terminate.recv() => {}
-        _ = interrupt.recv() => {}
-        _ = orphaned, if handle.flags.supervised => {}
-    }
-    tracing::info!("stopping");
-    let (connected, me) = (handle.view().connected, handle.identity.me());
-    if handle.is_leader() && connected.len() > 1 {
-        handle.send(Event::call(move |node, now| node.hand_over(now, connected))).await;
-        let replaced = handle.until(|view| {
-            view.connected.len() == 1 || view.leader.is_some_and(|leader| leader != me)
-        });
-        let _ = tokio::time::timeout(Duration::from_secs(1), replaced).await;
-    }
-    handle.send(Event::Stop(Ok(()))).await;
-    Ok(())
 }

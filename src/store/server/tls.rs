@@ -4,15 +4,18 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::SystemTime;
 
+use tokio_rustls::rustls::client::{Resumption, verify_server_name};
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tokio_rustls::rustls::pki_types::pem::PemObject;
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use tokio_rustls::rustls::server::WebPkiClientVerifier;
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use tokio_rustls::rustls::server::{
+    NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier,
+};
 use tokio_rustls::rustls::{self, ClientConfig, RootCertStore, ServerConfig};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::failure::Failure;
-use crate::flags::Flags;
+use crate::flags::{Flags, Url};
 
 /// The settings for accepting and for opening connections.
 #[derive(Clone)]
@@ -98,6 +101,13 @@ impl Tls {
     }
 }
 
+/// Whether `certificate` names the host of `url`.
+pub fn is_valid_for(certificate: &CertificateDer, url: &Url) -> bool {
+    let (parsed, name) =
+        (ParsedCertificate::try_from(certificate), ServerName::try_from(&*url.host));
+    parsed.is_ok_and(|parsed| name.is_ok_and(|name| verify_server_name(&parsed, &name).is_ok()))
+}
+
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Failure> {
     let all = CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>);
     let all = all.map_err(|error| Failure::input(path.display(), error))?;
@@ -139,7 +149,12 @@ impl Sources {
             server.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
             let client = ClientConfig::builder_with_provider(self.provider.clone())
                 .with_safe_default_protocol_versions()?;
-            let client = client.with_root_certificates(roots).with_client_auth_cert(chain, key)?;
+            let mut client =
+                client.with_root_certificates(roots).with_client_auth_cert(chain, key)?;
+            // A resumed session checks no certificate, so an expired one would keep working.
+            (server.session_storage, server.send_tls13_tickets) =
+                (Arc::new(NoServerSessionStorage {}), 0);
+            client.resumption = Resumption::disabled();
             Ok(Loaded {
                 acceptor: Arc::new(server).into(),
                 connector: Arc::new(client).into(),

@@ -7,7 +7,7 @@ mod url;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use clap::{CommandFactory, Parser};
+use clap::{Arg, CommandFactory, Parser};
 use laconic_util::text_file;
 use yaml_rust2::{Yaml, YamlLoader};
 
@@ -84,8 +84,9 @@ pub fn read(arguments: &[String]) -> Result<Invocation, Failure> {
 fn from_arguments(arguments: &[String]) -> Result<Values, Failure> {
     let is_flag = |word: &str| word.starts_with('-') && word.parse::<i64>().is_err();
     let command = Flags::command();
+    let is_switch = |flag: &Arg| flag.get_value_names().is_some_and(|names| names == ["BOOL"]);
     let needs_value = |name: &str| {
-        let mut all = command.get_arguments().filter(|flag| flag.get_default_values() != ["false"]);
+        let mut all = command.get_arguments().filter(|flag| !is_switch(flag));
         name == "config-file" || all.any(|flag| flag.get_long() == Some(name))
     };
     let (mut words, mut values) = (arguments.iter().peekable(), Values::new());

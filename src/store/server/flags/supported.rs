@@ -150,10 +150,14 @@ pub struct Flags {
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t)]
     #[arg(value_parser = BoolishValueParser::new(), help_heading = "Laconic only")]
     pub allow_plaintext: bool,
-    /// Confirm every read with a quorum, so that no read depends on clocks
+    /// Let the leader answer reads without a quorum; a clock that stands still can make them stale
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t)]
     #[arg(value_parser = BoolishValueParser::new(), help_heading = "Laconic only")]
-    pub confirm_reads: bool,
+    pub lease_reads: bool,
+    /// Confirm every read with a quorum; false means --lease-reads [default: true]
+    #[arg(long, value_name = "BOOL")]
+    #[arg(value_parser = BoolishValueParser::new(), help_heading = "Laconic only")]
+    pub confirm_reads: Option<bool>,
     /// Found the cluster with the data from `etcdctl snapshot save`
     #[arg(long, value_name = "FILE", help_heading = "Laconic only")]
     pub restore: Option<PathBuf>,
@@ -170,7 +174,7 @@ pub struct Flags {
     #[arg(long, value_name = "DIR", env = "LACONIC_OUT", help_heading = "Laconic only")]
     pub out: Option<PathBuf>,
     /// For `laconic cluster`: print a line when ready, and stop when standard input closes
-    #[arg(long, action = ArgAction::Set, default_value_t, hide = true)]
+    #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t, hide = true)]
     pub supervised: bool,
 }
 
@@ -217,8 +221,12 @@ impl Flags {
             tuning.heartbeat_interval_us = interval.0;
             tuning.resend_timeout_us = tuning.resend_timeout_us.min(interval.0);
         }
-        if self.confirm_reads {
-            tuning.reads = Reads::Confirm;
+        match (self.lease_reads, self.confirm_reads) {
+            (true, Some(true)) => {
+                return Err(Failure::input("--lease-reads", "contradicts --confirm-reads"));
+            }
+            (false, None | Some(true)) => tuning.reads = Reads::Confirm,
+            _ => tuning.reads = Reads::Lease,
         }
         tuning.check().map_err(|violation| Failure::input("--election-timeout", violation))?;
         Ok(settings)

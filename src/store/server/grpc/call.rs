@@ -1,11 +1,12 @@
-//! One gRPC call: decoding, admission, errors and metrics.
+//! One gRPC call: decoding, admission and errors.
 
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::error::Error as _;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use hyper::body::Incoming;
 use laconic_mvcc::Error;
-use metrics::{counter, histogram};
+use metrics::counter;
 use prost::Message;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -16,14 +17,25 @@ use tonic_prost::ProstCodec;
 use tower::service_fn;
 
 use super::backlog::{Backlog, Share};
+use super::meter::{Meter, timeout_of};
+use super::retry::learner_code;
 use crate::handle::Handle;
 
 /// gRPC accepts this much more than the largest request, as in etcd.
 const OVERHEAD_BYTES: usize = 512 << 10;
 /// A stream that requires a leader is closed after this time without one.
 const LEADERLESS_FOR: Duration = Duration::from_secs(3);
+/// These calls may never end, so a stopping member ends them.
+const OPEN_ENDED: [&str; 5] = ["/Watch", "/LeaseKeepAlive", "/Observe", "/Lock", "/Campaign"];
+/// Before that, it gives them this time. Many are short, such as a single renewal.
+const OPEN_ENDED_GRACE: Duration = Duration::from_millis(500);
 
 pub type Answer = hyper::Response<Body>;
+
+/// An operator needs these calls most when the cluster has lost its quorum.
+pub fn needs_no_quorum(path: &str) -> bool {
+    matches!(path.strip_prefix("/etcdserverpb.Maintenance/"), Some("Status" | "Snapshot"))
+}
 
 fn status(error: Error) -> Status {
     let code = match error {
@@ -75,12 +87,27 @@ fn like_etcd(status: Status) -> Status {
 }
 
 /// The requests of a stream.
-pub struct Requests<T>(Streaming<T>);
+pub struct Requests<T> {
+    stream: Streaming<T>,
+    /// Why a request could not be read. The stream ends with this error.
+    failure: Arc<OnceLock<Status>>,
+}
 
 impl<T: Message> Requests<T> {
-    /// The next request; `None` once the client has stopped sending.
+    /// The next request; `None` once the client has stopped sending, or has sent a bad one.
     pub async fn next(&mut self) -> Option<T> {
-        self.0.message().await.ok().flatten().inspect(count_received)
+        match self.stream.message().await {
+            Ok(request) => return request.inspect(count_received),
+            // Only a broken connection or a cancellation has a source.
+            Err(status) if status.source().is_some() => {}
+            Err(status) => drop(self.failure.set(like_etcd(status))),
+        }
+        None
+    }
+
+    /// Whether a request was too large or could not be decoded. The handler must then return.
+    pub fn has_failed(&self) -> bool {
+        self.failure.get().is_some()
     }
 }
 
@@ -104,68 +131,39 @@ impl<T: Message> Responses<T> {
     }
 }
 
-/// Counts a call when it starts, and when it ends or is dropped.
-struct Meter {
-    labels: Vec<(&'static str, String)>,
-    began: Instant,
-    code: Code,
-}
-
-impl Drop for Meter {
-    fn drop(&mut self) {
-        histogram!("grpc_server_handling_seconds", &self.labels).record(self.began.elapsed());
-        let code = match self.code {
-            Code::Ok => "OK".to_owned(),
-            Code::Cancelled => "Canceled".to_owned(),
-            code => format!("{code:?}"),
-        };
-        self.labels.push(("grpc_code", code));
-        counter!("grpc_server_handled_total", &self.labels).increment(1);
-    }
-}
-
-impl Meter {
-    fn finish<T>(mut self, result: Result<T, Status>) -> Result<T, Status> {
-        self.code = result.as_ref().map_or_else(Status::code, |_| Code::Ok);
-        result
-    }
-}
-
 /// What is known of a call before its body is read.
 #[derive(Clone)]
 struct Head {
     handle: Arc<Handle>,
     uri: hyper::Uri,
     requires_leader: bool,
+    timeout: Option<Duration>,
 }
 
 impl Head {
-    fn service_and_method(&self) -> (&str, &str) {
-        self.uri.path().trim_start_matches('/').split_once('/').unwrap_or_default()
-    }
-
     fn meter(&self, kind: &str) -> Meter {
-        let (service, method) = self.service_and_method();
-        let labels = [("grpc_type", kind), ("grpc_service", service), ("grpc_method", method)];
-        let labels = Vec::from(labels.map(|(name, value)| (name, value.to_owned())));
-        counter!("grpc_server_started_total", &labels).increment(1);
-        Meter { labels, began: Instant::now(), code: Code::Cancelled }
+        Meter::start(kind, self.uri.path(), self.timeout)
     }
 
-    async fn admit(&self) -> Result<(), Error> {
-        let (handle, (_, method)) = (&self.handle, self.service_and_method());
+    /// Runs `handler` if this member may serve the call.
+    async fn serve<T>(&self, handler: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+        let (handle, path) = (&self.handle, self.uri.path());
         if self.requires_leader && handle.view().leader.is_none() {
             return Err(Error::NoLeader);
         }
-        // An operator needs these most when the cluster has lost its quorum.
-        if ["Status", "Snapshot"].contains(&method) {
-            return Ok(());
+        let is_for_learners = needs_no_quorum(path) || path.ends_with("/Range");
+        if !is_for_learners && handle.view().is_learner(handle.identity.member_id) {
+            return Err(Error::NotForLearner);
         }
-        if !handle.view().is_ready {
-            handle.until(|view| view.is_ready).await?;
+        let stopped = async {
+            handle.stopping.cancelled().await;
+            tokio::time::sleep(OPEN_ENDED_GRACE).await;
+        };
+        tokio::select! {
+            biased;
+            result = handler => result,
+            () = stopped, if OPEN_ENDED.iter().any(|end| path.ends_with(end)) => Err(Error::Stopped),
         }
-        let is_refused = method != "Range" && handle.view().is_learner(handle.identity.member_id);
-        if is_refused { Err(Error::NotForLearner) } else { Ok(()) }
     }
 
     async fn until_leaderless(&self) {
@@ -187,14 +185,15 @@ impl Call {
     pub fn new(handle: Arc<Handle>, request: hyper::Request<Incoming>) -> Call {
         let requires_leader =
             request.headers().get("hasleader").is_some_and(|value| value == "true");
-        Call { head: Head { handle, uri: request.uri().clone(), requires_leader }, request }
+        let (uri, timeout) = (request.uri().clone(), timeout_of(request.headers()));
+        Call { head: Head { handle, uri, requires_leader, timeout }, request }
     }
 
     fn codec<Q: Message + Default + 'static, R: Message + 'static>(
         &self,
     ) -> Grpc<ProstCodec<R, Q>> {
-        let most = self.head.handle.flags.max_request_bytes as usize + OVERHEAD_BYTES;
-        Grpc::new(ProstCodec::default()).max_decoding_message_size(most)
+        let max = self.head.handle.flags.max_request_bytes as usize + OVERHEAD_BYTES;
+        Grpc::new(ProstCodec::default()).max_decoding_message_size(max)
     }
 
     /// Serves a call with one request and one response.
@@ -237,16 +236,20 @@ impl Call {
         F: Future<Output = Result<(R, Option<Share>), Error>> + Send,
     {
         let (mut codec, head) = (self.codec(), &self.head);
+        let learner_code = learner_code(self.request.headers());
         let service = service_fn(|request: tonic::Request<Streaming<Q>>| async move {
             let (meter, mut requests) = (head.meter("unary"), request.into_inner());
             let answer = async {
                 let request = requests.message().await.map_err(like_etcd)?.inspect(count_received);
                 let request = request.ok_or_else(|| Status::internal("the request is missing"))?;
                 requests.trailers().await?;
-                head.admit().await.map_err(status)?;
-                handler(head.handle.clone(), request).await.map_err(status)
+                let result = head.serve(handler(head.handle.clone(), request)).await;
+                result.map_err(|error| match error {
+                    Error::NotForLearner => Status::new(learner_code, error.to_string()),
+                    _ => status(error),
+                })
             };
-            let (response, share) = meter.finish(answer.await)?;
+            let (response, share) = meter.run(answer).await?;
             count_sent(&response);
             let mut response = tonic::Response::new(response);
             response.extensions_mut().insert(share);
@@ -273,23 +276,19 @@ impl Call {
         let service = service_fn(move |request: tonic::Request<Streaming<Q>>| {
             let (head, (sender, responses)) = (head.clone(), mpsc::channel(1));
             tokio::spawn(async move {
-                let meter = head.meter("bidi_stream");
+                let failure = Arc::new(OnceLock::new());
+                let requests = Requests { stream: request.into_inner(), failure: failure.clone() };
                 let serve = async {
-                    head.admit().await?;
-                    handler(
-                        head.handle.clone(),
-                        Requests(request.into_inner()),
-                        Responses(sender.clone()),
-                    )
-                    .await
+                    let handler = handler(head.handle.clone(), requests, Responses(sender.clone()));
+                    let result = tokio::select! {
+                        biased;
+                        () = sender.closed() => return Err(Status::cancelled("")),
+                        result = head.serve(handler) => result,
+                        () = head.until_leaderless(), if head.requires_leader => Err(Error::NoLeader),
+                    };
+                    failure.get().cloned().map_or(result.map_err(status), Err)
                 };
-                let result = tokio::select! {
-                    biased;
-                    () = sender.closed() => return,
-                    result = serve => result,
-                    () = head.until_leaderless(), if head.requires_leader => Err(Error::NoLeader),
-                };
-                if let Err(status) = meter.finish(result.map_err(status)) {
+                if let Err(status) = head.meter("bidi_stream").run(serve).await {
                     let _ = sender.send(Err(status)).await;
                 }
             });

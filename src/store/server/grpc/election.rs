@@ -169,7 +169,8 @@ pub async fn observe(
     mut requests: Requests<Bytes>,
     responses: Responses<LeaderResponse>,
 ) -> Result<(), Error> {
-    let queue = Queue::of(&requests.next().await.unwrap_or_default());
+    let Some(name) = requests.next().await else { return Ok(()) };
+    let queue = Queue::of(&name);
     let mut seen = handle.linearizable().await?.state.keys.revision() - 1;
     let (mut views, mut sent) = (handle.views.clone(), None);
     loop {

@@ -6,6 +6,7 @@ use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::Write;
 use laconic_mvcc::frame::Query;
+use tokio::sync::{Semaphore, mpsc};
 
 use super::call::{Requests, Responses};
 use super::kv::{check_quota, write};
@@ -13,6 +14,10 @@ use crate::handle::{Handle, random};
 
 /// The shortest lease, in seconds. This is etcd's value with its default timers.
 const MIN_TTL: i64 = 2;
+/// The most renewals that wait for the leader, and the most unsent answers of one stream. Further
+/// renewals wait in their connection, so they never use up the limit on waiting requests.
+const MAX_RENEWALS: usize = 4_096;
+static RENEWALS: Semaphore = Semaphore::const_new(MAX_RENEWALS);
 
 pub async fn grant(
     handle: Arc<Handle>,
@@ -30,18 +35,34 @@ pub async fn revoke(handle: Arc<Handle>, request: LeaseId) -> Result<HeaderRespo
     write(&handle, Write::Revoke(request.id)).await
 }
 
+/// Starts each renewal when it arrives, and answers in order. A client renews all its leases on one
+/// stream, and they would expire if each waited for the one before it.
 pub async fn keep_alive(
     handle: Arc<Handle>,
     mut requests: Requests<LeaseId>,
     responses: Responses<LeaseResponse>,
 ) -> Result<(), Error> {
-    while let Some(LeaseId { id }) = requests.next().await {
-        // Taken first, so that the lease was not revoked at or before this revision.
-        let header = handle.header();
-        let ttl = handle.query(Query::Renew(id)).await?;
-        responses.send(LeaseResponse { header, id, ttl }).await?;
-    }
-    Ok(())
+    let (started, mut unanswered) = mpsc::channel(MAX_RENEWALS);
+    let start = async move {
+        while let Some(LeaseId { id }) = requests.next().await {
+            let (handle, permit) = (handle.clone(), RENEWALS.acquire().await);
+            // In a task of its own, it frees its permit even if the client reads no answers.
+            let renewal = tokio::spawn(async move {
+                // Taken first, so that the lease was not revoked at or before this revision.
+                let (header, _permit) = (handle.header(), permit);
+                Ok(LeaseResponse { header, id, ttl: handle.query(Query::Renew(id)).await? })
+            });
+            started.send(renewal).await.map_err(|_| Error::Stopped)?;
+        }
+        Ok(())
+    };
+    let answer = async {
+        while let Some(renewal) = unanswered.recv().await {
+            responses.send(renewal.await.unwrap_or(Err(Error::Stopped))?).await?;
+        }
+        Ok(())
+    };
+    tokio::try_join!(start, answer).map(drop)
 }
 
 pub async fn time_to_live(

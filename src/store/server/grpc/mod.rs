@@ -7,6 +7,8 @@ mod election;
 mod kv;
 mod lease;
 mod maintenance;
+mod meter;
+mod retry;
 mod watch;
 
 use std::sync::Arc;
@@ -17,7 +19,9 @@ use tonic::Status;
 
 use crate::handle::Handle;
 pub use backlog::Backlog;
-use call::{Answer, Call};
+use call::Call;
+pub use call::{Answer, needs_no_quorum};
+pub use retry::{is_go_client, not_started};
 
 pub async fn route(handle: Arc<Handle>, backlog: &Backlog, request: Request<Incoming>) -> Answer {
     let uri = request.uri().clone();

@@ -33,6 +33,9 @@ pub async fn watch(
         tokio::select! {
             biased;
             request = requests.next(), if is_sending => {
+                if requests.has_failed() {
+                    return Ok(());
+                }
                 is_sending = request.is_some();
                 let request = request.unwrap_or_default();
                 ready.extend(on_request(&handle, &mut watchers, &mut permits, request));

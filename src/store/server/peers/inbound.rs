@@ -1,7 +1,6 @@
 //! The connections on which this member receives.
 
 use std::io::{self, ErrorKind};
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,10 +12,11 @@ use prost::Message;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufStream};
 use tokio_util::io::SyncIoBridge;
 
+use super::certificate::may_act_as;
 use super::handshake::{Hello, MAGIC, MAX_HELLO_BYTES, Welcome, read_message, write_message};
 use super::outbound::{Peers, QUEUE_BYTES};
 use crate::handle::Event;
-use crate::listen::{Connection, HANDSHAKE_TIMEOUT, reject};
+use crate::listen::{Caller, Connection, HANDSHAKE_TIMEOUT, reject};
 
 fn invalid(why: impl Into<String>) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, why.into())
@@ -24,10 +24,12 @@ fn invalid(why: impl Into<String>) -> io::Error {
 
 impl Peers {
     /// Serves a connection on a peer port.
-    pub async fn serve(self: Arc<Peers>, connection: Connection, address: IpAddr) {
+    pub async fn serve(self: Arc<Peers>, connection: Connection, caller: Caller) {
         let mut stream = BufStream::new(connection);
         let served = async {
-            match tokio::time::timeout(HANDSHAKE_TIMEOUT, self.greet(&mut stream)).await?? {
+            match tokio::time::timeout(HANDSHAKE_TIMEOUT, self.greet(&mut stream, &caller))
+                .await??
+            {
                 Some((rank, slot)) => tokio::select! {
                     ended = self.receive(stream, rank, &slot) => ended,
                     () = self.until_removed(rank, &slot) => Ok(()),
@@ -38,7 +40,7 @@ impl Peers {
         if let Err(error) = served.await
             && error.kind() == ErrorKind::InvalidData
         {
-            reject("cluster", address, error);
+            reject("cluster", caller.address, error);
         }
     }
 
@@ -53,6 +55,7 @@ impl Peers {
     async fn greet(
         &self,
         stream: &mut BufStream<Connection>,
+        caller: &Caller,
     ) -> io::Result<Option<(Member, Slot)>> {
         let mut magic = [0; MAGIC.len()];
         stream.read_exact(&mut magic).await?;
@@ -84,7 +87,15 @@ impl Peers {
                     hello.to, identity.member_id
                 );
             }
-            Some(slot) => welcome.is_removed = view.is_removed(rank, slot.since),
+            Some(slot) if view.is_removed(rank, slot.since) => welcome.is_removed = true,
+            Some(slot) => {
+                if !may_act_as(&self.handle, self.tls.as_ref(), caller, (rank, slot)).await {
+                    welcome.refusal = format!(
+                        "the certificate is not valid for a known peer URL of member {:x}",
+                        slot.member.id
+                    );
+                }
+            }
         }
         write_message(stream, &welcome.encode_to_vec()).await?;
         stream.flush().await?;

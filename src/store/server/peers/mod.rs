@@ -1,5 +1,6 @@
 //! The transport between members: TCP, with mutual TLS for https URLs.
 
+mod certificate;
 mod handshake;
 mod inbound;
 mod outbound;

@@ -45,7 +45,7 @@ struct Link {
 /// The links to all ranks.
 pub struct Peers {
     pub(super) handle: Arc<Handle>,
-    tls: Option<Arc<Tls>>,
+    pub(super) tls: Option<Arc<Tls>>,
     links: Vec<Link>,
 }
 

@@ -1,0 +1,106 @@
+//! Checks that a caller's certificate belongs to the member that it claims to be.
+//!
+//! One authority often signs for both members and clients, as in kubeadm. So the certificate must
+//! also be valid for one of that member's peer URLs. The caller's own list of URLs proves nothing.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use laconic_mvcc::command::{Command, Write};
+use laconic_mvcc::node::Node;
+use laconic_mvcc::state::{Members, Slot};
+use laconic_raft::Member;
+use prost::Message;
+use tokio::task::JoinSet;
+
+use super::handshake::{Hello, dial};
+use crate::handle::{Event, Handle};
+use crate::listen::Caller;
+use crate::tls::{Tls, is_valid_for};
+
+/// How long to wait for the other members' lists. The caller waits a little longer.
+const ASK_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Whether `caller` may act as the member in `claimed`. Without TLS, anyone may.
+pub async fn may_act_as(
+    handle: &Handle,
+    tls: Option<&Arc<Tls>>,
+    caller: &Caller,
+    (rank, claimed): (Member, &Slot),
+) -> bool {
+    let (Some(tls), Some(certificate)) = (tls, &caller.certificate) else { return true };
+    let fits = |slot: &Slot| {
+        let mut urls = slot.member.peer_urls.iter().flat_map(|url| url.parse());
+        (slot.since, slot.member.id) == (claimed.since, claimed.member.id)
+            && urls.any(|url| is_valid_for(certificate, &url))
+    };
+    let is_listed = |members: &Members| members.slots.get(rank.rank()).is_some_and(fits);
+    let view = handle.view();
+    // A new member's state is older than the list that it got when it joined.
+    if is_listed(&view.state.members) || (!view.is_ready && is_listed(&handle.identity.known)) {
+        return true;
+    }
+    // The caller may have joined or moved recently.
+    let logged = logged_members(handle).await.unwrap_or_else(|| view.state.members.clone());
+    if is_listed(&logged) {
+        return true;
+    }
+    if view.leader.is_some() {
+        // The leader will send the change, and the caller will try again.
+        return false;
+    }
+    // The caller may be the leader, so only a third member can confirm the change.
+    let slots = logged.slots.iter().chain(&handle.identity.known.slots);
+    let mut urls: BTreeSet<String> = slots
+        .filter(|slot| slot.removed_at == 0 && slot.member.id != handle.identity.member_id)
+        .flat_map(|slot| slot.member.peer_urls.clone())
+        .collect();
+    urls.extend(handle.flags.initial_cluster.iter().map(|(_, url)| url.to_string()));
+    let mut answers = JoinSet::new();
+    for url in urls.into_iter().filter(|url| url.starts_with("https")) {
+        let tls = tls.clone();
+        answers.spawn(async move { dial(&[url], Some(&tls), &Hello::default()).await });
+    }
+    let confirmed = async {
+        while let Some(answer) = answers.join_next().await {
+            if let Ok(Ok((_, welcome))) = answer
+                && welcome.cluster_id == handle.identity.cluster_id
+                && is_listed(&welcome.members)
+            {
+                return true;
+            }
+        }
+        false
+    };
+    tokio::time::timeout(ASK_TIMEOUT, confirmed).await.unwrap_or(false)
+}
+
+/// The members after all entries of the log. After a restart, the last ones are not applied until a
+/// leader commits them again, and its election may need the caller.
+async fn logged_members(handle: &Handle) -> Option<Arc<Members>> {
+    let unapplied = |node: &Node| {
+        let (state, log) = (node.state().clone(), node.raft().log());
+        let entries = log.range(state.index + 1, log.last_index());
+        (state, entries)
+    };
+    let asked =
+        handle.ask(|reply| Event::call(move |node, _| drop(reply.send(Ok(unapplied(node))))));
+    let (mut state, entries) = asked.await.ok()?;
+    let replay = move || {
+        for entry in entries.iter() {
+            state.index += 1;
+            if let Ok(Command { write: Some(write), .. }) = Command::decode(&*entry.command)
+                && let Write::AddMember(_)
+                | Write::UpdateMember(_)
+                | Write::RemoveMember(_)
+                | Write::PromoteMember(_) = write
+            {
+                // A change that fails here fails on every member.
+                let _ = state.apply(write);
+            }
+        }
+        state.members
+    };
+    tokio::task::spawn_blocking(replay).await.ok()
+}
