@@ -11,8 +11,8 @@ use super::failure::{ExitStatus, Failure};
 #[derive(Args)]
 #[command(after_help = "\
 Asks each replica for /metrics and /status at each interval; q or Escape quits,
-? explains the keys and columns, arrows and PgUp/PgDn scroll. SIGTERM and SIGHUP
-end it too, with status 130, and restore the terminal.
+? explains the keys and columns, arrows and PgUp/PgDn scroll. SIGTERM, SIGHUP
+and a closed terminal end it too, with status 130.
 
 Examples:
   laconic sim simple-2 --real --metrics targets.json &
@@ -44,7 +44,8 @@ pub use with_terminal::run;
 
 #[cfg(feature = "top")]
 mod with_terminal {
-    use std::io::{IsTerminal, stdout};
+    use std::io::{self, IsTerminal, stdout};
+    use std::sync::mpsc::{self, Receiver};
     use std::time::{Duration, Instant};
 
     use ratatui::crossterm::event::{self, Event, KeyCode, KeyEventKind, KeyModifiers};
@@ -55,8 +56,8 @@ mod with_terminal {
     use laconic_instruments::top::{Target, View, Viewport, draw, scrape, targets_of};
     use laconic_util::interrupt;
 
-    /// Time between two checks for keys, and so the longest delay of a signal.
-    const KEYS: Duration = Duration::from_millis(50);
+    /// The longest delay of a signal.
+    const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
     /// Shows the cluster until the user quits.
     pub fn run(arguments: &TopArguments) -> Result<ExitStatus, Failure> {
@@ -76,20 +77,35 @@ mod with_terminal {
         let mut terminal = ratatui::try_init().map_err(Failure::environment)?;
         let watched = watch(&mut terminal, &targets, Duration::from_millis(arguments.interval_ms));
         // In every case the terminal is restored.
-        ratatui::restore();
-        if interrupt::seen() {
-            // The terminal may be gone. An error that comes from that is not reported.
+        if ratatui::try_restore().and_then(|()| terminal.show_cursor()).is_err() {
+            // Its destructor would print the error to the closed terminal, and panic.
+            std::mem::forget(terminal);
+        }
+        if must_end() {
             return Err(Failure::interrupted("interrupted"));
         }
         watched.map(|()| ExitStatus::Good).map_err(Failure::environment)
+    }
+
+    /// A terminal that has closed no longer counts as one.
+    fn must_end() -> bool {
+        interrupt::seen() || !stdout().is_terminal()
+    }
+
+    /// Reads keys on a thread of its own, because crossterm never returns from a closed terminal,
+    /// nor from the middle of an escape sequence.
+    fn events() -> Receiver<io::Result<Event>> {
+        let (sender, events) = mpsc::sync_channel(0);
+        std::thread::spawn(move || while sender.send(event::read()).is_ok() {});
+        events
     }
 
     fn watch(
         terminal: &mut ratatui::DefaultTerminal,
         targets: &[Target],
         interval: Duration,
-    ) -> std::io::Result<()> {
-        let began = Instant::now();
+    ) -> io::Result<()> {
+        let (began, events) = (Instant::now(), events());
         let mut view = View::default();
         let mut viewport = Viewport::default();
         loop {
@@ -98,12 +114,15 @@ mod with_terminal {
             view.update(began.elapsed().as_secs_f64(), scrapes);
             terminal.draw(|frame| draw(frame, &view, &viewport))?;
             // After a change of size the screen is drawn at once, from the data that is there.
-            while looked.elapsed() < interval {
-                if interrupt::seen() {
+            // Slow replicas can use up the interval, but keys and signals still get a turn.
+            let next = (looked + interval).max(Instant::now() + POLL_INTERVAL);
+            while Instant::now() < next {
+                if must_end() {
                     return Ok(());
                 }
-                if event::poll(interval.saturating_sub(looked.elapsed()).min(KEYS))? {
-                    match event::read()? {
+                let wait = next.saturating_duration_since(Instant::now()).min(POLL_INTERVAL);
+                if let Ok(event) = events.recv_timeout(wait) {
+                    match event? {
                         Event::Key(key) if key.kind == KeyEventKind::Press => {
                             let interrupts = key.code == KeyCode::Char('c')
                                 && key.modifiers.contains(KeyModifiers::CONTROL);

@@ -12,18 +12,26 @@ static WATCHED: AtomicBool = AtomicBool::new(false);
 static SEEN: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
 
 /// From now on SIGINT, SIGTERM and SIGHUP no longer end this process. Instead [`seen`] reports
-/// them.
+/// them. Under `nohup`, SIGHUP stays ignored.
 ///
 /// # Errors
 /// If the handlers cannot be installed.
 pub fn watch() -> io::Result<()> {
     if !WATCHED.load(Ordering::SeqCst) {
-        for signal in [SIGINT, SIGTERM, SIGHUP] {
+        for signal in [SIGINT, SIGTERM].into_iter().chain((!ignores_hangup()).then_some(SIGHUP)) {
             flag::register(signal, Arc::clone(&SEEN))?;
         }
         WATCHED.store(true, Ordering::SeqCst);
     }
     Ok(())
+}
+
+/// Without `unsafe`, only Linux can tell.
+fn ignores_hangup() -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
+    mask.is_some_and(|mask| mask >> (SIGHUP - 1) & 1 == 1)
 }
 
 /// Makes writes beyond the file size limit (`ulimit -f`) fail as on a full disk. Otherwise SIGXFSZ

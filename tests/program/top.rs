@@ -3,7 +3,7 @@
 //! rewrites the screens.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::Read;
+use std::io::{Read, Write};
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -253,7 +253,7 @@ struct OnTerminal {
 
 impl OnTerminal {
     fn start(words: &[&str]) -> OnTerminal {
-        let user = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).unwrap();
+        let user = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC).unwrap();
         grantpt(&user).unwrap();
         unlockpt(&user).unwrap();
         let size = Winsize { ws_row: 24, ws_col: 80, ws_xpixel: 0, ws_ypixel: 0 };
@@ -307,4 +307,29 @@ fn a_signal_gives_the_terminal_back_as_it_was() {
         assert!(top.is_as_it_was(), "{signal:?}");
         top.read_until(|top| top.seen.contains("laconic: interrupted"));
     }
+}
+
+#[test]
+fn top_ends_when_its_terminal_closes_even_without_a_signal() {
+    let mut top = OnTerminal::start(&["top", "127.0.0.1:1"]);
+    top.read_until(|top| top.seen.contains("quits"));
+    top.user = File::open("/dev/null").unwrap();
+    let began = Instant::now();
+    while top.child.try_wait().unwrap().is_none() {
+        assert!(began.elapsed() < PATIENCE);
+        std::thread::sleep(Duration::from_millis(5));
+    }
+    assert_eq!(top.child.wait().unwrap().code(), Some(130));
+}
+
+#[test]
+fn half_an_escape_sequence_does_not_block_signals() {
+    let mut top = OnTerminal::start(&["top", "127.0.0.1:1"]);
+    top.read_until(|top| top.seen.contains("quits"));
+    top.seen.clear();
+    top.user.write_all(b"\x1b[1").unwrap();
+    // Each refresh hides the cursor.
+    top.read_until(|top| top.seen.matches("\x1b[?25l").count() >= 2);
+    kill_process(Pid::from_child(&top.child), Signal::TERM).unwrap();
+    top.read_until(|top| top.seen.contains(GIVES_IT_BACK));
 }
