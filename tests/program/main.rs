@@ -5,6 +5,8 @@ mod black_box;
 #[cfg(feature = "serve")]
 mod campaigns;
 mod cli;
+#[cfg(feature = "serve")]
+mod cluster;
 mod desk;
 mod engine_sentences;
 mod metrics;

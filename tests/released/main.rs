@@ -14,6 +14,8 @@ mod durable;
 mod examples;
 mod library;
 mod library_c8273dd;
+#[cfg(feature = "serve")]
+mod served;
 
 use std::collections::BTreeSet;
 use std::fs;
