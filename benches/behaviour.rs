@@ -33,7 +33,7 @@ const HUNTS: u64 = 8;
 const APART: u64 = 1_000_000;
 
 /// A search stops after this many tries, and counts as this many.
-const MOST_TRIES: u64 = 10_000;
+const MAX_TRIES: u64 = 10_000;
 
 /// How often a case with new behaviour is tried again.
 const AGAIN: u64 = 4;
@@ -62,7 +62,7 @@ fn hunt(first: u64, news_first: bool) -> u64 {
     let mut seen = Seen::default();
     let mut again: VecDeque<Case> = VecDeque::new();
     let mut seed = first;
-    for tries in 1..=MOST_TRIES {
+    for tries in 1..=MAX_TRIES {
         let (case, is_drawn) = match again.pop_front() {
             Some(case) => (case, false),
             None => {
@@ -79,7 +79,7 @@ fn hunt(first: u64, news_first: bool) -> u64 {
             }
         }
     }
-    MOST_TRIES
+    MAX_TRIES
 }
 
 fn geometric_mean(tries: &[u64]) -> f64 {

@@ -70,8 +70,9 @@ pub mod record {
 /// The files of a saved run.
 pub mod archive {
     pub use laconic_records::archive::{
-        Disease, FileHeader, Ground, HistoryError, Program, ReadRecords, RecordFile,
-        RecordFileError, RecordReader, RunFiles, RunRecords, Symptom, read_history, read_records,
+        FileHeader, Ground, HistoryError, Program, ReadRecords, RecordFile, RecordFileError,
+        RecordReader, RunFiles, RunRecords, Symptom, SymptomKind as Disease, read_history,
+        read_records,
     };
     pub mod datagram {
         pub use laconic_records::archive::datagram::{
@@ -106,7 +107,7 @@ pub mod control {
 /// The course's replica, without I/O.
 pub mod replica {
     pub use crate::{clock, control, interface, kv, record, store, wire};
-    pub use laconic_replica::{Arrival, MOST_RECALLED, Named, Replica, named_by};
+    pub use laconic_replica::{Arrival, MAX_RECALLED as MOST_RECALLED, Named, Replica, named_by};
     pub use laconic_sim::virtual_time::Observer;
     pub use laconic_wal::Written;
 }
@@ -126,23 +127,25 @@ pub mod kv {
 pub mod wire {
     pub use laconic_records::{BadMembership, Garbage, Membership};
     pub use laconic_replica::wire::{
-        BadRequest, Datagram, MOST_DATAGRAM_BYTES, MeasuredDatagram, Payload, SMALL_CHARGE,
-        SOCKET_BYTES, decode, decode_bad_request, encode, encoded_length, socket_charge,
+        BadRequest, Datagram, MAX_DATAGRAM_BYTES as MOST_DATAGRAM_BYTES, MeasuredDatagram, Payload,
+        SMALL_CHARGE, SOCKET_BYTES, decode, decode_bad_request, encode, encoded_length,
+        socket_charge,
     };
 }
 
 /// The course's replica as a process.
 pub mod service {
     pub use laconic_process::{
-        Arguments, BadArguments, BadEnvironment, Environment, NotDone, Order, check_inherited,
-        give, run, run_with_data, timer_lateness,
+        AdminCommand as Order, AdminError as NotDone, Arguments, BadArguments, BadEnvironment,
+        Environment, check_inherited, run, run_with_data, send_admin_command as give,
+        timer_lateness,
     };
 }
 
 /// The course's simulator, its fault campaigns and its tuner.
 pub mod sim {
     pub mod books {
-        pub use laconic_sim::books::{Account, Balance, LifeAccounts};
+        pub use laconic_sim::accounting::{Account, Balance, IncarnationAccounts as LifeAccounts};
     }
     pub mod calibration {
         pub use laconic_sim::calibration::Samples;
@@ -182,7 +185,9 @@ pub mod sim {
         }
     }
     pub mod course {
-        pub use laconic_sim::course::{Course, Effect, Incident, Life, LossReason, Over};
+        pub use laconic_sim::course::{
+            Course, Effect, Incident, Liveness as Life, LossReason, Over,
+        };
         pub mod incoming {
             pub use laconic_sim::course::incoming::{
                 CLIENTS, Content, Incoming, Incorrect, Unreadable, address_of, client_address,
@@ -239,8 +244,8 @@ pub mod sim {
     }
     pub mod scenario {
         pub use laconic_sim::scenario::{
-            COURSE, Event, EventKind, Fault, FaultKind, Found, Network, Scenario, ScenarioError,
-            Tests, Thresholds, Warning, Whom, names,
+            COURSE, Event, EventKind, Fault, FaultKind, FaultTarget as Whom, Found, Network,
+            Scenario, ScenarioError, Tests, Thresholds, Warning, names,
         };
     }
     pub mod tune {
@@ -289,11 +294,11 @@ pub mod budget {
     }
     pub mod report {
         pub use laconic_budget::report::{
-            Books, BudgetReport, CauseShare, Change, ChangedKnob, DecisionRow, Distribution,
-            EventRow, FailedCheck, FateRow, Figure, Finding, FindingVerdict, LatencyRow, LimitRow,
-            LingerPoint, LinkRow, Model, ModelRow, Number, PhaseRow, Recommendation, Reference,
-            RequestStory, RunSummary, RunVerdict, SCHEMA, SpaceTime, Spread, StageRow, TableRow,
-            TradeOff, Traveller, Verification, VerifiedRow,
+            Accounting as Books, BudgetReport, CauseShare, Change, ChangedKnob, DecisionRow,
+            Distribution, EventRow, FailedCheck, FateRow, Figure, Finding, FindingVerdict,
+            LatencyRow, LimitRow, LingerPoint, LinkRow, MessageRow as Traveller, Model, ModelRow,
+            Number, PhaseRow, Recommendation, Reference, RequestStory, RunSummary, RunVerdict,
+            SCHEMA, SpaceTime, Spread, StageRow, TableRow, TradeOff, Verification, VerifiedRow,
         };
     }
     pub mod tuning_file {
@@ -382,7 +387,9 @@ pub mod foreign {
         };
     }
     pub mod symptoms {
-        pub use laconic_foreign::symptoms::{Disease, Fields, Symptom, Symptoms, worst_first};
+        pub use laconic_foreign::symptoms::{
+            Fields, Symptom, SymptomKind as Disease, Symptoms, worst_first,
+        };
     }
 }
 

@@ -13,7 +13,7 @@ use tempfile::TempDir;
 const HOSTILE: &str = "</script><script>alert('out')</script><!-- & {{style}}{{reports}} \"'";
 
 /// The most bytes of a page for simple-2.
-const MOST_BYTES: usize = 250_000;
+const MAX_BYTES: usize = 250_000;
 
 fn laconic(arguments: &[&str]) -> (Option<i32>, String) {
     let output =
@@ -102,7 +102,7 @@ fn the_page_carries_what_json_carries_and_is_small() {
     let alone = Runs { paths: runs.paths[..1].to_vec(), ..runs };
     let page = alone.told("html");
     assert_eq!(embedded(&page), alone.reports());
-    assert!(page.len() < MOST_BYTES, "{} bytes", page.len());
+    assert!(page.len() < MAX_BYTES, "{} bytes", page.len());
 }
 
 #[test]

@@ -21,7 +21,7 @@ const PATIENCE: Duration = Duration::from_millis(500);
 /// The benchmark gives up after this time without an answer.
 const END: Duration = Duration::from_secs(30);
 /// Most requests that are sent before datagrams are looked at again: a socket holds a few hundred.
-const MOST_AT_ONCE: usize = 64;
+const MAX_AT_ONCE: usize = 64;
 
 /// The program to run as a replica.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -113,7 +113,7 @@ impl Cluster {
             if now - last_at > END {
                 return Err("no put was answered for half a minute".into());
             }
-            for _ in 0..MOST_AT_ONCE.min(in_flight - waiting.len()).min(left as usize) {
+            for _ in 0..MAX_AT_ONCE.min(in_flight - waiting.len()).min(left as usize) {
                 self.ask(self.next)?;
                 waiting.push_back(Waiting { number: self.next, first_at: now, sent_at: now });
                 self.next += 1;
@@ -152,7 +152,7 @@ impl Cluster {
     fn carry(&mut self, buffer: &mut [u8]) -> Result<Vec<u64>, Box<dyn Error>> {
         let mut done = Vec::new();
         for place in ready(&self.replicas, &Timespec { tv_sec: 0, tv_nsec: 1_000_000 })? {
-            for _ in 0..MOST_AT_ONCE {
+            for _ in 0..MAX_AT_ONCE {
                 let Some(length) = self.replicas[place].receive(buffer)? else {
                     break;
                 };

@@ -16,9 +16,9 @@ use crate::step::{Step, Usage};
 /// How long clients wait for the last answers of a step.
 const PATIENCE: Duration = Duration::from_secs(2);
 /// Most requests that clients send before they look at the time again.
-const MOST_AT_ONCE: u64 = 64;
+const MAX_AT_ONCE: u64 = 64;
 /// Most datagrams that the carrier reads from one socket before it looks at the others.
-const MOST_PER_TURN: usize = 64;
+const MAX_PER_TURN: usize = 64;
 /// By how much the clients' thread is nicer than the others.
 const CLIENTS_YIELD: i32 = 2;
 /// How many keys there are.
@@ -119,13 +119,13 @@ impl Cluster {
                 return Usage::of_this_thread();
             }
             let due = ((elapsed.as_secs_f64() * asking.rate as f64) as u64).min(all);
-            for place in sent..due.min(sent + MOST_AT_ONCE) {
+            for place in sent..due.min(sent + MAX_AT_ONCE) {
                 let now = asking.start.elapsed().as_nanos() as u64;
                 asking.sent_at[place as usize].store(now + 1, Ordering::Release);
                 self.send(asking.first + place)?;
                 asking.sent.store(place + 1, Ordering::Release);
             }
-            if due <= sent + MOST_AT_ONCE {
+            if due <= sent + MAX_AT_ONCE {
                 thread::sleep(Duration::from_micros(100));
             }
         }
@@ -175,7 +175,7 @@ impl Cluster {
         let mut buffer = vec![0; 65_536];
         for place in ready(&self.replicas, &moment)? {
             // Limit the turn, so that other sockets are served too.
-            for _ in 0..MOST_PER_TURN {
+            for _ in 0..MAX_PER_TURN {
                 let Some(length) = self.replicas[place].receive(&mut buffer)? else {
                     break;
                 };

@@ -14,7 +14,7 @@ use libfuzzer_sys::arbitrary::{Result, Unstructured};
 use libfuzzer_sys::fuzz_target;
 
 /// How often a replica may ask to be woken at one instant.
-const MOST_WAKES_AN_INSTANT: u32 = 4;
+const MAX_WAKES_AN_INSTANT: u32 = 4;
 
 /// A small number, or now and then a huge one.
 fn number(bytes: &mut Unstructured) -> Result<u64> {
@@ -163,7 +163,7 @@ fn run(bytes: &mut Unstructured) -> Result<()> {
             if raft.deadline() > now {
                 break;
             }
-            assert!(wake < MOST_WAKES_AN_INSTANT, "it asks to be woken again and again");
+            assert!(wake < MAX_WAKES_AN_INSTANT, "it asks to be woken again and again");
             raft.step(now, Input::Wake, &mut out);
         }
         assert!(raft.term() >= term && raft.commit() >= commit);

@@ -15,7 +15,7 @@ fuzz_target!(|bytes: &[u8]| {
     let mut written = Vec::new();
     encode(&members, &datagram, &mut written);
     assert_eq!(written.len(), encoded_length(&members, &datagram));
-    if written.len() <= laconic_replica::wire::MOST_DATAGRAM_BYTES {
+    if written.len() <= laconic_replica::wire::MAX_DATAGRAM_BYTES {
         assert_eq!(decode(&members, &written).as_ref(), Ok(&datagram));
     }
 });

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use laconic_process::{Order, give};
+use laconic_process::{AdminCommand, send_admin_command};
 use laconic_records::Address;
 
 use super::failure::{ExitStatus, Failure};
@@ -48,7 +48,10 @@ pub struct HandOverArguments {
 /// # Errors
 /// If no replica runs there, or it cannot be done.
 pub fn run(arguments: &MembersArguments) -> Result<ExitStatus, Failure> {
-    send_order(&arguments.data, arguments.remove.map_or(Order::Members, Order::Remove))
+    send_order(
+        &arguments.data,
+        arguments.remove.map_or(AdminCommand::Members, AdminCommand::Remove),
+    )
 }
 
 /// Runs `laconic hand-over`.
@@ -56,11 +59,12 @@ pub fn run(arguments: &MembersArguments) -> Result<ExitStatus, Failure> {
 /// # Errors
 /// If no replica runs there, or no other can lead.
 pub fn hand_over(arguments: &HandOverArguments) -> Result<ExitStatus, Failure> {
-    send_order(&arguments.data, Order::HandOver)
+    send_order(&arguments.data, AdminCommand::HandOver)
 }
 
-fn send_order(data: &Path, order: Order) -> Result<ExitStatus, Failure> {
-    let answer = give(data, order).map_err(|error| Failure::environment(error.to_string()))?;
+fn send_order(data: &Path, order: AdminCommand) -> Result<ExitStatus, Failure> {
+    let answer =
+        send_admin_command(data, order).map_err(|error| Failure::environment(error.to_string()))?;
     output::print(&answer)?;
     Ok(ExitStatus::Good)
 }

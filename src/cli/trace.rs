@@ -65,14 +65,14 @@ pub struct TraceArguments {
 /// Reads a moment of the run, given in seconds.
 pub(super) fn parse_moment(text: &str) -> Result<Micros, String> {
     let seconds: Option<f64> = text.parse().ok();
-    match seconds.filter(|seconds| (0.0..=MOST_SECONDS).contains(seconds)) {
+    match seconds.filter(|seconds| (0.0..=MAX_SECONDS).contains(seconds)) {
         Some(seconds) => Ok(Micros((seconds * 1e6).round() as u64)),
-        None => Err(format!("must be seconds from 0 to {MOST_SECONDS:.0}, as in 12.5")),
+        None => Err(format!("must be seconds from 0 to {MAX_SECONDS:.0}, as in 12.5")),
     }
 }
 
 /// A year: no run lasts longer.
-const MOST_SECONDS: f64 = 366.0 * 86_400.0;
+const MAX_SECONDS: f64 = 366.0 * 86_400.0;
 
 /// Which part of a run is drawn, and how it is written.
 #[derive(Clone, Copy)]

@@ -17,15 +17,15 @@ const SYNCS: u64 = 16;
 /// The resend timeout is at most the detection target divided by this.
 const RESENDS_IN_DETECTION: u64 = 32;
 /// Adequate heartbeat settings are kept while they cost at most this multiple of the best.
-const MOST_EXTRA_COST: f64 = 1.1;
+const MAX_EXTRA_COST: f64 = 1.1;
 /// The minimum resend timeout. A busy process cannot reply faster.
-const LEAST_RESEND_US: u64 = 2_000;
+const MIN_RESEND_US: u64 = 2_000;
 /// The minimum on a lossy network, where a needless resend costs less than waiting.
-const LEAST_RESEND_WHEN_LOSSY_US: u64 = 1_200;
+const MIN_RESEND_WHEN_LOSSY_US: u64 = 1_200;
 /// Above this loss the network counts as lossy.
-const MOST_PATIENT_LOSS_PPM: u64 = 25_000;
+const MAX_PATIENT_LOSS_PPM: u64 = 25_000;
 /// Above this loss one follower more than f gets a batch.
-const MOST_BARE_LOSS_PPM: u64 = 150_000;
+const MAX_BARE_LOSS_PPM: u64 = 150_000;
 
 /// Sets a replica's knobs as it runs: a fold over the replica's own records and its core's
 /// measurements, stepped with time like the core. It sends nothing.
@@ -157,7 +157,7 @@ impl Controller {
         let pays = longer <= tuning.message_price_us * quarters / 4;
         tuning.fan_out = if pays { FanOut::Chain } else { FanOut::Thrifty };
         tuning.chain_length = 0;
-        let spares = is_above(link.loss_ppm, MOST_BARE_LOSS_PPM, tuning.quorum_spares > 0);
+        let spares = is_above(link.loss_ppm, MAX_BARE_LOSS_PPM, tuning.quorum_spares > 0);
         tuning.quorum_spares = u64::from(spares && tuning.fan_out == FanOut::Thrifty);
         let price_us = batch_price_us(tuning, self.count);
         if price_us != self.price_us {
@@ -195,7 +195,7 @@ impl Controller {
             && kept.detection(link, resend_timeout) <= latest
             && kept.inquiries <= plan.inquiries
             && kept.is_seldom_wrong(goal, self.count, link)
-            && cost(&kept) <= cost(&plan) * MOST_EXTRA_COST;
+            && cost(&kept) <= cost(&plan) * MAX_EXTRA_COST;
         if !stays {
             apply(tuning, plan, link);
         }
@@ -215,10 +215,9 @@ fn choose_resend(tuning: &mut Tuning, link: Link) {
     let Some(trip) = link.round_trip else {
         return;
     };
-    let was_lossy = tuning.resend_timeout_us < LEAST_RESEND_US;
-    let is_lossy = is_above(link.loss_ppm, MOST_PATIENT_LOSS_PPM, was_lossy);
-    let (trips, least) =
-        if is_lossy { (2, LEAST_RESEND_WHEN_LOSSY_US) } else { (3, LEAST_RESEND_US) };
+    let was_lossy = tuning.resend_timeout_us < MIN_RESEND_US;
+    let is_lossy = is_above(link.loss_ppm, MAX_PATIENT_LOSS_PPM, was_lossy);
+    let (trips, least) = if is_lossy { (2, MIN_RESEND_WHEN_LOSSY_US) } else { (3, MIN_RESEND_US) };
     let most = (tuning.detection_target_us / RESENDS_IN_DETECTION).max(least);
     let wanted = Micros((trip.0 * trips).clamp(least, most));
     if !is_near(tuning.resend_timeout_us, wanted) {

@@ -21,7 +21,7 @@ use laconic_raft::{LingerRule, Lingering, Micros};
 const LONGEST_US: u64 = 1_000_000;
 
 /// The longest wait in sum that the core takes, in microseconds.
-const MOST_WAITED_US: u64 = 60_000_000;
+const MAX_WAITED_US: u64 = 60_000_000;
 
 /// The grid: how many entries go at once. 0: no limit.
 const ENOUGH: [u64; 9] = [0, 2, 3, 4, 6, 8, 10, 12, 16];
@@ -54,17 +54,17 @@ const CHANGE_PERCENT: u64 = 140;
 const HYSTERESIS: u64 = 32;
 
 /// How many prices the chosen rules may have cost more than balance.
-const MOST_DEBT_PRICES: i64 = 2;
+const MAX_DEBT_PRICES: i64 = 2;
 
 /// The most credit against the balance rule, in prices. At this credit, failures are forgotten.
-const MOST_CREDIT_PRICES: i64 = 16;
+const MAX_CREDIT_PRICES: i64 = 16;
 
 /// How many batches use the balance rule after the first failure. Each further failure quadruples
 /// it, so an adversary gains less and less.
 const FIRST_PENALTY_BATCHES: u64 = 16;
 
 /// How often the penalty grows.
-const MOST_GROWTHS: u32 = 4;
+const MAX_GROWTHS: u32 = 4;
 
 /// A rule, applied to the arrivals as if it were the leader's.
 #[derive(Clone, Debug, Default)]
@@ -97,7 +97,7 @@ impl Shadow {
 
 /// Every rule of the grid. All limits of time are multiples of the price.
 fn grid(price_us: u64) -> Vec<LingerRule> {
-    let part = |eighths| (price_us.saturating_mul(eighths) / 8).clamp(1, MOST_WAITED_US);
+    let part = |eighths| (price_us.saturating_mul(eighths) / 8).clamp(1, MAX_WAITED_US);
     let linger_us = part(64).min(LONGEST_US);
     let balance = LingerRule { linger_us, waited_us: part(8), ..LingerRule::default() };
     let mut rules = vec![LingerRule::default(), balance];
@@ -140,7 +140,7 @@ impl Linger {
     /// The policy for batches that cost `price_us` microseconds each: the messages of a batch times
     /// the price of a message, at most a minute. It begins by sending at once.
     pub fn new(price_us: u64) -> Linger {
-        let price_us = price_us.min(MOST_WAITED_US);
+        let price_us = price_us.min(MAX_WAITED_US);
         let shadow = |rule| Shadow { rule, ..Shadow::default() };
         let shadows = grid(price_us).into_iter().map(shadow).collect();
         Linger { price_us, shadows, chosen: AT_ONCE, ..Linger::default() }
@@ -148,7 +148,7 @@ impl Linger {
 
     /// Changes the price. What was learned is kept, as multiples of the price.
     pub fn set_price(&mut self, price_us: u64) {
-        let price_us = price_us.min(MOST_WAITED_US);
+        let price_us = price_us.min(MAX_WAITED_US);
         let old = u128::from(self.price_us.max(1));
         let scaled = |us: u64| (u128::from(us) * u128::from(price_us) / old) as u64;
         for (shadow, rule) in self.shadows.iter_mut().zip(grid(price_us)) {
@@ -216,7 +216,7 @@ impl Linger {
         let underway_us = balance.lingering.waited_us(now.min(balance.due)) as i64;
         let credit_us = self.credit_us + underway_us;
         let price_us = self.price_us as i64;
-        let surplus_us = credit_us - MOST_CREDIT_PRICES * price_us;
+        let surplus_us = credit_us - MAX_CREDIT_PRICES * price_us;
         if surplus_us > 0 {
             self.credit_us -= surplus_us;
             self.failures = 0;
@@ -228,9 +228,9 @@ impl Linger {
             }
             return self.penalty_batches > 0;
         }
-        let failed = self.chosen != BALANCE && credit_us < -MOST_DEBT_PRICES * price_us;
+        let failed = self.chosen != BALANCE && credit_us < -MAX_DEBT_PRICES * price_us;
         if failed {
-            self.penalty_batches = FIRST_PENALTY_BATCHES << (2 * self.failures.min(MOST_GROWTHS));
+            self.penalty_batches = FIRST_PENALTY_BATCHES << (2 * self.failures.min(MAX_GROWTHS));
             self.failures += 1;
             self.chosen = BALANCE;
             self.forget();
@@ -249,7 +249,7 @@ impl Linger {
     fn choose(&mut self) {
         let chosen = &self.shadows[self.chosen];
         let recent_us = self.shadows.iter().map(|shadow| shadow.recent_us).min();
-        if recent_us.is_some_and(|least_us| least_us * CHANGE_PERCENT < chosen.recent_us * 100) {
+        if recent_us.is_some_and(|min_us| min_us * CHANGE_PERCENT < chosen.recent_us * 100) {
             self.forget();
         }
         let cost_us = |place: &usize| self.shadows[*place].cost_us;

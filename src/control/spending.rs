@@ -15,7 +15,7 @@ const ENOUGH_PUTS: u64 = 32;
 /// So long an idle stretch is enough to judge what it costs.
 const ENOUGH_IDLE: Micros = Micros::from_seconds(5);
 /// The most steps in each direction. A step adds a quarter or removes a fifth.
-const MOST_STEPS: i32 = 20;
+const MAX_STEPS: i32 = 20;
 /// The room needed for a step back to the profile's value, in percent.
 const ROOM_PERCENT: u64 = 25;
 /// A step back needs this many consecutive periods with room, because the load reacts slowly.
@@ -49,7 +49,7 @@ impl Steps {
         } else {
             0
         };
-        self.taken = (self.taken + step).clamp(-MOST_STEPS, MOST_STEPS);
+        self.taken = (self.taken + step).clamp(-MAX_STEPS, MAX_STEPS);
     }
 
     fn apply(self, value: u64) -> u64 {

@@ -205,7 +205,7 @@ impl Site for Lab {
     /// A long run takes some seconds, and may wait for others.
     const PATIENCE: Duration = Duration::from_secs(120);
     // A link with many faults is long.
-    const MOST_HEAD_BYTES: usize = MOST_LINK_BYTES + 8_192;
+    const MAX_HEAD_BYTES: usize = MOST_LINK_BYTES + 8_192;
 
     async fn answer(&self, request: Request<Incoming>) -> Response<Full<Bytes>> {
         self.route(request).await.unwrap_or_else(|(status, line)| {

@@ -20,12 +20,12 @@ use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 
 /// The most headers of a request.
-const MOST_HEADERS: usize = 32;
+const MAX_HEADERS: usize = 32;
 /// How long a connection may take to send its request's line and headers.
 const HEAD_PATIENCE: Duration = Duration::from_secs(1);
 /// The most connections at a time. To make room, the oldest connection that has sent no request yet
 /// is dropped. So clients that only connect never keep out those that ask.
-const MOST_CONNECTIONS: usize = 64;
+const MAX_CONNECTIONS: usize = 64;
 /// How long to wait after a connection could not be accepted.
 const PAUSE: Duration = Duration::from_millis(200);
 
@@ -34,7 +34,7 @@ pub trait Site: Send + Sync + 'static {
     /// How long a connection may take in all, to the last byte of the answer.
     const PATIENCE: Duration;
     /// The most bytes of a request's line and headers.
-    const MOST_HEAD_BYTES: usize = 8_192;
+    const MAX_HEAD_BYTES: usize = 8_192;
 
     /// Answers a request. The future is dropped if the client disconnects.
     fn answer(
@@ -58,7 +58,7 @@ impl Connections {
     /// Makes sure that there is room for one more connection.
     async fn make_room(&mut self) {
         self.0.retain(|connection| !connection.task.is_finished());
-        if self.0.len() < MOST_CONNECTIONS {
+        if self.0.len() < MAX_CONNECTIONS {
             return;
         }
         let asks = |connection: &Connection| connection.has_asked.load(Ordering::Relaxed);
@@ -100,8 +100,8 @@ async fn serve_one<S: Site>(site: Arc<S>, stream: TcpStream, has_asked: Arc<Atom
         .keep_alive(false)
         .timer(TokioTimer::new())
         .header_read_timeout(HEAD_PATIENCE)
-        .max_buf_size(S::MOST_HEAD_BYTES)
-        .max_headers(MOST_HEADERS)
+        .max_buf_size(S::MAX_HEAD_BYTES)
+        .max_headers(MAX_HEADERS)
         .serve_connection(TokioIo::new(stream), service);
     match tokio::time::timeout(S::PATIENCE, connection).await {
         Ok(Ok(())) => {}

@@ -13,7 +13,7 @@ pub use stream::{Stream, open, open_text, read_line};
 
 /// How much is read of a pipe or a device, in MB: some devices have no end. A regular file is read
 /// as a whole.
-const MOST_MB: u64 = 64;
+const MAX_MB: u64 = 64;
 
 /// The text in the file `path`, without a byte-order mark. UTF-16, which some editors call Unicode,
 /// is read as well.
@@ -22,10 +22,10 @@ const MOST_MB: u64 = 64;
 /// If it cannot be read, is in another encoding, or is a pipe or device that holds too much.
 pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
     let file = File::open(path)?;
-    let most = if file.metadata()?.is_file() { u64::MAX } else { MOST_MB << 20 };
+    let most = if file.metadata()?.is_file() { u64::MAX } else { MAX_MB << 20 };
     let mut bytes = Vec::new();
     if file.take(most).read_to_end(&mut bytes)? as u64 == most {
-        let words = format!("more than {MOST_MB} MB from a pipe or device");
+        let words = format!("more than {MAX_MB} MB from a pipe or device");
         return Err(io::Error::new(ErrorKind::FileTooLarge, words));
     }
     let mut text = decode(bytes).map_err(|words| io::Error::new(ErrorKind::InvalidData, words))?;

@@ -10,7 +10,7 @@ const SIZES = [
   { width: 1280, height: 800 },
   { width: 390, height: 844 },
 ];
-const STEPS_AT_MOST = 80;
+const MAX_STEPS = 80;
 const NAMES = [
   "mark",
   "event",
@@ -105,7 +105,7 @@ async function scroll(page, size, key) {
   const first = await marks(page);
   if (key) await page.locator("#space_time figure").press(key);
   else await page.locator("#space_time [data-step=next]").click();
-  const others = await page.evaluate(count, { names: NAMES, most: STEPS_AT_MOST - 1, key });
+  const others = await page.evaluate(count, { names: NAMES, most: MAX_STEPS - 1, key });
   return [first, ...others];
 }
 

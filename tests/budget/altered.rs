@@ -24,7 +24,7 @@ fn numbers(picture: &str, attribute: &str) -> Vec<f64> {
 }
 
 /// The simulator's socket lost a message and held another one unread at the end: it counted
-/// neither, and the books still balance.
+/// neither, and the message counts still balance.
 #[test]
 fn the_books_have_a_place_for_what_the_simulator_never_read() {
     let mut kept = Kept::read("plain");

@@ -3,9 +3,9 @@
 //! diff. `runs` defines the runs. If the record format changes, regenerate them first with
 //! `UPDATE=runs`.
 //!
-//! The snapshots are checked by counting the same records independently. In addition, `books.rs`
-//! checks the accounting, and `costs.rs` and `verification.rs` compare the figures with theory and
-//! reruns.
+//! The snapshots are checked by counting the same records independently. In addition,
+//! `accounting.rs` checks the accounting, and `costs.rs` and `verification.rs` compare the figures
+//! with theory and reruns.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

@@ -1,4 +1,5 @@
-//! The message budget: its books, its floors, its findings with their controls, and its formats.
+//! The message budget: its message counts, its floors, its findings with their controls, and its
+//! formats.
 
 mod accounting;
 mod altered;

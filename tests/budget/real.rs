@@ -1,4 +1,4 @@
-//! The books of real UDP runs with faults balance too, for each message and each link.
+//! The message counts of real UDP runs with faults balance too, for each message and each link.
 
 use std::process::Command;
 

@@ -21,7 +21,7 @@ pub const CLIENT: Address = Address(0x0100);
 pub const ONE_WAY: Micros = Micros(250);
 
 /// How often a replica may ask to be woken at one instant.
-const MOST_WAKES_AN_INSTANT: u32 = 4;
+const MAX_WAKES_AN_INSTANT: u32 = 4;
 
 /// The knobs of the profile `course`: the default, made for the course's scenarios.
 pub fn course() -> Tuning {
@@ -334,7 +334,7 @@ impl Cluster {
         let now = self.now;
         let wakes = &mut self.nodes[member.rank()].wakes;
         *wakes = if wakes.0 == now { (now, wakes.1 + 1) } else { (now, 1) };
-        assert!(wakes.1 <= MOST_WAKES_AN_INSTANT, "{member:?} spins at {now}");
+        assert!(wakes.1 <= MAX_WAKES_AN_INSTANT, "{member:?} spins at {now}");
         self.step(member, Arrival::Wake);
     }
 

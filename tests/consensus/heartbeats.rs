@@ -16,7 +16,7 @@ use crate::cluster::{Cluster, Fate, Flight, course, ms};
 /// A death is to be noticed within this time.
 const TARGET: Micros = Micros(1_300_000);
 /// The static profile is wrong often enough that this many hours suffice.
-const MOST_STATIC_HOURS: u64 = 12;
+const MAX_STATIC_HOURS: u64 = 12;
 
 /// How many hours each idle cluster is watched. `LACONIC_HOURS=2400` watches the hundred days that
 /// one wrong election a day asks for; the two hours that are usual show twelve a day.
@@ -132,7 +132,7 @@ fn heartbeats_of_the_controller_and_its_rivals() {
     let row = |(count, loss, one_way): (u8, f64, Micros)| {
         let behaviours = [
             observed(count, &adaptive, loss, one_way, hours()),
-            observed(count, &course(), loss, one_way, hours().min(MOST_STATIC_HOURS)),
+            observed(count, &course(), loss, one_way, hours().min(MAX_STATIC_HOURS)),
             chen(count, loss),
             dynatune(count, loss),
         ];

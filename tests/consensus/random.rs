@@ -266,8 +266,8 @@ fn run(seed: u64) {
     check_reads(&cluster);
     cluster.check_redirects();
     let requests = cluster.request_count();
-    let most_astray = clients.asked * (usize::from(count) - 1);
-    assert!(clients.sent_astray <= most_astray, "{} redirects to nobody", clients.sent_astray);
+    let max_astray = clients.asked * (usize::from(count) - 1);
+    assert!(clients.sent_astray <= max_astray, "{} redirects to nobody", clients.sent_astray);
     let messages = cluster.messages(0);
     assert!(messages < 15_000, "{messages} messages");
     let acknowledged = (0..requests).filter(|name| !cluster.outcomes(*name).is_empty()).count();

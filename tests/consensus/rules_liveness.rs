@@ -269,7 +269,7 @@ struct Load {
     median: Micros,
     messages_per_put: f64,
     campaigns: usize,
-    most_lag: u64,
+    max_lag: u64,
 }
 
 /// Sends 400 puts, one each `every`, after 40 that do not count. `delay` says how long a message
@@ -284,7 +284,7 @@ fn load(
     let leader = cluster.elect();
     cluster.obeys(move |flight| Fate::After(delay(leader, flight.from, flight.to)));
     let mut puts = Vec::new();
-    let (mut most_lag, mut mark) = (0, 0);
+    let (mut max_lag, mut mark) = (0, 0);
     for put in 0..440 {
         if put == 40 {
             mark = cluster.records.len();
@@ -293,7 +293,7 @@ fn load(
         cluster.run_for(every);
         let last = cluster.raft(leader).log().last_index();
         let lags = cluster.living().map(|replica| last - replica.raft().log().last_index());
-        most_lag = most_lag.max(lags.max().unwrap_or(0));
+        max_lag = max_lag.max(lags.max().unwrap_or(0));
     }
     let messages = cluster.messages(mark) as f64;
     cluster.run_for(ms(1_000));
@@ -306,7 +306,7 @@ fn load(
     let stood = |event: &Event| matches!(event, Event::BecamePreCandidate { .. });
     let campaigns = cluster.events(mark, stood).count();
     let median = took[took.len() / 2];
-    Load { median, messages_per_put: messages / 400.0, campaigns, most_lag }
+    Load { median, messages_per_put: messages / 400.0, campaigns, max_lag }
 }
 
 #[test]
@@ -322,14 +322,14 @@ fn r26_one_slow_follower_slows_nobody_and_is_not_starved() {
                 let case = format!("n = {count}, a put each {every} s, {slow_way} s each way");
                 println!(
                     "{case}: median {} s, {:.2} messages a put, lag {}",
-                    one_slow.median, one_slow.messages_per_put, one_slow.most_lag
+                    one_slow.median, one_slow.messages_per_put, one_slow.max_lag
                 );
                 assert!(one_slow.median.0 * 10 <= all_prompt.median.0 * 12, "{case}");
                 assert!(one_slow.messages_per_put <= all_prompt.messages_per_put * 1.3, "{case}");
                 assert_eq!(one_slow.campaigns, 0, "{case}");
                 // The bound: the lag that is allowed, and the entries that come during a catch-up.
                 let on_the_way = 2 * slow_way.0 / every.0 + 1;
-                assert!(one_slow.most_lag <= fast().lag_most_entries + on_the_way, "{case}");
+                assert!(one_slow.max_lag <= fast().lag_most_entries + on_the_way, "{case}");
             }
         }
     }
@@ -400,7 +400,7 @@ fn a_long_way_costs_no_second_message() {
 /// stays below a tenth of a second.
 #[test]
 fn at_heavy_loss_what_waits_is_asked_for_steadily() {
-    for (count, loss, most_ms, most_messages) in
+    for (count, loss, most_ms, max_messages) in
         [(3, 50, 100, 7.0), (5, 50, 120, 14.0), (3, 30, 20, 5.0), (5, 30, 20, 9.0)]
     {
         let (mut took, mut messages) = (Vec::new(), 0);
@@ -430,6 +430,6 @@ fn at_heavy_loss_what_waits_is_asked_for_steadily() {
         let (median, per_put) = (took[took.len() / 2], messages as f64 / took.len() as f64);
         println!("n = {count}, {loss} % loss: median {median} s, {per_put:.2} messages a put");
         assert!(median < ms(most_ms), "n = {count}, {loss} %: {median} s");
-        assert!(per_put < most_messages, "n = {count}, {loss} %: {per_put:.2} messages a put");
+        assert!(per_put < max_messages, "n = {count}, {loss} %: {per_put:.2} messages a put");
     }
 }

@@ -12,7 +12,7 @@ use crate::node::Node;
 pub const UNIT_US: u64 = 100_000;
 
 /// The least that a batch may be limited to.
-const LEAST_BATCH_BYTES: u64 = 1_000;
+const MIN_BATCH_BYTES: u64 = 1_000;
 
 /// How time passes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -166,7 +166,7 @@ impl Bounds {
 
     /// The command of the put of that number.
     pub fn command(&self, number: u8) -> Vec<u8> {
-        let bytes = if self.large_puts { LEAST_BATCH_BYTES as usize } else { 1 };
+        let bytes = if self.large_puts { MIN_BATCH_BYTES as usize } else { 1 };
         vec![number; bytes]
     }
 
@@ -189,11 +189,7 @@ impl Bounds {
             fan_out: self.fan_out,
             resend_from: ResendFrom::Fixed,
             silence_is_loss_above_per_mille: 1_000,
-            batch_most_bytes: if self.large_puts {
-                LEAST_BATCH_BYTES
-            } else {
-                fast.batch_most_bytes
-            },
+            batch_most_bytes: if self.large_puts { MIN_BATCH_BYTES } else { fast.batch_most_bytes },
             ..fast
         };
         tuning.check().expect("a sound tuning");

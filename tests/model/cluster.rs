@@ -17,7 +17,7 @@ use crate::kept::Kept;
 use crate::node::{Act, Letter, Node, Print, print_of, read_ticket};
 
 /// Most replicas.
-const MOST: usize = 4;
+const MAX_REPLICAS: usize = 4;
 
 /// One thing that can happen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,7 +87,7 @@ impl Used {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct State {
     /// By rank: the replica, with all messages that were ever sent to it.
-    pub cells: [u32; MOST],
+    pub cells: [u32; MAX_REPLICAS],
     /// The time, if there is one for all.
     pub now: Micros,
     /// The history that the properties need.
@@ -198,7 +198,7 @@ impl Cluster {
         let nobody = self.inbox(&[]);
         let ghost = Ghost::default();
         let ghost = self.ghosts.number(print_of(&ghost), ghost);
-        let mut cells = [0; MOST];
+        let mut cells = [0; MAX_REPLICAS];
         for (node, cell) in self.bounds.fresh().into_iter().zip(&mut cells) {
             let node = self.node(node);
             *cell = self.cell(node, nobody);
@@ -450,7 +450,7 @@ impl Cluster {
     }
 
     /// The state in which it is `now`, whatever was due before.
-    fn with_clocks(&mut self, state: &State, rates_ppm: [u64; MOST], now: Micros) -> State {
+    fn with_clocks(&mut self, state: &State, rates_ppm: [u64; MAX_REPLICAS], now: Micros) -> State {
         let mut next = State { now, ..*state };
         for rank in 0..self.bounds.members {
             let now = Micros(now.0 * rates_ppm[usize::from(rank)] / 1_000_000);

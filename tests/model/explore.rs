@@ -67,7 +67,7 @@ impl fmt::Display for Explored {
 }
 
 /// An exploration with more states is cut off: it would need more than 15 GB.
-const MOST_STATES: usize = 60_000_000;
+const MAX_STATES: usize = 60_000_000;
 
 /// No record.
 const NONE: u32 = u32::MAX;
@@ -181,7 +181,7 @@ fn search(bounds: &Bounds) -> (Explored, Cluster, Found) {
             }
         }
         number += 1;
-        if found.records.len() > MOST_STATES {
+        if found.records.len() > MAX_STATES {
             break;
         }
     }

@@ -9,7 +9,7 @@ use crate::cluster::{Cell, Cluster, KeptNode, State, Step};
 use crate::node::{Act, Content, Letter, Node, Print, print_of};
 
 /// How many additions of a message to a cell are remembered. They can be worked out again.
-const MOST_REMEMBERED: usize = 4_000_000;
+const MAX_REMEMBERED: usize = 4_000_000;
 
 impl Cluster {
     /// The number of a replica.
@@ -78,7 +78,7 @@ impl Cluster {
         letters.insert(place, letter);
         let inbox = self.inbox(&letters);
         let with = self.cell(node, inbox);
-        if self.with.len() == MOST_REMEMBERED {
+        if self.with.len() == MAX_REMEMBERED {
             self.with.clear();
         }
         self.with.insert((cell, letter), with);

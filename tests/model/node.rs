@@ -15,7 +15,7 @@ use crate::bounds::Bounds;
 pub type Print = u128;
 
 /// How often a replica may ask to be woken at one instant.
-const MOST_WAKES_AN_INSTANT: usize = 4;
+const MAX_WAKES_AN_INSTANT: usize = 4;
 
 /// Tickets of reads; those of puts are below.
 const FIRST_READ: u64 = 100;
@@ -207,7 +207,7 @@ impl Node {
         let mut wakes = 0;
         while node.is_due() && (is_wake || !bounds.drains && !was_due) {
             wakes += 1;
-            if wakes > MOST_WAKES_AN_INSTANT {
+            if wakes > MAX_WAKES_AN_INSTANT {
                 return Err(format!("{} asks to be woken again and again", node.raft.member()));
             }
             node.raft.step(node.now, Input::Wake, &mut outputs);

@@ -28,13 +28,13 @@ struct Edit {
     new: String,
 }
 
-fn house() -> &'static Path {
+fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
 /// All bugs, by name.
 pub fn read() -> Vec<Bug> {
-    let files = fs::read_dir(house().join("tests/planted/bugs")).unwrap();
+    let files = fs::read_dir(root().join("tests/planted/bugs")).unwrap();
     let mut bugs: Vec<Bug> = files.map(|file| read_bug(&file.unwrap().path())).collect();
     bugs.sort_by(|one, other| one.name.cmp(&other.name));
     bugs
@@ -109,8 +109,7 @@ impl Edit {
 pub fn with_all(bugs: &[Bug]) -> Result<BTreeMap<&str, String>, String> {
     let mut files: BTreeMap<&str, (String, Vec<Around>)> = BTreeMap::new();
     for (bug, edit) in bugs.iter().flat_map(|bug| bug.edits.iter().map(move |edit| (bug, edit))) {
-        let read =
-            || (fs::read_to_string(house().join(&edit.file)).unwrap_or_default(), Vec::new());
+        let read = || (fs::read_to_string(root().join(&edit.file)).unwrap_or_default(), Vec::new());
         let (source, arounds) = files.entry(&edit.file).or_insert_with(read);
         let problem = |why| format!("{}: {}, {}: {why}", bug.name, edit.file, edit.function);
         arounds.push(edit.around(&bug.name, source).map_err(problem)?);
@@ -152,9 +151,9 @@ fn files_below(root: &Path, folder: &Path) -> BTreeSet<PathBuf> {
 /// Writes the copy of the project: `src/` with the `changed` files and the switch, and links to all
 /// else. A file that is the same is not written again, so that cargo need not build it again.
 pub fn write_copy(changed: &BTreeMap<&str, String>) {
-    let copy = house().join("target/planted");
-    let read = |path: &Path| fs::read_to_string(house().join(path)).unwrap();
-    let paths = files_below(house(), Path::new("src")).into_iter();
+    let copy = root().join("target/planted");
+    let read = |path: &Path| fs::read_to_string(root().join(path)).unwrap();
+    let paths = files_below(root(), Path::new("src")).into_iter();
     let mut files: BTreeMap<PathBuf, String> =
         paths.map(|path| (path.clone(), read(&path))).collect();
     files.extend(changed.iter().map(|(path, text)| (path.into(), text.clone())));
@@ -188,7 +187,7 @@ pub fn write_copy(changed: &BTreeMap<&str, String>) {
             fs::write(path, text).unwrap();
         }
     }
-    for entry in fs::read_dir(house()).unwrap() {
+    for entry in fs::read_dir(root()).unwrap() {
         let name = entry.unwrap().file_name().into_string().unwrap();
         let link = copy.join(&name);
         if !name.starts_with('.') && name != "target" && link.symlink_metadata().is_err() {

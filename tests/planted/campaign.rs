@@ -12,14 +12,14 @@ use crate::bugs::{self, Bug};
 use crate::with_bug::with_bug;
 
 /// Within how many seeds each bug must be found, and the median.
-const MOST_SEEDS: u64 = 50_000;
-const MOST_SEEDS_MEDIAN: u64 = 1_000;
+const MAX_SEEDS: u64 = 50_000;
+const MAX_SEEDS_MEDIAN: u64 = 1_000;
 
 /// How many faults, events and requests the median smallest run may have.
-const MOST_LEFT_MEDIAN: usize = 30;
+const MAX_LEFT_MEDIAN: usize = 30;
 
 /// How many runs it may take to make one smaller.
-const MOST_SHRINKING_RUNS: u64 = 4_000;
+const MAX_SHRINKING_RUNS: u64 = 4_000;
 
 /// Within how many seeds the bugs of the smoke set are found.
 const SMOKE_SEEDS: u64 = 100;
@@ -69,11 +69,11 @@ fn first_wrong(bug: &str, most: u64) -> Option<u64> {
 
 fn hunt(bug: &str) -> Option<Found> {
     let options = Options::embedded();
-    let seed = first_wrong(bug, MOST_SEEDS)?;
+    let seed = first_wrong(bug, MAX_SEEDS)?;
     with_bug(bug, || {
         let case = draw(seed, &options);
         let violation = try_case(&case, &options).unwrap_err();
-        let shrunk = shrink(&case, &violation, &options, MOST_SHRINKING_RUNS);
+        let shrunk = shrink(&case, &violation, &options, MAX_SHRINKING_RUNS);
         assert_eq!(try_case(&shrunk.case, &options), Err(shrunk.violation.clone()));
         let (kind, left) = (violation.kind, size(&shrunk.case));
         println!("{bug}: {} seeds, {}, {left} left", seed + 1, kind.name());
@@ -107,7 +107,7 @@ fn table(found: &[(Bug, Option<Found>)]) -> String {
             Some(Found { seeds, kind, left }) => {
                 (seeds.to_string(), format!("`{}`", kind.name()), left.to_string())
             }
-            None => (format!("not in {MOST_SEEDS}"), String::new(), String::new()),
+            None => (format!("not in {MAX_SEEDS}"), String::new(), String::new()),
         };
         let _ = writeln!(text, "| `{name}` | {breaks} | {seeds} | {kind} | {left} | {what} |");
     }
@@ -158,6 +158,6 @@ fn every_bug_is_found() {
     let missing = found.iter().filter(|(_, found)| found.is_none()).map(|(bug, _)| &bug.name);
     assert_eq!(missing.collect::<Vec<_>>(), Vec::<&str>::new());
     let all = || found.iter().filter_map(|(_, found)| found.as_ref());
-    assert!(median(all().map(|one| one.seeds)) <= MOST_SEEDS_MEDIAN);
-    assert!(median(all().map(|one| one.left)) <= MOST_LEFT_MEDIAN);
+    assert!(median(all().map(|one| one.seeds)) <= MAX_SEEDS_MEDIAN);
+    assert!(median(all().map(|one| one.left)) <= MAX_LEFT_MEDIAN);
 }

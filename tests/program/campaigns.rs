@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::desk::{Desk, Done};
+use crate::workdir::{Done, Workdir};
 
 /// The printed results, without the line about the speed.
 fn results(done: &Done) -> Vec<&str> {
@@ -12,29 +12,29 @@ fn results(done: &Done) -> Vec<&str> {
 
 #[test]
 fn a_store_campaign_resumes_without_repeating_a_seed() {
-    let desk = Desk::new();
+    let workdir = Workdir::new();
     let command = "campaign --store --seeds 1..7 -o found.jsonl";
-    let whole = desk.run(command);
+    let whole = workdir.run(command);
     assert_eq!(results(&whole).last(), Some(&"6 runs good, 0 wrong"));
-    let saved = || fs::read_to_string(desk.path().join("found.jsonl")).unwrap();
+    let saved = || fs::read_to_string(workdir.path().join("found.jsonl")).unwrap();
     let lines = saved();
     let kept = lines.split_inclusive('\n').filter(|line| !line.starts_with(r#"{"first":6"#));
-    desk.write("found.jsonl", kept.collect::<String>());
+    workdir.write("found.jsonl", kept.collect::<String>());
     assert_eq!(saved().lines().count(), 2);
-    let part = desk.run("campaign merge found.jsonl");
+    let part = workdir.run("campaign merge found.jsonl");
     assert!(part.out.ends_with("5 runs good, 0 wrong\nNot tried: 1 seeds\n"), "{part:?}");
-    assert_eq!(results(&desk.run(command)), results(&whole));
-    assert_eq!(results(&desk.run("campaign merge found.jsonl")), results(&whole));
+    assert_eq!(results(&workdir.run(command)), results(&whole));
+    assert_eq!(results(&workdir.run("campaign merge found.jsonl")), results(&whole));
 }
 
 #[test]
 fn results_of_the_two_campaigns_are_not_mixed() {
-    let desk = Desk::new();
+    let workdir = Workdir::new();
     // The second shard has no seeds, so it only writes its first line.
-    let store = desk.run("campaign --store --seeds 1..2 --shard 2/2 -o store.jsonl");
+    let store = workdir.run("campaign --store --seeds 1..2 --shard 2/2 -o store.jsonl");
     assert_eq!(results(&store), ["0 runs good, 0 wrong"]);
-    results(&desk.run("campaign --seeds 1..2 --shard 1/2 -o course.jsonl"));
+    results(&workdir.run("campaign --seeds 1..2 --shard 1/2 -o course.jsonl"));
     let words = ["another subject (--store)"];
-    desk.run("campaign merge course.1-of-2.jsonl store.2-of-2.jsonl").assert_refused(2, &words);
-    desk.run("campaign --seeds 1..2 --shard 2/2 -o store.jsonl").assert_refused(2, &words);
+    workdir.run("campaign merge course.1-of-2.jsonl store.2-of-2.jsonl").assert_refused(2, &words);
+    workdir.run("campaign --seeds 1..2 --shard 2/2 -o store.jsonl").assert_refused(2, &words);
 }

@@ -10,14 +10,14 @@ use std::process::{Child, Command, Stdio};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use serde_json::Value;
 
-use crate::desk::{Desk, Done, PATIENCE, PROGRAM, wait_until};
+use crate::workdir::{Done, PATIENCE, PROGRAM, Workdir, wait_until};
 
 /// The columns of the terminal that the output is made for.
 const WIDTH: usize = 80;
 
 /// Runs the program, but reads only the first line that it prints.
-fn first_line(desk: &Desk, words: &str) -> (String, Done) {
-    let mut command = desk.command(words);
+fn first_line(workdir: &Workdir, words: &str) -> (String, Done) {
+    let mut command = workdir.command(words);
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let mut line = String::new();
     BufReader::new(child.stdout.take().unwrap()).read_line(&mut line).unwrap();
@@ -25,8 +25,8 @@ fn first_line(desk: &Desk, words: &str) -> (String, Done) {
 }
 
 /// Does a run whose records are kept in `run`.
-fn keep_run(desk: &Desk) {
-    assert_eq!(desk.run("sim simple-2 --seed 1 --out run").status, 0);
+fn keep_run(workdir: &Workdir) {
+    assert_eq!(workdir.run("sim simple-2 --seed 1 --out run").status, 0);
 }
 
 /// The keys that `sim --help` documents, with the parts of `messages`.
@@ -68,7 +68,7 @@ fn too_loud() -> &'static str {
 
 #[test]
 fn every_help_has_examples_and_fits_a_terminal() {
-    let desk = Desk::new();
+    let workdir = Workdir::new();
     let commands = [
         "",
         "sim",
@@ -94,18 +94,18 @@ fn every_help_has_examples_and_fits_a_terminal() {
         "replica",
     ];
     for command in commands {
-        let help = desk.run(&format!("{command} --help"));
+        let help = workdir.run(&format!("{command} --help"));
         assert_eq!((help.status, help.err.as_str()), (0, ""), "{command}");
         assert!(help.out.contains("Example"), "{command}: {}", help.out);
         assert!(help.out.contains(&format!("laconic {command}")), "{command}: {}", help.out);
         let long = help.out.lines().find(|line| line.chars().count() > WIDTH);
         assert_eq!(long, None, "{command}");
     }
-    let narrow = desk.command("--help").env("COLUMNS", "40").output().unwrap();
+    let narrow = workdir.command("--help").env("COLUMNS", "40").output().unwrap();
     let narrow = String::from_utf8(narrow.stdout).unwrap();
     assert!(narrow.contains("  laconic list"), "{narrow}");
     assert_eq!(narrow.lines().find(|line| line.chars().count() > 40), None);
-    let sim = desk.run("sim --help").out;
+    let sim = workdir.run("sim --help").out;
     for key in KEYS {
         let word = key.rsplit('.').next().unwrap();
         assert!(sim.contains(word), "{key} is not documented");
@@ -114,11 +114,11 @@ fn every_help_has_examples_and_fits_a_terminal() {
 
 #[test]
 fn built_in_names_are_listed() {
-    let desk = Desk::new();
-    let text = desk.run("list");
+    let workdir = Workdir::new();
+    let text = workdir.run("list");
     assert_eq!((text.status, text.err.as_str()), (0, ""));
     assert!(text.out.lines().all(|line| line.chars().count() <= WIDTH), "{}", text.out);
-    let json: Value = serde_json::from_str(&desk.run("list --json").out).unwrap();
+    let json: Value = serde_json::from_str(&workdir.run("list --json").out).unwrap();
     let listed = |key: &str| json[key].as_array().unwrap().clone();
     assert_eq!((listed("scenarios").len(), listed("profiles").len()), (21, 9));
     for entry in listed("scenarios").iter().chain(&listed("profiles")) {
@@ -149,7 +149,7 @@ fn built_in_names_are_listed() {
 
 #[test]
 fn an_invalid_value_is_refused_in_one_line() {
-    let desk = Desk::new();
+    let workdir = Workdir::new();
     let most = "must be a whole number from 0 to 18446744073709551615";
     for (words, named) in [
         ("sim simple-1 --seed -1", ["'-1'", most]),
@@ -163,14 +163,14 @@ fn an_invalid_value_is_refused_in_one_line() {
         ("campaign --minutes -1", ["'-1'", "must be a number from 0.001 to 100000"]),
         ("whatif run --at -1 --set linger_us=1", ["'-1'", "must be seconds from 0"]),
     ] {
-        desk.run(words).assert_refused(2, &named);
+        workdir.run(words).assert_refused(2, &named);
     }
 }
 
 /// Every usage error is reported in one line.
 #[test]
 fn wrong_usage_is_refused_in_one_line_that_names_what_may_be_meant() {
-    let desk = Desk::new();
+    let workdir = Workdir::new();
     for (words, line) in [
         ("sim simple-1 --sed 3", "unexpected argument '--sed' found; a similar argument exists"),
         ("sim simple-1 -x", "unexpected argument '-x' found\n"),
@@ -181,19 +181,19 @@ fn wrong_usage_is_refused_in_one_line_that_names_what_may_be_meant() {
             "[possible values: text, json, markdown, html, svg]; a similar",
         ),
     ] {
-        desk.run(words).assert_refused(2, &[line]);
+        workdir.run(words).assert_refused(2, &[line]);
     }
 }
 
 /// An output must not overwrite another output or an input.
 #[test]
 fn no_output_takes_the_place_of_another_file_of_the_command() {
-    let desk = Desk::new();
-    keep_run(&desk);
+    let workdir = Workdir::new();
+    keep_run(&workdir);
     let scenario = fs::read_to_string("scenarios/simple-1.json").unwrap();
-    desk.write("mine.json", &scenario);
-    desk.write("mine.toml", "base = \"course\"\n");
-    let run = fs::read(desk.path().join("run/run.json")).unwrap();
+    workdir.write("mine.json", &scenario);
+    workdir.write("mine.toml", "base = \"course\"\n");
+    let run = fs::read(workdir.path().join("run/run.json")).unwrap();
     for (words, named) in [
         ("sim simple-2 --report z.html --trace z.html", "z.html"),
         ("sim mine.json --report ./mine.json", "./mine.json"),
@@ -207,96 +207,98 @@ fn no_output_takes_the_place_of_another_file_of_the_command() {
         ("tune mine.json -o mine.json", "mine.json"),
         ("tune simple-1 --profile mine.toml -o mine.toml", "mine.toml"),
     ] {
-        let refused = desk.run(words);
+        let refused = workdir.run(words);
         refused.assert_refused(2, &[&format!("laconic: {named}: "), "would overwrite"]);
     }
-    assert_eq!(fs::read_to_string(desk.path().join("mine.json")).unwrap(), scenario);
-    assert_eq!(fs::read(desk.path().join("run/run.json")).unwrap(), run);
+    assert_eq!(fs::read_to_string(workdir.path().join("mine.json")).unwrap(), scenario);
+    assert_eq!(fs::read(workdir.path().join("run/run.json")).unwrap(), run);
 }
 
 #[test]
 fn text_files_may_begin_with_a_byte_order_mark_and_devices_are_refused() {
-    let desk = Desk::new();
-    keep_run(&desk);
-    desk.write("mine.json", "\u{feff}".to_owned() + include_str!("../../scenarios/simple-1.json"));
-    desk.write("mine.toml", "\u{feff}base = \"course\"\n");
-    let done = desk.run("sim mine.json --profile mine.toml --seed 1 --strict");
+    let workdir = Workdir::new();
+    keep_run(&workdir);
+    workdir
+        .write("mine.json", "\u{feff}".to_owned() + include_str!("../../scenarios/simple-1.json"));
+    workdir.write("mine.toml", "\u{feff}base = \"course\"\n");
+    let done = workdir.run("sim mine.json --profile mine.toml --seed 1 --strict");
     assert_eq!((done.status, done.err.as_str()), (0, ""));
-    let run = fs::read_to_string(desk.path().join("run/run.json")).unwrap();
-    desk.write("run/run.json", "\u{feff}".to_owned() + &run);
-    assert_eq!(desk.run("budget run").status, 0);
-    desk.run("sim /dev/zero").assert_refused(2, &["/dev/zero: ", "more than 64 MB"]);
-    desk.run("sim simple-1 --profile /dev/zero").assert_refused(2, &["/dev/zero: more than"]);
-    desk.run("campaign --seeds 1..3 -o /dev/full")
+    let run = fs::read_to_string(workdir.path().join("run/run.json")).unwrap();
+    workdir.write("run/run.json", "\u{feff}".to_owned() + &run);
+    assert_eq!(workdir.run("budget run").status, 0);
+    workdir.run("sim /dev/zero").assert_refused(2, &["/dev/zero: ", "more than 64 MB"]);
+    workdir.run("sim simple-1 --profile /dev/zero").assert_refused(2, &["/dev/zero: more than"]);
+    workdir
+        .run("campaign --seeds 1..3 -o /dev/full")
         .assert_refused(2, &["/dev/full: is not a results file"]);
 }
 
 /// Otherwise a file's keys could colour the terminal or imitate the program's output.
 #[test]
 fn text_from_a_file_cannot_control_the_terminal() {
-    let desk = Desk::new();
+    let workdir = Workdir::new();
     let scenario = include_str!("../../scenarios/simple-1.json");
     let key = r#"{"a\u001b[31mred\nlaconic: fine": 1,"#;
-    desk.write("mine.json", scenario.replacen('{', key, 1));
-    let refused = desk.run("sim mine.json --strict");
+    workdir.write("mine.json", scenario.replacen('{', key, 1));
+    let refused = workdir.run("sim mine.json --strict");
     refused
         .assert_refused(2, &["mine.json: a\\u{1b}[31mred\\nlaconic: fine: unknown scenario key"]);
 }
 
 #[test]
 fn a_record_file_that_is_missing_is_named_by_every_reader() {
-    let desk = Desk::new();
-    keep_run(&desk);
+    let workdir = Workdir::new();
+    keep_run(&workdir);
     for name in ["run/records/0003.bin", "run/simulator.bin"] {
-        let whole = fs::read(desk.path().join(name)).unwrap();
-        fs::remove_file(desk.path().join(name)).unwrap();
+        let whole = fs::read(workdir.path().join(name)).unwrap();
+        fs::remove_file(workdir.path().join(name)).unwrap();
         for words in ["records run", "budget run", "trace run -o t.json"] {
-            let done = desk.run(words);
+            let done = workdir.run(words);
             assert_eq!(done.status, 2, "{words}");
             assert_eq!(done.err, format!("laconic: {name}: is missing\n"), "{words}");
         }
         let whatif = "whatif run --at 12 --set linger_us=2000";
-        desk.run(whatif).assert_refused(2, &[&format!("{name}: is missing: only a run with")]);
-        desk.write(name, &whole[..64 * 9 + 7]);
-        desk.run(whatif).assert_refused(2, &[name, "not complete records: only a run with"]);
-        desk.write(name, whole);
-        assert_eq!(desk.run(whatif).err, "", "{name}");
+        workdir.run(whatif).assert_refused(2, &[&format!("{name}: is missing: only a run with")]);
+        workdir.write(name, &whole[..64 * 9 + 7]);
+        workdir.run(whatif).assert_refused(2, &[name, "not complete records: only a run with"]);
+        workdir.write(name, whole);
+        assert_eq!(workdir.run(whatif).err, "", "{name}");
     }
-    desk.run("trace run --from 99").assert_refused(2, &["--from 99: run ended at 37."]);
+    workdir.run("trace run --from 99").assert_refused(2, &["--from 99: run ended at 37."]);
 }
 
 #[test]
 fn written_files_are_named_in_one_line() {
-    let desk = Desk::new();
-    let done = desk.run("sim simple-1 --seed 1 --out run --report r.html --trace t.json");
+    let workdir = Workdir::new();
+    let done = workdir.run("sim simple-1 --seed 1 --out run --report r.html --trace t.json");
     let wanted = "Written: run (next: laconic budget run), r.html, t.json (for ui.perfetto.dev)";
     assert_eq!(done.out.lines().last(), Some(wanted));
-    assert!(!desk.run("sim simple-1 --seed 1").out.contains("Written"));
-    assert!(!desk.run("sim simple-1 --seed 1 --out run --force --json").out.contains("Written"));
-    let several = desk.run("sim simple-1 --seed 1 --repeat 2 --out many").out;
+    assert!(!workdir.run("sim simple-1 --seed 1").out.contains("Written"));
+    assert!(!workdir.run("sim simple-1 --seed 1 --out run --force --json").out.contains("Written"));
+    let several = workdir.run("sim simple-1 --seed 1 --repeat 2 --out many").out;
     let wanted = "Written: many, 2 folders (next: laconic budget FOLDER)";
     assert_eq!(several.lines().last(), Some(wanted));
-    assert_eq!(desk.run("budget run -o b.txt").out, "Written: b.txt\n");
+    assert_eq!(workdir.run("budget run -o b.txt").out, "Written: b.txt\n");
 }
 
 #[test]
 fn an_unknown_scenario_is_refused_with_those_there_are() {
-    Desk::new().run("sim simple-9").assert_refused(2, &["\"simple-9\"", "simple-1", "large"]);
+    Workdir::new().run("sim simple-9").assert_refused(2, &["\"simple-9\"", "simple-1", "large"]);
 }
 
 #[test]
 fn a_bad_scenario_is_refused_with_file_key_and_rule() {
-    let desk = Desk::new();
-    desk.write("mine.json", r#"{"lifetime": 5, "replicas": 2, "requests": 5, "tests": {}}"#);
-    let refused = desk.run("sim mine.json");
+    let workdir = Workdir::new();
+    workdir.write("mine.json", r#"{"lifetime": 5, "replicas": 2, "requests": 5, "tests": {}}"#);
+    let refused = workdir.run("sim mine.json");
     refused.assert_refused(2, &["mine.json", "replicas", "must be an integer from 3 to 21"]);
-    desk.write("mine.json", "{");
-    desk.run("sim mine.json").assert_refused(2, &["mine.json"]);
+    workdir.write("mine.json", "{");
+    workdir.run("sim mine.json").assert_refused(2, &["mine.json"]);
 }
 
 #[test]
 fn a_real_run_refuses_virtual_only_keys() {
-    let desk = Desk::new();
+    let workdir = Workdir::new();
     let good = fs::read_to_string("scenarios/simple-1.json").unwrap();
     let tests = good.find("\"tests\"").unwrap();
     for (keys, key) in [
@@ -309,16 +311,16 @@ fn a_real_run_refuses_virtual_only_keys() {
         ),
         (r#""clock_drift_ppm": [0, 100]"#, "clock_drift_ppm"),
     ] {
-        desk.write("mine.json", &(good[..tests].to_owned() + keys + ", " + &good[tests..]));
-        desk.run("sim mine.json --real").assert_refused(2, &["mine.json", key, "virtual time"]);
-        assert_eq!(desk.run("sim mine.json --seed 1 --json").status, 0, "{key}");
+        workdir.write("mine.json", &(good[..tests].to_owned() + keys + ", " + &good[tests..]));
+        workdir.run("sim mine.json --real").assert_refused(2, &["mine.json", key, "virtual time"]);
+        assert_eq!(workdir.run("sim mine.json --seed 1 --json").status, 0, "{key}");
     }
-    desk.run("sim wan --real").assert_refused(2, &["wan: network.one_way_ms: only in virtual"]);
+    workdir.run("sim wan --real").assert_refused(2, &["wan: network.one_way_ms: only in virtual"]);
 }
 
 #[test]
 fn a_misspelt_key_is_named_with_the_nearest_and_refused_if_strict() {
-    let desk = Desk::new();
+    let workdir = Workdir::new();
     let good = fs::read_to_string("scenarios/simple-1.json").unwrap();
     let tests = good.find("\"tests\"").unwrap();
     let with = |keys: &str| good[..tests].to_owned() + keys + ", " + &good[tests..];
@@ -332,56 +334,56 @@ fn a_misspelt_key_is_named_with_the_nearest_and_refused_if_strict() {
             "time",
         ),
     ] {
-        desk.write("mine.json", with(keys));
+        workdir.write("mine.json", with(keys));
         let line =
             format!("laconic: mine.json: {key}: unknown scenario key, did you mean {nearest}?");
-        let warned = desk.run("sim mine.json --seed 1");
+        let warned = workdir.run("sim mine.json --seed 1");
         assert_eq!((warned.status, warned.err), (0, format!("{line} (ignored)\n")));
-        let refused = desk.run("sim mine.json --seed 1 --strict");
+        let refused = workdir.run("sim mine.json --seed 1 --strict");
         refused.assert_refused(2, &[&line]);
     }
-    desk.write("mine.json", with("\"comment\": \"mine\""));
-    let warned = desk.run("sim mine.json --seed 1");
+    workdir.write("mine.json", with("\"comment\": \"mine\""));
+    let warned = workdir.run("sim mine.json --seed 1");
     assert_eq!(warned.err, "laconic: mine.json: comment: unknown scenario key (ignored)\n");
     // The course's own files have this key outside `tests`.
-    desk.write("mine.json", with("\"maximum_get_generation_fail_fraction\": 0.4"));
-    assert_eq!(desk.run("sim mine.json --seed 1 --strict").err, "");
-    desk.write("mine.json", with("\"budget\": {\"mesages_a_commit\": 3}"));
-    let refused = desk.run("sim mine.json");
+    workdir.write("mine.json", with("\"maximum_get_generation_fail_fraction\": 0.4"));
+    assert_eq!(workdir.run("sim mine.json --seed 1 --strict").err, "");
+    workdir.write("mine.json", with("\"budget\": {\"mesages_a_commit\": 3}"));
+    let refused = workdir.run("sim mine.json");
     refused.assert_refused(
         2,
         &["budget: unknown field `mesages_a_commit`, did you mean messages_per_commit?"],
     );
-    desk.run("sim simple2").assert_refused(2, &["\"simple2\"", "did you mean simple-2?"]);
-    desk.run("sim simple-2 --profile corse").assert_refused(2, &["did you mean course?"]);
-    desk.write(
+    workdir.run("sim simple2").assert_refused(2, &["\"simple2\"", "did you mean simple-2?"]);
+    workdir.run("sim simple-2 --profile corse").assert_refused(2, &["did you mean course?"]);
+    workdir.write(
         "mine.toml",
         include_str!("../../profiles/course.toml").replace("pre_vote =", "prevote ="),
     );
-    let refused = desk.run("sim simple-2 --profile mine.toml");
+    let refused = workdir.run("sim simple-2 --profile mine.toml");
     refused.assert_refused(2, &["unknown field `prevote`, did you mean pre_vote?"]);
 }
 
 #[test]
 fn a_bad_profile_is_refused_with_line_key_and_rule() {
-    let desk = Desk::new();
+    let workdir = Workdir::new();
     let course = include_str!("../../profiles/course.toml");
     let line = course.lines().position(|line| line.starts_with("pre_vote =")).unwrap() + 1;
-    desk.write("mine.toml", course.replace("pre_vote = true", "pre_vote = 7"));
+    workdir.write("mine.toml", course.replace("pre_vote = true", "pre_vote = 7"));
     let place = format!("mine.toml:{line}: pre_vote");
-    let refused = desk.run("sim simple-2 --profile mine.toml");
+    let refused = workdir.run("sim simple-2 --profile mine.toml");
     refused.assert_refused(2, &[&place, "expected a boolean"]);
-    desk.write("mine.toml", course.replace("pipeline_window = 16", "pipeline_window = 0"));
-    let refused = desk.run("sim simple-2 --profile mine.toml");
+    workdir.write("mine.toml", course.replace("pipeline_window = 16", "pipeline_window = 0"));
+    let refused = workdir.run("sim simple-2 --profile mine.toml");
     refused.assert_refused(2, &["mine.toml:", "pipeline_window", "must be 1 to 256"]);
-    desk.run("sim simple-2 --profile mine").assert_refused(2, &["\"mine\"", "course, textbook"]);
+    workdir.run("sim simple-2 --profile mine").assert_refused(2, &["\"mine\"", "course, textbook"]);
 }
 
 #[test]
 fn wrong_usage_has_status_2() {
-    let desk = Desk::new();
+    let workdir = Workdir::new();
     for words in ["", "fly", "sim", "sim simple-2 --repeat 0", "sim simple-2 --replica x"] {
-        let done = desk.run(words);
+        let done = workdir.run(words);
         assert_eq!((done.status, done.out.as_str()), (2, ""), "{words}: {done:?}");
         assert!(!done.err.is_empty(), "{words}");
     }
@@ -389,17 +391,17 @@ fn wrong_usage_has_status_2() {
 
 #[test]
 fn a_folder_that_cannot_be_written_is_named() {
-    let desk = Desk::new();
-    desk.write("file", "");
-    desk.run("sim simple-2 --out file").assert_refused(4, &["file: ", "Not a directory"]);
+    let workdir = Workdir::new();
+    workdir.write("file", "");
+    workdir.run("sim simple-2 --out file").assert_refused(4, &["file: ", "Not a directory"]);
 }
 
 /// A wrong name is reported before anything runs or is written.
 #[test]
 fn all_names_are_tried_before_anything_runs() {
-    let desk = Desk::new();
-    keep_run(&desk);
-    desk.write("file", "");
+    let workdir = Workdir::new();
+    keep_run(&workdir);
+    workdir.write("file", "");
     let long = "sim simple-2 --real --out kept";
     for (words, variable, status, named) in [
         (&*format!("{long} --report none/x.html"), "", 4, "none/x.html: No such file"),
@@ -421,7 +423,7 @@ fn all_names_are_tried_before_anything_runs() {
         ("budget run none --verify --seeds 9999", "", 2, "none/run.json: No such file"),
         ("trace run -o none/trace.json", "", 4, "none/trace.json: No such file"),
     ] {
-        let mut command = desk.command(words);
+        let mut command = workdir.command(words);
         if !variable.is_empty() {
             command.env(variable, "a=b=c");
         }
@@ -438,14 +440,14 @@ fn all_names_are_tried_before_anything_runs() {
         child.0.stderr.take().unwrap().read_to_string(&mut err).unwrap();
         let status_seen = child.0.wait().unwrap().code().unwrap();
         Done { status: status_seen, out, err }.assert_refused(status, &[named]);
-        assert!(!desk.path().join("kept").exists(), "{words}");
+        assert!(!workdir.path().join("kept").exists(), "{words}");
     }
 }
 
 #[test]
 fn json_is_one_object_with_the_keys_that_help_documents() {
-    let desk = Desk::new();
-    let done = desk.run("sim crash-4 --seed 1 --json");
+    let workdir = Workdir::new();
+    let done = workdir.run("sim crash-4 --seed 1 --json");
     assert_eq!((done.status, done.err.as_str(), done.out.lines().count()), (0, "", 1));
     let outcome: Value = serde_json::from_str(&done.out).unwrap();
     for key in KEYS {
@@ -462,7 +464,7 @@ fn json_is_one_object_with_the_keys_that_help_documents() {
     for key in ["committed_puts", "batches", "batch_messages", "resend_timeouts", "elections"] {
         assert!(number(key) > 0, "{key}");
     }
-    let both = desk.run("sim crash-4 --seed 1 --json --repeat 2");
+    let both = workdir.run("sim crash-4 --seed 1 --json --repeat 2");
     let second = both.out.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
     let seeds: Vec<_> = second.map(|outcome| outcome["seed"].clone()).collect();
     assert_eq!(seeds, [1, 2]);
@@ -471,8 +473,8 @@ fn json_is_one_object_with_the_keys_that_help_documents() {
 
 #[test]
 fn a_report_fits_a_terminal_and_says_what_happened() {
-    let desk = Desk::new();
-    let done = desk.run("sim crash-4 --seed 1");
+    let workdir = Workdir::new();
+    let done = workdir.run("sim crash-4 --seed 1");
     assert_eq!((done.status, done.err.as_str()), (0, ""));
     let parts =
         ["crash-4, seed 1:", "Correctness:", "Tiers:", "Unanswered:", "kind ", "total ", "= "];
@@ -483,17 +485,17 @@ fn a_report_fits_a_terminal_and_says_what_happened() {
     let is_plain = |line: &str| line.trim_end_matches('\u{2588}').replace("µs", "us").is_ascii();
     let long = done.out.lines().find(|line| line.chars().count() > WIDTH || !is_plain(line));
     assert_eq!(long, None);
-    let other = desk.run("sim all --repeat 2 --seed 1");
+    let other = workdir.run("sim all --repeat 2 --seed 1");
     let long = other.out.lines().find(|line| line.chars().count() > WIDTH);
     assert_eq!(long, None);
 }
 
 #[test]
 fn a_reader_who_has_seen_enough_ends_the_program_quietly() {
-    let desk = Desk::new();
-    keep_run(&desk);
+    let workdir = Workdir::new();
+    keep_run(&workdir);
     for words in ["sim all --seed 1", "sim simple-2 --repeat 50 --seed 1", "records run"] {
-        let (line, done) = first_line(&desk, words);
+        let (line, done) = first_line(&workdir, words);
         assert!(!line.is_empty(), "{words}");
         assert_eq!((done.status, done.err.as_str()), (0, ""), "{words}");
     }
@@ -501,55 +503,55 @@ fn a_reader_who_has_seen_enough_ends_the_program_quietly() {
 
 #[test]
 fn repeat_prints_in_the_order_of_seeds_and_twice_the_same() {
-    let desk = Desk::new();
-    let first = desk.run("sim crash-3 --repeat 12 --seed 90");
+    let workdir = Workdir::new();
+    let first = workdir.run("sim crash-3 --repeat 12 --seed 90");
     let seeds: Vec<&str> =
         first.out.lines().filter(|line| line.starts_with("seed ")).map(|l| &l[..8]).collect();
     let wanted: Vec<String> = (90..102).map(|seed| format!("seed {seed:<3}")).collect();
     assert_eq!(seeds, wanted);
-    assert_eq!(first.out, desk.run("sim crash-3 --repeat 12 --seed 90").out);
+    assert_eq!(first.out, workdir.run("sim crash-3 --repeat 12 --seed 90").out);
     assert_eq!(first.out.lines().last(), Some("Passed 12 out of 12 runs"));
 }
 
 #[test]
 fn records_are_json_lines_in_the_order_of_time() {
-    let desk = Desk::new();
-    keep_run(&desk);
-    let all = desk.run("records run");
+    let workdir = Workdir::new();
+    keep_run(&workdir);
+    let all = workdir.run("records run");
     assert_eq!((all.status, all.err.as_str()), (0, ""));
     let lines = all.out.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
     let times: Vec<u64> = lines.map(|line| line["at_us"].as_u64().unwrap()).collect();
     assert!(times.len() > 1_000 && times.is_sorted());
-    let one = desk.run("records run/records/0002.bin");
+    let one = workdir.run("records run/records/0002.bin");
     assert!(one.status == 0 && one.out.lines().count() < times.len());
 }
 
 #[test]
 fn of_damaged_records_what_can_be_read_is_printed() {
-    let desk = Desk::new();
-    keep_run(&desk);
-    let whole = fs::read(desk.path().join("run/simulator.bin")).unwrap();
-    desk.write("torn.bin", &whole[..64 * 5 + 40]);
-    let torn = desk.run("records torn.bin");
+    let workdir = Workdir::new();
+    keep_run(&workdir);
+    let whole = fs::read(workdir.path().join("run/simulator.bin")).unwrap();
+    workdir.write("torn.bin", &whole[..64 * 5 + 40]);
+    let torn = workdir.run("records torn.bin");
     assert_eq!((torn.status, torn.out.lines().count()), (2, 4), "{torn:?}");
     let line = "laconic: torn.bin: the last 40 bytes are not complete records\n";
     assert_eq!(torn.err, line);
-    desk.write("empty.bin", "");
-    desk.run("records empty.bin").assert_refused(2, &["empty.bin", "not a record file"]);
-    desk.write("foreign.bin", "something else".repeat(20));
-    desk.run("records foreign.bin").assert_refused(2, &["foreign.bin", "not a record file"]);
-    desk.run("records nowhere").assert_refused(2, &["nowhere: No such file"]);
-    fs::create_dir(desk.path().join("hollow")).unwrap();
-    desk.run("records hollow").assert_refused(2, &["hollow: holds no record files"]);
-    desk.write("run/records/0001.bin", "something else");
-    let rest = desk.run("records run");
+    workdir.write("empty.bin", "");
+    workdir.run("records empty.bin").assert_refused(2, &["empty.bin", "not a record file"]);
+    workdir.write("foreign.bin", "something else".repeat(20));
+    workdir.run("records foreign.bin").assert_refused(2, &["foreign.bin", "not a record file"]);
+    workdir.run("records nowhere").assert_refused(2, &["nowhere: No such file"]);
+    fs::create_dir(workdir.path().join("hollow")).unwrap();
+    workdir.run("records hollow").assert_refused(2, &["hollow: holds no record files"]);
+    workdir.write("run/records/0001.bin", "something else");
+    let rest = workdir.run("records run");
     assert!(rest.status == 2 && rest.out.lines().count() > 1_000 && rest.err.lines().count() == 1);
     assert!(rest.err.contains("0001.bin"), "{}", rest.err);
 }
 
 #[test]
 fn all_prints_a_line_for_each_of_the_seventeen_and_how_many_passed() {
-    let done = Desk::new().run("sim all --seed 1");
+    let done = Workdir::new().run("sim all --seed 1");
     assert_eq!((done.status, done.err.as_str()), (0, ""));
     let lines: Vec<&str> = done.out.lines().collect();
     assert_eq!(lines.len(), 18, "{}", done.out);
@@ -559,31 +561,31 @@ fn all_prints_a_line_for_each_of_the_seventeen_and_how_many_passed() {
 
 #[test]
 fn a_check_that_fails_has_status_1_and_is_named() {
-    let desk = Desk::new();
-    desk.write("loud.json", too_loud());
-    let done = desk.run("sim loud.json");
+    let workdir = Workdir::new();
+    workdir.write("loud.json", too_loud());
+    let done = workdir.run("sim loud.json");
     assert_eq!((done.status, done.err.as_str()), (1, ""), "{done:?}");
     assert!(done.out.contains("FAIL  too few messages for a replicated store"), "{}", done.out);
     assert!(done.out.starts_with("loud, seed 5:") && !done.out.contains("Tiers:"));
-    let both = desk.run("sim loud.json --repeat 2");
+    let both = workdir.run("sim loud.json --repeat 2");
     assert_eq!(both.status, 1);
     assert_eq!(both.out.lines().last(), Some("Passed 0 out of 2 runs"));
 }
 
 #[test]
 fn of_several_runs_one_that_could_not_be_done_decides_the_status() {
-    let desk = Desk::new();
-    desk.write("loud.json", too_loud());
+    let workdir = Workdir::new();
+    workdir.write("loud.json", too_loud());
     // The second run cannot write its folder, and the first fails its check.
-    fs::create_dir(desk.path().join("out")).unwrap();
-    fs::create_dir(desk.path().join("out/loud-seed-6")).unwrap();
-    desk.write("out/loud-seed-6/records", "no folder");
-    let done = desk.run("sim loud.json --repeat 2 --out out");
+    fs::create_dir(workdir.path().join("out")).unwrap();
+    fs::create_dir(workdir.path().join("out/loud-seed-6")).unwrap();
+    workdir.write("out/loud-seed-6/records", "no folder");
+    let done = workdir.run("sim loud.json --repeat 2 --out out");
     assert_eq!(done.status, 4, "{done:?}");
     assert!(done.err.contains("loud-seed-6") && done.err.lines().count() == 1, "{done:?}");
     assert!(done.out.contains("FAIL") && done.out.contains("Passed 0 out of 2 runs"));
     // Bad input is reported before anything else.
-    assert_eq!(desk.run("sim loud.json --repeat 2 --out out --profile none").status, 2);
+    assert_eq!(workdir.run("sim loud.json --repeat 2 --out out --profile none").status, 2);
 }
 
 struct Guarded(Child);
@@ -599,8 +601,8 @@ impl Drop for Guarded {
 #[test]
 fn under_the_courses_names_the_program_is_a_replica() {
     for name in ["4730kvstore", "3700kvstore"] {
-        let desk = Desk::new();
-        let program = desk.path().join(name);
+        let workdir = Workdir::new();
+        let program = workdir.path().join(name);
         symlink(PROGRAM, &program).unwrap();
         let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
         socket.set_read_timeout(Some(PATIENCE)).unwrap();
@@ -636,7 +638,7 @@ fn the_documents_show_what_the_program_prints() {
 /// The course's simulator takes thresholds in any order.
 #[test]
 fn thresholds_that_do_not_rise_are_a_warning_and_an_error_if_strict() {
-    let desk = Desk::new();
+    let workdir = Workdir::new();
     let good = fs::read_to_string("scenarios/simple-1.json").unwrap();
     let mut scenario: Value = serde_json::from_str(&good).unwrap();
     let failures = "/tests/benchmarks/failures";
@@ -644,41 +646,41 @@ fn thresholds_that_do_not_rise_are_a_warning_and_an_error_if_strict() {
         [([0, 2, 2], "1 (full)"), ([1, 0, 2], "0 (bonus)"), ([0, 0, 0], "3 (none)")]
     {
         *scenario.pointer_mut(failures).unwrap() = thresholds.into();
-        desk.write("mine.json", scenario.to_string());
+        workdir.write("mine.json", scenario.to_string());
         let [first, second, third] = thresholds;
         let line = format!(
             "laconic: mine.json: tests.benchmarks.failures: does not strictly rise: \
              {first}, {second}, {third}"
         );
-        let warned = desk.run("sim mine.json --seed 1");
+        let warned = workdir.run("sim mine.json --seed 1");
         let remedy = "the first matching threshold counts";
         assert_eq!((warned.status, warned.err), (0, format!("{line} ({remedy})\n")));
         assert!(warned.out.contains(&format!("  {tier:<12}failures: 0,")), "{}", warned.out);
-        desk.run("sim mine.json --seed 1 --strict").assert_refused(2, &[&line]);
+        workdir.run("sim mine.json --seed 1 --strict").assert_refused(2, &[&line]);
     }
 }
 
 /// Instruments only observe: the same seed gives the same records with all of them on.
 #[test]
-fn every_lens_on_or_off_leaves_the_same_records() {
-    let desk = Desk::new();
+fn every_instrument_on_or_off_leaves_the_same_records() {
+    let workdir = Workdir::new();
     let instruments = "--trace t.json --open-metrics m.om --report r.html";
     for scenario in ["simple-2", "crash-4", "advanced-4"] {
-        let plain = desk.run(&format!("sim {scenario} --seed 5 --force --out plain"));
+        let plain = workdir.run(&format!("sim {scenario} --seed 5 --force --out plain"));
         let watched =
-            desk.run(&format!("sim {scenario} --seed 5 --force --out watched {instruments}"));
+            workdir.run(&format!("sim {scenario} --seed 5 --force --out watched {instruments}"));
         assert_eq!(plain.status, watched.status, "{}", watched.err);
         for instrument in ["t.json", "m.om", "r.html"] {
             assert!(
-                fs::metadata(desk.path().join(instrument)).unwrap().len() > 10_000,
+                fs::metadata(workdir.path().join(instrument)).unwrap().len() > 10_000,
                 "{instrument}"
             );
-            fs::remove_file(desk.path().join(instrument)).unwrap();
+            fs::remove_file(workdir.path().join(instrument)).unwrap();
         }
         let replicas = (0..5).map(|rank| format!("records/{rank:04X}.bin"));
         for name in replicas.chain(["simulator.bin".into(), "history.jsonl".into()]) {
             let [one, other] = ["plain", "watched"]
-                .map(|run| fs::read(desk.path().join(run).join(&name)).unwrap());
+                .map(|run| fs::read(workdir.path().join(run).join(&name)).unwrap());
             assert!(one == other && one.len() > 64, "{scenario}: {name}");
         }
     }
@@ -686,10 +688,10 @@ fn every_lens_on_or_off_leaves_the_same_records() {
 
 #[test]
 fn records_are_lines_of_json_or_sentences() {
-    let desk = Desk::new();
-    desk.run("sim simple-1 --seed 1 --out run");
-    let lines = desk.run("records run").out;
-    let text = desk.run("records run --text").out;
+    let workdir = Workdir::new();
+    workdir.run("sim simple-1 --seed 1 --out run");
+    let lines = workdir.run("records run").out;
+    let text = workdir.run("records run --text").out;
     assert_eq!(lines.lines().count(), text.lines().count());
     let became_leader = lines.lines().position(|line| line.contains("\"became_leader\""));
     let leads = text.lines().position(|line| line.contains(" leads term 1: opens it at 1"));

@@ -7,7 +7,6 @@ mod campaigns;
 mod cli;
 #[cfg(feature = "serve")]
 mod cluster;
-mod desk;
 mod engine_sentences;
 mod metrics;
 mod operations;
@@ -21,3 +20,4 @@ mod top;
 mod trace;
 mod tune;
 mod virtual_runs;
+mod workdir;

@@ -13,46 +13,46 @@ use laconic::recorder::read_box;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::desk::{Desk, Done, PROGRAM, wait_until};
+use crate::workdir::{Done, PROGRAM, Workdir, wait_until};
 
 #[test]
 fn a_folder_that_holds_a_run_is_refused_and_force_replaces_what_is_ours() {
-    let desk = Desk::new();
-    assert_eq!(desk.run("sim partition-1 --seed 1 --out run").status, 0);
-    desk.write("run/notes.txt", "mine");
-    let refused = desk.run("sim simple-2 --seed 1 --out run");
+    let workdir = Workdir::new();
+    assert_eq!(workdir.run("sim partition-1 --seed 1 --out run").status, 0);
+    workdir.write("run/notes.txt", "mine");
+    let refused = workdir.run("sim simple-2 --seed 1 --out run");
     refused.assert_refused(2, &["run: holds a run", "--force"]);
     for name in ["run/boxes", "run/spans"] {
-        fs::create_dir(desk.path().join(name)).unwrap();
+        fs::create_dir(workdir.path().join(name)).unwrap();
     }
     for name in ["records/0014.bin", "boxes/0000.box", "spans/0000.json", "0001.prom"] {
-        desk.write(&format!("run/{name}"), "of an earlier run");
+        workdir.write(&format!("run/{name}"), "of an earlier run");
     }
-    assert_eq!(desk.run("sim simple-2 --seed 1 --out run --force").status, 0);
-    assert_eq!(desk.run("sim simple-2 --seed 1 --out fresh").status, 0);
-    assert_eq!(fs::read_to_string(desk.path().join("run/notes.txt")).unwrap(), "mine");
-    fs::remove_file(desk.path().join("run/notes.txt")).unwrap();
+    assert_eq!(workdir.run("sim simple-2 --seed 1 --out run --force").status, 0);
+    assert_eq!(workdir.run("sim simple-2 --seed 1 --out fresh").status, 0);
+    assert_eq!(fs::read_to_string(workdir.path().join("run/notes.txt")).unwrap(), "mine");
+    fs::remove_file(workdir.path().join("run/notes.txt")).unwrap();
     let same = std::process::Command::new("diff")
         .args(["-r", "run", "fresh"])
-        .current_dir(desk.path())
+        .current_dir(workdir.path())
         .output()
         .unwrap();
     assert!(same.status.success(), "{}", String::from_utf8_lossy(&same.stdout));
     // Of several runs, the first folder that exists already is named before anything runs.
-    assert_eq!(desk.run("sim simple-1 --seed 2 --out many/simple-1-seed-2").status, 0);
-    let refused = desk.run("sim simple-1 --seed 1 --repeat 2 --out many");
+    assert_eq!(workdir.run("sim simple-1 --seed 2 --out many/simple-1-seed-2").status, 0);
+    let refused = workdir.run("sim simple-1 --seed 1 --repeat 2 --out many");
     refused.assert_refused(2, &["many/simple-1-seed-2: holds a run"]);
-    assert!(!desk.path().join("many/simple-1-seed-1").exists());
-    assert_eq!(desk.run("sim simple-2 --force").status, 2, "--force without a folder");
+    assert!(!workdir.path().join("many/simple-1-seed-1").exists());
+    assert_eq!(workdir.run("sim simple-2 --force").status, 2, "--force without a folder");
 }
 
 #[test]
 fn a_profile_and_a_program_are_kept_by_name() {
-    let desk = Desk::new();
-    fs::create_dir(desk.path().join("mine")).unwrap();
-    desk.write("mine/loud.toml", include_str!("../../profiles/eager.toml"));
-    assert_eq!(desk.run("sim simple-1 --seed 1 --profile mine/loud.toml --out run").status, 0);
-    let told = fs::read_to_string(desk.path().join("run/run.json")).unwrap();
+    let workdir = Workdir::new();
+    fs::create_dir(workdir.path().join("mine")).unwrap();
+    workdir.write("mine/loud.toml", include_str!("../../profiles/eager.toml"));
+    assert_eq!(workdir.run("sim simple-1 --seed 1 --profile mine/loud.toml --out run").status, 0);
+    let told = fs::read_to_string(workdir.path().join("run/run.json")).unwrap();
     let run: Value = serde_json::from_str(&told).unwrap();
     assert_eq!(run["outcome"]["profile"], "loud.toml");
     assert!(!told.contains("mine/"), "{told}");
@@ -60,12 +60,12 @@ fn a_profile_and_a_program_are_kept_by_name() {
 
 #[test]
 fn a_report_says_how_its_run_was_judged_and_how_to_run_it_again() {
-    let desk = Desk::new();
-    let read = |words: &str| serde_json::from_str::<Value>(&desk.run(words).out).unwrap();
+    let workdir = Workdir::new();
+    let read = |words: &str| serde_json::from_str::<Value>(&workdir.run(words).out).unwrap();
     for (words, knobs) in
         [("simple-2 --seed 1", false), ("crash-1 --seed 7 --precise --profile quiet", true)]
     {
-        desk.run(&format!("sim {words} --out run --force"));
+        workdir.run(&format!("sim {words} --out run --force"));
         let report = &read("budget run --format json")[0];
         let run = &report["run"];
         assert_eq!(run["command"], format!("laconic sim {words}"));
@@ -82,7 +82,7 @@ fn a_report_says_how_its_run_was_judged_and_how_to_run_it_again() {
         assert_eq!(changed.iter().any(|knob| knob["knob"] == "quiet"), knobs, "{changed:?}");
         // The start of a run is time without a leader too.
         assert!(run["leaderless_us"].as_u64() > Some(100_000), "{run}");
-        let told = desk.run("budget run").out;
+        let told = workdir.run("budget run").out;
         let is_passed = run["verdict"]["passed"] == true;
         let verdict = if is_passed { ["Passed: ", "Tiers (0 is best): "] } else { ["Failed: "; 2] };
         assert!(verdict.iter().all(|words| told.contains(words)), "{told}");
@@ -94,37 +94,37 @@ fn a_report_says_how_its_run_was_judged_and_how_to_run_it_again() {
 /// Files of other runs are put into a run's folder: every reader takes only the run's own files.
 #[test]
 fn every_reader_takes_the_files_that_run_json_names() {
-    let desk = Desk::new();
-    assert_eq!(desk.run("sim simple-2 --seed 1 --out run").status, 0);
-    assert_eq!(desk.run("sim large --seed 1 --out large").status, 0);
+    let workdir = Workdir::new();
+    assert_eq!(workdir.run("sim simple-2 --seed 1 --out run").status, 0);
+    assert_eq!(workdir.run("sim large --seed 1 --out large").status, 0);
     let readers = ["records run", "budget run", "budget run --format json", "trace run -o t.json"];
-    let told = || readers.map(|words| desk.run(words)).map(|done| (done.status, done.out));
-    let trace = || fs::read(desk.path().join("t.json")).unwrap();
+    let told = || readers.map(|words| workdir.run(words)).map(|done| (done.status, done.out));
+    let trace = || fs::read(workdir.path().join("t.json")).unwrap();
     let (before, drawn) = (told(), trace());
     assert!(before.iter().all(|(status, _)| *status == 0));
-    for entry in fs::read_dir(desk.path().join("large/records")).unwrap() {
+    for entry in fs::read_dir(workdir.path().join("large/records")).unwrap() {
         let path = entry.unwrap().path();
-        let copy = desk.path().join("run/records").join(path.file_name().unwrap());
+        let copy = workdir.path().join("run/records").join(path.file_name().unwrap());
         if !copy.exists() {
             fs::copy(&path, copy).unwrap();
         }
     }
-    fs::create_dir(desk.path().join("run/boxes")).unwrap();
-    desk.write("run/boxes/0000.box", "of an earlier, real run");
-    assert_eq!(fs::read_dir(desk.path().join("run/records")).unwrap().count(), 21);
+    fs::create_dir(workdir.path().join("run/boxes")).unwrap();
+    workdir.write("run/boxes/0000.box", "of an earlier, real run");
+    assert_eq!(fs::read_dir(workdir.path().join("run/records")).unwrap().count(), 21);
     assert!(told() == before && trace() == drawn);
-    let refused = desk.run("postmortem run");
+    let refused = workdir.run("postmortem run");
     refused.assert_refused(2, &["run: no failure found: no replica was killed or fell silent"]);
 }
 
 #[test]
 fn a_run_without_black_boxes_tells_of_its_last_failure_from_its_records() {
-    let desk = Desk::new();
-    assert_eq!(desk.run("sim crash-4 --seed 1 --out run").status, 0);
-    let told = desk.run("postmortem run --json");
+    let workdir = Workdir::new();
+    assert_eq!(workdir.run("sim crash-4 --seed 1 --out run").status, 0);
+    let told = workdir.run("postmortem run --json");
     assert_eq!((told.status, told.err.as_str()), (0, ""), "{told:?}");
     let told: Value = serde_json::from_str(&told.out).unwrap();
-    let records = desk.run("records run").out;
+    let records = workdir.run("records run").out;
     let last = |fact: &str| -> Value {
         let fact = format!("\"fact\":\"{fact}\"");
         serde_json::from_str(records.lines().rfind(|line| line.contains(&fact)).unwrap()).unwrap()
@@ -146,15 +146,15 @@ fn newest(text: &str) -> BTreeMap<String, String> {
 
 #[test]
 fn a_kept_run_has_the_metrics_that_it_had_while_it_went_on() {
-    let desk = Desk::new();
+    let workdir = Workdir::new();
     // Both exports must end at the same second.
     let run = |words| {
-        crate::desk::Done::of(
-            desk.command(words).env("SOURCE_DATE_EPOCH", "1800000000").output().unwrap(),
+        crate::workdir::Done::of(
+            workdir.command(words).env("SOURCE_DATE_EPOCH", "1800000000").output().unwrap(),
         )
     };
     assert_eq!(run("sim crash-4 --seed 2 --out run --open-metrics run.om").status, 0);
-    let then = newest(&fs::read_to_string(desk.path().join("run.om")).unwrap());
+    let then = newest(&fs::read_to_string(workdir.path().join("run.om")).unwrap());
     let told = run("records run --as open-metrics");
     assert!(told.status == 0 && told.out.ends_with("# EOF\n"), "{}", told.err);
     let now = newest(&told.out);
@@ -180,19 +180,19 @@ fn a_kept_run_has_the_metrics_that_it_had_while_it_went_on() {
 }
 
 /// Starts a real run, kept in `run`, and waits until some of it is recorded.
-fn under_way(desk: &Desk, words: &str) -> Child {
+fn under_way(workdir: &Workdir, words: &str) -> Child {
     let words = format!("sim simple-2 --real --seed 1 --out run {words}");
-    let mut command = desk.command(&words);
+    let mut command = workdir.command(&words);
     let run = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    let told = desk.path().join("run/boxes/0000.box");
+    let told = workdir.path().join("run/boxes/0000.box");
     wait_until("the run", || read_box(&told).is_ok_and(|found| found.records.len() > 100));
     run
 }
 
 #[test]
 fn ctrl_c_in_a_real_run_leaves_all_that_happened_until_then() {
-    let desk = Desk::new();
-    let run = under_way(&desk, "--report run.html --trace run.json");
+    let workdir = Workdir::new();
+    let run = under_way(&workdir, "--report run.html --trace run.json");
     kill_process(Pid::from_child(&run), Signal::INT).unwrap();
     let done = Done::of(run.wait_with_output().unwrap());
     assert_eq!((done.status, done.err.lines().count()), (130, 1), "{done:?}");
@@ -200,15 +200,15 @@ fn ctrl_c_in_a_real_run_leaves_all_that_happened_until_then() {
     assert!(done.out.starts_with("simple-2, seed 1: interrupted at "), "{done:?}");
     assert!(done.out.contains("Messages by kind and why"), "{done:?}");
     let told: Value =
-        serde_json::from_str(&fs::read_to_string(desk.path().join("run/run.json")).unwrap())
+        serde_json::from_str(&fs::read_to_string(workdir.path().join("run/run.json")).unwrap())
             .unwrap();
     let outcome = told["outcome"].as_object().unwrap();
     assert!(outcome["over"].is_null() && outcome["ended_at_us"].as_u64().unwrap() > 1_000_000);
     for name in ["run.html", "run.json", "run/history.jsonl"] {
-        assert!(fs::metadata(desk.path().join(name)).unwrap().len() > 0, "{name}");
+        assert!(fs::metadata(workdir.path().join(name)).unwrap().len() > 0, "{name}");
     }
     for words in ["budget run", "records run", "trace run -o again.json", "postmortem run"] {
-        let read = desk.run(words);
+        let read = workdir.run(words);
         assert_eq!((read.status, read.err.as_str()), (0, ""), "{words}: {read:?}");
     }
 }
@@ -216,14 +216,14 @@ fn ctrl_c_in_a_real_run_leaves_all_that_happened_until_then() {
 /// The simulator is gone, so it can neither end the replicas nor say how the run ended.
 #[test]
 fn after_sigkill_of_the_simulator_its_replicas_end_and_the_folder_is_read() {
-    let desk = Desk::new();
-    let mut run = under_way(&desk, "");
+    let workdir = Workdir::new();
+    let mut run = under_way(&workdir, "");
     let replicas = children_of(run.id());
     assert_eq!(replicas.len(), 5);
     // It writes out its records every second.
-    let of_simulator = desk.path().join("run/simulator.bin");
+    let of_simulator = workdir.path().join("run/simulator.bin");
     wait_until("its records", || fs::metadata(&of_simulator).unwrap().len() > 64);
-    let campaigns_before = campaigns(&desk);
+    let campaigns_before = campaigns(&workdir);
     run.kill().unwrap();
     run.wait().unwrap();
     let start = Instant::now();
@@ -233,19 +233,19 @@ fn after_sigkill_of_the_simulator_its_replicas_end_and_the_folder_is_read() {
     // One second is promised, but a busy machine may take longer.
     println!("the last of them ended after {:?}", start.elapsed());
     // They watch the simulator's process, so they notice without a failed election.
-    assert_eq!(campaigns(&desk), campaigns_before);
+    assert_eq!(campaigns(&workdir), campaigns_before);
     for (words, lacks) in [
         ("records run", "not complete records"),
         ("trace run", "history.jsonl"),
         ("postmortem run", ""),
     ] {
-        let read = desk.run(words);
+        let read = workdir.run(words);
         let fine = read.status == 0 || read.status == 2 && read.err.contains(lacks);
         assert!(fine && read.out.len() > 50, "{words}: {read:?}");
     }
-    let verified = desk.run("budget run --verify --seeds 1");
+    let verified = workdir.run("budget run --verify --seeds 1");
     assert!(verified.out.contains("Verified by rerun"), "{verified:?}");
-    let read = desk.run("budget run");
+    let read = workdir.run("budget run");
     assert_eq!(read.status, 2, "{read:?}");
     assert!(read.err.contains("run.json: the run was killed"), "{read:?}");
     assert!(read.out.contains("Messages by kind and cause"), "{read:?}");
@@ -254,8 +254,8 @@ fn after_sigkill_of_the_simulator_its_replicas_end_and_the_folder_is_read() {
 }
 
 /// The number of campaigns that the run's replicas have begun, by their black boxes.
-fn campaigns(desk: &Desk) -> usize {
-    let boxes = fs::read_dir(desk.path().join("run/boxes")).unwrap();
+fn campaigns(workdir: &Workdir) -> usize {
+    let boxes = fs::read_dir(workdir.path().join("run/boxes")).unwrap();
     let records = boxes.flat_map(|path| read_box(&path.unwrap().path()).unwrap().records);
     let begins =
         |record: &Record| matches!(record.fact, Fact::State(Event::BecamePreCandidate { .. }));
@@ -281,8 +281,8 @@ fn is_running(pid: &str) -> bool {
 
 #[test]
 fn a_campaign_that_is_interrupted_sums_up_what_was_done() {
-    let desk = Desk::new();
-    let mut command = desk.command("sim large --repeat 200 --seed 1");
+    let workdir = Workdir::new();
+    let mut command = workdir.command("sim large --repeat 200 --seed 1");
     let run = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     // It catches the signal only from the first run on, so wait until it does.
     wait_until("the campaign", || watches_interrupts(run.id()));
@@ -304,14 +304,14 @@ fn watches_interrupts(pid: u32) -> bool {
 
 #[test]
 fn ctrl_c_in_a_real_run_ends_it_and_all_its_replicas() {
-    let desk = Desk::new();
+    let workdir = Workdir::new();
     let script = "#!/bin/sh\necho $$ >>replicas\nexec sleep 600\n";
-    desk.write("replica", script);
-    let program = desk.path().join("replica");
+    workdir.write("replica", script);
+    let program = workdir.path().join("replica");
     fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
-    let mut command = desk.command("sim simple-2 --real --replica ./replica");
+    let mut command = workdir.command("sim simple-2 --real --replica ./replica");
     let run = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    let launched = || fs::read_to_string(desk.path().join("replicas")).unwrap_or_default();
+    let launched = || fs::read_to_string(workdir.path().join("replicas")).unwrap_or_default();
     wait_until("five replicas", || launched().lines().count() == 5);
     let replicas: Vec<String> = launched().lines().map(str::to_owned).collect();
     kill_process(Pid::from_child(&run), Signal::INT).unwrap();
@@ -325,26 +325,26 @@ fn ctrl_c_in_a_real_run_ends_it_and_all_its_replicas() {
 /// Reaching the file size limit fails the write but does not kill the process.
 #[test]
 fn a_file_size_limit_is_an_error_and_not_a_crash() {
-    let desk = Desk::new();
+    let workdir = Workdir::new();
     let limited = |words: &str| {
         let mut command = Command::new("sh");
         command.args(["-c", &format!("ulimit -f 8 && exec {PROGRAM} {words}")]);
-        Done::of(command.current_dir(desk.path()).output().unwrap())
+        Done::of(command.current_dir(workdir.path()).output().unwrap())
     };
     limited("sim simple-2 --seed 1 --out 'my run'").assert_refused(4, &["my run/", "too large"]);
     limited("sim simple-2 --seed 1 --trace x.json").assert_refused(4, &["too large"]);
     let done = limited("sim simple-2 --seed 1");
     assert_eq!((done.status, done.err.as_str()), (0, ""));
-    let done = desk.run("sim simple-2 --seed 1 --out plain");
+    let done = workdir.run("sim simple-2 --seed 1 --out plain");
     assert!(done.out.ends_with("(next: laconic budget plain)\n"), "{}", done.out);
 }
 
 /// Each run that exceeded its budget is named, with its value.
 #[test]
 fn a_campaign_says_which_seed_exceeded_what() {
-    let desk = Desk::new();
-    desk.write("tight.toml", "base = \"course\"\n[budget]\nmessages_per_commit = 2.8\n");
-    let done = desk.run("sim simple-2 --seed 1 --repeat 10 --profile tight.toml");
+    let workdir = Workdir::new();
+    workdir.write("tight.toml", "base = \"course\"\n[budget]\nmessages_per_commit = 2.8\n");
+    let done = workdir.run("sim simple-2 --seed 1 --repeat 10 --profile tight.toml");
     assert_eq!((done.status, done.err.as_str()), (3, ""), "{}", done.out);
     let (_, told) = done.out.split_once("Over budget: ").unwrap();
     let (count, runs) = told.split_once(" of 10\n").unwrap();

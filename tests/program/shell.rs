@@ -9,52 +9,53 @@ use std::process::Stdio;
 
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 
-use crate::desk::{Desk, Done, wait_until};
+use crate::workdir::{Done, Workdir, wait_until};
 
 #[test]
 fn shells_complete_every_command() {
-    let desk = Desk::new();
+    let workdir = Workdir::new();
     for shell in ["bash", "zsh", "fish", "elvish", "powershell"] {
-        let done = desk.run(&format!("completions {shell}"));
+        let done = workdir.run(&format!("completions {shell}"));
         assert_eq!((done.status, done.err.as_str()), (0, ""), "{shell}");
         for word in ["postmortem", "calibrate", "repeat", "verify"] {
             assert!(done.out.contains(word), "{shell}: no {word}");
         }
     }
-    assert_eq!(desk.run("completions tcsh").status, 2);
+    assert_eq!(workdir.run("completions tcsh").status, 2);
 }
 
 #[test]
 fn the_manual_has_a_page_a_command_with_its_flags() {
-    let desk = Desk::new();
-    let done = desk.run("man share/man1");
+    let workdir = Workdir::new();
+    let done = workdir.run("man share/man1");
     assert_eq!((done.status, done.out.as_str(), done.err.as_str()), (0, "", ""));
     let page = |name: &str| {
-        fs::read_to_string(desk.path().join(format!("share/man1/{name}.1"))).expect(name)
+        fs::read_to_string(workdir.path().join(format!("share/man1/{name}.1"))).expect(name)
     };
     assert!(page("laconic").contains("laconic\\-sim(1)"));
     assert!(page("laconic-sim").contains("\\-\\-open\\-metrics"));
     assert!(page("laconic-sim").contains("Exit status: 0 success"));
     assert!(page("laconic-budget-diff").contains("second run"));
-    desk.write("file", "");
-    desk.run("man file").assert_refused(4, &["laconic: file: ", "exists"]);
+    workdir.write("file", "");
+    workdir.run("man file").assert_refused(4, &["laconic: file: ", "exists"]);
 }
 
 /// A program takes the place of the user's browser: it notes which page it is given.
 #[cfg(target_os = "linux")]
 #[test]
 fn a_page_opens_in_the_program_that_the_user_has_and_is_there_without_one() {
-    let desk = Desk::new();
-    let opener = desk.path().join("bin/xdg-open");
-    desk.write("bin/xdg-open", "#!/bin/sh\necho \"$1\" > opened.draft\nmv opened.draft opened\n");
+    let workdir = Workdir::new();
+    let opener = workdir.path().join("bin/xdg-open");
+    workdir
+        .write("bin/xdg-open", "#!/bin/sh\necho \"$1\" > opened.draft\nmv opened.draft opened\n");
     fs::set_permissions(&opener, fs::Permissions::from_mode(0o755)).unwrap();
     let run = |words: &str, path: &str| {
-        let path = format!("{}/{path}:/usr/bin:/bin", desk.path().display());
+        let path = format!("{}/{path}:/usr/bin:/bin", workdir.path().display());
         let path = if words.contains("none") { "nowhere".to_owned() } else { path };
-        Done::of(desk.command(words).env("PATH", path).output().unwrap())
+        Done::of(workdir.command(words).env("PATH", path).output().unwrap())
     };
     let opened = || {
-        let file = desk.path().join("opened");
+        let file = workdir.path().join("opened");
         wait_until("something is opened", || file.exists());
         let text = fs::read_to_string(&file).unwrap();
         fs::remove_file(&file).unwrap();
@@ -72,19 +73,19 @@ fn a_page_opens_in_the_program_that_the_user_has_and_is_there_without_one() {
     let line = "laconic: --open: xdg-open: No such file or directory (os error 2); the page is \
                 none.html\n";
     assert_eq!(done.err, line);
-    assert!(desk.path().join("none.html").exists());
+    assert!(workdir.path().join("none.html").exists());
 }
 
 /// The progress bar is shown on a terminal, and nowhere else.
 #[test]
 fn a_terminal_shows_how_many_of_the_runs_are_over() {
-    let desk = Desk::new();
+    let workdir = Workdir::new();
     let user = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).unwrap();
     grantpt(&user).unwrap();
     unlockpt(&user).unwrap();
     let name = ptsname(&user, Vec::new()).unwrap().into_string().unwrap();
     let terminal = OpenOptions::new().read(true).write(true).open(name).unwrap();
-    let mut command = desk.command("sim simple-1 --repeat 100 --seed 1");
+    let mut command = workdir.command("sim simple-1 --repeat 100 --seed 1");
     command.stdout(Stdio::piped()).stderr(Stdio::from(OwnedFd::from(terminal)));
     let child = command.spawn().unwrap();
     // Dropping the command closes this process's last copy of the terminal.
@@ -101,19 +102,19 @@ fn a_terminal_shows_how_many_of_the_runs_are_over() {
     assert!(out.ends_with("out of 100 runs\n") && !out.contains("left"), "{out}");
     let seen = reader.join().unwrap();
     assert!(seen.contains("/100 runs, "), "{seen:?}");
-    assert_eq!(desk.run("sim simple-1 --repeat 3 --seed 1").err, "");
+    assert_eq!(workdir.run("sim simple-1 --repeat 3 --seed 1").err, "");
 }
 
 #[test]
 fn a_program_that_cannot_be_started_is_told_with_what_to_do() {
-    let desk = Desk::new();
+    let workdir = Workdir::new();
     let refused = |text: Option<&str>, mode: u32, words: &[&str]| {
         if let Some(text) = text {
-            desk.write("replica", text);
+            workdir.write("replica", text);
             let mode = fs::Permissions::from_mode(mode);
-            fs::set_permissions(desk.path().join("replica"), mode).unwrap();
+            fs::set_permissions(workdir.path().join("replica"), mode).unwrap();
         }
-        let refused = desk.run("sim simple-2 --real --replica ./replica");
+        let refused = workdir.run("sim simple-2 --real --replica ./replica");
         refused.assert_refused(4, &[&["replica: cannot be launched: "], words].concat());
     };
     refused(None, 0, &["there is no such file", "--replica ./4730kvstore"]);
@@ -126,25 +127,25 @@ fn a_program_that_cannot_be_started_is_told_with_what_to_do() {
 /// Runs our own replica as a foreign program, so its causes are inferred.
 #[test]
 fn another_program_has_a_report_and_a_trace() {
-    let desk = Desk::new();
+    let workdir = Workdir::new();
     let program = format!("#!/bin/sh\nexec {} replica \"$@\"\n", env!("CARGO_BIN_EXE_laconic"));
-    desk.write("any", program);
-    let path = desk.path().join("any");
+    workdir.write("any", program);
+    let path = workdir.path().join("any");
     std::fs::set_permissions(&path, PermissionsExt::from_mode(0o755)).unwrap();
     let short = scenario_with(r#""lifetime": 5, "replicas": 3, "requests": 60, "mix": 0.5"#);
-    desk.write("short.json", short);
-    let told = desk.run(
+    workdir.write("short.json", short);
+    let told = workdir.run(
         "sim short.json --seed 1 --real --replica ./any --report x.html --trace x.json --out run",
     );
     assert!(
         told.out.contains("Messages per commit") && told.out.contains("Written: run"),
         "{told:?}"
     );
-    let page = std::fs::read_to_string(desk.path().join("x.html")).unwrap();
+    let page = std::fs::read_to_string(workdir.path().join("x.html")).unwrap();
     assert!(page.contains("Confidence in the causes"));
-    let trace = std::fs::read_to_string(desk.path().join("x.json")).unwrap();
+    let trace = std::fs::read_to_string(workdir.path().join("x.json")).unwrap();
     assert!(trace.contains("replicate"));
-    let lexicon = desk.run("lexicon suggest run").out;
+    let lexicon = workdir.run("lexicon suggest run").out;
     assert!(lexicon.contains("kind = \"append_reply\""), "{lexicon}");
 }
 
@@ -159,11 +160,11 @@ fn scenario_with(keys: &str) -> String {
 
 #[test]
 fn files_are_read_as_people_type_and_save_them() {
-    let desk = Desk::new();
+    let workdir = Workdir::new();
     let plain = scenario_with(r#""lifetime": 5, "replicas": 5, "requests": 50, "mix": 0.2"#);
     let told = |text: &[u8]| {
-        desk.write("mine.json", text);
-        let done = desk.run("sim mine.json --seed 1 --json");
+        workdir.write("mine.json", text);
+        let done = workdir.run("sim mine.json --seed 1 --json");
         assert_eq!((done.status, done.err.as_str()), (0, ""), "{text:?}");
         done.out
     };
@@ -173,19 +174,22 @@ fn files_are_read_as_people_type_and_save_them() {
     let utf_16: Vec<u8> =
         format!("\u{feff}{plain}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     assert_eq!(told(&utf_16), expected);
-    desk.write("mine.toml", b"base = \"course\"\n# f\xfcr das \xdcbungsnetz\nlinger_us = 2000\n");
-    desk.run("sim simple-1 --profile mine.toml")
+    workdir
+        .write("mine.toml", b"base = \"course\"\n# f\xfcr das \xdcbungsnetz\nlinger_us = 2000\n");
+    workdir
+        .run("sim simple-1 --profile mine.toml")
         .assert_refused(2, &["mine.toml: line 2: ", "Windows-1252", "save it as UTF-8"]);
-    desk.write("mine.toml", "base = \"course\"\nlinger_us = 2ms\n");
-    desk.run("sim simple-1 --profile mine.toml")
+    workdir.write("mine.toml", "base = \"course\"\nlinger_us = 2ms\n");
+    workdir
+        .run("sim simple-1 --profile mine.toml")
         .assert_refused(2, &["mine.toml:2: linger_us takes microseconds: 2000"]);
 }
 
 #[test]
 fn without_requests_an_idle_cluster_shows_what_it_says() {
-    let desk = Desk::new();
-    desk.write("idle.json", scenario_with(r#""lifetime": 10, "replicas": 5, "requests": 0"#));
-    let done = desk.run("sim idle.json --seed 1 --report idle.html");
+    let workdir = Workdir::new();
+    workdir.write("idle.json", scenario_with(r#""lifetime": 10, "replicas": 5, "requests": 0"#));
+    let done = workdir.run("sim idle.json --seed 1 --report idle.html");
     assert_eq!((done.status, done.err.as_str()), (0, ""), "{}", done.out);
     assert!(done.out.contains("Idle messages per second"), "{}", done.out);
 }

@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 use crate::{cycles, root};
 
 /// The most lines of a source file.
-const MOST_LINES: usize = 520;
+const MAX_LINES: usize = 520;
 
 /// The most columns of a line. rustfmt does not shorten comments and strings.
-const MOST_COLUMNS: usize = 100;
+const MAX_COLUMNS: usize = 100;
 
 /// Every file in or below `places`, which are files or folders of the project. What cargo builds of
 /// a crate of its own, as `tests/mutants` is one, is left out.
@@ -112,7 +112,7 @@ fn nothing_pure_reaches_a_socket_a_clock_or_a_file() {
 fn files_are_of_a_length_that_can_be_read() {
     for path in sources() {
         let lines = fs::read_to_string(&path).unwrap().lines().count();
-        assert!(lines <= MOST_LINES, "{}: {lines} lines", path.display());
+        assert!(lines <= MAX_LINES, "{}: {lines} lines", path.display());
     }
 }
 
@@ -131,7 +131,7 @@ fn lines_are_of_a_width_that_can_be_read() {
         for (place, line) in text.lines().enumerate().filter(|(_, line)| !is_row_of_table(line)) {
             let columns = line.chars().count();
             let place = place + 1;
-            assert!(columns <= MOST_COLUMNS, "{}:{place}: {columns} columns", path.display());
+            assert!(columns <= MAX_COLUMNS, "{}:{place}: {columns} columns", path.display());
         }
     }
 }

@@ -24,9 +24,9 @@ const SCENARIOS: [&str; 5] =
 
 /// Differences that count as agreement: messages and median latency in percent, shares in
 /// percentage points.
-const MOST_MESSAGES: f64 = 5.0;
-const MOST_MEDIAN: f64 = 25.0;
-const MOST_SHARE: f64 = 5.0;
+const MAX_MESSAGES: f64 = 5.0;
+const MAX_MEDIAN: f64 = 25.0;
+const MAX_SHARE: f64 = 5.0;
 
 /// Compare virtual and real runs of five scenarios (takes ten minutes)
 #[derive(Args)]
@@ -92,9 +92,9 @@ pub fn run(arguments: &EnginesArguments) -> Result<ExitStatus, Failure> {
         let messages = percent(virtual_time.messages, real.messages);
         let median = percent(virtual_time.median_us, real.median_us);
         let (cause, share) = largest_difference(&real.shares, &virtual_time.shares);
-        let agrees = messages.abs() <= MOST_MESSAGES
-            && median.abs() <= MOST_MEDIAN
-            && share.abs() <= MOST_SHARE;
+        let agrees = messages.abs() <= MAX_MESSAGES
+            && median.abs() <= MAX_MEDIAN
+            && share.abs() <= MAX_SHARE;
         if !agrees {
             status = ExitStatus::CheckFailed;
         }
@@ -114,8 +114,8 @@ pub fn run(arguments: &EnginesArguments) -> Result<ExitStatus, Failure> {
     }
     print(&format!(
         "Share: the largest difference of a kind's and cause's share, in points.\n\
-         Agreement: messages within {MOST_MESSAGES} %, median within {MOST_MEDIAN} %, \
-         shares within {MOST_SHARE} points.\n"
+         Agreement: messages within {MAX_MESSAGES} %, median within {MAX_MEDIAN} %, \
+         shares within {MAX_SHARE} points.\n"
     ))?;
     Ok(status)
 }

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use laconic_raft::Micros;
 
 /// The buffer size. An item that is further out of order counts as late.
-const MOST_WAITING: usize = 1 << 16;
+const MAX_WAITING: usize = 1 << 16;
 
 /// A buffer that holds items back in case earlier ones follow.
 #[derive(Debug)]
@@ -33,7 +33,7 @@ impl<T> InOrder<T> {
             let place = self.waiting.partition_point(|(other, _)| *other <= at);
             self.waiting.insert(place, (at, what));
         }
-        if self.waiting.len() <= MOST_WAITING {
+        if self.waiting.len() <= MAX_WAITING {
             return None;
         }
         let (at, first) = self.waiting.pop_front()?;
@@ -59,14 +59,14 @@ mod tests {
     #[test]
     fn a_slightly_late_item_gets_its_place_and_the_others_are_counted() {
         let mut order = InOrder::default();
-        let times = (0..MOST_WAITING as u64 * 2).map(|time| time ^ 63);
+        let times = (0..MAX_WAITING as u64 * 2).map(|time| time ^ 63);
         let mut gone: Vec<u64> = times.filter_map(|at| order.add(Micros(at), at)).collect();
-        assert_eq!((gone.len(), order.late()), (MOST_WAITING, 0));
+        assert_eq!((gone.len(), order.late()), (MAX_WAITING, 0));
         gone.extend(order.add(Micros(3), 3));
         assert_eq!(order.late(), 1);
         assert_eq!(gone.last(), Some(&3));
         gone.pop();
         gone.extend(order.rest());
-        assert!(gone.is_sorted() && gone.len() == MOST_WAITING * 2);
+        assert!(gone.is_sorted() && gone.len() == MAX_WAITING * 2);
     }
 }

@@ -16,7 +16,7 @@ const BATCH: usize = 512;
 const BATCHES: usize = 64;
 /// The shortest pause that is tracked as idle time. If the program's timers turn out to be shorter,
 /// the records are read again.
-const LEAST_DETECTION_US: u64 = 50_000;
+const MIN_DETECTION_US: u64 = 50_000;
 
 /// A message to the analysis thread.
 enum Part {
@@ -42,7 +42,7 @@ impl Live {
     /// invalid or the thread cannot start.
     pub fn begin(json: &Value) -> Option<Live> {
         let mut info = RunInfo::from_json(json).ok()?;
-        info.tuning.election_timeout_min_us = LEAST_DETECTION_US;
+        info.tuning.election_timeout_min_us = MIN_DETECTION_US;
         let (parts, told) = sync_channel(BATCHES);
         let analyse = move || analyse(info, told);
         let thread = std::thread::Builder::new().name("budget".into()).spawn(analyse).ok()?;

@@ -5,7 +5,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use laconic_budget::{self as budget, Block, Table, html, markdown, page, text};
-use laconic_foreign::symptoms::Disease;
+use laconic_foreign::symptoms::SymptomKind;
 use laconic_util::interrupt;
 use laconic_util::text_file::printable;
 use laconic_util::words::failed_check;
@@ -132,7 +132,7 @@ fn row(program: &Program, job: &Job, done: &Done) -> Vec<String> {
     let first = symptoms.flat_map(|program| &program.symptoms).next();
     let first = first.map_or("nothing".to_owned(), |symptom| match symptom.disease {
         // The error is more useful than the generic title.
-        Disease::Failed => symptom.example.first().unwrap_or(&symptom.what).clone(),
+        SymptomKind::Failed => symptom.example.first().unwrap_or(&symptom.what).clone(),
         disease => disease.title().to_owned(),
     });
     let scenario = job.scenario.name.clone();

@@ -76,10 +76,10 @@ fn one_more_than_a_quorum_gets_a_batch_where_much_is_lost_but_never_in_a_chain()
         controller.choose_fan_out(&mut tuning, link(round_trip_us, loss_ppm));
         tuning.quorum_spares
     };
-    assert_eq!(spares(0, 10_000, MOST_BARE_LOSS_PPM), 0);
-    assert_eq!(spares(0, 10_000, MOST_BARE_LOSS_PPM + 1), 1);
-    assert_eq!(spares(1, 10_000, MOST_BARE_LOSS_PPM * 3 / 4 + 1), 1);
-    assert_eq!(spares(1, 10_000, MOST_BARE_LOSS_PPM * 3 / 4), 0);
+    assert_eq!(spares(0, 10_000, MAX_BARE_LOSS_PPM), 0);
+    assert_eq!(spares(0, 10_000, MAX_BARE_LOSS_PPM + 1), 1);
+    assert_eq!(spares(1, 10_000, MAX_BARE_LOSS_PPM * 3 / 4 + 1), 1);
+    assert_eq!(spares(1, 10_000, MAX_BARE_LOSS_PPM * 3 / 4), 0);
     assert_eq!(spares(1, 1_000, 500_000), 0, "a chain");
 }
 
@@ -94,13 +94,13 @@ fn a_resend_timeout_is_three_round_trips_and_stays_while_it_is_near() {
     assert_eq!(chosen(20_000, 2_000), 6_000);
     assert_eq!([chosen(5_250, 2_000), chosen(5_249, 2_000)], [5_250, 6_000]);
     assert_eq!([chosen(6_750, 2_000), chosen(6_751, 2_000)], [6_750, 6_000]);
-    assert_eq!(chosen(20_000, 100), LEAST_RESEND_US);
+    assert_eq!(chosen(20_000, 100), MIN_RESEND_US);
     assert_eq!(chosen(3_000, 900_000), 1_300_000 / RESENDS_IN_DETECTION);
-    let loss = MOST_PATIENT_LOSS_PPM;
-    assert_eq!(lossy(2_000, 100, loss), LEAST_RESEND_US);
-    assert_eq!(lossy(2_000, 100, loss + 1), LEAST_RESEND_WHEN_LOSSY_US);
-    assert_eq!(lossy(1_200, 100, loss * 3 / 4 + 1), LEAST_RESEND_WHEN_LOSSY_US);
-    assert_eq!(lossy(1_200, 100, loss * 3 / 4), LEAST_RESEND_US);
+    let loss = MAX_PATIENT_LOSS_PPM;
+    assert_eq!(lossy(2_000, 100, loss), MIN_RESEND_US);
+    assert_eq!(lossy(2_000, 100, loss + 1), MIN_RESEND_WHEN_LOSSY_US);
+    assert_eq!(lossy(1_200, 100, loss * 3 / 4 + 1), MIN_RESEND_WHEN_LOSSY_US);
+    assert_eq!(lossy(1_200, 100, loss * 3 / 4), MIN_RESEND_US);
     assert_eq!(lossy(9_000, 900, loss + 1), 1_800, "two round trips");
 }
 

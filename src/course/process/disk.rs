@@ -6,7 +6,7 @@ use std::thread::{self, JoinHandle};
 
 use laconic_raft::{Micros, Tuning, Unstored};
 use laconic_records::{Membership, MonotonicClock};
-use laconic_replica::{MOST_RECALLED, Replica};
+use laconic_replica::{MAX_RECALLED, Replica};
 use laconic_wal::{
     Folder, Opened, Owner, Room, SEGMENT_BYTES, Snapshot, Store, StoreError, Written, set_aside,
 };
@@ -152,7 +152,7 @@ impl Disk {
         }
         let unwritten = self.unwritten.take().map(|(_, snapshot)| snapshot);
         let snapshot = unwritten.or_else(|| {
-            self.store.snapshot(replica.clean_log_keeping(CLEANED_AFTER, MOST_RECALLED)?)
+            self.store.snapshot(replica.clean_log_keeping(CLEANED_AFTER, MAX_RECALLED)?)
         })?;
         // A snapshot that fills the disk, even briefly, could fail the log's next segment.
         let needed = (snapshot.bytes() + SEGMENT_BYTES) as u64;

@@ -11,7 +11,7 @@ use laconic_instruments::metrics::{MetricsHandle, ProcessGauges};
 use laconic_instruments::scrape::{Page, Pages};
 use tokio::sync::watch;
 
-use super::waiting::Bell;
+use super::waiting::Waker;
 
 /// How long a scrape waits for fresh gauges.
 const PUBLISH_PATIENCE: Duration = Duration::from_millis(200);
@@ -21,16 +21,16 @@ pub(super) struct PublishSignal {
     /// Whether a request needs fresh figures.
     is_wanted: AtomicBool,
     /// Wakes the loop.
-    bell: Bell,
+    waker: Waker,
     /// The state as JSON, as it was last published.
     status: watch::Sender<Arc<str>>,
 }
 
 impl PublishSignal {
-    /// Starts with nothing published. `bell` wakes the loop.
-    pub fn new(bell: Bell) -> Arc<PublishSignal> {
+    /// Starts with nothing published. `waker` wakes the loop.
+    pub fn new(waker: Waker) -> Arc<PublishSignal> {
         let status = watch::Sender::new(Arc::from("{}"));
-        Arc::new(PublishSignal { is_wanted: AtomicBool::new(false), bell, status })
+        Arc::new(PublishSignal { is_wanted: AtomicBool::new(false), waker, status })
     }
 
     /// Whether a request has needed fresh figures since this was last called.
@@ -47,7 +47,7 @@ impl PublishSignal {
     async fn fresh(&self) -> Arc<str> {
         let mut published = self.status.subscribe();
         self.is_wanted.store(true, Ordering::Release);
-        self.bell.ring();
+        self.waker.wake();
         // The loop may be busy or may have ended: then its last figures are served.
         let _ = tokio::time::timeout(PUBLISH_PATIENCE, published.changed()).await;
         self.status.borrow().clone()

@@ -11,7 +11,7 @@ use laconic_raft::Kind;
 use super::scan::Scan;
 
 /// Most requests that wait to be handled.
-pub(super) const MOST_REQUESTS: usize = 2_048;
+pub(super) const MAX_REQUESTS: usize = 2_048;
 
 /// Requests that wait to be handled, the oldest first.
 #[derive(Debug, Default)]
@@ -37,7 +37,7 @@ impl Inbox {
 
     /// Removes the oldest request if the queue is too long. The caller drops it.
     pub fn overflow(&mut self) -> Option<Vec<u8>> {
-        if self.requests.len() > MOST_REQUESTS { self.requests.pop_front() } else { None }
+        if self.requests.len() > MAX_REQUESTS { self.requests.pop_front() } else { None }
     }
 
     /// The oldest request.
@@ -76,12 +76,12 @@ mod tests {
         let mut inbox = Inbox::default();
         let request = |number: usize| format!(r#"{{"type":"get","MID":"{number}"}}"#).into_bytes();
         let mut dropped = Vec::new();
-        for number in 0..MOST_REQUESTS + 3 {
+        for number in 0..MAX_REQUESTS + 3 {
             assert!(inbox.enqueue(&request(number)));
             dropped.extend(inbox.overflow());
         }
         assert_eq!(dropped, [request(0), request(1), request(2)]);
-        for number in 3..MOST_REQUESTS + 3 {
+        for number in 3..MAX_REQUESTS + 3 {
             let next = inbox.next().unwrap();
             assert_eq!(next, request(number));
             inbox.free(next);

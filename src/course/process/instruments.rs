@@ -23,7 +23,7 @@ use super::complaint::complain;
 use super::environment::{BadEnvironment, Environment};
 use super::spans::{SpanLayer, Spans, TARGET};
 use super::telemetry::Telemetry;
-use super::waiting::Bell;
+use super::waiting::Waker;
 
 /// Sends log lines that pass `filter` to stderr, without colours, and spans to `spans`. Log lines
 /// and spans are kept apart.
@@ -75,14 +75,14 @@ pub(super) struct Instruments {
 impl Instruments {
     /// Opens the record file, the black box and the metrics, if the environment asks for them. For
     /// each that fails there is one line on stderr, and the replica starts without it: a broken
-    /// instrument must not stop a replica. `bell` wakes the loop when figures are wanted.
+    /// instrument must not stop a replica. `waker` wakes the loop when figures are wanted.
     pub fn open(
         environment: &Environment,
         members: &Membership,
         clock: &MonotonicClock,
         spans: Spans,
         profile: &Profile,
-        bell: Bell,
+        waker: Waker,
     ) -> Instruments {
         let out = environment.out.as_deref();
         let records = Records::open(out, members, clock);
@@ -93,7 +93,7 @@ impl Instruments {
             or_complain("LACONIC_BLACK_BOX", open_black_box(folder, members, clock))
         });
         let telemetry =
-            Telemetry::open(environment.metrics_address.as_deref(), out, members, profile, bell);
+            Telemetry::open(environment.metrics_address.as_deref(), out, members, profile, waker);
         Instruments { records, black_box, garbage: GarbageLog::default(), spans, telemetry }
     }
 

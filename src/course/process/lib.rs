@@ -8,7 +8,7 @@
 //! - `serve`: the event loop; `inbox`: its queue of requests; `waiting`: how it sleeps and wakes;
 //!   `unread`: how full the simulator's socket is;
 //! - `disk`: the data folder; `failure`: fatal errors;
-//! - `orders`: commands from the operator;
+//! - `admin`: commands from the operator;
 //! - `instruments`: where records go: a file, the black box, the log, metrics; `complaint`: the
 //!   line that says that one of these has failed;
 //! - `telemetry`: the metrics; `endpoint`: the pages that serve them over HTTP;
@@ -19,6 +19,7 @@
 //! to run. A real run cannot be repeated exactly anyway, since the machine's scheduling influences
 //! it. The virtual engine is for runs that must be repeatable.
 
+mod admin;
 mod arguments;
 mod complaint;
 mod disk;
@@ -27,7 +28,6 @@ mod environment;
 mod failure;
 mod inbox;
 mod instruments;
-mod orders;
 mod scan;
 mod serve;
 mod spans;
@@ -46,16 +46,16 @@ use laconic_budget::tuning_file;
 use laconic_records::MonotonicClock;
 use laconic_wal::StoreError;
 
+use admin::AdminSocket;
 use failure::ServiceError;
 use instruments::{Instruments, log_filter, log_to_stderr};
-use orders::Orders;
 use serve::{Ended, serve};
 use spans::Spans;
-use waiting::{Bell, Waiting};
+use waiting::{Waiting, Waker};
 
+pub use admin::{AdminCommand, AdminError, send_admin_command};
 pub use arguments::{Arguments, BadArguments};
 pub use environment::{BadEnvironment, Environment};
-pub use orders::{NotDone, Order, give};
 pub use waiting::timer_lateness;
 
 /// Runs a replica until SIGTERM or SIGINT. `arguments` are those of interface §1, without the
@@ -105,24 +105,24 @@ fn try_run(
     let clock = MonotonicClock::start();
     spans.anchor(&clock);
     let mut waiting = Waiting::new().map_err(ServiceError::Waiting)?;
-    let bell = waiting.bell().map_err(ServiceError::Waiting)?;
-    let mut instruments = Instruments::open(&environment, &members, &clock, spans, &profile, bell);
+    let waker = waiting.waker().map_err(ServiceError::Waiting)?;
+    let mut instruments = Instruments::open(&environment, &members, &clock, spans, &profile, waker);
     let seed = RandomState::new().hash_one(0);
     let data = data.or(environment.data);
     let joins = joins || environment.joins;
     let mut place = data.as_deref().map(|data| disk::Place { data, joins, outlived: 0 });
-    let mut orders = None;
+    let mut admin = None;
     waiting.watch_signals().map_err(ServiceError::Waiting)?;
     let link = serve::connect(port)?;
     loop {
         let tuning = profile.tuning.clone();
         let (mut replica, disk) =
             disk::begin(members.clone(), tuning, seed, &clock, place, &mut instruments)?;
-        if let Some(data) = data.as_deref().filter(|_| orders.is_none()) {
-            orders = listen(&disk::folder_of(data, &members), waiting.bell());
+        if let Some(data) = data.as_deref().filter(|_| admin.is_none()) {
+            admin = listen(&disk::folder_of(data, &members), waiting.waker());
         }
         let ended =
-            serve(&link, &mut replica, disk, &clock, &mut waiting, &mut orders, &mut instruments)?;
+            serve(&link, &mut replica, disk, &clock, &mut waiting, &mut admin, &mut instruments)?;
         instruments.publish(clock.now(), &replica);
         if let (Ended::Outdated { by, life }, Some(place)) = (ended, &mut place) {
             let folder = disk::folder_of(place.data, &members).display().to_string();
@@ -142,8 +142,8 @@ fn try_run(
 }
 
 /// Opens the command socket in `folder`. On failure it warns and returns `None`.
-fn listen(folder: &Path, bell: io::Result<Bell>) -> Option<Orders> {
-    let listening = bell.and_then(|bell| Orders::listen(folder, bell));
+fn listen(folder: &Path, waker: io::Result<Waker>) -> Option<AdminSocket> {
+    let listening = waker.and_then(|waker| AdminSocket::listen(folder, waker));
     let warn = |error: &_| {
         tracing::warn!("{}: {error}: operator commands are unavailable", folder.display());
     };

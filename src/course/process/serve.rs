@@ -11,18 +11,18 @@ use laconic_wal::StoreError;
 use rustix::net::sockopt::set_socket_recv_buffer_size;
 use rustix::process::getppid;
 
+use super::admin::AdminSocket;
 use super::disk::Disk;
 use super::failure::ServiceError;
 use super::inbox::Inbox;
 use super::instruments::Instruments;
-use super::orders::Orders;
 use super::unread::Unread;
 use super::waiting::{Waiting, make_timers_exact, wait_for_room};
 
 /// Most datagrams read before requests are handled.
-const MOST_READ_PER_TURN: usize = 1_024;
+const MAX_READ_PER_TURN: usize = 1_024;
 /// Most requests handled before the answers to them are sent and signals are checked.
-const MOST_PER_TURN: usize = 256;
+const MAX_PER_TURN: usize = 256;
 /// While answers wait for room, the simulator's socket is checked again after this many requests or
 /// outgoing datagrams (rule R27).
 const LOOK_AFTER: usize = 32;
@@ -64,7 +64,7 @@ pub(super) fn serve(
     disk: Option<Disk>,
     clock: &MonotonicClock,
     waiting: &mut Waiting,
-    orders: &mut Option<Orders>,
+    admin: &mut Option<AdminSocket>,
     instruments: &mut Instruments,
 ) -> Result<Ended, ServiceError> {
     let (port, socket) = (link.port, &link.socket);
@@ -78,7 +78,7 @@ pub(super) fn serve(
         outgoing: vec![replica.hello()],
         replica,
         disk,
-        orders,
+        admin,
         clock: *clock,
         instruments,
         received: vec![0; BUFFER_BYTES],
@@ -115,7 +115,7 @@ pub(super) fn serve(
             service.hand_over();
             return Ok(Ended::Done);
         }
-        if woken.by_bell {
+        if woken.by_waker {
             service.publish_if_wanted();
         }
         if service.cut_off.is_none() {
@@ -174,7 +174,7 @@ struct Service<'a> {
     /// The data folder, if there is one.
     disk: Option<Disk>,
     /// Commands from the operator.
-    orders: &'a mut Option<Orders>,
+    admin: &'a mut Option<AdminSocket>,
     clock: MonotonicClock,
     instruments: &'a mut Instruments,
     outgoing: Vec<MeasuredDatagram>,
@@ -232,10 +232,10 @@ impl Service<'_> {
             return Micros(0);
         }
         let now = self.clock.now();
-        let ordered = self.orders.as_ref().map_or(Micros::NEVER, Orders::due);
+        let admin_due = self.admin.as_ref().map_or(Micros::NEVER, AdminSocket::due);
         let looks = self.unread.is_some() && self.replica.waits_for_room(now);
         let looks_at = if looks { now + LOOK_INTERVAL } else { Micros::NEVER };
-        self.replica.deadline().min(looks_at).min(ordered)
+        self.replica.deadline().min(looks_at).min(admin_due)
     }
 
     /// The socket, unless the simulator has closed its own.
@@ -266,7 +266,7 @@ impl Service<'_> {
 
     /// Reads what is ready, and handles messages of replicas at once.
     fn drain(&mut self) {
-        for _ in 0..MOST_READ_PER_TURN {
+        for _ in 0..MAX_READ_PER_TURN {
             match self.socket.recv(&mut self.received) {
                 Ok(length) => self.on_datagram(length),
                 Err(error) if error.kind() == ErrorKind::WouldBlock => break,
@@ -293,10 +293,10 @@ impl Service<'_> {
         self.received = received;
     }
 
-    /// Handles up to [`MOST_PER_TURN`] queued requests.
+    /// Handles up to [`MAX_PER_TURN`] queued requests.
     fn serve_requests(&mut self) {
         let mut since_check = 0;
-        for _ in 0..MOST_PER_TURN {
+        for _ in 0..MAX_PER_TURN {
             if self.cut_off.is_some() {
                 return;
             }
@@ -407,9 +407,9 @@ impl Service<'_> {
 
     /// Runs the operator's commands.
     fn run_commands(&mut self) {
-        if let Some(orders) = &mut self.orders {
+        if let Some(admin) = &mut self.admin {
             let now = self.clock.now();
-            orders.run_pending(now, self.replica, &mut self.outgoing, self.instruments);
+            admin.run_pending(now, self.replica, &mut self.outgoing, self.instruments);
         }
     }
 

@@ -45,7 +45,7 @@ const PATIENCE: Duration = Duration::from_millis(120);
 /// How many anchors are written. If one is disturbed by an interruption, others are not.
 const ANCHORS: usize = 5;
 /// The largest N of a sampling `1/N`.
-const MOST_EVERY: u64 = 1_000_000;
+const MAX_EVERY: u64 = 1_000_000;
 
 /// A sampling `1/N`: one step in N gets spans.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,7 +61,7 @@ impl FromStr for Sampling {
             None if text == "1" => 1,
             None => return Err(()),
         };
-        Some(Sampling(every)).filter(|_| (1..=MOST_EVERY).contains(&every)).ok_or(())
+        Some(Sampling(every)).filter(|_| (1..=MAX_EVERY).contains(&every)).ok_or(())
     }
 }
 

@@ -17,7 +17,7 @@ use laconic_wal::Room;
 
 use super::complaint::complain;
 use super::endpoint::{PublishSignal, ReplicaPages};
-use super::waiting::Bell;
+use super::waiting::Waker;
 
 /// One record in this many is timed, since reading the clock costs more than counting.
 const SAMPLED: u64 = 64;
@@ -41,7 +41,7 @@ impl Telemetry {
         out: Option<&Path>,
         members: &Membership,
         profile: &Profile,
-        bell: Bell,
+        waker: Waker,
     ) -> Option<Telemetry> {
         if address.is_none() && out.is_none() {
             return None;
@@ -50,7 +50,7 @@ impl Telemetry {
         let mut sink = MetricsSink::new(members, &profile.tuning, &profile.budget);
         let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH);
         sink.publish_start(since_epoch.unwrap_or_default().as_secs_f64());
-        let publish_signal = PublishSignal::new(bell);
+        let publish_signal = PublishSignal::new(waker);
         if let Some(address) = address {
             let endpoint = Endpoint(ReplicaPages {
                 metrics: sink.handle(),

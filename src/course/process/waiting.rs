@@ -20,11 +20,11 @@ use signal_hook::{flag, low_level::pipe};
 
 /// Wakes the loop from another thread.
 #[derive(Debug)]
-pub(super) struct Bell(UnixStream);
+pub(super) struct Waker(UnixStream);
 
-impl Bell {
+impl Waker {
     /// Ends the loop's wait, or its next one.
-    pub fn ring(&self) {
+    pub fn wake(&self) {
         // If the stream is full, the loop has enough to wake it.
         let _ = (&self.0).write(&[1]);
     }
@@ -35,36 +35,36 @@ impl Bell {
 pub(super) struct Woken {
     /// The socket has a datagram or an error.
     pub by_socket: bool,
-    /// A bell or a signal.
-    pub by_bell: bool,
+    /// A waker or a signal.
+    pub by_waker: bool,
 }
 
-/// The loop's end of its bells.
+/// The loop's end of its wakers.
 #[derive(Debug)]
 pub(super) struct Waiting {
     heard: UnixStream,
-    bell: UnixStream,
+    waker: UnixStream,
     should_stop: Arc<AtomicBool>,
 }
 
 impl Waiting {
-    /// Creates the socket pair for the bells.
+    /// Creates the socket pair for the wakers.
     ///
     /// # Errors
     /// If the process is out of file descriptors.
     pub fn new() -> io::Result<Waiting> {
-        let (heard, bell) = UnixStream::pair()?;
+        let (heard, waker) = UnixStream::pair()?;
         heard.set_nonblocking(true)?;
-        bell.set_nonblocking(true)?;
-        Ok(Waiting { heard, bell, should_stop: Arc::default() })
+        waker.set_nonblocking(true)?;
+        Ok(Waiting { heard, waker, should_stop: Arc::default() })
     }
 
-    /// A bell of this loop.
+    /// A waker of this loop.
     ///
     /// # Errors
     /// If the process is out of file descriptors.
-    pub fn bell(&self) -> io::Result<Bell> {
-        self.bell.try_clone().map(Bell)
+    pub fn waker(&self) -> io::Result<Waker> {
+        self.waker.try_clone().map(Waker)
     }
 
     /// From now on SIGTERM and SIGINT do not end the process. They end a wait, and
@@ -76,7 +76,7 @@ impl Waiting {
         for signal in [SIGTERM, SIGINT] {
             // Set the flag first, so that the loop sees it when it wakes.
             flag::register(signal, self.should_stop.clone())?;
-            pipe::register(signal, self.bell.try_clone()?)?;
+            pipe::register(signal, self.waker.try_clone()?)?;
         }
         Ok(())
     }
@@ -86,7 +86,7 @@ impl Waiting {
         self.should_stop.load(Ordering::Relaxed)
     }
 
-    /// Waits for a datagram at `socket`, if there is one, for a bell, or for the time `left`. It
+    /// Waits for a datagram at `socket`, if there is one, for a waker, or for the time `left`. It
     /// may also end early for no reason.
     ///
     /// # Errors
@@ -97,21 +97,21 @@ impl Waiting {
             tv_nsec: (left.0 % 1_000_000 * 1_000).cast_signed(),
         };
         let heard = PollFd::new(&self.heard, PollFlags::IN);
-        let by_bell = |heard: &PollFd<'_>| !heard.revents().is_empty();
+        let by_waker = |heard: &PollFd<'_>| !heard.revents().is_empty();
         let woken = match socket {
             None => {
                 let mut watched = [heard];
                 poll_once(&mut watched, Some(&timeout))?;
-                Woken { by_socket: false, by_bell: by_bell(&watched[0]) }
+                Woken { by_socket: false, by_waker: by_waker(&watched[0]) }
             }
             Some(socket) => {
                 let mut watched = [heard, PollFd::new(socket, PollFlags::IN)];
                 poll_once(&mut watched, Some(&timeout))?;
                 let by_socket = !watched[1].revents().is_empty();
-                Woken { by_socket, by_bell: by_bell(&watched[0]) }
+                Woken { by_socket, by_waker: by_waker(&watched[0]) }
             }
         };
-        if woken.by_bell {
+        if woken.by_waker {
             // What is left over after this ends the next wait, which does no harm.
             let _ = (&self.heard).read(&mut [0; 64]);
         }
@@ -184,28 +184,28 @@ mod tests {
     }
 
     #[test]
-    fn a_bell_ends_a_wait_that_has_begun_and_one_that_has_not() {
+    fn a_waker_ends_a_wait_that_has_begun_and_one_that_has_not() {
         let mut waiting = Waiting::new().unwrap();
-        let bell = waiting.bell().unwrap();
-        let by_bell = Woken { by_socket: false, by_bell: true };
-        (0..3).for_each(|_| bell.ring());
-        assert_eq!(waiting.wait(None, LONG).unwrap(), by_bell);
+        let waker = waiting.waker().unwrap();
+        let by_waker = Woken { by_socket: false, by_waker: true };
+        (0..3).for_each(|_| waker.wake());
+        assert_eq!(waiting.wait(None, LONG).unwrap(), by_waker);
         assert_eq!(waiting.wait(None, Micros(0)).unwrap(), Woken::default(), "all are heard");
         std::thread::scope(|scope| {
             scope.spawn(|| {
                 std::thread::sleep(Duration::from_millis(20));
-                bell.ring();
+                waker.wake();
             });
-            assert_eq!(waiting.wait(None, LONG).unwrap(), by_bell);
+            assert_eq!(waiting.wait(None, LONG).unwrap(), by_waker);
         });
     }
 
     #[test]
-    fn a_bell_never_blocks_whoever_rings_it() {
+    fn a_waker_never_blocks_its_caller() {
         let mut waiting = Waiting::new().unwrap();
-        let bell = waiting.bell().unwrap();
-        (0..1_000_000).for_each(|_| bell.ring());
-        assert!(waiting.wait(None, LONG).unwrap().by_bell);
+        let waker = waiting.waker().unwrap();
+        (0..1_000_000).for_each(|_| waker.wake());
+        assert!(waiting.wait(None, LONG).unwrap().by_waker);
     }
 
     #[test]
@@ -214,7 +214,7 @@ mod tests {
         let (near, far) = (udp(), udp());
         near.connect(far.local_addr().unwrap()).unwrap();
         far.connect(near.local_addr().unwrap()).unwrap();
-        let by_socket = Woken { by_socket: true, by_bell: false };
+        let by_socket = Woken { by_socket: true, by_waker: false };
         assert_eq!(waiting.wait(Some(&near), Micros(0)).unwrap(), Woken::default());
         far.send(b"x").unwrap();
         assert_eq!(waiting.wait(Some(&near), LONG).unwrap(), by_socket);

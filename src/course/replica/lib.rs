@@ -8,4 +8,4 @@ pub mod kv;
 mod node;
 pub mod wire;
 
-pub use node::{Arrival, MOST_RECALLED, Named, Replica, named_by};
+pub use node::{Arrival, MAX_RECALLED, Named, Replica, named_by};

@@ -13,13 +13,13 @@
 //! - [`real`]: the real engine;
 //! - [`pace`]: how long both engines work at least on a request or a datagram;
 //! - [`recorder`]: where a run's records go; [`folder`]: the files of a run;
-//! - [`fold`]: the message table, and whether each put's `ok` came too early; [`books`]: the
+//! - [`fold`]: the message table, and whether each put's `ok` came too early; [`accounting`]: the
 //!   balance of messages sent and counted;
 //! - [`history`]: whether the clients' answers are linearizable; [`ideal_store`]: whether any store
 //!   could have passed;
 //! - [`outcome`]: the run judged as a whole; [`report`]: the outcome as text.
 
-pub mod books;
+pub mod accounting;
 pub mod calibration;
 pub mod campaign;
 pub mod course;

@@ -1,12 +1,12 @@
-//! A run judged as a whole: the course's checks and ours, the message table and the books. `--json`
-//! prints it and `run.json` holds it; `laconic sim --help` lists the keys.
+//! A run judged as a whole: the course's checks and ours, the message table and the message counts.
+//! `--json` prints it and `run.json` holds it; `laconic sim --help` lists the keys.
 
 use laconic_raft::invariants::Broken;
 use laconic_raft::{Cause, Kind, Member, Micros, Why};
 use laconic_records::{Record, under_both};
 use serde::{Serialize, Serializer};
 
-use super::books::Balance;
+use super::accounting::Balance;
 use super::course::score::{Check, Conclusion, GENERATION_CHECK};
 use super::fold::RunFold;
 use super::history::{self, Fault, HistoryVerdict};
@@ -110,7 +110,7 @@ pub struct RunMeasurements {
     pub conclusion: Conclusion,
     /// What the replicas' records show; empty for foreign replicas.
     pub fold: RunFold,
-    /// The books, by replica; empty for foreign replicas.
+    /// The message counts, by replica; empty for foreign replicas.
     pub balances: Vec<Balance>,
     /// The first invariant that broke, and when. The outer `None`: not checked, as in a real run.
     pub invariants: Option<Option<(Micros, Broken)>>,
@@ -143,7 +143,7 @@ pub fn judge(scenario: &Scenario, setup: Setup, evidence: RunMeasurements) -> Ru
     }
     if !setup.foreign {
         conclusion.checks.push(check_early(&fold));
-        conclusion.checks.push(check_books(&balances));
+        conclusion.checks.push(check_accounting(&balances));
     }
     let failed: Vec<&str> =
         conclusion.checks.iter().filter(|check| !check.passed).map(|check| check.name).collect();
@@ -203,7 +203,7 @@ fn check_early(fold: &RunFold) -> Check {
     }
 }
 
-fn check_books(balances: &[Balance]) -> Check {
+fn check_accounting(balances: &[Balance]) -> Check {
     let uneven = balances.iter().enumerate().find(|(_, balance)| !balance.is_even());
     let detail = uneven.map(|(rank, b)| {
         format!(

@@ -11,7 +11,7 @@ use super::course::summary::{OneLine, Summary, write_wrapped};
 use super::outcome::{Messages, RunOutcome, Setup};
 
 /// The most entries printed per list; `--json` has all.
-const MOST_LISTED: usize = 10;
+const MAX_LISTED: usize = 10;
 
 /// The whole report.
 pub struct RunReport<'a>(pub &'a RunOutcome);
@@ -58,11 +58,11 @@ fn write_stories(
     title: &str,
     stories: impl ExactSizeIterator<Item = String>,
 ) -> fmt::Result {
-    let omitted = stories.len().saturating_sub(MOST_LISTED);
+    let omitted = stories.len().saturating_sub(MAX_LISTED);
     if stories.len() > 0 {
         writeln!(f, "{title}:")?;
     }
-    for story in stories.take(MOST_LISTED) {
+    for story in stories.take(MAX_LISTED) {
         write_wrapped(f, &story)?;
     }
     match omitted {

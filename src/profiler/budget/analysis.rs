@@ -20,16 +20,16 @@ use super::limits::Spent;
 use super::phases::Phases;
 use super::premise;
 use super::report::{
-    Books, BudgetReport, DecisionRow, EventRow, LinkRow, RequestStory, RunSummary, SCHEMA,
+    Accounting, BudgetReport, DecisionRow, EventRow, LinkRow, RequestStory, RunSummary, SCHEMA,
 };
 use super::run_data::{OwnFloor, RunData};
 use super::run_info::RunInfo;
 use super::space_time::space_time;
 
 /// The maximum number of messages that are kept one by one, for the space-time diagram.
-const MOST_MESSAGES_KEPT: usize = 40_000;
+const MAX_MESSAGES_KEPT: usize = 40_000;
 /// The maximum number of elections and faults that are kept for the report.
-const MOST_EVENTS: usize = 1_000;
+const MAX_EVENTS: usize = 1_000;
 
 /// The fold over a run's records, which ends in a report.
 ///
@@ -62,7 +62,7 @@ impl Analysis {
         let longer_us = longest_heartbeat_us(&info.tuning);
         Analysis {
             phases: Phases::new(replicas),
-            ledger: Ledger::new(replicas, MOST_MESSAGES_KEPT),
+            ledger: Ledger::new(replicas, MAX_MESSAGES_KEPT),
             leaderships: Leaderships::new(replicas),
             requests: Requests::new(replicas),
             evidence: Evidence::new(replicas, &info.tuning, longer_us),
@@ -120,7 +120,7 @@ impl Analysis {
     }
 
     fn add_event(&mut self, at: Micros, kind: &'static str, member: Option<Member>, text: String) {
-        if self.events.len() < MOST_EVENTS {
+        if self.events.len() < MAX_EVENTS {
             let member = member.map(|member| member.0);
             self.events.push(EventRow { at_us: at.0, kind, member, text });
         }
@@ -270,7 +270,7 @@ impl Sink for Analysis {
         }
         self.requests.record(record, &self.leaderships);
         if let Fact::Answered { outcome, index, .. } = record.fact {
-            if self.answers.len() < MOST_MESSAGES_KEPT {
+            if self.answers.len() < MAX_MESSAGES_KEPT {
                 let is_ok = outcome == AnswerKind::Ok;
                 self.answers.push((record.at.0, record.source.0, is_ok));
             }
@@ -297,7 +297,7 @@ impl RunData {
         let Parts { durations, leaderless, story, events, answers, problems, .. } = parts;
         let (decisions, decisions_left_out) = parts.decisions;
         let all = self.ledger.sum(|_| true);
-        let books = self.books(all.count + parts.others.unwrap_or_default());
+        let books = self.accounting(all.count + parts.others.unwrap_or_default());
         let figures = figures::figures(&self);
         // The findings about another program are made when it is imported.
         let is_ours = parts.others.is_none();
@@ -373,7 +373,7 @@ impl RunData {
         }
     }
 
-    fn books(&self, sent: u64) -> Books {
+    fn accounting(&self, sent: u64) -> Accounting {
         use Fate::{LostInSocket, UnreadBySimulator};
         let unread = self.ledger.count(|cell| cell.fate == UnreadBySimulator);
         let lost = self.ledger.count(|cell| cell.fate == LostInSocket);
@@ -384,7 +384,7 @@ impl RunData {
                 "sent {sent} does not equal counted {counted} + unread {unread} + lost {lost}"
             ));
         }
-        Books { sent, counted, unread, lost, faults }
+        Accounting { sent, counted, unread, lost, faults }
     }
 
     fn links(&self) -> Vec<LinkRow> {

@@ -330,14 +330,14 @@ mod tests {
     }
 
     /// The fewest receptions in a window, by trying every quorum for each batch.
-    fn least_by_trying(others_needed: u32, listeners: u32, batches: u32, heard: u32) -> u64 {
+    fn min_by_trying(others_needed: u32, listeners: u32, batches: u32, heard: u32) -> u64 {
         if batches == 0 {
             return u64::from(listeners - heard.count_ones());
         }
         (0..1_u32 << listeners)
             .filter(|quorum| quorum.count_ones() == others_needed)
             .map(|quorum| {
-                let rest = least_by_trying(others_needed, listeners, batches - 1, heard | quorum);
+                let rest = min_by_trying(others_needed, listeners, batches - 1, heard | quorum);
                 u64::from(others_needed) + rest
             })
             .min()
@@ -351,7 +351,7 @@ mod tests {
                 for batches in 0..=3_u32 {
                     let window =
                         Window { others_needed: others_needed.into(), listeners: listeners.into() };
-                    let by_others = least_by_trying(others_needed, listeners, batches, 0);
+                    let by_others = min_by_trying(others_needed, listeners, batches, 0);
                     let expected = by_others + u64::from(batches.max(1));
                     assert_eq!(window.messages(batches.into()), expected);
                 }

@@ -7,7 +7,7 @@ use super::report::DecisionRow;
 use super::words::{percent, time};
 
 /// The maximum number of decisions that are kept for the report.
-const MOST_DECISIONS: usize = 1_000;
+const MAX_DECISIONS: usize = 1_000;
 
 /// The fold over the decisions of a run.
 #[derive(Debug)]
@@ -28,7 +28,7 @@ impl Decisions {
     pub fn record(&mut self, record: &Record) {
         match record.fact {
             Fact::State(Event::BecameLeader { .. }) => self.led.insert(record.source),
-            Fact::Decided(_) if self.rows.len() == MOST_DECISIONS => self.left_out += 1,
+            Fact::Decided(_) if self.rows.len() == MAX_DECISIONS => self.left_out += 1,
             Fact::Decided(Decision { knob, before, after, reason, measured }) => {
                 self.rows.push(DecisionRow {
                     at_us: record.at.0,

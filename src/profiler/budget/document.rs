@@ -6,7 +6,7 @@ use laconic_util::words::failed_check;
 use super::blocks::{Block, Table, heading, or_dash, table, two};
 use super::foreign;
 use super::report::{
-    Books, BudgetReport, Change, ChangedKnob, Figure, Finding, FindingVerdict, Recommendation,
+    Accounting, BudgetReport, Change, ChangedKnob, Figure, Finding, FindingVerdict, Recommendation,
     Reference, RunSummary, RunVerdict, Spread, Verification, VerifiedRow,
 };
 use super::tables::{decisions, delays, events, latency, links, messages, phases_and_fates, story};
@@ -35,7 +35,7 @@ pub(super) fn parts(report: &BudgetReport, whole: bool) -> Vec<Part> {
         ("seconds", &["seconds"], events(report)),
         ("references", &["figures", "references"], from_the_floor(report)),
         ("limits", &["limits"], limits(report)),
-        ("books", &[], books(report)),
+        ("books", &[], accounting(report)),
         ("knobs", &["knobs"], decisions(report, whole)),
         ("causes", &["causes"], messages(report)),
         ("fates", &["phases", "fates"], phases_and_fates(report)),
@@ -253,8 +253,8 @@ pub(super) fn spent(report: &BudgetReport) -> [(String, &'static str); 9] {
     ]
 }
 
-fn books(report: &BudgetReport) -> Vec<Block> {
-    let Books { sent, counted, unread, lost, faults } = &report.books;
+fn accounting(report: &BudgetReport) -> Vec<Block> {
+    let Accounting { sent, counted, unread, lost, faults } = &report.books;
     let [sent, counted, unread, lost] = [sent, counted, unread, lost].map(|number| count(*number));
     let verdict = if faults.is_empty() { "The counts match." } else { "The counts do not match:" };
     let mut blocks = vec![

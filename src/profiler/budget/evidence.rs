@@ -16,7 +16,7 @@ use super::phases::{Phase, Phases};
 /// A resend is classified as needed or early after this time. All replies have arrived by then.
 const SETTLED_AFTER: Micros = Micros::from_seconds(5);
 /// The maximum number of samples of delays that are kept.
-const MOST_SAMPLES: usize = 1 << 17;
+const MAX_SAMPLES: usize = 1 << 17;
 
 /// A resend of which it is not known yet whether it was needed.
 #[derive(Clone, Debug)]
@@ -233,7 +233,7 @@ impl Evidence {
 
     /// Samples a message's one-way delay.
     pub fn note_way(&mut self, hop: &Hop) {
-        if self.one_ways_us.len() < MOST_SAMPLES {
+        if self.one_ways_us.len() < MAX_SAMPLES {
             self.one_ways_us.push(hop.received_at.since(hop.sending.at).0);
         }
     }
@@ -254,7 +254,7 @@ impl Evidence {
             return;
         }
         let began = hop.first().sending;
-        if self.round_trips_us.len() < MOST_SAMPLES {
+        if self.round_trips_us.len() < MAX_SAMPLES {
             self.round_trips_us.push(hop.received_at.since(began.at).0);
         }
         let is_on_the_way = |member: Member| hop.back().any(|hop| hop.to == member);

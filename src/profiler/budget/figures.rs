@@ -61,7 +61,7 @@ fn a_commit(run: &RunData) -> Figure {
         "the fewest batches that delay no put by more than {} in total, at {} messages each, \
          assuming that {}",
         time(wait.0 as f64),
-        run.least_a_batch(),
+        run.min_per_batch(),
         noticed(&run.info)
     );
     let figure = figure("messages_per_commit", "Messages per commit", means);
@@ -69,7 +69,7 @@ fn a_commit(run: &RunData) -> Figure {
         return figure;
     }
     let puts = run.puts as f64;
-    let replicate = (batches * run.least_a_batch()).min(floor);
+    let replicate = (batches * run.min_per_batch()).min(floor);
     let by_cause = Cause::ALL.map(|cause| {
         let least = match cause {
             Cause::Replicate => replicate,
@@ -123,17 +123,17 @@ fn stored(disks: &Disks, puts: u64, batches: u64, wait: Micros, copies: u64) -> 
     if disks.syncs == 0 || puts == 0 {
         return Vec::new();
     }
-    let least_syncs = format!(
+    let min_syncs = format!(
         "each put on {copies} disks, with the fewest syncs that delay no put by more than {}",
         time(wait.0 as f64)
     );
-    let least_bytes = format!("key and value of each put on {copies} disks, and nothing else");
+    let min_bytes = format!("key and value of each put on {copies} disks, and nothing else");
     let a_commit = |figure: Figure, value: u64, floor: u64| {
         let floor = floor as f64 / puts as f64;
         figure.with(value as f64 / puts as f64, floor, floor, Default::default())
     };
-    let syncs = figure("syncs_per_commit", "Syncs per commit", least_syncs);
-    let bytes = figure("stored_bytes_per_commit", "Bytes stored per commit", least_bytes);
+    let syncs = figure("syncs_per_commit", "Syncs per commit", min_syncs);
+    let bytes = figure("stored_bytes_per_commit", "Bytes stored per commit", min_bytes);
     vec![
         a_commit(syncs, disks.syncs, copies * batches),
         a_commit(bytes, disks.bytes, copies * disks.put_bytes),

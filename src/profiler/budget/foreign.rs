@@ -66,7 +66,7 @@ fn finding(symptom: &Symptom) -> Finding {
 }
 
 /// The maximum number of leader silences that are listed.
-const MOST_SILENCES: usize = 3;
+const MAX_SILENCES: usize = 3;
 
 /// When leaders fell silent, and how long there was no leader.
 pub(super) fn silences(report: &BudgetReport) -> Vec<Block> {
@@ -90,8 +90,8 @@ pub(super) fn silences(report: &BudgetReport) -> Vec<Block> {
             None => format!("{begin} There was no leader after that."),
         }
     };
-    let mut told: Vec<String> = silent().take(MOST_SILENCES).map(tell).collect();
-    let more = silent().count().saturating_sub(MOST_SILENCES);
+    let mut told: Vec<String> = silent().take(MAX_SILENCES).map(tell).collect();
+    let more = silent().count().saturating_sub(MAX_SILENCES);
     if more > 0 {
         told.push(format!("That happened {} more.", counted(more as u64, "time", "times")));
     }

@@ -101,16 +101,16 @@ pub struct Ledger {
     /// Contradictions between records, one line each.
     faults: Vec<String>,
     ended: Vec<Ended>,
-    most_ended: usize,
+    max_ended: usize,
     left_out: u64,
 }
 
 /// The maximum number of contradictions that are listed one by one.
-const MOST_FAULTS: usize = 20;
+const MAX_FAULTS: usize = 20;
 
 impl Ledger {
-    /// For `replicas` replicas. The first `most_ended` messages are kept one by one.
-    pub fn new(replicas: usize, most_ended: usize) -> Ledger {
+    /// For `replicas` replicas. The first `max_ended` messages are kept one by one.
+    pub fn new(replicas: usize, max_ended: usize) -> Ledger {
         let sender =
             Sender { base: 1, slots: VecDeque::new(), sent: 0, read: 0, trigger: Trigger::NONE };
         Ledger {
@@ -119,7 +119,7 @@ impl Ledger {
             seconds: Seconds::new(),
             faults: Vec::new(),
             ended: Vec::new(),
-            most_ended,
+            max_ended,
             left_out: 0,
         }
     }
@@ -253,7 +253,7 @@ impl Ledger {
             let tally = self.cells.entry(cell).or_default();
             tally.count += 1;
             tally.bytes += u64::from(sending.bytes);
-            if self.ended.len() < self.most_ended {
+            if self.ended.len() < self.max_ended {
                 let last_seen_at = leg.ends.last_seen_at().unwrap_or(sending.at);
                 let before = slot.before.as_deref().map(Hop::id);
                 self.ended.push(Ended { cell, last_seen_at, sending, before });
@@ -272,8 +272,8 @@ impl Ledger {
         }
         let mut cells: Vec<(Cell, MessageCount)> = self.cells.into_iter().collect();
         cells.sort_unstable_by_key(|(cell, _)| *cell);
-        let omitted = self.faults.len().saturating_sub(MOST_FAULTS);
-        self.faults.truncate(MOST_FAULTS);
+        let omitted = self.faults.len().saturating_sub(MAX_FAULTS);
+        self.faults.truncate(MAX_FAULTS);
         if omitted > 0 {
             self.faults.push(format!("and {omitted} more"));
         }
@@ -338,7 +338,7 @@ impl Sender {
     fn slot(&mut self, number: u64) -> Option<&mut Slot> {
         let place = number.checked_sub(self.base)? as usize;
         // Numbers come one after the other. A number far off is wrong, and gets no memory.
-        if place > self.slots.len() + MOST_AHEAD {
+        if place > self.slots.len() + MAX_AHEAD {
             return None;
         }
         if place >= self.slots.len() {
@@ -360,7 +360,7 @@ impl Slot {
 }
 
 /// How far above the known numbers a number may be.
-const MOST_AHEAD: usize = 1 << 20;
+const MAX_AHEAD: usize = 1 << 20;
 
 #[cfg(test)]
 mod tests;

@@ -10,7 +10,8 @@
 //! - `analysis`: the fold, which hands each record to the folds below;
 //! - `phases`: the phases of the cluster's life;
 //! - `ledger`: each message from its sending to its fate, matched by (sender, number) and charged
-//!   to its cause (an answer to the cause of what it answers), and the books, which must balance;
+//!   to its cause (an answer to the cause of what it answers), and the message counts, which must
+//!   balance;
 //! - `leaderships`: what leaders did with their entries, batch by batch;
 //! - `latency`: where the time of each request went; `decisions`: what controllers decided;
 //! - `idle`: what the cluster sends while nothing is asked; `disks`: what it stores;

@@ -3,9 +3,9 @@
 //! schema. Times are microseconds on the run's clock, replicas are ranks.
 
 mod change;
+mod message_row;
 mod model;
 mod rerun;
-mod traveller;
 
 use laconic_records::archive::Program;
 use laconic_records::under_both;
@@ -13,9 +13,9 @@ use serde::{Serialize, Serializer};
 use serde_json::Value;
 
 pub use change::Change;
+pub use message_row::MessageRow;
 pub use model::{Model, ModelRow};
 pub use rerun::{FailedCheck, Recommendation, Spread, Verification, VerifiedRow};
-pub use traveller::Traveller;
 
 /// Version of the schema. It rises when a field changes its meaning or is removed.
 pub const SCHEMA: u32 = 4;
@@ -37,7 +37,7 @@ pub struct BudgetReport {
     /// Messages by kind and cause.
     pub table: Vec<TableRow>,
     /// Whether every message is accounted for (design §5, numbered datagrams).
-    pub books: Books,
+    pub books: Accounting,
     /// Messages and time by phase.
     pub phases: Vec<PhaseRow>,
     /// Messages by their fate.
@@ -246,7 +246,7 @@ fn per_put_json<S: Serializer>(number: &Option<f64>, serializer: S) -> Result<S:
 
 /// The balance: sent = counted + unread + lost.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Books {
+pub struct Accounting {
     /// Messages that the replicas sent, by their own records.
     pub sent: u64,
     /// Messages that the simulator counted itself, from the datagrams that it read.
@@ -495,7 +495,7 @@ pub struct SpaceTime {
     /// `ack` or `reject`.
     pub sorts: Vec<(&'static str, String, &'static str)>,
     /// The messages, by time of sending.
-    pub messages: Vec<Traveller>,
+    pub messages: Vec<MessageRow>,
     /// Answers that clients got: `[at_us, replica, ok]`.
     pub answers: Vec<(u64, u8, bool)>,
     /// How many messages the run has beyond these.

@@ -42,7 +42,7 @@ pub struct RunData {
 
 impl RunData {
     /// The least messages of a batch: f and one answer.
-    pub fn least_a_batch(&self) -> u64 {
+    pub fn min_per_batch(&self) -> u64 {
         let others_needed = self.info.others_needed();
         bounds::messages_per_batch(others_needed, others_needed + 1)
     }

@@ -7,7 +7,7 @@ use laconic_records::{Fate, MessageId};
 use rustc_hash::FxHashMap;
 
 use super::ledger::Closed;
-use super::report::{SpaceTime, Traveller};
+use super::report::{MessageRow, SpaceTime};
 
 /// The messages that `ledger` kept one by one, and the answers that clients got.
 pub fn space_time(ledger: &Closed, answers: Vec<(u64, u8, bool)>) -> SpaceTime {
@@ -21,7 +21,7 @@ pub fn space_time(ledger: &Closed, answers: Vec<(u64, u8, bool)>) -> SpaceTime {
     }
     let messages = ledger.ended.iter().map(|ended| {
         let (cell, sending) = (&ended.cell, &ended.sending);
-        Traveller {
+        MessageRow {
             sent_at_us: sending.at.0,
             from: cell.from.0,
             to: cell.to.0,

@@ -7,7 +7,7 @@ use super::report::{BudgetReport, DecisionRow, Distribution, EventRow};
 use super::words::{count, counted, knob_value, limit as limit_in_words, moment, number, time};
 
 /// The maximum number of decisions of a controller in the document.
-const MOST_DECISIONS: usize = 40;
+const MAX_DECISIONS: usize = 40;
 
 pub fn messages(report: &BudgetReport) -> Vec<Block> {
     let rows = report.table.iter().map(|row| {
@@ -127,7 +127,7 @@ pub fn decisions(report: &BudgetReport, whole: bool) -> Vec<Block> {
     }
     let all = whole || !report.decisions.iter().any(|row| row.led);
     let told = report.decisions.iter().filter(|row| row.led || all);
-    let most = if whole { usize::MAX } else { MOST_DECISIONS };
+    let most = if whole { usize::MAX } else { MAX_DECISIONS };
     let rows: Vec<Vec<String>> = told.take(most).map(decision).collect();
     let others = report.decisions.len() as u64 + report.decisions_left_out - rows.len() as u64;
     let head = ["at", "replica", "knob", "from", "to", "because"];

@@ -16,7 +16,7 @@ use super::log::{Line, Request};
 use super::message::SeenMessage;
 use super::pace::Pace;
 use super::states::States;
-use super::symptoms::{Disease, Fields, Symptom, Symptoms};
+use super::symptoms::{Fields, Symptom, SymptomKind, Symptoms};
 
 pub use silence::Silences;
 
@@ -214,7 +214,7 @@ impl Importer {
         let mut symptoms = symptoms.finish_in_words_of(&fields, tally.ended_at, &pace, others);
         reign.turn(tally.ended_at, None);
         // A failed or late vote request does not end a leadership.
-        symptoms.retain(|found| found.disease != Disease::NoLeader || reign.longest > LONG);
+        symptoms.retain(|found| found.disease != SymptomKind::NoLeader || reign.longest > LONG);
         Learnt { tally, pace, symptoms }
     }
 

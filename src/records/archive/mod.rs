@@ -21,4 +21,4 @@ pub use ground::Ground;
 pub use history::{HistoryError, read_history};
 pub use program::Program;
 pub use run::RunRecords;
-pub use symptom::{Disease, Symptom};
+pub use symptom::{Symptom, SymptomKind};

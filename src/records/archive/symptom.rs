@@ -21,7 +21,7 @@ use strum::{EnumString, IntoStaticStr, VariantArray};
 )]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
-pub enum Disease {
+pub enum SymptomKind {
     /// The program exited or never answered.
     Failed,
     /// Keys and values never reach the followers.
@@ -78,7 +78,7 @@ pub enum Disease {
     OtherMessages,
 }
 
-impl Disease {
+impl SymptomKind {
     /// Its name in reports.
     pub fn name(self) -> &'static str {
         self.into()
@@ -87,33 +87,33 @@ impl Disease {
     /// Its title in reports.
     pub const fn title(self) -> &'static str {
         match self {
-            Disease::Failed => "The program does not run",
-            Disease::EmptyEntries => "Keys and values never reach the followers",
-            Disease::ForgottenEntries => "Followers delete entries that they have confirmed",
-            Disease::OldValue => "A get returned an old value",
-            Disease::EarlyOk => "Puts are acknowledged too early",
-            Disease::LateAnswers => "Puts are answered only after the next put",
-            Disease::OneEntryAtATime => "Puts queue: each append has one entry",
-            Disease::LostWaiting => "Puts are lost while they wait for a timer",
-            Disease::FailsWithoutLeader => "Clients get fail instead of a redirect",
-            Disease::Unanswered => "Requests are never answered",
-            Disease::NeedlessElection => "Elections start although the leader is alive",
-            Disease::AnsweredTwice => "Requests are answered twice",
-            Disease::RedirectCircle => "Clients are redirected in a circle",
-            Disease::ElectionStorm => "Candidates keep each other from winning",
-            Disease::NoLeader => "There is no leader for a long time",
-            Disease::WholeLog => "Each append has the whole log",
-            Disease::RefusalsFirst => "Entries are sent only after a refusal",
-            Disease::AnswersToAll => "Replies are sent to everyone",
-            Disease::HastyResends => "Entries are sent again too soon",
-            Disease::OneByOne => "One append for each put",
-            Disease::BesideAppends => "Heartbeats right after appends",
-            Disease::CommitAlone => "Extra messages for each commit",
-            Disease::ReadRounds => "Each get asks all followers",
-            Disease::FrequentHeartbeats => "Heartbeats are too frequent",
-            Disease::WaitsForTimer => "Some puts wait for a timer",
-            Disease::MostWaitForTimer => "Most puts wait for a timer",
-            Disease::OtherMessages => "Messages that are not part of Raft",
+            SymptomKind::Failed => "The program does not run",
+            SymptomKind::EmptyEntries => "Keys and values never reach the followers",
+            SymptomKind::ForgottenEntries => "Followers delete entries that they have confirmed",
+            SymptomKind::OldValue => "A get returned an old value",
+            SymptomKind::EarlyOk => "Puts are acknowledged too early",
+            SymptomKind::LateAnswers => "Puts are answered only after the next put",
+            SymptomKind::OneEntryAtATime => "Puts queue: each append has one entry",
+            SymptomKind::LostWaiting => "Puts are lost while they wait for a timer",
+            SymptomKind::FailsWithoutLeader => "Clients get fail instead of a redirect",
+            SymptomKind::Unanswered => "Requests are never answered",
+            SymptomKind::NeedlessElection => "Elections start although the leader is alive",
+            SymptomKind::AnsweredTwice => "Requests are answered twice",
+            SymptomKind::RedirectCircle => "Clients are redirected in a circle",
+            SymptomKind::ElectionStorm => "Candidates keep each other from winning",
+            SymptomKind::NoLeader => "There is no leader for a long time",
+            SymptomKind::WholeLog => "Each append has the whole log",
+            SymptomKind::RefusalsFirst => "Entries are sent only after a refusal",
+            SymptomKind::AnswersToAll => "Replies are sent to everyone",
+            SymptomKind::HastyResends => "Entries are sent again too soon",
+            SymptomKind::OneByOne => "One append for each put",
+            SymptomKind::BesideAppends => "Heartbeats right after appends",
+            SymptomKind::CommitAlone => "Extra messages for each commit",
+            SymptomKind::ReadRounds => "Each get asks all followers",
+            SymptomKind::FrequentHeartbeats => "Heartbeats are too frequent",
+            SymptomKind::WaitsForTimer => "Some puts wait for a timer",
+            SymptomKind::MostWaitForTimer => "Most puts wait for a timer",
+            SymptomKind::OtherMessages => "Messages that are not part of Raft",
         }
     }
 
@@ -121,22 +121,22 @@ impl Disease {
     /// latency.
     pub const fn rank(self) -> u8 {
         match self {
-            Disease::Failed => 0,
-            Disease::EmptyEntries | Disease::ForgottenEntries => 1,
-            Disease::OldValue => 2,
-            Disease::EarlyOk => 3,
-            Disease::LateAnswers
-            | Disease::OneEntryAtATime
-            | Disease::LostWaiting
-            | Disease::FailsWithoutLeader
-            | Disease::Unanswered
-            | Disease::NeedlessElection
-            | Disease::RedirectCircle
-            | Disease::ElectionStorm
-            | Disease::NoLeader
-            | Disease::WholeLog => 4,
-            Disease::AnsweredTwice | Disease::MostWaitForTimer => 5,
-            Disease::WaitsForTimer => 7,
+            SymptomKind::Failed => 0,
+            SymptomKind::EmptyEntries | SymptomKind::ForgottenEntries => 1,
+            SymptomKind::OldValue => 2,
+            SymptomKind::EarlyOk => 3,
+            SymptomKind::LateAnswers
+            | SymptomKind::OneEntryAtATime
+            | SymptomKind::LostWaiting
+            | SymptomKind::FailsWithoutLeader
+            | SymptomKind::Unanswered
+            | SymptomKind::NeedlessElection
+            | SymptomKind::RedirectCircle
+            | SymptomKind::ElectionStorm
+            | SymptomKind::NoLeader
+            | SymptomKind::WholeLog => 4,
+            SymptomKind::AnsweredTwice | SymptomKind::MostWaitForTimer => 5,
+            SymptomKind::WaitsForTimer => 7,
             _ => 6,
         }
     }
@@ -156,7 +156,7 @@ impl Disease {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Symptom {
     /// What it is.
-    pub disease: Disease,
+    pub disease: SymptomKind,
     /// What happens, and how often.
     pub what: String,
     /// An example, with time and replicas; a story if answers were wrong.

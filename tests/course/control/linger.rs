@@ -17,7 +17,7 @@ const PRICES_US: [u64; 2] = [400, 1_600];
 
 /// How often the rule may change in as many puts of a steady load: the mean over these seeds, since
 /// at some loads two rules cost the same.
-const MOST_CHANGES: u64 = 60;
+const MAX_CHANGES: u64 = 60;
 const CHANGES_SEEDS: std::ops::RangeInclusive<u64> = 1..=6;
 
 const SEEDS: std::ops::RangeInclusive<u64> = 1..=3;
@@ -310,7 +310,7 @@ fn a_steady_load_seldom_changes_the_rule() {
         }
         let changes = changes / CHANGES_SEEDS.end();
         println!("{percent} %: {changes} changes in {PUTS} puts");
-        assert!(changes <= MOST_CHANGES, "{percent} %: {changes}");
+        assert!(changes <= MAX_CHANGES, "{percent} %: {changes}");
     }
 }
 

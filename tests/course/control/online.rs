@@ -19,7 +19,7 @@ pub fn poisson_us(mean_gap_us: u64, price_us: u64) -> f64 {
 /// come and how many of them wait; the choice is how long to wait for the next. Edges are so far
 /// apart that no batch should wait for the next one.
 pub fn bursts_us(burst: Burst, price_us: u64) -> f64 {
-    const MOST_WAITING: usize = 60;
+    const MAX_WAITING: usize = 60;
     let longest = EDGE_GAPS_US[10] as usize;
     let mut chance = vec![0.0; longest + 1];
     for limits in EDGE_GAPS_US.windows(2) {
@@ -29,12 +29,12 @@ pub fn bursts_us(burst: Burst, price_us: u64) -> f64 {
     }
     let price = price_us as f64;
     // What the rest of the burst costs when `waiting` puts wait, the newest of which just came.
-    // More than MOST_WAITING go at once, which no good policy lets come to pass here.
-    let mut after = vec![0.0; MOST_WAITING + 2];
+    // More than MAX_WAITING go at once, which no good policy lets come to pass here.
+    let mut after = vec![0.0; MAX_WAITING + 2];
     for count in (1..=burst.most()).rev() {
         let goes_on = burst.goes_on(count);
-        let mut now = vec![price + goes_on * after[1]; MOST_WAITING + 2];
-        for waiting in 1..=MOST_WAITING {
+        let mut now = vec![price + goes_on * after[1]; MAX_WAITING + 2];
+        for waiting in 1..=MAX_WAITING {
             let (mut joined, mut joins) = (0.0, 0.0);
             for (wait, &chance) in chance.iter().enumerate() {
                 let waited = (waiting * wait) as f64;
@@ -89,11 +89,11 @@ mod tests {
             .map(|gap_us| (poisson_us(gap_us, PRICE_US), poisson(1, 20_000, gap_us)));
         let counts = [Burst::Course, Burst::Constant(3), Burst::Uniform(8), Burst::Geometric(4)];
         let bursts = counts.map(|burst| (bursts_us(burst, PRICE_US), bursts(1, 20_000, burst)));
-        for (least_us, arrivals) in loads.into_iter().chain(bursts) {
+        for (min_us, arrivals) in loads.into_iter().chain(bursts) {
             for rule in rules() {
                 let cost_us = cost_us(rule, PRICE_US, &arrivals);
                 // The traces are samples: 2 % for chance.
-                assert!(cost_us >= least_us * 0.98, "{rule:?}: {cost_us}, not {least_us}");
+                assert!(cost_us >= min_us * 0.98, "{rule:?}: {cost_us}, not {min_us}");
             }
         }
     }
@@ -104,8 +104,8 @@ mod tests {
         // Ten puts a price: n(n+1)/2 is at least 10 from n = 4 on.
         let rule = LingerRule { linger_us: 20_000, enough: 4, ..LingerRule::default() };
         let cost_us = cost_us(rule, price_us, &poisson(1, 100_000, gap_us));
-        let least_us = poisson_us(gap_us, price_us);
-        assert!((cost_us / least_us - 1.0).abs() < 0.01, "{cost_us}, not {least_us}");
+        let min_us = poisson_us(gap_us, price_us);
+        assert!((cost_us / min_us - 1.0).abs() < 0.01, "{cost_us}, not {min_us}");
     }
 
     #[test]

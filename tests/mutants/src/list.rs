@@ -100,14 +100,14 @@ fn bytes_of(text: &str, span: Span) -> Option<Bytes> {
     Some(byte(span.start)?..byte(span.end)?)
 }
 
-/// All mutants of the project at `house`, with what `.cargo/mutants.toml` leaves out left out, and
-/// the text of each file that has some.
+/// All mutants of the project at `project`, with what `.cargo/mutants.toml` leaves out left out,
+/// and the text of each file that has some.
 ///
 /// # Errors
 /// cargo-mutants is not there, fails, or names a place that a file does not have.
-pub fn list(house: &Path) -> Result<(Vec<Mutant>, HashMap<String, String>), Problem> {
+pub fn list(project: &Path) -> Result<(Vec<Mutant>, HashMap<String, String>), Problem> {
     let mut command = Command::new("cargo");
-    command.args(["mutants", "--workspace", "--list", "--json"]).current_dir(house);
+    command.args(["mutants", "--workspace", "--list", "--json"]).current_dir(project);
     let listed: Vec<Listed> = serde_json::from_slice(&output_of(&mut command)?)
         .map_err(|error| Problem(format!("cargo mutants --list --json: {error}")))?;
     let mut texts = HashMap::new();
@@ -115,7 +115,7 @@ pub fn list(house: &Path) -> Result<(Vec<Mutant>, HashMap<String, String>), Prob
     let mut mutants = Vec::new();
     for Listed { file, function, genre, name, replacement, span } in listed {
         if !texts.contains_key(&file) {
-            texts.insert(file.clone(), crate::problem::read(&house.join(&file))?);
+            texts.insert(file.clone(), crate::problem::read(&project.join(&file))?);
         }
         let text = &texts[&file];
         let outside = || Problem(format!("{name}: {file} has no such place"));

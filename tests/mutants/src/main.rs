@@ -61,13 +61,13 @@ fn main() -> ExitCode {
 }
 
 fn run(arguments: &Arguments) -> Result<(), Problem> {
-    let house = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let house =
-        house.canonicalize().map_err(|error| Problem(format!("{}: {error}", house.display())))?;
-    let place = house.join("target/schemata");
+    let project = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let project =
+        project.canonicalize().map_err(|error| Problem(format!("{}: {error}", project.display())))?;
+    let place = project.join("target/schemata");
     std::fs::create_dir_all(&place)
         .map_err(|error| Problem(format!("{}: {error}", place.display())))?;
-    let (mut mutants, texts) = list::list(&house)?;
+    let (mut mutants, texts) = list::list(&project)?;
     let mut idle = HashMap::new();
     for (file, text) in &texts {
         idle.insert(file.clone(), schemata::idle(file, text)?);
@@ -83,7 +83,7 @@ fn run(arguments: &Arguments) -> Result<(), Problem> {
     );
     let mut results = Results::open(&place.join("results.jsonl"))?;
     if !arguments.show {
-        let tree = Tree::copy(&house, place.join("tree"), place.join("build"), texts)?;
+        let tree = Tree::copy(&project, place.join("tree"), place.join("build"), texts)?;
         try_all(arguments, tree, &place, &mutants, &mut results)?;
     }
     for mutant in &mutants {

@@ -76,31 +76,31 @@ const ROOTS: [(&str, &str); 4] = [
 ];
 
 impl Tree {
-    /// Copies the project at `house` to `root`: what git knows, and what it would add.
+    /// Copies the project at `project` to `root`: what git knows, and what it would add.
     ///
     /// # Errors
     /// git fails, or a file cannot be read or written.
     pub fn copy(
-        house: &Path,
+        project: &Path,
         root: PathBuf,
         target: PathBuf,
         texts: HashMap<String, String>,
     ) -> Result<Self, Problem> {
         let mut command = Command::new("git");
         command.args(["ls-files", "-z", "--cached", "--others", "--exclude-standard"]);
-        let names = output_of(command.current_dir(house))?;
+        let names = output_of(command.current_dir(project))?;
         let names = String::from_utf8(names).map_err(|error| Problem(error.to_string()))?;
-        for name in names.split_terminator('\0').filter(|name| house.join(name).is_file()) {
+        for name in names.split_terminator('\0').filter(|name| project.join(name).is_file()) {
             let changed = texts.contains_key(name) || ROOTS.iter().any(|(root, _)| *root == name);
             if !changed {
-                let bytes = std::fs::read(house.join(name));
+                let bytes = std::fs::read(project.join(name));
                 let bytes = bytes.map_err(|error| Problem(format!("{name}: {error}")))?;
                 write(&root.join(name), &bytes)?;
             }
         }
         let allowed = "#![allow(warnings, arithmetic_overflow, unconditional_panic)]";
         for (name, switch) in ROOTS {
-            let lib = format!("{allowed}\n{}\n{switch}\n", read(&house.join(name))?);
+            let lib = format!("{allowed}\n{}\n{switch}\n", read(&project.join(name))?);
             write(&root.join(name), lib.as_bytes())?;
         }
         let path = root.with_file_name("constant.txt");

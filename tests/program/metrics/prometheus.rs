@@ -193,17 +193,17 @@ fn prometheus_finds_all_replicas_and_ends_with_their_ledgers() {
         ..options(folder.path())
     };
     let scenario = short_scenario();
-    let (run, most_up) = std::thread::scope(|scope| {
+    let (run, max_up) = std::thread::scope(|scope| {
         let runner = scope.spawn(|| run(&scenario, &options).unwrap());
-        let mut most_up = 0;
+        let mut max_up = 0;
         while !runner.is_finished() {
             let up = prometheus.query("up");
-            most_up = most_up.max(up.iter().filter(|(_, value)| *value == 1.0).count());
+            max_up = max_up.max(up.iter().filter(|(_, value)| *value == 1.0).count());
             std::thread::sleep(Duration::from_millis(250));
         }
-        (runner.join().unwrap(), most_up)
+        (runner.join().unwrap(), max_up)
     });
-    assert_eq!(most_up, 5);
+    assert_eq!(max_up, 5);
     let ledgers = prometheus.ledgers();
     assert_eq!(ledgers.len(), 5);
     for (member, (replica, figures)) in (0..5).map(Member).zip(ledgers) {

@@ -8,7 +8,7 @@ use laconic::archive::read_records;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::{PROGRAM, Running, append, lost_lenses};
+use super::{PROGRAM, Running, append, lost_instruments};
 
 /// A replica with a disk of its own, which `mount` makes.
 fn with_disk(mount: &str) -> Command {
@@ -33,7 +33,7 @@ fn on_a_disk_that_is_full_a_replica_serves_on_and_says_so() {
     let (status, printed) = replica.stop(Signal::TERM);
     let full = |line: &str| line.contains("No space left on device");
     assert!(printed.lines().all(full), "{printed}");
-    let mut lost = lost_lenses(&printed);
+    let mut lost = lost_instruments(&printed);
     assert_eq!(lost[0], "LACONIC_BLACK_BOX", "at once");
     assert!(printed.lines().last().unwrap().contains("0001.prom"), "in the end: {printed}");
     lost.sort_unstable();

@@ -426,7 +426,7 @@ fn the_courses_names_need_no_subcommand() {
 }
 
 /// The instruments that a replica lost, as their variables, one from each line.
-fn lost_lenses(printed: &str) -> Vec<&str> {
+fn lost_instruments(printed: &str) -> Vec<&str> {
     let mut lost = Vec::new();
     for line in printed.lines() {
         let words = line.strip_prefix("laconic replica: ").and_then(|rest| rest.split_once(": "));
@@ -446,7 +446,7 @@ fn without_its_folder_a_replica_serves_on_and_says_so() {
     let replica = Running::start(&[("LACONIC_OUT", &file), ("LACONIC_BLACK_BOX", &file)]);
     (1..=100).for_each(|term| replica.assert_serves(term));
     let (status, printed) = replica.stop(Signal::TERM);
-    assert_eq!(lost_lenses(&printed), ["LACONIC_OUT", "LACONIC_BLACK_BOX"]);
+    assert_eq!(lost_instruments(&printed), ["LACONIC_OUT", "LACONIC_BLACK_BOX"]);
     assert!(printed.lines().all(|line| line.contains(file.to_str().unwrap())), "{printed}");
     assert_eq!(status.code(), Some(4), "records that were asked for are missing");
 }

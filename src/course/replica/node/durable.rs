@@ -84,14 +84,14 @@ impl Replica {
     }
 
     /// Removes overwritten puts from the log (rule R37), once it has grown by `least` entries and
-    /// at least doubled. Up to `most_kept` recent entries stay, to detect repeated puts (rule R42).
+    /// at least doubled. Up to `max_kept` recent entries stay, to detect repeated puts (rule R42).
     /// Returns the remaining rows, each with its last index.
-    pub fn clean_log_keeping(&mut self, least: u64, most_kept: u64) -> Option<Vec<(Index, Entry)>> {
+    pub fn clean_log_keeping(&mut self, least: u64, max_kept: u64) -> Option<Vec<(Index, Entry)>> {
         let Replica { raft, store, .. } = self;
         let (before, left) = (raft.log().cleaned_through(), raft.log().cleaned().len() as u64);
-        let kept_from = match most_kept {
+        let kept_from = match max_kept {
             0 => self.applied + 1,
-            _ => raft.log().back_from(self.applied, most_kept, taken::MOST_BYTES),
+            _ => raft.log().back_from(self.applied, max_kept, taken::MAX_BYTES),
         };
         let forgotten = kept_from.saturating_sub(1);
         if forgotten < before + least.max(left) {

@@ -39,7 +39,7 @@ use unsent::Unsent;
 
 pub use arrival::Arrival;
 pub use arrival::{Named, named_by};
-pub use taken::MOST_RECALLED;
+pub use taken::MAX_RECALLED;
 
 /// A replica of the store.
 ///

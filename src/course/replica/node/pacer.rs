@@ -24,11 +24,11 @@ use laconic_raft::{Micros, Round, Term, Tuning};
 use crate::wire::{SMALL_CHARGE, SOCKET_BYTES, socket_charge};
 
 /// How many of the latest appends are remembered. Answers to older ones prove little.
-const MOST_MARKS: usize = 256;
+const MAX_MARKS: usize = 256;
 /// How long the answer to an append is waited for, as a better sign than time.
 const PROOF_COMES_WITHIN: Micros = Micros::from_millis(20);
 /// How many intervals an answer waits at most while answers to appends are on their way.
-const MOST_INTERVALS: u64 = 50;
+const MAX_INTERVALS: u64 = 50;
 /// The shortest time over which the rate of reading is measured: answers come in bursts.
 const RATE_TAKES: Micros = Micros::from_millis(100);
 /// The capacity that a socket surely has while it is being read, in bytes. Linux frees buffer space
@@ -157,7 +157,7 @@ impl Pacer {
 
     /// Notes that the datagram sent last, at `now`, is an append of ours that wants an answer.
     pub fn on_append(&mut self, now: Micros, term: Term, round: Round) {
-        if self.marks.len() == MOST_MARKS {
+        if self.marks.len() == MAX_MARKS {
             self.marks.pop_front();
         }
         self.marks.push_back(Mark { term, round, at: now, sent: self.sent });
@@ -261,7 +261,7 @@ impl Pacer {
         }
         // A proof that is on its way is worth a longer wait: an answer that goes out before may be
         // lost.
-        let intervals = if self.marks.is_empty() { 1 } else { MOST_INTERVALS };
+        let intervals = if self.marks.is_empty() { 1 } else { MAX_INTERVALS };
         let at_latest = self.waiting_since + Micros(self.interval.0 * intervals);
         let (mut free_at, mut charged) = (self.since, self.charged);
         for charge in &self.unread {

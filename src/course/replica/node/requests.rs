@@ -7,12 +7,12 @@ use super::held::{Held, Pending};
 use super::{Replica, StepContext};
 use crate::interface::{Operation, Request};
 use crate::kv::Command;
-use crate::wire::{MOST_DATAGRAM_BYTES, Payload, encoded_length};
+use crate::wire::{MAX_DATAGRAM_BYTES, Payload, encoded_length};
 
 /// Longest command that fits into an append with its framing.
-const MOST_COMMAND_BYTES: usize = 64_000;
+const MAX_COMMAND_BYTES: usize = 64_000;
 /// Most refusals that wait for room: as many small datagrams as the simulator's socket holds.
-const MOST_TURNED_AWAY: usize = 256;
+const MAX_TURNED_AWAY: usize = 256;
 
 impl Replica {
     pub(super) fn on_request(
@@ -49,7 +49,7 @@ impl Replica {
             return;
         }
         self.turned_away.push_back((client, mid));
-        if self.turned_away.len() > MOST_TURNED_AWAY {
+        if self.turned_away.len() > MAX_TURNED_AWAY {
             self.turned_away.pop_front();
             context.record(Fact::Garbage { reason: Garbage::Overload, bytes: 0 });
         }
@@ -168,7 +168,7 @@ impl Replica {
         context: &mut StepContext<'_, impl Sink>,
     ) {
         let command = Command::put(request.client, &request.mid, key, value).encode();
-        if command.len() > MOST_COMMAND_BYTES {
+        if command.len() > MAX_COMMAND_BYTES {
             let Request { client, mid, .. } = request;
             return self.refuse(client, mid, Garbage::LongCommand, command.len(), context);
         }
@@ -237,13 +237,13 @@ impl Replica {
     /// Length of the answer to a get in bytes, if that is more than a datagram carries.
     fn length_if_too_long(&self, request: &Request, value: &Text) -> Option<usize> {
         // An escaped byte takes at most six bytes, and the rest of an answer is short.
-        if (request.mid.len() + value.len()) * 6 < MOST_DATAGRAM_BYTES - 1_000 {
+        if (request.mid.len() + value.len()) * 6 < MAX_DATAGRAM_BYTES - 1_000 {
             return None;
         }
         let (mid, outcome) = (request.mid.clone(), Outcome::Ok(Some(value.clone())));
         let datagram = self.datagram(request.client, Payload::Answer { mid, outcome });
         let bytes = encoded_length(&self.members, &datagram);
-        (bytes > MOST_DATAGRAM_BYTES).then_some(bytes)
+        (bytes > MAX_DATAGRAM_BYTES).then_some(bytes)
     }
 
     /// Answers `fail` and records the reason and the number of bytes concerned.

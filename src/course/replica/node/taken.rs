@@ -8,9 +8,9 @@ use laconic_raft::{Entry, Index};
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
 /// A repeated put is detected within this many entries from the end of the log.
-pub const MOST_RECALLED: u64 = 65_536;
+pub const MAX_RECALLED: u64 = 65_536;
 /// Cleaning keeps at most this many bytes of these entries.
-pub(super) const MOST_BYTES: u64 = 8 << 20;
+pub(super) const MAX_BYTES: u64 = 8 << 20;
 
 /// The latest puts of the log, and which of them were asked for again.
 #[derive(Debug, Default)]
@@ -33,7 +33,7 @@ impl Taken {
     pub fn of(log: &Log) -> Taken {
         let mut taken = Taken::default();
         let last = log.last_index();
-        taken.last = last.saturating_sub(MOST_RECALLED);
+        taken.last = last.saturating_sub(MAX_RECALLED);
         taken.extend(log, last);
         taken
     }
@@ -44,9 +44,9 @@ impl Taken {
             let hash = log.entry(index).map_or(0, |entry| hash(&entry.command));
             self.places.insert(hash, index);
             self.hashes.push_back(hash);
-            if self.hashes.len() as u64 > MOST_RECALLED
+            if self.hashes.len() as u64 > MAX_RECALLED
                 && let Some(oldest) = self.hashes.pop_front()
-                && self.places.get(&oldest) == Some(&(index - MOST_RECALLED))
+                && self.places.get(&oldest) == Some(&(index - MAX_RECALLED))
             {
                 self.places.remove(&oldest);
             }

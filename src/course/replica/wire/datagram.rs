@@ -8,7 +8,7 @@ use laconic_records::{Address, Outcome, Text};
 use crate::interface::Operation;
 
 /// The most bytes that IPv4 UDP carries (interface §2).
-pub const MOST_DATAGRAM_BYTES: usize = 65_507;
+pub const MAX_DATAGRAM_BYTES: usize = 65_507;
 
 /// What a datagram carries besides its header.
 #[derive(Clone, Debug, PartialEq, Eq)]

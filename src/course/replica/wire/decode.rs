@@ -12,7 +12,7 @@ use laconic_records::{Address, Garbage, Membership, OperationKind, Outcome, Text
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::datagram::{Datagram, MOST_DATAGRAM_BYTES, Payload};
+use super::datagram::{Datagram, MAX_DATAGRAM_BYTES, Payload};
 use crate::interface::Operation;
 
 /// Every key that any type of datagram has.
@@ -60,7 +60,7 @@ struct Raw<'a> {
 /// # Errors
 /// Why they hold no datagram that a replica of this cluster can use.
 pub fn decode(members: &Membership, bytes: &[u8]) -> Result<Datagram, Garbage> {
-    if bytes.len() > MOST_DATAGRAM_BYTES {
+    if bytes.len() > MAX_DATAGRAM_BYTES {
         return Err(Garbage::Oversized);
     }
     let raw: Raw<'_> = serde_json::from_slice(bytes).map_err(|_| Garbage::Malformed)?;

@@ -7,7 +7,7 @@ mod decode;
 mod encode;
 mod socket;
 
-pub use datagram::{Datagram, MOST_DATAGRAM_BYTES, MeasuredDatagram, Payload};
+pub use datagram::{Datagram, MAX_DATAGRAM_BYTES, MeasuredDatagram, Payload};
 pub use decode::{BadRequest, decode, decode_bad_request};
 pub use encode::{encode, encoded_length};
 pub use socket::{SMALL_CHARGE, SOCKET_BYTES, socket_charge};

@@ -5,7 +5,7 @@ use laconic_raft::tuning::{Control, Reads};
 use laconic_raft::{MemberSet, Micros, Tuning};
 
 use crate::delays::Delays;
-use crate::scenario::{Event, EventKind, Fault, FaultKind, Found, Scenario, Whom};
+use crate::scenario::{Event, EventKind, Fault, FaultKind, FaultTarget, Found, Scenario};
 use crate::virtual_time::{
     Keep, Observer, Retuning, VirtualOptions, VirtualRun, run_retuned_observed,
 };
@@ -132,9 +132,9 @@ impl Case {
         };
         let meant = each.filter_map(found).filter(|(_, found)| is_meant(*found));
         let members = meant.map(|(whom, _)| match whom {
-            Whom::Replica(member) => MemberSet::only(member),
+            FaultTarget::Replica(member) => MemberSet::only(member),
             // Any replica may be the leader.
-            Whom::Leader => MemberSet::all(scenario.replicas),
+            FaultTarget::Leader => MemberSet::all(scenario.replicas),
         });
         members.fold(MemberSet::EMPTY, |all, some| MemberSet(all.0 | some.0))
     }

@@ -17,12 +17,12 @@ use crate::virtual_time::Observer;
 pub(super) struct MarkCollector {
     pub marks: Marks,
     pub changes: Changes,
-    lives: [Life; MOST_MEMBERS],
+    lives: [Liveness; MOST_MEMBERS],
 }
 
 /// A replica's election history.
 #[derive(Clone, Copy, Default)]
-struct Life {
+struct Liveness {
     elected: u32,
     deposed: u32,
     /// The term for which it asked for pre-votes last.

@@ -7,7 +7,7 @@ use laconic_raft::{Member, MemberSet, Micros, Tuning};
 
 use super::case::{Case, FAULTS_END, Options};
 use super::draw_disks::{damage_disks, fail_disks, remove_members};
-use super::draw_knobs::{MOST_PACED, among, draw_other_tuning, draw_tuning, one_in};
+use super::draw_knobs::{MAX_PACED, among, draw_other_tuning, draw_tuning, one_in};
 use super::draw_troubles::{Trouble, length, whom};
 use crate::scenario::{Event, EventKind, Fault, FaultKind, Network, Scenario, Tests, Thresholds};
 use crate::virtual_time::Retuning;
@@ -15,7 +15,7 @@ use crate::virtual_time::Retuning;
 /// How long requests come.
 const LIFETIME: Micros = Micros::from_seconds(6);
 /// Most faults of a run, besides crashes and the course's partitions.
-const MOST_FAULTS: u64 = 12;
+const MAX_FAULTS: u64 = 12;
 
 /// Generates the case of `seed`.
 pub fn draw(seed: u64, options: &Options) -> Case {
@@ -70,8 +70,8 @@ fn scenario(random: &mut RandomStream, seed: u64, replicas: usize, tuning: &Tuni
         3..=6 => 1_000,
         _ => 0,
     };
-    let most_requests = if value_bytes > 8_000 || replicas > 9 { 60 } else { 200 };
-    let requests = 40 + random.below(most_requests - 39);
+    let max_requests = if value_bytes > 8_000 || replicas > 9 { 60 } else { 200 };
+    let requests = 40 + random.below(max_requests - 39);
     Scenario {
         name: format!("campaign-{seed}"),
         lifetime: LIFETIME,
@@ -99,7 +99,7 @@ fn scenario(random: &mut RandomStream, seed: u64, replicas: usize, tuning: &Tuni
         value_bytes,
         network: Network { faults: faults(random, replicas), ..Network::default() },
         clock_drift_ppm: clocks(random, replicas),
-        pace: replicas <= MOST_PACED && one_in(random, 2),
+        pace: replicas <= MAX_PACED && one_in(random, 2),
         budget: Default::default(),
     }
 }
@@ -141,7 +141,7 @@ const KINDS: u64 = 10;
 /// later.
 fn faults(random: &mut RandomStream, replicas: usize) -> Vec<Fault> {
     let kinds: Vec<u64> = (0..KINDS).filter(|_| one_in(random, 3)).collect();
-    let count = random.below(MOST_FAULTS + 1);
+    let count = random.below(MAX_FAULTS + 1);
     let mut faults = Vec::new();
     for _ in 0..count {
         let Some(kind) = random.pick(&kinds).copied() else {

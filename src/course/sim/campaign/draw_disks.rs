@@ -8,10 +8,10 @@ use laconic_raft::{Member, MemberSet, Micros, Tuning};
 use super::case::FAULTS_END;
 use super::draw_knobs::{among, as_in_the_paper, one_in};
 use super::draw_troubles::{all_along, ask_more, copies_all_along, delay_all_along, length, whom};
-use crate::scenario::{EventKind, Fault, FaultKind, Found, Scenario, Whom};
+use crate::scenario::{EventKind, Fault, FaultKind, FaultTarget, Found, Scenario};
 
 /// Most faults of one kind.
-const MOST_FAULTS: u64 = 12;
+const MAX_FAULTS: u64 = 12;
 
 /// Adds crashes and restarts to `scenario`.
 pub(super) fn fail_disks(random: &mut RandomStream, tuning: &mut Tuning, scenario: &mut Scenario) {
@@ -42,7 +42,7 @@ pub(super) fn damage_disks(random: &mut RandomStream, scenario: &mut Scenario) {
 /// old copy of its disk. Both lack the puts made meanwhile.
 fn old_copy(random: &mut RandomStream, replicas: usize) -> Vec<Fault> {
     let first = random.below(replicas as u64);
-    let whom = |place: u64| Whom::Replica(Member(((first + place) % replicas as u64) as u8));
+    let whom = |place: u64| FaultTarget::Replica(Member(((first + place) % replicas as u64) as u8));
     let restart = |whom, found, at, lasts| {
         let kind = FaultKind::Restart { whom, found, told: false };
         Fault { kind, at: Micros(at), lasts: Micros(lasts) }
@@ -107,7 +107,7 @@ fn restarts(random: &mut RandomStream, replicas: usize) -> Vec<Fault> {
         let at = Micros(random.below(FAULTS_END.0));
         Fault { kind, at, lasts: length(random, at) }
     };
-    (0..1 + random.below(MOST_FAULTS)).map(|_| one(random)).collect()
+    (0..1 + random.below(MAX_FAULTS)).map(|_| one(random)).collect()
 }
 
 /// Disks that are slow or full for a while.
@@ -119,10 +119,10 @@ fn bad_disks(random: &mut RandomStream, replicas: usize) -> Vec<Fault> {
         let at = Micros(random.below(FAULTS_END.0));
         Fault { kind, at, lasts: length(random, at) }
     };
-    (0..1 + random.below(MOST_FAULTS)).map(|_| one(random)).collect()
+    (0..1 + random.below(MAX_FAULTS)).map(|_| one(random)).collect()
 }
 
-fn slow_disk(random: &mut RandomStream, whom: Whom) -> FaultKind {
+fn slow_disk(random: &mut RandomStream, whom: FaultTarget) -> FaultKind {
     let sync = Micros(among(random, &[2_000, 20_000, 200_000, 1_000_000]));
     FaultKind::SlowDisk { whom, sync }
 }
@@ -132,7 +132,7 @@ fn lost_disks(random: &mut RandomStream, replicas: usize, found: &[Found]) -> Ve
     let (first, losers) = (random.below(replicas as u64), (replicas as u64 - 1) / 2);
     let one = |random: &mut RandomStream| {
         let rank = (first + random.below(losers)) % replicas as u64;
-        let whom = Whom::Replica(Member(rank as u8));
+        let whom = FaultTarget::Replica(Member(rank as u8));
         let at = Micros(random.below(FAULTS_END.0));
         let found = among(random, found);
         let kind = FaultKind::Restart { whom, found, told: one_in(random, 3) };
@@ -156,7 +156,7 @@ fn alternate_majorities(random: &mut RandomStream, tuning: &mut Tuning, scenario
     let half = replicas / 2;
     let sides: [MemberSet; 2] =
         [(1..=half).map(rank).collect(), (half + 1..replicas).map(rank).collect()];
-    let whom = Whom::Replica(rank(0));
+    let whom = FaultTarget::Replica(rank(0));
     let mut faults = vec![all_along(slow_disk(random, whom))];
     // A restarted replica waits out its longest promise. Then an election has to start.
     let election = tuning.promise_us + tuning.election_timeout_max_us;
@@ -183,7 +183,7 @@ fn repeat_former_lives(random: &mut RandomStream, tuning: &mut Tuning, scenario:
     tuning.lag_most_entries = among(random, &[1, 8, 64]);
     let most = Micros(among(random, &[300_000, 1_000_000, 3_000_000]));
     let sync = Micros(among(random, &[2_000, 20_000, 100_000]));
-    let slow = |rank| FaultKind::SlowDisk { whom: Whom::Replica(Member(rank)), sync };
+    let slow = |rank| FaultKind::SlowDisk { whom: FaultTarget::Replica(Member(rank)), sync };
     let mut faults: Vec<Fault> =
         (0..scenario.replicas as u8).map(|rank| all_along(slow(rank))).collect();
     faults.push(copies_all_along(random, most));

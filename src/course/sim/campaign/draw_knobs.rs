@@ -8,7 +8,7 @@ use super::case::Options;
 
 /// The largest cluster that runs at the course's pace. With short resend timeouts, more replicas
 /// would overload the simulator.
-pub(super) const MOST_PACED: usize = 9;
+pub(super) const MAX_PACED: usize = 9;
 
 /// One of `items`.
 pub(super) fn among<T: Copy>(random: &mut RandomStream, items: &[T]) -> T {
@@ -31,7 +31,7 @@ pub(super) fn draw_tuning(
     // Within some seconds of virtual time more happens if timeouts are short.
     let longest = tuning.election_timeout_max_us;
     let parts: &[u64] = match longest {
-        _ if replicas > MOST_PACED => &[1],
+        _ if replicas > MAX_PACED => &[1],
         2_000_001.. => &[4, 8],
         _ => &[1, 1, 2, 4],
     };

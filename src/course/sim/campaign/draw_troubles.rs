@@ -10,7 +10,7 @@ use super::draw_knobs::{
     among, as_in_the_paper, confirm_reads, lengthen_promise, one_in, turn_to_chains,
     without_pre_vote,
 };
-use crate::scenario::{Event, EventKind, Fault, FaultKind, Scenario, Whom};
+use crate::scenario::{Event, EventKind, Fault, FaultKind, FaultTarget, Scenario};
 
 /// A combination of faults that adds to or replaces a seed's other faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -177,7 +177,7 @@ fn pauses_within(random: &mut RandomStream, events: &[Event]) -> Vec<Fault> {
         if end.kind == EventKind::PartEnd && one_in(random, 2) {
             let half = end.at.since(cut.at).0 / 2;
             let lasts = Micros(half + random.below(half + 1));
-            let kind = FaultKind::Pause { whom: Whom::Leader };
+            let kind = FaultKind::Pause { whom: FaultTarget::Leader };
             faults.push(Fault { kind, at: cut.at, lasts });
         }
     }
@@ -247,9 +247,9 @@ pub(super) fn length(random: &mut RandomStream, at: Micros) -> Micros {
 }
 
 /// The leader half of the time.
-pub(super) fn whom(random: &mut RandomStream, replicas: usize) -> Whom {
+pub(super) fn whom(random: &mut RandomStream, replicas: usize) -> FaultTarget {
     if one_in(random, 2) {
-        return Whom::Leader;
+        return FaultTarget::Leader;
     }
-    Whom::Replica(Member(random.below(replicas as u64) as u8))
+    FaultTarget::Replica(Member(random.below(replicas as u64) as u8))
 }

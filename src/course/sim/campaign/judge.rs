@@ -9,7 +9,7 @@ use laconic_records::{Address, Text};
 use strum::{EnumString, IntoStaticStr};
 
 use super::case::Case;
-use crate::course::Life;
+use crate::course::Liveness;
 use crate::course::incoming::{Incorrect, address_of};
 use crate::course::score::{Duplicate, Unanswered};
 use crate::history::{self, Action, ClientOperation, Fault};
@@ -285,7 +285,7 @@ fn was_down_after(run: &VirtualRun, replica: Address, at: Micros) -> bool {
 /// Whether the cluster served again after its faults.
 fn judge_recovery(case: &Case, run: &VirtualRun) -> Result<(), Violation> {
     let lives = &run.conclusion.lives;
-    if let Some(rank) = lives.iter().position(|life| matches!(life, Life::Ended(_))) {
+    if let Some(rank) = lives.iter().position(|life| matches!(life, Liveness::Ended(_))) {
         return Err(violation(ViolationKind::Ended, format!("replica {rank:04X}")));
     }
     // A request may stay unanswered if its replica was killed (rule R4) or a full socket dropped
@@ -305,7 +305,7 @@ fn judge_recovery(case: &Case, run: &VirtualRun) -> Result<(), Violation> {
         let overflow = if run.lost_answers.contains(&story.mid) { overflow } else { "" };
         return Err(violation(ViolationKind::Unanswered, format!("{story:?}{overflow}")));
     }
-    let alive = run.replicas.iter().zip(lives).filter(|(_, life)| **life == Life::Running);
+    let alive = run.replicas.iter().zip(lives).filter(|(_, life)| **life == Liveness::Running);
     let alive = alive.map(|(replica, _)| replica.raft());
     let is_down = |raft: &&Raft| {
         let mut outages = run.outages.iter().filter(|outage| outage.member == raft.member());

@@ -12,7 +12,7 @@ use serde_json::json;
 
 use super::case::{Case, Options};
 use super::judge::Violation;
-use crate::scenario::{FaultKind, Found, Scenario, Whom};
+use crate::scenario::{FaultKind, FaultTarget, Found, Scenario};
 
 /// Seeds per candidate in each phase. Few come first, because most candidates fail either quickly
 /// or never.
@@ -233,7 +233,7 @@ fn reduce(scenario: &mut Scenario, replicas: usize) {
             FaultKind::Split { side } => side.0 &= all.0,
             _ => {}
         }
-        if let Some(Whom::Replica(member)) = fault.kind.whom() {
+        if let Some(FaultTarget::Replica(member)) = fault.kind.whom() {
             member.0 %= replicas as u8;
         }
     }

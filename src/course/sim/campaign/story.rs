@@ -11,7 +11,7 @@ use super::judge::Violation;
 use crate::virtual_time::Keep;
 
 /// The most records to print. A run that never recovers has very many.
-const MOST_FACTS: usize = 50_000;
+const MAX_FACTS: usize = 50_000;
 
 /// Describes the run of `case`, which has `violation`.
 pub fn tell(case: &Case, violation: &Violation, options: &Options) -> String {
@@ -26,11 +26,11 @@ pub fn tell(case: &Case, violation: &Violation, options: &Options) -> String {
     let is_after = |record: &Record| record.source == SIMULATOR && record.at > until;
     let end = run.records.iter().position(is_after).unwrap_or(run.records.len());
     let facts = &run.records[..end];
-    for record in facts.iter().take(MOST_FACTS) {
+    for record in facts.iter().take(MAX_FACTS) {
         let _ = writeln!(text, "{record}");
     }
-    if facts.len() > MOST_FACTS {
-        let _ = writeln!(text, "# {} more", facts.len() - MOST_FACTS);
+    if facts.len() > MAX_FACTS {
+        let _ = writeln!(text, "# {} more", facts.len() - MAX_FACTS);
     }
     let _ = writeln!(text, "# {violation}");
     text

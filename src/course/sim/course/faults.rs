@@ -9,10 +9,10 @@ use super::effect::{Effect, LossReason};
 use super::incoming::replica_at;
 use crate::scenario::{EventKind, Scenario};
 
-/// The state of a replica's life.
+/// Whether a replica is running, and if not, why.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Life {
-    /// It lives.
+pub enum Liveness {
+    /// It is running.
     Running,
     /// It ended without being killed, or counts as if it had, at this time. The run fails.
     Ended(Micros),
@@ -22,8 +22,8 @@ pub enum Life {
 
 /// The replicas as the simulator sees them.
 pub(super) struct Cluster {
-    /// The state of each replica's life, by rank.
-    pub lives: Vec<Life>,
+    /// Whether each replica is running, by rank.
+    pub lives: Vec<Liveness>,
     /// Replicas that live. Clients ask only these, and events kill only these.
     pub living: MemberSet,
     /// Replicas whose sockets are open. A replica marked dead before its hello keeps its socket.
@@ -48,7 +48,7 @@ impl Cluster {
     pub fn new(scenario: &Scenario, seed: u64) -> Cluster {
         let all = MemberSet::all(scenario.replicas);
         Cluster {
-            lives: vec![Life::Running; scenario.replicas],
+            lives: vec![Liveness::Running; scenario.replicas],
             living: all,
             open: all,
             ready: MemberSet::EMPTY,
@@ -107,13 +107,13 @@ impl Cluster {
         let ready = self.ready.contains(to);
         if !ready && self.living.contains(to) {
             self.hurried.insert(to);
-            self.mark_dead(to, Life::Ended(now));
+            self.mark_dead(to, Liveness::Ended(now));
         }
         ready
     }
 
     /// Notes that the process of `member` has ended, and closes its socket.
-    pub fn close(&mut self, member: Member, end: Life) {
+    pub fn close(&mut self, member: Member, end: Liveness) {
         self.mark_dead(member, end);
         self.open.remove(member);
     }
@@ -169,7 +169,7 @@ impl Cluster {
     }
 
     fn kill(&mut self, now: Micros, member: Member, effects: &mut Vec<Effect>) {
-        self.close(member, Life::Killed(now));
+        self.close(member, Liveness::Killed(now));
         effects.push(Effect::Kill { member });
     }
 
@@ -190,7 +190,7 @@ impl Cluster {
         side
     }
 
-    fn mark_dead(&mut self, member: Member, end: Life) {
+    fn mark_dead(&mut self, member: Member, end: Liveness) {
         if self.living.contains(member) {
             self.lives[member.rank()] = end;
             self.living.remove(member);

@@ -42,7 +42,7 @@ use schedule::{Due, Schedule};
 use score::{Conclusion, Ended};
 
 pub use effect::{Effect, Incident, LossReason, Over};
-pub use faults::Life;
+pub use faults::Liveness;
 
 /// How many incorrect messages are kept for the report. All are counted.
 const INCIDENTS_KEPT: usize = 20;
@@ -89,7 +89,7 @@ impl Course {
             Ok(message) => self.on_message(now, from, message, effects),
             Err(Unreadable::Incorrect(what)) => Err(what.clone()),
             Err(Unreadable::Fatal) => {
-                self.cluster.close(from, Life::Ended(now));
+                self.cluster.close(from, Liveness::Ended(now));
                 effects.push(Effect::Kill { member: from });
                 Ok(())
             }
@@ -154,7 +154,7 @@ impl Course {
     /// Notes that the process of `member` ended without being killed. If it had been killed,
     /// nothing changes.
     pub fn on_ended(&mut self, now: Micros, member: Member) {
-        self.cluster.close(member, Life::Ended(now));
+        self.cluster.close(member, Liveness::Ended(now));
     }
 
     /// Notes that the machine's full socket refused a datagram to a replica. Such datagrams are

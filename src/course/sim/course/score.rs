@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::clients::{Attempt, Clients, SecondAnswer};
 use super::effect::{Incident, Over};
-use super::faults::{Cluster, Life};
+use super::faults::{Cluster, Liveness};
 use super::incoming::address_of;
 use crate::history::{Action, ClientOperation};
 use crate::scenario::{Scenario, Thresholds};
@@ -133,9 +133,9 @@ pub struct Conclusion {
     pub duplicates: Vec<Duplicate>,
     /// The first incorrect messages.
     pub incidents: Vec<Incident>,
-    /// The end of each replica's life, by rank.
+    /// How each replica ended, by rank.
     #[serde(rename = "ends", serialize_with = "as_ends")]
-    pub lives: Vec<Life>,
+    pub lives: Vec<Liveness>,
     /// The replicas that count as ended because they were sent something before their hello.
     #[serde(skip)]
     pub hurried: MemberSet,
@@ -211,16 +211,16 @@ fn first_seen(changes: &[Option<Member>]) -> Vec<Address> {
     seen
 }
 
-fn count(clients: &Clients, lives: &[Life]) -> Counts {
+fn count(clients: &Clients, lives: &[Liveness]) -> Counts {
     let unanswered = || clients.attempts.iter().filter(|attempt| is_unanswered(attempt));
     let unanswered_puts = unanswered().filter(|attempt| is_put(attempt)).count() as u64;
-    let ends = |wanted: fn(&&Life) -> bool| lives.iter().filter(wanted).count() as u64;
+    let ends = |wanted: fn(&&Liveness) -> bool| lives.iter().filter(wanted).count() as u64;
     Counts {
         duplicates: clients.second_answers.len() as u64,
         unanswered_gets: unanswered().count() as u64 - unanswered_puts,
         unanswered_puts,
-        died: ends(|life| matches!(life, Life::Ended(_))),
-        killed: ends(|life| matches!(life, Life::Killed(_))),
+        died: ends(|life| matches!(life, Liveness::Ended(_))),
+        killed: ends(|life| matches!(life, Liveness::Killed(_))),
         ..clients.counts
     }
 }
@@ -326,7 +326,7 @@ fn is_put(attempt: &Attempt) -> bool {
     matches!(attempt.operation.action, Action::Put { .. })
 }
 
-fn describe_unanswered(attempt: &Attempt, lives: &[Life]) -> Unanswered {
+fn describe_unanswered(attempt: &Attempt, lives: &[Liveness]) -> Unanswered {
     let life = lives[attempt.sent_to.rank()];
     Unanswered {
         client: attempt.operation.client,
@@ -335,8 +335,8 @@ fn describe_unanswered(attempt: &Attempt, lives: &[Life]) -> Unanswered {
         is_put: is_put(attempt),
         created_at: attempt.operation.invoked_at,
         sent_to: address_of(attempt.sent_to),
-        killed_at: if let Life::Killed(at) = life { Some(at) } else { None },
-        ended_at: if let Life::Ended(at) = life { Some(at) } else { None },
+        killed_at: if let Liveness::Killed(at) = life { Some(at) } else { None },
+        ended_at: if let Liveness::Ended(at) = life { Some(at) } else { None },
     }
 }
 
@@ -357,12 +357,12 @@ fn describe_duplicate(clients: &Clients, second: &SecondAnswer) -> Option<Duplic
 }
 
 /// The replicas that no longer live, each with how and when it ended.
-fn as_ends<S: Serializer>(lives: &[Life], serializer: S) -> Result<S::Ok, S::Error> {
+fn as_ends<S: Serializer>(lives: &[Liveness], serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_seq((0..).map(Member).zip(lives).filter_map(|(member, life)| {
         let (by_itself, at) = match life {
-            Life::Running => return None,
-            Life::Ended(at) => (true, at),
-            Life::Killed(at) => (false, at),
+            Liveness::Running => return None,
+            Liveness::Ended(at) => (true, at),
+            Liveness::Killed(at) => (false, at),
         };
         let replica = address_of(member).to_string();
         Some(json!({ "replica": replica, "by_itself": by_itself, "at_us": at.0 }))

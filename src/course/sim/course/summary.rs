@@ -6,7 +6,7 @@ use laconic_raft::Member;
 use laconic_util::words::failed_check;
 
 use super::effect::Over;
-use super::faults::Life;
+use super::faults::Liveness;
 use super::incoming::address_of;
 use super::score::{Benchmark, Conclusion};
 use crate::history::{Action, ClientOperation};
@@ -101,7 +101,7 @@ fn pair(first: impl Display, second: impl Display) -> String {
 /// Writes what went wrong, and when: replicas that ended without being killed, incorrect messages.
 fn write_incidents(f: &mut Formatter<'_>, run: &Conclusion) -> fmt::Result {
     for (rank, life) in run.lives.iter().enumerate() {
-        if let Life::Ended(at) = life {
+        if let Liveness::Ended(at) = life {
             let member = Member(rank as u8);
             let how = if run.hurried.contains(member) {
                 "counts as ended: it was sent something before it had said hello"

@@ -26,7 +26,7 @@ use super::register::{INITIAL, Register, Step, ValueNumber};
 const UNWANTED: ValueNumber = ValueNumber::MAX;
 /// After this many states the search gives up: the problem is NP-complete where values repeat, and
 /// this many states take a few hundred megabytes.
-const MOST_STATES: usize = 1 << 20;
+const MAX_STATES: usize = 1 << 20;
 /// How many operations of an incomplete order a fault shows.
 const SHOWN: usize = 3;
 
@@ -119,7 +119,7 @@ pub(super) fn search<'a>(register: &Register<'a>) -> Result<Vec<&'a ClientOperat
                 open.push((state, nodes.len() - 1));
             }
         }
-        if seen.len() > MOST_STATES {
+        if seen.len() > MAX_STATES {
             return Err(Box::new(Fault::Undecided { states: seen.len() }));
         }
     }

@@ -9,7 +9,7 @@ use laconic_records::Fate;
 use laconic_records::archive::{RecordFileError, datagram};
 
 /// The size limit of the log. A program that floods the network only repeats itself.
-const MOST_BYTES: usize = 256 << 20;
+const MAX_BYTES: usize = 256 << 20;
 
 /// The file that datagrams are written to.
 #[derive(Default)]
@@ -34,7 +34,7 @@ impl DatagramLog {
         };
         let line = datagram::line(at, from, to, bytes);
         self.written += line.len();
-        if self.written > MOST_BYTES || file.write_all(line.as_bytes()).is_err() {
+        if self.written > MAX_BYTES || file.write_all(line.as_bytes()).is_err() {
             self.file = None;
         }
     }

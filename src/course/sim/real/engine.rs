@@ -21,7 +21,7 @@ use super::process::{self, Launcher, PATIENCE};
 use super::progress::ProgressLine;
 use super::recordings::Recordings;
 use super::traffic_log::{TrafficLog, fates};
-use crate::books::Account;
+use crate::accounting::Account;
 use crate::course::incoming::{Content, Incoming, address_of, parse};
 use crate::course::score::Conclusion;
 use crate::course::{Course, Effect};

@@ -33,7 +33,7 @@ mod traffic_log;
 use laconic_raft::Micros;
 use laconic_records::{Record, Sink};
 
-use super::books::Balance;
+use super::accounting::Balance;
 use super::course::score::Conclusion;
 use super::fold::RunFold;
 use super::scenario::Scenario;
@@ -50,7 +50,7 @@ pub struct RealRun {
     pub conclusion: Conclusion,
     /// What the replicas' records show; empty for foreign replicas.
     pub fold: RunFold,
-    /// The books, by replica; empty for foreign replicas.
+    /// The message counts, by replica; empty for foreign replicas.
     pub balances: Vec<Balance>,
     /// Messages by `type`, as the simulator counted them.
     pub by_type: Vec<(String, u64)>,

@@ -2,7 +2,7 @@
 
 use laconic_raft::{Member, Micros};
 
-use crate::scenario::{Fault, FaultKind, Found, Scenario, Whom};
+use crate::scenario::{Fault, FaultKind, FaultTarget, Found, Scenario};
 
 /// What happens to a replica's process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,7 +19,7 @@ pub(super) enum Turn {
 struct End {
     at: Micros,
     lasts: Micros,
-    whom: Whom,
+    whom: FaultTarget,
     found: Found,
     told: bool,
 }
@@ -70,7 +70,8 @@ mod tests {
         let mut scenario = Scenario::load("simple-1").unwrap();
         scenario.start_wait = Micros(100);
         let fault = |kind, at| Fault { kind, at: Micros(at), lasts: Micros(5) };
-        let leader = FaultKind::Restart { whom: Whom::Leader, found: Found::New, told: false };
+        let leader =
+            FaultKind::Restart { whom: FaultTarget::Leader, found: Found::New, told: false };
         scenario.network.faults = vec![fault(leader, 10), fault(leader, 20)];
         let mut outages = Outages::new(&scenario);
         let mut due = |at, leader| outages.take_due(Micros(at), leader);

@@ -9,12 +9,12 @@ use std::path::{Path, PathBuf};
 use crate::folder::PRINTED;
 
 /// The size limit of the file.
-const MOST_BYTES: usize = 64 << 20;
+const MAX_BYTES: usize = 64 << 20;
 /// How many lines are shown at the beginning, and how many at the end.
 const FIRST: u64 = 20;
 const LAST: usize = 10;
 /// How much of a line is shown, in bytes.
-const MOST_OF_A_LINE: usize = 300;
+const MAX_OF_A_LINE: usize = 300;
 
 /// Sorts lines into those that are shown and those that are only kept.
 #[derive(Debug, Default)]
@@ -38,7 +38,7 @@ impl Printed {
     /// Adds complete lines. Returns those to show at once.
     pub fn add(&mut self, lines: &[u8]) -> Vec<u8> {
         self.written += lines.len();
-        if self.written <= MOST_BYTES
+        if self.written <= MAX_BYTES
             && let Some(file) = &mut self.file
         {
             let _ = file.write_all(lines);
@@ -80,10 +80,10 @@ impl Printed {
 
 /// A line that fits a terminal, with its end.
 fn cut(line: &[u8]) -> Vec<u8> {
-    if line.len() <= MOST_OF_A_LINE {
+    if line.len() <= MAX_OF_A_LINE {
         return line.to_vec();
     }
-    [&line[..MOST_OF_A_LINE], b" ...\n"].concat()
+    [&line[..MAX_OF_A_LINE], b" ...\n"].concat()
 }
 
 #[cfg(test)]
@@ -108,7 +108,7 @@ mod tests {
     fn a_long_line_is_cut_and_few_lines_need_no_end() {
         let mut printed = Printed::in_folder(None);
         let long = [vec![b'x'; 10_000], b"\n".to_vec()].concat();
-        assert_eq!(printed.add(&long).len(), MOST_OF_A_LINE + 5);
+        assert_eq!(printed.add(&long).len(), MAX_OF_A_LINE + 5);
         assert!(printed.finish().is_empty());
     }
 }

@@ -1,5 +1,5 @@
-//! What the simulator logs about the datagrams that it reads: the books (design §5, numbered
-//! datagrams), messages by type, and its own records.
+//! What the simulator logs about the datagrams that it reads: the message counts (design §5,
+//! numbered datagrams), messages by type, and its own records.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use laconic_records::{Fact, Fate, Record, SIMULATOR, Sink};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use crate::books::Account;
+use crate::accounting::Account;
 use crate::course::Effect;
 
 /// The name for messages whose `type` is not a string.
@@ -17,7 +17,7 @@ const NO_TYPE: &str = "(no type)";
 /// How long records stay buffered. A killed run loses at most this much.
 const FLUSH_INTERVAL: Micros = Micros::from_seconds(1);
 /// How many characters of a type are kept.
-const MOST_LETTERS: usize = 40;
+const MAX_LETTERS: usize = 40;
 
 /// The log of a run's traffic.
 #[derive(Default)]
@@ -126,7 +126,7 @@ pub(super) fn fates(
 fn kind_name(head: &Head<'_>) -> String {
     let name: Option<String> = head.kind.and_then(|kind| serde_json::from_str(kind.get()).ok());
     let printable = |c: char| if c.is_ascii_graphic() { c } else { '?' };
-    name.map_or(NO_TYPE.to_owned(), |name| name.chars().take(MOST_LETTERS).map(printable).collect())
+    name.map_or(NO_TYPE.to_owned(), |name| name.chars().take(MAX_LETTERS).map(printable).collect())
 }
 
 #[cfg(test)]

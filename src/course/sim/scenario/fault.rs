@@ -6,19 +6,19 @@ use strum::{EnumString, IntoStaticStr, VariantNames};
 
 /// The replica that a fault affects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Whom {
+pub enum FaultTarget {
     /// The believed leader when the fault begins. If there is none, nothing happens.
     Leader,
     /// The one of this rank.
     Replica(Member),
 }
 
-impl Whom {
+impl FaultTarget {
     /// The affected replica, given the believed `leader`.
     pub(crate) fn resolve(self, leader: Option<Member>) -> Option<Member> {
         match self {
-            Whom::Leader => leader,
-            Whom::Replica(member) => Some(member),
+            FaultTarget::Leader => leader,
+            FaultTarget::Replica(member) => Some(member),
         }
     }
 }
@@ -90,36 +90,36 @@ pub enum FaultKind {
     /// A replica hears the others and is not heard by them. Clients hear it.
     Mute {
         /// The replica.
-        whom: Whom,
+        whom: FaultTarget,
     },
     /// A replica is heard by the others and does not hear them. It hears clients.
     Deaf {
         /// The replica.
-        whom: Whom,
+        whom: FaultTarget,
     },
     /// A replica is paused while its clock keeps running, as after SIGSTOP.
     Pause {
         /// The replica.
-        whom: Whom,
+        whom: FaultTarget,
     },
     /// A replica's clock jumps ahead and stays ahead.
     ClockJump {
         /// The replica.
-        whom: Whom,
+        whom: FaultTarget,
         /// The size of the jump.
         by: Micros,
     },
     /// A replica's turns take long: what it sends leaves late.
     Slow {
         /// The replica.
-        whom: Whom,
+        whom: FaultTarget,
         /// How long a turn takes at most. Each takes a random part of it.
         turn: Micros,
     },
     /// A replica's disk is slow. This fault gives all replicas disks.
     SlowDisk {
         /// The replica.
-        whom: Whom,
+        whom: FaultTarget,
         /// How much longer a sync takes at most. Each takes a random part of it.
         sync: Micros,
     },
@@ -127,18 +127,18 @@ pub enum FaultKind {
     /// data. It restarts when the fault ends. This fault gives all replicas disks.
     FullDisk {
         /// The replica.
-        whom: Whom,
+        whom: FaultTarget,
     },
     /// An operator removes a replica (rule R41), which exits when it learns that. It rejoins with a
     /// new disk when the fault ends. This fault gives all replicas disks.
     Leave {
         /// The replica.
-        whom: Whom,
+        whom: FaultTarget,
     },
     /// A replica's receive buffer is small, and drops datagrams when it is full.
     SmallSocket {
         /// The replica.
-        whom: Whom,
+        whom: FaultTarget,
         /// The buffer's size in bytes, including the kernel's overhead.
         bytes: u64,
     },
@@ -146,7 +146,7 @@ pub enum FaultKind {
     /// This fault gives all replicas disks.
     Restart {
         /// The replica.
-        whom: Whom,
+        whom: FaultTarget,
         /// The state of its disk at the restart. Undetected loss of acknowledged data breaks
         /// safety.
         found: Found,
@@ -167,7 +167,7 @@ impl FaultKind {
     }
 
     /// The affected replica, if the fault affects a single one.
-    pub(crate) fn whom(&mut self) -> Option<&mut Whom> {
+    pub(crate) fn whom(&mut self) -> Option<&mut FaultTarget> {
         use FaultKind::*;
         match self {
             Mute { whom } | Deaf { whom } | SmallSocket { whom, .. } => Some(whom),
@@ -237,7 +237,8 @@ impl Fault {
     /// Expands `RestartAll` into one restart per replica. Other faults stay as they are.
     pub(crate) fn of_each(self, replicas: usize) -> impl Iterator<Item = Fault> {
         let is_of_all = matches!(self.kind, FaultKind::RestartAll { .. });
-        let whom = (0..if is_of_all { replicas as u8 } else { 1 }).map(Member).map(Whom::Replica);
+        let whom =
+            (0..if is_of_all { replicas as u8 } else { 1 }).map(Member).map(FaultTarget::Replica);
         whom.map(move |whom| match self.kind {
             FaultKind::RestartAll { found } => {
                 Fault { kind: FaultKind::Restart { whom, found, told: false }, ..self }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use strum::VariantNames;
 
 use super::ScenarioError;
-use super::fault::{Fault, FaultKind, Found, Whom};
+use super::fault::{Fault, FaultKind, FaultTarget, Found};
 use super::fields::{Fields, not};
 
 /// Our own limit: a minute, in milliseconds.
@@ -69,16 +69,16 @@ fn milliseconds(fields: &Fields, key: &str) -> Result<Micros, ScenarioError> {
 }
 
 /// `"leader"` or a rank.
-fn whom(fields: &Fields, replicas: usize) -> Result<Whom, ScenarioError> {
+fn whom(fields: &Fields, replicas: usize) -> Result<FaultTarget, ScenarioError> {
     match fields.value("replica") {
-        Some(Value::String(name)) if name == "leader" => Ok(Whom::Leader),
+        Some(Value::String(name)) if name == "leader" => Ok(FaultTarget::Leader),
         Some(Value::String(name)) => {
             let expected = "\"leader\" or a replica's rank";
             Err(fields.refuse("replica", not(expected, &Value::from(name.as_str()))))
         }
         _ => {
             let rank = fields.integer("replica", 0..=replicas as u64 - 1)?;
-            Ok(Whom::Replica(Member(rank as u8)))
+            Ok(FaultTarget::Replica(Member(rank as u8)))
         }
     }
 }
@@ -122,8 +122,8 @@ pub(super) fn to_json(fault: &Fault) -> Value {
     };
     let mut kind = fault.kind;
     match kind.whom() {
-        Some(Whom::Leader) => written["replica"] = json!("leader"),
-        Some(Whom::Replica(member)) => written["replica"] = json!(member.0),
+        Some(FaultTarget::Leader) => written["replica"] = json!("leader"),
+        Some(FaultTarget::Replica(member)) => written["replica"] = json!(member.0),
         None => {}
     }
     if let FaultKind::Restart { found, .. } | FaultKind::RestartAll { found } = fault.kind

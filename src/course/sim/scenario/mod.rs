@@ -20,7 +20,7 @@ use laconic_util::text_file;
 use strum::{EnumString, IntoStaticStr, VariantNames};
 
 pub use course_files::{COURSE, names};
-pub use fault::{Fault, FaultKind, Found, Whom};
+pub use fault::{Fault, FaultKind, FaultTarget, Found};
 
 /// A fault, or the end of one (interface §3, "Events").
 #[derive(Clone, Copy, Debug, PartialEq, Eq, VariantNames, IntoStaticStr, EnumString)]

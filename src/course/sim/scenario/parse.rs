@@ -16,14 +16,14 @@ use super::{
 };
 
 /// The largest `max_packets`.
-const MOST_PACKETS: u64 = 900_000;
+const MAX_PACKETS: u64 = 900_000;
 /// Our own limit, eleven days: request times are computed from microseconds times requests, and
 /// must fit in 64 bits.
 const LONGEST_LIFETIME_SECONDS: u64 = 1_000_000;
 /// Our own limit: a put that is longer fits into no append.
 const LONGEST_VALUE: u64 = 60_000;
 /// Our own limit: a clock must not stand still or run backwards.
-const MOST_DRIFT_PPM: i64 = 500_000;
+const MAX_DRIFT_PPM: i64 = 500_000;
 
 impl Scenario {
     /// Reads a scenario from `text`. `name` is its name, and `file` is the name in errors.
@@ -49,7 +49,7 @@ impl Scenario {
         let top = Fields::of_file(file, &value, &asked)?;
         let lifetime_seconds = top.integer("lifetime", 5..=LONGEST_LIFETIME_SECONDS)?;
         let replicas = top.integer("replicas", 3..=21)? as usize;
-        let requests = top.integer("requests", 0..=MOST_PACKETS)?;
+        let requests = top.integer("requests", 0..=MAX_PACKETS)?;
         let waits = 0.0..=lifetime_seconds as f64;
         let scenario = Scenario {
             name: name.to_owned(),
@@ -65,7 +65,7 @@ impl Scenario {
             events: events(&top)?,
             tests: tests(&top.object("tests")?)?,
             shared_keys: top.flag_or("shared_keys", false)?,
-            burst: integer_or_0(&top, "burst", MOST_PACKETS)?,
+            burst: integer_or_0(&top, "burst", MAX_PACKETS)?,
             value_bytes: integer_or_0(&top, "value_bytes", LONGEST_VALUE)?,
             pace: top.flag_or("pace", true)?,
             network: network(&top.optional_object("network")?, replicas)?,
@@ -95,7 +95,7 @@ fn seed(top: &Fields) -> Result<Option<u64>, ScenarioError> {
 fn max_packets(top: &Fields, requests: u64) -> Result<u64, ScenarioError> {
     const DEFAULT: u64 = 20_000;
     if top.value("max_packets").is_some() {
-        return top.integer("max_packets", requests..=MOST_PACKETS);
+        return top.integer("max_packets", requests..=MAX_PACKETS);
     }
     if requests > DEFAULT {
         let rule = format!("its default {DEFAULT} is too low for {requests} requests");
@@ -230,10 +230,10 @@ fn clock_drift(top: &Fields, replicas: usize) -> Result<Vec<i32>, ScenarioError>
         let rule = format!("must have at most one entry per replica, not {}", rates.len());
         return Err(top.refuse(key, rule));
     }
-    let within = |rate: &i64| (-MOST_DRIFT_PPM..=MOST_DRIFT_PPM).contains(rate);
+    let within = |rate: &i64| (-MAX_DRIFT_PPM..=MAX_DRIFT_PPM).contains(rate);
     let read = |(rank, value): (usize, &Value)| {
         value.as_i64().filter(within).map(|rate| rate as i32).ok_or_else(|| {
-            let rule = format!("an integer from -{MOST_DRIFT_PPM} to {MOST_DRIFT_PPM}");
+            let rule = format!("an integer from -{MAX_DRIFT_PPM} to {MAX_DRIFT_PPM}");
             top.refuse(&format!("{key}[{rank}]"), not(&rule, value))
         })
     };

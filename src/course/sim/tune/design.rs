@@ -6,7 +6,7 @@ use laconic_raft::Tuning;
 use super::knobs::{KNOBS, Place, Spread, tuning_at};
 
 /// How often an invalid point is redrawn.
-const MOST_DRAWS: usize = 100;
+const MAX_DRAWS: usize = 100;
 
 /// A random number in [0, 1).
 fn fraction(random: &mut RandomStream) -> f64 {
@@ -20,7 +20,7 @@ pub fn latin_hypercube(base: &Tuning, seed: u64, count: usize) -> Vec<(Place, Tu
     let parts: Vec<Vec<usize>> =
         KNOBS.iter().map(|_| random.shuffled((0..count).collect())).collect();
     let draw = |number: usize| {
-        (0..MOST_DRAWS).find_map(|_| {
+        (0..MAX_DRAWS).find_map(|_| {
             let place: Place = std::array::from_fn(|row| {
                 (parts[row][number] as f64 + fraction(&mut random)) / count as f64
             });
@@ -44,7 +44,7 @@ pub fn around(
         let Some(parent) = parents.get(number % parents.len().max(1)) else {
             break;
         };
-        let drawn = (0..MOST_DRAWS).find_map(|_| {
+        let drawn = (0..MAX_DRAWS).find_map(|_| {
             let other = random.pick(parents).unwrap_or(parent);
             let place: Place = std::array::from_fn(|row| {
                 let from = if random.below(4) == 0 { other[row] } else { parent[row] };

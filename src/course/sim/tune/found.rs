@@ -15,7 +15,7 @@ use super::search::{Runner, Search, Trial};
 use super::select::{Shown, Standard};
 
 /// Most members of a front that are validated and shown.
-const MOST_MEMBERS: usize = 12;
+const MAX_FRONT_MEMBERS: usize = 12;
 
 /// The fraction of the base profile's score that resetting knobs may cost.
 const NEXT_TO_NOTHING: f64 = 0.002;
@@ -177,8 +177,11 @@ fn front<'a>(standard: &Standard<'_>, finalists: &'a [Finalist]) -> Vec<&'a Fina
         finalists.iter().map(|finalist| finalist.searched).enumerate().collect();
     let free = standard.front(&shown).into_iter().map(|place| shown[place]);
     let sound: Vec<Shown> = free.filter(|(_, figures)| standard.is_sound(figures)).collect();
-    let mut members: Vec<&Finalist> =
-        standard.best(&sound, MOST_MEMBERS).into_iter().map(|place| &finalists[place]).collect();
+    let mut members: Vec<&Finalist> = standard
+        .best(&sound, MAX_FRONT_MEMBERS)
+        .into_iter()
+        .map(|place| &finalists[place])
+        .collect();
     members.sort_by(|one, other| {
         let score = standard.score(&one.searched).total_cmp(&standard.score(&other.searched));
         score.then(one.shard.cmp(&other.shard)).then(one.number.cmp(&other.number))

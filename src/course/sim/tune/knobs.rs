@@ -108,7 +108,7 @@ fn ratio(value: u64, of: u64) -> f64 {
 }
 
 /// What an election timeout must cover (rules R18 and R28), in microseconds.
-fn least_timeout_us(tuning: &Tuning) -> u64 {
+fn min_timeout_us(tuning: &Tuning) -> u64 {
     if tuning.inquiries > 0 {
         return tuning.promise_us.max(tuning.heartbeat_interval_us + tuning.resend_timeout_us * 2);
     }
@@ -221,9 +221,9 @@ pub static KNOBS: [Dimension; 20] = [
         trade: "longer: fewer needless elections, later ones",
         tied: Some("1 to 2.5 times promise and heartbeat interval (R18)"),
         spread: Spread::Logarithm { low: 1.0, high: 2.5 },
-        get: |tuning| ratio(tuning.election_timeout_min_us, least_timeout_us(tuning)),
+        get: |tuning| ratio(tuning.election_timeout_min_us, min_timeout_us(tuning)),
         set: |tuning, value| {
-            let least = least_timeout_us(tuning);
+            let least = min_timeout_us(tuning);
             tuning.election_timeout_min_us = round(value * least as f64).max(least);
         },
     },

@@ -46,7 +46,7 @@ pub const SEEDS: usize = RUNGS[RUNGS.len() - 1];
 /// everywhere.
 const WIDTHS: [f64; 4] = [1.0, 0.25, 0.12, 0.06];
 /// Most trials that are kept from generation to generation.
-const MOST_ELITES: usize = 24;
+const MAX_ELITES: usize = 24;
 /// The offset of the validation seeds from the search seeds.
 const VALIDATION_SEEDS: u64 = 1_000_000;
 
@@ -393,11 +393,11 @@ impl<'a> Runner<'a> {
                 shown.push((place, *figures));
             }
         }
-        let best = standard.best(&shown, MOST_ELITES);
+        let best = standard.best(&shown, MAX_ELITES);
         self.front = standard.front(&shown).len();
         self.best = best.first().map(|place| (base, elites[*place].1));
         let mut kept: Vec<usize> = best.into_iter().filter(|place| *place > 0).collect();
-        kept.truncate(MOST_ELITES - 1);
+        kept.truncate(MAX_ELITES - 1);
         kept.sort_unstable();
         let places = std::iter::once(0).chain(kept);
         *elites = places.map(|place| elites[place].clone()).collect();

@@ -5,7 +5,7 @@ use laconic_campaign::random_stream::{Probability, RandomStream};
 use laconic_raft::{Member, MemberSet, Micros};
 use laconic_records::Fate;
 
-use crate::scenario::{Fault, FaultKind, Scenario, Whom};
+use crate::scenario::{Fault, FaultKind, FaultTarget, Scenario};
 
 /// The time from SIGTERM to the crash in a graceful restart.
 const NOTICE: Micros = Micros(2_000);
@@ -115,7 +115,7 @@ impl Disturbance {
             match kind {
                 FaultKind::Restart { found, told: true, .. } => {
                     apply(Change::Stop);
-                    let whom = Whom::Replica(member);
+                    let whom = FaultTarget::Replica(member);
                     let kind = FaultKind::Restart { whom, found, told: false };
                     self.coming.push(Fault { kind, at: fault.at + NOTICE, ..fault });
                     return self.coming.sort_by_key(|fault| std::cmp::Reverse(fault.at));

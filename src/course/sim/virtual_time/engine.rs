@@ -10,7 +10,7 @@ use laconic_raft::invariants::{Broken, Invariants, check_all};
 use laconic_raft::{Member, MemberSet, Micros, Raft};
 use laconic_records::archive::RecordFileError;
 use laconic_records::{Address, Fact, OperationKind, Record, SIMULATOR, Sink, Text};
-use laconic_replica::MOST_RECALLED;
+use laconic_replica::MAX_RECALLED;
 use laconic_replica::interface::Answer;
 use laconic_replica::wire::{Datagram, MeasuredDatagram, Payload};
 
@@ -20,7 +20,7 @@ use super::observed::{Outage, VirtualRun};
 use super::observer::Observer;
 use super::options::{Keep, Retuning, VirtualOptions};
 use super::splitter::RecordSplitter;
-use crate::books::LifeAccounts;
+use crate::accounting::IncarnationAccounts;
 use crate::course::incoming::{Content, Incoming, address_of};
 use crate::course::{Course, Effect};
 use crate::fold::RunFold;
@@ -49,7 +49,7 @@ pub(super) struct Engine<'a> {
     options: &'a VirtualOptions,
     course: Course,
     nodes: Vec<Node>,
-    accounts: Vec<LifeAccounts>,
+    accounts: Vec<IncarnationAccounts>,
     splitter: RecordSplitter<'a>,
     /// When the observer sees the replicas next.
     sample_at: Micros,
@@ -98,11 +98,11 @@ impl<'a> Engine<'a> {
         };
         let repeats = has(|kind| matches!(kind, FaultKind::Repeats { .. }));
         let jumps = has(|kind| matches!(kind, FaultKind::ClockJump { .. }));
-        let most_kept = if repeats { MOST_RECALLED } else { 0 };
+        let max_kept = if repeats { MAX_RECALLED } else { 0 };
         let nodes: Vec<Node> = (0..replicas)
             .map(|rank| {
                 let drift = scenario.clock_drift_ppm.get(rank).copied().unwrap_or(0);
-                let disk = scenario.has_disks().then_some(most_kept);
+                let disk = scenario.has_disks().then_some(max_kept);
                 Node::new(rank, replicas, options, drift, pacing.is_on(), disk)
             })
             .collect();
@@ -113,7 +113,7 @@ impl<'a> Engine<'a> {
             options,
             course: Course::new(scenario, options.seed),
             nodes,
-            accounts: vec![LifeAccounts::default(); replicas],
+            accounts: vec![IncarnationAccounts::default(); replicas],
             splitter: RecordSplitter {
                 fold,
                 recorder,

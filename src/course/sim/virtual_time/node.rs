@@ -1,7 +1,7 @@
-//! A replica in virtual time: its sockets, its clock, and how long its work takes. `life` has its
-//! crashes and restarts.
+//! A replica in virtual time: its sockets, its clock, and how long its work takes. `restarts` has
+//! its crashes and restarts.
 
-mod life;
+mod restarts;
 
 use laconic_campaign::random_stream::RandomStream;
 use laconic_raft::{Micros, Tuning};
@@ -97,7 +97,7 @@ impl Node {
         };
         let sync_us = options.delays.sync_us;
         let mut storage =
-            disk.map(|most_kept| Storage::new(&members, options.seed, sync_us, most_kept));
+            disk.map(|max_kept| Storage::new(&members, options.seed, sync_us, max_kept));
         let tuning = options.tuning.clone();
         let found = storage.as_mut().and_then(Storage::open);
         let replica = begin(members, &tuning, options.seed, Micros(0), found);

@@ -5,7 +5,7 @@ use laconic_raft::{Entry, Member, Micros};
 use laconic_records::{Record, Text};
 use laconic_replica::Replica;
 
-use crate::books::Balance;
+use crate::accounting::Balance;
 use crate::course::score::Conclusion;
 use crate::fold::RunFold;
 
@@ -16,7 +16,7 @@ pub struct VirtualRun {
     pub conclusion: Conclusion,
     /// What the records show.
     pub fold: RunFold,
-    /// The books, by replica.
+    /// The message counts, by replica.
     pub balances: Vec<Balance>,
     /// The first invariant that broke, and when.
     pub broken: Option<(Micros, Broken)>,

@@ -47,7 +47,7 @@ pub(super) struct Storage {
     /// Whether a write has failed. The replica then exits at the end of its turn.
     pub has_failed: bool,
     /// How many entries at the end of the log are kept when it is cleaned.
-    most_kept: u64,
+    max_kept: u64,
     /// How often the replica has started.
     life: u32,
     /// Whether its disk is new, so that it must be readmitted.
@@ -60,8 +60,8 @@ pub(super) struct Storage {
 }
 
 impl Storage {
-    /// For a replica with an empty disk. `most_kept`: see [`Replica::clean_log`].
-    pub fn new(members: &Membership, seed: u64, syncs: Syncs, most_kept: u64) -> Storage {
+    /// For a replica with an empty disk. `max_kept`: see [`Replica::clean_log`].
+    pub fn new(members: &Membership, seed: u64, syncs: Syncs, max_kept: u64) -> Storage {
         let rank = members.me().rank();
         let new = Disk::new(seed, rank);
         Storage {
@@ -76,7 +76,7 @@ impl Storage {
             under_way: None,
             snapshot: None,
             has_failed: false,
-            most_kept,
+            max_kept,
             life: 0,
             joins: false,
             slow: Micros(0),
@@ -222,7 +222,7 @@ impl Storage {
         };
         match self.snapshot.take() {
             None => {
-                let rows = replica.clean_log_keeping(CLEANED_AFTER, self.most_kept);
+                let rows = replica.clean_log_keeping(CLEANED_AFTER, self.max_kept);
                 self.snapshot = rows.and_then(|rows| store.snapshot(rows));
             }
             Some(snapshot) if self.times.below(4) == 0 => {

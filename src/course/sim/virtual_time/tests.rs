@@ -5,7 +5,7 @@ use laconic_replica::Replica;
 
 use super::*;
 use crate::delays::Delays;
-use crate::scenario::{Fault, FaultKind, Found, Whom};
+use crate::scenario::{Fault, FaultKind, FaultTarget, Found};
 
 /// A run of `scenarios/disks.json` with these faults alone.
 fn run_with(faults: Vec<Fault>, seed: u64) -> VirtualRun {
@@ -38,7 +38,7 @@ fn is_behind(run: &VirtualRun) -> bool {
 
 #[test]
 fn a_full_disk_ends_a_replica_until_there_is_room_again() {
-    let whom = Whom::Replica(Member(1));
+    let whom = FaultTarget::Replica(Member(1));
     let run = run_with(vec![fault(FaultKind::FullDisk { whom })], 1);
     let [outage] = run.outages[..] else {
         panic!("{:?}", run.outages);
@@ -51,7 +51,7 @@ fn a_full_disk_ends_a_replica_until_there_is_room_again() {
 
 #[test]
 fn a_replica_whose_disk_has_rotted_refuses_to_begin_or_has_lost_nothing() {
-    let whom = Whom::Replica(Member(1));
+    let whom = FaultTarget::Replica(Member(1));
     let kind = FaultKind::Restart { whom, found: Found::Rotten, told: false };
     let mut refused = 0;
     for seed in 1..=8 {
@@ -66,7 +66,7 @@ fn a_replica_whose_disk_has_rotted_refuses_to_begin_or_has_lost_nothing() {
 #[test]
 fn a_write_to_a_slow_disk_takes_longer() {
     let latency = |sync| {
-        let slow = |rank| FaultKind::SlowDisk { whom: Whom::Replica(Member(rank)), sync };
+        let slow = |rank| FaultKind::SlowDisk { whom: FaultTarget::Replica(Member(rank)), sync };
         let run = run_with((0..5).map(|rank| fault(slow(rank))).collect(), 1);
         run.conclusion.mean_latency.unwrap()
     };

@@ -2,8 +2,8 @@
 // The space-time diagram: one line per replica and one arrow per message, for a window of the run.
 
 const SIZES_US = [1_000_000, 100_000, 10_000, 2_000];
-const LEAST_US = 40;
-const MOST_DRAWN = 3000;
+const MIN_US = 40;
+const MAX_DRAWN = 3000;
 /** The room for the replicas' names, left of their lines. */
 const LABELS_PX = 64;
 /** An upper estimate of the mean width of a label's letters. */
@@ -130,7 +130,7 @@ function reach(report, event, end) {
     report.events.find((later) => later.kind === "leader" && later.at_us > event.at_us)?.at_us;
   const next = ["leader", "healed"].includes(event.kind) ? answer() : (election() ?? answer());
   const half = Math.max(8 * hop, next == null ? 0 : 1.15 * (next - event.at_us));
-  return Math.max(LEAST_US, Math.min(2e6, half, event.at_us, end - event.at_us));
+  return Math.max(MIN_US, Math.min(2e6, half, event.at_us, end - event.at_us));
 }
 
 /** The first crash or partition; without one, the first lost message. Undefined if there is none. */
@@ -289,7 +289,7 @@ function drawWindow(report, seen, { from, to }, width) {
         "data-tip": `${moment(at, 6)}\n${replica(member)} answers a client: ${ok ? "ok" : "try again, or elsewhere"}`,
       }),
     ),
-    ...seen.messages.slice(0, MOST_DRAWN).map((message) => arrow(message, x, y)),
+    ...seen.messages.slice(0, MAX_DRAWN).map((message) => arrow(message, x, y)),
   );
   return s(
     "svg",

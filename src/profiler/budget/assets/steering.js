@@ -9,14 +9,14 @@
 function spaceTime(report, twin) {
   const { messages, left_out } = report.space_time;
   const end = Math.max(
-    LEAST_US,
+    MIN_US,
     left_out > 0 ? (messages.at(-1)?.[0] ?? 0) : report.run.duration_us,
   );
   const state = { from: 0, to: end };
   const button = (label, what, onclick, more) =>
     h("button", { type: "button", "aria-label": what, title: what, onclick, ...more }, label);
   const show = (from, to, keep) => {
-    const size = Math.round(Math.min(end, Math.max(LEAST_US, to - from)));
+    const size = Math.round(Math.min(end, Math.max(MIN_US, to - from)));
     state.from = Math.round(Math.min(end - size, Math.max(0, from)));
     state.to = state.from + size;
     if (!keep && twin) {
@@ -104,8 +104,8 @@ function spaceTime(report, twin) {
     const digits = size() < 20_000 ? 6 : 3;
     said.value =
       `${moment(state.from, digits)} to ${moment(state.to, digits)} (${time(size())}): ${counted(seen.messages.length, "message")}, ${number(lost)} lost` +
-      (seen.messages.length > MOST_DRAWN
-        ? `; the first ${number(MOST_DRAWN)} are drawn, zoom in for the others`
+      (seen.messages.length > MAX_DRAWN
+        ? `; the first ${number(MAX_DRAWN)} are drawn, zoom in for the others`
         : "");
     Object.assign(figure.dataset, { from: state.from, to: state.to });
     if (room.width > 0) drawing.replaceChildren(drawWindow(report, seen, state, room.width));

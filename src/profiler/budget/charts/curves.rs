@@ -12,7 +12,7 @@ const BELOW: f64 = 40.0;
 /// Radius of the largest disc, in pixels.
 const RADIUS: f64 = 15.0;
 /// With more delays than this, an even scale would squeeze the first few, which matter most.
-const MOST_EVEN_DELAYS: f64 = 8.0;
+const MAX_EVEN_DELAYS: f64 = 8.0;
 
 /// A panel with both axes.
 pub(super) struct Plane {
@@ -70,7 +70,7 @@ pub fn trade_off(report: &BudgetReport) -> Option<Chart> {
     let least = trade.points.iter().map(|point| point.0).min().unwrap_or(2).min(2) as f64;
     let first = trade.floor.first()?;
     let highest = trade.points.iter().map(|point| point.1).chain([first.1]).max()? as f64;
-    let far = furthest > MOST_EVEN_DELAYS;
+    let far = furthest > MAX_EVEN_DELAYS;
     let spacing = if far { Spacing::Logarithm } else { Spacing::Linear };
     let (from, to) =
         if far { (least * 0.85, furthest * 1.15) } else { (least - 0.5, furthest + 0.5) };

@@ -54,11 +54,11 @@ pub(super) fn last_second(report: &BudgetReport) -> f64 {
 }
 
 /// Most columns: more cannot be told apart.
-const MOST_COLUMNS: usize = 1_000;
+const MAX_COLUMNS: usize = 1_000;
 
 /// Messages by cause in each column, and how many seconds a column spans.
 fn column_counts(report: &BudgetReport) -> (Vec<Vec<u64>>, u64) {
-    let rows = report.seconds.len().div_ceil(MOST_COLUMNS).max(1);
+    let rows = report.seconds.len().div_ceil(MAX_COLUMNS).max(1);
     let sum = |rows: &[Vec<u64>]| {
         let of = |cause| rows.iter().map(|row| row[cause]).sum();
         (0..report.causes.len()).map(of).collect()

@@ -13,7 +13,7 @@ use super::check::{Found, turn};
 use super::rounds::added_heartbeats;
 
 /// A check needs at least this many batches.
-const LEAST_BATCHES: usize = 10;
+const MIN_BATCHES: usize = 10;
 /// A limit of entries for each batch that is enough for everyone.
 const AMPLE_ENTRIES: u64 = 256;
 /// The longest linger that is recommended, in microseconds.
@@ -22,8 +22,8 @@ const LONGEST_LINGER_US: u64 = 10_000;
 const WORTH_A_WAIT: f64 = 0.1;
 
 fn too_few(run: &RunData) -> Option<Found> {
-    let few = run.led.batches.len() < LEAST_BATCHES;
-    few.then(|| Found::too_little(format!("The run has fewer than {LEAST_BATCHES} batches.")))
+    let few = run.led.batches.len() < MIN_BATCHES;
+    few.then(|| Found::too_little(format!("The run has fewer than {MIN_BATCHES} batches.")))
 }
 
 /// Finds batches sent to more than a quorum.

@@ -17,7 +17,7 @@ const SIGNIFICANT_SHARE: f64 = 0.01;
 const FEWEST: f64 = 5.0;
 
 /// A check needs at least this many messages.
-const LEAST_MESSAGES: u64 = 50;
+const MIN_MESSAGES: u64 = 50;
 
 /// Looks for one kind of waste.
 pub(super) type Check = fn(&RunData) -> Found;
@@ -113,8 +113,8 @@ pub(super) fn make(
     title: &'static str,
     check: Check,
 ) -> Finding {
-    let found = if all_messages(run) < LEAST_MESSAGES {
-        Found::too_little(format!("The run has fewer than {LEAST_MESSAGES} messages."))
+    let found = if all_messages(run) < MIN_MESSAGES {
+        Found::too_little(format!("The run has fewer than {MIN_MESSAGES} messages."))
     } else {
         check(run)
     };

@@ -10,7 +10,7 @@ use super::batching::longer_lingers;
 use super::check::{Found, controlled};
 
 /// With fewer syncs than this nothing is said of a replica's disk.
-const LEAST_SYNCS: usize = 20;
+const MIN_SYNCS: usize = 20;
 /// A disk is slow if it takes this many times as long as the others.
 const SLOW: u64 = 3;
 /// One that takes less than this is never slow.
@@ -23,10 +23,10 @@ const WORTH_A_WAIT: f64 = 1.0 / 3.0;
 /// Finds a replica whose syncs take much longer than those of the others.
 pub fn slow_disk(run: &RunData) -> Found {
     let mut typical = run.disks.typical();
-    typical.retain(|(_, syncs, _)| *syncs >= LEAST_SYNCS);
+    typical.retain(|(_, syncs, _)| *syncs >= MIN_SYNCS);
     typical.sort_by_key(|(_, _, took)| *took);
     let Some((slowest, _, took)) = typical.pop().filter(|_| typical.len() > 1) else {
-        let least = format!("Fewer than three replicas have synced {LEAST_SYNCS} times.");
+        let least = format!("Fewer than three replicas have synced {MIN_SYNCS} times.");
         return Found::too_little(least);
     };
     let others = typical[typical.len() / 2].2;
@@ -51,7 +51,7 @@ pub fn shared_syncs(run: &RunData) -> Found {
     let most = longer_lingers(run).map(spared).fold(0.0, f64::max);
     // Takes the shortest linger that spares nearly as much as the longest.
     let point = longer_lingers(run).find(|point| spared(point) >= 0.8 * most);
-    let worth = most >= WORTH_A_WAIT * batches as f64 && batches >= LEAST_SYNCS as u64;
+    let worth = most >= WORTH_A_WAIT * batches as f64 && batches >= MIN_SYNCS as u64;
     let Some(point) = point.filter(|_| worth) else {
         return Found::nothing("A longer linger would save few syncs.");
     };

@@ -102,9 +102,9 @@ pub fn confirm_rounds(run: &RunData) -> Found {
         // With leases on, rounds come from a leader that has no lease yet, or lost it.
         return Found::nothing(summary);
     }
-    let most_us = tuning.election_timeout_min_us - tuning.heartbeat_interval_us;
+    let max_us = tuning.election_timeout_min_us - tuning.heartbeat_interval_us;
     let promise_us = match tuning.promise_us {
-        0 => most_us,
+        0 => max_us,
         promise_us => promise_us,
     };
     let margin_us = tuning.lease_margin_us.max(promise_us / 16);

@@ -6,7 +6,7 @@ use laconic_raft::{Cause, Micros};
 type ByCause = [u64; Cause::ALL.len()];
 
 /// Most rows: a second each, up to a day.
-const MOST_ROWS: u64 = 86_400;
+const MAX_ROWS: u64 = 86_400;
 
 /// Rows that span a second each or, in a longer run, several.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,7 +26,7 @@ impl Seconds {
     /// Counts messages that were sent at `at`.
     pub fn add(&mut self, at: Micros, cause: Cause, messages: u64) {
         let second = at.0 / 1_000_000;
-        while second / self.each >= MOST_ROWS {
+        while second / self.each >= MAX_ROWS {
             let pairs = self.rows.chunks(2);
             let sum =
                 |pair: &[ByCause]| std::array::from_fn(|c| pair.iter().map(|row| row[c]).sum());
@@ -50,11 +50,11 @@ mod tests {
         let mut seconds = Seconds::new();
         let at = Micros::from_seconds;
         seconds.add(at(0), Cause::Commit, 1);
-        seconds.add(at(MOST_ROWS - 1), Cause::Commit, 2);
-        assert_eq!((seconds.rows.len() as u64, seconds.each), (MOST_ROWS, 1));
-        for later in [MOST_ROWS, 1_772_625_605, u64::MAX / 1_000_000] {
+        seconds.add(at(MAX_ROWS - 1), Cause::Commit, 2);
+        assert_eq!((seconds.rows.len() as u64, seconds.each), (MAX_ROWS, 1));
+        for later in [MAX_ROWS, 1_772_625_605, u64::MAX / 1_000_000] {
             seconds.add(at(later), Cause::Replicate, 3);
-            assert!(seconds.rows.len() as u64 <= MOST_ROWS);
+            assert!(seconds.rows.len() as u64 <= MAX_ROWS);
             assert_eq!((later / seconds.each) as usize + 1, seconds.rows.len());
         }
         let sum = |cause: Cause| seconds.rows.iter().map(|row| row[cause as usize]).sum::<u64>();

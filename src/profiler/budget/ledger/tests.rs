@@ -147,7 +147,7 @@ fn a_message_of_unknown_fate_is_forgotten_after_a_while() {
 #[test]
 fn a_number_far_off_gets_no_memory() {
     let mut ledger = Ledger::new(3, 10);
-    for far in [1 << 40, 3 + MOST_AHEAD as u64] {
+    for far in [1 << 40, 3 + MAX_AHEAD as u64] {
         routed(&mut ledger, 1, far, Fate::Dropped);
         assert_eq!(ledger.senders[0].slots.len(), 0, "{far}");
     }
@@ -158,6 +158,6 @@ fn of_many_contradictions_the_first_are_listed_and_the_others_counted() {
     let mut ledger = Ledger::new(3, 10);
     (1..=30).for_each(|place| sent(&mut ledger, place, place * 2));
     let faults = ledger.finish().faults;
-    assert_eq!(faults.len(), MOST_FAULTS + 1);
+    assert_eq!(faults.len(), MAX_FAULTS + 1);
     assert_eq!(faults.last().map(String::as_str), Some("and 10 more"));
 }

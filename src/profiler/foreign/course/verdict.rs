@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::printed::last_error;
 use crate::lexicon::Lexicon;
 use crate::lexicon::path::{entries_at, texts};
-use crate::symptoms::{Disease, Symptom, seconds};
+use crate::symptoms::{Symptom, SymptomKind, seconds};
 
 /// What is wrong with the program of a run, as far as its `outcome` in `run.json` shows it.
 /// `printed` is what the replicas printed; `found` has what is known already.
@@ -41,7 +41,7 @@ fn time(value: &Value, key: &str) -> Micros {
     Micros(value[key].as_u64().unwrap_or_default())
 }
 
-fn symptom(disease: Disease, what: String, example: Option<String>, change: &str) -> Symptom {
+fn symptom(disease: SymptomKind, what: String, example: Option<String>, change: &str) -> Symptom {
     let (example, change) = (example.into_iter().collect(), change.to_owned());
     Symptom { disease, what, example, change, saving: 0 }
 }
@@ -55,7 +55,7 @@ fn ended(outcome: &Value, printed: &str, datagrams: &[Datagram]) -> Option<Sympt
     let count = counted(ends.len() as u64, "replica", "replicas");
     if let Some((sender, kind)) = before_hello(datagrams, replica) {
         return Some(symptom(
-            Disease::Failed,
+            SymptomKind::Failed,
             format!("{count} counted as dead from the beginning."),
             Some(format!(
                 "{sender} sent {replica} a message of type {kind:?} before {replica} had said \
@@ -74,7 +74,7 @@ fn ended(outcome: &Value, printed: &str, datagrams: &[Datagram]) -> Option<Sympt
         ),
     };
     let what = format!("{count} ended without being killed, the first one ({replica}) at {at}.");
-    Some(symptom(Disease::Failed, what, Some(why), change))
+    Some(symptom(SymptomKind::Failed, what, Some(why), change))
 }
 
 /// The sender and type of the first message sent to `replica` before its hello.
@@ -116,7 +116,7 @@ fn silent(printed: &str, datagrams: &[Datagram]) -> Option<Symptom> {
         ),
     };
     let what = format!("None of {requests} requests was answered. {state}");
-    Some(symptom(Disease::Failed, what, error, change))
+    Some(symptom(SymptomKind::Failed, what, error, change))
 }
 
 fn is_answer(datagram: &Datagram) -> bool {
@@ -155,7 +155,7 @@ fn empty_entries(datagrams: &[Datagram], lexicon: &Lexicon) -> Option<Symptom> {
     }
     (entries >= ENOUGH_ENTRIES).then(|| {
         symptom(
-            Disease::EmptyEntries,
+            SymptomKind::EmptyEntries,
             format!(
                 "None of {entries} entries that were sent has a key or a value. When the leader \
                  dies, the next one knows nothing of what clients have put."
@@ -198,7 +198,7 @@ fn answered_twice(outcome: &Value) -> Option<Symptom> {
         seconds(time(first, "second_at_us"))
     );
     let what = format!("{} requests were answered {how}.", found.len());
-    Some(symptom(Disease::AnsweredTwice, what, Some(example), change))
+    Some(symptom(SymptomKind::AnsweredTwice, what, Some(example), change))
 }
 
 /// Unanswered requests, except those lost with their replica.
@@ -247,7 +247,7 @@ fn unanswered(outcome: &Value, datagrams: &[Datagram]) -> Option<Symptom> {
     );
     let what =
         format!("{} requests were never answered. {count} of them came to {place}.", open.len());
-    Some(symptom(Disease::Unanswered, what, Some(example), change))
+    Some(symptom(SymptomKind::Unanswered, what, Some(example), change))
 }
 
 /// A failed run that nothing else explains.
@@ -269,7 +269,7 @@ fn failed(outcome: &Value) -> Option<Symptom> {
     });
     (is_failed && !told.is_empty()).then(|| {
         let what = format!("The run failed: {}.", told.join("; "));
-        symptom(Disease::Failed, what, incident, "Begin with the first of these checks.")
+        symptom(SymptomKind::Failed, what, incident, "Begin with the first of these checks.")
     })
 }
 
@@ -288,7 +288,7 @@ mod tests {
     fn first(outcome: &Value, printed: &str, datagrams: &[Datagram]) -> String {
         let found = judge(outcome, printed, datagrams, &Lexicon::default(), &[]);
         let symptom = found.first().expect("a finding");
-        assert_eq!(symptom.disease, Disease::Failed);
+        assert_eq!(symptom.disease, SymptomKind::Failed);
         format!("{} {}", symptom.what, symptom.example.join(" "))
     }
 

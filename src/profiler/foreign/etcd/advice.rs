@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use laconic_util::words::counted;
 
-use crate::symptoms::{Disease, Symptom};
+use crate::symptoms::{Symptom, SymptomKind};
 
 /// What else is known of a cluster's traffic.
 #[derive(Clone, Copy, Debug)]
@@ -20,12 +20,12 @@ pub struct Traffic<'a> {
 /// Puts advice for an operator into `symptom`. Returns false if there is no reliable advice.
 pub fn advise_for(symptom: &mut Symptom, traffic: Traffic<'_>) -> bool {
     let change = match symptom.disease {
-        Disease::CommitAlone => {
+        SymptomKind::CommitAlone => {
             "etcd announces each commit to every follower at once, and no flag changes that. Puts \
              in one batch share this cost: write keys that belong together in one transaction \
              (etcdctl txn), or from several clients at the same time."
         }
-        Disease::OneByOne => {
+        SymptomKind::OneByOne => {
             let (writes, together) = traffic.writes;
             if together * 10 < writes {
                 // A client that waits for each answer cannot batch its writes.
@@ -35,12 +35,12 @@ pub fn advise_for(symptom: &mut Symptom, traffic: Traffic<'_>) -> bool {
             "etcd does not wait to fill a batch. One transaction (etcdctl txn, up to \
              --max-txn-ops=128 operations) is one entry, and costs as much as one put."
         }
-        Disease::ReadRounds => {
+        SymptomKind::ReadRounds => {
             "A linearizable get, the default, confirms leadership with all members. Gets that \
              come at the same time share a round. If a slightly stale value is acceptable, use a \
              serializable get (etcdctl get --consistency=s): it costs no message."
         }
-        Disease::OtherMessages => {
+        SymptomKind::OtherMessages => {
             let count = |name: &str| traffic.others.get(name).copied().unwrap_or_default();
             let (puts, reads) = (count("MsgProp"), count("MsgReadIndex"));
             // Where clients talk to the leader, none of these is sent.
@@ -56,12 +56,12 @@ pub fn advise_for(symptom: &mut Symptom, traffic: Traffic<'_>) -> bool {
             "Connect busy clients to the leader: give them only its endpoint, or move the leader \
              to the member that they use (etcdctl move-leader)."
         }
-        Disease::ElectionStorm | Disease::NoLeader => {
+        SymptomKind::ElectionStorm | SymptomKind::NoLeader => {
             "Look for slow disks and pauses first (etcd_disk_wal_fsync_duration_seconds). If they \
              persist, set a longer --election-timeout on all members. --pre-vote stops rejoining \
              members from disrupting the leader."
         }
-        Disease::HastyResends => {
+        SymptomKind::HastyResends => {
             "etcd sends entries again to a follower that has refused some, or has returned. Look \
              for lost connections in its log, and for slow disks there."
         }

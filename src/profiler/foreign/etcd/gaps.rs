@@ -4,7 +4,7 @@ use laconic_util::words::counted;
 
 use super::members::MembersError;
 use super::tap::Overview;
-use crate::symptoms::Disease;
+use crate::symptoms::SymptomKind;
 
 /// Explains why a capture shows no members.
 pub fn nobody(overview: &Overview) -> String {
@@ -81,9 +81,11 @@ impl Gaps {
 
     /// Whether a finding is valid despite the gaps. Findings about single messages tolerate small
     /// gaps. Findings about sequences do not.
-    pub fn allow(&self, disease: Disease) -> bool {
-        let is_in_each =
-            matches!(disease, Disease::CommitAlone | Disease::ReadRounds | Disease::OtherMessages);
+    pub fn allow(&self, disease: SymptomKind) -> bool {
+        let is_in_each = matches!(
+            disease,
+            SymptomKind::CommitAlone | SymptomKind::ReadRounds | SymptomKind::OtherMessages
+        );
         self.told.is_empty() || (is_in_each && !self.are_wide)
     }
 }

@@ -8,7 +8,7 @@ use laconic_raft::{Member, Micros};
 use laconic_util::words::number;
 
 use super::frames::{Found, kind};
-use crate::symptoms::{Disease, Symptom};
+use crate::symptoms::{Symptom, SymptomKind};
 
 /// Round trips in an election timeout, which leave room for a network that varies.
 const ROUND_TRIPS: u64 = 10;
@@ -180,7 +180,7 @@ impl Timers {
             format!("{} to {} s", number(timeout.as_seconds(), 1), number(most.as_seconds(), 1))
         };
         Some(Symptom {
-            disease: Disease::FrequentHeartbeats,
+            disease: SymptomKind::FrequentHeartbeats,
             what: format!(
                 "A heartbeat goes out every {} ms, but its answer takes {} ms.",
                 interval.0 / 1_000,

@@ -1,7 +1,7 @@
 //! Entries that followers had confirmed and then lacked.
 
 use super::leaderships::Leadership;
-use crate::symptoms::{Disease, Symptom, seconds};
+use crate::symptoms::{Symptom, SymptomKind, seconds};
 
 /// The finding, if that happened more than by chance.
 pub(super) fn finding(leaderships: &[Leadership]) -> Option<Symptom> {
@@ -14,7 +14,7 @@ pub(super) fn finding(leaderships: &[Leadership]) -> Option<Symptom> {
                   earlier in the log. Such an append must not delete anything. Delete entries only \
                   if one in the append has the same index and another term.";
     Some(Symptom {
-        disease: Disease::ForgottenEntries,
+        disease: SymptomKind::ForgottenEntries,
         what: format!(
             "{times} times a follower refused an append because it lacked the entry that it had \
              confirmed last. A majority may have counted on that entry, so a put that was answered \

@@ -2,7 +2,7 @@
 
 use laconic_raft::Micros;
 
-use super::symptom::{Disease, Symptom, seconds};
+use super::symptom::{Symptom, SymptomKind, seconds};
 use crate::message::SeenMessage;
 use crate::pace::Pace;
 
@@ -93,7 +93,7 @@ impl Heartbeats {
         if beside > 5 && beside * 10 > self.all {
             let every = interval.0 / 1_000;
             found.push(Symptom {
-                disease: Disease::BesideAppends,
+                disease: SymptomKind::BesideAppends,
                 what: format!(
                     "{beside} of {} heartbeats were not needed: within {every} ms their receiver \
                      was sent an append anyway.",
@@ -112,7 +112,7 @@ impl Heartbeats {
             .max(USUAL_INTERVAL);
         if interval.0 * 2 <= enough.0 {
             found.push(Symptom {
-                disease: Disease::FrequentHeartbeats,
+                disease: SymptomKind::FrequentHeartbeats,
                 what: format!(
                     "The leader sends each follower a heartbeat every {} ms.",
                     interval.0 / 1_000

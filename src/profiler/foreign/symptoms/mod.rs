@@ -20,7 +20,7 @@ use super::message::SeenMessage;
 use super::pace::Pace;
 
 pub(super) use symptom::seconds;
-pub use symptom::{Disease, Fields, Symptom};
+pub use symptom::{Fields, Symptom, SymptomKind};
 
 /// Runs all checks over a stream of events.
 #[derive(Clone, Debug)]
@@ -110,7 +110,7 @@ impl Symptoms {
         found.extend(self.waste.finish(pace, others, fields));
         // A saving of one message in fifty is not worth a change.
         found.retain(|symptom| match symptom.disease {
-            Disease::OtherMessages => others * 50 >= messages,
+            SymptomKind::OtherMessages => others * 50 >= messages,
             disease => !disease.is_waste() || symptom.saving * 50 >= messages,
         });
         worst_first(&mut found);

@@ -4,7 +4,7 @@ use laconic_raft::Micros;
 
 use crate::message::SeenMessage;
 
-pub use laconic_records::archive::{Disease, Symptom};
+pub use laconic_records::archive::{Symptom, SymptomKind};
 
 /// What the program calls the parts of an append, for sentences about them.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use laconic_records::AnswerKind;
 use laconic_records::archive::Ground;
 use laconic_util::words::counted;
 
-use super::symptom::{Disease, Seen, Symptom, seconds};
+use super::symptom::{Seen, Symptom, SymptomKind, seconds};
 use crate::infer::Inferred;
 use crate::log::Request;
 use crate::message::SeenMessage;
@@ -168,7 +168,7 @@ impl Trouble {
         if self.circles.times > 10 {
             let times = self.circles.times;
             found.push(Symptom {
-                disease: Disease::RedirectCircle,
+                disease: SymptomKind::RedirectCircle,
                 what: format!(
                     "{times} clients were redirected to a replica that redirected them again."
                 ),
@@ -187,7 +187,7 @@ impl Trouble {
         if in_vain + needless >= 5 {
             let example = [self.needless.example, self.in_vain.example].concat();
             found.push(Symptom {
-                disease: Disease::ElectionStorm,
+                disease: SymptomKind::ElectionStorm,
                 what: format!(
                     "{} happened although the leader was alive, and {} failed; votes are {} of {} \
                      messages.",
@@ -207,7 +207,7 @@ impl Trouble {
         let (since, until) = self.longest;
         if until.since(since) > LONG && self.living.len() * 2 > self.sent_on.len() {
             found.push(Symptom {
-                disease: Disease::NoLeader,
+                disease: SymptomKind::NoLeader,
                 what: format!("For {:.1} s there was no leader.", until.since(since).as_seconds()),
                 example: vec![format!("From {} to {}.", seconds(since), seconds(until))],
                 change: "A follower that hears no leader for its election timeout must start an \
@@ -230,7 +230,7 @@ impl Trouble {
             )
         };
         (all > 2).then(|| Symptom {
-            disease: Disease::FailsWithoutLeader,
+            disease: SymptomKind::FailsWithoutLeader,
             what: format!("{all} requests were answered fail, most of them by {by}."),
             example: self.fails.example.clone(),
             change: change.to_owned(),
@@ -250,7 +250,7 @@ impl Trouble {
             _ => "An election timeout must be several heartbeats long.".to_owned(),
         };
         Symptom {
-            disease: Disease::NeedlessElection,
+            disease: SymptomKind::NeedlessElection,
             what: format!(
                 "{times} took place although the leader was alive and no message was lost. Puts \
                  in flight at that moment wait longer, or are answered twice."

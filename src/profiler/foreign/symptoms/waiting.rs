@@ -4,7 +4,7 @@ use laconic_raft::{Member, Micros};
 use laconic_records::{AnswerKind, OperationKind};
 use laconic_util::words::counted;
 
-use super::symptom::{Disease, Symptom, seconds};
+use super::symptom::{Symptom, SymptomKind, seconds};
 use crate::log::Request;
 
 /// A delay this long cannot come from the network.
@@ -110,7 +110,7 @@ impl Waiting {
         let lost = self.lost_waiting();
         found.push(match lost.first() {
             Some(put) if lost.len() > 1 => Symptom {
-                disease: Disease::LostWaiting,
+                disease: SymptomKind::LostWaiting,
                 what: format!(
                     "{} waited at the leader when it died, and were lost. {what}",
                     counted(lost.len() as u64, "put", "puts")
@@ -125,9 +125,9 @@ impl Waiting {
             },
             _ => Symptom {
                 disease: if count * 2 > all {
-                    Disease::MostWaitForTimer
+                    SymptomKind::MostWaitForTimer
                 } else {
-                    Disease::WaitsForTimer
+                    SymptomKind::WaitsForTimer
                 },
                 what,
                 example: self.longest_wait(),
@@ -152,7 +152,7 @@ impl Waiting {
             count => format!(" {count} of {} were never answered.", self.puts.len()),
         };
         Symptom {
-            disease: Disease::OneEntryAtATime,
+            disease: SymptomKind::OneEntryAtATime,
             what: format!(
                 "No append has more than one entry, so puts queue at the leader: {count} waited \
                  before they were sent, with a median of {median_ms} ms.{unanswered}"
@@ -210,7 +210,7 @@ impl Waiting {
         };
         let waited_ms = longest.waited_for_answer().unwrap_or_default().0 / 1_000;
         Some(Symptom {
-            disease: Disease::LateAnswers,
+            disease: SymptomKind::LateAnswers,
             what: format!(
                 "{} of {} puts were answered only when a majority had the next entry too.{never}",
                 late.len(),

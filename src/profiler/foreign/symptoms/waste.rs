@@ -4,7 +4,7 @@ use laconic_raft::{Cause, Index, Kind, Member, Micros, Why};
 use laconic_records::archive::Ground;
 
 use super::heartbeats::Heartbeats;
-use super::symptom::{Disease, Fields, Seen, Symptom, called, seconds};
+use super::symptom::{Fields, Seen, Symptom, SymptomKind, called, seconds};
 use crate::infer::Inferred;
 use crate::message::SeenMessage;
 use crate::pace::Pace;
@@ -213,7 +213,7 @@ impl Waste {
         let enough = self.replicas as u64 - 1;
         let begins_anew = self.from_start * 2 > self.appends;
         (times > enough * 3 && self.longest.0 > 10 && begins_anew).then(|| Symptom {
-            disease: Disease::WholeLog,
+            disease: SymptomKind::WholeLog,
             what: format!(
                 "Each entry was sent {times} times, where {enough} are enough: up to {} in one \
                  datagram. That costs bytes, not messages. But a datagram holds at most 65,507 \
@@ -232,7 +232,7 @@ impl Waste {
     fn refusals_first(&self) -> Option<Symptom> {
         let refused = self.refused.times;
         (refused > 10 && refused * 4 > self.answers).then(|| Symptom {
-            disease: Disease::RefusalsFirst,
+            disease: SymptomKind::RefusalsFirst,
             what: format!(
                 "{refused} of {} replies refuse an append without entries. Only then does the \
                  leader send the entries.",
@@ -249,7 +249,7 @@ impl Waste {
     fn answers_to_all(&self) -> Option<Symptom> {
         let times = self.to_others.times;
         (times > 10).then(|| Symptom {
-            disease: Disease::AnswersToAll,
+            disease: SymptomKind::AnswersToAll,
             what: format!("{times} replies were sent to replicas that had not asked."),
             example: self.to_others.example.clone(),
             change: "Send a reply to the sender of the message (its src), not to FFFF.".to_owned(),
@@ -260,7 +260,7 @@ impl Waste {
     fn hasty_resends(&self, fields: &Fields) -> Option<Symptom> {
         let (times, soon_ms) = (self.hasty.times, HASTY.0 / 1_000);
         (times > 5).then(|| Symptom {
-            disease: Disease::HastyResends,
+            disease: SymptomKind::HastyResends,
             what: format!(
                 "{times} of {} appends with entries repeat what their receiver was sent less than \
                  {soon_ms} ms before.",
@@ -279,7 +279,7 @@ impl Waste {
     fn one_by_one(&self, fields: &Fields) -> Option<Symptom> {
         let times = self.one_by_one.times;
         (times * 5 > self.appends).then(|| Symptom {
-            disease: Disease::OneByOne,
+            disease: SymptomKind::OneByOne,
             what: format!(
                 "{times} of {} appends with entries were sent within {} ms after another one, or \
                  before that was answered.",
@@ -299,7 +299,7 @@ impl Waste {
     fn commits_alone(&self, fields: &Fields) -> Option<Symptom> {
         let (times, commit) = (self.commits.times, &fields.commit);
         (times > 5).then(|| Symptom {
-            disease: Disease::CommitAlone,
+            disease: SymptomKind::CommitAlone,
             what: format!(
                 "{times} messages ({}) carry a new {commit} and nothing else.",
                 self.commits_called
@@ -316,7 +316,7 @@ impl Waste {
     fn read_rounds(&self) -> Option<Symptom> {
         let times = self.reads.times;
         (times > 5).then(|| Symptom {
-            disease: Disease::ReadRounds,
+            disease: SymptomKind::ReadRounds,
             what: format!("{times} messages only ask whether the leader still leads, for gets."),
             example: self.reads.example.clone(),
             change: "Let all gets that wait share one round, or answer them at once while a \
@@ -329,7 +329,7 @@ impl Waste {
 
 fn other_messages(others: u64) -> Option<Symptom> {
     (others > 20).then(|| Symptom {
-        disease: Disease::OtherMessages,
+        disease: SymptomKind::OtherMessages,
         what: format!("{others} messages are neither appends nor votes nor replies to them."),
         example: Vec::new(),
         change: "See what they are for, and whether an append can carry it.".to_owned(),

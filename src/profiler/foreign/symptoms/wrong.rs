@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use laconic_raft::{Member, Micros, Term};
 use laconic_records::{AnswerKind, OperationKind, Text};
 
-use super::symptom::{Disease, Seen, Symptom, seconds};
+use super::symptom::{Seen, Symptom, SymptomKind, seconds};
 use crate::log::Request;
 
 /// A put that was answered `ok`.
@@ -133,7 +133,7 @@ impl Wrong {
         let mut found = Vec::new();
         if self.old.times > 0 {
             found.push(Symptom {
-                disease: Disease::OldValue,
+                disease: SymptomKind::OldValue,
                 what: format!(
                     "{} gets returned a value that had been overwritten.",
                     self.old.times
@@ -148,7 +148,7 @@ impl Wrong {
         }
         if self.early.times * 50 > self.all {
             found.push(Symptom {
-                disease: Disease::EarlyOk,
+                disease: SymptomKind::EarlyOk,
                 what: format!(
                     "{} of {} puts were answered ok before a majority had them. If the leader \
                      dies then, they are lost.",

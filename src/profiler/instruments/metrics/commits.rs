@@ -16,7 +16,7 @@ use super::tally::{Observations, Tally};
 
 /// The capacity of the queue of waiting requests, and of the map beside it. It bounds memory and is
 /// far above the number that can wait at once.
-const MOST_WAITING: usize = 65_536;
+const MAX_WAITING: usize = 65_536;
 /// A request that takes at least this long is remembered with its MID. On a machine's loopback a
 /// request takes a tenth of it.
 const SLOW: Micros = Micros::from_millis(10);
@@ -142,11 +142,11 @@ struct Waiting {
 
 impl Waiting {
     fn add(&mut self, asked: Asked) {
-        if self.overtaken.len() >= MOST_WAITING {
+        if self.overtaken.len() >= MAX_WAITING {
             // A put that another leader has answered (rule R3) is never answered here.
             self.overtaken.clear();
         }
-        if self.queue.len() >= MOST_WAITING {
+        if self.queue.len() >= MAX_WAITING {
             self.queue.pop_front();
         }
         self.queue.push_back(asked);
@@ -302,14 +302,14 @@ mod tests {
     #[test]
     fn unanswered_requests_take_bounded_room_and_later_requests_are_found() {
         let mut waiting = Waiting::default();
-        for request in 0..5 * MOST_WAITING as u64 {
+        for request in 0..5 * MAX_WAITING as u64 {
             waiting.add(asked(request));
             // Every other request is answered, but late.
             if request % 2 == 0 && request >= 100 {
                 assert!(waiting.take(request - 100).is_some(), "{request}");
             }
-            assert!(waiting.queue.len() <= MOST_WAITING);
-            assert!(waiting.overtaken.len() <= MOST_WAITING + 100);
+            assert!(waiting.queue.len() <= MAX_WAITING);
+            assert!(waiting.overtaken.len() <= MAX_WAITING + 100);
         }
     }
 

@@ -231,7 +231,7 @@ pub fn markdown_table() -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metrics::tally::MOST_BOUNDS;
+    use crate::metrics::tally::MAX_BOUNDS;
 
     #[test]
     fn names_follow_the_rules_of_prometheus() {
@@ -260,7 +260,7 @@ mod tests {
             assert!(family.help.ends_with('.') && plain, "{name}");
             assert!(!family.labels.contains(&REPLICA_LABEL), "{name}");
             assert_eq!(!family.buckets.is_empty(), family.kind == FamilyKind::Histogram, "{name}");
-            assert!(family.buckets.is_sorted() && family.buckets.len() <= MOST_BOUNDS, "{name}");
+            assert!(family.buckets.is_sorted() && family.buckets.len() <= MAX_BOUNDS, "{name}");
         }
     }
 }

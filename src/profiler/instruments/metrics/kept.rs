@@ -44,7 +44,7 @@ const OF_MESSAGES: [&Family; 14] = [
 
 /// The time from sample to sample, unless that makes too many.
 const INTERVAL: Micros = Micros::from_seconds(1);
-const MOST_SAMPLES: u64 = 1_000;
+const MAX_SAMPLES: u64 = 1_000;
 
 /// The metrics of all replicas of a kept run.
 pub struct KeptMetrics {
@@ -121,7 +121,7 @@ impl Sink for KeptMetrics {
     fn record(&mut self, record: &Record) {
         while self.sample_at < record.at {
             self.sample_all(self.sample_at);
-            self.sample_at += INTERVAL.max(Micros(self.info.ended_at.0 / MOST_SAMPLES));
+            self.sample_at += INTERVAL.max(Micros(self.info.ended_at.0 / MAX_SAMPLES));
         }
         match record.fact {
             Fact::Killed { member, .. } if self.living.contains(member) => {

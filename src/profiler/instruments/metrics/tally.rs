@@ -45,7 +45,7 @@ impl TallyReader {
 }
 
 /// The most bounds that a family's buckets may have.
-pub(super) const MOST_BOUNDS: usize = 17;
+pub(super) const MAX_BOUNDS: usize = 17;
 
 /// The observations of one series of a histogram, by bucket. Values are whole numbers: durations
 /// are in microseconds, although their family is in seconds.
@@ -56,13 +56,13 @@ pub(super) const MOST_BOUNDS: usize = 17;
 struct Buckets {
     sum: AtomicU64,
     /// The family's bounds as whole numbers. Unused places hold the largest number.
-    bounds: [u64; MOST_BOUNDS],
+    bounds: [u64; MAX_BOUNDS],
     /// How many observations are in each bucket alone, without the buckets below it. The bucket
     /// after the family's last bound is for all larger values.
-    counts: [AtomicU64; MOST_BOUNDS + 1],
+    counts: [AtomicU64; MAX_BOUNDS + 1],
     family: &'static Family,
     /// The latest exemplar of each bucket. Few observations have one.
-    exemplars: Mutex<[Option<Exemplar>; MOST_BOUNDS + 1]>,
+    exemplars: Mutex<[Option<Exemplar>; MAX_BOUNDS + 1]>,
 }
 
 /// An observation together with its request.
@@ -91,12 +91,12 @@ impl Observations {
     /// Starts with no observation, in the buckets of `family`.
     pub fn new(family: &'static Family) -> Observations {
         let scale = Buckets::scale(family);
-        let mut bounds = [u64::MAX; MOST_BOUNDS];
+        let mut bounds = [u64::MAX; MAX_BOUNDS];
         for (whole, bound) in bounds.iter_mut().zip(family.buckets) {
             *whole = (bound * scale).round() as u64;
         }
         let counts = std::array::from_fn(|_| AtomicU64::new(0));
-        let exemplars = Mutex::new([const { None }; MOST_BOUNDS + 1]);
+        let exemplars = Mutex::new([const { None }; MAX_BOUNDS + 1]);
         let sum = AtomicU64::new(0);
         Observations(Arc::new(Buckets { sum, bounds, counts, family, exemplars }))
     }
@@ -110,7 +110,7 @@ impl Observations {
     pub fn observe(&mut self, value: u64) {
         let Buckets { bounds, counts, sum, .. } = &*self.0;
         // Most values are small and alike, so a search from the first bound ends early.
-        let bucket = bounds.iter().position(|bound| value <= *bound).unwrap_or(MOST_BOUNDS);
+        let bucket = bounds.iter().position(|bound| value <= *bound).unwrap_or(MAX_BOUNDS);
         add(&counts[bucket], 1);
         add(sum, value);
     }
@@ -144,7 +144,7 @@ impl ObservationsReader {
         let buckets = &*self.0;
         let family = buckets.family;
         let exemplars = match format {
-            Format::Text => [const { None }; MOST_BOUNDS + 1],
+            Format::Text => [const { None }; MAX_BOUNDS + 1],
             Format::OpenMetrics => {
                 buckets.exemplars.lock().unwrap_or_else(PoisonError::into_inner).clone()
             }

@@ -8,7 +8,7 @@ use laconic_util::columns::Columns;
 use super::postmortem::{Later, OpenRequest, Postmortem, Registered, ReplicaState, Where};
 
 /// The maximum number of lines about messages, and about requests.
-const MOST_LINES: usize = 40;
+const MAX_LINES: usize = 40;
 
 impl Display for Postmortem {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
@@ -75,7 +75,7 @@ impl Postmortem {
             let group = (&flight.from, &flight.to, flight.kind, &flight.why, flight.fate);
             *groups.entry(group).or_default() += 1;
         }
-        for ((from, to, kind, why, fate), count) in groups.iter().take(MOST_LINES) {
+        for ((from, to, kind, why, fate), count) in groups.iter().take(MAX_LINES) {
             writeln!(f, "  {from} to {to}: {count} {kind} ({why}): {fate}")?;
         }
         write_rest(f, groups.len())
@@ -87,7 +87,7 @@ impl Postmortem {
             1 => writeln!(f, "\n1 request waited for an answer:")?,
             count => writeln!(f, "\n{count} requests waited for an answer:")?,
         }
-        for request in self.requests.iter().take(MOST_LINES) {
+        for request in self.requests.iter().take(MAX_LINES) {
             writeln!(f, "{request}")?;
         }
         write_rest(f, self.requests.len())
@@ -95,7 +95,7 @@ impl Postmortem {
 }
 
 fn write_rest(f: &mut Formatter<'_>, lines: usize) -> fmt::Result {
-    match lines.saturating_sub(MOST_LINES) {
+    match lines.saturating_sub(MAX_LINES) {
         0 => Ok(()),
         rest => writeln!(f, "  ... and {rest} more (--json has them all)"),
     }

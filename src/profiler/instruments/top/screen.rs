@@ -16,7 +16,7 @@ const EIGHTHS: [&str; 8] =
 /// From this many columns on, a replica's row is shown in full, and lists are side by side.
 const WIDE: u16 = 72;
 /// Least number of lines for messages and events, below the replicas.
-const LEAST_BELOW: u16 = 6;
+const MIN_BELOW: u16 = 6;
 
 /// Draws the part of `view` at `viewport` over the whole frame.
 pub fn draw(frame: &mut Frame<'_>, view: &View, viewport: &Viewport) {
@@ -26,7 +26,7 @@ pub fn draw(frame: &mut Frame<'_>, view: &View, viewport: &Viewport) {
     let room = frame.area().height.saturating_sub(head + 1);
     let [head, replicas, below, foot] = Layout::vertical([
         Constraint::Length(head),
-        Constraint::Length(rows.min(room.saturating_sub(LEAST_BELOW).max(3))),
+        Constraint::Length(rows.min(room.saturating_sub(MIN_BELOW).max(3))),
         Constraint::Min(0),
         Constraint::Length(1),
     ])

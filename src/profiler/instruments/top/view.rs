@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use super::scrape::{Reading, Scrape};
 
 /// How many events are kept.
-const MOST_EVENTS: usize = 200;
+const MAX_EVENTS: usize = 200;
 
 /// A replica's row.
 #[derive(Clone, Debug, PartialEq)]
@@ -197,7 +197,7 @@ impl View {
         for event in events {
             self.events.push_front((self.at_seconds, event));
         }
-        self.events.truncate(MOST_EVENTS);
+        self.events.truncate(MAX_EVENTS);
     }
 }
 

@@ -14,7 +14,7 @@ use super::arrows::Arrows;
 /// Largest width of a slice whose end is not recorded, in nanoseconds.
 const WIDEST_NS: u64 = 10_000;
 /// The maximum number of slices in the same microsecond. Further ones move into the next.
-const MOST_IN_ONE: usize = 250;
+const MAX_IN_ONE: usize = 250;
 
 /// Number of the clients' process.
 pub(super) const CLIENTS: u32 = 1;
@@ -112,7 +112,7 @@ impl Track {
 
     /// Adds a slice that begins at `at`. Times never decrease.
     pub fn add<W: Write>(&mut self, at: Micros, slice: Slice, chrome: &mut ChromeFile<W>) {
-        let full = self.pending.len() == MOST_IN_ONE;
+        let full = self.pending.len() == MAX_IN_ONE;
         let at = at.max(self.at + Micros(u64::from(full)));
         if at > self.at {
             self.lay_out(Some(at), chrome);

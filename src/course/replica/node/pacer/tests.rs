@@ -177,7 +177,7 @@ fn only_the_latest_appends_are_remembered() {
         pacer.on_sent(Micros(0), 100);
         pacer.on_append(Micros(0), 1, round);
     }
-    assert_eq!(pacer.marks.len(), MOST_MARKS);
+    assert_eq!(pacer.marks.len(), MAX_MARKS);
     pacer.on_append_reply(Micros(0), 1, 1_000);
     assert_eq!((pacer.marks.len(), pacer.read()), (0, 1_000));
 }

@@ -18,15 +18,15 @@ use laconic_replica::Replica;
 use laconic_replica::wire::MeasuredDatagram;
 
 use super::instruments::Instruments;
-use super::waiting::Bell;
+use super::waiting::Waker;
 
 /// The socket's name in the replica's folder.
 const SOCKET: &str = "orders";
 /// A client must send its command within this time.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// How often a replica tries to carry out an order, and how long it waits in between: ten seconds
+/// How often a replica tries to carry out a command, and how long it waits in between: ten seconds
 /// in all.
-const MOST_TRIES: u32 = 200;
+const MAX_TRIES: u32 = 200;
 const TRIED_EVERY: Micros = Micros::from_millis(50);
 
 /// How long a client waits for the reply.
@@ -34,7 +34,7 @@ const ANSWERED_WITHIN: Duration = Duration::from_secs(15);
 
 /// A command for a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Order {
+pub enum AdminCommand {
     /// List the cluster's members.
     Members,
     /// Transfer leadership, if this replica leads.
@@ -43,30 +43,30 @@ pub enum Order {
     Remove(Address),
 }
 
-impl fmt::Display for Order {
+impl fmt::Display for AdminCommand {
     /// The wire format.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Order::Members => f.write_str("members"),
-            Order::HandOver => f.write_str("hand-over"),
-            Order::Remove(id) => write!(f, "remove {id}"),
+            AdminCommand::Members => f.write_str("members"),
+            AdminCommand::HandOver => f.write_str("hand-over"),
+            AdminCommand::Remove(id) => write!(f, "remove {id}"),
         }
     }
 }
 
-impl Order {
-    fn read(line: &str) -> Option<Order> {
+impl AdminCommand {
+    fn read(line: &str) -> Option<AdminCommand> {
         match line.trim_end() {
-            "members" => Some(Order::Members),
-            "hand-over" => Some(Order::HandOver),
-            other => other.strip_prefix("remove ")?.parse().ok().map(Order::Remove),
+            "members" => Some(AdminCommand::Members),
+            "hand-over" => Some(AdminCommand::HandOver),
+            other => other.strip_prefix("remove ")?.parse().ok().map(AdminCommand::Remove),
         }
     }
 }
 
-/// Why an order was not carried out. Each prints as one line.
+/// Why a command was not carried out. Each prints as one line.
 #[derive(Debug, thiserror::Error)]
-pub enum NotDone {
+pub enum AdminError {
     /// No replica has this folder.
     #[error("{0}: no replica runs with this folder or its subfolders")]
     Nobody(PathBuf),
@@ -91,18 +91,18 @@ const DONE: &str = "done ";
 /// The prefix of a refusal after which another replica should be tried.
 const ELSEWHERE: &str = "elsewhere ";
 
-/// Sends `order` to the replica that uses `folder`, or to each replica in its subfolders until one
-/// succeeds. Returns the reply.
+/// Sends `command` to the replica that uses `folder`, or to each replica in its subfolders until
+/// one succeeds. Returns the reply.
 ///
 /// # Errors
 /// If no replica runs there, or all refuse.
-pub fn give(folder: &Path, order: Order) -> Result<String, NotDone> {
-    let refusal = |path: &Path, source| NotDone::System { path: path.to_owned(), source };
+pub fn send_admin_command(folder: &Path, command: AdminCommand) -> Result<String, AdminError> {
+    let refusal = |path: &Path, source| AdminError::System { path: path.to_owned(), source };
     let mut sockets = vec![folder.join(SOCKET)];
     let below = fs::read_dir(folder).map_err(|source| refusal(folder, source))?;
     sockets.extend(below.flatten().map(|entry| entry.path().join(SOCKET)));
     sockets.sort();
-    let mut refused = NotDone::Nobody(folder.to_owned());
+    let mut refused = AdminError::Nobody(folder.to_owned());
     for socket in sockets {
         let mut stream = match by_short_name(&socket, |name| UnixStream::connect(name)) {
             Ok(stream) => stream,
@@ -115,17 +115,17 @@ pub fn give(folder: &Path, order: Order) -> Result<String, NotDone> {
         };
         let mut answer = String::new();
         let _ = stream.set_read_timeout(Some(ANSWERED_WITHIN));
-        let asked = writeln!(stream, "{order}").and_then(|()| stream.read_to_string(&mut answer));
+        let asked = writeln!(stream, "{command}").and_then(|()| stream.read_to_string(&mut answer));
         if asked.is_err() || answer.is_empty() {
-            refused = NotDone::Silent(socket);
+            refused = AdminError::Silent(socket);
             continue;
         }
         if let Some(done) = answer.strip_prefix(DONE) {
             return Ok(done.to_owned());
         }
         match answer.strip_prefix(ELSEWHERE) {
-            Some(why) => refused = NotDone::Refused(why.to_owned()),
-            None => return Err(NotDone::Refused(answer)),
+            Some(why) => refused = AdminError::Refused(why.to_owned()),
+            None => return Err(AdminError::Refused(answer)),
         }
     }
     Err(refused)
@@ -140,9 +140,9 @@ fn is_absent(error: &io::Error) -> bool {
 /// Calls `work` with a path to `socket` that fits a socket address (about 100 bytes). On Linux, a
 /// long path is shortened through `/proc/self/fd`.
 fn by_short_name<T>(socket: &Path, work: impl FnOnce(&Path) -> io::Result<T>) -> io::Result<T> {
-    const MOST_BYTES: usize = 100;
+    const MAX_BYTES: usize = 100;
     match socket.parent() {
-        Some(folder) if cfg!(target_os = "linux") && socket.as_os_str().len() > MOST_BYTES => {
+        Some(folder) if cfg!(target_os = "linux") && socket.as_os_str().len() > MAX_BYTES => {
             let folder = File::open(folder)?;
             work(&PathBuf::from(format!("/proc/self/fd/{}/{SOCKET}", folder.as_raw_fd())))
         }
@@ -152,35 +152,35 @@ fn by_short_name<T>(socket: &Path, work: impl FnOnce(&Path) -> io::Result<T>) ->
 
 /// The commands that a replica has received.
 #[derive(Debug)]
-pub(super) struct Orders {
-    received: Receiver<(Order, UnixStream)>,
+pub(super) struct AdminSocket {
+    received: Receiver<(AdminCommand, UnixStream)>,
     /// The one that is being carried out.
     pending: Option<Pending>,
 }
 
-/// An order that is being carried out.
+/// An command that is being carried out.
 #[derive(Debug)]
 struct Pending {
-    order: Order,
+    command: AdminCommand,
     from: UnixStream,
     /// How often it was tried, and when to try next.
     tried: u32,
     next_at: Micros,
 }
 
-impl Orders {
-    /// Listens for commands in `folder`. `bell` wakes the loop when one arrives.
+impl AdminSocket {
+    /// Listens for commands in `folder`. `waker` wakes the loop when one arrives.
     ///
     /// # Errors
     /// If the socket cannot be created.
-    pub fn listen(folder: &Path, bell: Bell) -> io::Result<Orders> {
+    pub fn listen(folder: &Path, waker: Waker) -> io::Result<AdminSocket> {
         let path = folder.join(SOCKET);
         // This process has locked the folder, so an existing socket is stale.
         let _ = fs::remove_file(&path);
         let listener = by_short_name(&path, |name| UnixListener::bind(name))?;
         let (sender, received) = channel();
-        thread::spawn(move || read_orders(&listener, &sender, &bell));
-        Ok(Orders { received, pending: None })
+        thread::spawn(move || read_commands(&listener, &sender, &waker));
+        Ok(AdminSocket { received, pending: None })
     }
 
     /// When the current command is next tried.
@@ -197,7 +197,7 @@ impl Orders {
         instruments: &mut Instruments,
     ) {
         let next = || self.received.try_recv().ok();
-        let begin = |(order, from)| Pending { order, from, tried: 0, next_at: now };
+        let begin = |(command, from)| Pending { command, from, tried: 0, next_at: now };
         while let Some(mut pending) = self.pending.take().or_else(|| next().map(begin)) {
             if let Some(answer) = pending.answer(now, replica) {
                 // The client may have disconnected.
@@ -206,10 +206,10 @@ impl Orders {
             }
             if pending.next_at <= now {
                 (pending.tried, pending.next_at) = (pending.tried + 1, now + TRIED_EVERY);
-                match pending.order {
-                    Order::Members => {}
-                    Order::HandOver => replica.hand_over(now, out, instruments),
-                    Order::Remove(id) => {
+                match pending.command {
+                    AdminCommand::Members => {}
+                    AdminCommand::HandOver => replica.hand_over(now, out, instruments),
+                    AdminCommand::Remove(id) => {
                         if let Some(member) = replica.members().member(id) {
                             replica.take_out(now, member, out, instruments);
                         }
@@ -225,10 +225,10 @@ impl Orders {
 impl Pending {
     /// The reply to this command; `None` while it is in progress.
     fn answer(&self, now: Micros, replica: &Replica) -> Option<String> {
-        let is_last = self.tried >= MOST_TRIES && self.next_at <= now;
-        match self.order {
-            Order::Members => Some(format!("{DONE}{}", table(replica))),
-            Order::HandOver => {
+        let is_last = self.tried >= MAX_TRIES && self.next_at <= now;
+        match self.command {
+            AdminCommand::Members => Some(format!("{DONE}{}", table(replica))),
+            AdminCommand::HandOver => {
                 let me = replica.members().me();
                 let leader = replica.raft().live_leader(now).filter(|leader| *leader != me);
                 let leads = leader.map(|leader| replica.members().address(leader));
@@ -243,7 +243,7 @@ impl Pending {
                     None => is_last.then(|| "no other replica became leader".to_owned()),
                 }
             }
-            Order::Remove(id) => {
+            AdminCommand::Remove(id) => {
                 let current = replica.raft().configuration();
                 let Some(member) = replica.members().member(id) else {
                     return Some(format!("{id} is not a member of the cluster"));
@@ -261,20 +261,24 @@ impl Pending {
 }
 
 /// Reads commands and passes them to the loop.
-fn read_orders(listener: &UnixListener, sender: &Sender<(Order, UnixStream)>, bell: &Bell) {
+fn read_commands(
+    listener: &UnixListener,
+    sender: &Sender<(AdminCommand, UnixStream)>,
+    waker: &Waker,
+) {
     for mut stream in listener.incoming().flatten() {
         let mut line = String::new();
         let _ = stream.set_read_timeout(Some(PATIENCE));
         let read = BufReader::new(&stream).take(64).read_line(&mut line);
-        let Some(order) = Order::read(&line).filter(|_| read.is_ok()) else {
+        let Some(command) = AdminCommand::read(&line).filter(|_| read.is_ok()) else {
             let _ = writeln!(stream, "unknown command: {:?}", line.trim_end());
             continue;
         };
-        if sender.send((order, stream)).is_err() {
+        if sender.send((command, stream)).is_err() {
             // The loop has ended.
             return;
         }
-        bell.ring();
+        waker.wake();
     }
 }
 

@@ -11,11 +11,11 @@ pub const PROGRAM: &str = env!("CARGO_BIN_EXE_laconic");
 pub const PATIENCE: Duration = Duration::from_secs(20);
 
 /// A folder to work in.
-pub struct Desk(TempDir);
+pub struct Workdir(TempDir);
 
-impl Desk {
-    pub fn new() -> Desk {
-        Desk(tempfile::tempdir().unwrap())
+impl Workdir {
+    pub fn new() -> Workdir {
+        Workdir(tempfile::tempdir().unwrap())
     }
 
     pub fn path(&self) -> &Path {

@@ -5,7 +5,7 @@ use serde::{Serialize, Serializer};
 /// A message from its sending to its end. In JSON it is `[sent_at_us, from, to, ended_at_us, lost,
 /// cause, sort, fate, term, first, entries, before]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Traveller {
+pub struct MessageRow {
     /// When it was sent.
     pub sent_at_us: u64,
     /// The sender's rank.
@@ -33,11 +33,11 @@ pub struct Traveller {
     pub before: Option<u32>,
 }
 
-impl Serialize for Traveller {
+impl Serialize for MessageRow {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let before = self.before.map_or(-1, i64::from);
-        let Traveller { sent_at_us, from, to, ended_at_us, cause, sort, fate, .. } = *self;
-        let Traveller { term, first, entries, .. } = *self;
+        let MessageRow { sent_at_us, from, to, ended_at_us, cause, sort, fate, .. } = *self;
+        let MessageRow { term, first, entries, .. } = *self;
         let lost = u8::from(self.lost);
         (sent_at_us, from, to, ended_at_us, lost, cause, sort, fate, term, first, entries, before)
             .serialize(serializer)

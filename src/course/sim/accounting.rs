@@ -28,9 +28,9 @@ impl Account {
 
 /// A replica's accounts, one per life (process start). Datagrams of any life may arrive.
 #[derive(Clone, Debug, Default)]
-pub struct LifeAccounts(BTreeMap<u32, Account>);
+pub struct IncarnationAccounts(BTreeMap<u32, Account>);
 
-impl LifeAccounts {
+impl IncarnationAccounts {
     /// As [`Account::read`].
     pub fn read(&mut self, number: u64, messages: u64) {
         let life = life_of(number);
@@ -90,7 +90,7 @@ mod tests {
 
     #[test]
     fn each_life_has_its_end() {
-        let mut lives = LifeAccounts::default();
+        let mut lives = IncarnationAccounts::default();
         lives.read(3, 1);
         lives.read(numbers_before(u32::MAX) + 1, 1);
         // Two were lost in the first life, and two lay unread at the end of one or the other.
