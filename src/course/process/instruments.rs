@@ -3,16 +3,13 @@
 
 use std::fmt::Display;
 use std::io;
-use std::path::Path;
 use std::time::Instant;
 
 use laconic_budget::tuning_file::Profile;
-use laconic_instruments::recorder::{BlackBox, BlackBoxError, BoxHeader};
+use laconic_instruments::{Output, Sinks};
 use laconic_raft::{Disposition, Micros};
-use laconic_records::archive::{FileHeader, RecordFile, RecordFileError};
 use laconic_records::{Fact, Garbage, Membership, MonotonicClock, Record, Sink, Work};
 use laconic_replica::Replica;
-use laconic_util::private;
 use laconic_wal::Room;
 use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::filter::{ParseError, Targets};
@@ -64,12 +61,10 @@ pub(super) fn log_filter(filter: Option<&str>) -> Result<Targets, BadEnvironment
 
 /// All instruments that get a replica's records.
 pub(super) struct Instruments {
-    records: Records,
-    black_box: Option<BlackBox>,
+    sinks: Sinks<Option<Telemetry>>,
     garbage: GarbageLog,
     /// The spans. The loop also uses them.
     pub spans: Spans,
-    telemetry: Option<Telemetry>,
 }
 
 impl Instruments {
@@ -84,34 +79,30 @@ impl Instruments {
         profile: &Profile,
         waker: Waker,
     ) -> Instruments {
-        let out = environment.out.as_deref();
-        let records = Records::open(out, members, clock);
-        // If the folder does not exist, `Records::open` has already reported it.
+        let (out, boxes) = (environment.out.as_deref(), environment.black_box.as_deref());
+        let mut sinks = Sinks::open(out, boxes, members, clock.start_us(), None, warn);
+        // If the folder does not exist, that has just been reported.
         let out = out.filter(|out| out.is_dir());
-        let folder = environment.black_box.as_deref();
-        let black_box = folder.and_then(|folder| {
-            or_complain("LACONIC_BLACK_BOX", open_black_box(folder, members, clock))
-        });
-        let telemetry =
-            Telemetry::open(environment.metrics_address.as_deref(), out, members, profile, waker);
-        Instruments { records, black_box, garbage: GarbageLog::default(), spans, telemetry }
+        let address = environment.metrics_address.as_deref();
+        sinks.metrics = Telemetry::open(address, out, members, profile, waker);
+        Instruments { sinks, garbage: GarbageLog::default(), spans }
     }
 
     /// Whether a scrape has asked for fresh figures since the last call.
     pub fn is_publishing_wanted(&self) -> bool {
-        self.telemetry.as_ref().is_some_and(Telemetry::is_publishing_wanted)
+        self.sinks.metrics.as_ref().is_some_and(Telemetry::is_publishing_wanted)
     }
 
     /// Publishes the state of `replica` at `now` for the metrics.
     pub fn publish(&mut self, now: Micros, replica: &Replica) {
-        if let Some(telemetry) = &mut self.telemetry {
+        if let Some(telemetry) = &mut self.sinks.metrics {
             telemetry.publish(now, replica);
         }
     }
 
     /// Publishes the disk's size and free space.
     pub fn publish_room(&mut self, room: Room) {
-        if let Some(telemetry) = &mut self.telemetry {
+        if let Some(telemetry) = &mut self.sinks.metrics {
             telemetry.publish_room(room);
         }
     }
@@ -119,24 +110,16 @@ impl Instruments {
     /// Writes out what is buffered, the last figures, and the spans that can be written in time.
     /// Returns whether all records that were asked for are in their file.
     pub fn close(&mut self) -> bool {
-        if let Some(telemetry) = &self.telemetry {
+        if let Some(telemetry) = &self.sinks.metrics {
             telemetry.write();
         }
-        self.records.flush();
+        let is_complete = self.sinks.flush();
         self.spans.finish();
-        !self.records.missing
+        is_complete
     }
 
     fn pass_on(&mut self, record: &Record) {
-        self.records.record(record);
-        if let Some(black_box) = &mut self.black_box {
-            black_box.record(record);
-            if let Some(error) = black_box.failure() {
-                complain(&format!("LACONIC_BLACK_BOX: {error}"));
-                self.black_box = None;
-            }
-        }
-        self.telemetry.record(record);
+        self.sinks.record(record);
         match record.fact {
             Fact::Garbage { reason, .. } | Fact::Refused { reason, .. } => {
                 self.garbage.on_garbage(record.at, reason);
@@ -151,17 +134,17 @@ impl Instruments {
 
 impl Sink for Instruments {
     fn record(&mut self, record: &Record) {
-        let sampled = self.telemetry.as_mut().is_some_and(Telemetry::samples_next);
+        let sampled = self.sinks.metrics.as_mut().is_some_and(Telemetry::samples_next);
         let start = sampled.then(Instant::now);
         self.pass_on(record);
-        if let (Some(start), Some(telemetry)) = (start, &mut self.telemetry) {
+        if let (Some(start), Some(telemetry)) = (start, &mut self.sinks.metrics) {
             telemetry.add_sample(start);
         }
     }
 
     fn begin(&mut self, work: Work<'_>) {
         self.spans.begin(work);
-        self.telemetry.begin(work);
+        self.sinks.begin(work);
     }
 
     fn end(&mut self) {
@@ -169,70 +152,10 @@ impl Sink for Instruments {
     }
 }
 
-fn open_records(
-    out: &Path,
-    members: &Membership,
-    clock: &MonotonicClock,
-) -> Result<RecordFile, RecordFileError> {
-    let folder = out.join("records");
-    std::fs::create_dir_all(&folder)
-        .map_err(|source| RecordFileError::Io { path: folder.clone(), source })?;
-    let source = members.me();
-    let path = folder.join(format!("{}.bin", members.address(source)));
-    let file = RecordFile::create(&path, FileHeader { source, clock_start_us: clock.start_us() });
-    private::restrict(&folder, "bin");
-    file
-}
-
-fn open_black_box(
-    folder: &Path,
-    members: &Membership,
-    clock: &MonotonicClock,
-) -> Result<BlackBox, BlackBoxError> {
-    let source = members.me();
-    private::restrict(folder, "box");
-    let path = folder.join(format!("{}.box", members.address(source)));
-    let replicas = members.count() as u8;
-    let header = BoxHeader { source, replicas, clock_start_us: clock.start_us() };
-    BlackBox::create(&path, header)
-}
-
-/// The result of opening or writing what `variable` asks for, or `None` and a line on stderr.
-fn or_complain<T>(variable: &str, done: Result<T, impl Display>) -> Option<T> {
-    done.map_err(|error| complain(&format!("{variable}: {error}"))).ok()
-}
-
-/// The record file, as long as it can be written.
-struct Records {
-    file: Option<RecordFile>,
-    /// Whether records that were asked for are missing from the file.
-    missing: bool,
-}
-
-impl Records {
-    /// Opens the file below `out`, if it is set.
-    fn open(out: Option<&Path>, members: &Membership, clock: &MonotonicClock) -> Records {
-        let open = |out| or_complain("LACONIC_OUT", open_records(out, members, clock));
-        let file = out.and_then(open);
-        Records { missing: out.is_some() && file.is_none(), file }
-    }
-
-    /// Writes out what is buffered. If that fails, the file is closed; what was written stays.
-    fn flush(&mut self) {
-        let flushed = self.file.as_mut().map(RecordFile::flush);
-        if flushed.is_some_and(|flushed| or_complain("LACONIC_OUT", flushed).is_none()) {
-            (self.file, self.missing) = (None, true);
-        }
-    }
-}
-
-impl Sink for Records {
-    fn record(&mut self, record: &Record) {
-        self.file.record(record);
-        if self.file.as_ref().is_some_and(RecordFile::has_failed) {
-            self.flush();
-        }
-    }
+/// Names the variable that asked for a file that has failed.
+fn warn(output: Output, error: &dyn Display) {
+    let variable = if output == Output::Records { "LACONIC_OUT" } else { "LACONIC_BLACK_BOX" };
+    complain(&format!("{variable}: {error}"));
 }
 
 /// Logs a record: a change of leader at `info`, everything at `debug`.

@@ -1,9 +1,12 @@
 //! Ways to observe a cluster: black boxes, traces, metrics and the terminal view. All of them are
-//! computed from the records of its replicas.
+//! computed from the records of its members. [`Sinks`] feeds them in both front ends.
 
 pub mod metrics;
 pub mod recorder;
 pub mod scrape;
+mod sinks;
 #[cfg(feature = "top")]
 pub mod top;
 pub mod trace;
+
+pub use sinks::{Output, Sinks};

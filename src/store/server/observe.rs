@@ -1,15 +1,13 @@
 //! Feeds a member's records to the instruments, and exports the series that etcd's dashboards use.
 
-use std::fmt::Display;
 use std::fs;
 use std::path::Path;
 use std::time::SystemTime;
 
+use laconic_instruments::Sinks;
 use laconic_instruments::metrics::{MetricsHandle, MetricsSink, core_status_json};
-use laconic_instruments::recorder::{BlackBox, BoxHeader};
 use laconic_mvcc::node::Node;
-use laconic_raft::{Event, Micros, To};
-use laconic_records::archive::{FileHeader, RecordFile};
+use laconic_raft::{Event, Member, Micros, To};
 use laconic_records::{Fact, Membership, MonotonicClock, OperationKind, Record, Sink};
 use laconic_util::private;
 use laconic_wal::Folder;
@@ -17,7 +15,7 @@ use metrics::{counter, describe_counter, gauge, histogram};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 
 use crate::failure::Failure;
-use crate::flags::ETCD_VERSION;
+use crate::flags::{ETCD_VERSION, Flags};
 use crate::handle::Handle;
 use crate::listen::REJECTED;
 use crate::workers::SYNCS;
@@ -60,25 +58,17 @@ pub fn install() -> Result<PrometheusHandle, Failure> {
 
 pub struct Instruments {
     ranks: Membership,
-    metrics: MetricsSink,
-    black_box: Option<BlackBox>,
-    records: Option<RecordFile>,
+    sinks: Sinks<MetricsSink>,
     folder: Folder,
     started: f64,
 }
 
-/// A broken instrument must not stop a member.
-fn or_warn<T>(result: Result<T, impl Display>) -> Option<T> {
-    result.inspect_err(|error| tracing::warn!("{error}; continuing without this file")).ok()
-}
-
 /// Moves the file of the previous start to `previous/`, because it may show a crash.
-fn keep_previous(folder: &Path, name: &str) {
-    let previous = folder.join("previous");
+fn keep_previous(folder: &Path, source: Member, extension: &str) {
+    let (previous, name) = (folder.join("previous"), &format!("{source}.{extension}"));
     let _ = fs::create_dir_all(&previous)
         .and_then(|()| fs::rename(folder.join(name), previous.join(name)));
-    let (_, extension) = name.rsplit_once('.').unwrap_or_default();
-    [folder, &previous].into_iter().for_each(|folder| private::restrict(folder, extension));
+    private::restrict(&previous, extension);
 }
 
 impl Instruments {
@@ -88,35 +78,25 @@ impl Instruments {
         clock: MonotonicClock,
         folder: Folder,
     ) -> Instruments {
-        let (source, clock_start_us) = (handle.identity.me(), clock.start_us());
-        let black_box = handle.flags.black_box.as_ref().and_then(|folder| {
-            let name = format!("{source}.box");
-            keep_previous(folder, &name);
-            or_warn(BlackBox::create(
-                &folder.join(name),
-                BoxHeader {
-                    source,
-                    replicas: handle.identity.known.slots.len() as u8,
-                    clock_start_us,
-                },
-            ))
-        });
-        let records = handle.flags.out.as_ref().and_then(|out| {
-            let (folder, name) = (out.join("records"), format!("{source}.bin"));
-            keep_previous(&folder, &name);
-            or_warn(RecordFile::create(&folder.join(name), FileHeader { source, clock_start_us }))
-        });
+        let (source, Flags { out, black_box, .. }) = (handle.identity.me(), &*handle.flags);
+        out.iter().for_each(|out| keep_previous(&out.join("records"), source, "bin"));
+        black_box.iter().for_each(|folder| keep_previous(folder, source, "box"));
         let ranks = Membership::of_ranks(source, handle.identity.known.slots.len());
         let metrics = MetricsSink::new(&ranks, node.raft().tuning(), &Default::default());
         let started = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs_f64();
-        Instruments { ranks, metrics, black_box, records, folder, started }
+        let (out, boxes) = (out.as_deref(), black_box.as_deref());
+        let sinks = Sinks::open(out, boxes, &ranks, clock.start_us(), metrics, |_, error| {
+            tracing::warn!("{error}; continuing without this file");
+        });
+        Instruments { ranks, sinks, folder, started }
     }
 
     /// Makes room for the series of new members. This resets the counters, like a restart.
     fn cover(&mut self, ranks: usize, node: &Node) {
         if ranks > self.ranks.count() {
             self.ranks = Membership::of_ranks(self.ranks.me(), ranks);
-            self.metrics = MetricsSink::new(&self.ranks, node.raft().tuning(), &Default::default());
+            self.sinks.metrics =
+                MetricsSink::new(&self.ranks, node.raft().tuning(), &Default::default());
             let (term, source) = (node.raft().term(), self.ranks.me());
             let event = node.raft().leader().map(|leader| {
                 if leader == source {
@@ -126,7 +106,11 @@ impl Instruments {
                 }
             });
             event.into_iter().for_each(|event| {
-                self.metrics.record(&Record { at: Micros(0), source, fact: Fact::State(event) })
+                self.sinks.metrics.record(&Record {
+                    at: Micros(0),
+                    source,
+                    fact: Fact::State(event),
+                })
             });
         }
     }
@@ -143,7 +127,7 @@ impl Instruments {
             }
             // The low byte of a client's ID is the rank of its member.
             Fact::Taken { client, .. } if client.0 as u8 != record.source.0 => {
-                self.metrics.count_forwarded_write()
+                self.sinks.metrics.count_forwarded_write()
             }
             Fact::State(Event::BecameLeader { .. } | Event::LeaderHeard { .. }) => {
                 counter!("etcd_server_leader_changes_seen_total").increment(1);
@@ -155,16 +139,12 @@ impl Instruments {
             _ => {}
         }
         tracing::debug!("{record}");
-        self.metrics.record(record);
-        self.black_box.record(record);
-        self.records.record(record);
+        self.sinks.record(record);
     }
 
-    /// Writes buffered records, and drops an instrument whose file has failed.
+    /// Writes buffered records.
     pub fn flush(&mut self) {
-        self.records.take_if(|records| or_warn(records.flush()).is_none());
-        self.black_box
-            .take_if(|black_box| or_warn(black_box.failure().map_or(Ok(()), Err)).is_none());
+        self.sinks.flush();
     }
 
     /// Refreshes all gauges. Returns `/status`, and the source of Laconic's own series.
@@ -177,12 +157,12 @@ impl Instruments {
     ) -> (String, MetricsHandle) {
         let (raft, state) = (node.raft(), node.state());
         self.cover(raft.log().members().map_or(0, |members| members.ranks()), node);
-        self.metrics.publish_start(self.started);
-        self.metrics.publish_core(now, raft, state.index);
-        self.metrics.publish_members(state.members.current().count(), raft.tuning());
-        self.metrics.process_gauges().publish();
+        self.sinks.metrics.publish_start(self.started);
+        self.sinks.metrics.publish_core(now, raft, state.index);
+        self.sinks.metrics.publish_members(state.members.current().count(), raft.tuning());
+        self.sinks.metrics.process_gauges().publish();
         if let Ok(room) = self.folder.room() {
-            self.metrics.publish_room(room.free, room.size);
+            self.sinks.metrics.publish_room(room.free, room.size);
         }
         let max_files = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
         for (name, value) in [
@@ -215,6 +195,9 @@ impl Instruments {
                     .record(trip.as_seconds());
             }
         }
-        (core_status_json(now, raft, &self.ranks, state.index).to_string(), self.metrics.handle())
+        (
+            core_status_json(now, raft, &self.ranks, state.index).to_string(),
+            self.sinks.metrics.handle(),
+        )
     }
 }
