@@ -120,12 +120,16 @@ impl Disk {
             let unsynced = std::mem::take(&mut file.unsynced).into_iter().rev();
             let left_out = std::mem::take(&mut file.left_out).into_iter().rev();
             for (at, before) in unsynced.chain(left_out) {
-                for (place, sector) in before.chunks(SECTOR_BYTES).enumerate().rev() {
+                let (first, rest) =
+                    before.split_at((at.next_multiple_of(SECTOR_BYTES) - at).min(before.len()));
+                let sectors = [first].into_iter().chain(rest.chunks(SECTOR_BYTES));
+                let mut from = at + before.len();
+                for sector in sectors.filter(|sector| !sector.is_empty()).rev() {
+                    from -= sector.len();
                     if random.chance(lost) {
                         let is_torn = random.below(8) == 0;
                         let kept =
                             if is_torn { random.below(sector.len() as u64) as usize } else { 0 };
-                        let from = at + place * SECTOR_BYTES;
                         file.content[from + kept..from + sector.len()]
                             .copy_from_slice(&sector[kept..]);
                     }

@@ -7,13 +7,16 @@
 //! | 16..24 | checksum of the batch before; 0 for the first |
 //! | 24..28 | its length, this header included |
 //! | 28..32 | the replica's life |
-//! | 32..80 | term, vote, longest promise, commit index, index before the entries, their number |
+//! | 32..72 | term, vote, longest promise, commit index, index before the entries |
+//! | 72..76 | the number of entries |
+//! | 76..80 | the zeros at the ends of its sectors (see `torn`); 0 in earlier versions |
 //! | 80.. | of each entry its term, the length of its command (4 bytes) and the command |
 //!
 //! An optional trailer follows at a multiple of 8. It has a flag (1 if the log continues in the
 //! next segment) and the number of known lives. Then comes each member's life number and mark (4
 //! bytes each), by rank.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use laconic_raft::{Entry, Life, MOST_MEMBERS, Member, Micros, Unstored};
@@ -22,9 +25,13 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 /// Batches begin at multiples of this.
 pub const ALIGNED_BYTES: usize = 8;
 /// The length of a batch without entries.
-const LEAST_BYTES: usize = 80;
+pub const MIN_BYTES: usize = 80;
+/// Where a batch states its length.
+pub const LENGTH: Range<usize> = 24..28;
+/// Where it states its zeros.
+pub const ZEROS: Range<usize> = 76..80;
 /// The length of a batch that closes its segment.
-pub const CLOSING_BYTES: usize = LEAST_BYTES + 16;
+pub const CLOSING_BYTES: usize = MIN_BYTES + 16;
 /// Most bytes that lives take.
 pub const MOST_LIVES_BYTES: usize = 16 + 8 * MOST_MEMBERS;
 /// The vote of a replica that has not voted.
@@ -50,8 +57,9 @@ pub struct Batch {
 }
 
 impl Batch {
-    /// Replaces `bytes` with the encoded batch and returns its checksum.
-    pub fn encode(&self, id: u64, bytes: &mut Vec<u8>) -> u64 {
+    /// Replaces `bytes` with the encoded batch and returns its checksum. `finish` may fill in
+    /// [`ZEROS`] before the checksum is computed.
+    pub fn encode(&self, id: u64, bytes: &mut Vec<u8>, finish: impl FnOnce(&mut [u8])) -> u64 {
         let Unstored { term, voted_for, longest_promise, commit, after, entries } = &self.unstored;
         let lives = &self.lives;
         let voted = voted_for.map_or(NOBODY, |member| u64::from(member.0));
@@ -77,7 +85,8 @@ impl Batch {
             }
         }
         let length = bytes.len() as u32;
-        bytes[24..28].copy_from_slice(&length.to_le_bytes());
+        bytes[LENGTH].copy_from_slice(&length.to_le_bytes());
+        finish(bytes);
         let checksum = xxh3_64_with_seed(&bytes[8..], id);
         bytes[..8].copy_from_slice(&checksum.to_le_bytes());
         checksum
@@ -93,7 +102,7 @@ fn word(bytes: &[u8], place: usize) -> u64 {
 /// The bytes of the batch that `bytes` begin with, if it is whole.
 fn whole(bytes: &[u8], id: u64) -> Option<&[u8]> {
     let length = word(bytes, 3) as u32 as usize;
-    let batch = bytes.get(..length).filter(|batch| batch.len() >= LEAST_BYTES)?;
+    let batch = bytes.get(..length).filter(|batch| batch.len() >= MIN_BYTES)?;
     (word(batch, 0) == xxh3_64_with_seed(&batch[8..], id)).then_some(batch)
 }
 
@@ -112,9 +121,9 @@ pub fn decode(bytes: &[u8], id: u64, number: u64, before: u64) -> Option<(Batch,
         whole(bytes, id).filter(|batch| (word(batch, 1), word(batch, 2)) == (number, before))?;
     let (life, checksum) = ((word(batch, 3) >> 32) as u32, word(batch, 0));
     let [term, voted, promise, commit, after, count] = std::array::from_fn(|n| word(batch, n + 4));
-    let mut rest = &batch[LEAST_BYTES..];
+    let mut rest = &batch[MIN_BYTES..];
     let mut entries = Vec::new();
-    for _ in 0..count {
+    for _ in 0..count as u32 {
         let (term, tail) = rest.split_first_chunk()?;
         let (length, tail) = tail.split_first_chunk()?;
         let (command, tail) = tail.split_at_checked(u32::from_le_bytes(*length) as usize)?;

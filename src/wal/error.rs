@@ -27,17 +27,14 @@ pub enum StoreError {
         folder: String,
     },
     /// Synced data is corrupt.
-    #[error(
-        "{file}: damaged at byte {at}, followed by valid batches: restore the folder from a copy, \
-         or replace this replica"
-    )]
+    #[error("{file}: damaged at byte {at}")]
     Damaged {
         /// The segment.
         file: String,
         /// Where the batch begins that cannot be read.
         at: usize,
     },
-    /// A segment is missing, between others or at the end.
+    /// A segment or a snapshot is missing.
     #[error("{file}: missing from the log")]
     Missing {
         /// The segment.

@@ -1,8 +1,8 @@
 //! The file system operations that a store needs.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
 use std::io::{self, Write};
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -81,6 +81,20 @@ pub trait Files {
 const IN_USE_FOR: Duration = Duration::from_secs(2);
 const LOOKED_AT_EVERY: Duration = Duration::from_millis(10);
 
+/// The files hold the users' values, so only their owner may read them.
+const FILE_MODE: u32 = 0o600;
+const FOLDER_MODE: u32 = 0o700;
+/// The name of the subfolders with files that were set aside.
+pub const ASIDE: &str = "aside";
+
+/// Hides a file or folder that an earlier version left readable by others. This fails for another
+/// user's file, whose mode is not ours to change.
+fn make_private(path: &Path, mode: u32) {
+    if path.metadata().is_ok_and(|found| found.permissions().mode() & 0o077 != 0) {
+        let _ = fs::set_permissions(path, Permissions::from_mode(mode));
+    }
+}
+
 /// How much room a disk has, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Room {
@@ -113,7 +127,7 @@ impl Folder {
     pub fn take(path: &Path) -> Result<Folder, StoreError> {
         let name = || path.display().to_string();
         let failed = |source| StoreError::System { file: name(), source };
-        fs::create_dir_all(path).map_err(failed)?;
+        DirBuilder::new().recursive(true).mode(FOLDER_MODE).create(path).map_err(failed)?;
         let folder = File::open(path).map_err(failed)?;
         let began = Instant::now();
         while let Err(error) = flock(&folder, FlockOperation::NonBlockingLockExclusive) {
@@ -123,6 +137,13 @@ impl Folder {
                 Errno::INTR => {}
                 _ => return Err(failed(error.into())),
             }
+        }
+        for number in 1.. {
+            let aside = path.join(format!("{ASIDE}-{number}"));
+            if !aside.is_dir() {
+                break;
+            }
+            make_private(&aside, FOLDER_MODE);
         }
         if let Some(above) = path.parent().filter(|above| !above.as_os_str().is_empty()) {
             // The folder's own name must survive a crash too.
@@ -152,7 +173,7 @@ impl Folder {
     pub fn make_folder(&self, name: &str) -> io::Result<String> {
         let mut names = (1..).map(|number| format!("{name}-{number}"));
         let free = names.find(|name| !self.path.join(name).exists()).unwrap_or_default();
-        fs::create_dir(self.path.join(&free)).map(|()| free)
+        DirBuilder::new().mode(FOLDER_MODE).create(self.path.join(&free)).map(|()| free)
     }
 
     /// How much room the disk has.
@@ -195,11 +216,20 @@ impl Files for Folder {
     }
 
     fn read(&mut self, name: &str) -> io::Result<Vec<u8>> {
-        fs::read(self.path.join(name))
+        let path = self.path.join(name);
+        make_private(&path, FILE_MODE);
+        fs::read(path)
     }
 
     fn create(&mut self, name: &str, bytes: usize) -> io::Result<()> {
-        let mut file = File::create(self.path.join(name))?;
+        let path = self.path.join(name);
+        make_private(&path, FILE_MODE);
+        let mut file = OpenOptions::new()
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .mode(FILE_MODE)
+            .open(path)?;
         // Write real zeros, not a hole, so that later writes cannot run out of space.
         let zeros = vec![0; bytes.min(1 << 20)];
         let mut left = bytes;

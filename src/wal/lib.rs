@@ -3,7 +3,7 @@
 //! # How to read it
 //!
 //! - [`Store`]: batches in segments, written in turn and read again at a start;
-//! - `batch`: a batch as bytes; `segment`: a segment's header;
+//! - `batch`: a batch as bytes; `segment`: a segment's header; `torn`: what a power loss can do;
 //! - [`Snapshot`]: replaces the first segments after the log was cleaned (rule R37);
 //! - [`Files`]: the file system operations. [`Folder`] is the real implementation, with direct I/O
 //!   in `blocks`. The simulator has one that loses everything a crash may lose.
@@ -13,8 +13,8 @@
 //! A batch is one write and one sync, and the next batch waits for that sync. So a crash can damage
 //! only the last batch. Each batch contains the checksum of the previous one.
 //!
-//! An incomplete last batch is *torn*. It was never acknowledged, so it is overwritten. A bad batch
-//! followed by a good one is corruption: the replica changes nothing and does not start.
+//! A last batch that lacks sectors is *torn*. It was never acknowledged, so it is overwritten. Any
+//! other bad batch is corruption: the replica changes nothing and does not start (rule R55).
 //!
 //! A new segment is filled with zeros and synced before its first batch, because syncing a file
 //! that does not grow is cheaper. Then a last batch *closes* the previous segment. This
@@ -33,6 +33,7 @@ mod segment;
 mod snapshot;
 #[cfg(test)]
 mod tests;
+mod torn;
 
 use std::io;
 use std::sync::Arc;
@@ -143,10 +144,12 @@ impl<F: Files> Store<F> {
         store.life += 1;
         store.lives = store.written_lives.clone();
         if torn.is_some() {
-            // Erase the torn batch, or its rest would remain after a shorter one.
-            let rest = vec![0; store.size - store.end];
-            store.overwrite(store.header.segment, store.end, &rest)?;
-            store.sync()?;
+            // Erase the torn batch, or its rest would remain after a shorter one. Its checksum goes
+            // first, so that it still counts as torn after another power loss.
+            for length in [size_of::<u64>(), store.size - store.end] {
+                store.overwrite(store.header.segment, store.end, &vec![0; length])?;
+                store.sync()?;
+            }
         }
         if !store.encoded.is_empty() {
             // The last batch may exist only in the page cache, after a process crash or a failed
@@ -202,6 +205,8 @@ impl<F: Files> Store<F> {
             return Err(StoreError::Missing { file });
         }
         let (mut torn, mut is_closed) = (None, false);
+        // The end of the log before a batch that skipped entries. Only a snapshot can hold those.
+        let mut gap_after = None;
         for (segment, expected) in segments.iter().zip(first..) {
             let name = segment::name(expected);
             let path = self.files.path(&name);
@@ -222,6 +227,8 @@ impl<F: Files> Store<F> {
             }
             self.begin_reading(expected, expected == first, &path, &content)?;
             while let Some((batch, length)) = self.find(&content) {
+                let whole_through = gap_after.unwrap_or(stored.log.last_index());
+                gap_after = (batch.unstored.after > whole_through).then_some(whole_through);
                 stored.take_in(&batch.unstored);
                 self.note(&batch.unstored);
                 if !batch.lives.is_empty() {
@@ -234,16 +241,19 @@ impl<F: Files> Store<F> {
                 self.encoded.clear();
                 self.encoded.extend(&content[self.end - length..self.end]);
             }
-            if self.has_later(&content) {
-                return Err(StoreError::Damaged { file: path, at: self.end });
-            }
             // Check the whole rest, because any part of a torn batch may have reached the disk.
             let is_clean = content.iter().skip(self.end).all(|byte| *byte == 0);
+            if !is_clean && (self.has_later(&content) || !torn::is_torn(&content, self.end)) {
+                return Err(StoreError::Damaged { file: path, at: self.end });
+            }
             torn = (!is_clean).then_some((path, self.end));
         }
         if is_closed && self.last.0 == self.header.segment {
             let file = self.files.path(&segment::name(self.last.0 + 1));
             return Err(StoreError::Missing { file });
+        }
+        if gap_after.is_some() {
+            return Err(StoreError::Missing { file: self.files.path(&snapshot::name(first)) });
         }
         self.state = state_of(&stored);
         Ok((stored, torn))
@@ -395,7 +405,7 @@ impl<F: Files> Store<F> {
         let (life, number, before) = (self.life, self.number, self.before);
         let batch =
             Batch { life, number, before, unstored: unstored.clone(), lives, closes, checksum: 0 };
-        batch.encode(self.header.id, encoded)
+        batch.encode(self.header.id, encoded, |bytes| torn::state_zeros(bytes, self.end))
     }
 
     /// Syncs the written batches to disk.
@@ -464,7 +474,7 @@ impl<F: Files> Store<F> {
 /// Any I/O error.
 pub fn set_aside(folder: &mut Folder) -> Result<String, StoreError> {
     let is_snapshot = |name: &str| snapshot::number(name).is_some();
-    let moved = folder.make_folder("aside").and_then(|aside| {
+    let moved = folder.make_folder(files::ASIDE).and_then(|aside| {
         let mut names = folder.names()?;
         names.retain(|name| is_snapshot(name) || segment::number(name).is_some());
         // Move the snapshot first, then the oldest segment. After an interruption, the rest cannot

@@ -1,7 +1,9 @@
 //! The store on folders of this machine, and on files that tests damage.
 
 use std::fs;
-use std::path::Path;
+use std::ops::Range;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use laconic_raft::{Entry, Member, Micros};
@@ -93,38 +95,116 @@ fn direct_and_cached_writes_can_be_mixed() {
     }
 }
 
-/// Damages the last segment that has batches, in the batch that lies `back` bytes before the end of
-/// what was written there.
-fn damage(folder: &Path, back: usize) -> String {
-    let mut files: Vec<_> = fs::read_dir(folder).unwrap().map(|one| one.unwrap().path()).collect();
-    files.sort();
-    let file = files.pop().unwrap();
-    let mut content = fs::read(&file).unwrap();
-    let end = content.iter().rposition(|byte| *byte != 0).unwrap();
-    content[end - back] ^= 0x10;
-    fs::write(&file, content).unwrap();
-    file.display().to_string()
+/// The newest file, and its content.
+fn newest(folder: &Path) -> (PathBuf, Vec<u8>) {
+    let file = fs::read_dir(folder).unwrap().map(|one| one.unwrap().path()).max().unwrap();
+    let content = fs::read(&file).unwrap();
+    (file, content)
+}
+
+/// A segment whose last batch has `command` and begins `offset` bytes after a sector does. Returns
+/// the segment's file and content, and the place of that batch.
+fn with_last_batch(
+    folder: &Path,
+    offset: usize,
+    command: &[u8],
+) -> (PathBuf, Vec<u8>, Range<usize>) {
+    let files = Folder::take(folder).unwrap();
+    let (mut store, _) = Store::open(files, &owner(1), (77, None), 4_096).unwrap();
+    let write = |store: &mut Store<Folder>, index, command: &[u8]| {
+        let entries = [Entry { term: 1, command: command.into() }].into();
+        store.write(&Unstored { entries, ..entry(index, 1) }).unwrap();
+    };
+    let filler = vec![1; 512 + offset - store.end - 92];
+    write(&mut store, 1, &filler);
+    let begin = store.end;
+    write(&mut store, 2, command);
+    let (file, content) = newest(folder);
+    (file, content, begin..store.end)
+}
+
+/// Values with and without runs of zeros.
+fn commands() -> [Vec<u8>; 2] {
+    [b"value".repeat(150), [&b"value"[..], &[0; 1_100], b"end"].concat()]
+}
+
+#[test]
+fn r55_a_flipped_bit_in_the_last_batch_is_damage() {
+    for (offset, command) in [0, 480, 504].into_iter().zip(commands().iter().cycle()) {
+        let folder = tempfile::tempdir().unwrap();
+        let (file, content, batch) = with_last_batch(folder.path(), offset, command);
+        for (at, bit) in batch.flat_map(|at| (0..8).map(move |bit| (at, 1 << bit))) {
+            let mut damaged = content.clone();
+            damaged[at] ^= bit;
+            let is_like_a_tear =
+                damaged[at..(at + 1).next_multiple_of(512)].iter().all(|b| *b == 0);
+            assert!(is_like_a_tear || !torn::is_torn(&damaged, 512 + offset), "{at} {bit}");
+        }
+        let mut damaged = content;
+        damaged[512 + offset + 94] ^= 1;
+        fs::write(&file, &damaged).unwrap();
+        let refused = open(folder.path()).unwrap_err().to_string();
+        assert_eq!(refused, format!("{}: damaged at byte {}", file.display(), 512 + offset));
+        assert_eq!(fs::read(&file).unwrap(), damaged, "nothing is changed");
+    }
+}
+
+#[test]
+fn r55_a_batch_is_torn_wherever_a_sector_ends_early() {
+    for offset in (424..=512).step_by(8) {
+        for command in commands() {
+            let folder = tempfile::tempdir().unwrap();
+            let (_, content, batch) = with_last_batch(folder.path(), offset, &command);
+            for at in batch.clone() {
+                let mut torn = content.clone();
+                torn[at..(at + 1).next_multiple_of(512)].fill(0);
+                assert!(torn == content || torn::is_torn(&torn, batch.start), "{offset} {at}");
+            }
+        }
+    }
 }
 
 #[test]
 fn a_torn_end_is_cut_and_damage_before_sound_batches_stops_the_replica() {
     let folder = tempfile::tempdir().unwrap();
-    let (mut store, _) = open(folder.path()).unwrap();
-    let mut expected = fill(&mut store, (1..=8).map(|index| entry(index, 1)));
-    drop(store);
-    damage(folder.path(), 3);
+    let (file, mut content, batch) = with_last_batch(folder.path(), 0, &commands()[0]);
+    content[1_024..batch.end].fill(0);
+    fs::write(&file, content).unwrap();
     let (store, opened) = open(folder.path()).unwrap();
-    expected.log.truncate_from(expected.log.last_index());
-    assert_eq!(opened.stored.log, expected.log);
-    assert!(opened.torn.is_some());
+    assert_eq!(opened.stored.log.last_index(), 1);
+    assert_eq!(opened.torn, Some((file.display().to_string(), batch.start)));
     drop(store);
     // The torn batch was overwritten, so it is not reported again.
     assert!(open(folder.path()).unwrap().1.torn.is_none());
-    let file = damage(folder.path(), 600);
-    let before = fs::read(&file).unwrap();
+    let (_, mut content) = newest(folder.path());
+    content[400..512].fill(0);
+    fs::write(&file, &content).unwrap();
     let refused = open(folder.path()).unwrap_err().to_string();
-    assert!(refused.starts_with(&file) && refused.contains("damaged at byte"), "{refused}");
-    assert_eq!(fs::read(&file).unwrap(), before, "nothing is changed");
+    assert!(refused.starts_with(file.to_str().unwrap()) && refused.contains("damaged at byte"));
+    assert_eq!(fs::read(&file).unwrap(), content, "nothing is changed");
+}
+
+#[test]
+fn a_deleted_snapshot_is_damage_even_if_all_segments_are_there() {
+    let folder = tempfile::tempdir().unwrap();
+    let (mut store, _) = open(folder.path()).unwrap();
+    store.replace_log(1, vec![(10, Entry { term: 1, command: Arc::default() })]).unwrap();
+    fill(&mut store, [entry(11, 1)]);
+    drop(store);
+    fs::remove_file(folder.path().join("snapshot-00000001")).unwrap();
+    let refused = open(folder.path()).unwrap_err();
+    assert!(refused.is_loss() && refused.to_string().contains("snapshot-00000001"), "{refused}");
+}
+
+#[test]
+fn only_the_owner_can_read_new_and_old_files() {
+    let folder = tempfile::tempdir().unwrap();
+    let mode = || newest(folder.path()).0.metadata().unwrap().permissions().mode() & 0o777;
+    drop(open(folder.path()).unwrap());
+    assert_eq!(mode(), 0o600);
+    fs::set_permissions(newest(folder.path()).0, fs::Permissions::from_mode(0o644)).unwrap();
+    drop(open(folder.path()).unwrap());
+    assert_eq!(mode(), 0o600);
 }
 
 #[test]

@@ -100,9 +100,7 @@ pub(super) fn begin(
     };
     let Opened { stored, life, torn } = opened;
     if let Some((file, at)) = torn {
-        tracing::info!(
-            "{file}: the last batch, at byte {at}, is incomplete and was never acknowledged"
-        );
+        tracing::warn!("{file}: dropped the incomplete write at byte {at}, as after a power loss");
     }
     let mut replica = Replica::restore(members, tuning, seed, now, (stored, life));
     replica.check_disk(life, seed, store.lives());

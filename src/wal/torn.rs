@@ -1,0 +1,66 @@
+//! Tells a write that a power loss has torn from one that was damaged later (rule R55).
+//!
+//! A batch overwrites zeros. A power loss can leave any of its sectors unwritten, or written only
+//! up to some byte. So it can only add zeros at the ends of sectors. Each batch states how many such
+//! zeros it has, and a bad batch is torn only if it has more.
+
+use super::batch::{LENGTH, MIN_BYTES, ZEROS};
+
+/// The smallest unit that a disk writes.
+const SECTOR_BYTES: usize = 512;
+/// The checksum comes first, and is not counted because it depends on the count.
+const CHECKSUM_BYTES: usize = 8;
+
+fn is_zero(bytes: &[u8]) -> bool {
+    bytes.iter().all(|byte| *byte == 0)
+}
+
+/// How many bytes the sector has from offset `at` on.
+const fn rest_of_sector(at: usize) -> usize {
+    SECTOR_BYTES - at % SECTOR_BYTES
+}
+
+/// The zeros at the ends of the sectors of `batch`, which begins at offset `at`. It has 24 bits.
+fn count_zeros(batch: &[u8], at: usize) -> u32 {
+    let counted = &batch[CHECKSUM_BYTES..];
+    let (first, rest) = counted.split_at(rest_of_sector(at + CHECKSUM_BYTES).min(counted.len()));
+    let at_end = |sector: &[u8]| sector.iter().rev().take_while(|byte| **byte == 0).count();
+    let count = at_end(first) + rest.chunks(SECTOR_BYTES).map(at_end).sum::<usize>();
+    count.min(0xFF_FFFF) as u32
+}
+
+/// The field that states `count`. Its last byte is never zero, and has parity bits for the count
+/// and the batch's length.
+fn field(count: u32, length: usize) -> [u8; 4] {
+    let bits = count ^ length as u32;
+    let parity = (0..6).fold(0, |parity, group| parity ^ (bits >> (6 * group)) & 0x3F);
+    (count | (0x81 | parity << 1) << 24).to_le_bytes()
+}
+
+/// Writes the count into `batch`, which will begin at offset `at`.
+pub fn state_zeros(batch: &mut [u8], at: usize) {
+    batch[ZEROS].fill(1);
+    let field = field(count_zeros(batch, at), batch.len());
+    batch[ZEROS].copy_from_slice(&field);
+}
+
+/// Whether a power loss can explain that `segment` has no valid batch at offset `at`.
+pub fn is_torn(segment: &[u8], at: usize) -> bool {
+    let Some(tail) = segment.get(at..).filter(|tail| tail.len() >= MIN_BYTES) else { return false };
+    let is_lost_from =
+        |place: usize| is_zero(&tail[place..tail.len().min(place + rest_of_sector(at + place))]);
+    // A whole header has no zeros in these places. Batches of earlier versions state no count.
+    if is_zero(&tail[..CHECKSUM_BYTES])
+        || is_lost_from(CHECKSUM_BYTES - 1)
+        || is_lost_from(LENGTH.end)
+        || tail[ZEROS.end - 1] == 0
+    {
+        return true;
+    }
+    let number = |bytes: &[u8]| bytes.iter().rfold(0, |high, low| high << 8 | u32::from(*low));
+    let (length, stated) = (number(&tail[LENGTH]) as usize, number(&tail[ZEROS][..3]));
+    let parts = tail.split_at_checked(length).filter(|_| length >= MIN_BYTES);
+    parts.is_some_and(|(batch, after)| {
+        batch[ZEROS] == field(stated, length) && is_zero(after) && count_zeros(batch, at) > stated
+    })
+}
