@@ -123,6 +123,19 @@ impl Core {
         self.voters().len() / 2
     }
 
+    /// The largest value that enough others for a quorum have reached.
+    pub fn reached_by_quorum(&self, value: impl Fn(Member) -> u64) -> u64 {
+        self.kth_largest(self.others_needed(), value)
+    }
+
+    /// The largest value that `k` of the others have reached: their k-th largest. They are so few
+    /// that counting costs less than sorting.
+    pub fn kth_largest(&self, k: usize, value: impl Fn(Member) -> u64) -> u64 {
+        let others = self.others();
+        let reached = |least: u64| others.iter().filter(|member| value(*member) >= least).count();
+        others.iter().map(&value).filter(|least| reached(*least) >= k).max().unwrap_or(0)
+    }
+
     /// Everyone but this member, whether it belongs to the cluster now or not.
     pub fn peers(&self) -> MemberSet {
         MemberSet::all(self.count).without(MemberSet::only(self.me))

@@ -59,6 +59,16 @@ pub(super) fn on_transfer(context: &mut Context<'_>, transfer: Transfer) {
     }
 }
 
+/// Bytes from the leader are arriving, although no whole message has (rule R53). This counts like a
+/// heartbeat. The leader relies on no promise that it did not ask for, so this one is not stored.
+pub(super) fn on_leader_bytes(context: &mut Context<'_>) {
+    inquiry::on_heard(context, 0);
+    let Context { core, now, .. } = context;
+    core.heard_at = *now;
+    core.promise_until = core.promise_until.max(*now + core.tuning.promise());
+    core.reset_election(*now);
+}
+
 /// Notes the leader, its timeout and its commit index. An old round does not show that the leader
 /// is alive, because the network may duplicate messages (rule R21).
 fn hear(context: &mut Context<'_>, append: &Append) {

@@ -33,6 +33,7 @@ mod route;
 mod status;
 mod step;
 mod storing;
+mod stream;
 pub mod tuning;
 mod types;
 

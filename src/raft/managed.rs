@@ -1,18 +1,18 @@
 //! A member whose caller has a state machine with snapshots, and decides who the members are (rules
-//! R45 to R48).
+//! R45 to R48, and R52 to R54).
 //!
 //! Such a member never sends a cleaned entry. A follower that needs one gets the caller's snapshot.
 //! Its cluster may have a single voter, and ranks that no member uses.
 
 use super::core::Context;
 use super::event::{Event, Output};
-use super::inquiry;
 use super::leader::Leader;
 use super::log::Log;
 use super::message::Cause;
 use super::role::Role;
 use super::step::{Raft, become_follower};
 use super::types::{Index, Member, MemberSet, Micros, Term};
+use super::{follower, inquiry};
 
 impl Raft {
     /// Puts a restored member under its caller's management. Call this before the first step, and
@@ -42,13 +42,15 @@ impl Raft {
         base
     }
 
-    /// Whether this leader still has to send the entry at `index` to a healthy member.
+    /// Whether this leader still has to send the entry at `index` to a connected member. The member
+    /// may be silent, because it is storing a snapshot or receiving a large entry.
     pub fn is_unsent(&self, index: Index) -> bool {
         let learner = self.core.log.members().and_then(|members| members.learner);
         self.leadership().is_some_and(|leader| {
             let members = self.core.others().iter().chain(learner);
             let mut all = members.map(|member| &leader.progress[member.rank()]);
-            all.any(|progress| progress.is_healthy() && progress.next <= index)
+            let kept = self.core.snapshot_through() + 1..=index;
+            all.any(|one| one.answered && !one.stream.is_closed && kept.contains(&one.next))
         })
     }
 
@@ -91,7 +93,64 @@ impl Raft {
         replaces
     }
 
-    /// Makes a leader ask `member` how much of the log it has, as after a snapshot or a reconnect.
+    /// Makes a leader continue after the snapshot at `index` that it has sent to `member`.
+    #[doc(hidden)]
+    pub fn resume_after(
+        &mut self,
+        now: Micros,
+        member: Member,
+        index: Index,
+        out: &mut Vec<Output>,
+    ) {
+        self.as_leader(now, out, |leader, context| {
+            let progress = &mut leader.progress[member.rank()];
+            if progress.probing && index <= context.core.commit {
+                // Earlier refusals are from before the snapshot arrived.
+                progress.settled_round = leader.rounds.newest + 1;
+                progress.next = progress.next.max(index + 1);
+            }
+        });
+        self.probe(now, member, out);
+    }
+
+    /// Reports that `member` is alive in this term, although no message of the core shows it: its
+    /// bytes are arriving, or it has said so (rule R53).
+    #[doc(hidden)]
+    pub fn on_alive(&mut self, now: Micros, member: Member, out: &mut Vec<Output>) {
+        let context = &mut Context { core: &mut self.core, now, out };
+        match &mut self.role {
+            Role::Leader(leader) => leader.progress[member.rank()].stream.on_heard(now),
+            Role::Follower | Role::PreCandidate(_) if context.core.leader == Some(member) => {
+                self.role = Role::Follower;
+                follower::on_leader_bytes(context);
+            }
+            _ => {}
+        }
+    }
+
+    /// Reports that a leader's write is overdue. Until it ends, one more follower gets each batch.
+    #[doc(hidden)]
+    pub fn on_write_overdue(&mut self, now: Micros, out: &mut Vec<Output>) {
+        self.as_leader(now, out, |leader, context| {
+            leader.is_own_copy_late = true;
+            leader.maybe_widen(context);
+        });
+    }
+
+    /// Brings `candidates` up to date for [`Raft::hand_over_to`]. Returns whether one of them is,
+    /// or `None` if none is reachable. The caller must stop proposing, and repeat the call.
+    #[doc(hidden)]
+    pub fn prepare_successor(
+        &mut self,
+        now: Micros,
+        candidates: MemberSet,
+        out: &mut Vec<Output>,
+    ) -> Option<bool> {
+        let Raft { core, role: Role::Leader(leader) } = self else { return None };
+        leader.prepare_successor(&mut Context { core, now, out }, candidates)
+    }
+
+    /// Makes a leader ask `member` how much of the log it has, as after a reconnect.
     pub fn probe(&mut self, now: Micros, member: Member, out: &mut Vec<Output>) {
         self.as_leader(now, out, |leader, context| {
             leader.progress[member.rank()].needs_snapshot = false;
@@ -106,6 +165,7 @@ impl Raft {
         let context = &mut Context { core: &mut self.core, now, out };
         match &mut self.role {
             Role::Leader(leader) => {
+                leader.progress[member.rank()].stream.is_closed = true;
                 leader.suspect(context, member);
                 leader.maybe_widen(context);
             }
@@ -128,8 +188,9 @@ impl Raft {
         };
         let lacks = |member: &Member| {
             let progress = &leader.progress[member.rank()];
-            // A follower that lags is catching up, one acknowledged append at a time.
-            progress.told_commit.min(progress.next - 1) < core.commit && !leader.lags(core, *member)
+            // A follower that lags is catching up, and its appends carry the commit index.
+            let is_near = !leader.lags(core, *member) && leader.has_room(core, *member);
+            progress.told_commit.min(progress.next - 1) < core.commit && is_near
         };
         leader.healthy(core).iter().filter(lacks).collect()
     }

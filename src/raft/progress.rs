@@ -2,8 +2,9 @@
 
 use super::estimate::Loss;
 use super::fingerprint::Incidental;
+use super::stream::Stream;
 use super::tuning::NOT_WATCHING;
-use super::types::{Index, MemberSet, Micros, Round};
+use super::types::{Index, Member, MemberSet, Micros, Round};
 
 /// An answer that the leader waits for.
 #[derive(Clone, Copy, Debug, Default, Hash)]
@@ -84,6 +85,8 @@ pub struct Progress {
     pub awaiting: Option<Awaiting>,
     /// Estimated loss on the way there and back, for status and metrics.
     pub loss: Incidental<Loss>,
+    /// The connection, if the leader is managed. The model checker's logs never fill its window.
+    pub stream: Incidental<Stream>,
 }
 
 impl Progress {
@@ -219,7 +222,7 @@ pub struct Rounds {
     pub newest: Round,
 }
 
-/// How many rounds are remembered. Answers to older ones are stale.
+/// How many rounds are remembered. Answers to older ones are stale, except on a stream.
 const ROUNDS_KEPT: usize = 1024;
 
 impl Rounds {
@@ -240,6 +243,15 @@ impl Rounds {
     pub fn get(&self, number: Round) -> Option<&SentRound> {
         let place = number.checked_sub(1)? as usize % ROUNDS_KEPT;
         self.ring.get(place).filter(|round| round.number == number)
+    }
+
+    /// A stand-in for a direct round to `member` that is too old to be remembered. It is dated like
+    /// the oldest remembered round, and gives no lease.
+    pub fn forgotten(&self, number: Round, member: Member) -> Option<SentRound> {
+        let oldest = self.ring.get(self.newest as usize % ROUNDS_KEPT)?;
+        let (at, lease, members) = (oldest.at, Micros(0), MemberSet::only(member));
+        let round = SentRound { number, at, lease, members, hops: 1 };
+        (1..oldest.number).contains(&number).then_some(round)
     }
 }
 

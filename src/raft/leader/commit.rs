@@ -23,7 +23,10 @@ impl Leader {
         from: Member,
         reply: &AppendReply,
     ) -> Disposition {
-        let Some(round) = self.rounds.get(reply.round).copied() else {
+        // A distant follower may be thousands of rounds behind, and no resend replaces its answers.
+        let is_stream = context.core.is_managed && reply.members.len() <= 1;
+        let forgotten = || self.rounds.forgotten(reply.round, from).filter(|_| is_stream);
+        let Some(round) = self.rounds.get(reply.round).copied().or_else(forgotten) else {
             return Disposition::Stale;
         };
         let known = round.members.contains(from) && reply.members.is_subset_of(round.members);
@@ -46,6 +49,7 @@ impl Leader {
         if reply.members.is_empty() && reply.refusal.is_none() {
             return self.on_uncounted(context, from, &round, reply.through);
         }
+        self.progress[from.rank()].stream.on_heard(context.now);
         let was_suspect = self.progress[from.rank()].suspect;
         let mut moved = self.accept(context, &round, reply.members, reply.through);
         if let Some((repeated, Some(earlier))) = repeated {
@@ -94,7 +98,14 @@ impl Leader {
                     expected += 1;
                 }
             }
+            let (sent, was_asked) = (progress.next, progress.awaiting.is_some());
             moved |= progress.accept(round, through, context.now);
+            if context.core.is_managed {
+                // What is not acknowledged yet is still on its way, or waits for a sync.
+                progress.next = progress.next.max(sent);
+                let is_last = was_asked && progress.awaiting.is_none();
+                progress.stream.on_acknowledged(progress.matched, is_last);
+            }
             if was_suspect && !progress.suspect {
                 context.emit(Event::Trusted { member });
             }
@@ -108,6 +119,7 @@ impl Leader {
 
     /// More entries are synced, so the leader's own copy of them counts now (rule R35).
     pub fn on_own_copy(&mut self, context: &mut Context<'_>) {
+        self.is_own_copy_late = false;
         self.advance_quorum(context);
         self.maybe_flush(context);
     }
@@ -115,11 +127,10 @@ impl Leader {
     /// Updates commit index, lease and reads after an answer. Reads are released last (rule R2).
     fn advance_quorum(&mut self, context: &mut Context<'_>) {
         let core = &context.core;
-        let needed = core.others_needed();
-        let round = kth_largest(core, needed, |m| self.progress[m.rank()].answered_round);
-        let began_at = kth_largest(core, needed, |m| self.progress[m.rank()].answered_at.0);
+        let round = core.reached_by_quorum(|m| self.progress[m.rank()].answered_round);
+        let began_at = core.reached_by_quorum(|m| self.progress[m.rank()].answered_at.0);
         let matched = self.held_by_quorum(core);
-        let lease = kth_largest(core, needed, |m| self.progress[m.rank()].lease_until.0);
+        let lease = core.reached_by_quorum(|m| self.progress[m.rank()].lease_until.0);
         if self.lease.renew(round, Micros(began_at), context.now) {
             self.waits_since = None;
             self.touch_wanted = false;
@@ -135,7 +146,7 @@ impl Leader {
     /// is needed (rule R35).
     fn held_by_quorum(&self, core: &Core) -> Index {
         let needed = core.others_needed();
-        let held_by = |others| kth_largest(core, others, |m| self.progress[m.rank()].matched);
+        let held_by = |others| core.kth_largest(others, |m| self.progress[m.rank()].matched);
         let (matched, own) = (held_by(needed), core.own_copy_through());
         if core.is_alone() {
             own
@@ -202,10 +213,12 @@ impl Leader {
         let agreement = context.core.log.agreement(hint);
         progress.refuse(round.number, agreement, guess, context.now);
         progress.settled_round = self.rounds.newest + 1;
+        progress.stream.restart();
         if was_suspect && !progress.suspect {
             context.emit(Event::Trusted { member: from });
         }
-        progress.needs_snapshot = refusal.refused <= context.core.snapshot_through();
+        let dropped = context.core.snapshot_through();
+        progress.needs_snapshot = refusal.refused <= dropped || hint.last < dropped;
         if progress.needs_snapshot {
             progress.probing = true;
         } else if progress.probing {
@@ -270,7 +283,7 @@ impl Leader {
             return;
         }
         for member in &asked {
-            self.ship_to(context, *member, Cause::Confirm, true);
+            self.confirm_with(context, *member);
         }
         self.expect_answers(context, prompt, round, asked.into_iter().collect());
     }
@@ -307,16 +320,7 @@ impl Leader {
 
     /// Shortens the lease to the promises of the current voters.
     pub fn limit_lease(&mut self, core: &Core) {
-        let needed = core.others_needed();
-        let left = kth_largest(core, needed, |m| self.progress[m.rank()].lease_until.0);
+        let left = core.reached_by_quorum(|m| self.progress[m.rank()].lease_until.0);
         self.lease.limit(Micros(left));
     }
-}
-
-/// The largest value that `k` of the others have reached: their k-th largest. They are so few that
-/// counting costs less than sorting.
-fn kth_largest(core: &Core, k: usize, value: impl Fn(Member) -> u64) -> u64 {
-    let others = core.others();
-    let reached = |least: u64| others.iter().filter(|member| value(*member) >= least).count();
-    others.iter().map(&value).filter(|least| reached(*least) >= k).max().unwrap_or(0)
 }

@@ -226,7 +226,9 @@ impl Leader {
         // The entries of one term begin at the same index in each log. So if this log has an entry
         // of that term at `last.index` or before, the member holds it too.
         let row = Hint { term: last.term, first: 1, last: last.index };
-        let is_news = |index: &Index| !is_healthy && progress.matched <= *index;
+        // On a stream, the rest may still be on its way.
+        let may_repeat = !is_healthy && !context.core.is_managed;
+        let is_news = |index: &Index| may_repeat && progress.matched <= *index;
         let agreement = context.core.log.agreement(row).filter(is_news);
         if let Some(index) = agreement {
             context.core.marks.add(Mark::BacklogSentWithLife);
@@ -265,8 +267,11 @@ impl Leader {
     /// waits an election timeout plus the time of an inquiry (rule R28). With sparse heartbeats,
     /// the time counts only while a reply is expected (rule R30).
     pub fn quorum_lost_at(&self, core: &Core) -> Micros {
-        let since =
-            if core.tuning.is_sparse() { self.waits_since } else { Some(self.lease.renewed_at()) };
+        let since = if core.tuning.is_sparse() {
+            self.waits_since
+        } else {
+            Some(self.quorum_heard_at(core))
+        };
         let Some(since) = since.filter(|_| core.tuning.check_quorum && !core.is_alone()) else {
             return Micros::NEVER;
         };
@@ -295,7 +300,7 @@ impl Leader {
         } else {
             // Here the time counts from the last lease, as in `quorum_lost_at`, without inquiries.
             let timeout = core.tuning.election_timeout_min();
-            self.lease.renewed_at() + timeout - core.tuning.resend_timeout()
+            self.quorum_heard_at(core) + timeout - core.tuning.resend_timeout()
         }
     }
 

@@ -65,6 +65,7 @@ impl Leader {
             self.on_forgotten(context, from);
             return Disposition::Stale;
         }
+        self.progress[from.rank()].stream.on_heard(context.now);
         let is_news = self.accept(context, round, MemberSet::only(from), through);
         self.update_non_voter(context);
         if is_news { Disposition::Accepted } else { Disposition::Duplicate }
@@ -93,6 +94,9 @@ impl Leader {
 
     /// Sends that non-voter its missing entries. Promotes a learner that has nearly caught up.
     pub fn update_non_voter(&mut self, context: &mut Context<'_>) {
+        if context.core.is_managed {
+            self.stream_to_learner(context);
+        }
         let Some((_, member)) =
             self.next_non_voter(context.core).filter(|(at, _)| context.now >= *at)
         else {
@@ -125,11 +129,31 @@ impl Leader {
         let lag = context.core.tuning.lag_most_entries;
         let is_ready = progress.knows(index) && progress.matched + lag >= self.batched_through;
         if is_ready && context.core.may_promote(member, found) {
-            let next = found.taken_in();
-            context.mark(Mark::LearnerTakenIn);
-            self.configure(context, &next);
+            self.promote(context, &found.taken_in());
         } else {
             self.ship_to(context, member, Cause::CatchUp, true);
+        }
+    }
+
+    fn promote(&mut self, context: &mut Context<'_>, next: &Configuration) {
+        context.mark(Mark::LearnerTakenIn);
+        self.configure(context, next);
+    }
+
+    /// Keeps the learner's window full. Under load a distant learner always owes an answer, so it
+    /// is promoted as soon as nearly all entries are on their way to it.
+    fn stream_to_learner(&mut self, context: &mut Context<'_>) {
+        let learner = context.core.log.members().and_then(|members| members.learner);
+        let Some(member) = learner.filter(|member| self.progress[member.rank()].is_healthy())
+        else {
+            return;
+        };
+        let Some((index, members)) = self.settled(context.core) else { return };
+        self.fill_window(context, member);
+        let progress = &self.progress[member.rank()];
+        let keeps_up = !self.lags(context.core, member) && !progress.stream.is_stalled;
+        if keeps_up && progress.knows(index) && context.core.may_promote(member, &members) {
+            self.promote(context, &members.taken_in());
         }
     }
 

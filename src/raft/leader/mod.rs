@@ -3,6 +3,7 @@
 //! - `replication`: turns puts into batches, and sends every append;
 //! - `commit`: counts replies, commits entries and releases reads;
 //! - `retries`: handles missing replies;
+//! - `streaming`: sends each entry once, if the connections are streams;
 //! - `heartbeats`: keeps in touch with the followers;
 //! - `membership`: adds and removes members, and transfers leadership.
 
@@ -11,6 +12,7 @@ mod heartbeats;
 mod membership;
 mod replication;
 mod retries;
+mod streaming;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -92,6 +94,8 @@ pub(super) struct Leader {
     pub dismissed: Option<Member>,
     /// Whether no message has carried the newest commit index yet (only with `eager_commit`).
     pub commit_untold: bool,
+    /// Whether this leader's own write is overdue, so that commits must do without it (rule R54).
+    pub is_own_copy_late: bool,
 }
 
 /// What one append carries, and where it goes.
@@ -236,9 +240,12 @@ impl Leader {
         healthy.iter().filter(|member| trip(*member).is_none_or(|trip| trip <= most)).collect()
     }
 
-    /// The sort key of the rotation: prompt followers first, then the one addressed longest ago.
-    pub fn turn(&self, prompt: MemberSet, member: Member) -> (bool, Micros, Member) {
-        (!prompt.contains(member), self.progress[member.rank()].addressed_at, member)
+    /// The sort key of the rotation: prompt followers first and stalled ones last, then the one
+    /// addressed longest ago. On streams, all get commit notices. There the follower with the
+    /// oldest unsynced entries goes first, so that it needs no extra sync for them (rule R47).
+    pub fn turn(&self, prompt: MemberSet, member: Member) -> impl Ord + use<> {
+        let Progress { stream, addressed_at, .. } = &self.progress[member.rank()];
+        (stream.is_stalled, !prompt.contains(member), stream.asked_through, *addressed_at, member)
     }
 
     /// Whether work is waiting and too few followers are healthy for a quorum. Any reply then

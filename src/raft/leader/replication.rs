@@ -61,7 +61,13 @@ impl Leader {
         let end = core.log.cut(self.batched_through + 1, end, core.tuning.batch_most_bytes);
         let round = self.rounds.newest + 1;
         let prompt = self.prompt(core);
-        let quorum = self.choose_quorum(core, prompt, end);
+        let mut quorum = self.choose_quorum(core, prompt, end);
+        if core.is_managed && quorum.len() < self.batch_receivers(core) {
+            // On a stream the batch can follow the backlog at once.
+            self.make_room(context, &quorum);
+            quorum = self.choose_quorum(context.core, prompt, end);
+        }
+        let core = &context.core;
         let is_quorum = quorum.len() >= core.others_needed();
         if is_quorum {
             self.mark_slow(context, prompt, &quorum);
@@ -81,15 +87,16 @@ impl Leader {
     pub fn choose_quorum(&self, core: &Core, prompt: MemberSet, end: Index) -> Vec<Member> {
         let fits = |member: &Member| {
             let next = self.progress[member.rank()].next;
-            next > self.batched_through
-                || core.log.encoded_bytes(next, end) <= core.tuning.batch_most_bytes
+            let is_one_append = next > self.batched_through
+                || core.log.encoded_bytes(next, end) <= core.tuning.batch_most_bytes;
+            is_one_append && self.has_room(core, *member)
         };
         let mut quorum: Vec<Member> = self.healthy(core).iter().filter(fits).collect();
         quorum.sort_by_key(|member| self.turn(prompt, *member));
         if core.tuning.fan_out.is_to_a_quorum() {
             let is_direct = self.chain_length(core) == 1;
             let spares = if is_direct { core.tuning.quorum_spares as usize } else { 0 };
-            quorum.truncate(core.others_needed() + spares);
+            quorum.truncate(self.batch_receivers(core) + spares);
         }
         quorum
     }
@@ -150,7 +157,8 @@ impl Leader {
 
     /// Sends one append, in a round of its own (rule R9), and notes what each hop was sent.
     pub fn ship(&mut self, context: &mut Context<'_>, what: Shipment) {
-        let Shipment { route, first, last, cause, wants_answer, question } = what;
+        let Shipment { route, first, last, cause, wants_answer, question } =
+            self.without_repeats(context.core, what);
         let Context { core, now, out } = context;
         // A member with its own uncommitted removal cannot lead, and refuses shorter logs. If the
         // leader then lost that entry in a crash, two members could never elect another.
@@ -188,6 +196,10 @@ impl Leader {
             progress.sent(Leg { round, hops, place }, first, awaited, *now);
             progress.told_commit = core.commit;
             progress.tell_timeout(round, timeout_by);
+            if core.is_managed {
+                let bytes = if first <= last { core.log.encoded_bytes(first, last) } else { 0 };
+                progress.stream.on_sent(last, bytes, awaited);
+            }
             if first <= progress.next.max(core.snapshot_through() + 1) {
                 progress.next = progress.next.max(last + 1);
             }
@@ -281,15 +293,28 @@ impl Leader {
         let healthy = self.healthy(context.core);
         for member in healthy.iter().filter(|member| !fitting.contains(member)) {
             let progress = &self.progress[member.rank()];
-            if progress.awaiting.is_none() && progress.next <= self.batched_through {
+            let may_send = if context.core.is_managed {
+                self.has_room(context.core, member)
+            } else {
+                progress.awaiting.is_none()
+            };
+            if may_send && progress.next <= self.batched_through {
                 context.mark(Mark::BacklogSentFirst);
                 self.ship_to(context, member, Cause::CatchUp, true);
             }
         }
     }
 
-    /// Sends entries to those outside the quorums that lag too far, one append at a time.
+    /// Sends entries to those outside the quorums that lag too far: one append at a time, or as
+    /// many as a stream's window takes.
     pub fn maybe_catch_up(&mut self, context: &mut Context<'_>) {
+        if context.core.is_managed {
+            return context
+                .core
+                .others()
+                .iter()
+                .for_each(|member| self.fill_window(context, member));
+        }
         for member in self.healthy(context.core).iter() {
             let progress = &self.progress[member.rank()];
             if progress.awaiting.is_none() && self.lags(context.core, member) {
@@ -311,8 +336,11 @@ impl Leader {
 
     /// Sends `member` the commit index and the committed entries it lacks.
     pub fn send_commit(&mut self, context: &mut Context<'_>, member: Member) {
-        let (first, last) = (self.progress[member.rank()].next, context.core.commit);
-        let (route, cause, wants_answer) = (Route::direct(member), Cause::Commit, false);
+        let progress = &self.progress[member.rank()];
+        let (first, last) = (progress.next, context.core.commit);
+        let (route, cause) = (Route::direct(member), Cause::Commit);
+        let wants_answer =
+            progress.awaiting.is_none() && progress.stream.is_filling(&context.core.tuning);
         self.ship(context, Shipment { route, first, last, cause, wants_answer, question: 0 });
     }
 

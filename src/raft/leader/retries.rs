@@ -9,7 +9,6 @@ use crate::estimate::{CHANCE_OF_SILENCE_BY_LOSS, silences_by_loss};
 use crate::event::Event;
 use crate::mark::Mark;
 use crate::message::{Cause, Route};
-use crate::progress::Progress;
 use crate::types::{Member, Micros};
 
 /// A follower is suspected when loss explains its silence with at most this probability, in parts
@@ -319,16 +318,16 @@ impl Leader {
         if self.batches.is_empty() {
             return;
         }
-        let holds = |progress: &Progress| {
-            progress.matched >= oldest || (progress.is_healthy() && progress.next > oldest)
+        let holds = |member: &Member| {
+            self.progress[member.rank()].matched >= oldest
+                || self.will_acknowledge(core, *member, oldest)
         };
-        let covered =
-            core.others().iter().filter(|member| holds(&self.progress[member.rank()])).count();
-        let missing = core.others_needed().saturating_sub(covered);
+        let covered = core.others().iter().filter(holds).count();
+        let missing = self.batch_receivers(core).saturating_sub(covered);
         if missing == 0 {
             return;
         }
-        let lacks = |member: &Member| !holds(&self.progress[member.rank()]);
+        let lacks = |member: &Member| !holds(member) && self.is_worth_asking(core, *member, oldest);
         let mut spare: Vec<Member> = self.healthy(core).iter().filter(lacks).collect();
         let prompt = self.prompt(core);
         spare.sort_by_key(|member| self.turn(prompt, *member));

@@ -1,0 +1,115 @@
+//! What a managed leader does differently, because its connections are streams (rules R52 to R54).
+
+use super::{Leader, Shipment};
+use crate::core::{Context, Core};
+use crate::message::{Cause, Route};
+use crate::types::{Index, Member, MemberSet, Micros};
+
+impl Leader {
+    /// Whether `member` may be sent more entries. Without streams there is no window.
+    pub fn has_room(&self, core: &Core, member: Member) -> bool {
+        !core.is_managed || self.progress[member.rank()].stream.has_room(&core.tuning)
+    }
+
+    /// Limits an append to the entries that its receiver was not sent yet, and to none if its
+    /// window is full. If an earlier append was lost, the receiver refuses this one and says where
+    /// its log ends.
+    pub fn without_repeats(&self, core: &Core, mut what: Shipment) -> Shipment {
+        let is_stream = core.is_managed && what.route.len() == 1;
+        let Some(member) = what.route.first().filter(|_| is_stream) else { return what };
+        let progress = &self.progress[member.rank()];
+        // An empty append may name an acknowledged entry: see `confirm_with`.
+        if what.first <= what.last || what.last != progress.matched {
+            what.first = progress.next;
+        }
+        if !self.has_room(core, member) {
+            what.last = what.first - 1;
+        }
+        if what.cause == Cause::Resend && what.first > what.last {
+            what.cause = Cause::Probe;
+        }
+        what
+    }
+
+    /// Sends `member` its backlog until it lacks little, or until its window is full. A suspect
+    /// gets it too, because it may only be waiting for a large entry to arrive.
+    pub fn fill_window(&mut self, context: &mut Context<'_>, member: Member) {
+        let progress = &self.progress[member.rank()];
+        if !progress.answered || progress.probing || progress.stream.is_closed {
+            return;
+        }
+        while self.lags(context.core, member) && self.has_room(context.core, member) {
+            self.ship_to(context, member, Cause::CatchUp, true);
+        }
+        let progress = &self.progress[member.rank()];
+        let owes_answer = progress.awaiting.is_some() || progress.stream.is_stalled;
+        if !owes_answer && !progress.suspect && !self.has_room(context.core, member) {
+            self.probe(context, member, Cause::Probe);
+        }
+    }
+
+    /// Asks `member` to confirm this leader for a read. An idle follower is asked only about the
+    /// entries that it has acknowledged, so that its answer needs no sync.
+    pub fn confirm_with(&mut self, context: &mut Context<'_>, member: Member) {
+        let (core, progress) = (&context.core, &self.progress[member.rank()]);
+        let (last, told_commit) = (progress.matched, progress.told_commit);
+        let is_idle = progress.awaiting.is_none() && !progress.stream.is_stalled;
+        if !core.is_managed || !is_idle || last < core.snapshot_through() {
+            return self.ship_to(context, member, Cause::Confirm, true);
+        }
+        let (route, cause, first) = (Route::direct(member), Cause::Confirm, last + 1);
+        self.ship(context, Shipment { route, first, last, cause, wants_answer: true, question: 0 });
+        // The follower commits no further than this append reaches (rule R11).
+        self.progress[member.rank()].told_commit = told_commit.max(last.min(context.core.commit));
+    }
+
+    /// How many followers get each batch. One more makes up for a slow disk here (rule R35).
+    pub fn batch_receivers(&self, core: &Core) -> usize {
+        core.others_needed() + usize::from(self.is_own_copy_late)
+    }
+
+    /// Whether `member` will acknowledge the entry at `index` without being asked again.
+    pub fn will_acknowledge(&self, core: &Core, member: Member, index: Index) -> bool {
+        let progress = &self.progress[member.rank()];
+        let is_asked = progress.awaiting.is_some() && !progress.stream.is_stalled;
+        progress.is_healthy() && progress.next > index && (is_asked || !core.is_managed)
+    }
+
+    /// Whether another append to `member` could help to commit the entry at `index`.
+    pub fn is_worth_asking(&self, core: &Core, member: Member, index: Index) -> bool {
+        let progress = &self.progress[member.rank()];
+        let can_send = progress.next <= index && self.has_room(core, member);
+        !core.is_managed || can_send || progress.awaiting.is_none()
+    }
+
+    /// When a quorum last showed that it hears this leader. On a slow stream an answered round may
+    /// have begun long ago, so the arrival of the answer counts too (rule R53).
+    pub fn quorum_heard_at(&self, core: &Core) -> Micros {
+        let heard_at = |member: Member| self.progress[member.rank()].stream.heard_at.0;
+        let heard = core.is_managed.then(|| core.reached_by_quorum(heard_at));
+        self.lease.renewed_at().max(Micros(heard.unwrap_or(0)))
+    }
+
+    /// Brings `candidates` up to date for a leadership transfer. Returns whether one of them is, or
+    /// `None` if none is reachable.
+    pub fn prepare_successor(
+        &mut self,
+        context: &mut Context<'_>,
+        candidates: MemberSet,
+    ) -> Option<bool> {
+        let (last, mut is_ready) = (context.core.log.last_index(), None);
+        for member in context.core.others().iter().filter(|member| candidates.contains(*member)) {
+            let progress = &self.progress[member.rank()];
+            if progress.stream.is_closed {
+                continue;
+            }
+            let has_all = progress.is_healthy() && progress.matched == last;
+            is_ready = is_ready.max(Some(has_all));
+            let can_ask = progress.is_healthy() && progress.awaiting.is_none();
+            if can_ask && progress.matched < self.batched_through {
+                self.ship_to(context, member, Cause::CatchUp, true);
+            }
+        }
+        is_ready
+    }
+}

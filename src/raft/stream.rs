@@ -1,0 +1,75 @@
+//! What a managed leader knows about its connection to one follower (rule R52).
+//!
+//! Such members talk over TCP, which delivers in order and repairs losses. So an entry is sent
+//! once, and a window limits how much may be unacknowledged.
+
+use std::collections::VecDeque;
+
+use super::tuning::Tuning;
+use super::types::{Index, Micros};
+
+/// The window, in full appends. With the server's settings it is 3.8 MB, which carries 38 MB/s at a
+/// round trip of 100 ms.
+const WINDOW_APPENDS: u64 = 64;
+
+/// The entries that one follower was sent and has not acknowledged.
+#[derive(Clone, Debug, Default)]
+pub struct Stream {
+    /// The last index and the size of each unacknowledged append, oldest first.
+    appends: VecDeque<(Index, u64)>,
+    bytes: u64,
+    /// The last index of the newest append that wants an answer.
+    pub asked_through: Index,
+    /// Whether the follower answers, but its disk does not keep up (rule R47).
+    pub is_stalled: bool,
+    /// Whether the connection has closed since the follower was last heard.
+    pub is_closed: bool,
+    /// When the follower last showed that it is alive.
+    pub heard_at: Micros,
+}
+
+impl Stream {
+    /// Whether more entries may be sent. One append may exceed the rest of the window.
+    pub const fn has_room(&self, tuning: &Tuning) -> bool {
+        self.bytes < WINDOW_APPENDS * tuning.batch_most_bytes
+    }
+
+    /// Whether to ask for an acknowledgement now, so that it arrives before the window is full.
+    pub const fn is_filling(&self, tuning: &Tuning) -> bool {
+        self.bytes >= WINDOW_APPENDS / 4 * tuning.batch_most_bytes
+    }
+
+    /// Notes an append that ends at `last` and has `bytes` of entries.
+    pub fn on_sent(&mut self, last: Index, bytes: u64, wants_answer: bool) {
+        if bytes > 0 {
+            self.appends.push_back((last, bytes));
+            self.bytes += bytes;
+        }
+        if wants_answer {
+            self.asked_through = last;
+        }
+    }
+
+    /// Notes that the follower holds the log up to `matched`. `is_last`: it owes no other answer.
+    pub fn on_acknowledged(&mut self, matched: Index, is_last: bool) {
+        while let Some(&(last, bytes)) = self.appends.front()
+            && last <= matched
+        {
+            self.appends.pop_front();
+            (self.bytes, self.is_stalled) = (self.bytes - bytes, false);
+        }
+        if is_last {
+            self.is_stalled = matched < self.asked_through;
+        }
+    }
+
+    /// The follower has refused an append, so it also refuses all that are behind that one.
+    pub fn restart(&mut self) {
+        *self = Stream { heard_at: self.heard_at, is_closed: self.is_closed, ..Stream::default() };
+    }
+
+    /// Notes a sign of life.
+    pub const fn on_heard(&mut self, now: Micros) {
+        (self.heard_at, self.is_closed) = (now, false);
+    }
+}
