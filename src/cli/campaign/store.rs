@@ -6,7 +6,7 @@ use indicatif::HumanCount;
 use laconic_campaign::results::{Found, Tally};
 use laconic_campaign::{Shrinker, Subject};
 use laconic_raft::Micros;
-use laconic_store_sim::{story, try_seed};
+use laconic_store_sim::{Case, Violation};
 use laconic_util::columns::Columns;
 use serde::{Deserialize, Serialize};
 
@@ -44,34 +44,36 @@ impl Tally for Sums {
 }
 
 impl Subject for Store {
-    type Case = u64;
-    type Violation = String;
+    type Case = Case;
+    type Violation = Violation;
     type Tally = Sums;
 
     const MAX_SHRINKING_RUNS: u64 = 200;
     /// Each story takes megabytes.
     const MAX_SHRUNK: usize = 5;
 
-    fn draw(&self, seed: u64) -> u64 {
-        seed
+    fn draw(&self, seed: u64) -> Case {
+        Case::draw(seed)
     }
 
-    fn run(&self, case: &u64, sums: &mut Sums) -> Result<(), String> {
-        try_seed(*case).map(|counts| sums.add(1, counts))
+    fn run(&self, case: &Case, sums: &mut Sums) -> Result<(), Violation> {
+        case.run().map(|counts| sums.add(1, counts))
     }
 
-    fn describe(violation: &String) -> (&str, Option<Micros>, &str) {
-        ("violation", None, violation)
+    fn describe(violation: &Violation) -> (&str, Option<Micros>, &str) {
+        (&violation.kind, Some(violation.at), &violation.detail)
     }
 
-    fn shrink(_: &mut Shrinker<'_, Store>) {}
-
-    fn size(_: &u64) -> usize {
-        0
+    fn shrink(shrinker: &mut Shrinker<'_, Store>) {
+        while shrinker.best.case.simpler().iter().any(|case| shrinker.accepts(case)) {}
     }
 
-    fn story(&self, case: &u64, _: &String) -> String {
-        story(*case)
+    fn size(case: &Case) -> usize {
+        case.size()
+    }
+
+    fn story(&self, case: &Case, _: &Violation) -> String {
+        case.story()
     }
 }
 

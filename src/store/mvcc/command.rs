@@ -28,6 +28,9 @@ pub struct Command {
     /// The change to make.
     #[prost(oneof = "Write", tags = "6, 7, 8, 9, 10, 11, 12, 13, 14, 16")]
     pub write: Option<Write>,
+    /// Set if [`Write::is_deep`]. Without it, such a write is from `3281029`, which skipped it.
+    #[prost(bool, tag = "17")]
+    pub is_deep: bool,
 }
 
 /// A change of the state.
@@ -79,6 +82,13 @@ pub struct Lease {
     pub granted: u64,
 }
 
+impl Write {
+    /// See [`Request::is_deep`].
+    pub fn is_deep(&self) -> bool {
+        matches!(self, Write::Keys(RequestOp { request: Some(request) }) if request.is_deep())
+    }
+}
+
 impl From<Request> for RequestOp {
     fn from(request: Request) -> RequestOp {
         RequestOp { request: Some(request) }
@@ -92,6 +102,20 @@ impl Request {
         txn.success.iter().chain(&txn.failure).flat_map(|op| &op.request).any(|op| op.any(test))
     }
 
+    /// Whether it may look at many keys.
+    pub fn has_wide_read(&self) -> bool {
+        match self {
+            Request::Range(range) => !range.range_end.is_empty(),
+            Request::Txn(txn) => {
+                let mut requests =
+                    txn.success.iter().chain(&txn.failure).flat_map(|op| &op.request);
+                txn.compare.iter().any(|compare| !compare.range_end.is_empty())
+                    || requests.any(Request::has_wide_read)
+            }
+            Request::Put(_) | Request::DeleteRange(_) => false,
+        }
+    }
+
     /// Whether it may add data.
     pub fn has_put(&self) -> bool {
         self.any(|request| matches!(request, Request::Put(_)))
@@ -102,11 +126,11 @@ impl Request {
     /// # Errors
     /// The first error, in etcd's order.
     pub fn check(&self, max_ops: usize) -> Result<(), Error> {
-        self.check_fields(max_ops)?;
+        self.check_fields(max_ops, MAX_TXN_DEPTH)?;
         self.written().map(drop)
     }
 
-    fn check_fields(&self, max_ops: usize) -> Result<(), Error> {
+    fn check_fields(&self, max_ops: usize, max_depth: usize) -> Result<(), Error> {
         let fail_if = |is_wrong, error| if is_wrong { Err(error) } else { Ok(()) };
         match self {
             Request::Range(range) => {
@@ -124,10 +148,11 @@ impl Request {
             Request::Txn(txn) => {
                 let ops = txn.compare.len().max(txn.success.len()).max(txn.failure.len());
                 let left = max_ops.checked_sub(ops).ok_or(Error::TooManyOps)?;
+                let deeper = max_depth.checked_sub(1).ok_or(Error::TooManyOps)?;
                 fail_if(txn.compare.iter().any(|compare| compare.key.is_empty()), Error::EmptyKey)?;
                 let mut all = txn.success.iter().chain(&txn.failure);
                 all.try_for_each(|op| {
-                    op.request.as_ref().ok_or(Error::KeyNotFound)?.check_fields(left)
+                    op.request.as_ref().ok_or(Error::KeyNotFound)?.check_fields(left, deeper)
                 })
             }
         }

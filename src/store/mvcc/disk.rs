@@ -37,6 +37,8 @@ pub struct Recovered {
     pub life: u32,
     /// The latest known life of each member.
     pub lives: Arc<[Life]>,
+    /// The file and offset of an incomplete last write, which was dropped.
+    pub torn: Option<(String, usize)>,
 }
 
 /// A member's files.
@@ -45,6 +47,15 @@ pub struct Disk<F> {
     store: Store<F>,
     /// The index of the newest complete state file.
     saved: Index,
+    /// The state after the last write, without entries.
+    last: Unstored,
+}
+
+/// A write that changes nothing in `stored`.
+pub(crate) fn state_of(stored: &Stored) -> Unstored {
+    let Stored { term, voted_for, longest_promise, commit, .. } = *stored;
+    let (after, entries) = (stored.log.last_index(), Arc::default());
+    Unstored { term, voted_for, longest_promise, commit, after, entries }
 }
 
 fn name(index: Index) -> String {
@@ -129,8 +140,9 @@ impl<F: Files> Disk<F> {
             stored.commit = stored.commit.max(saved);
             state = snapshot.state;
         }
-        let recovered = Recovered { stored, state, life: opened.life, lives: store.lives() };
-        let mut disk = Disk { store, saved };
+        let (life, lives, torn) = (opened.life, store.lives(), opened.torn);
+        let mut disk = Disk { store, saved, last: state_of(&stored) };
+        let recovered = Recovered { stored, state, life, lives, torn };
         disk.remove(|name| name.starts_with(PREFIX) && index_of(name) != Some(saved))?;
         Ok((disk, recovered))
     }
@@ -147,6 +159,8 @@ impl<F: Files> Disk<F> {
             self.drop_before(snapshot)?;
         }
         self.store.set_lives(&job.lives);
+        let after = job.unstored.after + job.unstored.entries.len() as Index;
+        self.last = Unstored { after, entries: Arc::default(), ..job.unstored };
         Ok(size + self.store.write(&job.unstored)?)
     }
 
@@ -155,6 +169,16 @@ impl<F: Files> Disk<F> {
     /// # Errors
     /// Any I/O error. The member must then stop.
     pub fn sync(&mut self) -> Result<(), StoreError> {
+        self.store.sync()
+    }
+
+    /// Adds an empty write before a member stops. No damage to the write before it can then look
+    /// like a power loss (rule R55).
+    ///
+    /// # Errors
+    /// Any I/O error.
+    pub fn seal(&mut self) -> Result<(), StoreError> {
+        self.store.write(&self.last)?;
         self.store.sync()
     }
 

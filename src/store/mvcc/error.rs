@@ -1,4 +1,5 @@
-//! The errors of a request. Clients recognise them by their text, so it is exactly etcd's.
+//! The errors of a request. Clients recognise them by their text, so it is exactly etcd's
+//! wherever etcd has the same error.
 
 /// Why a request failed. After `Timeout` or `Stopped` a write may still take effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -30,6 +31,10 @@ pub enum Error {
     TtlTooLarge,
     #[error("etcdserver: mvcc: database space exceeded")]
     NoSpace,
+    #[error("etcdserver: the transaction reads too much: use fewer or smaller ranges")]
+    ReadsTooMuch,
+    #[error("etcdserver: the transaction took effect, but its response is too large")]
+    ResponseTooLarge,
     #[error("etcdserver: too many requests")]
     TooManyRequests,
     #[error("etcdserver: a cluster has at most 9 members")]

@@ -7,7 +7,7 @@
 //! - [`watch`] reads events from such views.
 //! - [`node`] is one member. It turns requests and messages into actions for its caller.
 //! - [`frame`] encodes the messages between members, and [`snapshot`] the whole state.
-//! - [`disk`] keeps the log and the snapshots in files.
+//! - [`disk`] keeps the log and the snapshots in files. [`recovery`] founds a cluster from them.
 
 pub mod api;
 pub mod command;
@@ -15,6 +15,7 @@ pub mod disk;
 mod error;
 pub mod frame;
 pub mod node;
+pub mod recovery;
 pub mod snapshot;
 pub mod state;
 pub mod watch;

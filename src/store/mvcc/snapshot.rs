@@ -12,10 +12,12 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::api::{AlarmMember, KeyValue};
 use crate::command::Lease;
-use crate::state::{Keys, Members, State};
+use crate::state::{Keys, Members, RANKS, State};
 
 const MAGIC: &[u8] = b"laconic state 1\n";
 const CHUNK_BYTES: usize = 256 << 10;
+/// No index, term or revision gets this large. Larger ones could overflow later.
+const MAX_NUMBER: u64 = 1 << 60;
 
 /// The state at an index, and the log's terms and configuration up to there.
 #[derive(Clone, Debug)]
@@ -137,15 +139,28 @@ impl Snapshot {
             }
         };
         let head = Head::decode(&*chunk()?)?;
+        if !(-1..=MAX_NUMBER as i64).contains(&head.compacted) {
+            return Err(invalid("the snapshot's compacted revision is out of range"));
+        }
         let (mut base, mut keys) = (Log::default(), Keys::new(head.compacted));
         for Row { through, term, command } in head.rows {
+            if through <= base.last_index() || through > MAX_NUMBER || term > MAX_NUMBER {
+                return Err(invalid("the snapshot's log is out of order"));
+            }
             base.push_row(through, Entry { term, command: command.into() });
         }
+        let ranks = base.members().map_or(0, |members| members.ranks());
+        if ranks.max(head.members.slots.len()) > RANKS {
+            return Err(invalid("the snapshot has too many members"));
+        }
         while let Some(body) = Some(chunk()?).filter(|body| !body.is_empty()) {
-            Versions::decode(&*body)?
-                .versions
-                .into_iter()
-                .for_each(|version| keys.restore(version));
+            for version in Versions::decode(&*body)?.versions {
+                let is_next = (1..=keys.revision() + 1).contains(&version.mod_revision);
+                if !is_next || !(0..=MAX_NUMBER as i64).contains(&version.version) {
+                    return Err(invalid("the snapshot's revisions are out of order"));
+                }
+                keys.restore(version);
+            }
         }
         keys.close_revision();
         if keys.digest() != head.digest {

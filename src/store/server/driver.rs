@@ -8,12 +8,12 @@ use laconic_mvcc::Error;
 use laconic_mvcc::api::alarm;
 use laconic_mvcc::node::{Action, Node, RequestId};
 use laconic_mvcc::state::Outcome;
-use laconic_raft::{MemberSet, Micros};
+use laconic_raft::{Member, MemberSet, Micros};
 use laconic_records::MonotonicClock;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::failure::{Failure, REPLACE};
-use crate::handle::{Event, Handle, Reply, View};
+use crate::handle::{Event, Handle, LinkState, Reply, View};
 use crate::observe::Instruments;
 use crate::peers::Peers;
 use crate::workers::{LogJob, Workers};
@@ -23,6 +23,9 @@ const TURN_EVENTS: usize = 256;
 const LONGEST_SLEEP: Duration = Duration::from_secs(60);
 /// A removed member may still have to answer the request that removed it.
 const LEAVE_AFTER: Micros = Micros::from_seconds(1);
+/// How long a member that stops waits for each of its last two syncs.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
+const STALLED: &str = "the disk has stalled, so the last entries may not be synced";
 
 pub struct Driver {
     pub node: Node,
@@ -38,17 +41,19 @@ pub struct Driver {
     pub leave_at: Micros,
 }
 
-pub fn view_of(node: &Node, connected: MemberSet, is_ready: bool) -> Arc<View> {
+pub fn view_of(node: &Node, connected: MemberSet, is_ready: bool) -> View {
     let (raft, state) = (node.raft(), node.state().clone());
-    Arc::new(View {
+    View {
         state,
         term: raft.term(),
         commit: raft.commit(),
         leader: raft.trusted_leader(),
         configured: raft.configuration(),
         connected,
+        unreachable: MemberSet::EMPTY,
+        not_upgraded: MemberSet::EMPTY,
         is_ready,
-    })
+    }
 }
 
 impl Driver {
@@ -56,11 +61,7 @@ impl Driver {
     pub async fn run(mut self, mut events: mpsc::Receiver<Event>) -> Result<(), Failure> {
         let mut arrived = Vec::new();
         loop {
-            let actions = self.node.turn(self.clock.now());
-            // An answered client must find its result in the view.
-            self.publish();
-            actions.into_iter().for_each(|action| self.perform(action));
-            self.instruments.flush();
+            self.turn();
             if self.node.raft().outdated().is_some() {
                 let cause = format!("another member knows a later state of this folder: {REPLACE}");
                 return Err(Failure::environment(self.handle.flags.folder().display(), cause));
@@ -87,10 +88,42 @@ impl Driver {
                 events.recv_many(&mut arrived, TURN_EVENTS),
             )
             .await;
-            if let Some(end) = arrived.drain(..).find_map(|event| self.handle(event)) {
-                return end;
+            let mut is_stopping = false;
+            for event in arrived.drain(..) {
+                is_stopping |= self.handle(event).transpose()?.is_some();
+            }
+            if is_stopping {
+                return self.flush(events).await;
             }
         }
+    }
+
+    fn turn(&mut self) {
+        self.node.withdraw(|id| self.writes.get(&id).is_some_and(Reply::is_closed));
+        let actions = self.node.turn(self.clock.now());
+        // An answered client must find its result in the view.
+        self.publish();
+        actions.into_iter().for_each(|action| self.perform(action));
+        self.instruments.flush();
+    }
+
+    /// Syncs what this member has served but not synced yet (rule R47).
+    async fn flush(&mut self, mut events: mpsc::Receiver<Event>) -> Result<(), Failure> {
+        let synced = async {
+            while !self.node.flush() {
+                self.turn();
+                let Some(event) = events.recv().await else { break };
+                self.handle(event).transpose()?;
+            }
+            Ok::<(), Failure>(())
+        };
+        let synced = tokio::time::timeout(FLUSH_TIMEOUT, synced).await;
+        let stalled = |_| Failure::environment(self.handle.flags.folder().display(), STALLED);
+        synced.map_err(stalled)??;
+        let (done, sealed) = oneshot::channel();
+        let _ = self.workers.log.send(LogJob::Seal(done));
+        let sealed = tokio::time::timeout(FLUSH_TIMEOUT, sealed).await.map_err(stalled)?;
+        Ok(sealed.unwrap_or(Ok(()))?)
     }
 
     /// Returns the member's result if the event stops it.
@@ -100,16 +133,7 @@ impl Driver {
             Event::Write(write, reply) => drop(self.writes.insert(node.write(now, write), reply)),
             Event::Read(query, reply) => drop(self.reads.insert(node.read(now, query), reply)),
             Event::Call(call) => call(node, now),
-            Event::Connected(member, true) => {
-                self.views.send_modify(|view| Arc::make_mut(view).connected.insert(member));
-                if node.raft().configuration().has(member) {
-                    node.on_connected(now, member);
-                }
-            }
-            Event::Connected(member, false) => {
-                self.views.send_modify(|view| Arc::make_mut(view).connected.remove(member));
-                node.on_disconnected(now, member);
-            }
+            Event::Link(member, state) => self.on_link(now, member, &state),
             Event::Ready => self.views.send_modify(|view| Arc::make_mut(view).is_ready = true),
             Event::Removed => self.leave_at = self.leave_at.min(now + LEAVE_AFTER),
             Event::Observe(reply) => drop(reply.send(Ok(self.instruments.publish(
@@ -123,6 +147,32 @@ impl Driver {
         None
     }
 
+    fn on_link(&mut self, now: Micros, member: Member, state: &LinkState) {
+        self.views.send_modify(|view| {
+            let View { connected, unreachable, not_upgraded, .. } = Arc::make_mut(view);
+            match state {
+                LinkState::Open { version } => {
+                    connected.insert(member);
+                    unreachable.remove(member);
+                    if *version > 1 {
+                        not_upgraded.remove(member)
+                    } else {
+                        not_upgraded.insert(member)
+                    }
+                }
+                LinkState::Closed => connected.remove(member),
+                LinkState::Unreachable => unreachable.insert(member),
+            }
+        });
+        match state {
+            LinkState::Open { .. } if self.node.raft().configuration().has(member) => {
+                self.node.on_connected(now, member)
+            }
+            LinkState::Closed => self.node.on_disconnected(now, member),
+            _ => {}
+        }
+    }
+
     /// Publishes a new view if clients could see a difference.
     fn publish(&self) {
         let (old, state, raft) = (self.handle.view(), self.node.state(), self.node.raft());
@@ -130,7 +180,9 @@ impl Driver {
         if before == (state.index, state.keys.history_from(), raft.term(), raft.trusted_leader()) {
             return;
         }
-        self.views.send_replace(view_of(&self.node, old.connected, old.is_ready));
+        let View { connected, unreachable, not_upgraded, is_ready, .. } = *old;
+        let new = View { unreachable, not_upgraded, ..view_of(&self.node, connected, is_ready) };
+        self.views.send_replace(new.into());
         if !Arc::ptr_eq(&old.state.members, &state.members) {
             self.peers.learn(&state.members);
         }
@@ -153,6 +205,7 @@ impl Driver {
     fn perform(&mut self, action: Action) {
         match action {
             Action::Send(to, bytes) => self.peers.send(to, bytes),
+            Action::CheckConnection(to) => self.peers.check(to),
             Action::SendSnapshot(to, frame, snapshot) => {
                 drop(tokio::spawn(self.peers.clone().send_snapshot(to, frame, snapshot)))
             }
@@ -160,10 +213,12 @@ impl Driver {
             Action::Save(snapshot) => drop(self.workers.save.send(snapshot)),
             Action::Apply(job) => drop(self.workers.apply.send(job)),
             Action::Written(id, result) => {
-                if matches!(result, Err(Error::Timeout | Error::TooManyRequests)) {
+                let client = self.writes.remove(&id);
+                let has_left = client.as_ref().is_some_and(Reply::is_closed);
+                if has_left || matches!(result, Err(Error::Timeout | Error::TooManyRequests)) {
                     metrics::counter!("etcd_server_proposals_failed_total").increment(1);
                 }
-                answer(self.writes.remove(&id), result);
+                answer(client, result);
             }
             Action::Read(id, result) => answer(self.reads.remove(&id), result),
             Action::Record(record) => self.instruments.record(&record, &self.node),

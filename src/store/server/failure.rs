@@ -16,8 +16,8 @@ pub enum Failure {
 }
 
 /// The advice for a member whose data is lost.
-pub(crate) const REPLACE: &str =
-    "replace this member with `etcdctl member remove` and `member add`";
+pub(crate) const REPLACE: &str = "replace this member with `etcdctl member remove`, `member add` and an empty folder; without a \
+     quorum, use --force-new-cluster on an intact member, or --restore a backup";
 
 impl Failure {
     pub(crate) fn input(place: impl Display, cause: impl Display) -> Failure {
@@ -35,9 +35,7 @@ impl From<StoreError> for Failure {
             StoreError::Dismissed { folder } => {
                 Failure::environment(folder, "this member was removed from the cluster")
             }
-            StoreError::Missing { .. } | StoreError::Shortened { .. } => {
-                Failure::environment(error, REPLACE)
-            }
+            _ if error.is_loss() => Failure::environment(error, REPLACE),
             _ => Failure::Environment(error.to_string()),
         }
     }

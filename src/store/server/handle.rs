@@ -8,40 +8,14 @@ use laconic_mvcc::api::ResponseHeader;
 use laconic_mvcc::command::Write;
 use laconic_mvcc::frame::Query;
 use laconic_mvcc::node::Node;
-use laconic_mvcc::state::{Members, Outcome, State};
+use laconic_mvcc::state::{Outcome, State};
 use laconic_raft::{Configuration, Index, Member, MemberSet, Micros, Term};
-use prost::Message;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::failure::Failure;
 use crate::flags::Flags;
-
-/// A member's identity. It is stored in the data folder and never changes.
-#[derive(Clone, PartialEq, Message)]
-pub struct Identity {
-    #[prost(fixed64, tag = "1")]
-    pub cluster_id: u64,
-    #[prost(fixed64, tag = "2")]
-    pub member_id: u64,
-    #[prost(uint32, tag = "3")]
-    pub rank: u32,
-    /// Its first life.
-    #[prost(uint32, tag = "4")]
-    pub since: u32,
-    /// The members that founded the cluster.
-    #[prost(message, required, tag = "5")]
-    pub initial: Members,
-    /// The members when this one joined. It needs their URLs before it has any log.
-    #[prost(message, required, tag = "6")]
-    pub known: Members,
-}
-
-impl Identity {
-    pub fn me(&self) -> Member {
-        Member(self.rank as u8)
-    }
-}
+use crate::identity::Identity;
 
 /// An immutable view of a member.
 #[derive(Clone)]
@@ -54,6 +28,10 @@ pub struct View {
     pub configured: Configuration,
     /// This member, and those that it has a connection to.
     pub connected: MemberSet,
+    /// The members that it has tried and failed to connect to.
+    pub unreachable: MemberSet,
+    /// The members that spoke version 1 of the peer protocol when they were last connected.
+    pub not_upgraded: MemberSet,
     /// Whether this member has caught up since its start.
     pub is_ready: bool,
 }
@@ -69,6 +47,13 @@ impl View {
     }
 }
 
+/// A change of the connection on which this member sends to another.
+pub enum LinkState {
+    Open { version: u32 },
+    Closed,
+    Unreachable,
+}
+
 pub type Reply<T> = oneshot::Sender<Result<T, Error>>;
 type Call = Box<dyn FnOnce(&mut Node, Micros) + Send>;
 
@@ -77,7 +62,7 @@ pub enum Event {
     Write(Write, Reply<Outcome>),
     Read(Option<Query>, Reply<i64>),
     Call(Call),
-    Connected(Member, bool),
+    Link(Member, LinkState),
     Ready,
     /// Another member reports that this one was removed.
     Removed,
@@ -139,6 +124,14 @@ impl Handle {
     pub async fn linearizable(&self) -> Result<Arc<View>, Error> {
         self.ask(|reply| Event::Read(None, reply)).await?;
         Ok(self.view())
+    }
+
+    /// Whether a write to this member's disk is taking very long.
+    pub async fn is_stalled(&self) -> bool {
+        let ask = |reply: Reply<bool>| {
+            Event::call(|node, now| reply.send(Ok(node.is_stalled(now))).unwrap_or(()))
+        };
+        self.ask(ask).await == Ok(true)
     }
 
     /// Waits for a view that satisfies `test`, at most for the request timeout.

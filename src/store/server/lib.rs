@@ -1,6 +1,7 @@
 //! `laconic serve`: a member of the multi-version store as a process, with etcd's v3 API.
 //!
-//! - `flags` reads etcd's flags, `bootstrap` finds or creates the member, and `serve` starts it.
+//! - `flags` reads etcd's flags, `bootstrap` opens the member's folder, and `serve` starts it.
+//!   At the first start, `founding` gives it an `identity`.
 //!   `stop` ends it.
 //! - `driver` runs the member's `Node` on a thread that it shares only with `peers`. `workers`
 //!   write to the disk and apply entries on their own threads.
@@ -15,8 +16,10 @@ mod compactor;
 mod driver;
 mod failure;
 mod flags;
+mod founding;
 mod grpc;
 mod handle;
+mod identity;
 mod listen;
 mod observe;
 mod pages;

@@ -82,6 +82,7 @@ async fn check(handle: &Handle, name: &str) -> Result<(), String> {
             return Err("RAFT NO LEADER".into());
         }
         "linearizable_read" if !handle.view().is_ready => return Err("CATCHING UP".into()),
+        "linearizable_read" if handle.is_stalled().await => return Err("DISK STALLED".into()),
         "linearizable_read" => handle.linearizable().await.map(drop),
         // A local read needs only a view, so check that the driver still makes them.
         _ => handle.ask(|reply| Event::call(|_, _| reply.send(Ok(())).unwrap_or(()))).await,

@@ -132,7 +132,7 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<(), Failure>
         Instant::now() + 2 * Duration::from_micros(settings.tuning.election_timeout_min_us);
     let node = Node::new(me, settings, random(), clock.now(), recovered);
     let (events, arrived) = mpsc::channel(QUEUED_EVENTS);
-    let views = watch::Sender::new(view_of(&node, MemberSet::only(me), false));
+    let views = watch::Sender::new(Arc::new(view_of(&node, MemberSet::only(me), false)));
     let (watchers, scans) =
         (Semaphore::new(flags.max_watchers as usize), Arc::new(Semaphore::new(CONCURRENT_SCANS)));
     let handle = Arc::new(Handle {

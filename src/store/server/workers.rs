@@ -2,7 +2,7 @@
 
 use std::sync::mpsc::{Sender, channel};
 use std::thread;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use laconic_mvcc::disk::{self, Disk, WriteJob};
 use laconic_mvcc::node::ApplyJob;
@@ -10,17 +10,22 @@ use laconic_mvcc::snapshot::Snapshot;
 use laconic_raft::Micros;
 use laconic_wal::{Folder, StoreError, Written};
 use metrics::{counter, histogram};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 
 use crate::failure::Failure;
 use crate::handle::Event;
 
 pub const SYNCS: &str = "laconic_syncs_total";
 
+/// A write that takes this long is logged.
+const SLOW_WRITE: Duration = Duration::from_secs(1);
+
 pub enum LogJob {
     Write(Box<WriteJob>),
     /// Remove the files that a saved snapshot replaces.
     Retire(Box<Snapshot>),
+    /// Make the last write, because the member stops.
+    Seal(oneshot::Sender<Result<(), StoreError>>),
 }
 
 /// The queue of each thread. The node has at most one job of each kind in progress.
@@ -55,6 +60,9 @@ fn write(disk: &mut Disk<Folder>, job: &WriteJob) -> Result<Event, StoreError> {
     let bytes = disk.write(job)?;
     disk.sync()?;
     let took = began.elapsed();
+    if took >= SLOW_WRITE {
+        tracing::warn!("the disk took {took:.1?} for a write of {bytes} bytes");
+    }
     let cause = match (&job.snapshot, job.unstored.entries.len()) {
         (Some(_), _) => "catch_up",
         (None, 0) => "state",
@@ -69,11 +77,18 @@ fn write(disk: &mut Disk<Folder>, job: &WriteJob) -> Result<Event, StoreError> {
 impl Workers {
     pub fn start(mut disk: Disk<Folder>, events: &mpsc::Sender<Event>) -> Result<Workers, Failure> {
         let mut folder = disk.files().beside()?;
+        let mut has_failed = false;
         let log = spawn("log", events, move |job| {
             Some(match job {
+                _ if has_failed => return None,
                 // After a failed write the disk's content is unknown, so the member must stop.
-                LogJob::Write(job) => {
-                    write(&mut disk, &job).unwrap_or_else(|error| Event::Stop(Err(error.into())))
+                LogJob::Write(job) => write(&mut disk, &job).unwrap_or_else(|error| {
+                    has_failed = true;
+                    Event::Stop(Err(error.into()))
+                }),
+                LogJob::Seal(done) => {
+                    let _ = done.send(disk.seal());
+                    return None;
                 }
                 LogJob::Retire(snapshot) => saved(disk.retire(&snapshot)),
             })

@@ -29,6 +29,19 @@ pub struct Setup {
     pub apply: Micros,
     /// How much faster than true time a clock may run, in parts per thousand.
     pub drift: u64,
+    /// Of each connection, in bytes per second.
+    pub bandwidth: u64,
+    /// The size of the rare large values; 0: there are none.
+    pub max_value_bytes: u64,
+}
+
+impl Setup {
+    /// Fast machines on a fast network.
+    pub const fn calm(members: u64, settings: Settings) -> Setup {
+        let (latency, sync, apply) = (Micros(200), Micros(1_000), Micros(50));
+        let (drift, bandwidth, max_value_bytes) = (0, u64::MAX, 0);
+        Setup { members, settings, latency, sync, apply, drift, bandwidth, max_value_bytes }
+    }
 }
 
 /// The machine of one member.
@@ -47,6 +60,11 @@ pub struct Host {
     pub paused_until: Micros,
     /// No sync ends before this time.
     pub stalled_until: Micros,
+    /// No entry is applied before this time.
+    pub applies_from: Micros,
+    /// The extra time of each message from or to it, and to store a snapshot from the leader.
+    pub distance: Micros,
+    pub install_time: Micros,
 }
 
 /// One life of a member.
@@ -76,6 +94,14 @@ pub struct Link {
     /// The host and life at the other end, while it is open.
     pub peer: Option<(usize, u32)>,
     pub last_arrival: Micros,
+    /// When its last byte has left.
+    pub free_at: Micros,
+    /// Whether it looks open but delivers nothing, as behind a broken proxy.
+    pub is_silent: bool,
+    /// The term and the last index of the entries sent on it.
+    pub sent: (Term, Index),
+    /// Whether the receiver has refused an append, so that entries may be sent again.
+    pub may_repeat: bool,
     /// The frames that wait for a connection, and since when.
     pub waiting: Vec<(Micros, Vec<u8>)>,
 }

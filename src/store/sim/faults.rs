@@ -1,5 +1,7 @@
 //! Random faults. Each ends by itself.
 
+use laconic_campaign::random_stream::RandomStream;
+use laconic_raft::tuning::Reads;
 use laconic_raft::{MemberSet, Micros};
 
 use crate::cluster::Cluster;
@@ -24,13 +26,31 @@ impl Cluster {
         }
     }
 
+    /// Injects the fault that `seed` describes. With its own random numbers, it stays the same
+    /// when a case is shrunk.
+    pub fn inject_fault(&mut self, seed: u64) {
+        let shared = std::mem::replace(&mut self.random, RandomStream::new(seed, "fault", 0));
+        self.inject_any_fault();
+        self.random = shared;
+    }
+
     /// Half of the faults are aimed at the leader.
-    pub fn inject_fault(&mut self) {
+    fn inject_any_fault(&mut self) {
         let (Some(any), Some(other)) = (self.any_running(), self.any_running()) else { return };
         let host = self.leader().filter(|_| self.one_in(2)).unwrap_or(any);
         let span = Micros(self.random.below(LONGEST_FAULT.0) >> (2 * self.random.below(3)));
+        let name = match self.random.below(24) {
+            kind @ 0..16 => self.break_down(kind, [host, other], span),
+            kind => self.disturb(kind - 16, [host, other], span),
+        };
+        self.note(host, format_args!("fault for {span} s: {name}"));
+        self.count(name);
+    }
+
+    /// Crashes, partitions and failing disks.
+    fn break_down(&mut self, kind: u64, [host, other]: [usize; 2], span: Micros) -> &'static str {
         let end = self.now + span;
-        let name = match self.random.below(16) {
+        match kind {
             kind @ 0..=2 => {
                 self.crash(host, kind > 0, span);
                 "crashes"
@@ -85,8 +105,50 @@ impl Cluster {
                 });
                 "requests to transfer leadership"
             }
-        };
-        self.note(host, format_args!("fault for {span} s: {name}"));
-        self.count(name);
+        }
+    }
+
+    /// Slowness, silence, and operators.
+    fn disturb(&mut self, kind: u64, [host, other]: [usize; 2], span: Micros) -> &'static str {
+        let end = self.now + span;
+        match kind {
+            // Reads under a lease trust the clock.
+            0 if self.setup.settings.tuning.reads == Reads::Confirm => {
+                let paused_until = &mut self.hosts[host].paused_until;
+                let from = self.now.max(std::mem::replace(paused_until, end.max(*paused_until)));
+                let process = self.process(host);
+                process.started = process.started + end.since(from);
+                "pauses with a stopped clock"
+            }
+            0 | 1 => {
+                self.hosts[host].applies_from = end;
+                "slow applies"
+            }
+            2 => {
+                self.hosts[host].distance = self.about(Micros::from_millis(75));
+                self.at(end, move |cluster| cluster.hosts[host].distance = Micros(0));
+                "distant members"
+            }
+            3 => {
+                self.silence(host, other);
+                "silent connections"
+            }
+            4 => {
+                self.terminate(host, span, self.now + Micros::from_seconds(1));
+                "clean stops"
+            }
+            5 if self.one_in(2) => {
+                self.back_up_and_restore(host);
+                "backups restored"
+            }
+            5 => {
+                self.force_new_cluster(host);
+                "new clusters forced"
+            }
+            _ => {
+                self.damage_files(host);
+                "damaged files"
+            }
+        }
     }
 }

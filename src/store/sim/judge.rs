@@ -52,7 +52,8 @@ pub struct Judge {
     pub expired: BTreeMap<Index, Micros>,
     /// Until when each lease must last.
     promised: BTreeMap<Index, Micros>,
-    log: Vec<Entry>,
+    /// The committed entries.
+    pub log: Vec<Entry>,
     results: BTreeMap<Name, (Write, Option<Result<Outcome, Error>>)>,
     members_at: BTreeMap<Index, Arc<Members>>,
 }
@@ -77,6 +78,18 @@ impl Judge {
                 None => self.append(now, entry),
             }
         }
+    }
+
+    /// Takes over entries from the cluster that this one was recovered from.
+    pub fn inherit<'a>(&mut self, entries: impl IntoIterator<Item = &'a Entry>) {
+        for entry in entries {
+            self.log.push(entry.clone());
+            let is_command = Configuration::decode(&entry.command).is_none();
+            let command = Command::decode(&*entry.command).ok().filter(|_| is_command);
+            self.model.apply(command.and_then(|command| command.write).as_ref());
+        }
+        let leases = self.model.latest().leases.clone();
+        leases.into_values().for_each(|lease| self.promise(lease, Micros(0)));
     }
 
     fn append(&mut self, now: Micros, entry: &Entry) {
@@ -142,7 +155,10 @@ impl Judge {
 
     /// Checks a read that is answered from `state`, or a query that is answered with `value`.
     pub fn check_read(&mut self, asked: &Asked, state: &State, value: i64) {
-        let (first, last) = (asked.commit as usize, state.index as usize);
+        // A renewal does not wait until its member has applied the log.
+        let is_renewed = matches!(asked.call, Call::Query(Query::Renew(_))) && value > 0;
+        let last = if is_renewed { self.commit() } else { state.index };
+        let (first, last) = (asked.commit as usize, last as usize);
         assert!(first <= last, "a read is stale: it sees index {last}, not {first}");
         // Everything that a lease was during the call, newest first.
         let points = self.model.points[first..=last].iter().rev();

@@ -5,11 +5,14 @@
 //! - `process`, `network` and `files` stand in for the server, TCP and the file system.
 //! - `workload`, `faults` and `operator` draw requests, faults and membership changes.
 //! - `judge` and `watching` compare the answers with `model`. A violation is a panic.
-//! - `campaign` makes one run out of these, and checks that the cluster recovers.
+//! - `rescue` damages files, and recovers clusters from backups and folders.
+//! - `case` makes one run out of these. Then `checks` tests that the cluster has recovered, and
+//!   `strain` that it keeps working under a lasting condition.
 
-mod campaign;
+mod case;
 #[cfg(test)]
 mod cases;
+mod checks;
 mod cluster;
 mod engine;
 mod faults;
@@ -18,8 +21,10 @@ mod model;
 mod network;
 mod operator;
 mod process;
+mod rescue;
+mod strain;
 mod watching;
 mod workload;
 
-pub use campaign::{story, try_seed};
+pub use case::{Case, Violation};
 pub use cluster::Counts;

@@ -161,8 +161,12 @@ impl Model {
                 if results.contains(&Err(Error::LeaseNotFound)) {
                     return Err(Error::LeaseNotFound);
                 }
-                let responses =
-                    results.into_iter().map(|result| Ok(ResponseOp { response: Some(result?) }));
+                let responses = results.into_iter().map(|mut result| {
+                    if let Ok(Response::Txn(nested)) = &mut result {
+                        nested.header = Some(ResponseHeader::default());
+                    }
+                    Ok(ResponseOp { response: Some(result?) })
+                });
                 let responses = responses.collect::<Result<_, Error>>()?;
                 Response::Txn(TxnResponse { header: header(keys), succeeded, responses })
             }

@@ -2,6 +2,7 @@
 //! one. Frames can be lost, and are never duplicated.
 
 use laconic_mvcc::frame::{Body, Frame};
+use laconic_mvcc::node::Node;
 use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::{Members, RANKS};
 use laconic_raft::{Member, Message, Micros};
@@ -13,8 +14,68 @@ const REDIAL_AFTER: Micros = Micros::from_millis(500);
 const STALE_AFTER: Micros = Micros::from_seconds(2);
 /// A connection breaks when its data gets no acknowledgement for this long.
 const TCP_TIMEOUT: Micros = Micros::from_seconds(5);
+/// A connection that is checked and does not answer is closed after this time.
+const CHECK_TIMEOUT: Micros = Micros::from_seconds(3);
+
+/// `snapshot` as its receiver decodes it, and its size.
+pub fn copy_of(snapshot: &Snapshot) -> (Snapshot, usize) {
+    let mut bytes = Vec::new();
+    let encoded = snapshot.encode(|piece| std::io::Write::write_all(&mut bytes, piece));
+    (encoded.and_then(|()| Snapshot::decode(&*bytes)).expect("a valid snapshot"), bytes.len())
+}
+
+impl Link {
+    /// Checks that a leader does not send what is still on its way.
+    fn check_news(&mut self, frame: &Frame) {
+        let Body::Raft(Message::Append(append)) = &frame.body else { return };
+        if !append.entries.is_empty() {
+            let is_new = (append.term, append.previous.index) >= self.sent;
+            assert!(is_new || std::mem::take(&mut self.may_repeat), "an entry is sent again");
+            self.sent = (append.term, append.through());
+        }
+    }
+}
 
 impl Cluster {
+    /// The time that `bytes` take on a connection.
+    fn sending_time(&self, bytes: usize) -> Micros {
+        Micros(bytes as u64 * 1_000_000 / self.setup.bandwidth)
+    }
+
+    fn latency(&mut self, from: usize, to: usize) -> Micros {
+        self.about(self.setup.latency) + self.hosts[from].distance + self.hosts[to].distance
+    }
+
+    /// The connection from `host` to `to` delivers nothing more, but does not close.
+    pub fn silence(&mut self, host: usize, to: usize) {
+        let link = self.link(host, to);
+        link.is_silent = link.peer.is_some();
+    }
+
+    pub fn check_connection(&mut self, host: usize, to: Member) {
+        if let Link { peer: Some(peer), is_silent: true, .. } = self.process(host).links[to.rank()]
+        {
+            self.at_host(host, self.now + CHECK_TIMEOUT, move |cluster| {
+                if cluster.link(host, peer.0).is_silent {
+                    cluster.disconnect_after(host, peer, Micros(0));
+                }
+            });
+        }
+    }
+
+    /// Replaces the silent connections between followers, which only an election would reveal.
+    pub fn reopen_unused_connections(&mut self) {
+        let mut followers = self.running();
+        followers.retain(|host| Some(*host) != self.leader());
+        for &host in &followers {
+            for &to in &followers {
+                if self.link(host, to).is_silent {
+                    self.disconnect(host, to);
+                }
+            }
+        }
+    }
+
     fn link(&mut self, host: usize, to: usize) -> &mut Link {
         let rank = self.hosts[to].rank.rank();
         &mut self.process(host).links[rank]
@@ -84,7 +145,8 @@ impl Cluster {
             return self.dismiss(host);
         }
         let (rank, peer) = (self.hosts[to].rank, self.life(to).map(|life| (to, life)));
-        let open = Link { host: Some(to), peer, ..Link::default() };
+        let may_repeat = self.link(host, to).may_repeat;
+        let open = Link { host: Some(to), peer, may_repeat, ..Link::default() };
         for (since, bytes) in std::mem::replace(self.link(host, to), open).waiting {
             if self.now < since + STALE_AFTER {
                 self.transmit(host, rank, bytes);
@@ -144,6 +206,10 @@ impl Cluster {
         assert!(is_synced, "a message reveals unsynced state: {frame:?}");
         let link = &mut process.links[to.rank()];
         let Some((to, life)) = link.peer else { return link.waiting.push((now, bytes)) };
+        link.check_news(&frame);
+        if link.is_silent {
+            return;
+        }
         let leaves = self.blocked_until(host, to);
         if leaves > now + TCP_TIMEOUT {
             return self.disconnect_after(host, (to, life), TCP_TIMEOUT);
@@ -151,8 +217,16 @@ impl Cluster {
         if self.life(to) != Some(life) || (now < self.flaky_until && self.one_in(20)) {
             return;
         }
-        let arrival =
-            (leaves + self.about(self.setup.latency)).max(self.link(host, to).last_arrival);
+        let (takes, latency) = (self.sending_time(bytes.len()), self.latency(host, to));
+        let link = self.link(host, to);
+        link.free_at = link.free_at.max(leaves) + takes;
+        let (arrival, rank) =
+            ((link.free_at + latency).max(link.last_arrival), self.hosts[host].rank);
+        for before in (0..takes.0).step_by(Node::BYTES_NOTICE.0 as usize).skip(1) {
+            self.at_host(to, arrival.since(Micros(before)), move |cluster| {
+                cluster.input(to, |node, now| node.on_bytes(now, rank));
+            });
+        }
         self.link(host, to).last_arrival = arrival;
         self.at_host(to, arrival, move |cluster| cluster.deliver(host, to, frame, None));
     }
@@ -161,6 +235,9 @@ impl Cluster {
         let (rank, life) = (self.hosts[from].rank, self.process(to).life);
         if self.rejects(to, from) {
             self.disconnect_after(from, (to, life), self.setup.latency);
+        }
+        if matches!(&frame.body, Body::Raft(Message::AppendReply(one)) if one.refusal.is_some()) {
+            self.link(to, from).may_repeat = true;
         }
         self.input(to, |node, now| node.receive(now, rank, frame, snapshot));
     }
@@ -174,19 +251,18 @@ impl Cluster {
         snapshot: &Snapshot,
     ) {
         let is_slow = self.now < self.flaky_until && self.one_in(2);
+        let ((copy, bytes), index) = (copy_of(snapshot), snapshot.state.index);
         let end = self.now
+            + self.sending_time(bytes)
             + self.about(if is_slow { STALE_AFTER } else { Micros(self.setup.latency.0 * 8) });
         let to = self.process(host).links[rank.rank()].host;
         if let Some(to) = to.filter(|to| self.can_connect(host, *to)) {
-            let mut bytes = Vec::new();
-            let encoded = snapshot.encode(|piece| std::io::Write::write_all(&mut bytes, piece));
-            let copy = encoded.and_then(|()| Snapshot::decode(&*bytes)).expect("a valid snapshot");
             let frame = Frame::decode(&frame).expect("a frame can be decoded");
             self.at_host(to, end, move |cluster| cluster.deliver(host, to, frame, Some(copy)));
         }
         self.count("snapshots sent");
         self.at_host(host, end + self.setup.latency, move |cluster| {
-            cluster.input(host, |node, now| node.on_snapshot_sent(now, rank));
+            cluster.input(host, |node, now| node.on_snapshot_sent(now, rank, index));
         });
     }
 }

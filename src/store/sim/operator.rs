@@ -3,7 +3,7 @@
 use laconic_campaign::SharedFiles;
 use laconic_mvcc::api::Member;
 use laconic_mvcc::command::Write;
-use laconic_raft::Configuration;
+use laconic_raft::{Configuration, Micros};
 
 use crate::cluster::{Cluster, Host};
 use crate::judge::Call;
@@ -36,6 +36,9 @@ impl Cluster {
                 is_retired: false,
                 paused_until: self.now,
                 stalled_until: self.now,
+                applies_from: self.now,
+                distance: Micros(0),
+                install_time: Micros(0),
             });
             self.at(self.now, move |cluster| cluster.start(host));
         }

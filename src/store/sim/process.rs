@@ -68,6 +68,23 @@ impl Cluster {
         self.at(self.now + down, move |cluster| cluster.start(host));
     }
 
+    /// Stops the member as SIGTERM does. It waits for its last sync, but only `until` then.
+    pub fn terminate(&mut self, host: usize, down: Micros, until: Micros) {
+        self.at_host(host, self.now + Micros::from_millis(10), move |cluster| {
+            if cluster.input(host, |node, _| node.flush()) {
+                let process = cluster.process(host);
+                let is_synced = process.synced.1 >= process.node.state().index;
+                assert!(is_synced, "a member stops before it has synced what it served");
+                // A failure is like a crash.
+                let _ = process.disk.seal();
+            } else if cluster.now < until {
+                return cluster.terminate(host, down, until);
+            }
+            let loses_power = cluster.one_in(2);
+            cluster.crash(host, loses_power, down);
+        });
+    }
+
     /// The member exits because it believes that it was removed.
     pub fn dismiss(&mut self, host: usize) {
         assert!(self.judge.members.find(self.hosts[host].id).is_err(), "a current member exits");
@@ -79,7 +96,7 @@ impl Cluster {
         self.crash(host, false, Micros(0));
     }
 
-    fn clock(&mut self, host: usize) -> Micros {
+    pub fn clock(&mut self, host: usize) -> Micros {
         Micros(self.now.since(self.process(host).started).0 * self.hosts[host].rate / 1_000)
     }
 
@@ -141,13 +158,15 @@ impl Cluster {
     fn perform(&mut self, host: usize, action: Action) {
         match action {
             Action::Send(to, bytes) => self.send(host, to, bytes),
+            Action::CheckConnection(to) => self.check_connection(host, to),
             Action::SendSnapshot(to, frame, snapshot) => {
                 self.send_snapshot(host, to, frame, &snapshot)
             }
             Action::Write(job) => self.write(host, *job),
             Action::Save(snapshot) => self.save(host, *snapshot),
             Action::Apply(job) => {
-                let end = self.now + self.about(self.setup.apply);
+                let begin = self.now.max(self.hosts[host].applies_from);
+                let end = begin + self.about(self.setup.apply);
                 self.at_host(host, end, move |cluster| {
                     cluster.input(host, |node, now| node.on_applied(now, job.run()));
                 });
@@ -197,6 +216,10 @@ impl Cluster {
     }
 
     fn write(&mut self, host: usize, job: WriteJob) {
+        if job.snapshot.is_some() {
+            let Host { stalled_until, install_time, .. } = &mut self.hosts[host];
+            *stalled_until = (self.now + *install_time).max(*stalled_until);
+        }
         let (begin, end) = self.log_job(host);
         let synced = (job.unstored.term, job.unstored.after + job.unstored.entries.len() as Index);
         self.highest_written = self.highest_written.max(synced.1);

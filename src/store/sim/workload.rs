@@ -15,7 +15,13 @@ pub const LONGEST_TTL: u64 = 5;
 
 /// A put of one fixed key.
 pub fn put() -> Call {
-    let put = PutRequest { key: "a".into(), ..PutRequest::default() };
+    put_of(0)
+}
+
+/// The same, with a value of this size.
+pub fn put_of(bytes: u64) -> Call {
+    let value = vec![b'v'; bytes as usize].into();
+    let put = PutRequest { key: "a".into(), value, ..PutRequest::default() };
     Call::Write(Write::Keys(Request::Put(put).into()))
 }
 
@@ -40,6 +46,7 @@ impl Cluster {
                 }
                 12 if self.one_in(3) => Call::Write(Write::Revoke(id)),
                 12 => Call::Write(Write::Compact(self.revision())),
+                13 if self.one_in(50) => Call::Write(Write::Keys(self.deep_transaction().into())),
                 13..=16 => Call::Write(Write::Keys(self.transaction().into())),
                 _ => Call::Write(Write::Keys(self.operation().into())),
             };
@@ -99,10 +106,21 @@ impl Cluster {
             let range_end = if self.one_in(2) { self.key() } else { Bytes::new() };
             return Request::DeleteRange(DeleteRangeRequest { key, range_end, prev_kv });
         }
-        let copies = if self.one_in(20) { 200 } else { 1 };
+        let copies = match self.number(100) {
+            0 => ((self.setup.max_value_bytes / 5) >> self.number(4)).max(1) as usize,
+            1..=5 => 200,
+            _ => 1,
+        };
         let value = self.number(100_000).to_string().repeat(copies).into();
         let lease = self.number(LEASES + 1) * self.number(2);
         Request::Put(PutRequest { key, value, lease, prev_kv, ..PutRequest::default() })
+    }
+
+    /// One operation, nested as deep as etcd allows.
+    fn deep_transaction(&mut self) -> Request {
+        (0..=self.number(128)).fold(self.operation(), |inner, _| {
+            Request::Txn(TxnRequest { success: vec![inner.into()], ..TxnRequest::default() })
+        })
     }
 
     fn transaction(&mut self) -> Request {

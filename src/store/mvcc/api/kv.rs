@@ -175,13 +175,10 @@ pub enum Response {
     Txn(TxnResponse),
 }
 
-#[derive(Clone, PartialEq, Message)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct TxnRequest {
-    #[prost(message, repeated, tag = "1")]
     pub compare: Vec<Compare>,
-    #[prost(message, repeated, tag = "2")]
     pub success: Vec<RequestOp>,
-    #[prost(message, repeated, tag = "3")]
     pub failure: Vec<RequestOp>,
 }
 

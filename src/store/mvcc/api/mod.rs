@@ -6,11 +6,13 @@ mod cluster;
 mod election;
 mod kv;
 mod lease;
+mod nesting;
 mod watch;
 
 pub use cluster::*;
 pub use election::*;
 pub use kv::*;
 pub use lease::*;
+pub use nesting::MAX_TXN_DEPTH;
 pub use prost::bytes::Bytes;
 pub use watch::*;

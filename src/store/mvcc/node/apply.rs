@@ -23,6 +23,8 @@ pub struct ApplyJob {
     pub(super) digests: VecDeque<u64>,
     /// The history before this revision can be freed.
     pub(super) release: Revision,
+    /// This member's rank and life. Only its own clients need results.
+    pub(super) origin: Option<(u32, u32)>,
 }
 
 /// The result of an [`ApplyJob`].
@@ -30,8 +32,8 @@ pub struct ApplyJob {
 pub struct Applied {
     pub(super) state: State,
     pub(super) digests: VecDeque<u64>,
-    /// Each command's index, the command without its write, and its result.
-    pub(super) results: Vec<(Index, Command, Result<Outcome, Error>)>,
+    /// The index, request number and result of each of this member's own commands.
+    pub(super) results: Vec<(Index, u64, Result<Outcome, Error>)>,
     /// The leases that were granted or deleted.
     pub(super) leases: Vec<i64>,
     /// Whether this member's state differs from another's, or an entry could not be read.
@@ -41,7 +43,7 @@ pub struct Applied {
 impl ApplyJob {
     /// Applies the entries.
     pub fn run(self) -> Applied {
-        let ApplyJob { mut state, entries, mut digests, release } = self;
+        let ApplyJob { mut state, entries, mut digests, release, origin } = self;
         let (mut results, mut leases, mut has_diverged) = (Vec::new(), Vec::new(), false);
         for entry in entries.iter() {
             digests.truncate(DIGESTS - 1);
@@ -55,6 +57,9 @@ impl ApplyJob {
                 has_diverged = true;
                 continue;
             };
+            if !command.is_deep && write.is_deep() {
+                continue;
+            }
             let age = (state.index - 1).checked_sub(command.seen_index);
             let own = age.and_then(|age| digests.get(age as usize));
             has_diverged |= own.is_some_and(|own| *own != command.seen_digest);
@@ -64,9 +69,18 @@ impl ApplyJob {
                 Write::Revoke(id) => Some(*id),
                 _ => None,
             });
-            results.push((state.index, command, state.apply(write)));
+            if origin == Some((command.origin, command.life)) {
+                results.push((state.index, command.request, state.apply(write)));
+            } else {
+                state.apply_unasked(write);
+            }
         }
         state.keys.release_history(release);
         Applied { state, digests, results, leases, has_diverged }
     }
+}
+
+/// The state after `entries`, which follow `state`.
+pub fn replay(state: State, entries: Arc<[Entry]>) -> State {
+    ApplyJob { state, entries, digests: VecDeque::new(), release: -1, origin: None }.run().state
 }

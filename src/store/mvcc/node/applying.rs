@@ -12,8 +12,6 @@ use crate::snapshot::Snapshot;
 
 /// The most entries in one job.
 const JOB_ENTRIES: Index = 1_000;
-/// The size of the applied entries that stay in memory for slow followers.
-const KEPT_BYTES: u64 = 8 << 20;
 /// How long watchers can still read the history that a compaction has dropped.
 const HISTORY_GRACE: Micros = Micros::from_seconds(1);
 
@@ -44,6 +42,7 @@ impl Node {
             entries,
             digests: std::mem::take(&mut self.applying.digests),
             release: release.map_or(-1, |(_, revision)| revision),
+            origin: Some((self.raft.member().0.into(), self.life)),
         })));
     }
 
@@ -60,14 +59,13 @@ impl Node {
         }
         let term_before = self.applied_term();
         (self.state, self.applying.digests) = (applied.state, applied.digests);
-        for (index, command, result) in applied.results {
-            if (command.origin, command.life) == (self.raft.member().0.into(), self.life) {
-                self.finish_write(command.request, index, result);
-            }
+        for (index, request, result) in applied.results {
+            self.finish_write(request, index, result);
         }
         if self.applied_term() > term_before {
             self.repeat_lost_writes(self.applied_term());
         }
+        self.leading.revoked.retain(|_, index| *index > self.state.index);
         if let Some(timers) = &mut self.leading.timers {
             for id in applied.leases {
                 match self.state.leases.get(&id) {
@@ -106,15 +104,14 @@ impl Node {
         // Truncation takes linear time, so the log first grows to twice what is kept.
         let log = self.raft.log();
         let dropped = |times| {
-            log.back_from(self.state.index, settings.kept_entries * times, KEPT_BYTES * times) - 1
+            let (entries, bytes) = (settings.kept_entries * times, settings.kept_bytes * times);
+            log.back_from(self.state.index, entries, bytes) - 1
         };
         if dropped(2) <= log.cleaned_through() {
             return;
         }
         // Entries stay for a follower that is catching up, until a new snapshot would be cheaper.
-        let is_needed = !self.receiving.is_empty()
-            || self.now < self.snapshot_pause
-            || self.raft.is_unsent(dropped(1));
+        let is_needed = !self.receiving.is_empty() || self.raft.is_unsent(dropped(1));
         if !is_needed || log.encoded_bytes(log.cleaned_through() + 1, dropped(1)) > 2 * max_bytes {
             self.raft.truncate_front(dropped(1));
         }

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use laconic_raft::{Handled, Index, Input, Member, Micros, Term};
+use laconic_raft::{Handled, Index, Input, Member, MemberSet, Micros, Term};
 use laconic_records::Fact;
 use prost::Message;
 
-use super::parts::{Action, Confirming, Node};
+use super::parts::{Action, Confirming, Node, Queued};
 use super::requests::names;
 use super::timers::LeaseTimers;
 use crate::command::Write;
@@ -17,19 +17,25 @@ const MAX_UNAPPLIED: Index = 5_000;
 /// The most leases that expire in one turn.
 const MAX_EXPIRIES: usize = 1_000;
 
-/// The first fields of a command.
+/// The fields of a command that the leader needs before it is applied.
 #[derive(Message)]
-struct Origin {
+struct Head {
     #[prost(uint32, tag = "2")]
     life: u32,
     #[prost(uint64, tag = "3")]
     request: u64,
+    /// See [`Write::Revoke`].
+    #[prost(int64, optional, tag = "9")]
+    revokes: Option<i64>,
 }
 
 impl Node {
     pub(super) fn enqueue(&mut self, origin: Member, commands: Vec<Arc<[u8]>>) {
         let until = self.now + self.settings.request_timeout;
-        self.leading.queue.extend(commands.into_iter().map(|command| (origin, until, command)));
+        self.leading.queue.extend(commands.into_iter().map(|command| {
+            let Head { life, request, revokes } = Head::decode(&*command).unwrap_or_default();
+            Queued { origin, life, request, revokes, until, command }
+        }));
     }
 
     pub(super) fn on_ask(&mut self, from: Member, term: Term, ask: Ask) {
@@ -68,6 +74,27 @@ impl Node {
         self.propose();
         self.send_snapshots();
         self.reconcile_members();
+        self.continue_transfer();
+    }
+
+    /// Transfers leadership to one of `candidates`, if this member leads. Writes wait until the
+    /// successor has the whole log, but at most for an election timeout.
+    pub fn hand_over(&mut self, now: Micros, candidates: MemberSet) {
+        self.now = now;
+        let until = now + self.settings.tuning.election_timeout_min();
+        self.leading.transfer = self.raft.is_leader().then_some((candidates, until));
+    }
+
+    fn continue_transfer(&mut self) {
+        let (Some((candidates, until)), now) = (self.leading.transfer, self.now) else { return };
+        match self.drive(|raft, out| raft.prepare_successor(now, candidates, out)) {
+            Some(true) => self.drive(|raft, out| raft.hand_over_to(now, candidates, out)),
+            Some(false) if now < until => {}
+            _ => {
+                self.leading.transfer = None;
+                self.propose();
+            }
+        }
     }
 
     /// Does confirmed work. `None`: it must wait until more is applied.
@@ -89,7 +116,15 @@ impl Node {
                 // These are never forwarded: a later leader may have renewed the lease (rule R50).
                 for lease in expired.collect::<Vec<_>>() {
                     let command = self.command(0, Write::Expire(lease));
-                    self.leading.queue.push_back((self.raft.member(), Micros::NEVER, command));
+                    let (origin, life, until) = (self.raft.member(), self.life, Micros::NEVER);
+                    self.leading.queue.push_back(Queued {
+                        origin,
+                        life,
+                        request: 0,
+                        revokes: None,
+                        until,
+                        command,
+                    });
                 }
                 self.leading.is_expiring = false;
             }
@@ -99,7 +134,13 @@ impl Node {
 
     /// `None`: the state is not recent enough, or the lease's expiry is being committed.
     fn query(&mut self, index: Index, query: Query) -> Option<i64> {
-        let timers = self.leading.timers.as_mut().filter(|_| self.state.index >= index)?;
+        let timers = self.leading.timers.as_mut()?;
+        // Only a revocation can end a running lease, so a renewal need not wait behind other
+        // entries. Those may take longer to apply than the lease has left (rule R50).
+        let is_running = |id| timers.get(id).is_some() && !self.leading.revoked.contains_key(&id);
+        if self.state.index < index && !matches!(query, Query::Renew(id) if is_running(id)) {
+            return None;
+        }
         match query {
             Query::Renew(id) => timers.get(id).map_or(Some(0), |(lease, deadline)| {
                 deadline?;
@@ -116,20 +157,31 @@ impl Node {
         }
     }
 
+    /// Whether the entries that are not yet synced and applied leave room for another.
+    fn has_room(&self) -> bool {
+        let (log, applied) = (self.raft.log(), self.state.index);
+        let done = self.raft.synced_through().map_or(applied, |synced| synced.min(applied));
+        log.last_index() < applied + MAX_UNAPPLIED
+            && log.encoded_bytes(done + 1, log.last_index()) < self.settings.backlog_bytes
+    }
+
     fn propose(&mut self) {
-        while self.raft.accepts_proposals(self.now)
-            && self.raft.log().last_index() < self.state.index + MAX_UNAPPLIED
-            && let Some((origin, _, command)) = self.leading.queue.pop_front()
+        while !self.leading.queue.is_empty()
+            && self.leading.transfer.is_none()
+            && self.raft.accepts_proposals(self.now)
+            && self.has_room()
+            && let Some(Queued { origin, life, request, revokes, command, .. }) =
+                self.leading.queue.pop_front()
         {
-            let Origin { life, request } = Origin::decode(&*command).unwrap_or_default();
             if let Some(Handled::Put(index)) = self.step(Input::Propose { ticket: 0, command }) {
                 let (client, request) = names(origin.0.into(), life, request);
                 self.record(Fact::Taken { client, request, index, term: self.raft.term() });
                 self.leading.awaited.push_back((index, origin));
+                self.leading.revoked.extend(revokes.map(|id| (id, index)));
             }
         }
         if !self.leading.queue.is_empty() {
-            self.leading.queue.retain(|(_, until, _)| self.now < *until);
+            self.leading.queue.retain(|queued| self.now < queued.until);
             self.step(Input::LeaderWanted);
         }
     }
@@ -163,11 +215,12 @@ impl Node {
         }
     }
 
-    /// The transfer of a snapshot to `member` has ended, with or without success.
-    pub fn on_snapshot_sent(&mut self, now: Micros, member: Member) {
+    /// The transfer of the snapshot at `index` to `member` has ended, with or without success.
+    pub fn on_snapshot_sent(&mut self, now: Micros, member: Member, index: Index) {
+        self.now = now;
         self.receiving.remove(member);
         self.snapshot_pause = now + self.settings.tuning.election_timeout_min();
-        self.on_connected(now, member);
+        self.drive(|raft, out| raft.resume_after(now, member, index, out));
     }
 
     /// Takes one step from the core's configuration towards the members in the state.
@@ -204,6 +257,7 @@ impl Node {
             self.raft.lacks_commit().iter().map(|member| self.leading.notice_at[member.rank()]);
         let waiting = self.raft.needs_snapshot().without(self.receiving);
         let snapshots = waiting.iter().map(|_| self.snapshot_pause);
-        notices.chain(snapshots).fold(self.expiry_at(), Micros::min)
+        let transfer = self.leading.transfer.map(|(_, until)| until);
+        notices.chain(snapshots).chain(transfer).fold(self.expiry_at(), Micros::min)
     }
 }

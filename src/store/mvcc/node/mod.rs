@@ -5,7 +5,8 @@
 //!
 //! 1. `requests` keeps it until it is answered, and passes it to the leader.
 //! 2. `leading` proposes it, and later notifies the followers of its commit.
-//! 3. `syncing` writes the log, and holds back messages until that is safe.
+//! 3. `syncing` writes the log, and holds back messages until that is safe. `stalls` acts if the
+//!    disk takes too long.
 //! 4. `applying` starts the job in `apply`, and answers the client with its result.
 //!
 //! `turn` connects them to the core.
@@ -16,10 +17,11 @@ mod leading;
 mod parts;
 mod requests;
 mod settings;
+mod stalls;
 mod syncing;
 mod timers;
 mod turn;
 
-pub use apply::{Applied, ApplyJob};
+pub use apply::{Applied, ApplyJob, replay};
 pub use parts::{Action, Node, RequestId};
 pub use settings::Settings;

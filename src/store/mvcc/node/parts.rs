@@ -23,6 +23,8 @@ pub type RequestId = u64;
 pub enum Action {
     /// Send an encoded frame.
     Send(Member, Vec<u8>),
+    /// Check that the connection to a member still delivers, and open a new one if it does not.
+    CheckConnection(Member),
     /// Send an encoded frame and a snapshot. Then call [`Node::on_snapshot_sent`], even on failure.
     SendSnapshot(Member, Vec<u8>, Box<Snapshot>),
     /// Write and sync, then call [`Node::on_written`].
@@ -59,8 +61,10 @@ pub struct Node {
     pub(super) leading: Leading,
     /// The followers to which a snapshot is on its way.
     pub(super) receiving: MemberSet,
-    /// After a snapshot, the log is not truncated and no other is sent before this time.
+    /// After a snapshot, no other is sent before this time.
     pub(super) snapshot_pause: Micros,
+    /// When this member last told its leader that it is alive.
+    pub(super) alive_at: Micros,
 }
 
 #[derive(Debug, Default)]
@@ -84,11 +88,26 @@ pub(super) struct Held {
     pub is_covered: bool,
 }
 
+/// The write in progress.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Writing {
+    pub term: Term,
+    /// The index before its entries, and their number.
+    pub after: Index,
+    pub entries: u32,
+    pub since: Micros,
+    /// Whether the core knows that it is overdue.
+    pub is_overdue: bool,
+    /// When the others committed an entry without it.
+    pub overtaken_at: Option<Micros>,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Syncing {
     pub held: Vec<Held>,
-    /// The term and the number of entries of the write in progress.
-    pub writing: Option<(Term, u32)>,
+    pub writing: Option<Writing>,
+    /// Whether the member is about to stop, so that no sync may wait.
+    pub is_flushing: bool,
     pub synced_term: Term,
     /// When to sync entries that no message waits for.
     pub lazy_at: Option<Micros>,
@@ -141,10 +160,25 @@ pub(super) enum Confirming {
     Expiry(Micros),
 }
 
+/// A command that the core has not accepted yet.
+#[derive(Debug)]
+pub(super) struct Queued {
+    /// The member whose client waits, its life, and the request's number there.
+    pub origin: Member,
+    pub life: u32,
+    pub request: RequestId,
+    /// The lease that it revokes, if any.
+    pub revokes: Option<i64>,
+    /// When it is dropped.
+    pub until: Micros,
+    pub command: Arc<[u8]>,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Leading {
-    /// Commands that the core has not accepted yet, with their origin and timeout.
-    pub queue: VecDeque<(Member, Micros, Arc<[u8]>)>,
+    pub queue: VecDeque<Queued>,
+    /// The possible successors in a transfer of leadership, and when it is given up.
+    pub transfer: Option<(MemberSet, Micros)>,
     /// The uncommitted entries for which a follower's client waits.
     pub awaited: VecDeque<(Index, Member)>,
     pub last_ticket: Ticket,
@@ -154,6 +188,8 @@ pub(super) struct Leading {
     /// `None` until the term's first entry is applied.
     pub timers: Option<LeaseTimers>,
     pub is_expiring: bool,
+    /// The index of each lease's latest revocation, until that is applied.
+    pub revoked: BTreeMap<i64, Index>,
     /// The earliest time for the next commit notice to each follower.
     pub notice_at: [Micros; RANKS],
 }

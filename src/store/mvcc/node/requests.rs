@@ -41,7 +41,8 @@ impl Node {
     pub(super) fn command(&self, request: RequestId, write: Write) -> Arc<[u8]> {
         let (origin, life) = (self.raft.member().0.into(), self.life);
         let (seen_index, seen_digest) = (self.state.index, self.state.keys.digest());
-        Command { origin, life, request, seen_index, seen_digest, write: Some(write) }
+        let (is_deep, write) = (write.is_deep(), Some(write));
+        Command { origin, life, request, seen_index, seen_digest, write, is_deep }
             .encode_to_vec()
             .into()
     }
@@ -61,6 +62,18 @@ impl Node {
             self.requests.unsent.push(id);
         }
         id
+    }
+
+    /// Fails the writes whose clients have left, unless they are in a log or on their way to one.
+    pub fn withdraw(&mut self, has_left: impl Fn(RequestId) -> bool) {
+        let (me, mut left) = ((self.raft.member(), self.life), Vec::new());
+        left.extend(self.requests.unsent.iter().filter(|id| has_left(**id)));
+        self.leading.queue.retain(|queued| {
+            let is_left = (queued.origin, queued.life) == me && has_left(queued.request);
+            left.extend(is_left.then_some(queued.request));
+            !is_left
+        });
+        left.into_iter().for_each(|id| self.fail(id, Error::Timeout));
     }
 
     /// Passes the new requests to the leader. Plain reads share one message, and so do writes.
@@ -117,6 +130,9 @@ impl Node {
         if ask.life != self.life {
             return;
         }
+        // A renewal returns nothing of the state, so a slow apply here must not delay it.
+        let is_renewed = matches!(ask.query, Some(Query::Renew(_))) && value > 0;
+        let index = if is_renewed { 0 } else { index };
         let first = if ask.query.is_some() { ask.request } else { 0 };
         for (id, pending) in self.requests.pending.range_mut(first..=ask.request) {
             if matches!(pending.work, Work::Read(query) if query == ask.query)

@@ -18,6 +18,10 @@ pub struct Settings {
     pub snapshot_bytes: u64,
     /// How many applied entries stay in memory for slow followers.
     pub kept_entries: u64,
+    /// How large they may be together.
+    pub kept_bytes: u64,
+    /// The size of the unsynced or unapplied entries at which a member stops taking more.
+    pub backlog_bytes: u64,
 }
 
 impl Settings {
@@ -52,6 +56,8 @@ impl Settings {
             snapshot_entries: 100_000,
             snapshot_bytes: 32 << 20,
             kept_entries: 5_000,
+            kept_bytes: 8 << 20,
+            backlog_bytes: 32 << 20,
         }
     }
 }

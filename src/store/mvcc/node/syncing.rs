@@ -5,13 +5,15 @@ use laconic_raft::{Member, Message, Micros};
 use laconic_records::Fact;
 use laconic_wal::Written;
 
-use super::parts::{Action, Held, Node};
+use super::parts::{Action, Held, Node, Writing};
 use crate::disk::WriteJob;
 use crate::frame::Body;
 
 /// A follower syncs unacknowledged entries after this time, or when they reach this size.
-const LAZY_FOR: Micros = Micros::from_seconds(5);
+const LAZY_FOR: Micros = Micros::from_millis(200);
 const LAZY_BYTES: u64 = 1 << 20;
+/// The most messages that wait for a stalled disk.
+const MAX_HELD: usize = 256;
 
 impl Node {
     /// Sends a message of the core, or holds it until the state that it reveals is synced.
@@ -30,6 +32,8 @@ impl Node {
             return self.send(to, Body::Raft(message));
         }
         let late_at = self.now + Micros(self.settings.tuning.election_timeout_min_us / 10);
+        // The oldest must stay, or a busy member would never acknowledge anything.
+        self.syncing.held.truncate(MAX_HELD - 1);
         self.syncing.held.push(Held { to, message, late_at, is_covered: false });
     }
 
@@ -43,17 +47,29 @@ impl Node {
             self.syncing.lazy_at = None;
             return self.release(|_| true);
         }
+        if self.must_apply_first() {
+            self.syncing.lazy_at = None;
+            return;
+        }
         let (log, syncing) = (self.raft.log(), &mut self.syncing);
         let is_small = |synced| log.encoded_bytes(synced + 1, log.last_index()) < LAZY_BYTES;
         let may_wait = !self.raft.is_leader()
+            && !syncing.is_flushing
             && syncing.held.is_empty()
             && syncing.unsaved.is_none()
             && self.raft.synced_through().is_some_and(is_small)
             && self.now < *syncing.lazy_at.get_or_insert(self.now + LAZY_FOR);
         if !may_wait && let Some(unstored) = self.raft.take_unstored() {
             syncing.held.iter_mut().for_each(|held| held.is_covered = true);
-            (syncing.writing, syncing.lazy_at) =
-                (Some((unstored.term, unstored.entries.len() as u32)), None);
+            syncing.lazy_at = None;
+            syncing.writing = Some(Writing {
+                term: unstored.term,
+                after: unstored.after,
+                entries: unstored.entries.len() as u32,
+                since: self.now,
+                is_overdue: false,
+                overtaken_at: None,
+            });
             let job = WriteJob {
                 snapshot: syncing.installed.take(),
                 unstored,
@@ -63,10 +79,26 @@ impl Node {
         }
     }
 
+    /// Whether a follower has too much to apply. It then syncs and acknowledges no more entries,
+    /// and the leader's window stops them.
+    fn must_apply_first(&self) -> bool {
+        let unapplied = self.raft.log().encoded_bytes(self.state.index + 1, self.raft.commit());
+        unapplied > self.settings.backlog_bytes
+            && !self.raft.is_leader()
+            && !self.syncing.is_flushing
+            && self.raft.synced_through().is_some()
+    }
+
+    /// Stops delaying syncs, because the member is about to stop. Returns whether all is synced.
+    pub fn flush(&mut self) -> bool {
+        self.syncing.is_flushing = true;
+        self.raft.is_stored()
+    }
+
     /// The last [`Action::Write`] is synced.
     pub fn on_written(&mut self, now: Micros, written: Written) {
         self.now = now;
-        let Some((term, entries)) = self.syncing.writing.take() else { return };
+        let Some(Writing { term, entries, .. }) = self.syncing.writing.take() else { return };
         self.syncing.synced_term = term;
         self.record(Fact::Stored { entries, bytes: written.bytes as u32, took: written.took });
         self.release(|held| held.is_covered);
@@ -95,6 +127,8 @@ impl Node {
         {
             let reply = AppendReply { through: reply.through.min(synced), ..reply };
             self.send(to, Body::Raft(Message::AppendReply(reply)));
+        } else {
+            self.report_alive();
         }
     }
 

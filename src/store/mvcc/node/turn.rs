@@ -13,6 +13,9 @@ use crate::snapshot::Snapshot;
 use crate::state::{RANKS, State};
 
 impl Node {
+    /// See [`Node::on_bytes`].
+    pub const BYTES_NOTICE: Micros = Micros::from_millis(50);
+
     /// Starts the member with rank `me`. `seed` must differ between starts.
     pub fn new(
         me: Member,
@@ -21,7 +24,7 @@ impl Node {
         now: Micros,
         recovered: Recovered,
     ) -> Node {
-        let Recovered { stored, state, life, lives } = recovered;
+        let Recovered { stored, state, life, lives, .. } = recovered;
         let mut raft = Raft::restore(me, RANKS, settings.tuning.clone(), seed, now, stored);
         raft.check_disk(life, seed, lives);
         raft.manage();
@@ -41,6 +44,7 @@ impl Node {
             leading: Default::default(),
             receiving: MemberSet::EMPTY,
             snapshot_pause: now,
+            alive_at: Micros(0),
         };
         node.record(Fact::Began { life, term, last });
         node
@@ -65,6 +69,7 @@ impl Node {
     pub fn turn(&mut self, now: Micros) -> Vec<Action> {
         self.now = now;
         self.expire_requests();
+        self.check_own_write();
         // A wake can make this member the leader, and new proposals need another wake.
         for _ in 0..2 {
             self.dispatch_requests();
@@ -87,6 +92,7 @@ impl Node {
             self.request_deadline(),
             self.leader_deadline(),
             self.sync_deadline(),
+            self.stall_deadline(),
             self.apply_deadline(),
         ];
         own.into_iter().fold(self.raft.deadline(), Micros::min)
@@ -95,6 +101,10 @@ impl Node {
     /// Handles a frame from another member. `snapshot` is the one that the frame announces.
     pub fn receive(&mut self, now: Micros, from: Member, frame: Frame, snapshot: Option<Snapshot>) {
         self.now = now;
+        if self.syncing.is_flushing {
+            // More entries would keep it from ever having synced all.
+            return;
+        }
         let Frame { number, term, body } = frame;
         let (kind, why) = body.kind_and_why();
         // Ignore a removed member whose rank another one has now (rule R39).
@@ -118,6 +128,9 @@ impl Node {
             (Some(Body::Ask(ask)), _) if self.raft.is_leader() => self.on_ask(from, term, ask),
             (Some(Body::Answer(answer)), _) => self.on_answer(answer),
             (Some(Body::Snapshot), Some(snapshot)) => self.install(term, snapshot),
+            (Some(Body::Alive), _) if is_for_leader => {
+                self.drive(|raft, out| raft.on_alive(now, from, out))
+            }
             _ => disposition = Disposition::Stale,
         }
         let fact = Fact::Received { from, number, kind, why, term, disposition };
@@ -137,10 +150,24 @@ impl Node {
         self.drive(|raft, out| raft.on_unreachable(now, member, out));
     }
 
-    /// Transfers leadership to one of `candidates`, if this member leads.
-    pub fn hand_over(&mut self, now: Micros, candidates: MemberSet) {
+    /// A large frame from `member` is still arriving. Call this every [`Node::BYTES_NOTICE`] while
+    /// bytes come in, because all other frames wait behind it (rule R53).
+    pub fn on_bytes(&mut self, now: Micros, member: Member) {
         self.now = now;
-        self.drive(|raft, out| raft.hand_over_to(now, candidates, out));
+        self.drive(|raft, out| raft.on_alive(now, member, out));
+        if self.raft.leader() == Some(member) {
+            self.report_alive();
+        }
+    }
+
+    /// Tells the leader that this follower still hears it.
+    pub(super) fn report_alive(&mut self) {
+        let pause = Micros(self.settings.tuning.election_timeout_min_us / 10);
+        let leader = self.raft.leader().filter(|leader| *leader != self.raft.member());
+        if let Some(leader) = leader.filter(|_| self.now >= self.alive_at + pause) {
+            self.alive_at = self.now;
+            self.send(leader, Body::Alive);
+        }
     }
 
     pub(super) fn step(&mut self, input: Input) -> Option<Handled> {
@@ -186,6 +213,9 @@ impl Node {
     }
 
     pub(super) fn send(&mut self, to: Member, body: Body) {
+        if body.shows_trouble() {
+            self.actions.push(Action::CheckConnection(to));
+        }
         let bytes = self.encode(to, body);
         self.actions.push(Action::Send(to, bytes));
     }

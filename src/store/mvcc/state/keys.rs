@@ -13,7 +13,7 @@ use crate::error::Error;
 pub type Revision = i64;
 
 /// What a version costs towards the quota besides its key and value: roughly its memory.
-const OVERHEAD_BYTES: u64 = 400;
+pub const OVERHEAD_BYTES: u64 = 400;
 
 /// Whether `key` is in a range as etcd writes it. An empty `end` means only `start`, and a zero
 /// byte means no upper end.

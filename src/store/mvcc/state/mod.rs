@@ -1,5 +1,6 @@
 //! The state machine. It is deterministic: time enters only through log entries.
 
+mod allowance;
 mod keys;
 mod members;
 mod txn;
@@ -15,6 +16,7 @@ pub use members::{MAX_MEMBERS, Members, RANKS, Slot};
 use crate::api::{AlarmMember, AlarmRequest, Request, Response, alarm, alarm_action};
 use crate::command::{Lease, Write};
 use crate::error::Error;
+use allowance::Allowance;
 use txn::Txn;
 
 /// What a lease or a member costs towards the quota.
@@ -75,13 +77,30 @@ impl State {
     /// # Errors
     /// As in etcd.
     pub fn read(&self, request: &Request) -> Result<Response, Error> {
-        self.run(request).map(|(response, _)| response)
+        Allowance::of(&self.keys).estimate(&self.keys, request, &|_, _| Ok(()))?;
+        self.run(request, true)?.0.ok_or(Error::ReadsTooMuch)
     }
 
-    fn run(&self, request: &Request) -> Result<(Response, Keys), Error> {
+    /// Checks that a write would not read too much if it ran now (rule R56).
+    ///
+    /// # Errors
+    /// If it would.
+    pub fn check_cost(&self, request: &Request) -> Result<(), Error> {
+        Allowance::of(&self.keys).estimate(&self.keys, request, &|request, allowance| {
+            let Request::Range(range) = request else { return Ok(()) };
+            let error = txn::range(&self.keys, range, allowance).err();
+            // Other errors depend on the state in which the write will run.
+            error.filter(|error| *error == Error::ReadsTooMuch).map_or(Ok(()), Err)
+        })
+    }
+
+    /// Returns the new keys, and the response if it is wanted and not too large.
+    fn run(&self, request: &Request, is_wanted: bool) -> Result<(Option<Response>, Keys), Error> {
         self.check_alarms(request.has_put())?;
-        let mut txn = Txn { before: &self.keys, keys: self.keys.clone(), leases: &self.leases };
-        Ok((txn.run(request)?, txn.keys))
+        let (before, allowance) = (&self.keys, is_wanted.then(|| Allowance::of(&self.keys)));
+        let mut txn = Txn { before, keys: before.clone(), leases: &self.leases, allowance };
+        let response = txn.run(request)?;
+        Ok((txn.allowance.map(|_| response), txn.keys))
     }
 
     fn check_alarms(&self, needs_space: bool) -> Result<(), Error> {
@@ -97,14 +116,24 @@ impl State {
     /// Applies the write of the entry at `self.index`.
     ///
     /// # Errors
-    /// As in etcd. A write that fails changes nothing.
+    /// As in etcd. A write that fails changes nothing, except with [`Error::ResponseTooLarge`].
     pub fn apply(&mut self, write: Write) -> Result<Outcome, Error> {
+        self.change(write, true)
+    }
+
+    /// The same for a write whose client does not wait here. It builds no response.
+    pub fn apply_unasked(&mut self, write: Write) {
+        let _ = self.change(write, false);
+    }
+
+    fn change(&mut self, write: Write, is_asked: bool) -> Result<Outcome, Error> {
         match write {
             Write::Keys(op) => {
-                let (response, keys) = self.run(&op.request.ok_or(Error::KeyNotFound)?)?;
+                let (response, keys) =
+                    self.run(&op.request.ok_or(Error::KeyNotFound)?, is_asked)?;
                 self.keys = keys;
                 self.keys.close_revision();
-                return Ok(Outcome::Keys(response));
+                return response.map(Outcome::Keys).ok_or(Error::ResponseTooLarge);
             }
             Write::Compact(revision) => {
                 self.check_alarms(false)?;

@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 
 use imbl::OrdMap;
 
+use super::allowance::Allowance;
 use super::keys::Keys;
 use crate::api::*;
 use crate::command::Lease;
@@ -15,6 +16,8 @@ pub(super) struct Txn<'a> {
     pub before: &'a Keys,
     pub keys: Keys,
     pub leases: &'a OrdMap<i64, Lease>,
+    /// `None`: no client waits here, or the response has become too large. It then stays empty.
+    pub allowance: Option<Allowance>,
 }
 
 fn header(keys: &Keys) -> Option<ResponseHeader> {
@@ -65,7 +68,11 @@ impl Txn<'_> {
         Ok(match request {
             Request::Range(request) => {
                 self.before.resolve(request.revision)?;
-                Response::Range(range(&self.keys, request)?)
+                // The allowance differs between members, so it must not decide about the writes.
+                let left = self.allowance.as_mut();
+                let response = left.and_then(|left| range(&self.keys, request, left).ok());
+                self.allowance.take_if(|_| response.is_none());
+                Response::Range(response.unwrap_or_default())
             }
             Request::Put(request) => Response::Put(self.put(request)?),
             Request::DeleteRange(request) => Response::DeleteRange(self.delete(request)),
@@ -102,7 +109,8 @@ impl Txn<'_> {
         for key in view.map(|version| version.key.clone()).collect::<Vec<_>>() {
             let old = self.keys.delete(key);
             response.deleted += 1;
-            response.prev_kvs.extend(old.as_deref().filter(|_| request.prev_kv).cloned());
+            let is_wanted = request.prev_kv && self.allowance.is_some();
+            response.prev_kvs.extend(old.as_deref().filter(|_| is_wanted).cloned());
         }
         DeleteRangeResponse { header: header(&self.keys), ..response }
     }
@@ -134,7 +142,11 @@ fn holds(keys: &Keys, compare: &Compare) -> bool {
     }
 }
 
-fn range(keys: &Keys, request: &RangeRequest) -> Result<RangeResponse, Error> {
+pub(super) fn range(
+    keys: &Keys,
+    request: &RangeRequest,
+    allowance: &mut Allowance,
+) -> Result<RangeResponse, Error> {
     let revision = keys.resolve(request.revision)?;
     let limit = if request.limit > 0 { request.limit as usize } else { usize::MAX };
     let within = |value, least, most| value >= least && (most == 0 || value <= most);
@@ -160,6 +172,7 @@ fn range(keys: &Keys, request: &RangeRequest) -> Result<RangeResponse, Error> {
     // `count` covers the whole range, whatever the limit and the filters.
     let (mut count, mut found) = (0, Vec::new());
     for version in keys.range(&request.key, &request.range_end, revision) {
+        allowance.visit()?;
         count += 1;
         if (needs_all || found.len() <= limit) && is_wanted(version) {
             found.push(version);
@@ -178,9 +191,11 @@ fn range(keys: &Keys, request: &RangeRequest) -> Result<RangeResponse, Error> {
         });
     }
     let more = found.len() > limit;
-    let mut kvs: Vec<KeyValue> = found.into_iter().take(limit).cloned().collect();
-    if request.keys_only {
-        kvs.iter_mut().for_each(|version| version.value.clear());
-    }
+    let returned = found.into_iter().take(limit).map(|version| {
+        let value = if request.keys_only { Bytes::new() } else { version.value.clone() };
+        let version = KeyValue { key: version.key.clone(), value, ..*version };
+        allowance.spend(&version).map(|()| version)
+    });
+    let kvs = returned.collect::<Result<_, _>>()?;
     Ok(RangeResponse { header: header(keys), kvs, more, count })
 }

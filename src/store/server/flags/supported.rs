@@ -71,6 +71,10 @@ pub struct Flags {
     /// Distinguishes clusters that have the same URLs
     #[arg(long, value_name = "TEXT", default_value = "etcd-cluster")]
     pub initial_cluster_token: String,
+    /// Make this member the only one, with everything in its log, after a majority is lost
+    #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t)]
+    #[arg(value_parser = BoolishValueParser::new())]
+    pub force_new_cluster: bool,
     /// The time between heartbeats [default: 65 % of the election timeout]
     #[arg(long, value_name = "MS", value_parser = value_parser!(u64).range(1..=10_000))]
     pub heartbeat_interval: Option<u64>,

@@ -67,7 +67,6 @@ const IGNORED: &[(&[&str], &str)] = &[
 const REFUSED: &[(&[&str], &str)] = &[
     (&["wal-dir"], "put --data-dir on that disk"),
     (&["discovery", "discovery-"], "use --initial-cluster"),
-    (&["force-new-cluster"], "use --restore with a snapshot and an empty --data-dir"),
     (
         &["auto-tls", "peer-auto-tls"],
         "create certificates, and use --cert-file and --peer-cert-file",

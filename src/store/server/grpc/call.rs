@@ -49,7 +49,11 @@ fn status(error: Error) -> Status {
         | Error::TooLarge
         | Error::BadUrls => Code::InvalidArgument,
         Error::Compacted | Error::FutureRevision | Error::TtlTooLarge => Code::OutOfRange,
-        Error::NoSpace | Error::TooManyRequests | Error::TooManyMembers => Code::ResourceExhausted,
+        Error::NoSpace
+        | Error::ReadsTooMuch
+        | Error::ResponseTooLarge
+        | Error::TooManyRequests
+        | Error::TooManyMembers => Code::ResourceExhausted,
         Error::LeaseNotFound | Error::MemberNotFound => Code::NotFound,
         Error::LeaseExists
         | Error::PeerUrlExists

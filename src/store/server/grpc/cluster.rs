@@ -20,7 +20,12 @@ fn members(handle: &Handle) -> MembersResponse {
 
 fn checked(urls: &[String]) -> Result<Vec<String>, Error> {
     let parsed: Option<Vec<Url>> = urls.iter().map(|url| url.parse().ok()).collect();
-    parsed.filter(|urls| !urls.is_empty()).map(|urls| sorted(&urls)).ok_or(Error::BadUrls)
+    // Each handshake between members carries these URLs.
+    let is_short = urls.iter().map(String::len).sum::<usize>() <= 4 << 10;
+    parsed
+        .filter(|urls| !urls.is_empty() && is_short)
+        .map(|urls| sorted(&urls))
+        .ok_or(Error::BadUrls)
 }
 
 /// A new member counts only after it has caught up, so adding one never costs the quorum.

@@ -41,6 +41,18 @@ pub fn only_reads(txn: &TxnRequest) -> bool {
     !txn.success.iter().chain(&txn.failure).flat_map(|op| &op.request).any(writes)
 }
 
+/// Refuses a write that would be too much for the other members (rule R56).
+async fn check_cost(handle: &Handle, request: Request) -> Result<Request, Error> {
+    if request.is_deep() && !handle.view().not_upgraded.is_empty() {
+        return Err(Error::TooManyOps);
+    }
+    if request.has_wide_read() {
+        handle.scan(|state| state.check_cost(&request).map(|()| request)).await
+    } else {
+        handle.view().state.check_cost(&request).map(|()| request)
+    }
+}
+
 async fn execute(handle: &Handle, request: Request) -> Result<Response, Error> {
     request.check(handle.flags.max_txn_ops)?;
     if writes(&request) {
@@ -50,6 +62,7 @@ async fn execute(handle: &Handle, request: Request) -> Result<Response, Error> {
         if request.has_put() {
             check_quota(handle, request.encoded_len()).await?;
         }
+        let request = check_cost(handle, request).await?;
         let Outcome::Keys(response) = handle.write(Write::Keys(request.into())).await? else {
             unreachable!("a write of keys returns a response")
         };

@@ -1,26 +1,15 @@
 //! The Maintenance service, and gRPC's health check.
 
-use std::io;
 use std::sync::Arc;
 
 use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::Write;
-use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::Outcome;
 use laconic_raft::MemberSet;
-use ring::digest::{Context, SHA256};
-use tokio::sync::Semaphore;
 
-use super::call::{Requests, Responses};
 use crate::flags::ETCD_VERSION;
 use crate::handle::{Event, Handle};
-
-/// `etcdctl snapshot save` expects a multiple of this size, followed by its SHA-256.
-const BLOCK_BYTES: usize = 512;
-const BLOB_BYTES: usize = 32 << 10;
-/// Each backup in progress keeps a view and a thread.
-static BACKUPS: Semaphore = Semaphore::const_new(4);
 
 pub async fn alarm(handle: Arc<Handle>, request: AlarmRequest) -> Result<AlarmResponse, Error> {
     let outcome = if request.action == alarm_action::GET {
@@ -79,57 +68,6 @@ pub async fn hash(handle: Arc<Handle>, request: HashRequest) -> Result<HashRespo
             })
         })
         .await
-}
-
-pub async fn snapshot(
-    handle: Arc<Handle>,
-    mut requests: Requests<()>,
-    responses: Responses<SnapshotResponse>,
-) -> Result<(), Error> {
-    while requests.next().await.is_some() {}
-    let _permit = BACKUPS.try_acquire().map_err(|_| Error::TooManyRequests)?;
-    // Include every acknowledged write if a leader is available, and otherwise what is here.
-    if handle.view().leader.is_some() {
-        let _ = handle.linearizable().await;
-    }
-    let snapshot =
-        handle.ask(|reply| Event::call(|node, _| drop(reply.send(Ok(node.snapshot()))))).await?;
-    let header = handle.header_at(snapshot.state.keys.revision());
-    let send = move |blob: &[u8], remaining: usize| {
-        let response = SnapshotResponse {
-            header: header.clone(),
-            remaining_bytes: remaining as u64,
-            blob: Bytes::copy_from_slice(blob),
-        };
-        tokio::runtime::Handle::current()
-            .block_on(responses.send(response))
-            .map_err(io::Error::other)
-    };
-    let sent = tokio::task::spawn_blocking(move || send_backup(&snapshot, send)).await;
-    sent.ok().and_then(Result::ok).ok_or(Error::Stopped)
-}
-
-fn send_backup(
-    snapshot: &Snapshot,
-    send: impl Fn(&[u8], usize) -> io::Result<()>,
-) -> io::Result<()> {
-    let mut size = 0;
-    snapshot.encode(|piece| {
-        size += piece.len();
-        Ok(())
-    })?;
-    let (mut remaining, mut checksum) = (size.next_multiple_of(BLOCK_BYTES), Context::new(&SHA256));
-    let padding = vec![0; remaining - size];
-    let mut send_piece = |piece: &[u8]| {
-        checksum.update(piece);
-        piece.chunks(BLOB_BYTES).try_for_each(|blob| {
-            remaining -= blob.len();
-            send(blob, remaining)
-        })
-    };
-    snapshot.encode(&mut send_piece)?;
-    send_piece(&padding)?;
-    send(checksum.finish().as_ref(), 0)
 }
 
 pub async fn move_leader(handle: Arc<Handle>, request: MemberId) -> Result<(), Error> {

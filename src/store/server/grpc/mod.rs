@@ -1,6 +1,7 @@
 //! etcd's gRPC services, one in each file.
 
 mod backlog;
+mod backup;
 mod call;
 mod cluster;
 mod election;
@@ -47,7 +48,7 @@ pub async fn route(handle: Arc<Handle>, backlog: &Backlog, request: Request<Inco
         "Maintenance/Status" => call.unary(maintenance::status).await,
         "Maintenance/Defragment" => call.unary(maintenance::defragment).await,
         "Maintenance/Hash" | "Maintenance/HashKV" => call.unary(maintenance::hash).await,
-        "Maintenance/Snapshot" => call.stream(maintenance::snapshot).await,
+        "Maintenance/Snapshot" => call.stream(backup::snapshot).await,
         "Maintenance/MoveLeader" => call.unary(maintenance::move_leader).await,
         "/v3lockpb.Lock/Lock" => call.unary(election::lock).await,
         "/v3lockpb.Lock/Unlock" => call.unary(election::unlock).await,

@@ -1,7 +1,7 @@
 //! The start of a connection between members, and its framing.
 //!
 //! The caller sends a magic line and a `Hello`, and gets a `Welcome`. After that only the caller
-//! sends. Each message has its length before it, in 4 bytes, big-endian.
+//! sends frames. Each message has its length before it, in 4 bytes, big-endian.
 
 use std::io::{self, ErrorKind};
 use std::time::Duration;
@@ -12,11 +12,12 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufStream};
 use tokio::net::TcpStream;
 
 use crate::flags::Url;
+use crate::identity::Origin;
 use crate::listen::{Connection, tune};
 use crate::tls::Tls;
 
 pub const MAGIC: &[u8; 15] = b"laconic peer 1\n";
-pub const MAX_HELLO_BYTES: u32 = 1 << 20;
+const MAX_HELLO_BYTES: u32 = 1 << 20;
 const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Message)]
@@ -31,6 +32,14 @@ pub struct Hello {
     /// The caller. `None`: it is not a member yet, and only wants the `Welcome`.
     #[prost(message, optional, tag = "4")]
     pub slot: Option<Slot>,
+    /// The caller's version of the protocol; 0 means 1.
+    #[prost(uint32, tag = "5")]
+    pub version: u32,
+    #[prost(message, required, tag = "6")]
+    pub origin: Origin,
+    /// Whether this connection is only for a snapshot. Any other replaces the caller's last one.
+    #[prost(bool, tag = "7")]
+    pub is_for_snapshot: bool,
 }
 
 #[derive(Clone, Message)]
@@ -47,6 +56,11 @@ pub struct Welcome {
     pub initial: Members,
     #[prost(message, required, tag = "5")]
     pub members: Members,
+    /// The version that both will use; 0 means 1.
+    #[prost(uint32, tag = "6")]
+    pub version: u32,
+    #[prost(message, required, tag = "7")]
+    pub origin: Origin,
 }
 
 pub async fn write_message(out: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> io::Result<()> {
@@ -54,12 +68,9 @@ pub async fn write_message(out: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) ->
     out.write_all(bytes).await
 }
 
-pub async fn read_message(
-    input: &mut (impl AsyncRead + Unpin),
-    max_bytes: u32,
-) -> io::Result<Vec<u8>> {
+pub async fn read_message(input: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
     let length = input.read_u32().await?;
-    if length > max_bytes {
+    if length > MAX_HELLO_BYTES {
         return Err(io::Error::new(ErrorKind::InvalidData, "not the peer protocol of Laconic"));
     }
     let mut bytes = vec![0; length as usize];
@@ -105,7 +116,7 @@ async fn dial_one(
     stream.write_all(MAGIC).await?;
     write_message(&mut stream, &hello.encode_to_vec()).await?;
     stream.flush().await?;
-    let welcome = Welcome::decode(&*read_message(&mut stream, MAX_HELLO_BYTES).await?)?;
+    let welcome = Welcome::decode(&*read_message(&mut stream).await?)?;
     if welcome.refusal.is_empty() {
         Ok((stream, welcome))
     } else {

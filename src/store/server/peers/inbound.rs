@@ -4,17 +4,19 @@ use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::time::Duration;
 
-use laconic_mvcc::frame::{Body, Frame};
+use laconic_mvcc::frame::{Body, VERSION};
 use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::{Members, RANKS, Slot};
 use laconic_raft::Member;
 use prost::Message;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufStream};
-use tokio_util::io::SyncIoBridge;
+use tokio_util::sync::CancellationToken;
 
+use super::blocking::Blocking;
 use super::certificate::may_act_as;
-use super::handshake::{Hello, MAGIC, MAX_HELLO_BYTES, Welcome, read_message, write_message};
-use super::outbound::{Peers, QUEUE_BYTES};
+use super::handshake::{Hello, MAGIC, Welcome, read_message, write_message};
+use super::outbound::Peers;
+use super::wire::Receiver;
 use crate::handle::Event;
 use crate::listen::{Caller, Connection, HANDSHAKE_TIMEOUT, reject};
 
@@ -30,11 +32,18 @@ impl Peers {
             match tokio::time::timeout(HANDSHAKE_TIMEOUT, self.greet(&mut stream, &caller))
                 .await??
             {
-                Some((rank, slot)) => tokio::select! {
-                    ended = self.receive(stream, rank, &slot) => ended,
-                    () = self.until_removed(rank, &slot) => Ok(()),
-                },
-                None => Ok(()),
+                Some(Hello { slot: Some(slot), rank, version, is_for_snapshot, .. }) => {
+                    let rank = Member(rank as u8);
+                    let is_main = version > 1 && !is_for_snapshot;
+                    let replaced =
+                        if is_main { self.replace_inbound(rank) } else { CancellationToken::new() };
+                    tokio::select! {
+                        ended = self.receive(Receiver::new(stream, version), rank, &slot) => ended,
+                        () = self.until_removed(rank, &slot) => Ok(()),
+                        () = replaced.cancelled() => Ok(()),
+                    }
+                }
+                _ => Ok(()),
             }
         };
         if let Err(error) = served.await
@@ -51,21 +60,24 @@ impl Peers {
         }
     }
 
-    /// Answers the `Hello`. Returns the caller, if it is a member.
+    /// Answers the `Hello`. Returns it, unless the caller was removed.
     async fn greet(
         &self,
         stream: &mut BufStream<Connection>,
         caller: &Caller,
-    ) -> io::Result<Option<(Member, Slot)>> {
+    ) -> io::Result<Option<Hello>> {
         let mut magic = [0; MAGIC.len()];
         stream.read_exact(&mut magic).await?;
         if magic != *MAGIC {
             return Err(invalid("it is not a Laconic member, and this is the peer port"));
         }
-        let hello = Hello::decode(&*read_message(stream, MAX_HELLO_BYTES).await?)?;
+        let hello = Hello::decode(&*read_message(stream).await?)?;
         let (identity, view, rank) =
             (&self.handle.identity, self.handle.view(), Member(hello.rank as u8));
-        let mut welcome = Welcome { cluster_id: identity.cluster_id, ..Welcome::default() };
+        let (cluster_id, origin, version) =
+            (identity.cluster_id, identity.origin, hello.version.min(VERSION));
+        let mut welcome = Welcome { cluster_id, origin, version, ..Welcome::default() };
+        let conflict = origin.conflict(hello.origin);
         match &hello.slot {
             None => {
                 (welcome.initial, welcome.members) =
@@ -87,6 +99,9 @@ impl Peers {
                     hello.to, identity.member_id
                 );
             }
+            // The members that `--force-new-cluster` has left out must not take this for a removal.
+            // They may have writes that the operator still wants.
+            Some(_) if conflict.is_some() => welcome.refusal.extend(conflict),
             Some(slot) if view.is_removed(rank, slot.since) => welcome.is_removed = true,
             Some(slot) => {
                 if !may_act_as(&self.handle, self.tls.as_ref(), caller, (rank, slot)).await {
@@ -102,29 +117,26 @@ impl Peers {
         if !welcome.refusal.is_empty() {
             return Err(invalid(welcome.refusal));
         }
-        Ok(hello.slot.filter(|_| !welcome.is_removed).map(|slot| (rank, slot)))
+        Ok((!welcome.is_removed).then_some(hello))
     }
 
-    async fn receive(
-        &self,
-        mut stream: BufStream<Connection>,
-        from: Member,
-        slot: &Slot,
-    ) -> io::Result<()> {
+    async fn receive(&self, mut input: Receiver, from: Member, slot: &Slot) -> io::Result<()> {
         self.on_hello(from, slot);
         let id = format!("{:x}", slot.member.id);
         let received = metrics::counter!("etcd_network_peer_received_bytes_total", "From" => id);
         // A removed member learns of its removal when it connects again.
         while !self.handle.view().is_removed(from, slot.since) {
-            let bytes = read_message(&mut stream, QUEUE_BYTES).await?;
-            received.increment(bytes.len() as u64);
-            let frame =
-                Frame::decode(&bytes).ok_or_else(|| invalid("it sent a malformed message"))?;
+            let on_bytes = || {
+                // If the driver's queue is full, the next notice will do.
+                let notice = Event::call(move |node, now| node.on_bytes(now, from));
+                let _ = self.handle.events.try_send(notice);
+            };
+            let (frame, bytes) = input.next(on_bytes).await?;
+            received.increment(bytes as u64);
             if frame.body == Body::Snapshot {
-                let mut input = SyncIoBridge::new(stream);
-                let decode = move || {
-                    Snapshot::decode(&mut input).map(|snapshot| (snapshot, input.into_inner()))
-                };
+                let mut input = Blocking(input.stream);
+                let decode =
+                    move || Snapshot::decode(&mut input).map(|snapshot| (snapshot, input.0));
                 let (snapshot, mut stream) =
                     tokio::task::spawn_blocking(decode).await?.map_err(io::Error::other)?;
                 tracing::info!(index = snapshot.state.index, "received a snapshot");

@@ -1,9 +1,11 @@
 //! The transport between members: TCP, with mutual TLS for https URLs.
 
+mod blocking;
 mod certificate;
 mod handshake;
 mod inbound;
 mod outbound;
+mod wire;
 
 pub use handshake::{Hello, Welcome, dial};
 pub use outbound::Peers;

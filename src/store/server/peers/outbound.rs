@@ -1,31 +1,32 @@
 //! The connections on which this member sends: one to each other member, and one for each snapshot.
 
 use std::io::{self, Write};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use laconic_mvcc::frame::VERSION;
 use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::{Members, RANKS, Slot};
 use laconic_raft::Member;
 use metrics::counter;
-use tokio::io::{AsyncReadExt, AsyncWriteExt, BufStream};
+use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt, BufStream};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::time::timeout;
-use tokio_util::io::SyncIoBridge;
+use tokio_util::sync::CancellationToken;
 
+use super::blocking::{Blocking, SILENCE_TIMEOUT};
 use super::handshake::{Hello, dial, write_message};
-use crate::handle::{Event, Handle};
+use super::wire::{MAX_FRAME_BYTES, translate, watch_receipts};
+use crate::handle::{Event, Handle, LinkState};
 use crate::listen::Connection;
 use crate::tls::Tls;
 
 /// The limits of the queue to one member. Further frames are dropped, and the core resends.
 const QUEUE_FRAMES: usize = 16_384;
-pub const QUEUE_BYTES: u32 = 80 << 20;
+const QUEUE_BYTES: u32 = MAX_FRAME_BYTES;
 /// A frame that has waited this long for a connection is dropped.
 const STALE_AFTER: Duration = Duration::from_secs(2);
 const REDIAL_AFTER: Duration = Duration::from_millis(500);
-/// How long a follower may take to confirm a snapshot after its last byte.
-const CONFIRM_TIMEOUT: Duration = Duration::from_secs(30);
 
 struct Queued {
     bytes: Vec<u8>,
@@ -40,6 +41,10 @@ struct Link {
     room: Arc<Semaphore>,
     /// Signalled when that member has connected to this one, so it is up.
     is_up: Notify,
+    /// Signalled when an answer is missing, so the connection may be dead.
+    doubt: Notify,
+    /// Closes the connection on which that member sends.
+    inbound: Mutex<CancellationToken>,
 }
 
 /// The links to all ranks.
@@ -54,7 +59,8 @@ impl Peers {
         let link = |_| {
             let (queue, queued) = mpsc::channel(QUEUE_FRAMES);
             let room = Arc::new(Semaphore::new(QUEUE_BYTES as usize));
-            (Link { slot: watch::Sender::new(None), queue, room, is_up: Notify::new() }, queued)
+            let (slot, (is_up, doubt, inbound)) = (watch::Sender::new(None), Default::default());
+            (Link { slot, queue, room, is_up, doubt, inbound }, queued)
         };
         let (links, queues): (Vec<_>, Vec<_>) = (0..RANKS).map(link).unzip();
         let peers = Arc::new(Peers { handle, tls, links });
@@ -83,6 +89,20 @@ impl Peers {
         link.is_up.notify_one();
     }
 
+    /// Closes the last connection from `rank`, which may be dead without closing by itself. Returns
+    /// what will close the new one.
+    pub(super) fn replace_inbound(&self, rank: Member) -> CancellationToken {
+        let inbound = self.links[rank.rank()].inbound.lock();
+        let mut inbound = inbound.unwrap_or_else(PoisonError::into_inner);
+        std::mem::take(&mut *inbound).cancel();
+        inbound.clone()
+    }
+
+    /// Makes sure that the connection to `member` still delivers.
+    pub fn check(&self, member: Member) {
+        self.links[member.rank()].doubt.notify_one();
+    }
+
     fn set_slot(&self, rank: Member, slot: &Slot) {
         self.links[rank.rank()].slot.send_if_modified(|known| {
             let is_news =
@@ -102,18 +122,34 @@ impl Peers {
         }
     }
 
-    async fn connect(&self, to: &Slot) -> io::Result<BufStream<Connection>> {
+    /// Returns the connection and its version of the protocol.
+    async fn connect(
+        &self,
+        to: &Slot,
+        is_for_snapshot: bool,
+    ) -> io::Result<(BufStream<Connection>, u32)> {
         let identity = &self.handle.identity;
         let own = self.slot(identity.me()).filter(|slot| slot.since == identity.since);
         let slot = own.or_else(|| identity.known.slots.get(identity.me().rank()).cloned());
-        let hello =
-            Hello { cluster_id: identity.cluster_id, to: to.member.id, rank: identity.rank, slot };
+        let hello = Hello {
+            cluster_id: identity.cluster_id,
+            to: to.member.id,
+            rank: identity.rank,
+            slot,
+            version: VERSION,
+            origin: identity.origin,
+            is_for_snapshot,
+        };
         let (stream, welcome) = dial(&to.member.peer_urls, self.tls.as_deref(), &hello).await?;
         if welcome.is_removed {
             self.handle.send(Event::Removed).await;
             return Err(io::Error::other("it no longer accepts this member"));
         }
-        Ok(stream)
+        // A member of version 1 does not check this.
+        if let Some(conflict) = identity.origin.conflict(welcome.origin) {
+            return Err(io::Error::other(conflict));
+        }
+        Ok((stream, welcome.version.max(1)))
     }
 
     async fn keep_connected(self: Arc<Peers>, rank: Member, mut queued: mpsc::Receiver<Queued>) {
@@ -131,24 +167,33 @@ impl Peers {
             };
             let id = format!("{:x}", slot.member.id);
             let failures = counter!("etcd_network_peer_sent_failures_total", "To" => id.clone());
-            match self.connect(&slot).await {
-                Ok(stream) => {
+            match self.connect(&slot, false).await {
+                Ok((stream, version)) => {
                     tracing::info!("connected to member {id}");
                     last_error.clear();
-                    self.handle.send(Event::Connected(rank, true)).await;
+                    self.handle.send(Event::Link(rank, LinkState::Open { version })).await;
                     let is_replaced = |now: &Option<Slot>| {
                         now.as_ref().is_some_and(|now| now.since != slot.since)
                     };
+                    let (input, output) = tokio::io::split(stream);
+                    let ask = || self.send(rank, Vec::new());
                     tokio::select! {
-                        _ = pump(stream, &mut queued, id) => {}
+                        biased;
+                        ended = watch_receipts(input, version, &link.doubt, ask) => {
+                            if ended.is_err_and(|error| error.kind() == io::ErrorKind::TimedOut) {
+                                tracing::warn!("the connection to member {id} has gone silent");
+                            }
+                        }
+                        _ = pump(output, version, &mut queued, id.clone()) => {}
                         _ = slots.wait_for(is_replaced) => {}
                     }
-                    self.handle.send(Event::Connected(rank, false)).await;
+                    self.handle.send(Event::Link(rank, LinkState::Closed)).await;
                 }
                 Err(error) => {
                     failures.increment(1);
                     if std::mem::replace(&mut last_error, error.to_string()) != last_error {
                         tracing::warn!("cannot reach member {id}: {error}");
+                        self.handle.send(Event::Link(rank, LinkState::Unreachable)).await;
                     }
                     let _ = timeout(REDIAL_AFTER, link.is_up.notified()).await;
                 }
@@ -168,47 +213,46 @@ impl Peers {
         let id = format!("{:x}", slot.member.id);
         let sent = counter!("etcd_network_peer_sent_bytes_total", "To" => id.clone());
         let transfer = async {
-            let mut stream = self.connect(&slot).await?;
-            write_message(&mut stream, &frame).await?;
-            let mut out = SyncIoBridge::new(stream);
+            let (mut stream, version) = self.connect(&slot, true).await?;
+            write_message(&mut stream, &translate(frame, version).unwrap_or_default()).await?;
+            let mut out = Blocking(stream);
             let encode = move || {
                 snapshot.encode(|piece| {
                     out.write_all(piece).inspect(|()| sent.increment(piece.len() as u64))
                 })?;
-                out.flush().map(|()| out.into_inner())
+                out.flush().map(|()| out.0)
             };
             let mut stream = tokio::task::spawn_blocking(encode).await??;
-            timeout(CONFIRM_TIMEOUT, stream.read_u8()).await?
+            // The last megabytes may still be in the kernels' buffers.
+            timeout(2 * SILENCE_TIMEOUT, stream.read_u8()).await?
         };
         match transfer.await {
             Ok(_) => tracing::info!(index, "sent a snapshot to member {id}"),
             Err(error) => tracing::warn!("cannot send a snapshot to member {id}: {error}"),
         }
-        self.handle.send(Event::call(move |node, now| node.on_snapshot_sent(now, to))).await;
+        self.handle.send(Event::call(move |node, now| node.on_snapshot_sent(now, to, index))).await;
     }
 }
 
 /// Writes queued frames until the connection closes. No frame is ever sent twice (rule R49).
 async fn pump(
-    mut stream: BufStream<Connection>,
+    mut stream: impl AsyncWrite + Unpin,
+    version: u32,
     queued: &mut mpsc::Receiver<Queued>,
     id: String,
 ) -> io::Result<()> {
     let (sent, opened) =
         (counter!("etcd_network_peer_sent_bytes_total", "To" => id), Instant::now());
-    loop {
-        let frame = tokio::select! {
-            biased;
-            _ = stream.read_u8() => None,
-            frame = queued.recv() => frame,
-        };
-        let Some(frame) = frame else { return Ok(()) };
-        if frame.at + STALE_AFTER > opened {
-            write_message(&mut stream, &frame.bytes).await?;
-            sent.increment(frame.bytes.len() as u64);
+    while let Some(Queued { bytes, at, _room }) = queued.recv().await {
+        if at + STALE_AFTER > opened
+            && let Some(bytes) = translate(bytes, version)
+        {
+            write_message(&mut stream, &bytes).await?;
+            sent.increment(bytes.len() as u64);
         }
         if queued.is_empty() {
             stream.flush().await?;
         }
     }
+    Ok(())
 }

@@ -6,3 +6,4 @@ mod requests;
 mod script;
 mod seeds;
 mod snapshots;
+mod streams;

@@ -12,20 +12,21 @@ use crate::judge::Call;
 use crate::workload::{get, put};
 
 #[test]
-fn r47_a_slow_disk_does_not_cost_the_leader_its_leadership() {
+fn r47_slow_disks_cause_no_election_unless_only_the_leaders_is_slow() {
     for slow in [0..1, 1..2, 0..2, 1..3, 0..3] {
         let (mut cluster, hosts) = started::<3>();
         for &host in &hosts[slow.clone()] {
             cluster.hosts[host].stalled_until = cluster.now + seconds(20);
         }
-        for host in [hosts[0], hosts[2]] {
+        let has_successor = slow == (0..1);
+        for host in [hosts[usize::from(has_successor)], hosts[2]] {
             let expected = if slow.len() == 1 { Ok(0) } else { Err(Error::Timeout) };
             assert_eq!(cluster.call(host, put()), expected, "{slow:?}");
             assert_eq!(cluster.call(host, get()), Ok(0), "{slow:?}");
         }
         cluster.run_for(seconds(20));
         cluster.puts(hosts[0], 1);
-        assert_eq!(cluster.judge.leaders.len(), 1, "{slow:?}");
+        assert_eq!(cluster.judge.leaders.len(), 1 + usize::from(has_successor), "{slow:?}");
     }
 }
 

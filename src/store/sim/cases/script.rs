@@ -20,9 +20,7 @@ pub fn started<const N: usize>() -> (Cluster, [usize; N]) {
 pub fn started_with<const N: usize>(seed: u64, change: fn(&mut Settings)) -> (Cluster, [usize; N]) {
     let mut settings = Settings::new(Settings::ELECTION_TIMEOUT);
     change(&mut settings);
-    let (latency, sync, apply) = (Micros(200), Micros(1_000), Micros(50));
-    let mut cluster =
-        Cluster::new(seed, Setup { members: N as u64, settings, latency, sync, apply, drift: 0 });
+    let mut cluster = Cluster::new(seed, Setup::calm(N as u64, settings));
     cluster.run_for(seconds(3));
     let leader = cluster.leader().unwrap();
     cluster.puts(leader, 1);

@@ -35,13 +35,12 @@ fn r45_entries_stay_for_a_healthy_follower() {
 }
 
 #[test]
-fn r45_the_log_stays_bounded_while_a_snapshot_never_arrives() {
+fn r45_the_log_stays_bounded_while_a_connected_follower_never_answers() {
     let (mut cluster, [leader, follower, _]) = started_with(0, |settings| {
         (settings.kept_entries, settings.snapshot_bytes) = (2, 1);
     });
+    cluster.hosts[follower].paused_until = cluster.now + seconds(100);
     for _ in 0..150 {
-        let rank = cluster.hosts[follower].rank;
-        cluster.input(leader, |node, now| node.on_snapshot_sent(now, rank));
         let no_change = Call::Write(Write::Revoke(1));
         cluster.call(leader, no_change).unwrap_err();
     }

@@ -1,17 +1,12 @@
-//! One run of a campaign: a random cluster works under faults, and must then recover.
+//! What a cluster must do once its faults have ended.
 
-use laconic_campaign::panics::catch;
-use laconic_campaign::random_stream::RandomStream;
 use laconic_mvcc::node::Settings;
-use laconic_raft::tuning::Reads;
 use laconic_raft::{MemberSet, Micros};
 
-use crate::cluster::{Cluster, Counts, Setup};
-use crate::faults::LONGEST_FAULT;
+use crate::cluster::{Cluster, Setup};
 use crate::process::SEGMENT_BYTES;
 use crate::workload::{LONGEST_TTL, get, put};
 
-const FAULTS_END: Micros = Micros::from_seconds(30);
 /// The time to elect a leader, to catch up and to finish membership changes.
 const RECOVERY: Micros = Micros::from_seconds(15);
 /// An upper bound for the entries of the last burst of requests.
@@ -19,64 +14,16 @@ const BURST_BYTES: u64 = 48_000;
 /// An upper bound for a small put in the log's files.
 const PUT_BYTES: u64 = 512;
 
-/// Runs and checks the cluster of `seed`.
-///
-/// # Errors
-/// The first violation.
-pub fn try_seed(seed: u64) -> Result<Counts, String> {
-    let mut cluster = draw(seed);
-    run(&mut cluster).map(|()| cluster.counts)
-}
-
-/// Runs the cluster of `seed`, and describes each event in a line.
-pub fn story(seed: u64) -> String {
-    let mut cluster = draw(seed);
-    cluster.story = Some(format!("{:?}\n", cluster.setup));
-    let verdict = run(&mut cluster).err().unwrap_or("no violation".to_owned());
-    cluster.story.unwrap_or_default() + &verdict + "\n"
-}
-
-fn draw(seed: u64) -> Cluster {
-    let mut random = RandomStream::new(seed, "setup", 0);
-    let mut pick = |values: &[u64]| values[random.below(values.len() as u64) as usize];
-    let mut settings = Settings::new(Micros::from_millis(pick(&[1_000, 2_000])));
-    settings.snapshot_entries = pick(&[2, 8, 24]);
-    settings.kept_entries = pick(&[1, 4, 16, 5_000]);
-    let tuning = &mut settings.tuning;
-    tuning.batch_most_bytes = pick(&[1_000, tuning.batch_most_bytes]);
-    tuning.lag_most_entries = pick(&[4, tuning.lag_most_entries]);
-    tuning.reads = [Reads::Lease, Reads::Confirm][pick(&[0, 0, 1]) as usize];
-    let setup = Setup {
-        members: pick(&[1, 3, 3, 3, 5]),
-        drift: pick(&[0, tuning.lease_margin_us * 1_000 / tuning.promise_us - 1]),
-        settings,
-        latency: Micros(pick(&[100, 1_000, 15_000])),
-        sync: Micros(pick(&[100, 3_000, 30_000])),
-        apply: Micros(pick(&[20, 1_000, 30_000])),
-    };
-    let mut cluster = Cluster::new(seed, setup);
-    let mut gap = |values: &[u64]| Micros::from_millis(pick(values));
-    cluster.repeat(gap(&[60, 200, 600]), FAULTS_END, Cluster::send_requests);
-    cluster.repeat(gap(&[300]), FAULTS_END + LONGEST_FAULT, Cluster::read_watch);
-    cluster.repeat(gap(&[500, 1_500, 4_000]), FAULTS_END, Cluster::inject_fault);
-    cluster.repeat(gap(&[200, 2_000, 100_000]), FAULTS_END, Cluster::change_members);
-    cluster.repeat(gap(&[500]), Micros::NEVER, Cluster::continue_changes);
-    cluster
-}
-
-fn run(cluster: &mut Cluster) -> Result<(), String> {
-    let result = catch(|| {
-        cluster.run_for(FAULTS_END + LONGEST_FAULT);
-        cluster.hosts.iter().for_each(|host| host.files.left.set(u64::MAX));
-        cluster.run_for(RECOVERY + Micros::from_seconds(LONGEST_TTL));
-        check_recovery(cluster);
-        check_rest(cluster);
-        check_speed(cluster);
-        check_space(cluster);
-    });
-    cluster.counts.insert("leaders elected", cluster.judge.leaders.len() as u64);
-    cluster.counts.insert("leases expired", cluster.judge.expired.len() as u64);
-    result.map_err(|violation| format!("at {} s: {violation}", cluster.now))
+/// Lets the cluster recover, and checks it.
+pub fn after_faults(cluster: &mut Cluster) {
+    cluster.hosts.iter().for_each(|host| host.files.left.set(u64::MAX));
+    cluster.run_for(RECOVERY + Micros::from_seconds(LONGEST_TTL));
+    check_recovery(cluster);
+    cluster.reopen_unused_connections();
+    (cluster.setup.bandwidth, cluster.setup.max_value_bytes) = (u64::MAX, 0);
+    check_rest(cluster);
+    check_speed(cluster);
+    check_space(cluster);
 }
 
 fn check_recovery(cluster: &mut Cluster) {
@@ -118,7 +65,7 @@ fn check_rest(cluster: &mut Cluster) {
 /// From now on, no request waits for a timeout or a heartbeat.
 fn check_speed(cluster: &mut Cluster) {
     let Setup { latency, sync, apply, ref settings, .. } = cluster.setup;
-    // A follower that lags gets one append per round trip.
+    // The leader sends a limited number of batches per round trip.
     let trips = 16 + BURST_BYTES / settings.tuning.batch_most_bytes;
     cluster.patience = Micros(trips * (latency + sync + apply).0) + settings.notice_interval;
     let span = Micros(4 * (latency + sync).0);
@@ -139,6 +86,8 @@ fn check_space(cluster: &mut Cluster) {
     }
     cluster.run_for(Micros::from_seconds(1));
     for host in hosts {
+        let is_synced = cluster.process(host).synced.1 == cluster.judge.commit();
+        assert!(is_synced, "a member has not synced what it served a second ago");
         let (log, files) = (cluster.node(host).raft().log(), &cluster.hosts[host].files);
         let kept = log.last_index() - log.cleaned_through();
         assert!(kept <= 2 * kept_entries + snapshot_entries + 16, "a log keeps {kept} entries");

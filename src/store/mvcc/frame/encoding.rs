@@ -1,0 +1,250 @@
+//! A frame as one protobuf message. Members of different versions talk to each other, so field
+//! numbers must never change.
+
+use std::sync::Arc;
+
+use laconic_raft::message::{
+    Append, AppendReply, Hint, Position, PreVote, PreVoteReply, Refusal, Repeated, Route, Vote,
+    VoteReply,
+};
+use laconic_raft::{Cause, Entry, Kind, Member, MemberSet, Message as RaftMessage, Micros};
+use prost::Message;
+
+use super::body::{Answer, Ask, Body, Frame};
+use crate::state::RANKS;
+
+/// The values of [`Fields::kind`] that follow those of the core's messages.
+pub(super) const FORWARD: u32 = 16;
+pub(super) const ASK: u32 = 17;
+pub(super) const ANSWER: u32 = 18;
+pub(super) const SNAPSHOT: u32 = 19;
+pub(super) const ALIVE: u32 = 20;
+
+/// The fields of all kinds of frames. Those that a kind does not use are zero, and take no bytes.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct Fields {
+    #[prost(uint64, tag = "1")]
+    pub number: u64,
+    #[prost(uint64, tag = "2")]
+    pub term: u64,
+    #[prost(uint32, tag = "3")]
+    pub kind: u32,
+    #[prost(uint32, tag = "4")]
+    pub cause: u32,
+    #[prost(uint64, tag = "5")]
+    pub round: u64,
+    /// The entry before an append, the last one of a candidate, or the last acknowledged one.
+    #[prost(uint64, tag = "6")]
+    pub index: u64,
+    /// The term of that entry, or of the election that a pre-vote's answer is about.
+    #[prost(uint64, tag = "7")]
+    pub other_term: u64,
+    #[prost(uint64, tag = "8")]
+    pub commit: u64,
+    /// Whether an append wants an answer, or a vote is granted.
+    #[prost(bool, tag = "9")]
+    pub flag: bool,
+    #[prost(uint32, optional, tag = "10")]
+    pub leader: Option<u32>,
+    /// The members that have accepted an append, as bits by rank.
+    #[prost(uint32, tag = "11")]
+    pub accepted: u32,
+    #[prost(uint32, repeated, tag = "12")]
+    pub route: Vec<u32>,
+    #[prost(uint64, tag = "13")]
+    pub promise_us: u64,
+    #[prost(uint64, repeated, tag = "14")]
+    pub terms: Vec<u64>,
+    #[prost(bytes = "vec", repeated, tag = "15")]
+    pub commands: Vec<Vec<u8>>,
+    #[prost(uint64, tag = "16")]
+    pub election_timeout_us: u64,
+    #[prost(uint64, tag = "17")]
+    pub inquiries: u64,
+    #[prost(uint64, tag = "18")]
+    pub loss_ppm: u64,
+    #[prost(uint64, tag = "19")]
+    pub round_trip_us: u64,
+    #[prost(uint64, tag = "20")]
+    pub question: u64,
+    /// The refused index, and the hint's term, first index and last index.
+    #[prost(uint64, repeated, tag = "21")]
+    pub refusal: Vec<u64>,
+    /// The round, last index and members of a repeated acknowledgement.
+    #[prost(uint64, repeated, tag = "22")]
+    pub repeated: Vec<u64>,
+    #[prost(message, optional, tag = "23")]
+    pub ask: Option<Ask>,
+    #[prost(message, optional, tag = "24")]
+    pub answer: Option<Answer>,
+}
+
+fn member(rank: u32) -> Option<Member> {
+    (rank < RANKS as u32).then_some(Member(rank as u8))
+}
+
+fn members(bits: u64) -> Option<MemberSet> {
+    (bits < 1 << RANKS).then_some(MemberSet(bits as u32))
+}
+
+impl Fields {
+    pub fn of(frame: &Frame) -> Fields {
+        let head = Fields { number: frame.number, term: frame.term, ..Fields::default() };
+        match &frame.body {
+            Body::Raft(message) => {
+                let (kind, cause) = (message.kind() as u32, message.why().cause() as u32);
+                Fields { kind, cause, ..head }.with(message)
+            }
+            Body::Forward(commands) => {
+                let commands = commands.iter().map(|command| command.to_vec()).collect();
+                Fields { kind: FORWARD, commands, ..head }
+            }
+            Body::Ask(ask) => Fields { kind: ASK, ask: Some(*ask), ..head },
+            Body::Answer(answer) => Fields { kind: ANSWER, answer: Some(*answer), ..head },
+            Body::Snapshot => Fields { kind: SNAPSHOT, ..head },
+            Body::Alive => Fields { kind: ALIVE, ..head },
+        }
+    }
+
+    fn with(self, message: &RaftMessage) -> Fields {
+        match *message {
+            RaftMessage::Append(ref append) => Fields {
+                round: append.round,
+                index: append.previous.index,
+                other_term: append.previous.term,
+                commit: append.commit,
+                flag: append.wants_answer,
+                leader: Some(append.leader.0.into()),
+                accepted: append.accepted.0,
+                route: append.route.iter().map(|hop| hop.0.into()).collect(),
+                promise_us: append.promise.0,
+                terms: append.entries.iter().map(|entry| entry.term).collect(),
+                commands: append.entries.iter().map(|entry| entry.command.to_vec()).collect(),
+                election_timeout_us: append.election_timeout.0,
+                inquiries: append.inquiries,
+                loss_ppm: append.loss_ppm,
+                round_trip_us: append.round_trip.0,
+                question: append.question,
+                ..self
+            },
+            RaftMessage::AppendReply(reply) => Fields {
+                round: reply.round,
+                index: reply.through,
+                accepted: reply.members.0,
+                refusal: reply.refusal.map_or(Vec::new(), |Refusal { refused, hint }| {
+                    vec![refused, hint.term, hint.first, hint.last]
+                }),
+                repeated: reply.repeated.map_or(Vec::new(), |earlier| {
+                    vec![earlier.round, earlier.through, earlier.members.0.into()]
+                }),
+                ..self
+            },
+            RaftMessage::PreVote(PreVote { last, question, .. }) => {
+                Fields { index: last.index, other_term: last.term, question, ..self }
+            }
+            RaftMessage::PreVoteReply(PreVoteReply { campaign_term, granted, leader, .. }) => {
+                let leader = leader.map(|leader| leader.0.into());
+                Fields { other_term: campaign_term, flag: granted, leader, ..self }
+            }
+            RaftMessage::Vote(Vote { last, .. }) => {
+                Fields { index: last.index, other_term: last.term, ..self }
+            }
+            RaftMessage::VoteReply(reply) => {
+                Fields { flag: reply.granted, commit: reply.heard_commit, ..self }
+            }
+        }
+    }
+
+    pub fn into_frame(mut self) -> Option<Frame> {
+        let commands = std::mem::take(&mut self.commands).into_iter().map(Arc::from);
+        let body = match self.kind {
+            FORWARD => Body::Forward(commands.collect()),
+            ASK => Body::Ask(self.ask?),
+            ANSWER => Body::Answer(self.answer?),
+            SNAPSHOT => Body::Snapshot,
+            ALIVE => Body::Alive,
+            _ if commands.len() != self.terms.len() => return None,
+            _ => {
+                let entries = self.terms.iter().zip(commands);
+                let entries = entries.map(|(&term, command)| Entry { term, command });
+                Body::Raft(self.message(entries.collect())?)
+            }
+        };
+        Some(Frame { number: self.number, term: self.term, body })
+    }
+
+    fn message(&self, entries: Arc<[Entry]>) -> Option<RaftMessage> {
+        let Fields { term, round, question, flag, .. } = *self;
+        let (cause, accepted) = (*Cause::ALL.get(self.cause as usize)?, self.accepted.into());
+        let last = Position { term: self.other_term, index: self.index };
+        Some(match Kind::ALL.get(self.kind as usize)? {
+            Kind::Append => {
+                let hops: Option<Vec<Member>> = self.route.iter().copied().map(member).collect();
+                RaftMessage::Append(Append {
+                    term,
+                    leader: member(self.leader?)?,
+                    round,
+                    cause,
+                    previous: last,
+                    commit: self.commit,
+                    entries,
+                    promise: Micros(self.promise_us),
+                    election_timeout: Micros(self.election_timeout_us),
+                    inquiries: self.inquiries,
+                    loss_ppm: self.loss_ppm,
+                    round_trip: Micros(self.round_trip_us),
+                    question,
+                    wants_answer: flag,
+                    route: Route::through(&hops?)?,
+                    accepted: members(accepted)?,
+                })
+            }
+            Kind::AppendReply => RaftMessage::AppendReply(AppendReply {
+                term,
+                round,
+                cause,
+                through: self.index,
+                members: members(accepted)?,
+                refusal: match self.refusal[..] {
+                    [] => None,
+                    [refused, term, first, last] => {
+                        Some(Refusal { refused, hint: Hint { term, first, last } })
+                    }
+                    _ => return None,
+                },
+                repeated: match self.repeated[..] {
+                    [] => None,
+                    [round, through, bits] => {
+                        Some(Repeated { round, through, members: members(bits)? })
+                    }
+                    _ => return None,
+                },
+            }),
+            Kind::PreVote => RaftMessage::PreVote(PreVote { term, last, cause, question }),
+            Kind::PreVoteReply => RaftMessage::PreVoteReply(PreVoteReply {
+                term,
+                campaign_term: self.other_term,
+                granted: flag,
+                cause,
+                leader: self.leader.and_then(member),
+            }),
+            Kind::Vote => RaftMessage::Vote(Vote { term, last, cause }),
+            Kind::VoteReply => {
+                let heard_commit = self.commit;
+                RaftMessage::VoteReply(VoteReply { term, granted: flag, heard_commit, cause })
+            }
+        })
+    }
+}
+
+impl Frame {
+    /// The frame as bytes.
+    pub fn encode(&self) -> Vec<u8> {
+        Fields::of(self).encode_to_vec()
+    }
+
+    /// Decodes a frame; `None` if it is malformed.
+    pub fn decode(bytes: &[u8]) -> Option<Frame> {
+        Fields::decode(bytes).ok()?.into_frame()
+    }
+}

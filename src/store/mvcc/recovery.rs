@@ -1,0 +1,77 @@
+//! The ways back from a lost quorum: a backup of one member's whole log, a new cluster from a
+//! backup, and a new cluster from one member's folder (rule R57).
+
+use std::sync::Arc;
+
+use laconic_raft::log::Log;
+use laconic_raft::{Configuration, Entry, Member, MemberSet};
+use laconic_wal::{Files, StoreError};
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::disk::{Disk, Recovered, WriteJob, state_of};
+use crate::node::replay;
+use crate::snapshot::Snapshot;
+use crate::state::{Members, State};
+
+/// `state` after all later entries of `log`. Without a quorum a member cannot tell which of them
+/// were acknowledged, so it keeps all.
+pub fn with_whole_log(state: State, mut log: Log) -> Snapshot {
+    let entries = log.range(state.index + 1, log.last_index());
+    log.clean(log.last_index(), |_| false);
+    Snapshot { base: log, state: replay(state, entries) }
+}
+
+/// The keys and leases of `backup`, as the first snapshot of a cluster of `members`.
+pub fn restored(backup: State, members: &Members) -> Snapshot {
+    let State { index, keys, leases, .. } = backup;
+    let (index, mut base) = (index.max(1), Log::default());
+    base.push_row(index, Entry { term: 1, command: Arc::default() });
+    Snapshot { base, state: State { index, keys, leases, ..State::new(members.clone()) } }
+}
+
+/// Identifies the state from which a cluster starts. It is never 0.
+pub fn origin(state: &State) -> u64 {
+    let mut numbers = vec![state.index, state.keys.digest(), state.keys.compacted() as u64];
+    numbers.extend(state.leases.values().flat_map(|lease| [lease.id as u64, lease.ttl as u64]));
+    xxh3_64(&Vec::from_iter(numbers.into_iter().flat_map(u64::to_le_bytes))).max(1)
+}
+
+/// The next snapshot of the member with this `id`: its whole log, then the removal of all others.
+/// `None` if the log does not list it as a member.
+pub fn alone(recovered: &Recovered, id: u64) -> Option<Snapshot> {
+    let Snapshot { mut base, mut state } =
+        with_whole_log(recovered.state.clone(), recovered.stored.log.clone());
+    let (me, _) = state.members.find(id).ok()?;
+    state.index += 1;
+    let slots = &mut Arc::make_mut(&mut state.members).slots;
+    for (rank, slot) in (0..).map(Member).zip(slots.iter_mut()) {
+        if rank == me {
+            slot.member.is_learner = false;
+        } else if slot.removed_at == 0 {
+            slot.removed_at = state.index;
+        }
+    }
+    let voters = MemberSet::only(me);
+    let (gone, since) = (MemberSet::all(slots.len()).without(voters), slots.iter());
+    let since = since.map(|slot| slot.since).collect();
+    let command = Configuration { voters, learner: None, gone, since }.encode();
+    base.push_row(state.index, Entry { term: recovered.stored.term + 1, command });
+    Some(Snapshot { base, state })
+}
+
+/// Replaces a member's log and state with `snapshot`. A crash leaves either the old or the new.
+///
+/// # Errors
+/// Any I/O error.
+pub fn start_from<F: Files>(
+    snapshot: Snapshot,
+    disk: &mut Disk<F>,
+    recovered: &mut Recovered,
+) -> Result<(), StoreError> {
+    let (last, stored) = (snapshot.base.last(), &mut recovered.stored);
+    (stored.term, stored.voted_for, stored.commit) = (last.term, None, last.index);
+    (stored.log, recovered.state) = (snapshot.base.clone(), snapshot.state.clone());
+    let unstored = state_of(stored);
+    disk.write(&WriteJob { snapshot: Some(snapshot), unstored, lives: recovered.lives.clone() })?;
+    disk.sync()
+}

@@ -1,0 +1,107 @@
+//! `Maintenance/Snapshot`: a backup as a stream.
+
+use std::io;
+use std::sync::Arc;
+
+use laconic_mvcc::Error;
+use laconic_mvcc::api::{Bytes, SnapshotResponse};
+use laconic_mvcc::recovery::with_whole_log;
+use laconic_mvcc::snapshot::Snapshot;
+use ring::digest::{Context, SHA256};
+use tokio::sync::Semaphore;
+
+use super::call::{Requests, Responses};
+use crate::handle::{Event, Handle, View};
+
+/// `etcdctl snapshot save` expects a multiple of this size, followed by its SHA-256.
+const BLOCK_BYTES: usize = 512;
+const BLOB_BYTES: usize = 32 << 10;
+/// Each backup in progress keeps a view and a thread.
+static BACKUPS: Semaphore = Semaphore::const_new(4);
+
+/// Whether this member has no leader, and too few connections to get one.
+fn is_cut_off(view: &View) -> bool {
+    let voters = view.configured.voters;
+    view.leader.is_none() && 2 * voters.without(view.unreachable).len() <= voters.len()
+}
+
+/// A snapshot with every acknowledged write. Without a quorum, it has this member's whole log
+/// instead (rule R57).
+async fn take(handle: &Handle) -> Result<Snapshot, Error> {
+    let has_quorum = tokio::select! {
+        biased;
+        read = handle.linearizable() => match read {
+            Err(Error::Timeout) if handle.view().leader.is_none() => false,
+            read => read.map(|_| true)?,
+        },
+        Ok(()) = handle.until(is_cut_off) => false,
+    };
+    if has_quorum {
+        return handle
+            .ask(|reply| Event::call(|node, _| drop(reply.send(Ok(node.snapshot())))))
+            .await;
+    }
+    let parts = handle.ask(|reply| {
+        Event::call(|node, _| {
+            drop(reply.send(Ok((node.state().clone(), node.raft().log().clone()))))
+        })
+    });
+    let (state, log) = parts.await?;
+    let last = log.last();
+    if last.index == 0 {
+        return Err(Error::NoLeader);
+    }
+    tracing::warn!(
+        "a backup without a quorum has this member's whole log, up to index {} of term {}; another \
+         member may have more",
+        last.index,
+        last.term
+    );
+    tokio::task::spawn_blocking(|| with_whole_log(state, log)).await.map_err(|_| Error::Stopped)
+}
+
+pub async fn snapshot(
+    handle: Arc<Handle>,
+    mut requests: Requests<()>,
+    responses: Responses<SnapshotResponse>,
+) -> Result<(), Error> {
+    while requests.next().await.is_some() {}
+    let _permit = BACKUPS.try_acquire().map_err(|_| Error::TooManyRequests)?;
+    let snapshot = take(&handle).await?;
+    let header = handle.header_at(snapshot.state.keys.revision());
+    let send = move |blob: &[u8], remaining: usize| {
+        let response = SnapshotResponse {
+            header: header.clone(),
+            remaining_bytes: remaining as u64,
+            blob: Bytes::copy_from_slice(blob),
+        };
+        tokio::runtime::Handle::current()
+            .block_on(responses.send(response))
+            .map_err(io::Error::other)
+    };
+    let sent = tokio::task::spawn_blocking(move || send_backup(&snapshot, send)).await;
+    sent.ok().and_then(Result::ok).ok_or(Error::Stopped)
+}
+
+fn send_backup(
+    snapshot: &Snapshot,
+    send: impl Fn(&[u8], usize) -> io::Result<()>,
+) -> io::Result<()> {
+    let mut size = 0;
+    snapshot.encode(|piece| {
+        size += piece.len();
+        Ok(())
+    })?;
+    let (mut remaining, mut checksum) = (size.next_multiple_of(BLOCK_BYTES), Context::new(&SHA256));
+    let padding = vec![0; remaining - size];
+    let mut send_piece = |piece: &[u8]| {
+        checksum.update(piece);
+        piece.chunks(BLOB_BYTES).try_for_each(|blob| {
+            remaining -= blob.len();
+            send(blob, remaining)
+        })
+    };
+    snapshot.encode(&mut send_piece)?;
+    send_piece(&padding)?;
+    send(checksum.finish().as_ref(), 0)
+}

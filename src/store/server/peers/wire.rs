@@ -1,0 +1,108 @@
+//! Frames and receipts on an open connection between members.
+//!
+//! A proxy can acknowledge bytes that it never delivers. So the receiver writes one byte back, a
+//! *receipt*, while it receives much, and whenever the sender asks with an empty frame. A quiet and
+//! healthy connection carries none. Version 1 of the protocol has no receipts.
+
+use std::io::{self, ErrorKind};
+use std::time::Duration;
+
+use laconic_mvcc::frame::{Frame, version_1};
+use laconic_mvcc::node::Node;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, BufStream};
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::listen::Connection;
+
+/// The largest frame. It holds all requests that may wait at one member.
+pub const MAX_FRAME_BYTES: u32 = 80 << 20;
+/// Unrequested receipts are at least this many bytes apart.
+const RECEIPT_BYTES: usize = 4 << 10;
+/// The shortest time between two receipts, and between two requests for one.
+const RECEIPT_PAUSE: Duration = Duration::from_millis(500);
+/// A connection is dead if a requested receipt takes this long.
+const RECEIPT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// An encoded frame for a member that speaks `version`; `None` if that version has no such frame.
+pub fn translate(frame: Vec<u8>, version: u32) -> Option<Vec<u8>> {
+    if version > 1 {
+        return Some(frame);
+    }
+    version_1::encode(&Frame::decode(&frame).filter(|_| !frame.is_empty())?)
+}
+
+/// Reads receipts until the connection closes or is found dead. After each `doubt`, it calls `ask`,
+/// which must send an empty frame.
+pub async fn watch_receipts(
+    mut input: impl AsyncRead + Unpin,
+    version: u32,
+    doubt: &Notify,
+    ask: impl Fn(),
+) -> io::Result<()> {
+    loop {
+        tokio::select! {
+            receipt = input.read_u8() => drop(receipt?),
+            () = async { sleep(RECEIPT_PAUSE).await; doubt.notified().await }, if version > 1 => {
+                ask();
+                timeout(RECEIPT_TIMEOUT, input.read_u8()).await??;
+            }
+        }
+    }
+}
+
+/// The receiving end of a connection.
+pub struct Receiver {
+    pub stream: BufStream<Connection>,
+    version: u32,
+    /// The bytes since the last receipt, and when the next may be sent.
+    unconfirmed: usize,
+    receipt_at: Instant,
+}
+
+impl Receiver {
+    pub fn new(stream: BufStream<Connection>, version: u32) -> Receiver {
+        Receiver { stream, version, unconfirmed: 0, receipt_at: Instant::now() }
+    }
+
+    /// The next frame and its size. While a large one arrives, this calls `on_bytes` regularly.
+    pub async fn next(&mut self, on_bytes: impl Fn()) -> io::Result<(Frame, usize)> {
+        let invalid = |why| io::Error::new(ErrorKind::InvalidData, why);
+        let length = loop {
+            match self.stream.read_u32().await? {
+                0 => self.send_receipt().await?,
+                length @ ..=MAX_FRAME_BYTES => break length as usize,
+                _ => return Err(invalid("not the peer protocol of Laconic")),
+            }
+        };
+        let (mut bytes, mut filled) = (vec![0; length], 0);
+        let pause = Duration::from_micros(Node::BYTES_NOTICE.0);
+        let mut notice_at = Instant::now() + pause;
+        while filled < length {
+            let count = self.stream.read(&mut bytes[filled..]).await?;
+            if count == 0 {
+                return Err(ErrorKind::UnexpectedEof.into());
+            }
+            (filled, self.unconfirmed) = (filled + count, self.unconfirmed + count);
+            let now = Instant::now();
+            if self.unconfirmed >= RECEIPT_BYTES && now >= self.receipt_at {
+                self.send_receipt().await?;
+            }
+            if filled < length && now >= notice_at {
+                notice_at = now + pause;
+                on_bytes();
+            }
+        }
+        let frame =
+            if self.version > 1 { Frame::decode(&bytes) } else { version_1::decode(&bytes) };
+        Ok((frame.ok_or_else(|| invalid("it sent a malformed message"))?, length))
+    }
+
+    async fn send_receipt(&mut self) -> io::Result<()> {
+        (self.unconfirmed, self.receipt_at) = (0, Instant::now() + RECEIPT_PAUSE);
+        if self.version > 1 {
+            self.stream.write_u8(0).await?;
+        }
+        self.stream.flush().await
+    }
+}

@@ -1,0 +1,168 @@
+//! One run of a campaign: a random cluster works under faults, and must then recover.
+
+use laconic_campaign::panics::catch;
+use laconic_campaign::random_stream::RandomStream;
+use laconic_mvcc::node::Settings;
+use laconic_raft::Micros;
+use laconic_raft::tuning::Reads;
+
+use crate::checks;
+use crate::cluster::{Cluster, Counts, Setup};
+use crate::faults::LONGEST_FAULT;
+use crate::strain::Strain;
+
+const FAULTS_END: Micros = Micros::from_seconds(30);
+/// A longer gap between events means that there are none.
+const NEVER: Micros = Micros::from_seconds(100);
+/// The server's default limit on a request.
+const MAX_VALUE_BYTES: u64 = 1_572_000;
+
+/// Everything that decides a run.
+#[derive(Clone, Debug)]
+pub struct Case {
+    seed: u64,
+    setup: Setup,
+    /// The mean times between requests, and between membership changes.
+    request_gap: Micros,
+    change_gap: Micros,
+    /// The time of each fault, and the seed of its details.
+    faults: Vec<(Micros, u64)>,
+    strain: Option<Strain>,
+}
+
+/// What went wrong in a run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Violation {
+    /// The first words of the detail, without numbers. Simpler cases must fail with the same.
+    pub kind: String,
+    /// When it was seen.
+    pub at: Micros,
+    /// What was seen.
+    pub detail: String,
+}
+
+/// The server's settings, with all sizes divided by `factor`. A run with smaller values and slower
+/// links then behaves the same, and takes much less time.
+pub fn scaled(mut settings: Settings, factor: u64) -> Settings {
+    let Settings { tuning, snapshot_bytes, kept_bytes, backlog_bytes, .. } = &mut settings;
+    for bytes in [&mut tuning.batch_most_bytes, snapshot_bytes, kept_bytes, backlog_bytes] {
+        *bytes /= factor;
+    }
+    settings
+}
+
+impl Case {
+    /// The case of `seed`.
+    pub fn draw(seed: u64) -> Case {
+        let mut random = RandomStream::new(seed, "setup", 0);
+        let mut pick = |values: &[u64]| values[random.below(values.len() as u64) as usize];
+        let factor = pick(&[1, 60]);
+        // Values of the real maximum size are rare, because they make a run fifty times as slow.
+        let has_large_values = factor > 1 || seed.is_multiple_of(100);
+        let timeout = Micros::from_millis(pick(&[1_000, 2_000]));
+        let mut settings = scaled(Settings::new(timeout), factor);
+        settings.snapshot_entries = pick(&[2, 8, 24]);
+        settings.kept_entries = pick(&[1, 4, 16, 5_000]);
+        let tuning = &mut settings.tuning;
+        tuning.lag_most_entries = pick(&[4, tuning.lag_most_entries]);
+        tuning.reads = [Reads::Lease, Reads::Confirm][pick(&[0, 1]) as usize];
+        let setup = Setup {
+            members: pick(&[1, 3, 3, 3, 5]),
+            drift: pick(&[0, tuning.lease_margin_us * 1_000 / tuning.promise_us - 1]),
+            settings,
+            latency: Micros(pick(&[100, 100, 1_000, 15_000, 75_000])),
+            bandwidth: pick(&[3_000_000 / factor, u64::MAX]),
+            sync: Micros(pick(&[100, 3_000, 30_000])),
+            apply: Micros(pick(&[20, 1_000, 30_000])),
+            max_value_bytes: if has_large_values { MAX_VALUE_BYTES / factor } else { 0 },
+        };
+        let request_gap = Micros::from_millis(pick(&[60, 200, 600]));
+        let change_gap = Micros::from_millis(pick(&[200, 2_000, NEVER.0 / 1_000]));
+        let count = FAULTS_END.0 / pick(&[500_000, 1_500_000, 4_000_000]);
+        let strain = random.pick(&Strain::ALL).copied().filter(|_| has_large_values);
+        let mut fault = |_| (Micros(random.below(FAULTS_END.0)), random.below(u64::MAX));
+        let mut faults = Vec::from_iter((0..count).map(&mut fault));
+        faults.sort();
+        Case { seed, setup, request_gap, change_gap, faults, strain }
+    }
+
+    /// Cases with one part left out, the simplest first.
+    pub fn simpler(&self) -> Vec<Case> {
+        let (mut all, count) = (Vec::new(), self.faults.len());
+        let mut add = |change: &dyn Fn(&mut Case)| {
+            let mut case = self.clone();
+            change(&mut case);
+            all.extend((case.size() < self.size()).then_some(case));
+        };
+        for length in (0..usize::BITS).map(|halvings| count >> halvings).filter(|one| *one > 0) {
+            for first in (0..count).step_by(length) {
+                add(&|case| drop(case.faults.drain(first..count.min(first + length))));
+            }
+        }
+        add(&|case| case.strain = None);
+        add(&|case| case.change_gap = NEVER);
+        add(&|case| case.request_gap = NEVER);
+        add(&|case| case.setup.bandwidth = u64::MAX);
+        add(&|case| case.setup.max_value_bytes = 0);
+        add(&|case| case.setup.drift = 0);
+        all
+    }
+
+    /// How many parts could be left out.
+    pub fn size(&self) -> usize {
+        let parts = [
+            self.strain.is_some(),
+            self.change_gap < NEVER,
+            self.request_gap < NEVER,
+            self.setup.bandwidth < u64::MAX,
+            self.setup.max_value_bytes > 0,
+            self.setup.drift > 0,
+        ];
+        self.faults.len() + parts.into_iter().filter(|is_there| *is_there).count()
+    }
+
+    /// Runs and checks the cluster.
+    ///
+    /// # Errors
+    /// The first violation.
+    pub fn run(&self) -> Result<Counts, Violation> {
+        let mut cluster = self.cluster();
+        self.check(&mut cluster).map(|()| cluster.counts)
+    }
+
+    /// Runs the cluster, and describes each event in a line.
+    pub fn story(&self) -> String {
+        let mut cluster = self.cluster();
+        cluster.story = Some(format!("{self:?}\n"));
+        let verdict = self.check(&mut cluster).map_or_else(|one| one.detail, |()| "good".into());
+        cluster.story.unwrap_or_default() + &verdict + "\n"
+    }
+
+    fn cluster(&self) -> Cluster {
+        let mut cluster = Cluster::new(self.seed, self.setup.clone());
+        let (watch_gap, operator_gap) = (Micros::from_millis(300), Micros::from_millis(500));
+        cluster.repeat(self.request_gap, FAULTS_END, Cluster::send_requests);
+        cluster.repeat(watch_gap, FAULTS_END + LONGEST_FAULT, Cluster::read_watch);
+        cluster.repeat(self.change_gap, FAULTS_END, Cluster::change_members);
+        cluster.repeat(operator_gap, Micros::NEVER, Cluster::continue_changes);
+        for &(time, seed) in &self.faults {
+            cluster.at(time, move |cluster| cluster.inject_fault(seed));
+        }
+        cluster
+    }
+
+    fn check(&self, cluster: &mut Cluster) -> Result<(), Violation> {
+        let result = catch(|| {
+            cluster.run_for(FAULTS_END + LONGEST_FAULT);
+            checks::after_faults(cluster);
+            self.strain.into_iter().for_each(|strain| strain.check(cluster));
+        });
+        cluster.counts.insert("leaders elected", cluster.judge.leaders.len() as u64);
+        cluster.counts.insert("leases expired", cluster.judge.expired.len() as u64);
+        result.map_err(|text| {
+            let words = text.split_whitespace().filter(|word| !word.contains(char::is_numeric));
+            let kind = Vec::from_iter(words.take(8)).join(" ");
+            Violation { kind, at: cluster.now, detail: text }
+        })
+    }
+}

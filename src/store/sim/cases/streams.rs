@@ -1,0 +1,134 @@
+//! Slow links, stalled disks and slow applies.
+
+use laconic_mvcc::Error;
+use laconic_mvcc::node::Settings;
+use laconic_raft::Micros;
+use laconic_raft::tuning::Reads;
+
+use super::script::{MOMENT, seconds, short_log, started, started_with};
+use crate::case::scaled;
+use crate::strain::Strain;
+use crate::workload::{get, put, put_of};
+
+fn small(settings: &mut Settings) {
+    *settings = scaled(settings.clone(), 60);
+    short_log(settings);
+}
+
+fn survives(strain: Strain) {
+    for seed in 0..4 {
+        strain.check(&mut started_with::<3>(seed, small).0);
+        strain.check(&mut started_with::<5>(seed, small).0);
+    }
+}
+
+#[test]
+fn r52_a_distant_follower_keeps_up() {
+    survives(Strain::FarFollower);
+}
+
+#[test]
+fn r52_answers_count_after_thousands_of_later_rounds() {
+    let (mut cluster, [leader, far, near]) = started();
+    cluster.retire(near);
+    cluster.hosts[far].distance = Micros::from_millis(200);
+    // Each probe is a round. None is answered in time, so only the first answer can commit the put.
+    let rank = cluster.hosts[far].rank;
+    cluster.ask(leader, put());
+    cluster.run_for(MOMENT);
+    cluster.block(leader, far, seconds(2));
+    (0..2_000).for_each(|_| cluster.input(leader, |node, now| node.on_connected(now, rank)));
+    cluster.run_for(Micros::from_millis(400));
+    assert_eq!(cluster.revision_at(leader), 3);
+}
+
+#[test]
+fn r53_large_puts_on_slow_links_cause_no_election_and_no_copy() {
+    survives(Strain::SlowLinks);
+}
+
+#[test]
+fn r53_silent_connections_are_opened_again() {
+    for (from, to) in [(0, 1), (1, 0)] {
+        let (mut cluster, hosts) = started::<2>();
+        cluster.silence(hosts[from], hosts[to]);
+        cluster.run_for(seconds(12));
+        cluster.puts(hosts[1], 1);
+    }
+}
+
+#[test]
+fn r54_a_leader_with_a_stalled_disk_commits_through_the_others_and_hands_over() {
+    survives(Strain::StalledLeader);
+}
+
+#[test]
+fn r52_a_follower_with_a_stalled_disk_is_sent_one_window() {
+    survives(Strain::StalledFollower);
+}
+
+#[test]
+fn r52_a_follower_that_cannot_apply_is_not_sent_more_and_more() {
+    let (mut cluster, [leader, slow, _]) = started_with(0, small);
+    cluster.hosts[slow].applies_from = cluster.now + seconds(100);
+    let limit = cluster.setup.settings.backlog_bytes;
+    (0..100).for_each(|_| assert_eq!(cluster.call(leader, put_of(limit / 25)).unwrap(), 0));
+    let log = cluster.node(slow).raft().log();
+    assert!(log.encoded_bytes(1, log.last_index()) < limit * 3 / 2);
+}
+
+#[test]
+fn r45_a_follower_that_stores_a_snapshot_slowly_needs_only_one() {
+    survives(Strain::SlowSnapshot);
+}
+
+#[test]
+fn r50_a_renewal_wins_although_it_waits_behind_a_long_apply() {
+    survives(Strain::SlowApply);
+}
+
+#[test]
+fn r38_a_transfer_under_load_reaches_its_target() {
+    survives(Strain::Transfer);
+}
+
+#[test]
+fn r47_a_follower_syncs_within_200_ms_and_at_once_when_it_stops() {
+    let (mut cluster, [leader, one, other]) = started();
+    for stops in [false, true] {
+        cluster.puts(leader, 1);
+        let commit = cluster.judge.commit();
+        let lazy = if cluster.process(one).synced.1 < commit { one } else { other };
+        assert!(cluster.process(lazy).synced.1 < commit);
+        if stops {
+            cluster.input(lazy, |node, _| node.flush());
+        }
+        cluster.run_for(Micros::from_millis(if stops { 5 } else { 170 }));
+        assert_eq!(cluster.process(lazy).synced.1, commit);
+    }
+}
+
+#[test]
+fn confirming_a_read_costs_no_sync() {
+    let (mut cluster, [leader, _, _]) =
+        started_with(0, |settings| settings.tuning.reads = Reads::Confirm);
+    cluster.counts.clear();
+    for _ in 0..10 {
+        cluster.puts(leader, 1);
+        (0..2).for_each(|_| assert_eq!(cluster.call(leader, get()).unwrap(), 0));
+    }
+    assert_eq!(cluster.counted("syncs"), 20);
+}
+
+#[test]
+fn a_write_whose_client_has_left_is_not_proposed() {
+    let (mut cluster, [leader, one, other]) = started();
+    [leader, other].into_iter().for_each(|host| cluster.crash(host, false, seconds(3)));
+    cluster.run_for(seconds(1));
+    cluster.ask(one, put());
+    cluster.run_for(MOMENT);
+    cluster.input(one, |node, _| node.withdraw(|_| true));
+    cluster.run_for(seconds(6));
+    assert_eq!((cluster.answer, cluster.revision_at(one)), (Some(Err(Error::Timeout)), 2));
+    cluster.puts(one, 1);
+}

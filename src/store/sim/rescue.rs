@@ -1,0 +1,121 @@
+//! What an operator does in an emergency. Each step works on a copy, beside the running cluster.
+
+use laconic_campaign::SharedFiles;
+use laconic_mvcc::disk::{self, Disk, Recovered};
+use laconic_mvcc::recovery;
+use laconic_mvcc::snapshot::Snapshot;
+use laconic_raft::log::Log;
+use laconic_raft::{Index, Micros};
+use laconic_wal::{Files, StoreError};
+
+use crate::cluster::{Cluster, Setup};
+use crate::network::copy_of;
+use crate::workload::{get, put};
+
+impl Cluster {
+    /// A copy of the files of `host`, as its process sees them.
+    fn copy_files(&self, host: usize) -> SharedFiles {
+        let copy = SharedFiles::new(0);
+        copy.disk.replace(self.hosts[host].files.disk.borrow().clone());
+        copy.disk.borrow_mut().is_full = false;
+        copy
+    }
+
+    fn open_copy(
+        &mut self,
+        host: usize,
+        copy: &SharedFiles,
+    ) -> Result<(Disk<SharedFiles>, Recovered), StoreError> {
+        let own = std::mem::replace(&mut self.hosts[host].files, copy.clone());
+        let opened = self.open(host);
+        self.hosts[host].files = own;
+        opened
+    }
+
+    /// A cluster that has not started yet. Its history is the committed log up to `applied`, and
+    /// then the rest of `log`.
+    fn successor(&mut self, members: u64, applied: Index, log: &Log) -> Cluster {
+        let setup = Setup::calm(members, self.setup.settings.clone());
+        let mut next = Cluster::new(self.random.below(u64::MAX), setup);
+        let rest = log.range(applied + 1, log.last_index());
+        next.judge.inherit(self.judge.log[..applied as usize].iter().chain(&*rest));
+        next
+    }
+
+    /// Runs a new cluster. The judge compares its state with the history that it has inherited.
+    fn check_successor(mut self) {
+        assert!(
+            self.run_until(Micros::from_seconds(5), |cluster| cluster.leader().is_some()),
+            "a recovered cluster elects no leader"
+        );
+        let is_served = self.call(0, put()).and(self.call(0, get())).is_ok();
+        assert!(is_served, "a recovered cluster does not serve a client");
+    }
+
+    /// Takes a backup from `host` as if it had no quorum, and founds a cluster from it.
+    pub fn back_up_and_restore(&mut self, host: usize) {
+        let (state, log) = (self.node(host).state().clone(), self.node(host).raft().log().clone());
+        if log.last_index() == 0 {
+            return;
+        }
+        let members = if self.one_in(4) { 3 } else { 1 };
+        let mut next = self.successor(members, state.index, &log);
+        let backup = copy_of(&recovery::with_whole_log(state, log)).0.state;
+        assert!(backup.index == next.judge.commit(), "a backup lacks entries of its member's log");
+        let first = recovery::restored(backup, &next.judge.members);
+        for host in &mut next.hosts {
+            disk::save(&mut host.files, &first).expect("a new disk works");
+        }
+        next.check_successor();
+    }
+
+    /// Starts the files of `host` with `--force-new-cluster`, after a power loss.
+    pub fn force_new_cluster(&mut self, host: usize) {
+        let files = self.copy_files(host);
+        files.disk.borrow_mut().crash();
+        let (mut disk, mut recovered) = match self.open_copy(host, &files) {
+            Err(StoreError::Dismissed { .. }) => return,
+            opened => opened.expect("a power loss leaves usable files"),
+        };
+        let Some(alone) = recovery::alone(&recovered, self.hosts[host].id) else { return };
+        let mut next = self.successor(1, recovered.state.index, &recovered.stored.log);
+        let Snapshot { base, state } = &alone;
+        next.judge.inherit(base.entry(state.index));
+        (next.judge.members, next.judge.configuration) =
+            (state.members.clone(), base.members().cloned());
+        recovery::start_from(alone, &mut disk, &mut recovered).expect("a copy works");
+        let (old, new) = (&self.hosts[host], &mut next.hosts[0]);
+        (new.id, new.rank, new.since, new.files) = (old.id, old.rank, old.since, files);
+        next.check_successor();
+    }
+
+    /// Deletes a file of `host`, or flips one bit. The member must refuse to start, or have all.
+    pub fn damage_files(&mut self, host: usize) {
+        let mut files = self.copy_files(host);
+        let (names, segments) = (files.list(""), files.list("log-"));
+        // A write in progress is not acknowledged, so it may be lost.
+        let is_idle = self.now.since(self.process(host).log_free_at).0 > 0;
+        let Some(newest) = segments.last().filter(|_| is_idle) else { return };
+        let name = self.random.pick(&names).filter(|_| self.one_in(2)).unwrap_or(newest);
+        if self.one_in(2) {
+            // The server notices by its identity file if the only segment is missing.
+            if segments == [name.as_str()] {
+                return;
+            }
+            files.remove(name).expect("the file exists");
+        } else {
+            let content = files.read(name).expect("the file exists");
+            let Some(last) = content.iter().rposition(|byte| *byte != 0) else { return };
+            let reach = if self.one_in(2) { last.min(80) } else { last };
+            let at = last - self.random.below(reach as u64 + 1) as usize;
+            let flipped = content[at] ^ 1 << self.random.below(8);
+            // A power loss can explain a zero.
+            files.write(name, at, &[if flipped == 0 { 0xFF } else { flipped }]).expect("written");
+        }
+        if let Ok((_, Recovered { stored, .. })) = self.open_copy(host, &files) {
+            let found = (stored.term, stored.log.last_index());
+            let synced = self.process(host).synced;
+            assert!(found >= synced, "damage to {name} goes unnoticed: {found:?}, not {synced:?}");
+        }
+    }
+}
