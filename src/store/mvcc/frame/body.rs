@@ -60,7 +60,7 @@ pub enum Body {
     Answer(Answer),
     /// A snapshot follows.
     Snapshot,
-    /// The sender hears its leader, but cannot answer yet (rule R53).
+    /// The sender hears the receiver, but cannot answer yet (rule R53).
     Alive,
 }
 

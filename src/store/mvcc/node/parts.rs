@@ -63,8 +63,8 @@ pub struct Node {
     pub(super) receiving: MemberSet,
     /// After a snapshot, no other is sent before this time.
     pub(super) snapshot_pause: Micros,
-    /// When this member last told its leader that it is alive.
-    pub(super) alive_at: Micros,
+    /// When this member last told each other one that it is alive.
+    pub(super) alive_at: [Micros; RANKS],
 }
 
 #[derive(Debug, Default)]

@@ -127,8 +127,8 @@ impl Node {
         {
             let reply = AppendReply { through: reply.through.min(synced), ..reply };
             self.send(to, Body::Raft(Message::AppendReply(reply)));
-        } else {
-            self.report_alive();
+        } else if let Some(leader) = self.raft.leader().filter(|_| !self.raft.is_leader()) {
+            self.report_alive(leader);
         }
     }
 

@@ -44,7 +44,7 @@ impl Node {
             leading: Default::default(),
             receiving: MemberSet::EMPTY,
             snapshot_pause: now,
-            alive_at: Micros(0),
+            alive_at: Default::default(),
         };
         node.record(Fact::Began { life, term, last });
         node
@@ -128,7 +128,7 @@ impl Node {
             (Some(Body::Ask(ask)), _) if self.raft.is_leader() => self.on_ask(from, term, ask),
             (Some(Body::Answer(answer)), _) => self.on_answer(answer),
             (Some(Body::Snapshot), Some(snapshot)) => self.install(term, snapshot),
-            (Some(Body::Alive), _) if is_for_leader => {
+            (Some(Body::Alive), _) if term == self.raft.term() => {
                 self.drive(|raft, out| raft.on_alive(now, from, out))
             }
             _ => disposition = Disposition::Stale,
@@ -155,18 +155,17 @@ impl Node {
     pub fn on_bytes(&mut self, now: Micros, member: Member) {
         self.now = now;
         self.drive(|raft, out| raft.on_alive(now, member, out));
-        if self.raft.leader() == Some(member) {
-            self.report_alive();
+        if self.raft.is_leader() || self.raft.leader() == Some(member) {
+            self.report_alive(member);
         }
     }
 
-    /// Tells the leader that this follower still hears it.
-    pub(super) fn report_alive(&mut self) {
+    /// Tells a leader or its follower that this member hears it, but cannot answer yet.
+    pub(super) fn report_alive(&mut self, to: Member) {
         let pause = Micros(self.settings.tuning.election_timeout_min_us / 10);
-        let leader = self.raft.leader().filter(|leader| *leader != self.raft.member());
-        if let Some(leader) = leader.filter(|_| self.now >= self.alive_at + pause) {
-            self.alive_at = self.now;
-            self.send(leader, Body::Alive);
+        if self.now >= self.alive_at[to.rank()] + pause {
+            self.alive_at[to.rank()] = self.now;
+            self.send(to, Body::Alive);
         }
     }
 
