@@ -1,9 +1,9 @@
 //! Bytes that are a datagram: what they say, written and read again, is the same.
 #![no_main]
 
-use libfuzzer_sys::fuzz_target;
 use laconic_records::{Address, Membership};
 use laconic_replica::wire::{decode, decode_bad_request, encode, encoded_length};
+use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|bytes: &[u8]| {
     let others: Vec<Address> = (1..5).map(Address).collect();

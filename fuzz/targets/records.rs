@@ -4,10 +4,10 @@
 
 use std::io::Write;
 
-use libfuzzer_sys::fuzz_target;
-use xxhash_rust::xxh3::xxh3_64;
 use laconic_records::archive::read_records;
 use laconic_records::frame;
+use libfuzzer_sys::fuzz_target;
+use xxhash_rust::xxh3::xxh3_64;
 
 fuzz_target!(|bytes: &[u8]| {
     let mut file = tempfile::NamedTempFile::new().expect("a file");

@@ -22,6 +22,8 @@ class Network:
     def __init__(self, lab: Lab) -> None:
         self.loss = 0.0
         self.delay = 0.0
+        self.rate = float("inf")
+        """Of each link, in bytes per second. Its queue holds 0.2 s."""
         self.cut: set[tuple[Member, Member]] = set()
         """The senders and receivers between which no packet passes."""
         self.devices: list[int] = []
@@ -57,14 +59,17 @@ class Network:
 
     def route(self) -> None:
         waiting: list[tuple[float, int, bytes]] = []
+        free_at: dict[tuple[int, int], float] = {}
         while not self.stopped.is_set():
             pause = max(waiting[0][0] - time.monotonic(), 0) if waiting else 0.1
             for device in select.select(self.devices, [], [], pause)[0]:
                 packet = os.read(device, 2_000)
                 is_ipv4, sender, receiver = packet[0] >> 4 == 4, packet[14], packet[18]
                 is_open = is_ipv4 and (self.members[sender], self.members[receiver]) not in self.cut
-                if is_open and random.random() >= self.loss:
-                    due = time.monotonic() + self.delay * random.uniform(0.5, 1.5)
+                leaves = max(now := time.monotonic(), free_at.get((sender, receiver), 0))
+                if is_open and leaves < now + 0.2 and random.random() >= self.loss:
+                    free_at[sender, receiver] = leaves + len(packet) / self.rate
+                    due = leaves + self.delay * random.uniform(0.5, 1.5)
                     heapq.heappush(waiting, (due, self.devices[receiver], packet))
             while waiting and waiting[0][0] <= time.monotonic():
                 os.write(*heapq.heappop(waiting)[1:])

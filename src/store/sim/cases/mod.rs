@@ -2,6 +2,7 @@
 
 mod costs;
 mod leases;
+mod recovery;
 mod requests;
 mod script;
 mod seeds;

@@ -1,0 +1,33 @@
+//! Requests, from their bytes through the log to the state. Whatever is accepted must decode from
+//! the log, have the same effect on every member, and survive a snapshot.
+#![no_main]
+
+use laconic_mvcc::command::{Command, Write};
+use laconic_mvcc::recovery::restored;
+use laconic_mvcc::snapshot::Snapshot;
+use laconic_mvcc::state::{Members, State};
+use libfuzzer_sys::fuzz_target;
+use prost::Message;
+
+fuzz_target!(|bytes: &[u8]| {
+    let (mut rest, mut asked) = (bytes, State::new(Members::default()));
+    let mut other = asked.clone();
+    while let Ok(Command { write: Some(write), .. }) = Command::decode_length_delimited(&mut rest) {
+        if let Write::Keys(op) = &write {
+            let Some(request) = op.request.as_ref().filter(|one| one.check(1_000).is_ok()) else {
+                continue;
+            };
+            let _ = (asked.check_cost(request), asked.read(request));
+        }
+        let command = Command { write: Some(write.clone()), ..Command::default() };
+        assert_eq!(Command::decode(&*command.encode_to_vec()).as_ref(), Ok(&command));
+        (asked.index, other.index) = (asked.index + 1, other.index + 1);
+        let _ = asked.apply(write.clone());
+        other.apply_unasked(write);
+        assert_eq!(asked.keys.digest(), other.keys.digest());
+    }
+    let (snapshot, mut file) = (restored(asked, &other.members), Vec::new());
+    snapshot.encode(|piece| std::io::Write::write_all(&mut file, piece)).expect("in memory");
+    let copy = Snapshot::decode(&*file).expect("a state survives its snapshot").state;
+    assert!(copy.keys.versions().eq(other.keys.versions()));
+});

@@ -1,0 +1,81 @@
+//! The encodings of the messages between members.
+
+use std::sync::Arc;
+
+use laconic_mvcc::frame::{Answer, Ask, Body, Frame, Query, version_1};
+use laconic_raft::message::*;
+use laconic_raft::{Entry, Member, MemberSet, Micros};
+
+/// One frame of each kind, with a different number in each field.
+fn frames() -> Vec<Frame> {
+    let (term, cause, last) = (7, Cause::Retry, Position { term: 5, index: 60 });
+    let append = Append {
+        term,
+        leader: Member(11),
+        round: 3,
+        cause,
+        previous: last,
+        commit: 58,
+        entries: [&b""[..], b"\0\xFF"]
+            .map(|command| Entry { term, command: command.into() })
+            .into(),
+        promise: Micros(800),
+        election_timeout: Micros(2_000),
+        inquiries: 2,
+        loss_ppm: 9,
+        round_trip: Micros(40),
+        question: u64::MAX,
+        wants_answer: true,
+        route: Route::direct(Member(0)),
+        accepted: MemberSet::EMPTY,
+    };
+    let (members, refusal, repeated) = (MemberSet::only(Member(10)), None, None);
+    let reply = AppendReply { term, round: 3, cause, through: 62, members, refusal, repeated };
+    let refusal = Some(Refusal { refused: 60, hint: Hint { term: 4, first: 0, last: 59 } });
+    let answer = |granted, leader| PreVoteReply { term, campaign_term: 8, granted, cause, leader };
+    let ask = Ask { life: 2, request: 9, query: Some(Query::Renew(-1)) };
+    let messages = [
+        Message::Append(append),
+        Message::AppendReply(reply),
+        Message::AppendReply(AppendReply { refusal, ..reply }),
+        Message::PreVote(PreVote { term, last, cause, question: 1 }),
+        Message::PreVoteReply(answer(true, None)),
+        Message::PreVoteReply(answer(false, Some(Member(0)))),
+        Message::Vote(Vote { term, last, cause }),
+        Message::VoteReply(VoteReply { term, granted: true, heard_commit: 58, cause }),
+    ];
+    let others = [
+        Body::Forward(vec![Arc::from(*b"put")]),
+        Body::Ask(ask),
+        Body::Answer(Answer { ask, index: 58, value: 5 }),
+        Body::Snapshot,
+        Body::Alive,
+    ];
+    let bodies = messages.map(Body::Raft).into_iter().chain(others);
+    bodies.map(|body| Frame { number: 99, term, body }).collect()
+}
+
+#[test]
+fn every_frame_survives_both_versions_of_the_protocol() {
+    for frame in frames() {
+        assert_eq!(Frame::decode(&frame.encode()).as_ref(), Some(&frame));
+        let old = version_1::encode(&frame).map(|bytes| version_1::decode(&bytes).unwrap());
+        assert_eq!(old, (frame.body != Body::Alive).then_some(frame));
+    }
+}
+
+#[test]
+fn a_damaged_frame_is_refused_or_is_another_frame() {
+    for frame in frames() {
+        for bytes in [Some(frame.encode()), version_1::encode(&frame)].into_iter().flatten() {
+            for (at, bit) in (0..bytes.len()).flat_map(|at| [(at, 1), (at, 0x20), (at, 0x80)]) {
+                let mut damaged = bytes.clone();
+                damaged[at] ^= bit;
+                for other in [Frame::decode(&damaged), version_1::decode(&damaged)].iter().flatten()
+                {
+                    assert_eq!(Frame::decode(&other.encode()).as_ref(), Some(other));
+                }
+            }
+        }
+    }
+}

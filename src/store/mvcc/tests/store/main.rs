@@ -1,0 +1,5 @@
+//! Tests of the store's state and formats. Those with several members are in `../sim`.
+
+mod faults;
+mod frames;
+mod size;

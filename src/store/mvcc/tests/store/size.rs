@@ -1,0 +1,109 @@
+//! Requests that are small but deep, or small but costly.
+
+use std::sync::Arc;
+
+use laconic_mvcc::Error;
+use laconic_mvcc::api::*;
+use laconic_mvcc::command::{Command, Write};
+use laconic_mvcc::node::replay;
+use laconic_mvcc::state::{Members, State};
+use laconic_raft::Entry;
+use prost::Message;
+
+fn put(key: impl Into<Bytes>, bytes: usize) -> Request {
+    Request::Put(PutRequest { key: key.into(), value: vec![0; bytes].into(), ..Default::default() })
+}
+
+fn everything() -> Request {
+    Request::Range(RangeRequest { key: "\0".into(), range_end: "\0".into(), ..Default::default() })
+}
+
+fn txn(requests: impl IntoIterator<Item = Request>) -> Request {
+    let success = requests.into_iter().map(Into::into).collect();
+    Request::Txn(TxnRequest { success, ..Default::default() })
+}
+
+fn nested(depth: usize) -> Request {
+    (0..depth).fold(put("deep", 1), |inner, _| txn([inner]))
+}
+
+/// The revision after an entry with `request`.
+fn revision_after(request: Request, is_deep: bool) -> i64 {
+    let command =
+        Command { write: Some(Write::Keys(request.into())), is_deep, ..Command::default() };
+    let entries = Arc::from([Entry { term: 1, command: command.encode_to_vec().into() }]);
+    replay(State::new(Members::default()), entries).keys.revision()
+}
+
+fn filled(keys: usize, bytes: usize) -> State {
+    let mut state = State::new(Members::default());
+    let puts = (0..keys).map(|key| put(key.to_string(), bytes));
+    state.apply_unasked(Write::Keys(txn(puts).into()));
+    state
+}
+
+#[test]
+fn r56_every_accepted_depth_applies_from_the_log() {
+    assert_eq!(nested(128).check(128), Ok(()));
+    assert_eq!(nested(129).check(128), Err(Error::TooManyOps));
+    for depth in 1..=MAX_TXN_DEPTH {
+        let request = nested(depth);
+        assert_eq!((request.check(1_000), request.is_deep()), (Ok(()), depth >= 50));
+        assert_eq!(revision_after(request, depth >= 50), 2, "depth {depth}");
+    }
+}
+
+#[test]
+fn r56_a_transaction_beyond_the_depth_limit_is_decoded_and_refused() {
+    // These are the headers of an operation and of its transaction, from the inside out.
+    let (mut headers, mut length) = (Vec::new(), 0);
+    for tag in [4, 2].repeat(100_000) {
+        let mut header = vec![tag << 3 | 2];
+        prost::encode_length_delimiter(length, &mut header).unwrap();
+        length += header.len();
+        headers.push(header);
+    }
+    headers.reverse();
+    let request = Request::Txn(TxnRequest::decode(&*headers.concat()).unwrap());
+    assert_eq!(request.check(usize::MAX), Err(Error::TooManyOps));
+}
+
+#[test]
+fn a_deep_entry_that_an_earlier_version_skipped_stays_skipped() {
+    assert_eq!([49, 50].map(|depth| revision_after(nested(depth), false)), [2, 1]);
+}
+
+#[test]
+fn r56_a_transaction_that_returns_the_store_many_times_is_refused() {
+    let state = filled(100, 100_000);
+    let ranges = |count| std::iter::repeat_n(everything(), count);
+    assert!(state.read(&txn(ranges(7))).is_ok());
+    assert_eq!(state.read(&txn(ranges(8))), Err(Error::ReadsTooMuch));
+    let write = txn(ranges(127).chain([put("a", 1)]));
+    assert_eq!(state.check_cost(&write), Err(Error::ReadsTooMuch));
+    // The store may grow between that check and the write's turn.
+    let (mut asked, mut other) = (state.clone(), state);
+    assert_eq!(asked.apply(Write::Keys(write.clone().into())), Err(Error::ResponseTooLarge));
+    other.apply_unasked(Write::Keys(write.into()));
+    assert_eq!((asked.keys.revision(), asked.keys.digest()), (3, other.keys.digest()));
+}
+
+#[test]
+fn r56_one_range_may_return_the_whole_store() {
+    let state = filled(80, 1 << 20);
+    assert!(state.read(&everything()).is_ok());
+    assert_eq!(state.check_cost(&txn([everything(), put("a", 1)])), Ok(()));
+}
+
+#[test]
+fn r56_a_transaction_that_compares_the_store_many_times_is_refused() {
+    let all = Compare { key: "\0".into(), range_end: "\0".into(), ..Compare::default() };
+    let comparing = |count| {
+        let inner =
+            Request::Txn(TxnRequest { compare: vec![all.clone(); count], ..<_>::default() });
+        Request::Txn(TxnRequest { failure: vec![inner.into()], ..<_>::default() })
+    };
+    let state = filled(10_000, 0);
+    assert_eq!(state.check_cost(&comparing(10)), Ok(()));
+    assert_eq!(state.check_cost(&comparing(500)), Err(Error::ReadsTooMuch));
+}

@@ -1,0 +1,107 @@
+"""Slow and silent links, and stalled disks. `src/store/sim/strain.rs` checks how long they take."""
+
+import contextlib
+import os
+import socket
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+from members import Lab, Member, assert_same_keys, found, leader_first, page, run, until
+from network import Network
+
+
+def test_large_puts_on_slow_links_are_sent_once(lab: Lab) -> None:
+    network = Network(lab)
+    leader, *_ = members = found(network.members)
+    term, network.rate = leader.client.call("Status").raftTerm, 500_000
+    for _ in range(3):
+        leader.client.put(b"a", os.urandom(1_000_000))
+    assert_same_keys(members)
+    assert leader.metric("etcd_network_peer_sent_bytes_total") < 6_100_000
+    assert leader.client.call("Status").raftTerm == term
+
+
+class Proxy:
+    """Forwards connections. Those that are open can go silent, while the kernel acknowledges."""
+
+    def __init__(self, lab: Lab, member: Member) -> None:
+        self.lab, self.port, self.generation = lab, member.port + 1, 0
+        self.listener = lab.cleanup.enter_context(socket.create_server(("127.0.0.1", 0)))
+        member.peer_url = f"http://127.0.0.1:{self.listener.getsockname()[1]}"
+        member.command.append(f"--initial-advertise-peer-urls={member.peer_url}")
+        threading.Thread(target=self.accept, daemon=True).start()
+
+    def accept(self) -> None:
+        for _ in range(1_000):
+            with contextlib.suppress(OSError), contextlib.ExitStack() as opened:
+                near = opened.enter_context(self.listener.accept()[0])
+                far = opened.enter_context(socket.create_connection(("127.0.0.1", self.port)))
+                self.lab.cleanup.push(opened.pop_all())
+                for ends in (near, far), (far, near):
+                    threading.Thread(target=self.copy, args=ends, daemon=True).start()
+
+    def copy(self, source: socket.socket, sink: socket.socket) -> None:
+        born = self.generation
+        with contextlib.suppress(OSError):
+            while (data := source.recv(65_536)) and born == self.generation:
+                sink.sendall(data)
+            if born == self.generation:
+                sink.shutdown(socket.SHUT_RDWR)
+
+
+def test_connections_that_go_silent_behind_a_proxy_are_replaced(lab: Lab) -> None:
+    members = [Member(lab) for _ in range(3)]
+    proxies = [Proxy(lab, member) for member in members]
+    leader, *_ = found(members)
+    for proxy in proxies:
+        proxy.generation += 1
+    until(lambda: all(member.client.put(b"a", timeout=2) for member in members))
+    assert "has gone silent" in leader.process.log()
+    assert_same_keys(members)
+
+
+def move_leader(members: list[Member], target: Member) -> None:
+    leader_first(members)[0].client.call("MoveLeader", targetID=target.id())
+
+
+def test_leader_with_a_stalled_disk_hands_over_and_is_not_ready(lab: Lab) -> None:
+    stalled, *healthy = members = [Member(lab) for _ in range(3)]
+    run("truncate", "--size=200M", image := lab.folder / "disk")
+    run("mkfs.ext4", "-q", image)
+    stalled.folder.mkdir()
+    run("mount", "-o", "loop", image, stalled.folder)
+    lab.cleanup.callback(run, "umount", "--lazy", stalled.folder)
+    move_leader(found(members), stalled)
+    run("fsfreeze", "--freeze", stalled.folder)
+    try:
+        until(lambda: healthy[0].client.put(b"a"))
+        leader_first(healthy)
+        assert "DISK STALLED" in until(lambda: page(stalled.metrics, "/readyz")[1].strip("ok\n"))
+        before = stalled.process.memory()
+        for _ in range(60):
+            healthy[0].client.put(b"a", bytes(1_000_000))
+        assert stalled.process.memory() < before + (20 << 20)
+    finally:
+        run("fsfreeze", "--unfreeze", stalled.folder)
+    assert_same_keys(members[::-1])
+
+
+def test_leader_moves_to_its_target_under_load(lab: Lab) -> None:
+    network = Network(lab)
+    members, stopped = found(network.members), threading.Event()
+    network.delay = 0.003
+
+    def write() -> None:
+        for _ in range(2_000):
+            if not stopped.is_set():
+                members[0].client.put(b"a", bytes(70_000))
+
+    with ThreadPoolExecutor(3) as pool:
+        writers = [pool.submit(write) for _ in range(3)]
+        try:
+            for target in (members[1:] + members[:1]) * 2:
+                move_leader(members, target)
+        finally:
+            stopped.set()
+    for writer in writers:
+        writer.result()

@@ -1,0 +1,153 @@
+"""Lost quorums, damaged files, and etcd on the wrong folder."""
+
+import signal
+import stat
+
+import pytest
+
+from members import Lab, Member, assert_same_keys, found, initial_cluster, run, until
+from rpc import ALL
+
+
+def stop(*members: Member, how: int = signal.SIGKILL) -> None:
+    for member in members:
+        member.process.signal(how)
+    for member in members:
+        member.process.wait()
+
+
+def count(member: Member) -> int:
+    return int(member.client.call("Range", count_only=True, **ALL).count)
+
+
+def backup_of(member: Member) -> str:
+    """Returns the flag that restores it."""
+    file = member.lab.folder / f"backup of {member.name}"
+    member.etcdctl("snapshot", "save", file)
+    return f"--restore={file}"
+
+
+def test_backup_of_a_restarted_survivor_has_all_that_it_served(lab: Lab) -> None:
+    members = lab.cluster()
+    for key in range(200):
+        members[0].client.put(b"%d" % key)
+    assert [count(member) for member in members] == [200] * 3
+    stop(*members, how=signal.SIGTERM)
+    for member in members:
+        member.start()
+        assert count(lab.single(backup_of(member))) == 200
+        assert "another member may have more" in member.process.log()
+        stop(member)
+
+
+def test_backup_of_a_starting_member_has_what_it_missed(lab: Lab) -> None:
+    leader, _, member = lab.cluster()
+    for keys in range(1, 4):
+        stop(member)
+        leader.client.put(b"%d" % keys)
+        member.start()
+        assert count(lab.single(backup_of(member))) == keys
+
+
+def test_founders_with_different_states_refuse_each_other(lab: Lab) -> None:
+    source = lab.single()
+    source.client.put(b"old")
+    restore = backup_of(source)
+    *empty, odd = members = [Member(lab) for _ in range(3)]
+    # It stores its identity first, so that it cannot see the conflict before its start.
+    odd.start(initial_cluster(members), restore)
+    odd.process.wait_for("starting member")
+    stop(odd)
+    for member in empty:
+        member.start(initial_cluster(members))
+    revision = until(lambda: empty[0].client.put(b"new"))
+    odd.start()
+    for member in members:
+        member.process.wait_for("the founders started from different states")
+    stop(odd)
+    assert (revision, count(empty[1])) == (2, 1)
+    fresh = run(*odd.command, f"--data-dir={lab.folder}/fresh", status=4)
+    assert "the founders started from different states" in fresh
+
+
+def test_forced_cluster_keeps_the_log_and_shuts_out_the_old_members(lab: Lab) -> None:
+    old, other, survivor = members = lab.cluster()
+    lease, revision = survivor.client.put_leased(b"leased", 600), survivor.client.put(b"a", b"b")
+    stop(survivor, how=signal.SIGTERM)
+    assert "a majority" in run(*survivor.command, "--force-new-cluster", status=2)
+    stop(old, other)
+    command = list(survivor.command)
+    survivor.start("--force-new-cluster")
+    survivor.wait_until_ready()
+    assert survivor.client.put(b"c") == revision + 1
+    assert (survivor.client.get(b"a"), survivor.client.renew(lease)) == (b"b", 600)
+    survivor.restart()
+    assert "has nothing to do" in survivor.process.log()
+    old.start()
+    old.process.wait_for("--force-new-cluster has separated these members")
+    survivor.command = command
+    survivor.restart()
+    members = [survivor, new := Member(lab)]
+    survivor.client.call("MemberAdd", peerURLs=[new.peer_url])
+    new.start(initial_cluster(members), "--initial-cluster-state=existing")
+    new.wait_until_ready()
+    assert_same_keys(members)
+    assert len(new.client.call("MemberList").members) == 2
+
+
+def test_etcd_cannot_start_on_the_folder(lab: Lab) -> None:
+    member, etcd = lab.single(), Member(lab, "etcd")
+    member.client.put(b"a", b"b")
+    stop(member)
+    etcd.start(initial_cluster([etcd]), f"--data-dir={member.folder}")
+    assert etcd.process.wait() != 0
+    # An earlier version did not stop it.
+    (member.folder / "member").unlink()
+    stop(*found([etcd]))
+    member.restart()
+    assert member.client.get(b"a") == b"b"
+    assert (member.folder / "etcd-1/member").is_dir() and "etcd has run" in member.process.log()
+
+
+@pytest.mark.parametrize("how", [signal.SIGKILL, signal.SIGTERM])
+def test_flipped_bit_in_the_last_write_is_damage(lab: Lab, how: int) -> None:
+    member = lab.single()
+    member.client.put(b"a", b"acknowledged" * 200)
+    stop(member, how=how)
+    log = member.folder / "log-00000001"
+    whole = log.read_bytes()
+    log.write_bytes(whole.replace(b"acknowledged", b"acknowledgee", 1))
+    refusal = run(*member.command, status=4)
+    assert f"{log}: damaged at byte" in refusal and "member remove" in refusal
+    # A lost sector looks like a power loss, unless the member stopped cleanly.
+    sector = whole.index(b"acknowledged") // 512 * 512 + 512
+    log.write_bytes(whole[:sector] + bytes(512) + whole[sector + 512 :])
+    if how == signal.SIGTERM:
+        run(*member.command, status=4)
+    else:
+        member.restart()
+        assert "dropped the incomplete write" in member.process.log()
+
+
+def test_deleted_snapshot_file_is_damage(lab: Lab) -> None:
+    source = lab.single()
+    source.client.put(b"a")
+    member = lab.single(backup_of(source))
+    member.client.put(b"later")
+    stop(member)
+    (member.folder / "snapshot-00000001").unlink()
+    assert "snapshot-00000001: missing" in run(*member.command, status=4)
+
+
+def test_data_is_private_in_a_public_folder(lab: Lab) -> None:
+    member = Member(lab)
+    member.folder.mkdir(0o755)
+    found([member], "--snapshot-count=2")
+    until(lambda: member.client.put(b"a") and "saved a snapshot" in member.process.log())
+    for _ in range(2):
+        stop(member, how=signal.SIGTERM)
+        files = [file for file in member.folder.iterdir() if file.suffix != ".new"]
+        assert {stat.S_IMODE(file.stat().st_mode) for file in files} == {0o600}
+        for file in files:
+            file.chmod(0o600 if file.name == "member" else 0o644)
+        member.restart()

@@ -1,0 +1,53 @@
+"""Small requests that are deep or costly."""
+
+import grpc
+import pytest
+
+from members import Lab, Store, assert_same_keys
+from rpc import ALL, PATIENCE, fails, put
+
+
+def nested(depth: int) -> bytes:
+    """A put inside `depth` transactions. Python's protobuf library cannot nest that deep."""
+
+    def field(number: int, body: bytes) -> bytes:
+        length, size = b"", len(body)
+        while size > 127:
+            length, size = length + bytes([size & 127 | 128]), size >> 7
+        return bytes([number << 3 | 2]) + length + bytes([size]) + body
+
+    txn = field(2, field(2, field(1, b"deep")))
+    for _ in range(depth - 1):
+        txn = field(2, field(4, txn))
+    return txn
+
+
+def test_deep_transactions_apply_or_are_refused(lab: Lab, store: Store) -> None:
+    members = lab.cluster(store=store)
+    call = members[1].client.channel.unary_unary("/etcdserverpb.KV/Txn")
+    for depth in 49, 50, 51, 128:
+        call(nested(depth), PATIENCE)
+    for depth in 129, 5_000:
+        with pytest.raises(grpc.RpcError, match="too many operations"):
+            call(nested(depth), PATIENCE)
+    members[2].restart()
+    assert members[2].client.call("Range", key=b"deep").kvs[0].version == 4
+    assert_same_keys(members)
+
+
+def test_ranges_in_a_write_cost_only_the_member_that_was_asked(lab: Lab) -> None:
+    leader, other, asked = members = lab.cluster()
+    for first in range(0, 12_800, 128):
+        leader.client.call("Txn", success=[put(b"%d" % key) for key in range(first, first + 128)])
+    assert_same_keys(members)
+    before = other.process.memory("VmHWM")
+    with fails("RESOURCE_EXHAUSTED", "reads too much"):
+        asked.client.call("Txn", success=[put(b"a")] + [{"request_range": ALL}] * 127)
+    assert asked.client.get(b"a") is None
+    answer = asked.client.call("Txn", success=[put(b"a")] + [{"request_range": ALL}] * 38)
+    assert answer.responses[38].response_range.count == 12_802
+    assert_same_keys(members)
+    # The response takes 47 MB.
+    assert other.process.memory("VmHWM") < before + (20 << 20)
+    other.restart()
+    assert other.process.memory("VmHWM") < before + (20 << 20)
