@@ -6,8 +6,8 @@ use laconic_records::Address;
 
 use super::owner::Owner;
 
-/// The format version. Any other version needs a migration or is refused.
-pub const VERSION: u32 = 1;
+/// The format version. Version 1 is read too: its batches only lack their count of zeros.
+pub const VERSION: u32 = 2;
 
 /// Why a store cannot be used. Each prints as one line.
 #[derive(Debug, thiserror::Error)]
@@ -51,7 +51,7 @@ pub enum StoreError {
         made: usize,
     },
     /// Another version of the program wrote it.
-    #[error("{file}: format version {found}, and this program reads {VERSION}")]
+    #[error("{file}: format version {found}, and this program reads 1 to {VERSION}")]
     Version {
         /// The segment.
         file: String,

@@ -72,7 +72,7 @@ impl Header {
             return Ok(None);
         }
         let (version, count) = (word(8) as u32, (word(8) >> 32) as usize);
-        if version != VERSION {
+        if !(1..=VERSION).contains(&version) {
             return Err(StoreError::Version { file: name.to_owned(), found: version });
         }
         let ids = header[32..80].chunks_exact(2).take(count.min(MOST_MEMBERS));

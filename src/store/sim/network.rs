@@ -111,7 +111,9 @@ impl Cluster {
         if self.hosts[host].rank != self.hosts[other].rank
             && self.link(host, other).host < Some(other)
         {
-            self.link(host, other).host = Some(other);
+            let link = self.link(host, other);
+            // A leader may have sent entries to the former member with this rank.
+            (link.host, link.may_repeat) = (Some(other), link.host.is_some());
             self.disconnect(host, other);
         }
     }
