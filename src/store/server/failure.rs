@@ -1,6 +1,7 @@
 //! Why a member does not start, or stops.
 
 use std::fmt::Display;
+use std::io::ErrorKind;
 
 use laconic_wal::StoreError;
 
@@ -34,6 +35,9 @@ impl From<StoreError> for Failure {
         match error {
             StoreError::Dismissed { folder } => {
                 Failure::environment(folder, "this member was removed from the cluster")
+            }
+            StoreError::System { ref source, .. } if source.kind() == ErrorKind::InvalidData => {
+                Failure::environment(error, REPLACE)
             }
             _ if error.is_loss() => Failure::environment(error, REPLACE),
             _ => Failure::Environment(error.to_string()),

@@ -17,7 +17,8 @@ fn kept(cluster: &Cluster, host: usize) -> u64 {
 #[test]
 fn r45_a_follower_behind_the_truncated_log_gets_a_snapshot() {
     let (mut cluster, [leader, follower, _]) = started_with(0, short_log);
-    cluster.crash(follower, true, seconds(2));
+    // Entries stay while its connection is open, so only its process may end.
+    cluster.crash(follower, false, seconds(2));
     cluster.puts(leader, 20);
     assert!(kept(&cluster, leader) <= 4);
     cluster.run_for(seconds(2));
