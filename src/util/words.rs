@@ -1,5 +1,20 @@
 //! Formats numbers and phrases for people.
 
+/// Breaks `text` at its spaces into lines of at most `width` columns, each with a line feed. The
+/// first line starts with `first`, and the others with `rest`.
+pub fn wrap(text: &str, width: usize, first: &str, rest: &str) -> String {
+    let mut words = text.split(' ');
+    let (mut out, mut line) = (String::new(), [first, words.next().unwrap_or_default()].concat());
+    for word in words {
+        if line.chars().count() + 1 + word.chars().count() > width {
+            out += &(std::mem::replace(&mut line, [rest, word].concat()) + "\n");
+        } else {
+            line.extend([" ", word]);
+        }
+    }
+    out + &line + "\n"
+}
+
 /// A number with groups of three digits and at most `decimals` decimals, without trailing zeros. A
 /// number too small for that keeps one significant digit, so that only 0 is printed as 0.
 pub fn number(value: f64, decimals: usize) -> String {

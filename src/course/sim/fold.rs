@@ -231,7 +231,7 @@ impl RunFold {
             self.answered.resize(index as usize, false);
         }
         let first = !std::mem::replace(&mut self.answered[index as usize - 1], true);
-        // Any replica may repeat a leader's answer (rule R42).
+        // Only the first `ok` must come from a leader. Any replica may repeat it (rule R42).
         if first && !self.leads[record.source.rank()] {
             self.unled.get_or_insert((record.at, record.source));
         }

@@ -12,7 +12,7 @@ use super::words::time;
 pub enum Hearing {
     /// All live followers.
     Everyone,
-    /// f watchers (R30).
+    /// The f idle watchers, which alone get heartbeats when there are no requests (R30).
     Watchers,
     /// None: a dead leader is noticed at the next request (R30).
     Nobody,

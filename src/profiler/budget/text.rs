@@ -2,6 +2,7 @@
 
 use anstyle::{AnsiColor, Style};
 use laconic_util::columns::Columns;
+use laconic_util::words::wrap;
 
 use super::blocks::{Block, Table};
 
@@ -19,35 +20,14 @@ pub fn text(blocks: &[Block]) -> String {
                 let style = Style::new().bold();
                 out += &format!("\n{style}{words}{style:#}\n");
             }
-            Block::Paragraph(words) => wrap(&mut out, words, "  ", "  "),
+            Block::Paragraph(words) => out += &wrap(words, WIDTH, "  ", "  "),
             Block::List(items) => {
-                items.iter().for_each(|item| wrap(&mut out, item, "  - ", "    "))
+                items.iter().for_each(|item| out += &wrap(item, WIDTH, "  - ", "    "))
             }
             Block::Table(table) => write_table(&mut out, table),
         }
     }
     out
-}
-
-/// Breaks `words` into lines of at most [`WIDTH`] columns.
-fn wrap(out: &mut String, words: &str, first: &str, rest: &str) {
-    let mut line = first.to_owned();
-    let mut is_empty = true;
-    for word in words.split(' ') {
-        if !is_empty && line.chars().count() + 1 + word.chars().count() > WIDTH {
-            out.push_str(&line);
-            out.push('\n');
-            rest.clone_into(&mut line);
-            is_empty = true;
-        }
-        if !is_empty {
-            line.push(' ');
-        }
-        line += word;
-        is_empty = false;
-    }
-    out.push_str(&line);
-    out.push('\n');
 }
 
 fn write_table(out: &mut String, table: &Table) {

@@ -173,7 +173,8 @@ impl Replica {
             if place.1 == term {
                 accepted_here = Some(pending);
             } else {
-                // Rule R1: an entry of another term is committed in the put's place.
+                // Another entry is committed in the put's place, so the put can never take effect.
+                // Only now is a redirect safe (rule R1).
                 self.dead.push_back(pending);
             }
         }

@@ -322,7 +322,8 @@ impl Replica {
             self.raft.change_members(context.now, from, *asked, &mut outputs);
         }
         let input = Input::Message { from, message };
-        // Ignore messages from before the sender lost its disk (rule R39).
+        // A message from before the sender lost its disk may acknowledge entries that it no
+        // longer has (rule R39).
         let counts = life >= self.raft.counts_since(from);
         let handled = counts.then(|| self.raft.step(context.now, input, &mut outputs)).flatten();
         let disposition = match handled {

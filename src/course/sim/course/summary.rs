@@ -151,18 +151,6 @@ fn milliseconds(seconds: f64) -> String {
 
 /// Writes indented `text` in lines of at most [`WIDTH`] columns, with a hanging indent.
 pub(crate) fn write_wrapped(f: &mut Formatter<'_>, text: &str) -> fmt::Result {
-    let mut column = 0;
-    for word in text.split_whitespace() {
-        if column == 0 {
-            write!(f, "  {word}")?;
-            column = 2 + word.len();
-        } else if column + 1 + word.len() > WIDTH {
-            write!(f, "\n    {word}")?;
-            column = 4 + word.len();
-        } else {
-            write!(f, " {word}")?;
-            column += 1 + word.len();
-        }
-    }
-    writeln!(f)
+    let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    f.write_str(&laconic_util::words::wrap(&text, WIDTH, "  ", "    "))
 }

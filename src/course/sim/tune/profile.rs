@@ -97,16 +97,7 @@ fn provenance(search: &Search, found: &Found, picked: &FrontMember) -> String {
     lines.iter().map(comment).collect::<String>() + "\n"
 }
 
-/// Breaks `words` into lines that fit behind a comment's mark.
-fn wrap(words: &str) -> Vec<String> {
-    let mut lines: Vec<String> = Vec::new();
-    for word in words.split(' ') {
-        match lines.last_mut() {
-            Some(line) if line.chars().count() + word.chars().count() < WIDTH - 2 => {
-                *line += &format!(" {word}")
-            }
-            _ => lines.push(word.to_owned()),
-        }
-    }
-    lines
+/// Breaks `text` into lines that fit behind a comment's mark.
+fn wrap(text: &str) -> Vec<String> {
+    laconic_util::words::wrap(text, WIDTH - 2, "", "").lines().map(str::to_owned).collect()
 }
