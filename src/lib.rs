@@ -24,9 +24,9 @@ pub use sim::{campaign, tune};
 pub mod raft {
     pub use laconic_raft::{
         Cause, Configuration, Deposed, Disposition, Entry, Event, FollowerStatus, Form, Handled,
-        Index, Input, Kind, Life, LingerRule, Lingering, MOST_MEMBERS, Mark, Marks, Member,
-        MemberSet, Message, Micros, Output, Raft, RoleName, Round, Status, Stored, Term, Ticket,
-        To, Tuning, Unstored, Why, choices_of, limits_of,
+        Incarnation as Life, Index, Input, Kind, LingerRule, Lingering, MAX_RANKS as MOST_MEMBERS,
+        Mark, Marks, Member, MemberSet, Message, Micros, Output, Raft, RoleName, Round, Status,
+        Stored, Term, Ticket, To, Tuning, Unstored, Why, choices_of, limits_of,
     };
     pub mod grounds {
         pub use laconic_raft::grounds::Grounds;
@@ -35,18 +35,20 @@ pub mod raft {
         pub use laconic_raft::invariants::{Broken, Invariants, check_all};
     }
     pub mod log {
-        pub use laconic_raft::log::{ENTRY_FRAMING_BYTES, Log, MOST_IN_ROW};
+        pub use laconic_raft::log::{ENTRY_FRAMING_BYTES, Log, MAX_IN_ROW as MOST_IN_ROW};
     }
     pub mod message {
         pub use laconic_raft::message::{
-            Append, AppendReply, Cause, Form, Hint, Kind, MOST_HOPS, Message, Position, PreVote,
-            PreVoteReply, Question, Refusal, Repeated, Route, Transfer, Vote, VoteReply, Why,
+            Append, AppendReply, Cause, Form, Hint, Kind, MAX_HOPS as MOST_HOPS, Message, Position,
+            PreVote, PreVoteReply, Question, Refusal, Repeated, Route, Transfer, Vote, VoteReply,
+            Why,
         };
     }
     pub mod tuning {
         pub use laconic_raft::tuning::{
-            Control, FanOut, HeartbeatAnswers, HeartbeatTo, LEAST_INQUIRY_TIMEOUT, MOST_INQUIRIES,
-            Reads, ResendFrom, Tuning, Violation, inquiries_take, inquiry_gap,
+            Control, FanOut, HeartbeatAnswers, HeartbeatTo, MAX_INQUIRIES as MOST_INQUIRIES,
+            MIN_INQUIRY_TIMEOUT as LEAST_INQUIRY_TIMEOUT, Reads, ResendFrom, Tuning, Violation,
+            inquiries_take, inquiry_gap,
         };
     }
 }
@@ -58,7 +60,7 @@ pub mod record {
     pub use laconic_records::{
         AnswerKind, ClientRequest, Decision, Ends, Fact, Fate, Knob, KnobChange, MessageEnd,
         MessageId, Reason, Record, RequestId, SIMULATOR, Sink, Trigger, Upgrade, VERSION, Work,
-        changed_knobs, life_of, numbers_before, request_id, under_both,
+        changed_knobs, incarnation_of as life_of, numbers_before, request_id, under_both,
     };
     pub mod frame {
         pub use laconic_records::frame::{
@@ -255,9 +257,9 @@ pub mod sim {
             ComparedProfile, ComparedRow, Comparison, Examined, Experiment, ExperimentError,
             Figures, Finalist, Floors, ForkError, Forked, Found, FrontMember, JOURNAL, OBJECTIVES,
             Objective, Progress, Quantiles, Rerun, RunFigures, Runner, SEEDS, Search,
-            SearchJournal, Trial, TuneError, Verdict, Watcher, Weights, compare, conclude,
-            document, files_of_a_search, finalists, fork, gather, knob, leave_finalists, model,
-            profile_text, side_by_side, verify, write_front,
+            SearchJournal, SearchObserver as Watcher, Trial, TuneError, Verdict, Weights, compare,
+            conclude, document, files_of_a_search, finalists, fork, gather, knob, leave_finalists,
+            model, profile_text, side_by_side, verify, write_front,
         };
     }
     pub mod virtual_time {

@@ -138,6 +138,14 @@ impl Disk {
         }
     }
 
+    /// A sync of `name` fails. Like Linux, the disk then treats the data as written, although it is
+    /// only in the cache.
+    pub(crate) fn fail_sync(&mut self, name: &str) {
+        if let Ok(file) = self.file(name) {
+            file.left_out.append(&mut file.unsynced);
+        }
+    }
+
     fn file(&mut self, name: &str) -> io::Result<&mut VirtualFile> {
         let file = self.names.get(name).and_then(|file| self.files.get_mut(file));
         file.ok_or_else(|| io::ErrorKind::NotFound.into())
@@ -217,57 +225,10 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use laconic_raft::{Entry, Life, Member, Micros, Stored, Unstored};
+    use crate::shared_files::SharedFiles;
+    use laconic_raft::{Entry, Incarnation, Member, Micros, Stored, Unstored};
     use laconic_records::{Address, Membership};
     use laconic_wal::{Owner, Store, StoreError};
-
-    /// A disk that fails permanently after a given number of operations.
-    struct Failing<'a> {
-        disk: &'a mut Disk,
-        left: u64,
-    }
-
-    impl Failing<'_> {
-        fn next(&mut self) -> io::Result<&mut Disk> {
-            self.left = self.left.checked_sub(1).ok_or(io::ErrorKind::Other)?;
-            Ok(self.disk)
-        }
-    }
-
-    impl Files for Failing<'_> {
-        fn names(&mut self) -> io::Result<Vec<String>> {
-            self.disk.names()
-        }
-        fn read(&mut self, name: &str) -> io::Result<Vec<u8>> {
-            self.disk.read(name)
-        }
-        fn create(&mut self, name: &str, bytes: usize) -> io::Result<()> {
-            self.next()?.create(name, bytes)
-        }
-        fn write(&mut self, name: &str, at: usize, bytes: &[u8]) -> io::Result<()> {
-            self.next()?.write(name, at, bytes)
-        }
-        fn rename(&mut self, from: &str, to: &str) -> io::Result<()> {
-            self.next()?.rename(from, to)
-        }
-        fn remove(&mut self, name: &str) -> io::Result<()> {
-            self.next()?.remove(name)
-        }
-        fn sync(&mut self, name: &str) -> io::Result<()> {
-            let synced = self.next().and_then(|disk| disk.sync(name));
-            if synced.is_err() {
-                let file = self.disk.file(name)?;
-                file.left_out.append(&mut file.unsynced);
-            }
-            synced
-        }
-        fn sync_folder(&mut self) -> io::Result<()> {
-            self.next()?.sync_folder()
-        }
-        fn path(&self, name: &str) -> String {
-            self.disk.path(name)
-        }
-    }
 
     /// A change of what is `known`: some entries more, perhaps in the place of others that are not
     /// committed.
@@ -287,10 +248,10 @@ mod tests {
         }
     }
 
-    /// The lives that are stored with `term`. They change in every third term.
-    fn lives_in(term: u64) -> Arc<[Life]> {
-        let life = Life { number: term as u32 / 3, mark: 7 };
-        vec![life; (term as usize / 3).min(3)].into()
+    /// The incarnations that are stored with `term`. They change in every third term.
+    fn incarnations_in(term: u64) -> Arc<[Incarnation]> {
+        let incarnation = Incarnation { number: term as u32 / 3, mark: 7 };
+        vec![incarnation; (term as usize / 3).min(3)].into()
     }
 
     fn is_needed(entry: &Entry) -> bool {
@@ -312,7 +273,7 @@ mod tests {
     }
 
     /// Puts a snapshot in the place of the first segments, if one of them would be free.
-    fn clean(store: &mut Store<Failing<'_>>, known: &Stored) -> Result<(), StoreError> {
+    fn clean(store: &mut Store<SharedFiles>, known: &Stored) -> Result<(), StoreError> {
         let mut log = known.log.clone();
         log.clean(known.commit, is_needed);
         let rows = log.cleaned().map(|(last, entry)| (last, entry.clone())).collect();
@@ -332,30 +293,31 @@ mod tests {
         let (mut crashes, mut lost, mut kept, mut cleaned) = (0, 0, 0, 0);
         for seed in 0..2_000 {
             let mut random = RandomStream::new(seed, "test", 0);
-            let mut disk = Disk::new(seed, 1);
+            let files = SharedFiles::new(seed);
             // The valid states: the last stored one, and the one being stored.
             let mut possible = vec![Stored::default()];
             let mut term = 0;
             for _ in 0..8 {
-                let found = Store::open(disk.clone(), &Owner::of(&members), (9, None), 2_048);
+                let copy = files.disk.borrow().clone();
+                let found = Store::open(copy, &Owner::of(&members), (9, None), 2_048);
                 let (store, opened) = found.unwrap_or_else(|error| panic!("seed {seed}: {error}"));
-                assert_eq!(store.lives(), lives_in(opened.stored.term), "seed {seed}");
+                assert_eq!(store.lives(), incarnations_in(opened.stored.term), "seed {seed}");
                 let place = possible.iter().position(|one| is_like(&opened.stored, one));
                 assert!(place.is_some(), "seed {seed}: {:?}", opened.stored);
                 cleaned += usize::from(opened.stored.log.cleaned_through() > 0);
                 kept += usize::from(place == Some(1));
                 lost += usize::from(possible.len() == 2 && place == Some(0));
                 let mut known = opened.stored;
-                let files = Failing { disk: &mut disk, left: random.below(40) };
+                files.left.set(random.below(40));
                 // It may also fail while the store is opened.
-                let mut opened = Store::open(files, &Owner::of(&members), (9, None), 2_048);
+                let mut opened = Store::open(files.clone(), &Owner::of(&members), (9, None), 2_048);
                 while let Ok((store, _)) = &mut opened {
                     possible = vec![known.clone()];
                     term += 1;
                     let unstored = draw(&mut random, term, &known);
                     let mut next = known.clone();
                     next.take_in(&unstored);
-                    store.set_lives(&lives_in(term));
+                    store.set_lives(&incarnations_in(term));
                     if store.write(&unstored).and_then(|_| store.sync()).is_err() {
                         possible.push(next);
                         break;
@@ -370,7 +332,7 @@ mod tests {
                 crashes += 1;
                 // Or the process alone has failed. Then nothing is lost until the power fails, too.
                 if random.below(3) > 0 {
-                    disk.crash();
+                    files.disk.borrow_mut().crash();
                 }
             }
         }

@@ -7,8 +7,8 @@ use indicatif::ProgressBar;
 use laconic_budget::text;
 use laconic_budget::tuning_file;
 use laconic_sim::tune::{
-    Finalist, Objective, Progress, Runner, Search, SearchJournal, TuneError, Verdict, Watcher,
-    Weights, conclude, document, files_of_a_search, finalists, gather, leave_finalists,
+    Finalist, Objective, Progress, Runner, Search, SearchJournal, SearchObserver, TuneError,
+    Verdict, Weights, conclude, document, files_of_a_search, finalists, gather, leave_finalists,
     profile_text, write_front,
 };
 use laconic_util::interrupt;
@@ -172,10 +172,10 @@ fn search_shard(
 ) -> Result<ExitStatus, Failure> {
     let folder = ending.out.join(format!("shard-{}-of-{}", shard.number, shard.of));
     let journal = SearchJournal::open(&folder, &search.head_of_shard(), force).map_err(failure)?;
-    let watcher = Bar::new(search);
-    let mut runner = Runner::new(search, &journal, &watcher);
+    let observer = Bar::new(search);
+    let mut runner = Runner::new(search, &journal, &observer);
     let found = finalists(search, &mut runner);
-    watcher.end();
+    observer.end();
     let path = leave_finalists(&folder, search, &found.map_err(failure)?).map_err(failure)?;
     let folder = shell_word(&ending.out.to_string_lossy());
     let next = format!("laconic tune merge {folder}/shard-*");
@@ -212,11 +212,11 @@ impl Ending {
     ) -> Result<ExitStatus, Failure> {
         let head = if of_shards.is_some() { search.head() } else { search.head_of_shard() };
         let journal = SearchJournal::open(&self.out, &head, force).map_err(failure)?;
-        let watcher = Bar::new(search);
-        let mut runner = Runner::new(search, &journal, &watcher);
+        let observer = Bar::new(search);
+        let mut runner = Runner::new(search, &journal, &observer);
         let found = of_shards.map_or_else(|| finalists(search, &mut runner), Ok);
         let found = found.and_then(|found| conclude(search, &mut runner, found, self.validate));
-        watcher.end();
+        observer.end();
         let found = found.map_err(failure)?;
         let mut written = write_front(&self.out, search, &found).map_err(failure)?;
         print_styled(&text(&document(search, &found)))?;
@@ -251,7 +251,7 @@ impl Bar {
     }
 }
 
-impl Watcher for Bar {
+impl SearchObserver for Bar {
     fn on_progress(&self, progress: Progress) {
         self.bar.set_length(progress.planned);
         self.bar.set_position(progress.done);

@@ -9,7 +9,7 @@
 //! suspicion.
 
 use laconic_raft::Micros;
-use laconic_raft::tuning::{LEAST_INQUIRY_TIMEOUT, MOST_INQUIRIES, inquiries_take, inquiry_gap};
+use laconic_raft::tuning::{MAX_INQUIRIES, MIN_INQUIRY_TIMEOUT, inquiries_take, inquiry_gap};
 
 /// The goal of a plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,14 +66,14 @@ fn power(base: f64, exponent: u64) -> f64 {
 /// least, no less than half a resend timeout, and what a busy leader needs.
 fn patience(link: Link, resend_timeout: Micros) -> Micros {
     let measured = link.round_trip.map(|trip| Micros(trip.0 * 3 / 2));
-    measured.unwrap_or(resend_timeout).max(Micros(resend_timeout.0 / 2)).max(LEAST_INQUIRY_TIMEOUT)
+    measured.unwrap_or(resend_timeout).max(Micros(resend_timeout.0 / 2)).max(MIN_INQUIRY_TIMEOUT)
 }
 
 /// The cheapest plan that meets the goal in a cluster of `count`. If none does, the plan keeps
 /// needless elections rare and detects a crash later. The resend timeout applies while no round
 /// trip is known.
 pub fn plan(goal: Goal, count: usize, link: Link, resend_timeout: Micros) -> Plan {
-    let plans = (1..=MOST_INQUIRIES).map(|inquiries| asking(goal, link, resend_timeout, inquiries));
+    let plans = (1..=MAX_INQUIRIES).map(|inquiries| asking(goal, link, resend_timeout, inquiries));
     let rare = plans.filter(|plan| plan.is_seldom_wrong(goal, count, link));
     let late = |plan: &Plan| {
         let late_us = plan.detection(link, resend_timeout).since(goal.detection).0;
@@ -84,7 +84,7 @@ pub fn plan(goal: Goal, count: usize, link: Link, resend_timeout: Micros) -> Pla
     let best = rated.min_by(|(late, cost, _), (other_late, other_cost, _)| {
         late.cmp(other_late).then(cost.total_cmp(other_cost))
     });
-    let most = || asking(goal, link, resend_timeout, MOST_INQUIRIES);
+    let most = || asking(goal, link, resend_timeout, MAX_INQUIRIES);
     best.map_or_else(most, |(_, _, plan)| plan)
 }
 
@@ -209,7 +209,7 @@ mod tests {
     fn a_plan_is_cheap_among_those_that_are_as_late() {
         for loss in [10, 20, 30, 40] {
             let (long, resend_timeout) = (link(loss * 10_000, 200_000), Micros(3_000));
-            let plans = (1..=MOST_INQUIRIES).map(|times| asking(GOAL, long, resend_timeout, times));
+            let plans = (1..=MAX_INQUIRIES).map(|times| asking(GOAL, long, resend_timeout, times));
             let rare: Vec<Plan> =
                 plans.filter(|plan| plan.is_seldom_wrong(GOAL, 3, long)).collect();
             let late = |plan: &Plan| plan.detection(long, resend_timeout).since(GOAL.detection).0;

@@ -7,8 +7,8 @@ use super::event::Event;
 use super::types::{Member, MemberSet};
 
 /// The start and end of a configuration entry. Between them are three numbers for each member: its
-/// rank, its role (0 learner, 1 voter, 2 removed) and its first valid life. Like every command in a
-/// datagram, it is JSON.
+/// rank, its role (0 learner, 1 voter, 2 removed) and its first valid incarnation. Like every
+/// command in a datagram, it is JSON.
 const BEGINNING: &[u8] = b"{\"laconic members\":[";
 const END: &[u8] = b"]}";
 
@@ -21,7 +21,8 @@ pub struct Configuration {
     pub learner: Option<Member>,
     /// The removed members (rule R41).
     pub gone: MemberSet,
-    /// The first valid life of each member, by rank. Messages from earlier lives are ignored.
+    /// The first valid incarnation of each member, by rank. Messages from earlier incarnations are
+    /// ignored.
     pub since: Vec<u32>,
 }
 
@@ -69,7 +70,7 @@ impl Configuration {
         Event::MembersChanged { voters: self.voters, learner: self.learner }
     }
 
-    /// The first valid life of `member`; 0: all are valid.
+    /// The first valid incarnation of `member`; 0: all are valid.
     pub fn since(&self, member: Member) -> u32 {
         self.since.get(member.rank()).copied().unwrap_or(0)
     }
@@ -84,20 +85,20 @@ impl Configuration {
         self.voters.contains(member) || self.learner == Some(member)
     }
 
-    /// Whether `member` was removed while it had the disk from life `joined_in` (0: its first
-    /// disk). With a newer disk it may join again.
+    /// Whether `member` was removed while it had the disk from incarnation `joined_in` (0: its
+    /// first disk). With a newer disk it may join again.
     pub fn has_let_go(&self, member: Member, joined_in: u32) -> bool {
         self.gone.contains(member) && (joined_in == 0 || self.since(member) == joined_in)
     }
 
-    /// The next configuration, in which `member` is the learner and its lives before `life` are
-    /// invalid.
-    pub fn taking_in(&self, member: Member, life: u32) -> Configuration {
+    /// The next configuration, in which `member` is the learner and its incarnations before
+    /// `incarnation` are invalid.
+    pub fn taking_in(&self, member: Member, incarnation: u32) -> Configuration {
         let mut next = Configuration { learner: Some(member), ..self.clone() };
         next.voters.remove(member);
         next.gone.remove(member);
         next.since.resize(next.since.len().max(member.rank() + 1), 0);
-        next.since[member.rank()] = life;
+        next.since[member.rank()] = incarnation;
         next
     }
 

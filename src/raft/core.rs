@@ -4,7 +4,7 @@ use super::configuration::Configuration;
 use super::estimate::RoundTrip;
 use super::event::{Event, Output, To};
 use super::fingerprint::Incidental;
-use super::life::Lives;
+use super::incarnation::Incarnations;
 use super::log::Log;
 use super::mark::{Mark, Marks};
 use super::message::{AppendReply, Message, PreVote, Repeated};
@@ -90,18 +90,19 @@ pub(super) struct Core {
     pub round_trips: Vec<RoundTrip>,
     /// How much of this state is on disk. `None`: this member has no disk (rule R20).
     pub storing: Option<Storing>,
-    /// The life in which this member joined with a new disk (rule R39). 0: it is an initial member.
+    /// The incarnation in which this member joined with a new disk (rule R39). 0: it is an initial
+    /// member.
     pub joined_in: u32,
     /// When to send the next request to join.
     pub asks_at: Micros,
-    /// This member's life, and the latest known lives of the others (rule R43).
-    pub lives: Lives,
+    /// This member's incarnation, and the latest known incarnations of the others (rule R43).
+    pub incarnations: Incarnations,
     /// The last non-member that asked for a vote. A new leader notifies it of its removal (rule
     /// R41).
     pub outsider: Option<Member>,
     /// Whether the caller provides snapshots and decides who the members are (`managed`).
     pub is_managed: bool,
-    /// The learner, with its first life, that such a caller allows to become a voter.
+    /// The learner, with its first incarnation, that such a caller allows to become a voter.
     pub promotes: Option<(Member, u32)>,
     /// Coverage marks of the rare branches taken so far.
     pub marks: Incidental<Marks>,
@@ -304,7 +305,7 @@ impl Core {
     /// Until when this member must not vote or start an election. It may be bound by a promise
     /// (rule R7), or the check of its disk may be incomplete (rule R43).
     pub fn bound_until(&self) -> Micros {
-        self.promise_until.max(self.lives.unsure_until())
+        self.promise_until.max(self.incarnations.unsure_until())
     }
 
     /// Whether this member must not vote or start an election now.

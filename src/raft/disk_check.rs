@@ -1,10 +1,10 @@
-//! A starting member checks that its disk is not outdated (rule R43). It sends the others its life
-//! and the end of its log. A member that knows a later state objects, and the starting member must
-//! stop.
+//! A starting member checks that its disk is not outdated (rule R43). It sends the others its
+//! incarnation and the end of its log. A member that knows a later state objects, and the starting
+//! member must stop.
 
 use super::core::{Context, Core};
 use super::event::{Output, To};
-use super::life::{Life, Lives, Objection};
+use super::incarnation::{Incarnation, Incarnations, Objection};
 use super::message::{Cause, Message, PreVote, Why};
 use super::question::Question;
 use super::types::{Member, Micros};
@@ -16,7 +16,7 @@ const ASKS_A_TIMEOUT: u8 = 4;
 impl Core {
     /// When to ask the others again.
     pub fn asks_others_at(&self) -> Micros {
-        let Lives { silent, asked, asked_at, .. } = &self.lives;
+        let Incarnations { silent, asked, asked_at, .. } = &self.incarnations;
         let between = self.tuning.election_timeout_min_us / u64::from(ASKS_A_TIMEOUT);
         if silent.is_empty() || *asked >= ASKS_A_TIMEOUT {
             Micros::NEVER
@@ -31,7 +31,7 @@ impl Core {
 /// Asks all that have not answered.
 pub(super) fn ask(context: &mut Context<'_>) {
     let Context { core, now, out } = context;
-    let Lives { silent, asked, asked_at, .. } = &mut core.lives;
+    let Incarnations { silent, asked, asked_at, .. } = &mut core.incarnations;
     (*asked, *asked_at) = (*asked + 1, *now);
     let silent = *silent;
     let question = question(core);
@@ -49,7 +49,7 @@ fn question(core: &Core) -> Message {
         term,
         last,
         cause,
-        question: Question::Started(core.lives.own).encode(),
+        question: Question::Started(core.incarnations.own).encode(),
     })
 }
 
@@ -57,18 +57,20 @@ fn question(core: &Core) -> Message {
 /// asked again.
 pub(super) fn on_heard(context: &mut Context<'_>, from: Member, message: &Message) {
     let Context { core, now, .. } = context;
-    if !core.lives.silent.contains(from) {
+    if !core.incarnations.silent.contains(from) {
         return;
     }
     let answers = match message {
         Message::PreVoteReply(reply) => reply.cause == Cause::Inquiry,
-        Message::Append(append) => append.question == Question::Started(core.lives.own).encode(),
+        Message::Append(append) => {
+            append.question == Question::Started(core.incarnations.own).encode()
+        }
         _ => false,
     };
     if answers {
-        core.lives.silent.remove(from);
-    } else if *now >= core.lives.asked_at + core.usual_timeout() {
-        core.lives.asked_at = *now;
+        core.incarnations.silent.remove(from);
+    } else if *now >= core.incarnations.asked_at + core.usual_timeout() {
+        core.incarnations.asked_at = *now;
         let question = question(core);
         context.send(from, question);
     }
@@ -78,12 +80,12 @@ pub(super) fn on_heard(context: &mut Context<'_>, from: Member, message: &Messag
 /// readmitted (rule R39).
 pub(super) fn on_objection(context: &mut Context<'_>, from: Member, objection: Objection) {
     let core = &mut context.core;
-    let Life { number: own, mark } = core.lives.own;
+    let Incarnation { number: own, mark } = core.incarnations.own;
     let known = match objection {
-        Objection::Lived { life, asked } => (asked == mark).then_some(life),
+        Objection::Used { incarnation, asked } => (asked == mark).then_some(incarnation),
         Objection::Held(index) => (core.log.last_index() < index && core.may_vote()).then_some(own),
     };
-    if let Some(life) = known.filter(|_| own > 0) {
-        core.lives.outdated.get_or_insert((from, life));
+    if let Some(incarnation) = known.filter(|_| own > 0) {
+        core.incarnations.outdated.get_or_insert((from, incarnation));
     }
 }

@@ -14,14 +14,14 @@ use super::tuning::ResendFrom;
 use super::types::{Member, MemberSet, Micros};
 
 /// The most retries while no member has replied. All of them may be down.
-const MOST_RETRIES_IN_SILENCE: u8 = 3;
+const MAX_RETRIES_IN_SILENCE: u8 = 3;
 /// The most retries after some member has replied. Loss may then explain the other silences.
-const MOST_RETRIES: u8 = 4;
+const MAX_RETRIES: u8 = 4;
 /// How long a candidate waits at most for members that ask their leader first, in resend timeouts.
-const MOST_RESENDS_FOR_AN_INQUIRY: u64 = 4;
+const MAX_RESENDS_FOR_AN_INQUIRY: u64 = 4;
 /// Members that replace a candidate with a shorter log start a resend timeout divided by this
 /// apart. That is two or three round trips, so each hears the previous one in time.
-const STAND_APART: u64 = 4;
+const CANDIDATE_SPACING: u64 = 4;
 
 /// Postpones the election until this member's promise (rule R7) and startup silence have ended.
 /// Returns whether it was postponed.
@@ -39,7 +39,8 @@ fn postpone(core: &mut Core, now: Micros) -> bool {
 pub(super) fn begin(role: &mut Role, context: &mut Context<'_>) {
     let Context { core, now, .. } = context;
     if !core.may_lead() {
-        // It must wait until it is readmitted (rule R39).
+        // With a new disk it may lack entries that it acknowledged, so it waits until it is
+        // readmitted (rule R39).
         core.reset_election(*now);
         if core.is_gone(core.me) {
             // It was removed, but does not know whether that is committed (rule R41).
@@ -82,7 +83,7 @@ pub(super) fn begin(role: &mut Role, context: &mut Context<'_>) {
         let new = new_candidacy(core, *now, asked);
         // The voters check on the old leader first (rule R28). Estimate that time from this
         // member's own link.
-        let most = Micros(core.usual_timeout().0 * MOST_RESENDS_FOR_AN_INQUIRY);
+        let most = Micros(core.usual_timeout().0 * MAX_RESENDS_FOR_AN_INQUIRY);
         let inquiry = suspect.map_or(Micros(0), |leader| core.inquiry_takes(leader).min(most));
         // Retry before the next election, which would ask the same members first.
         let latest = *now + Micros(core.election_at.since(*now).0 / 2);
@@ -166,8 +167,8 @@ fn ask(role: &Role, context: &mut Context<'_>, asked: MemberSet, cause: Cause) {
 }
 
 /// The number of retries: as many as the last reported loss can explain, and at least one.
-fn most_retries(core: &Core, is_silent: bool) -> u8 {
-    let most = if is_silent { MOST_RETRIES_IN_SILENCE } else { MOST_RETRIES };
+fn max_retries(core: &Core, is_silent: bool) -> u8 {
+    let most = if is_silent { MAX_RETRIES_IN_SILENCE } else { MAX_RETRIES };
     let by_loss = |loss_ppm| {
         let questions = silences_by_loss(all_arrive(loss_ppm, 2), CHANCE_OF_SILENCE_BY_LOSS);
         (questions - 1).clamp(1, most)
@@ -193,7 +194,7 @@ pub(super) fn maybe_ask_again(role: &mut Role, context: &mut Context<'_>) {
         return context.mark(Mark::RepeatedCandidacyEnded);
     }
     let is_silent = !was_answered && candidacy.heard.len() == 1;
-    let most = most_retries(core, is_silent);
+    let most = max_retries(core, is_silent);
     candidacy.retries += 1;
     candidacy.asked_at = *now;
     let next = *now + Micros(core.usual_timeout().0 << candidacy.retries);
@@ -321,7 +322,8 @@ pub(super) fn campaign_soon(role: &mut Role, context: &mut Context<'_>, from: Me
         context.mark(Mark::StoodAtOnce);
         return begin(role, context);
     }
-    let apart = Micros(core.tuning.resend_timeout_us / STAND_APART).max(core.usual_round_trip);
+    let apart =
+        Micros(core.tuning.resend_timeout_us / CANDIDATE_SPACING).max(core.usual_round_trip);
     let at = context.now + Micros(before * apart.0);
     let earlier = core.early_candidacy_at.map_or(at, |other| other.min(at));
     core.early_candidacy_at = Some(earlier);
@@ -353,7 +355,7 @@ pub(super) fn on_vote(context: &mut Context<'_>, from: Member, request: Vote) ->
     let (term, heard_commit) = (core.term, core.heard_commit);
     if core.voted_for.is_none() {
         core.voted_for = Some(from);
-        // A repeated request shows nothing new about the candidate (rule R21).
+        // Only the first request renews the timer, or copies could delay an election (rule R21).
         core.reset_election(context.now);
         context.emit(Event::Voted { candidate: from, term });
     }
@@ -399,7 +401,7 @@ pub(super) fn on_pre_vote_reply(
         // The grant was late because a promise had to expire. The other promises may have expired
         // too.
         context.mark(Mark::AskedAgainAfterLateYes);
-        candidacy.retries = MOST_RETRIES - 1;
+        candidacy.retries = MAX_RETRIES - 1;
         candidacy.retry_at = Some(context.now + context.core.usual_timeout());
     }
     if candidacy.granted.len() > context.core.others_needed() {

@@ -98,13 +98,13 @@ const LONG_MEMORY: u64 = 1_024;
 const TOLD_COUNTS_AS: u64 = 200;
 
 /// The most consecutive timeouts that loss can explain.
-const MOST_SILENCES_BY_LOSS: u8 = 10;
+const MAX_SILENCES_BY_LOSS: u8 = 10;
 
 /// Loss explains a silence while its probability is above this, in parts per million.
 pub const CHANCE_OF_SILENCE_BY_LOSS: u64 = 10_000;
 
 /// The largest loss that a leader tells its followers, in parts per million (rule R29).
-pub const MOST_LOSS_TOLD: u64 = 500_000;
+pub const MAX_LOSS_TOLD: u64 = 500_000;
 
 /// The share of messages that are lost, as exponential averages over some 64 and some 1,024 of
 /// them.
@@ -202,7 +202,7 @@ pub fn silences_by_loss(all_arrive_ppm: u64, chance_ppm: u64) -> u8 {
     let silence = 1_000_000 - all_arrive_ppm;
     let mut all = silence;
     let mut silences = 1;
-    while all > chance_ppm && silences < MOST_SILENCES_BY_LOSS {
+    while all > chance_ppm && silences < MAX_SILENCES_BY_LOSS {
         all = all * silence / 1_000_000;
         silences += 1;
     }

@@ -13,7 +13,7 @@ use super::types::{Index, Member, MemberSet, Micros, Round, Term};
 #[derive(Clone, Debug, Default)]
 pub struct Grounds {
     /// Each member's vote in each term. A readmitted member counts as a new voter (rule R39), so
-    /// the key includes the life in which it joined.
+    /// the key includes the incarnation in which it joined.
     votes: BTreeMap<(Term, Member, u32), Member>,
     /// Until when each member has ever promised not to vote, by its own clock.
     promised: Vec<Micros>,
@@ -72,8 +72,8 @@ impl Grounds {
         self.outdated.remove(member);
         if self.untold.contains(member) {
             let (stored, joined_in) = ((after.term(), after.has_voted()), after.joined_in());
-            self.votes.retain(|(term, voter, life), _| {
-                (*voter, *life) != (member, joined_in) || (*term, true) <= stored
+            self.votes.retain(|(term, voter, incarnation), _| {
+                (*voter, *incarnation) != (member, joined_in) || (*term, true) <= stored
             });
         }
         if !after.may_vote() {
@@ -198,9 +198,9 @@ impl Grounds {
     ) -> Result<(), Broken> {
         for (member, matched, round) in leader.counted() {
             // A member with an outdated disk is stopped soon (rule R43).
-            let is_told_soon = self.outdated.contains(member);
+            let is_stopped_soon = self.outdated.contains(member);
             let is_counted = |other: &&Raft| {
-                let asks = is_told_soon && other.asks_for_its_life();
+                let asks = is_stopped_soon && other.is_checking_its_disk();
                 other.term() <= leader.term() && other.may_vote() && !asks
             };
             let Some(follower) = other(member).filter(is_counted) else {

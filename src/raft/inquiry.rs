@@ -8,7 +8,7 @@ use super::mark::Mark;
 use super::message::{Cause, Message, PreVote, PreVoteReply};
 use super::question::Question;
 use super::role::Role;
-use super::tuning::{Control, LEAST_INQUIRY_TIMEOUT, NOT_WATCHING, inquiries_take, inquiry_gap};
+use super::tuning::{Control, MIN_INQUIRY_TIMEOUT, NOT_WATCHING, inquiries_take, inquiry_gap};
 use super::types::{Member, Micros};
 
 /// Handles a pre-vote request. A leader replies with an append. A follower first checks on its
@@ -20,12 +20,13 @@ pub(super) fn on_pre_vote(
     request: PreVote,
 ) -> Disposition {
     let core = &context.core;
-    if matches!(request.asks(), Some(Question::Started(life)) if life != core.lives.of(from)) {
+    if matches!(request.asks(), Some(Question::Started(incarnation)) if incarnation != core.incarnations.of(from))
+    {
         // The objection was sent already (rule R43). A second reply would look like an approval.
         return Disposition::Rejected;
     }
     let leader_is_asked_first = core.inquiries() > 0;
-    // A removed member is notified whatever it asks (rule R41).
+    // A removed member gets no appends, so only an answer tells it of its removal (rule R41).
     let is_outside = core.is_outside(from);
     // Where probes are rare, a suspect that campaigns must not wait for the next (rule R16).
     let awaits_probe = core.tuning.probe_interval_us > 0
@@ -193,7 +194,7 @@ pub(super) fn proceed(role: &mut Role, context: &mut Context<'_>) {
     }
     core.reset_election(*now);
     if let Some(other) = inquiry.replaces.filter(|_| inquiry.answer_to.is_empty()) {
-        // No waiting pre-candidate can win (rule R18).
+        // No waiting pre-candidate can win, so this member starts the election instead (rule R18).
         context.mark(Mark::StoodForOthers);
         return election::campaign_soon(role, context, other);
     }
@@ -307,7 +308,7 @@ impl Core {
         let trip = &self.round_trips[leader.rank()];
         let doubled = trip.smoothed().map(|smoothed| smoothed + smoothed);
         let measured = if trip.is_sure() { trip.timeout() } else { doubled };
-        let least = Micros(fixed.0 / 2).max(LEAST_INQUIRY_TIMEOUT);
+        let least = Micros(fixed.0 / 2).max(MIN_INQUIRY_TIMEOUT);
         measured.unwrap_or(self.usual_timeout()).max(least).min(self.tuning.heartbeat_interval())
     }
 }

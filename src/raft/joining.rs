@@ -1,5 +1,5 @@
 //! A member with a new disk asks to join. It has lost votes and entries that others rely on, so the
-//! leader first invalidates its earlier lives in the log (rule R39).
+//! leader first invalidates its earlier incarnations in the log (rule R39).
 
 use super::core::Context;
 use super::event::{Output, To};

@@ -2,7 +2,7 @@
 
 use strum::VariantNames;
 
-use super::tuning::{self, HeartbeatTo, MOST_INQUIRIES, Reads, SHORTEST_RESEND, Tuning, Violation};
+use super::tuning::{self, HeartbeatTo, MAX_INQUIRIES, Reads, SHORTEST_RESEND, Tuning, Violation};
 use super::types::Micros;
 
 /// The longest that most times can be.
@@ -28,7 +28,7 @@ const INDEPENDENT: &[Range] = &[
     knob!(message_price_us, 0, 1_000_000),
     knob!(detection_target_us, 50_000, MINUTE),
     knob!(wrong_elections_per_day, 1, 1_000_000),
-    knob!(inquiries, 0, MOST_INQUIRIES),
+    knob!(inquiries, 0, MAX_INQUIRIES),
     knob!(startup_silence_us, 0, MINUTE),
     knob!(linger_us, 0, 1_000_000),
     knob!(linger_enough_entries, 0, 4_096),

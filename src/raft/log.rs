@@ -12,7 +12,7 @@ pub const ENTRY_FRAMING_BYTES: usize = 28;
 
 /// The longest run of empty entries that an encoding may write as a count. The count then fits into
 /// [`ENTRY_FRAMING_BYTES`]. An append with cleaned entries has at most this many.
-pub const MOST_IN_ROW: usize = 9_999;
+pub const MAX_IN_ROW: usize = 9_999;
 
 /// The log, with entries from index 1 on. Cleaning (rule R37) empties obsolete entries at its
 /// front. A run of empty entries of one term is then stored as one *row*.
@@ -127,26 +127,26 @@ impl Log {
         low
     }
 
-    /// The largest index up to `last` such that the entries from `first` to it fit in `most_bytes`.
+    /// The largest index up to `last` such that the entries from `first` to it fit in `max_bytes`.
     /// It is at least `first`, so that a single large entry passes.
-    pub fn cut(&self, first: Index, last: Index, most_bytes: u64) -> Index {
+    pub fn cut(&self, first: Index, last: Index, max_bytes: u64) -> Index {
         let is_cleaned = first <= self.cleaned_through();
-        let last = if is_cleaned { last.min(first + MOST_IN_ROW as Index - 1) } else { last };
-        if self.encoded_bytes(first, last) <= most_bytes {
+        let last = if is_cleaned { last.min(first + MAX_IN_ROW as Index - 1) } else { last };
+        if self.encoded_bytes(first, last) <= max_bytes {
             return last;
         }
-        let limit = (self.through(first - 1) + most_bytes).saturating_sub(self.begun_row(first));
+        let limit = (self.through(first - 1) + max_bytes).saturating_sub(self.begun_row(first));
         self.last_where(last, |index| self.through(index) <= limit).max(first)
     }
 
     /// The first index of the longest range that ends at `last` and respects both limits. The range
     /// contains at least `last`.
-    pub fn back_from(&self, last: Index, most_entries: u64, most_bytes: u64) -> Index {
-        let least = self.through(last).saturating_sub(most_bytes);
+    pub fn back_from(&self, last: Index, max_entries: u64, max_bytes: u64) -> Index {
+        let least = self.through(last).saturating_sub(max_bytes);
         // The entries before the range must take at least `least` bytes.
         let fits = self.last_where(last, |index| self.through(index) < least);
         let before = if least == 0 { 0 } else { fits + 1 };
-        (before + 1).max((last + 1).saturating_sub(most_entries)).min(last)
+        (before + 1).max((last + 1).saturating_sub(max_entries)).min(last)
     }
 
     /// Adds an entry.

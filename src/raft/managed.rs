@@ -20,7 +20,7 @@ impl Raft {
     pub fn manage(&mut self) {
         let core = &mut self.core;
         core.is_managed = true;
-        core.lives.silent = MemberSet(core.lives.silent.0 & core.others().0);
+        core.incarnations.silent = MemberSet(core.incarnations.silent.0 & core.others().0);
         // The first election may start early: pre-votes keep it from disturbing a leader.
         let earliest = core.silent_until.max(core.promise_until);
         let spread = if core.is_alone() { 0 } else { core.election_at.since(earliest).0 / 4 };
@@ -216,8 +216,9 @@ impl Raft {
         is_settled && is_quorum && term == core.term
     }
 
-    /// Makes `member`, whose first life is `since`, the learner. It becomes a voter when it has
-    /// caught up, if `promotes` is set. Repeat the call until the configuration shows the result.
+    /// Makes `member`, whose first incarnation is `since`, the learner. It becomes a voter when it
+    /// has caught up, if `promotes` is set. Repeat the call until the configuration shows the
+    /// result.
     pub fn admit(
         &mut self,
         now: Micros,

@@ -23,14 +23,18 @@ impl Raft {
         out: &mut Vec<Output>,
     ) {
         match (asked.asks(), &mut self.role) {
-            (Some(Question::Started(life)), _) => {
-                self.check_disk_of(now, member, life, asked.last.index, out);
+            (Some(Question::Started(incarnation)), _) => {
+                self.check_disk_of(now, member, incarnation, asked.last.index, out);
             }
             (Some(Question::Remove(other)), _) if !self.core.is_managed => {
                 self.remove_member(now, other, asked.last, out)
             }
-            (Some(Question::Join(life)), Role::Leader(leader)) if !self.core.is_managed => {
-                leader.add_learner(&mut Context { core: &mut self.core, now, out }, member, life);
+            (Some(Question::Join(incarnation)), Role::Leader(leader)) if !self.core.is_managed => {
+                leader.add_learner(
+                    &mut Context { core: &mut self.core, now, out },
+                    member,
+                    incarnation,
+                );
             }
             // In a quiet cluster, only a request reveals that the leader is gone (rule R30).
             (Some(Question::Join(_)), role) if self.core.tuning.quiet => {

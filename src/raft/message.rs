@@ -7,7 +7,7 @@ use serde::{Serialize, Serializer};
 use strum::{EnumString, IntoStaticStr, VariantArray};
 
 pub use super::question::Question;
-pub use super::route::{MOST_HOPS, Route};
+pub use super::route::{MAX_HOPS, Route};
 use super::types::{Entry, Index, Member, MemberSet, Micros, Round, Term};
 
 /// The reason for a message. Replies and relays inherit the cause of the original message.
@@ -355,9 +355,9 @@ impl PreVote {
         Question::decode(self.question)
     }
 
-    /// If the sender asks to join: the life in which it got its new disk.
+    /// If the sender asks to join: the incarnation in which it got its new disk.
     pub fn takes_in(&self) -> Option<u32> {
-        if let Question::Join(life) = self.asks()? { Some(life) } else { None }
+        if let Question::Join(incarnation) = self.asks()? { Some(incarnation) } else { None }
     }
 
     /// If the sender asks to remove a member: that member.

@@ -3,15 +3,15 @@
 
 use super::configuration::Configuration;
 use super::core::Core;
-use super::estimate::MOST_LOSS_TOLD;
+use super::estimate::MAX_LOSS_TOLD;
 use super::message::{Append, AppendReply, Message};
-use super::tuning::MOST_INQUIRIES;
+use super::tuning::MAX_INQUIRIES;
 use super::types::{Entry, Index, Member, MemberSet, Micros, Term};
 
 /// A term farther than this above the replica's own is not believed.
-const MOST_TERMS_AHEAD: Term = 1 << 20;
+const MAX_TERMS_AHEAD: Term = 1 << 20;
 /// An index farther than this beyond the replica's own log is not believed.
-const MOST_ENTRIES_AHEAD: Index = 1 << 24;
+const MAX_ENTRIES_AHEAD: Index = 1 << 24;
 /// A longer promise than this is not believed.
 const LONGEST_PROMISE: Micros = Micros::from_seconds(120);
 /// A longer election timeout than this is not believed.
@@ -22,13 +22,13 @@ pub(super) fn is_plausible(core: &Core, from: Member, message: &Message) -> bool
     if from == core.me || from.rank() >= core.count {
         return false;
     }
-    if message.term() > core.term.saturating_add(MOST_TERMS_AHEAD) || message.term() == 0 {
+    if message.term() > core.term.saturating_add(MAX_TERMS_AHEAD) || message.term() == 0 {
         // Term 0 has no leaders and no candidates. Only answers may still carry it.
         let answer = matches!(message, Message::PreVoteReply(_) | Message::VoteReply(_));
         return answer && message.term() == 0;
     }
     // With snapshots, a new member can be any distance behind.
-    let ahead = if core.is_managed { Index::MAX / 4 } else { MOST_ENTRIES_AHEAD };
+    let ahead = if core.is_managed { Index::MAX / 4 } else { MAX_ENTRIES_AHEAD };
     let reachable = core.log.last_index() + ahead;
     match message {
         Message::Append(append) => is_plausible_append(core, from, append, reachable),
@@ -71,8 +71,8 @@ fn is_plausible_append(core: &Core, from: Member, append: &Append, reachable: In
     members
         && append.promise <= LONGEST_PROMISE
         && append.election_timeout <= LONGEST_TIMEOUT
-        && append.inquiries <= MOST_INQUIRIES
-        && append.loss_ppm <= MOST_LOSS_TOLD
+        && append.inquiries <= MAX_INQUIRIES
+        && append.loss_ppm <= MAX_LOSS_TOLD
         && append.round_trip <= LONGEST_TIMEOUT
         && append.round > 0
         && (previous.index == 0) == (previous.term == 0)

@@ -3,8 +3,8 @@
 //! Released replicas read them from ranges of one number, the `question` field. Only this file
 //! knows those ranges. They must stay, so that a cluster can be upgraded one replica at a time.
 
-use super::life::Life;
-use super::types::{MOST_MEMBERS, Member};
+use super::incarnation::Incarnation;
+use super::types::{MAX_RANKS, Member};
 
 const JOIN: u64 = 1 << 32;
 const REMOVE: u64 = 1 << 33;
@@ -18,12 +18,12 @@ pub enum Question {
     Vote,
     /// Are you still the leader? The questions of one inquiry are numbered from 1 (rule R28).
     Inquiry(u32),
-    /// Readmit me. I got a new disk in this life (rule R39).
+    /// Readmit me. I got a new disk in this incarnation (rule R39).
     Join(u32),
     /// Remove this member (rule R41).
     Remove(Member),
-    /// I started this life. Is my disk up to date (rule R43)?
-    Started(Life),
+    /// I started this incarnation. Is my disk up to date (rule R43)?
+    Started(Incarnation),
 }
 
 impl Question {
@@ -32,10 +32,10 @@ impl Question {
         match self {
             Question::Vote => 0,
             Question::Inquiry(number) => number as u64,
-            Question::Join(life) => JOIN + life as u64,
+            Question::Join(incarnation) => JOIN + incarnation as u64,
             Question::Remove(member) => REMOVE + member.0 as u64,
-            Question::Started(life) => {
-                STARTED + life.number as u64 * MARKS + life.mark as u64 % MARKS
+            Question::Started(incarnation) => {
+                STARTED + incarnation.number as u64 * MARKS + incarnation.mark as u64 % MARKS
             }
         }
     }
@@ -48,11 +48,11 @@ impl Question {
             JOIN..REMOVE => Some(Question::Join((field - JOIN) as u32)),
             REMOVE..STARTED => {
                 let rank = field - REMOVE;
-                (rank < MOST_MEMBERS as u64).then_some(Question::Remove(Member(rank as u8)))
+                (rank < MAX_RANKS as u64).then_some(Question::Remove(Member(rank as u8)))
             }
             STARTED.. => {
                 let number = u32::try_from((field - STARTED) / MARKS).ok()?;
-                Some(Question::Started(Life { number, mark: (field % MARKS) as u32 }))
+                Some(Question::Started(Incarnation { number, mark: (field % MARKS) as u32 }))
             }
         }
     }
@@ -69,7 +69,7 @@ mod tests {
             (Question::Inquiry(2), 2),
             (Question::Join(7), 4_294_967_303),
             (Question::Remove(Member(3)), 8_589_934_595),
-            (Question::Started(Life { number: 2, mark: 5 }), 4_611_686_020_574_871_557),
+            (Question::Started(Incarnation { number: 2, mark: 5 }), 4_611_686_020_574_871_557),
         ] {
             assert_eq!((question.encode(), Question::decode(field)), (field, Some(question)));
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::core::Context;
 use super::event::Output;
-use super::life::{Life, Lives, Objection};
+use super::incarnation::{Incarnation, Incarnations, Objection};
 use super::mark::Mark;
 use super::message::{Cause, Message, PreVoteReply};
 use super::role::Role;
@@ -52,8 +52,8 @@ impl Raft {
         raft
     }
 
-    /// The first valid life of `member` (rule R39); 0: all are valid. The caller must drop messages
-    /// from earlier lives.
+    /// The first valid incarnation of `member` (rule R39); 0: all are valid. The caller must drop
+    /// messages from earlier incarnations.
     pub fn counts_since(&self, member: Member) -> u32 {
         self.core.log.members().map_or(0, |members| members.since(member))
     }
@@ -113,27 +113,29 @@ impl Raft {
     }
 
     /// Makes a restored member ask the others whether its disk is outdated, before it votes (rule
-    /// R43). Call this before the first step. `life` counts its starts, `seed` must differ between
-    /// them, and `known` is the last stored value of [`Raft::lives`].
-    pub fn check_disk(&mut self, life: u32, seed: u64, known: Arc<[Life]>) {
+    /// R43). Call this before the first step. `incarnation` counts its starts, `seed` must differ
+    /// between them, and `known` is the last stored value of [`Raft::lives`].
+    pub fn check_disk(&mut self, incarnation: u32, seed: u64, known: Arc<[Incarnation]>) {
         let core = &mut self.core;
-        let own = Life { number: life, mark: (seed % (1 << 30)) as u32 };
+        let own = Incarnation { number: incarnation, mark: (seed % (1 << 30)) as u32 };
         let votes_from = core.silent_until + core.tuning.election_timeout_min();
-        core.lives = Lives::begin(own, known, core.peers(), core.silent_until, votes_from);
+        core.incarnations =
+            Incarnations::begin(own, known, core.peers(), core.silent_until, votes_from);
     }
 
-    /// The latest known life of each member, by rank. Store it with each [`Unstored`] (rule R43).
-    pub fn lives(&self) -> &Arc<[Life]> {
-        &self.core.lives.known
+    /// The latest known incarnation of each member, by rank. Store it with each [`Unstored`] (rule
+    /// R43).
+    pub fn lives(&self) -> &Arc<[Incarnation]> {
+        &self.core.incarnations.known
     }
 
-    /// Checks the life and log position that a restarted `member` reports. Sends an objection if
-    /// this member knows a later state.
+    /// Checks the incarnation and log position that a restarted `member` reports. Sends an
+    /// objection if this member knows a later state.
     pub(super) fn check_disk_of(
         &mut self,
         now: Micros,
         member: Member,
-        life: Life,
+        incarnation: Incarnation,
         last: Index,
         out: &mut Vec<Output>,
     ) {
@@ -145,17 +147,18 @@ impl Raft {
             Role::Leader(leader) => leader.progress[member.rank()].matched.min(core.commit),
             _ => 0,
         };
-        let known = core.lives.of(member);
+        let known = core.incarnations.of(member);
         let since = core.log.members().map_or(0, |members| members.since(member));
-        let objection = if life == known {
+        let objection = if incarnation == known {
             // The request is a repeat or a duplicate.
             None
-        } else if life.number <= known.number || life.number < since {
-            Some(Objection::Lived { life: known.number.max(since), asked: life.mark })
+        } else if incarnation.number <= known.number || incarnation.number < since {
+            Some(Objection::Used { incarnation: known.number.max(since), asked: incarnation.mark })
         } else {
-            core.lives.note(member, life);
-            // A new cluster has nothing to lose yet. First lives are synced with the first entries.
-            let is_first = life.number == 1;
+            core.incarnations.note(member, incarnation);
+            // A new cluster has nothing to lose yet. First incarnations are synced with the first
+            // entries.
+            let is_first = incarnation.number == 1;
             core.storing.iter_mut().for_each(|storing| storing.has_news |= !is_first);
             None
         };
@@ -176,13 +179,13 @@ impl Raft {
     }
 
     /// Whether some member has not confirmed this member's disk yet.
-    pub(super) fn asks_for_its_life(&self) -> bool {
-        !self.core.lives.silent.is_empty()
+    pub(super) fn is_checking_its_disk(&self) -> bool {
+        !self.core.incarnations.silent.is_empty()
     }
 
-    /// The member that found this disk outdated, and the latest life that it knows. The disk is
-    /// then an old copy or damaged, and this member must stop (rule R43).
+    /// The member that found this disk outdated, and the latest incarnation that it knows. The disk
+    /// is then an old copy or damaged, and this member must stop (rule R43).
     pub fn outdated(&self) -> Option<(Member, u32)> {
-        self.core.lives.outdated
+        self.core.incarnations.outdated
     }
 }

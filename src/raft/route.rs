@@ -2,10 +2,10 @@
 
 use std::fmt;
 
-use super::types::{MOST_MEMBERS, Member, MemberSet};
+use super::types::{MAX_RANKS, Member, MemberSet};
 
 /// Most hops of a route: the others of a quorum of 21 replicas.
-pub const MOST_HOPS: usize = 10;
+pub const MAX_HOPS: usize = 10;
 
 /// How many bits a hop takes up in a route.
 const HOP_BITS: usize = 6;
@@ -18,7 +18,7 @@ const HOP_BITS: usize = 6;
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub struct Route(u64);
 
-const _: () = assert!(MOST_HOPS * HOP_BITS <= 64 && MOST_MEMBERS < 1 << HOP_BITS);
+const _: () = assert!(MAX_HOPS * HOP_BITS <= 64 && MAX_RANKS < 1 << HOP_BITS);
 
 impl Route {
     /// To everyone at once: no hops.
@@ -31,13 +31,13 @@ impl Route {
 
     /// Through `members` in this order; `None` if there are too many or one occurs twice.
     pub fn through(members: &[Member]) -> Option<Route> {
-        if members.len() > MOST_HOPS {
+        if members.len() > MAX_HOPS {
             return None;
         }
         let mut visited = MemberSet::EMPTY;
         let mut route = Route::EVERYONE;
         for (place, member) in members.iter().enumerate() {
-            if member.rank() >= MOST_MEMBERS || visited.contains(*member) {
+            if member.rank() >= MAX_RANKS || visited.contains(*member) {
                 return None;
             }
             visited.insert(*member);

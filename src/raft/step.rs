@@ -5,8 +5,8 @@ use super::core::{Context, Core};
 use super::estimate::RoundTrip;
 use super::event::{Deposed, Disposition, Event, Handled, Input, Output, Ticket};
 use super::fingerprint::Incidental;
+use super::incarnation::{Incarnations, Objection};
 use super::leader::Leader;
-use super::life::{Lives, Objection};
 use super::log::Log;
 use super::mark::{Mark, Marks};
 use super::message::{Append, Cause, Message};
@@ -72,7 +72,7 @@ impl Raft {
             storing: None,
             joined_in: 0,
             asks_at: Micros::NEVER,
-            lives: Lives::default(),
+            incarnations: Incarnations::default(),
             outsider: None,
             is_managed: false,
             promotes: None,

@@ -19,7 +19,8 @@ pub struct Stored {
     pub commit: Index,
     /// The log.
     pub log: Log,
-    /// The life in which the member joined with this disk (rule R39). 0: it is an initial member.
+    /// The incarnation in which the member joined with this disk (rule R39). 0: it is an initial
+    /// member.
     pub joined_in: u32,
     /// The number of initial members, which have the lowest ranks. 0: all members are initial.
     pub begun_with: usize,
@@ -75,7 +76,7 @@ pub(super) struct Storing {
     under_way: Option<Index>,
     /// The log is stored up to here.
     through: Index,
-    /// Whether a snapshot or another member's new life still has to be written.
+    /// Whether a snapshot or another member's new incarnation still has to be written.
     pub has_news: bool,
     /// Whether the write in progress changes more than the log.
     writes_state: Incidental<bool>,

@@ -68,7 +68,7 @@ impl Stream {
         *self = Stream { heard_at: self.heard_at, is_closed: self.is_closed, ..Stream::default() };
     }
 
-    /// Notes a sign of life.
+    /// Notes a sign of incarnation.
     pub const fn on_heard(&mut self, now: Micros) {
         (self.heard_at, self.is_closed) = (now, false);
     }

@@ -10,16 +10,16 @@ use super::types::Micros;
 pub(super) const NOT_WATCHING: Micros = Micros::from_seconds(120);
 
 /// Most inquiries that a member can be told to make (R28).
-pub const MOST_INQUIRIES: u64 = 20;
+pub const MAX_INQUIRIES: u64 = 20;
 
 /// Inquiries leave no closer together than this.
-const LEAST_INQUIRY_GAP: Micros = Micros(3_000);
+const MIN_INQUIRY_GAP: Micros = Micros(3_000);
 
 /// No resend timeout is shorter.
 pub(super) const SHORTEST_RESEND: Micros = Micros(1_000);
 
 /// The shortest wait for a reply to an inquiry. A busy leader handles other messages first.
-pub const LEAST_INQUIRY_TIMEOUT: Micros = Micros(1_500);
+pub const MIN_INQUIRY_TIMEOUT: Micros = Micros(1_500);
 
 /// With at most this many inquiries, the second one is sent early.
 const FEW_INQUIRIES: u64 = 2;
@@ -36,7 +36,7 @@ pub fn inquiry_gap(timeout: Micros, inquiries: u64, asked: u64) -> Micros {
     } else {
         (timeout.0 / 6 / (inquiries - 2)).min(timeout.0 / 16)
     };
-    Micros(gap).max(LEAST_INQUIRY_GAP).min(timeout)
+    Micros(gap).max(MIN_INQUIRY_GAP).min(timeout)
 }
 
 /// The time until the last of `inquiries` times out (R28).

@@ -89,7 +89,7 @@ impl fmt::Display for Member {
 }
 
 /// The largest cluster: a [`MemberSet`] has one bit for each member.
-pub const MOST_MEMBERS: usize = 32;
+pub const MAX_RANKS: usize = 32;
 
 /// A set of members, one bit each.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -156,7 +156,7 @@ impl MemberSet {
             let rank = left.trailing_zeros();
             // Clears the lowest bit. With no bit left, nothing changes.
             left &= left.wrapping_sub(1);
-            (rank < MOST_MEMBERS as u32).then_some(Member(rank as u8))
+            (rank < MAX_RANKS as u32).then_some(Member(rank as u8))
         })
     }
 }

@@ -65,17 +65,17 @@ impl<T: Clone> Trigger<T> {
 }
 
 /// The range of message numbers between two restarts of a replica.
-const NUMBERS_PER_LIFE: u64 = 1 << 32;
+const NUMBERS_PER_INCARNATION: u64 = 1 << 32;
 
-/// The base of a replica's message numbers in its `life` (1 for the first start). Numbers are thus
-/// unique across restarts, and the first life counts from 1.
-pub const fn numbers_before(life: u32) -> u64 {
-    (life as u64).saturating_sub(1) * NUMBERS_PER_LIFE
+/// The base of a replica's message numbers in its `incarnation` (1 for the first start). Numbers
+/// are thus unique across restarts, and the first incarnation counts from 1.
+pub const fn numbers_before(incarnation: u32) -> u64 {
+    (incarnation as u64).saturating_sub(1) * NUMBERS_PER_INCARNATION
 }
 
-/// The life in which a replica sent its message `number`, from 1.
-pub const fn life_of(number: u64) -> u32 {
-    (number.saturating_sub(1) / NUMBERS_PER_LIFE) as u32 + 1
+/// The incarnation in which a replica sent its message `number`, from 1.
+pub const fn incarnation_of(number: u64) -> u32 {
+    (number.saturating_sub(1) / NUMBERS_PER_INCARNATION) as u32 + 1
 }
 
 /// The routing or the receipt of a message.

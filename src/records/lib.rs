@@ -33,7 +33,7 @@ mod version_3;
 pub use address::{Address, BadAddress};
 pub use clock::MonotonicClock;
 pub use decision::{Decision, Knob, KnobChange, Reason, changed_knobs};
-pub use ends::{Ends, MessageEnd, MessageId, Trigger, life_of, numbers_before};
+pub use ends::{Ends, MessageEnd, MessageId, Trigger, incarnation_of, numbers_before};
 pub use fact::{Fact, Fate, Record, SIMULATOR, Sink, Work};
 pub use former_key::under_both;
 pub use frame::VERSION;

@@ -57,7 +57,7 @@ impl fmt::Display for Fact {
             Fact::Retuned { knobs: 1 } => write!(f, "is retuned: 1 knob"),
             Fact::Retuned { knobs } => write!(f, "is retuned: {knobs} knobs"),
             Fact::Began { life, term, last } => {
-                write!(f, "starts life {life}: term {term}, log through {last}")
+                write!(f, "starts incarnation {life}: term {term}, log through {last}")
             }
             Fact::Stored { entries, bytes, took } => {
                 write!(f, "has stored {bytes} bytes in {} us, new entries: {entries}", took.0)

@@ -8,14 +8,12 @@ use std::io::{self, Read, Write};
 use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
-use std::time::{Duration, Instant};
 
-use rustix::fs::{FlockOperation, flock};
-use rustix::io::Errno;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::lock::lock;
 use crate::text_file;
 
 /// One part of a job that several processes share.
@@ -96,14 +94,9 @@ impl<T: Serialize + DeserializeOwned> Journal<T> {
         if !file.metadata().map_err(failed)?.is_file() {
             return Err(JournalError::Foreign(path.to_owned()));
         }
-        // The lock is released however the process ends. On file systems without locks, continue
-        // without one. A process that is exiting, or a child just forked, can hold it for a moment.
-        let began = Instant::now();
-        while flock(&file, FlockOperation::NonBlockingLockExclusive) == Err(Errno::WOULDBLOCK) {
-            if began.elapsed() > Duration::from_secs(1) {
-                return Err(JournalError::InUse(path.to_owned()));
-            }
-            std::thread::sleep(Duration::from_millis(10));
+        // On file systems without locks, continue without one.
+        if lock(&file).is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock) {
+            return Err(JournalError::InUse(path.to_owned()));
         }
         let mut text = String::new();
         file.read_to_string(&mut text).map_err(failed)?;

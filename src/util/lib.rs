@@ -4,6 +4,7 @@ pub mod columns;
 pub mod http;
 pub mod interrupt;
 pub mod journal;
+pub mod lock;
 pub mod nearest;
 pub mod private;
 pub mod text_file;

@@ -6,20 +6,20 @@
 //! | 8..16 | its number, from 1 |
 //! | 16..24 | checksum of the batch before; 0 for the first |
 //! | 24..28 | its length, this header included |
-//! | 28..32 | the replica's life |
+//! | 28..32 | the replica's incarnation |
 //! | 32..72 | term, vote, longest promise, commit index, index before the entries |
 //! | 72..76 | the number of entries |
 //! | 76..80 | the zeros at the ends of its sectors (see `torn`); 0 in earlier versions |
 //! | 80.. | of each entry its term, the length of its command (4 bytes) and the command |
 //!
 //! An optional trailer follows at a multiple of 8. It has a flag (1 if the log continues in the
-//! next segment) and the number of known lives. Then comes each member's life number and mark (4
-//! bytes each), by rank.
+//! next segment) and the number of known incarnations. Then comes each member's incarnation number
+//! and mark (4 bytes each), by rank.
 
 use std::ops::Range;
 use std::sync::Arc;
 
-use laconic_raft::{Entry, Life, MOST_MEMBERS, Member, Micros, Unstored};
+use laconic_raft::{Entry, Incarnation, MAX_RANKS, Member, Micros, Unstored};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// Batches begin at multiples of this.
@@ -32,8 +32,8 @@ pub const LENGTH: Range<usize> = 24..28;
 pub const ZEROS: Range<usize> = 76..80;
 /// The length of a batch that closes its segment.
 pub const CLOSING_BYTES: usize = MIN_BYTES + 16;
-/// Most bytes that lives take.
-pub const MOST_LIVES_BYTES: usize = 16 + 8 * MOST_MEMBERS;
+/// Most bytes that incarnations take.
+pub const MAX_INCARNATIONS_BYTES: usize = 16 + 8 * MAX_RANKS;
 /// The vote of a replica that has not voted.
 const NOBODY: u64 = u64::MAX;
 
@@ -41,15 +41,15 @@ const NOBODY: u64 = u64::MAX;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Batch {
     /// How often the replica had started.
-    pub life: u32,
+    pub incarnation: u32,
     /// Its place among all batches, from 1.
     pub number: u64,
     /// Checksum of the batch before.
     pub before: u64,
     /// What it stores.
     pub unstored: Unstored,
-    /// The latest known life of each member. Empty: unchanged.
-    pub lives: Arc<[Life]>,
+    /// The latest known incarnation of each member. Empty: unchanged.
+    pub incarnations: Arc<[Incarnation]>,
     /// Whether it is the last of its segment, and the next one is there.
     pub closes: bool,
     /// Its checksum, when it was read.
@@ -61,13 +61,13 @@ impl Batch {
     /// [`ZEROS`] before the checksum is computed.
     pub fn encode(&self, id: u64, bytes: &mut Vec<u8>, finish: impl FnOnce(&mut [u8])) -> u64 {
         let Unstored { term, voted_for, longest_promise, commit, after, entries } = &self.unstored;
-        let lives = &self.lives;
+        let incarnations = &self.incarnations;
         let voted = voted_for.map_or(NOBODY, |member| u64::from(member.0));
         bytes.clear();
         bytes.extend([0; 8]);
         [self.number, self.before].iter().for_each(|word| bytes.extend(word.to_le_bytes()));
         bytes.extend([0; 4]);
-        bytes.extend(self.life.to_le_bytes());
+        bytes.extend(self.incarnation.to_le_bytes());
         for word in [*term, voted, longest_promise.0, *commit, *after, entries.len() as u64] {
             bytes.extend(word.to_le_bytes());
         }
@@ -77,10 +77,12 @@ impl Batch {
             bytes.extend(&command[..]);
         }
         bytes.resize(bytes.len().next_multiple_of(ALIGNED_BYTES), 0);
-        if self.closes || !lives.is_empty() {
-            let words = [u64::from(self.closes), lives.len() as u64];
+        if self.closes || !incarnations.is_empty() {
+            let words = [u64::from(self.closes), incarnations.len() as u64];
             words.iter().for_each(|word| bytes.extend(word.to_le_bytes()));
-            for number in lives.iter().flat_map(|life| [life.number, life.mark]) {
+            for number in
+                incarnations.iter().flat_map(|incarnation| [incarnation.number, incarnation.mark])
+            {
                 bytes.extend(number.to_le_bytes());
             }
         }
@@ -119,7 +121,7 @@ pub fn is_later(bytes: &[u8], id: u64, number: u64) -> bool {
 pub fn decode(bytes: &[u8], id: u64, number: u64, before: u64) -> Option<(Batch, usize)> {
     let batch =
         whole(bytes, id).filter(|batch| (word(batch, 1), word(batch, 2)) == (number, before))?;
-    let (life, checksum) = ((word(batch, 3) >> 32) as u32, word(batch, 0));
+    let (incarnation, checksum) = ((word(batch, 3) >> 32) as u32, word(batch, 0));
     let [term, voted, promise, commit, after, count] = std::array::from_fn(|n| word(batch, n + 4));
     let mut rest = &batch[MIN_BYTES..];
     let mut entries = Vec::new();
@@ -132,11 +134,18 @@ pub fn decode(bytes: &[u8], id: u64, number: u64, before: u64) -> Option<(Batch,
     }
     // Up to the multiple of 8 there are zeros.
     let rest = &rest[rest.len() % ALIGNED_BYTES..];
-    let unpack = |life: u64| Life { number: life as u32, mark: (life >> 32) as u32 };
-    let lives = (0..word(rest, 1) as usize).map(|member| unpack(word(rest, member + 2))).collect();
+    let unpack = |incarnation: u64| Incarnation {
+        number: incarnation as u32,
+        mark: (incarnation >> 32) as u32,
+    };
+    let incarnations =
+        (0..word(rest, 1) as usize).map(|member| unpack(word(rest, member + 2))).collect();
     let (closes, entries) = (word(rest, 0) == 1, entries.into());
     let voted_for = (voted != NOBODY).then_some(Member(voted as u8));
     let longest_promise = Micros(promise);
     let unstored = Unstored { term, voted_for, longest_promise, commit, after, entries };
-    Some((Batch { life, number, before, unstored, lives, closes, checksum }, batch.len()))
+    Some((
+        Batch { incarnation, number, before, unstored, incarnations, closes, checksum },
+        batch.len(),
+    ))
 }

@@ -4,11 +4,10 @@ use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
 
-use rustix::fs::{FlockOperation, flock, fstatvfs};
-use rustix::io::Errno;
+use laconic_util::lock::lock;
+use laconic_util::private::FILE_MODE;
+use rustix::fs::fstatvfs;
 
 use super::blocks::{Blocks, is_refusal};
 use super::error::StoreError;
@@ -76,13 +75,7 @@ pub trait Files {
     fn path(&self, name: &str) -> String;
 }
 
-/// How long to wait for the lock on a folder. An exiting process, or a freshly forked child,
-/// releases it within milliseconds.
-const IN_USE_FOR: Duration = Duration::from_secs(2);
-const LOOKED_AT_EVERY: Duration = Duration::from_millis(10);
-
 /// The files hold the users' values, so only their owner may read them.
-const FILE_MODE: u32 = 0o600;
 const FOLDER_MODE: u32 = 0o700;
 /// The name of the subfolders with files that were set aside.
 pub const ASIDE: &str = "aside";
@@ -129,15 +122,10 @@ impl Folder {
         let failed = |source| StoreError::System { file: name(), source };
         DirBuilder::new().recursive(true).mode(FOLDER_MODE).create(path).map_err(failed)?;
         let folder = File::open(path).map_err(failed)?;
-        let began = Instant::now();
-        while let Err(error) = flock(&folder, FlockOperation::NonBlockingLockExclusive) {
-            match error {
-                Errno::WOULDBLOCK if began.elapsed() < IN_USE_FOR => sleep(LOOKED_AT_EVERY),
-                Errno::WOULDBLOCK => return Err(StoreError::InUse { folder: name() }),
-                Errno::INTR => {}
-                _ => return Err(failed(error.into())),
-            }
-        }
+        lock(&folder).map_err(|error| match error.kind() {
+            io::ErrorKind::WouldBlock => StoreError::InUse { folder: name() },
+            _ => failed(error),
+        })?;
         for number in 1.. {
             let aside = path.join(format!("{ASIDE}-{number}"));
             if !aside.is_dir() {

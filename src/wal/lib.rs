@@ -38,7 +38,7 @@ mod torn;
 use std::io;
 use std::sync::Arc;
 
-use laconic_raft::{Entry, Index, Life, Micros, Stored, Term, Unstored};
+use laconic_raft::{Entry, Incarnation, Index, Micros, Stored, Term, Unstored};
 
 use batch::Batch;
 use segment::Header;
@@ -84,23 +84,23 @@ pub struct Store<F> {
     /// The next batch's number, and the checksum of the one before.
     number: u64,
     before: u64,
-    life: u32,
+    incarnation: u32,
     /// The last batch, and its segment and offset.
     encoded: Vec<u8>,
     last: (u64, usize),
     /// The state after that batch, without entries.
     state: Unstored,
-    /// The latest known life of each member, and the value that was last written.
-    lives: Arc<[Life]>,
-    written_lives: Arc<[Life]>,
+    /// The latest known incarnation of each member, and the value that was last written.
+    incarnations: Arc<[Incarnation]>,
+    written_incarnations: Arc<[Incarnation]>,
     /// The segments that are needed, oldest first, each with the last index written into it.
     segments: Vec<(u64, Index)>,
 }
 
 impl<F: Files> Store<F> {
     /// Opens or creates the store of `owner`. `id` is a random number that identifies a new store.
-    /// For a replica that joins with a new disk, `joins_in` is its first life, which must exceed
-    /// all its earlier lives (rule R39).
+    /// For a replica that joins with a new disk, `joins_in` is its first incarnation, which must
+    /// exceed all its earlier incarnations (rule R39).
     ///
     /// # Errors
     /// If the files are another's, damaged, or cannot be read or written.
@@ -121,12 +121,12 @@ impl<F: Files> Store<F> {
             end: 0,
             number: 1,
             before: 0,
-            life: joined_in.saturating_sub(1),
+            incarnation: joined_in.saturating_sub(1),
             encoded: Vec::new(),
             last: (0, 0),
             state: state_of(&Stored::default()),
-            lives: Arc::default(),
-            written_lives: Arc::default(),
+            incarnations: Arc::default(),
+            written_incarnations: Arc::default(),
             segments: Vec::new(),
         };
         let (mut stored, torn) = store.read()?;
@@ -141,8 +141,8 @@ impl<F: Files> Store<F> {
         if said.is_some_and(|(_, said)| said.has_let_go(owner.member(), stored.joined_in)) {
             return Err(StoreError::Dismissed { folder: store.files.path("") });
         }
-        store.life += 1;
-        store.lives = store.written_lives.clone();
+        store.incarnation += 1;
+        store.incarnations = store.written_incarnations.clone();
         if torn.is_some() {
             // Erase the torn batch, or its rest would remain after a shorter one. Its checksum goes
             // first, so that it still counts as torn after another power loss.
@@ -160,11 +160,11 @@ impl<F: Files> Store<F> {
             store.files.sync_folder().map_err(|source| store.failed("", source))?;
         }
         store.tidy()?;
-        // Sync the new life before the replica sends anything.
+        // Sync the new incarnation before the replica sends anything.
         store.write(&state_of(&stored))?;
         store.sync()?;
-        let life = store.life;
-        Ok((store, Opened { stored, life, torn }))
+        let incarnation = store.incarnation;
+        Ok((store, Opened { stored, life: incarnation, torn }))
     }
 
     /// Overwrites part of a segment, starting at `at`.
@@ -231,10 +231,10 @@ impl<F: Files> Store<F> {
                 gap_after = (batch.unstored.after > whole_through).then_some(whole_through);
                 stored.take_in(&batch.unstored);
                 self.note(&batch.unstored);
-                if !batch.lives.is_empty() {
-                    self.written_lives = batch.lives;
+                if !batch.incarnations.is_empty() {
+                    self.written_incarnations = batch.incarnations;
                 }
-                (self.life, self.before) = (batch.life, batch.checksum);
+                (self.incarnation, self.before) = (batch.incarnation, batch.checksum);
                 (self.last, is_closed) = ((expected, self.end), batch.closes);
                 self.number += 1;
                 self.end += length;
@@ -359,14 +359,14 @@ impl<F: Files> Store<F> {
         places.any(|at| batch::is_later(&content[at..], self.header.id, self.number))
     }
 
-    /// The latest known life of each member (rule R43).
-    pub fn lives(&self) -> Arc<[Life]> {
-        self.lives.clone()
+    /// The latest known incarnation of each member (rule R43).
+    pub fn lives(&self) -> Arc<[Incarnation]> {
+        self.incarnations.clone()
     }
 
-    /// Sets the lives, which the next write stores.
-    pub fn set_lives(&mut self, lives: &Arc<[Life]>) {
-        self.lives.clone_from(lives);
+    /// Sets the incarnations, which the next write stores.
+    pub fn set_lives(&mut self, incarnations: &Arc<[Incarnation]>) {
+        self.incarnations.clone_from(incarnations);
     }
 
     /// Writes a batch. It is stored when [`Store::sync`] has returned. Returns its length in bytes.
@@ -386,7 +386,7 @@ impl<F: Files> Store<F> {
         self.note(unstored);
         let after = unstored.after + unstored.entries.len() as Index;
         self.state = Unstored { after, entries: Arc::default(), ..unstored.clone() };
-        self.written_lives.clone_from(&self.lives);
+        self.written_incarnations.clone_from(&self.incarnations);
         let bytes = encoded.len();
         (self.last, self.encoded) = ((self.header.segment, self.end), encoded);
         self.before = checksum;
@@ -395,16 +395,23 @@ impl<F: Files> Store<F> {
         Ok(bytes)
     }
 
-    /// Encodes the next batch and returns its checksum. Lives are included when they change, and in
-    /// each segment's first batch because earlier segments are removed eventually.
+    /// Encodes the next batch and returns its checksum. Incarnations are included when they change,
+    /// and in each segment's first batch because earlier segments are removed eventually.
     fn encode(&self, unstored: &Unstored, closes: bool, encoded: &mut Vec<u8>) -> u64 {
         let is_first = self.end == segment::HEADER_BYTES;
-        let is_needed = is_first || (!closes && self.lives != self.written_lives);
-        let lives = if closes { &self.written_lives } else { &self.lives };
-        let lives = if is_needed { lives.clone() } else { Arc::default() };
-        let (life, number, before) = (self.life, self.number, self.before);
-        let batch =
-            Batch { life, number, before, unstored: unstored.clone(), lives, closes, checksum: 0 };
+        let is_needed = is_first || (!closes && self.incarnations != self.written_incarnations);
+        let incarnations = if closes { &self.written_incarnations } else { &self.incarnations };
+        let incarnations = if is_needed { incarnations.clone() } else { Arc::default() };
+        let (incarnation, number, before) = (self.incarnation, self.number, self.before);
+        let batch = Batch {
+            incarnation,
+            number,
+            before,
+            unstored: unstored.clone(),
+            incarnations,
+            closes,
+            checksum: 0,
+        };
         batch.encode(self.header.id, encoded, |bytes| torn::state_zeros(bytes, self.end))
     }
 
@@ -430,7 +437,8 @@ impl<F: Files> Store<F> {
             self.before = self.encode(&self.state, true, &mut closing);
             self.number += 1;
         }
-        let least = segment::HEADER_BYTES + bytes + batch::MOST_LIVES_BYTES + batch::CLOSING_BYTES;
+        let least =
+            segment::HEADER_BYTES + bytes + batch::MAX_INCARNATIONS_BYTES + batch::CLOSING_BYTES;
         let size = self.segment_bytes.max(least);
         self.header.segment += 1;
         self.header.first = (self.number, self.before);

@@ -1,6 +1,6 @@
 //! A segment: a file of batches, with a header that names their owner.
 
-use laconic_raft::MOST_MEMBERS;
+use laconic_raft::MAX_RANKS;
 use laconic_records::Address;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -75,7 +75,7 @@ impl Header {
         if !(1..=VERSION).contains(&version) {
             return Err(StoreError::Version { file: name.to_owned(), found: version });
         }
-        let ids = header[32..80].chunks_exact(2).take(count.min(MOST_MEMBERS));
+        let ids = header[32..80].chunks_exact(2).take(count.min(MAX_RANKS));
         let ids = ids.map(|id| Address(u16::from_le_bytes([id[0], id[1]]))).collect();
         let found = Owner::from_ids(ids);
         if !found.is_still(expected) {

@@ -22,7 +22,7 @@ const PREFIX: &str = "snapshot-";
 pub const UNFINISHED: &str = "snapshot.new";
 
 /// Length of a row without a command.
-const LEAST_ROW_BYTES: usize = 20;
+const MIN_ROW_BYTES: usize = 20;
 
 /// The front of a log, to be written beside the running replica.
 #[derive(Clone, Debug)]
@@ -85,7 +85,7 @@ pub fn decode(content: &[u8], id: u64) -> Option<Log> {
     let (count, mut rest) = rest.split_first_chunk()?;
     let count = u64::from_le_bytes(*count);
     let mut log = Log::default();
-    log.make_room((count as usize).min(rest.len() / LEAST_ROW_BYTES));
+    log.make_room((count as usize).min(rest.len() / MIN_ROW_BYTES));
     for _ in 0..count {
         let (through, tail) = rest.split_first_chunk()?;
         let (term, tail) = tail.split_first_chunk()?;

@@ -56,10 +56,10 @@ fn stored_data_is_found_again_across_segments() {
     drop(store);
     let segments = fs::read_dir(folder.path()).unwrap().count();
     assert!(segments > 5, "{segments}");
-    for life in 2..5 {
+    for incarnation in 2..5 {
         let (_, opened) = open(folder.path()).unwrap();
         let stored = expected.clone();
-        assert_eq!(opened, Opened { stored, life, torn: None });
+        assert_eq!(opened, Opened { stored, life: incarnation, torn: None });
     }
 }
 
@@ -232,7 +232,7 @@ fn a_folder_has_a_snapshot_and_the_segments_after_it() {
     let folder = tempfile::tempdir().unwrap();
     let (mut store, _) = open(folder.path()).unwrap();
     let mut known = Stored::default();
-    let (mut most, mut life) = (0, 1);
+    let (mut most, mut incarnation) = (0, 1);
     for index in 1..=2_000 {
         let unstored = entry(index, 1 + index / 500);
         known.take_in(&unstored);
@@ -253,8 +253,8 @@ fn a_folder_has_a_snapshot_and_the_segments_after_it() {
             drop(store);
             let found;
             (store, found) = open(folder.path()).unwrap();
-            life += 1;
-            assert_eq!((found.stored.log.last(), found.life), (known.log.last(), life));
+            incarnation += 1;
+            assert_eq!((found.stored.log.last(), found.life), (known.log.last(), incarnation));
             assert_eq!(found.stored.log.entry(index), known.log.entry(index));
         }
         most = most.max(fs::read_dir(folder.path()).unwrap().count());

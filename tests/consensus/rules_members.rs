@@ -77,7 +77,7 @@ fn r39_a_replica_with_an_empty_disk_neither_votes_nor_campaigns_nor_counts() {
 fn r39_entries_on_a_lost_disk_no_longer_count() {
     let mut solo = Solo::new(3, each_answered());
     solo.lead_all();
-    solo.hear_from_life(1, 2, take_me_in());
+    solo.hear_from_incarnation(1, 2, take_me_in());
     assert_eq!(decided_by(&solo, 0b101), 1);
     solo.put("k", "v");
     let sent = solo.wait(ms(1));
@@ -85,7 +85,7 @@ fn r39_entries_on_a_lost_disk_no_longer_count() {
     let last = to_second.last().expect("it is needed now");
     assert!(answers(&solo.hear(1, accepted(last, last.through()))).is_empty());
     assert_eq!(solo.disposition(), Disposition::Stale, "that was its former life");
-    assert!(answers(&solo.hear_from_life(1, 2, held(last))).is_empty());
+    assert!(answers(&solo.hear_from_incarnation(1, 2, held(last))).is_empty());
     assert_eq!(answers(&solo.hear(2, accepted(last, last.through()))).len(), 1);
 }
 
@@ -93,13 +93,13 @@ fn r39_entries_on_a_lost_disk_no_longer_count() {
 fn r40_a_learner_counts_when_it_holds_the_log() {
     let mut solo = Solo::new(3, each_answered());
     solo.lead_all();
-    let mut sent = solo.hear_from_life(1, 2, take_me_in());
+    let mut sent = solo.hear_from_incarnation(1, 2, take_me_in());
     sent.extend(solo.wait(ms(1)));
     for round in 0..10 {
         let before = solo.raft().commit();
         let mut next = Vec::new();
         for append in to(&sent, 1) {
-            next.extend(solo.hear_from_life(1, 2, held(&append)));
+            next.extend(solo.hear_from_incarnation(1, 2, held(&append)));
         }
         assert_eq!(solo.raft().commit(), before, "round {round}: it does not decide");
         for append in to(&sent, 2) {
@@ -111,7 +111,7 @@ fn r40_a_learner_counts_when_it_holds_the_log() {
     assert_eq!((decided_by(&solo, 0b101), decided_by(&solo, 0b111)), (1, 1));
     assert_eq!(solo.raft().commit(), solo.raft().log().last_index());
     // It restarts with the same disk before it has heard of that.
-    solo.hear_from_life(1, 3, take_me_in());
+    solo.hear_from_incarnation(1, 3, take_me_in());
     assert_eq!(decided_by(&solo, 0b101), 1);
 }
 
@@ -132,12 +132,12 @@ fn r40_a_change_that_another_leader_undoes_is_told() {
 fn r40_members_change_one_at_a_time_and_not_before_the_terms_first_commit() {
     let mut solo = Solo::new(5, each_answered());
     let opening = solo.lead();
-    solo.hear_from_life(1, 2, take_me_in());
+    solo.hear_from_incarnation(1, 2, take_me_in());
     assert_eq!(decided_by(&solo, 0b11101), 0, "an earlier leader may have changed them");
     solo.acknowledge(&opening);
-    solo.hear_from_life(1, 2, take_me_in());
+    solo.hear_from_incarnation(1, 2, take_me_in());
     assert_eq!(decided_by(&solo, 0b11101), 1);
-    solo.hear_from_life(2, 2, take_me_in());
+    solo.hear_from_incarnation(2, 2, take_me_in());
     assert_eq!(decided_by(&solo, 0b11001), 0, "the first change is not committed");
 }
 
@@ -208,7 +208,7 @@ fn r41_a_removal_needs_the_current_membership() {
     let mut solo = Solo::new(4, each_answered());
     solo.lead_all();
     let before = solo.raft().log().last();
-    solo.hear_from_life(3, 2, take_me_in());
+    solo.hear_from_incarnation(3, 2, take_me_in());
     let sent = solo.wait(ms(1));
     for append in appends(&sent) {
         let to = append.route.first().expect("it goes to one");
@@ -310,7 +310,7 @@ fn r39_an_answer_for_a_chain_speaks_of_no_former_life() {
     let (first, last) = (late.route.first().unwrap(), late.route.iter().last().unwrap());
     assert_ne!(first, last);
     solo.hear(last.0, accepted(&late, late.through()));
-    let mut sent = solo.hear_from_life(first.0, 2, take_me_in());
+    let mut sent = solo.hear_from_incarnation(first.0, 2, take_me_in());
     for _ in 0..3 {
         sent.extend(solo.wait(ms(1)));
         let is_of_others = |one: &Datagram| one.destination != Address(first.0.into());

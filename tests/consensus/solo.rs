@@ -75,7 +75,12 @@ impl Solo {
     }
 
     /// The same from the sender's life number `life`.
-    pub fn hear_from_life(&mut self, from: u8, life: u32, message: Message) -> Vec<Datagram> {
+    pub fn hear_from_incarnation(
+        &mut self,
+        from: u8,
+        life: u32,
+        message: Message,
+    ) -> Vec<Datagram> {
         let number = numbers_before(life) + 1;
         self.step(Arrival::Peer { from: Member(from), number, message })
     }

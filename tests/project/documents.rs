@@ -298,6 +298,28 @@ fn the_crate_graph_is_documented_and_has_no_cycle() {
     assert!(read("docs/research/build.md").contains(&graph), "the graph is now:\n{graph}");
 }
 
+/// The part of the source that a manifest or a crate's folder belongs to.
+fn front_end(path: &Value) -> Option<&'static str> {
+    let path = Path::new(path.as_str()?).strip_prefix(root().join("src")).ok()?;
+    ["course", "store"].into_iter().find(|folder| path.starts_with(folder))
+}
+
+/// Only the program and the lab stand above the front ends.
+#[test]
+fn a_front_end_is_used_neither_by_the_other_nor_by_shared_crates() {
+    let mut inside = 0;
+    for package in packages().iter().filter(|it| it["name"] != "laconic") {
+        let own = front_end(&package["manifest_path"]);
+        let own = own.or((package["name"] == "laconic-lab").then_some("course"));
+        for used in package["dependencies"].as_array().unwrap() {
+            let other = front_end(&used["path"]);
+            inside += usize::from(other.is_some());
+            assert!(other.is_none() || other == own, "{} uses {}", package["name"], used["name"]);
+        }
+    }
+    assert!(inside >= 5, "{inside}");
+}
+
 #[test]
 fn the_default_tuning_of_the_core_is_the_profile_course() {
     assert_eq!(laconic::raft::Tuning::default(), tuning_file::load("course").unwrap().tuning);

@@ -32,8 +32,8 @@ pub(super) struct Place<'a> {
     pub data: &'a Path,
     /// Whether it asks to be readmitted if its folder is empty, damaged or outdated.
     pub joins: bool,
-    /// If its folder is outdated, its latest life that another replica knows; otherwise 0.
-    pub outlived: u32,
+    /// If its folder is outdated, its latest incarnation that another replica knows; otherwise 0.
+    pub superseded: u32,
 }
 
 /// The replica's store in its folder.
@@ -47,14 +47,14 @@ pub(super) struct Disk {
     is_warned: bool,
 }
 
-/// The first life number of a replica that rejoins with a new folder. It must exceed all earlier
-/// ones, so it is large and random. If another replica knows a later life, it reports that (rule
-/// R43), and this function is called again with that number.
-fn first_life(outlived: u32) -> u32 {
-    /// Later than the lives of earlier versions, which counted from the seconds since 2026.
-    const LEAST: u32 = 1 << 28;
-    let random = RandomState::new().hash_one("life") as u32 % (1 << 24);
-    outlived.max(LEAST).saturating_add(1 + random)
+/// The first incarnation number of a replica that rejoins with a new folder. It must exceed all
+/// earlier ones, so it is large and random. If another replica knows a later incarnation, it
+/// reports that (rule R43), and this function is called again with that number.
+fn first_life(superseded: u32) -> u32 {
+    /// Later than the incarnations of earlier versions, which counted from the seconds since 2026.
+    const MIN: u32 = 1 << 28;
+    let random = RandomState::new().hash_one("incarnation") as u32 % (1 << 24);
+    superseded.max(MIN).saturating_add(1 + random)
 }
 
 /// The folder of the replica `members.me()` below `data`.
@@ -80,14 +80,14 @@ pub(super) fn begin(
     };
     let folder = folder_of(place.data, &members);
     let mut files = Folder::take(&folder)?;
-    if place.outlived > 0 {
+    if place.superseded > 0 {
         set_aside(&mut files)?;
     }
     // We hold the lock, so the folder's previous process has ended and makes no more promises (rule
     // R36).
     let now = clock.now();
     let id = RandomState::new().hash_one(1);
-    let joins_in = place.joins.then(|| first_life(place.outlived));
+    let joins_in = place.joins.then(|| first_life(place.superseded));
     let open = |files| Store::open(files, &Owner::of(&members), (id, joins_in), SEGMENT_BYTES);
     let (store, opened) = match open(files) {
         Err(error) if error.is_loss() && place.joins => {
@@ -98,13 +98,13 @@ pub(super) fn begin(
         }
         opened => opened?,
     };
-    let Opened { stored, life, torn } = opened;
+    let Opened { stored, life: incarnation, torn } = opened;
     if let Some((file, at)) = torn {
         tracing::warn!("{file}: dropped the incomplete write at byte {at}, as after a power loss");
     }
-    let mut replica = Replica::restore(members, tuning, seed, now, (stored, life));
-    replica.check_disk(life, seed, store.lives());
-    replica.tell_begin(now, life, instruments);
+    let mut replica = Replica::restore(members, tuning, seed, now, (stored, incarnation));
+    replica.check_disk(incarnation, seed, store.lives());
+    replica.tell_begin(now, incarnation, instruments);
     Ok((replica, Some(Disk { store, writing: None, unwritten: None, is_warned: false })))
 }
 

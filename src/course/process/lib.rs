@@ -110,7 +110,7 @@ fn try_run(
     let seed = RandomState::new().hash_one(0);
     let data = data.or(environment.data);
     let joins = joins || environment.joins;
-    let mut place = data.as_deref().map(|data| disk::Place { data, joins, outlived: 0 });
+    let mut place = data.as_deref().map(|data| disk::Place { data, joins, superseded: 0 });
     let mut admin = None;
     waiting.watch_signals().map_err(ServiceError::Waiting)?;
     let link = serve::connect(port)?;
@@ -124,14 +124,14 @@ fn try_run(
         let ended =
             serve(&link, &mut replica, disk, &clock, &mut waiting, &mut admin, &mut instruments)?;
         instruments.publish(clock.now(), &replica);
-        if let (Ended::Outdated { by, life }, Some(place)) = (ended, &mut place) {
+        if let (Ended::Outdated { by, incarnation }, Some(place)) = (ended, &mut place) {
             let folder = disk::folder_of(place.data, &members).display().to_string();
             let outdated = StoreError::Outdated { folder, by };
             if !joins {
                 return Err(outdated.into());
             }
             tracing::warn!("{outdated}: this replica asks the others for the log");
-            place.outlived = life;
+            place.superseded = incarnation;
             continue;
         }
         // Let the OS reclaim the memory. Freeing a million keys takes a quarter of a second, and

@@ -46,8 +46,9 @@ const WAITS_WITH_DISK: Micros = Micros::from_seconds(60);
 pub(super) enum Ended {
     /// The replica got a signal, was removed, or lost its simulator and its launcher.
     Done,
-    /// The disk is outdated: replica `by` knows a later state of this one, from `life` (rule R43).
-    Outdated { by: Address, life: u32 },
+    /// The disk is outdated: replica `by` knows a later state of this one, from `incarnation` (rule
+    /// R43).
+    Outdated { by: Address, incarnation: u32 },
 }
 
 /// Serves until SIGTERM or SIGINT.
@@ -106,8 +107,8 @@ pub(super) fn serve(
             tracing::info!("this replica was removed from the cluster and exits");
             return Ok(Ended::Done);
         }
-        if let Some((by, life)) = service.replica.raft().outdated() {
-            return Ok(Ended::Outdated { by: service.replica.members().address(by), life });
+        if let Some((by, incarnation)) = service.replica.raft().outdated() {
+            return Ok(Ended::Outdated { by: service.replica.members().address(by), incarnation });
         }
         let left = service.due().min(chores_due).since(clock.now());
         let woken = waiting.wait(service.open_socket(), left).map_err(refused)?;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use laconic_records::{life_of, numbers_before};
+use laconic_records::{incarnation_of, numbers_before};
 use serde::Serialize;
 
 /// One replica's account at the simulator, from the datagrams that it read.
@@ -26,22 +26,24 @@ impl Account {
     }
 }
 
-/// A replica's accounts, one per life (process start). Datagrams of any life may arrive.
+/// A replica's accounts, one per incarnation (process start). Datagrams of any incarnation may
+/// arrive.
 #[derive(Clone, Debug, Default)]
 pub struct IncarnationAccounts(BTreeMap<u32, Account>);
 
 impl IncarnationAccounts {
     /// As [`Account::read`].
     pub fn read(&mut self, number: u64, messages: u64) {
-        let life = life_of(number);
-        self.0.entry(life).or_default().read(number - numbers_before(life), messages);
+        let incarnation = incarnation_of(number);
+        self.0.entry(incarnation).or_default().read(number - numbers_before(incarnation), messages);
     }
 
-    /// Closes the accounts. In all its lives the replica sent `sent` messages.
+    /// Closes the accounts. In all its incarnations the replica sent `sent` messages.
     pub fn close(&self, sent: u64) -> Balance {
         let sum = |of: fn(&Account) -> u64| self.0.values().map(of).sum();
-        let (counted, newest) = (sum(|life| life.counted), sum(|life| life.newest));
-        Balance::close(Account { counted, newest, lost: sum(|life| life.lost) }, sent)
+        let (counted, newest) =
+            (sum(|incarnation| incarnation.counted), sum(|incarnation| incarnation.newest));
+        Balance::close(Account { counted, newest, lost: sum(|incarnation| incarnation.lost) }, sent)
     }
 }
 
@@ -90,11 +92,12 @@ mod tests {
 
     #[test]
     fn each_life_has_its_end() {
-        let mut lives = IncarnationAccounts::default();
-        lives.read(3, 1);
-        lives.read(numbers_before(u32::MAX) + 1, 1);
-        // Two were lost in the first life, and two lay unread at the end of one or the other.
+        let mut incarnations = IncarnationAccounts::default();
+        incarnations.read(3, 1);
+        incarnations.read(numbers_before(u32::MAX) + 1, 1);
+        // Two were lost in the first incarnation, and two lay unread at the end of one or the
+        // other.
         let balance = Balance { sent: 6, counted: 2, unread: 2, lost: 2 };
-        assert_eq!((lives.close(6), balance.is_even()), (balance, true));
+        assert_eq!((incarnations.close(6), balance.is_even()), (balance, true));
     }
 }

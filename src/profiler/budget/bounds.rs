@@ -148,9 +148,9 @@ impl Window {
 /// *anywhere*, at the leader or on its way, and transit takes no time. So [arrival, arrival + D]
 /// holds a moment in which the put is both sent and acknowledged, and one acknowledgement serves
 /// only puts that share such a moment. Second, every *listener* is to notice a dead leader within
-/// T. Who listens is a choice, which the spans state: everyone who lives; or f watchers, of whom
-/// one lives and notices after f − 1 further failures; or nobody, where the first request is to
-/// notice (R30).
+/// T. Who listens is a choice, which the spans state: everyone who lives; or f idle watchers, of
+/// whom one lives and notices after f − 1 further failures; or nobody, where the first request is
+/// to notice (R30).
 ///
 /// Cut each leadership into windows of T. In each, every listener hears from the leader, and the
 /// leader hears from someone, or a failure in it could go unnoticed for longer than T. A batch is

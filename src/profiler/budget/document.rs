@@ -272,7 +272,7 @@ fn accounting(report: &BudgetReport) -> Vec<Block> {
 }
 
 fn figures(report: &BudgetReport) -> Block {
-    // Where the knobs themselves keep f watchers, both floors are one.
+    // Where the knobs themselves keep f idle watchers, both floors are one.
     let differ = report.figures.iter().any(|figure| figure.watched_floor != figure.floor);
     let shown = if differ { 5 } else { 4 };
     let rows = report.figures.iter().map(|figure| {

@@ -35,7 +35,7 @@ fn figure(name: &'static str, title: &'static str, floor_means: String) -> Figur
 }
 
 impl Figure {
-    /// Sets the value, the floor for the run's knobs, and the floor with f watchers.
+    /// Sets the value, the floor for the run's knobs, and the floor with f idle watchers.
     fn with(
         mut self,
         value: f64,

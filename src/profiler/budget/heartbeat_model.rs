@@ -1,7 +1,7 @@
 //! How many heartbeats other knobs would have cost with the same appends. Any append is a heartbeat
 //! for its receiver, so a leader that sends fewer appends sends more heartbeats.
 
-use laconic_raft::{Cause, MOST_MEMBERS, Member, Micros, Term};
+use laconic_raft::{Cause, MAX_RANKS, Member, Micros, Term};
 
 /// What the model changes in the run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -92,7 +92,7 @@ impl HeartbeatModel {
     /// Counts a batch, or a round, as sent to the f that have gone longest without hearing.
     fn turn(&mut self, at: Micros, leader: Member) {
         // Followers that were never addressed come first. Ties go to the lower rank.
-        let mut others = [(None, 0_u8); MOST_MEMBERS];
+        let mut others = [(None, 0_u8); MAX_RANKS];
         let mut count = 0;
         for (rank, addressed) in (0..).zip(&self.addressed) {
             if Member(rank) != leader {

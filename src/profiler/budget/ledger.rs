@@ -132,7 +132,7 @@ impl Ledger {
             source.trigger.begin_step();
         }
         if let Fact::Began { life, .. } = record.fact {
-            self.begin_life(record.source, life);
+            self.begin_incarnation(record.source, life);
         }
         if let Fact::Sent { to, number, kind, why, term, first, entries, bytes } = record.fact {
             let at = record.at;
@@ -147,7 +147,7 @@ impl Ledger {
 
     /// `from` has restarted and uses a new range of message numbers. Its earlier messages have
     /// arrived or are lost.
-    fn begin_life(&mut self, from: Member, life: u32) {
+    fn begin_incarnation(&mut self, from: Member, life: u32) {
         while self.senders.get(from.rank()).is_some_and(|sender| !sender.slots.is_empty()) {
             self.end_first(from);
         }

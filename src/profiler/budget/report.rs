@@ -172,7 +172,7 @@ pub struct Figure {
     /// The theoretical minimum for the failure detection that the run's knobs select; none if
     /// `value` is none.
     pub floor: Option<f64>,
-    /// The theoretical minimum if only f watchers detect a failure; none if `value` is none.
+    /// The theoretical minimum if only f idle watchers detect a failure; none if `value` is none.
     pub watched_floor: Option<f64>,
     /// `value` over `floor`; none where the floor is 0.
     pub ratio: Option<f64>,

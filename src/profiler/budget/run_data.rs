@@ -74,7 +74,7 @@ pub struct OwnFloor {
     pub batches: u64,
     /// The floor for the failure detection that the run's knobs select.
     pub messages: u64,
-    /// The floor if f watchers detect a failure.
+    /// The floor if f idle watchers detect a failure.
     pub watched_messages: u64,
 }
 

@@ -169,7 +169,7 @@ impl Leader {
         while self.batches.front().is_some_and(|last| *last <= matched) {
             self.batches.pop_front();
         }
-        self.commit_untold = context.core.tuning.eager_commit;
+        self.commit_unannounced = context.core.tuning.eager_commit;
     }
 
     /// Schedules the entries that a full pipeline held back.
@@ -227,7 +227,7 @@ impl Leader {
             self.probe(context, from, Cause::Probe);
         } else {
             context.mark(Mark::HintShowedAgreement);
-            self.ship_to(context, from, Cause::CatchUp, true);
+            self.send_append_to(context, from, Cause::CatchUp, true);
         }
         true
     }

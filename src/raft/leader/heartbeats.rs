@@ -1,7 +1,7 @@
 //! How a leader keeps in touch: heartbeats, watchers (rule R30), replies to inquiries (rule R28),
 //! and check-quorum.
 
-use super::{AskingEveryone, Leader, MOST_DOUBLINGS, Shipment};
+use super::{AppendPlan, AskingEveryone, Leader, MAX_DOUBLINGS};
 use crate::core::{Context, Core};
 use crate::mark::Mark;
 use crate::message::{Cause, Hint, PreVote, Route};
@@ -75,9 +75,9 @@ impl Leader {
                 context.mark(Mark::SuspectProbed);
                 self.probe(context, member, Cause::Probe);
             } else if progress.next <= self.batched_through {
-                self.ship_to(context, member, Cause::CatchUp, true);
+                self.send_append_to(context, member, Cause::CatchUp, true);
             } else {
-                self.ship_to(context, member, Cause::Heartbeat, answering.contains(member));
+                self.send_append_to(context, member, Cause::Heartbeat, answering.contains(member));
             }
         }
         let prompt = self.prompt(context.core);
@@ -150,7 +150,10 @@ impl Leader {
         let (first, last) = (self.batched_through + 1, self.batched_through);
         let cause = Cause::Heartbeat;
         context.mark(Mark::WatchersBeat);
-        self.ship(context, Shipment { route, first, last, cause, wants_answer: true, question: 0 });
+        self.send_append(
+            context,
+            AppendPlan { route, first, last, cause, wants_answer: true, question: 0 },
+        );
         let prompt = self.prompt(context.core);
         self.expect_answers(context, prompt, round, watchers);
         watchers
@@ -238,7 +241,7 @@ impl Leader {
         let carries = is_healthy || agreement.is_some();
         let last = if carries { self.batched_through } else { first - 1 };
         let (route, cause, wants_answer) = (Route::direct(member), Cause::Inquiry, !is_healthy);
-        self.ship(context, Shipment { route, first, last, cause, wants_answer, question });
+        self.send_append(context, AppendPlan { route, first, last, cause, wants_answer, question });
     }
 
     /// Whether a quorum replied within two resend timeouts, or owes no reply (rule R6). Every put
@@ -254,7 +257,7 @@ impl Leader {
     /// A client is waiting here. If the quorum is out of touch and the next heartbeat is far away,
     /// asks a quorum at once (rule R6).
     pub fn on_leader_wanted(&mut self, core: &mut Core, now: Micros) {
-        let soon = core.tuning.resend_timeout_us << MOST_DOUBLINGS;
+        let soon = core.tuning.resend_timeout_us << MAX_DOUBLINGS;
         let is_far = core.tuning.heartbeat_interval_us > soon;
         if is_far && !self.touch_wanted && !self.is_in_touch(core, now) {
             core.marks.add(Mark::QuorumAskedForClient);

@@ -1,6 +1,6 @@
 //! How a leader adds members (rules R39, R40), removes them (R41) and transfers leadership (R38).
 
-use super::{Leader, Shipment};
+use super::{AppendPlan, Leader};
 use crate::configuration::Configuration;
 use crate::core::{Context, Core};
 use crate::event::Disposition;
@@ -11,11 +11,11 @@ use crate::progress::{Progress, SentRound};
 use crate::types::{Index, Member, MemberSet, Micros};
 
 /// After this many consecutive timeouts a learner is suspected and probed less often.
-const MOST_TIMEOUTS: u8 = 5;
+const MAX_TIMEOUTS: u8 = 5;
 
 impl Leader {
-    /// Makes `member`, which got a new disk in life `joined_in`, the learner. There is one learner
-    /// at a time, so a member repeats its request until it knows that it is a voter.
+    /// Makes `member`, which got a new disk in incarnation `joined_in`, the learner. There is one
+    /// learner at a time, so a member repeats its request until it knows that it is a voter.
     pub fn add_learner(&mut self, context: &mut Context<'_>, member: Member, joined_in: u32) {
         let Some((_, members)) = self.settled(context.core) else {
             return;
@@ -111,7 +111,7 @@ impl Leader {
             awaiting.attempts = awaiting.attempts.saturating_add(1);
             awaiting.since = context.now;
             awaiting.resent = self.rounds.newest + 1;
-            if awaiting.attempts <= MOST_TIMEOUTS {
+            if awaiting.attempts <= MAX_TIMEOUTS {
                 return self.resend_to(context, &[member]);
             }
             if !is_learner {
@@ -131,7 +131,7 @@ impl Leader {
         if is_ready && context.core.may_promote(member, found) {
             self.promote(context, &found.taken_in());
         } else {
-            self.ship_to(context, member, Cause::CatchUp, true);
+            self.send_append_to(context, member, Cause::CatchUp, true);
         }
     }
 
@@ -187,7 +187,7 @@ impl Leader {
         if self.progress[member.rank()].knows(index) {
             self.dismissed = None;
         } else {
-            self.ship_to(context, member, Cause::CatchUp, true);
+            self.send_append_to(context, member, Cause::CatchUp, true);
         }
     }
 
@@ -218,7 +218,7 @@ impl Leader {
     ) {
         let (route, last) = (Route::direct(member), context.core.log.last_index());
         let (cause, wants_answer) = (Cause::Campaign, transfer == Transfer::StartElection);
-        let what = Shipment { route, first, last, cause, wants_answer, question: 0 };
-        self.ship(context, what);
+        let what = AppendPlan { route, first, last, cause, wants_answer, question: 0 };
+        self.send_append(context, what);
     }
 }

@@ -26,11 +26,11 @@ use crate::lingering::Lingering;
 use crate::message::{Cause, Route};
 use crate::progress::{Progress, Rounds};
 use crate::tuning::FanOut;
-use crate::types::{Entry, Index, MOST_MEMBERS, Member, MemberSet, Micros, Round};
+use crate::types::{Entry, Index, MAX_RANKS, Member, MemberSet, Micros, Round};
 
 /// How often the resend timeout for a needed follower may double. The heartbeat interval also caps
 /// it, but can be far too long for one lost message.
-const MOST_DOUBLINGS: u8 = 6;
+const MAX_DOUBLINGS: u8 = 6;
 
 /// A leader without a quorum asks all followers before it steps down, so that lost replies alone do
 /// not depose it (rule R28). A quorum's reply resets this state.
@@ -49,7 +49,7 @@ pub(super) struct AskingEveryone {
 pub(super) struct Leader {
     /// One for each member, by rank. The leader's own is never used.
     pub progress: Vec<Progress>,
-    /// Rounds begun (rule R9).
+    /// When each round began. An answer confirms leadership only from then on (rule R9).
     pub rounds: Rounds,
     /// The quorum's latest answer, and when it owes one.
     pub lease: Lease,
@@ -93,13 +93,13 @@ pub(super) struct Leader {
     /// A removed member that may not know of its removal yet (rule R41).
     pub dismissed: Option<Member>,
     /// Whether no message has carried the newest commit index yet (only with `eager_commit`).
-    pub commit_untold: bool,
+    pub commit_unannounced: bool,
     /// Whether this leader's own write is overdue, so that commits must do without it (rule R54).
     pub is_own_copy_late: bool,
 }
 
 /// What one append carries, and where it goes.
-pub(super) struct Shipment {
+pub(super) struct AppendPlan {
     /// The members it visits; empty: everyone.
     pub route: Route,
     /// First entry; `last` + 1 if it carries none.
@@ -120,8 +120,8 @@ impl Leader {
         let opened = core.log.last_index();
         // Start a few entries back, so that followers which are nearly up to date can accept the
         // first append. All these appends leave together, so they share the size limit of one.
-        let most_bytes = core.tuning.batch_most_bytes / core.count as u64;
-        let next = core.log.back_from(opened, core.tuning.lag_most_entries, most_bytes);
+        let max_bytes = core.tuning.batch_most_bytes / core.count as u64;
+        let next = core.log.back_from(opened, core.tuning.lag_most_entries, max_bytes);
         let told_loss = core.told_loss_ppm.filter(|ppm| *ppm > 0);
         Leader {
             progress: vec![Progress::new(next, now); core.count],
@@ -152,14 +152,14 @@ impl Leader {
         if context.core.tuning.fan_out == FanOut::Broadcast {
             let (first, last) = (leader.opened, leader.opened);
             let (route, cause) = (Route::EVERYONE, Cause::Heartbeat);
-            leader.ship(
+            leader.send_append(
                 context,
-                Shipment { route, first, last, cause, wants_answer: true, question: 0 },
+                AppendPlan { route, first, last, cause, wants_answer: true, question: 0 },
             );
         } else {
             let trusted = |member: &Member| Some(*member) != suspect;
             for member in context.core.others().iter().filter(trusted) {
-                leader.ship_to(context, member, Cause::Heartbeat, true);
+                leader.send_append_to(context, member, Cause::Heartbeat, true);
             }
         }
         leader.lease.ask(next, context.now);
@@ -184,7 +184,7 @@ impl Leader {
 
     /// When to wake this leader.
     pub fn deadline(&self, core: &Core) -> Micros {
-        if self.is_confirm_due(core) || self.commit_untold {
+        if self.is_confirm_due(core) || self.commit_unannounced {
             return Micros(0);
         }
         let awaits = self.progress.iter().any(|progress| progress.awaiting.is_some());
@@ -222,7 +222,7 @@ impl Leader {
         let healthy = self.healthy(core);
         let trip = |member: Member| core.round_trips[member.rank()].smoothed();
         let slack_us = core.tuning.resend_timeout_us / 20;
-        let mut trips = [Micros::NEVER; MOST_MEMBERS];
+        let mut trips = [Micros::NEVER; MAX_RANKS];
         let mut known = 0;
         let (mut fastest, mut slowest) = (Micros::NEVER, Micros(0));
         for trip in healthy.iter().filter_map(trip) {

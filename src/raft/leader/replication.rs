@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use super::{Leader, Shipment, append};
+use super::{AppendPlan, Leader, append};
 use crate::core::{Context, Core};
-use crate::estimate::MOST_LOSS_TOLD;
+use crate::estimate::MAX_LOSS_TOLD;
 use crate::event::{Event, Output, To};
 use crate::mark::Mark;
 use crate::message::{Append, Cause, Message, Route, Why};
@@ -14,7 +14,7 @@ use crate::types::{Index, Member, MemberSet, Micros, Round};
 
 /// The minimum chance that a chain gets through, in parts per million. Below it, direct sends cost
 /// no more messages and are faster.
-const LEAST_CHANCE_OF_A_CHAIN: u64 = 100_000;
+const MIN_CHANCE_OF_A_CHAIN: u64 = 100_000;
 
 impl Leader {
     /// Appends a command to the log. It is sent with the next batch.
@@ -122,7 +122,7 @@ impl Leader {
             let hops = &quorum[from..to];
             let start = hops.iter().map(|hop| self.progress[hop.rank()].next).min();
             let route = if everyone { None } else { Route::through(hops) };
-            let what = Shipment {
+            let what = AppendPlan {
                 route: route.unwrap_or(Route::EVERYONE),
                 first: start.unwrap_or(first).min(first),
                 last: end,
@@ -130,7 +130,7 @@ impl Leader {
                 wants_answer: true,
                 question: 0,
             };
-            self.ship(context, what);
+            self.send_append(context, what);
         }
     }
 
@@ -144,7 +144,7 @@ impl Leader {
             0 => core.others_needed(),
             length => length.min(core.others_needed()),
         };
-        if self.loss.all_arrive(length + 1) < LEAST_CHANCE_OF_A_CHAIN { 1 } else { length }
+        if self.loss.all_arrive(length + 1) < MIN_CHANCE_OF_A_CHAIN { 1 } else { length }
     }
 
     /// Whether the new batch should skip the chain, which costs messages and saves time. It does if
@@ -156,8 +156,8 @@ impl Leader {
     }
 
     /// Sends one append, in a round of its own (rule R9), and notes what each hop was sent.
-    pub fn ship(&mut self, context: &mut Context<'_>, what: Shipment) {
-        let Shipment { route, first, last, cause, wants_answer, question } =
+    pub fn send_append(&mut self, context: &mut Context<'_>, what: AppendPlan) {
+        let AppendPlan { route, first, last, cause, wants_answer, question } =
             self.without_repeats(context.core, what);
         let Context { core, now, out } = context;
         // A member with its own uncommitted removal cannot lead, and refuses shorter logs. If the
@@ -235,7 +235,7 @@ impl Leader {
     /// The loss that appends report, in parts per million. It is zero unless the network is lossy
     /// (rule R29).
     pub fn stated_loss(&self, core: &Core) -> u64 {
-        if self.is_lossy(core) { self.loss.lasting_ppm().min(MOST_LOSS_TOLD) } else { 0 }
+        if self.is_lossy(core) { self.loss.lasting_ppm().min(MAX_LOSS_TOLD) } else { 0 }
     }
 
     /// The round trip that appends report: the longest to a healthy follower, or zero if every
@@ -267,7 +267,7 @@ impl Leader {
 
     /// Sends `member` those of the batched entries that it lacks. If it lacks none, this is a
     /// heartbeat.
-    pub fn ship_to(
+    pub fn send_append_to(
         &mut self,
         context: &mut Context<'_>,
         member: Member,
@@ -276,7 +276,10 @@ impl Leader {
     ) {
         let first = self.progress[member.rank()].next;
         let (route, last) = (Route::direct(member), self.batched_through);
-        self.ship(context, Shipment { route, first, last, cause, wants_answer, question: 0 });
+        self.send_append(
+            context,
+            AppendPlan { route, first, last, cause, wants_answer, question: 0 },
+        );
     }
 
     /// Sends an empty append after the last entry sent to `member`. The reply shows that the member
@@ -284,7 +287,10 @@ impl Leader {
     pub fn probe(&mut self, context: &mut Context<'_>, member: Member, cause: Cause) {
         let first = self.progress[member.rank()].next;
         let (route, last) = (Route::direct(member), first - 1);
-        self.ship(context, Shipment { route, first, last, cause, wants_answer: true, question: 0 });
+        self.send_append(
+            context,
+            AppendPlan { route, first, last, cause, wants_answer: true, question: 0 },
+        );
     }
 
     /// Sends their backlog to healthy followers that lack so much that the batch does not fit. The
@@ -300,7 +306,7 @@ impl Leader {
             };
             if may_send && progress.next <= self.batched_through {
                 context.mark(Mark::BacklogSentFirst);
-                self.ship_to(context, member, Cause::CatchUp, true);
+                self.send_append_to(context, member, Cause::CatchUp, true);
             }
         }
     }
@@ -319,7 +325,7 @@ impl Leader {
             let progress = &self.progress[member.rank()];
             if progress.awaiting.is_none() && self.lags(context.core, member) {
                 context.mark(Mark::LaggardSentEntries);
-                self.ship_to(context, member, Cause::CatchUp, true);
+                self.send_append_to(context, member, Cause::CatchUp, true);
             }
         }
     }
@@ -341,17 +347,20 @@ impl Leader {
         let (route, cause) = (Route::direct(member), Cause::Commit);
         let wants_answer =
             progress.awaiting.is_none() && progress.stream.is_filling(&context.core.tuning);
-        self.ship(context, Shipment { route, first, last, cause, wants_answer, question: 0 });
+        self.send_append(
+            context,
+            AppendPlan { route, first, last, cause, wants_answer, question: 0 },
+        );
     }
 
     /// With `eager_commit`, sends each member a message for the commit index alone, as etcd does.
     pub fn maybe_send_commit(&mut self, context: &mut Context<'_>) {
-        if !std::mem::take(&mut self.commit_untold) {
+        if !std::mem::take(&mut self.commit_unannounced) {
             return;
         }
         for member in self.healthy(context.core).iter() {
             if self.progress[member.rank()].told_commit < context.core.commit {
-                self.ship_to(context, member, Cause::Commit, true);
+                self.send_append_to(context, member, Cause::Commit, true);
             }
         }
     }

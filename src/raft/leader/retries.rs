@@ -3,7 +3,7 @@
 
 use std::cmp::Reverse;
 
-use super::{Leader, MOST_DOUBLINGS, Shipment};
+use super::{AppendPlan, Leader, MAX_DOUBLINGS};
 use crate::core::{Context, Core};
 use crate::estimate::{CHANCE_OF_SILENCE_BY_LOSS, silences_by_loss};
 use crate::event::Event;
@@ -43,9 +43,9 @@ impl Leader {
         let is_patient = self.is_lossy(core) && !self.progress[member.rank()].suspect;
         let steady = if is_starved || is_patient { self.silences_by_loss(2) } else { 0 };
         let doublings = awaiting.attempts.saturating_sub(steady);
-        let most_doublings = if self.is_spare(core, member) { 16 } else { MOST_DOUBLINGS };
+        let max_doublings = if self.is_spare(core, member) { 16 } else { MAX_DOUBLINGS };
         let most = self.probe_interval(core, member);
-        let backoff = (timeout << doublings.min(most_doublings)).min(most.0);
+        let backoff = (timeout << doublings.min(max_doublings)).min(most.0);
         Some(awaiting.since + Micros(backoff))
     }
 
@@ -218,7 +218,10 @@ impl Leader {
                 awaiting.resent = self.rounds.newest + 1;
             }
         }
-        self.ship(context, Shipment { route, first, last, cause, wants_answer: true, question: 0 });
+        self.send_append(
+            context,
+            AppendPlan { route, first, last, cause, wants_answer: true, question: 0 },
+        );
     }
 
     /// Sends the batch that waits longest to a silent member whose answer would commit it. It is
@@ -229,7 +232,10 @@ impl Leader {
         let first = progress.next.min(context.core.commit.max(progress.matched) + 1);
         let (route, last) = (Route::direct(member), oldest.min(progress.next - 1));
         let cause = if first <= last { Cause::Resend } else { Cause::Probe };
-        self.ship(context, Shipment { route, first, last, cause, wants_answer: true, question: 0 });
+        self.send_append(
+            context,
+            AppendPlan { route, first, last, cause, wants_answer: true, question: 0 },
+        );
     }
 
     /// How often a batch is sent as a chain on a lossy network: as often as loss can explain the
@@ -306,7 +312,7 @@ impl Leader {
             context.mark(Mark::SubstituteSent);
             let lacks = self.progress[member.rank()].next <= self.batched_through;
             let cause = if lacks { Cause::Replicate } else { Cause::Confirm };
-            self.ship_to(context, member, cause, true);
+            self.send_append_to(context, member, cause, true);
         }
     }
 
@@ -333,7 +339,7 @@ impl Leader {
         spare.sort_by_key(|member| self.turn(prompt, *member));
         context.mark_if(!spare.is_empty(), Mark::QuorumWidened);
         for member in spare.into_iter().take(missing) {
-            self.ship_to(context, member, Cause::Replicate, true);
+            self.send_append_to(context, member, Cause::Replicate, true);
         }
     }
 }

@@ -1,6 +1,6 @@
 //! What a managed leader does differently, because its connections are streams (rules R52 to R54).
 
-use super::{Leader, Shipment};
+use super::{AppendPlan, Leader};
 use crate::core::{Context, Core};
 use crate::message::{Cause, Route};
 use crate::types::{Index, Member, MemberSet, Micros};
@@ -14,7 +14,7 @@ impl Leader {
     /// Limits an append to the entries that its receiver was not sent yet, and to none if its
     /// window is full. If an earlier append was lost, the receiver refuses this one and says where
     /// its log ends.
-    pub fn without_repeats(&self, core: &Core, mut what: Shipment) -> Shipment {
+    pub fn without_repeats(&self, core: &Core, mut what: AppendPlan) -> AppendPlan {
         let is_stream = core.is_managed && what.route.len() == 1;
         let Some(member) = what.route.first().filter(|_| is_stream) else { return what };
         let progress = &self.progress[member.rank()];
@@ -39,7 +39,7 @@ impl Leader {
             return;
         }
         while self.lags(context.core, member) && self.has_room(context.core, member) {
-            self.ship_to(context, member, Cause::CatchUp, true);
+            self.send_append_to(context, member, Cause::CatchUp, true);
         }
         let progress = &self.progress[member.rank()];
         let owes_answer = progress.awaiting.is_some() || progress.stream.is_stalled;
@@ -55,10 +55,13 @@ impl Leader {
         let (last, told_commit) = (progress.matched, progress.told_commit);
         let is_idle = progress.awaiting.is_none() && !progress.stream.is_stalled;
         if !core.is_managed || !is_idle || last < core.snapshot_through() {
-            return self.ship_to(context, member, Cause::Confirm, true);
+            return self.send_append_to(context, member, Cause::Confirm, true);
         }
         let (route, cause, first) = (Route::direct(member), Cause::Confirm, last + 1);
-        self.ship(context, Shipment { route, first, last, cause, wants_answer: true, question: 0 });
+        self.send_append(
+            context,
+            AppendPlan { route, first, last, cause, wants_answer: true, question: 0 },
+        );
         // The follower commits no further than this append reaches (rule R11).
         self.progress[member.rank()].told_commit = told_commit.max(last.min(context.core.commit));
     }
@@ -107,7 +110,7 @@ impl Leader {
             is_ready = is_ready.max(Some(has_all));
             let can_ask = progress.is_healthy() && progress.awaiting.is_none();
             if can_ask && progress.matched < self.batched_through {
-                self.ship_to(context, member, Cause::CatchUp, true);
+                self.send_append_to(context, member, Cause::CatchUp, true);
             }
         }
         is_ready

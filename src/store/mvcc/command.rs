@@ -13,10 +13,10 @@ pub struct Command {
     /// The rank of the member that answers the client.
     #[prost(uint32, tag = "1")]
     pub origin: u32,
-    /// That member's life.
+    /// That member's incarnation.
     #[prost(uint32, tag = "2")]
-    pub life: u32,
-    /// The request's number in that life.
+    pub incarnation: u32,
+    /// The request's number in that incarnation.
     #[prost(uint64, tag = "3")]
     pub request: u64,
     /// An index that the origin had applied.

@@ -5,7 +5,7 @@
 use std::io;
 use std::sync::Arc;
 
-use laconic_raft::{Index, Life, Member, Stored, Unstored};
+use laconic_raft::{Incarnation, Index, Member, Stored, Unstored};
 use laconic_records::Membership;
 use laconic_wal::{Files, Owner, Store, StoreError};
 
@@ -22,8 +22,8 @@ pub struct WriteJob {
     pub snapshot: Option<Snapshot>,
     /// The core's state and new entries.
     pub unstored: Unstored,
-    /// The latest known life of each member.
-    pub lives: Arc<[Life]>,
+    /// The latest known incarnation of each member.
+    pub incarnations: Arc<[Incarnation]>,
 }
 
 /// What a member reads from its disk when it starts.
@@ -33,10 +33,10 @@ pub struct Recovered {
     pub stored: Stored,
     /// The state machine at its last snapshot.
     pub state: State,
-    /// The life that starts now.
-    pub life: u32,
-    /// The latest known life of each member.
-    pub lives: Arc<[Life]>,
+    /// The incarnation that starts now.
+    pub incarnation: u32,
+    /// The latest known incarnation of each member.
+    pub incarnations: Arc<[Incarnation]>,
     /// The file and offset of an incomplete last write, which was dropped.
     pub torn: Option<(String, usize)>,
 }
@@ -95,8 +95,8 @@ pub fn save(files: &mut impl Files, snapshot: &Snapshot) -> Result<usize, StoreE
 }
 
 impl<F: Files> Disk<F> {
-    /// Opens or creates the files of the member with rank `me` and first life `since`. `initial`
-    /// are the members that founded the cluster, and `id` is a random number.
+    /// Opens or creates the files of the member with rank `me` and first incarnation `since`.
+    /// `initial` are the members that founded the cluster, and `id` is a random number.
     ///
     /// # Errors
     /// If the files are damaged, belong to another member, or cannot be used.
@@ -140,9 +140,9 @@ impl<F: Files> Disk<F> {
             stored.commit = stored.commit.max(saved);
             state = snapshot.state;
         }
-        let (life, lives, torn) = (opened.life, store.lives(), opened.torn);
+        let (incarnation, incarnations, torn) = (opened.life, store.lives(), opened.torn);
         let mut disk = Disk { store, saved, last: state_of(&stored) };
-        let recovered = Recovered { stored, state, life, lives, torn };
+        let recovered = Recovered { stored, state, incarnation, incarnations, torn };
         disk.remove(|name| name.starts_with(PREFIX) && index_of(name) != Some(saved))?;
         Ok((disk, recovered))
     }
@@ -158,7 +158,7 @@ impl<F: Files> Disk<F> {
             self.store.replace_log(snapshot.base.last().term, snapshot.rows())?;
             self.drop_before(snapshot)?;
         }
-        self.store.set_lives(&job.lives);
+        self.store.set_lives(&job.incarnations);
         let after = job.unstored.after + job.unstored.entries.len() as Index;
         self.last = Unstored { after, entries: Arc::default(), ..job.unstored };
         Ok(size + self.store.write(&job.unstored)?)

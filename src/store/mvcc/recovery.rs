@@ -72,6 +72,10 @@ pub fn start_from<F: Files>(
     (stored.term, stored.voted_for, stored.commit) = (last.term, None, last.index);
     (stored.log, recovered.state) = (snapshot.base.clone(), snapshot.state.clone());
     let unstored = state_of(stored);
-    disk.write(&WriteJob { snapshot: Some(snapshot), unstored, lives: recovered.lives.clone() })?;
+    disk.write(&WriteJob {
+        snapshot: Some(snapshot),
+        unstored,
+        incarnations: recovered.incarnations.clone(),
+    })?;
     disk.sync()
 }

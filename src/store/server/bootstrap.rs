@@ -76,7 +76,7 @@ pub async fn open(
             return Err(lost(&format!("the file {} is missing", identity::FILE)));
         }
         identity.write(disk.files()).map_err(failed)?;
-    } else if recovered.life == since.max(1) {
+    } else if recovered.incarnation == since.max(1) {
         // Opening has made a new log in place of an emptied one. The next start must fail too.
         disk.files().remove("log-00000001").map_err(failed)?;
         return Err(lost("the log is empty"));

@@ -41,7 +41,7 @@ impl View {
         self.state.members.find(id).is_ok_and(|(_, member)| member.is_learner)
     }
 
-    /// Whether the member with this rank and first life is removed, and no quorum needs it.
+    /// Whether the member with this rank and first incarnation is removed, and no quorum needs it.
     pub fn is_removed(&self, rank: Member, since: u32) -> bool {
         since < self.configured.since(rank) || self.configured.has_let_go(rank, since)
     }

@@ -60,7 +60,7 @@ pub struct Identity {
     pub member_id: u64,
     #[prost(uint32, tag = "3")]
     pub rank: u32,
-    /// Its first life.
+    /// Its first incarnation.
     #[prost(uint32, tag = "4")]
     pub since: u32,
     /// The members that founded the cluster.

@@ -67,11 +67,11 @@ pub struct Host {
     pub install_time: Micros,
 }
 
-/// One life of a member.
+/// One incarnation of a member.
 pub struct Process {
     pub node: Node,
     pub disk: Disk<SharedFiles>,
-    pub life: u32,
+    pub incarnation: u32,
     pub started: Micros,
     pub turn_at: Micros,
     /// How many turns in a row have asked for another at once.
@@ -91,7 +91,7 @@ pub struct Process {
 pub struct Link {
     /// The latest known host with that rank.
     pub host: Option<usize>,
-    /// The host and life at the other end, while it is open.
+    /// The host and incarnation at the other end, while it is open.
     pub peer: Option<(usize, u32)>,
     pub last_arrival: Micros,
     /// When its last byte has left.
@@ -107,7 +107,7 @@ pub struct Link {
 }
 
 pub struct Event {
-    /// The host and life in which it happens. It waits for a pause, and is lost in a crash.
+    /// The host and incarnation in which it happens. It waits for a pause, and is lost in a crash.
     pub owner: Option<(usize, u32)>,
     pub run: Box<dyn FnOnce(&mut Cluster)>,
 }
@@ -148,12 +148,12 @@ impl Cluster {
         &self.hosts[host].process.as_ref().expect("the member runs").node
     }
 
-    pub fn life(&self, host: usize) -> Option<u32> {
-        self.hosts[host].process.as_ref().map(|process| process.life)
+    pub fn incarnation(&self, host: usize) -> Option<u32> {
+        self.hosts[host].process.as_ref().map(|process| process.incarnation)
     }
 
     pub fn running(&self) -> Vec<usize> {
-        (0..self.hosts.len()).filter(|host| self.life(*host).is_some()).collect()
+        (0..self.hosts.len()).filter(|host| self.incarnation(*host).is_some()).collect()
     }
 
     pub fn any_running(&mut self) -> Option<usize> {

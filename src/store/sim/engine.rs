@@ -45,8 +45,8 @@ impl Cluster {
 
     /// Schedules an event in the process that runs on `host` now, if there is one.
     pub fn at_host(&mut self, host: usize, time: Micros, run: impl FnOnce(&mut Cluster) + 'static) {
-        if let Some(life) = self.life(host) {
-            self.schedule(time, Event { owner: Some((host, life)), run: Box::new(run) });
+        if let Some(incarnation) = self.incarnation(host) {
+            self.schedule(time, Event { owner: Some((host, incarnation)), run: Box::new(run) });
         }
     }
 
@@ -84,7 +84,7 @@ impl Cluster {
                 let ((time, serial), event) = next.remove_entry();
                 self.now = time;
                 match event.owner {
-                    Some((host, life)) if self.life(host) != Some(life) => {}
+                    Some((host, incarnation)) if self.incarnation(host) != Some(incarnation) => {}
                     Some((host, _)) if time < self.hosts[host].paused_until => {
                         self.events.insert((self.hosts[host].paused_until, serial), event);
                     }

@@ -117,7 +117,7 @@ impl Cluster {
                 let paused_until = &mut self.hosts[host].paused_until;
                 let from = self.now.max(std::mem::replace(paused_until, end.max(*paused_until)));
                 let process = self.process(host);
-                process.started = process.started + end.since(from);
+                process.started += end.since(from);
                 "pauses with a stopped clock"
             }
             0 | 1 => {

@@ -33,7 +33,7 @@ pub struct Asked {
     pub commit: Index,
 }
 
-/// The rank and life of a request's member, and its number there.
+/// The rank and incarnation of a request's member, and its number there.
 pub type Name = (u32, u32, RequestId);
 
 #[derive(Default)]
@@ -112,7 +112,7 @@ impl Judge {
             (Write::Alarm(_), _) => assert!(self.expects_divergence, "a false alarm is raised"),
             _ => {}
         }
-        let name = (command.origin, command.life, command.request);
+        let name = (command.origin, command.incarnation, command.request);
         let is_new = self.results.insert(name, (write, result)).is_none();
         assert!(is_new || command.request == 0, "write {name:?} is applied twice");
     }

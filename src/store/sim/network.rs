@@ -87,7 +87,7 @@ impl Cluster {
 
     fn can_connect(&self, from: usize, to: usize) -> bool {
         let free_at = self.blocked_until(from, to).max(self.blocked_until(to, from));
-        self.life(to).is_some() && free_at.max(self.hosts[to].paused_until) <= self.now
+        self.incarnation(to).is_some() && free_at.max(self.hosts[to].paused_until) <= self.now
     }
 
     /// Whether `host` knows that `other` was removed.
@@ -122,7 +122,7 @@ impl Cluster {
         for rank in 0..RANKS {
             // A member closes its connections from removed ones.
             if let Link { host: Some(to), peer, .. } = self.process(host).links[rank]
-                && self.life(to).is_some()
+                && self.incarnation(to).is_some()
                 && (peer.is_none() || self.rejects(to, host))
             {
                 self.disconnect(host, to);
@@ -146,7 +146,8 @@ impl Cluster {
         if self.rejects(to, host) {
             return self.dismiss(host);
         }
-        let (rank, peer) = (self.hosts[to].rank, self.life(to).map(|life| (to, life)));
+        let (rank, peer) =
+            (self.hosts[to].rank, self.incarnation(to).map(|incarnation| (to, incarnation)));
         let may_repeat = self.link(host, to).may_repeat;
         let open = Link { host: Some(to), peer, may_repeat, ..Link::default() };
         for (since, bytes) in std::mem::replace(self.link(host, to), open).waiting {
@@ -182,9 +183,9 @@ impl Cluster {
 
     /// The others notice after `delay` that the process on `host` is gone.
     pub fn hang_up(&mut self, host: usize, delay: Micros) {
-        let Some(life) = self.life(host) else { return };
+        let Some(incarnation) = self.incarnation(host) else { return };
         for other in self.running() {
-            self.disconnect_after(other, (host, life), delay.min(TCP_TIMEOUT));
+            self.disconnect_after(other, (host, incarnation), delay.min(TCP_TIMEOUT));
         }
     }
 
@@ -207,16 +208,17 @@ impl Cluster {
         };
         assert!(is_synced, "a message reveals unsynced state: {frame:?}");
         let link = &mut process.links[to.rank()];
-        let Some((to, life)) = link.peer else { return link.waiting.push((now, bytes)) };
+        let Some((to, incarnation)) = link.peer else { return link.waiting.push((now, bytes)) };
         link.check_news(&frame);
         if link.is_silent {
             return;
         }
         let leaves = self.blocked_until(host, to);
         if leaves > now + TCP_TIMEOUT {
-            return self.disconnect_after(host, (to, life), TCP_TIMEOUT);
+            return self.disconnect_after(host, (to, incarnation), TCP_TIMEOUT);
         }
-        if self.life(to) != Some(life) || (now < self.flaky_until && self.one_in(20)) {
+        if self.incarnation(to) != Some(incarnation) || (now < self.flaky_until && self.one_in(20))
+        {
             return;
         }
         let (takes, latency) = (self.sending_time(bytes.len()), self.latency(host, to));
@@ -234,9 +236,9 @@ impl Cluster {
     }
 
     fn deliver(&mut self, from: usize, to: usize, frame: Frame, snapshot: Option<Snapshot>) {
-        let (rank, life) = (self.hosts[from].rank, self.process(to).life);
+        let (rank, incarnation) = (self.hosts[from].rank, self.process(to).incarnation);
         if self.rejects(to, from) {
-            self.disconnect_after(from, (to, life), self.setup.latency);
+            self.disconnect_after(from, (to, incarnation), self.setup.latency);
         }
         if matches!(&frame.body, Body::Raft(Message::AppendReply(one)) if one.refusal.is_some()) {
             self.link(to, from).may_repeat = true;

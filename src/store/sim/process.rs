@@ -25,7 +25,7 @@ impl Cluster {
     }
 
     pub fn start(&mut self, host: usize) {
-        if self.hosts[host].is_retired || self.life(host).is_some() {
+        if self.hosts[host].is_retired || self.incarnation(host).is_some() {
             return;
         }
         self.maybe_break_disk(host);
@@ -39,7 +39,7 @@ impl Cluster {
     pub fn start_from(&mut self, host: usize, disk: Disk<SharedFiles>, recovered: Recovered) {
         let (settings, seed) = (self.setup.settings.clone(), self.random.below(u64::MAX));
         self.hosts[host].process = Some(Process {
-            life: recovered.life,
+            incarnation: recovered.incarnation,
             synced: (recovered.stored.term, recovered.stored.log.last_index()),
             node: Node::new(self.hosts[host].rank, settings, seed, Micros(0), recovered),
             disk,
@@ -173,7 +173,7 @@ impl Cluster {
             }
             Action::Written(id, result) => {
                 if let Some(asked) = self.answered(host, id, result.clone().map(|_| 0)) {
-                    let name = (self.hosts[host].rank.0.into(), self.process(host).life, id);
+                    let name = (self.hosts[host].rank.0.into(), self.process(host).incarnation, id);
                     self.judge.check_write(name, &asked, &result);
                 }
             }

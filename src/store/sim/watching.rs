@@ -9,7 +9,7 @@ use crate::model::{Model, covers};
 pub struct Watch {
     /// Its start is the first revision that the client has not seen.
     pub request: WatchCreateRequest,
-    /// The host and life that serve the stream.
+    /// The host and incarnation that serve the stream.
     pub stream: Option<((usize, u32), Watchers)>,
 }
 

@@ -71,7 +71,7 @@ impl Cluster {
         let before = self.watches[place].stream.as_ref().map(|((host, _), _)| *host);
         let host = before.filter(|_| !self.one_in(5)).or(self.any_running()).unwrap_or(0);
         if let Some(process) = &self.hosts[host].process {
-            let (server, keys) = ((host, process.life), &process.node.state().keys);
+            let (server, keys) = ((host, process.incarnation), &process.node.state().keys);
             let events = self.watches[place].read(server, keys, &self.judge.model);
             *self.counts.entry("watch events").or_default() += events;
         }

@@ -3,7 +3,9 @@
 
 use std::sync::Arc;
 
-use laconic_raft::{Entry, Index, Life, Member, Micros, Output, Raft, Stored, Tuning, Unstored};
+use laconic_raft::{
+    Entry, Incarnation, Index, Member, Micros, Output, Raft, Stored, Tuning, Unstored,
+};
 use laconic_records::{Fact, Membership, Record, Sink, numbers_before};
 use laconic_wal::Written;
 
@@ -13,20 +15,20 @@ use crate::kv::Command;
 use crate::wire::MeasuredDatagram;
 
 impl Replica {
-    /// Restores a replica from `stored` for its life number `life`, from 1. After each step, the
-    /// caller sends the datagrams, writes what [`Replica::take_unstored`] returns, and then calls
-    /// [`Replica::on_stored`].
+    /// Restores a replica from `stored` for its incarnation number `incarnation`, from 1. After
+    /// each step, the caller sends the datagrams, writes what [`Replica::take_unstored`] returns,
+    /// and then calls [`Replica::on_stored`].
     pub fn restore(
         members: Membership,
         tuning: Tuning,
         seed: u64,
         now: Micros,
-        (stored, life): (Stored, u32),
+        (stored, incarnation): (Stored, u32),
     ) -> Replica {
         let (me, count) = (members.me(), members.count());
         let raft = Raft::restore(me, count, tuning.clone(), seed, now, stored);
         let mut replica = Replica::new(members, tuning, seed, now);
-        replica.number = numbers_before(life);
+        replica.number = numbers_before(incarnation);
         replica.store.make_room(raft.log().entries().len());
         // These entries were applied and answered before the restart.
         for (_, entry) in raft.log().rows(raft.commit()) {
@@ -42,15 +44,15 @@ impl Replica {
     }
 
     /// See [`Raft::check_disk`].
-    pub fn check_disk(&mut self, life: u32, seed: u64, known: Arc<[Life]>) {
-        self.raft.check_disk(life, seed, known);
+    pub fn check_disk(&mut self, incarnation: u32, seed: u64, known: Arc<[Incarnation]>) {
+        self.raft.check_disk(incarnation, seed, known);
     }
 
     /// Records the restored state. Call this before the first step.
-    pub fn tell_begin(&self, now: Micros, life: u32, sink: &mut impl Sink) {
+    pub fn tell_begin(&self, now: Micros, incarnation: u32, sink: &mut impl Sink) {
         let (term, last) = (self.raft.term(), self.raft.log().last_index());
         let mut tell = |fact| sink.record(&Record { at: now, source: self.members.me(), fact });
-        tell(Fact::Began { life, term, last });
+        tell(Fact::Began { life: incarnation, term, last });
         let said = self.raft.log().configuration(Index::MAX);
         said.into_iter().for_each(|(_, now_in)| tell(Fact::State(now_in.event())));
     }

@@ -25,7 +25,7 @@ use laconic_raft::{
 };
 use laconic_records::{
     Address, AnswerKind, Fact, Membership, Outcome, Record, RequestId, Sink, Text, Work,
-    changed_knobs, life_of, request_id,
+    changed_knobs, incarnation_of, request_id,
 };
 use rustc_hash::FxHashMap;
 
@@ -151,7 +151,7 @@ impl Replica {
         }
     }
 
-    /// The first datagram of a replica's life (interface §2).
+    /// The first datagram of a replica's incarnation (interface §2).
     pub fn hello(&self) -> MeasuredDatagram {
         let datagram = Datagram {
             source: self.members.address(self.members.me()),
@@ -317,14 +317,14 @@ impl Replica {
             }
             _ => {}
         }
-        let life = life_of(number);
+        let incarnation = incarnation_of(number);
         if let Message::PreVote(asked) = &message {
             self.raft.change_members(context.now, from, *asked, &mut outputs);
         }
         let input = Input::Message { from, message };
         // A message from before the sender lost its disk may acknowledge entries that it no
         // longer has (rule R39).
-        let counts = life >= self.raft.counts_since(from);
+        let counts = incarnation >= self.raft.counts_since(from);
         let handled = counts.then(|| self.raft.step(context.now, input, &mut outputs)).flatten();
         let disposition = match handled {
             Some(Handled::Message(disposition)) => disposition,

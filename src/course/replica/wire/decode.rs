@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use laconic_raft::log::MOST_IN_ROW;
+use laconic_raft::log::MAX_IN_ROW;
 use laconic_raft::message::{
     Append, AppendReply, Hint, Position, PreVote, PreVoteReply, Refusal, Repeated, Route, Vote,
     VoteReply,
@@ -214,9 +214,9 @@ fn decode_append(
 
 /// Decodes entries. A number in place of a command means that many empty entries.
 fn decode_entries(raw: &[(u64, &RawValue)]) -> Result<Arc<[Entry]>, Garbage> {
-    let row = |text: &str| text.parse().ok().filter(|length| (2..=MOST_IN_ROW).contains(length));
+    let row = |text: &str| text.parse().ok().filter(|length| (2..=MAX_IN_ROW).contains(length));
     let lengths = raw.iter().map(|(_, command)| row(command.get()).unwrap_or(1));
-    if lengths.sum::<usize>() > MOST_IN_ROW {
+    if lengths.sum::<usize>() > MAX_IN_ROW {
         return Err(Garbage::Contradiction);
     }
     let entries = raw.iter().flat_map(|(term, command)| {

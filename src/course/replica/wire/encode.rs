@@ -1,6 +1,6 @@
 //! Typed datagrams to JSON, and to the length of that JSON.
 
-use laconic_raft::log::MOST_IN_ROW;
+use laconic_raft::log::MAX_IN_ROW;
 use laconic_raft::message::{Append, AppendReply, Position};
 use laconic_raft::{Entry, Member, Message};
 use laconic_records::{Membership, Outcome};
@@ -201,7 +201,7 @@ fn write_append(members: &Membership, append: &Append, out: &mut impl Writer) {
     out.raw(b",\"entries\":[");
     // A run of empty entries from a cleaned log is written as its length.
     let is_row = |one: &Entry, next: &Entry| one.command.is_empty() && one == next;
-    let rows = append.entries.chunk_by(is_row).flat_map(|row| row.chunks(MOST_IN_ROW));
+    let rows = append.entries.chunk_by(is_row).flat_map(|row| row.chunks(MAX_IN_ROW));
     for (place, row) in rows.enumerate() {
         out.raw(if place == 0 { b"[" } else { b",[" });
         out.number(row[0].term);

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use laconic_raft::{Deposed, Event, MOST_MEMBERS, Mark, Marks, Micros, Term};
+use laconic_raft::{Deposed, Event, MAX_RANKS, Mark, Marks, Micros, Term};
 use laconic_records::{Fact, Record, Sink};
 use laconic_replica::Replica;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -17,7 +17,7 @@ use crate::virtual_time::Observer;
 pub(super) struct MarkCollector {
     pub marks: Marks,
     pub changes: Changes,
-    lives: [Liveness; MOST_MEMBERS],
+    lives: [Liveness; MAX_RANKS],
 }
 
 /// A replica's election history.

@@ -17,7 +17,7 @@ const MAX_FAULTS: u64 = 12;
 pub(super) fn fail_disks(random: &mut RandomStream, tuning: &mut Tuning, scenario: &mut Scenario) {
     match random.below(8) {
         0 | 1 => alternate_majorities(random, tuning, scenario),
-        2 => repeat_former_lives(random, tuning, scenario),
+        2 => repeat_former_incarnations(random, tuning, scenario),
         3 => restart_voters(random, tuning, scenario),
         _ => fail_at_random(random, scenario),
     }
@@ -178,7 +178,11 @@ fn alternate_majorities(random: &mut RandomStream, tuning: &mut Tuning, scenario
 /// Replicas get new disks, and duplicates of their earlier messages arrive late, also during
 /// readmission. Readmission is slow, because they receive nothing for a while and all disks are
 /// slow. In half of the runs, leaders also crash.
-fn repeat_former_lives(random: &mut RandomStream, tuning: &mut Tuning, scenario: &mut Scenario) {
+fn repeat_former_incarnations(
+    random: &mut RandomStream,
+    tuning: &mut Tuning,
+    scenario: &mut Scenario,
+) {
     scenario.events.clear();
     tuning.lag_most_entries = among(random, &[1, 8, 64]);
     let most = Micros(among(random, &[300_000, 1_000_000, 3_000_000]));

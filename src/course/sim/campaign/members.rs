@@ -1,15 +1,15 @@
 //! Checks membership changes against rule R40. Violations are rarely visible in the answers.
 
-use laconic_raft::{Event, Index, MOST_MEMBERS, Member, Micros, Raft};
+use laconic_raft::{Event, Index, MAX_RANKS, Member, Micros, Raft};
 use laconic_records::{Fact, Record};
 
 /// The changes of members in a run.
 #[derive(Default)]
 pub(super) struct Changes {
     /// By rank, where each replica's log ended after its last turn.
-    ends: [Index; MOST_MEMBERS],
-    /// By rank, the last life that began with an empty disk.
-    born: [u32; MOST_MEMBERS],
+    ends: [Index; MAX_RANKS],
+    /// By rank, the last incarnation that began with an empty disk.
+    born: [u32; MAX_RANKS],
     /// The replica that has just recorded a change.
     changed_by: Option<Member>,
     /// The first change that came too early: when, and why.
@@ -23,7 +23,9 @@ impl Changes {
             Fact::State(Event::MembersChanged { .. }) => {
                 self.changed_by = Some(record.source);
             }
-            Fact::Began { life, last: 0, .. } => self.born[record.source.rank()] = life,
+            Fact::Began { life: incarnation, last: 0, .. } => {
+                self.born[record.source.rank()] = incarnation
+            }
             _ => {}
         }
     }

@@ -39,7 +39,7 @@ pub struct Finalist {
 pub struct Floors {
     /// If all followers must notice a dead leader within the shortest election timeout.
     pub everyone: f64,
-    /// If only f watchers must.
+    /// If only f idle watchers must.
     pub watchers: f64,
     /// The minimum of the course's simulator. A run with fewer messages fails.
     pub simulator: f64,
@@ -118,7 +118,7 @@ pub fn finalists(search: &Search, runner: &mut Runner<'_>) -> Result<Vec<Finalis
 /// other seeds.
 ///
 /// # Errors
-/// If a run fails or cannot be kept, or the watcher stops it.
+/// If a run fails or cannot be kept, or the observer stops it.
 pub fn conclude(
     search: &Search,
     runner: &mut Runner<'_>,

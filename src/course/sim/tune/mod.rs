@@ -41,5 +41,5 @@ pub use journal::{JOURNAL, SearchJournal};
 pub use knobs::knob;
 pub use model::model;
 pub use profile::profile_text;
-pub use search::{Progress, Runner, SEEDS, Search, Trial, Watcher};
+pub use search::{Progress, Runner, SEEDS, Search, SearchObserver, Trial};
 pub use verify::verify;

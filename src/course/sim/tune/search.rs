@@ -95,7 +95,7 @@ pub struct Progress {
 }
 
 /// Observes a search, and can stop it.
-pub trait Watcher: Sync {
+pub trait SearchObserver: Sync {
     /// Called after each run.
     fn on_progress(&self, progress: Progress);
     /// Asked before each run: whether the search is to end here.
@@ -214,7 +214,7 @@ fn alive(entrants: usize, rung: usize) -> usize {
 pub struct Runner<'a> {
     search: &'a Search,
     journal: &'a SearchJournal,
-    watcher: &'a dyn Watcher,
+    observer: &'a dyn SearchObserver,
     experiments: Vec<Experiment>,
     planned: u64,
     front: usize,
@@ -226,7 +226,7 @@ impl<'a> Runner<'a> {
     pub fn new(
         search: &'a Search,
         journal: &'a SearchJournal,
-        watcher: &'a dyn Watcher,
+        observer: &'a dyn SearchObserver,
     ) -> Runner<'a> {
         let experiments = search.scenarios.iter().map(|scenario| Experiment {
             scenario: scenario.clone(),
@@ -235,7 +235,7 @@ impl<'a> Runner<'a> {
             seeds: Vec::new(),
         });
         let experiments = experiments.collect();
-        Runner { search, journal, watcher, experiments, planned: 0, front: 0, best: None }
+        Runner { search, journal, observer, experiments, planned: 0, front: 0, best: None }
     }
 
     /// The scenarios as experiments.
@@ -251,7 +251,7 @@ impl<'a> Runner<'a> {
     /// Runs each of `tunings` on each of `seeds` in each scenario, and returns what each showed.
     ///
     /// # Errors
-    /// If a run fails or cannot be kept, or the watcher stops it.
+    /// If a run fails or cannot be kept, or the observer stops it.
     pub fn figures(&self, tunings: &[&Tuning], seeds: &[u64]) -> Result<Vec<Figures>, TuneError> {
         let runs = self.runs(tunings, seeds)?;
         Ok(runs.iter().map(|scenarios| Figures::of(scenarios)).collect())
@@ -281,7 +281,7 @@ impl<'a> Runner<'a> {
         missing.retain(|(_, key)| seen.insert(*key));
         let done = AtomicU64::new(self.journal.runs_done());
         missing.par_iter().try_for_each(|(place, key)| {
-            if self.watcher.is_stopped() {
+            if self.observer.is_stopped() {
                 let (done, planned) = (self.journal.runs_done(), self.planned);
                 return Err(TuneError::Interrupted { done, planned: planned.max(done) });
             }
@@ -303,14 +303,14 @@ impl<'a> Runner<'a> {
     fn report_progress(&self, done: u64) {
         let (front, best) = (self.front, self.best);
         let planned = self.planned.max(done);
-        self.watcher.on_progress(Progress { done, planned, front, best });
+        self.observer.on_progress(Progress { done, planned, front, best });
     }
 
     /// Runs the search. Returns the base profile, then the surviving trials, each with its figures
     /// on all [`SEEDS`].
     ///
     /// # Errors
-    /// If there are too few runs, a run fails or cannot be kept, or the watcher stops it.
+    /// If there are too few runs, a run fails or cannot be kept, or the observer stops it.
     pub fn race(&mut self) -> Result<Vec<(Trial, Figures)>, TuneError> {
         let search = self.search;
         let entrants = search.entrants()?;

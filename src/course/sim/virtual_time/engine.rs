@@ -436,8 +436,12 @@ impl<'a> Engine<'a> {
         let broken = self.broken.or_else(|| check_all(&rafts).err().map(|broken| (now, broken)));
         self.splitter.recorder.flush()?;
         let sent = &self.splitter.fold.sent_by;
-        let balances =
-            self.accounts.iter().zip(sent).map(|(lives, sent)| lives.close(*sent)).collect();
+        let balances = self
+            .accounts
+            .iter()
+            .zip(sent)
+            .map(|(incarnations, sent)| incarnations.close(*sent))
+            .collect();
         Ok(VirtualRun {
             conclusion: self.course.conclude(now),
             balances,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use laconic_campaign::Disk;
 use laconic_campaign::random_stream::{RandomStream, scramble};
-use laconic_raft::{Life, Micros, Tuning, Unstored};
+use laconic_raft::{Incarnation, Micros, Tuning, Unstored};
 use laconic_records::Membership;
 use laconic_replica::{Arrival, Replica};
 use laconic_wal::{Opened, Owner, Snapshot, Store, StoreError, Written};
@@ -20,9 +20,9 @@ const CLEANED_AFTER: u64 = 24;
 /// What a starting replica reads from its disk.
 pub(super) struct Recovered {
     opened: Opened,
-    lives: Arc<[Life]>,
+    incarnations: Arc<[Incarnation]>,
     /// How often it has really started. An old copy of its disk counts fewer.
-    life: u32,
+    incarnation: u32,
 }
 
 /// A replica's disk, and its store while it runs.
@@ -49,7 +49,7 @@ pub(super) struct Storage {
     /// How many entries at the end of the log are kept when it is cleaned.
     max_kept: u64,
     /// How often the replica has started.
-    life: u32,
+    incarnation: u32,
     /// Whether its disk is new, so that it must be readmitted.
     joins: bool,
     /// How much longer a sync takes at most, because of a fault.
@@ -77,7 +77,7 @@ impl Storage {
             snapshot: None,
             has_failed: false,
             max_kept,
-            life: 0,
+            incarnation: 0,
             joins: false,
             slow: Micros(0),
             syncs,
@@ -98,20 +98,20 @@ impl Storage {
         let before = disk.clone();
         match self.open_store(disk) {
             Ok((store, opened)) => {
-                let lives = store.lives();
+                let incarnations = store.lives();
                 if let Some(sound) = self.sound.take() {
                     let expected = self
                         .open_store(sound)
                         .map(|(store, sound)| (sound.stored, sound.life, store.lives()));
-                    let found = (opened.stored.clone(), opened.life, lives.clone());
+                    let found = (opened.stored.clone(), opened.life, incarnations.clone());
                     assert_eq!(Some(found), expected.ok(), "with another bit");
                 }
                 (self.store, self.before) = (Some(store), before);
-                // Count starts here too, because a replaced disk forgets them, and each life needs
-                // its own message numbers.
-                self.life += 1;
+                // Count starts here too, because a replaced disk forgets them, and each incarnation
+                // needs its own message numbers.
+                self.incarnation += 1;
                 (self.joins, self.was_cut) = (false, false);
-                Some(Recovered { opened, lives, life: self.life })
+                Some(Recovered { opened, incarnations, incarnation: self.incarnation })
             }
             Err(error) if self.was_cut && error.is_loss() => {
                 self.disk = Some(before);
@@ -131,7 +131,7 @@ impl Storage {
     }
 
     fn open_store(&self, disk: Disk) -> Result<(Store<Disk>, Opened), StoreError> {
-        let joins_in = self.joins.then_some(self.life + 1);
+        let joins_in = self.joins.then_some(self.incarnation + 1);
         Store::open(disk, &self.owner, (self.id, joins_in), SEGMENT_BYTES)
     }
 
@@ -197,8 +197,8 @@ impl Storage {
     }
 
     /// How often the replica has started.
-    pub const fn life(&self) -> u32 {
-        self.life
+    pub const fn incarnation(&self) -> u32 {
+        self.incarnation
     }
 
     /// Completes the pending sync.
@@ -258,10 +258,11 @@ pub(super) fn begin(
     let tuning = tuning.clone();
     let mut replica = match found {
         None => Replica::new(members, tuning, seed, now),
-        Some(Recovered { opened, lives, life }) => {
-            let seed = seed.wrapping_add(u64::from(life) - 1);
-            let mut replica = Replica::restore(members, tuning, seed, now, (opened.stored, life));
-            replica.check_disk(opened.life, seed, lives);
+        Some(Recovered { opened, incarnations, incarnation }) => {
+            let seed = seed.wrapping_add(u64::from(incarnation) - 1);
+            let mut replica =
+                Replica::restore(members, tuning, seed, now, (opened.stored, incarnation));
+            replica.check_disk(opened.life, seed, incarnations);
             replica
         }
     };

@@ -56,7 +56,7 @@ pub fn disrupted_leaders(run: &RunData) -> Found {
         let changes = [
             turn(tuning, "pre_vote", true),
             turn(tuning, "promise_us", promise_us),
-            // Promises could otherwise keep a leader that hears nobody in office (rule R24).
+            // Otherwise a leader without a quorum renews promises that block elections (rule R24).
             turn(tuning, "check_quorum", true),
         ];
         changes.into_iter().flatten().collect()

@@ -112,7 +112,7 @@ pub fn confirm_rounds(run: &RunData) -> Found {
         turn(tuning, "reads", json!(Reads::Lease)),
         turn(tuning, "promise_us", promise_us),
         turn(tuning, "lease_margin_us", margin_us),
-        // Promises could otherwise keep a leader that hears nobody in office (rule R24).
+        // Otherwise a leader without a quorum renews promises that block elections (rule R24).
         turn(tuning, "check_quorum", true),
     ];
     let added = added_heartbeats(run, run.evidence.needed_heartbeats.without_confirm);

@@ -22,10 +22,10 @@ pub enum Query {
 /// A follower's request for the commit index, perhaps with a query.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Ask {
-    /// The asker's life.
+    /// The asker's incarnation.
     #[prost(uint32, tag = "1")]
-    pub life: u32,
-    /// The request's number in that life.
+    pub incarnation: u32,
+    /// The request's number in that incarnation.
     #[prost(uint64, tag = "2")]
     pub request: u64,
     /// `None` for a plain read.
@@ -88,7 +88,7 @@ impl Body {
 /// A message between members. The transport may lose frames, but must not duplicate them.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Frame {
-    /// The sender's running count of messages, which includes its life.
+    /// The sender's running count of messages, which includes its incarnation.
     pub number: u64,
     /// The sender's term.
     pub term: Term,

@@ -23,7 +23,7 @@ pub struct ApplyJob {
     pub(super) digests: VecDeque<u64>,
     /// The history before this revision can be freed.
     pub(super) release: Revision,
-    /// This member's rank and life. Only its own clients need results.
+    /// This member's rank and incarnation. Only its own clients need results.
     pub(super) origin: Option<(u32, u32)>,
 }
 
@@ -69,7 +69,7 @@ impl ApplyJob {
                 Write::Revoke(id) => Some(*id),
                 _ => None,
             });
-            if origin == Some((command.origin, command.life)) {
+            if origin == Some((command.origin, command.incarnation)) {
                 results.push((state.index, command.request, state.apply(write)));
             } else {
                 state.apply_unasked(write);

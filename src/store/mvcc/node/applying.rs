@@ -42,7 +42,7 @@ impl Node {
             entries,
             digests: std::mem::take(&mut self.applying.digests),
             release: release.map_or(-1, |(_, revision)| revision),
-            origin: Some((self.raft.member().0.into(), self.life)),
+            origin: Some((self.raft.member().0.into(), self.incarnation)),
         })));
     }
 

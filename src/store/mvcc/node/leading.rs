@@ -21,7 +21,7 @@ const MAX_EXPIRIES: usize = 1_000;
 #[derive(Message)]
 struct Head {
     #[prost(uint32, tag = "2")]
-    life: u32,
+    incarnation: u32,
     #[prost(uint64, tag = "3")]
     request: u64,
     /// See [`Write::Revoke`].
@@ -33,8 +33,9 @@ impl Node {
     pub(super) fn enqueue(&mut self, origin: Member, commands: Vec<Arc<[u8]>>) {
         let until = self.now + self.settings.request_timeout;
         self.leading.queue.extend(commands.into_iter().map(|command| {
-            let Head { life, request, revokes } = Head::decode(&*command).unwrap_or_default();
-            Queued { origin, life, request, revokes, until, command }
+            let Head { incarnation, request, revokes } =
+                Head::decode(&*command).unwrap_or_default();
+            Queued { origin, incarnation, request, revokes, until, command }
         }));
     }
 
@@ -116,10 +117,11 @@ impl Node {
                 // These are never forwarded: a later leader may have renewed the lease (rule R50).
                 for lease in expired.collect::<Vec<_>>() {
                     let command = self.command(0, Write::Expire(lease));
-                    let (origin, life, until) = (self.raft.member(), self.life, Micros::NEVER);
+                    let (origin, incarnation, until) =
+                        (self.raft.member(), self.incarnation, Micros::NEVER);
                     self.leading.queue.push_back(Queued {
                         origin,
-                        life,
+                        incarnation,
                         request: 0,
                         revokes: None,
                         until,
@@ -170,11 +172,11 @@ impl Node {
             && self.leading.transfer.is_none()
             && self.raft.accepts_proposals(self.now)
             && self.has_room()
-            && let Some(Queued { origin, life, request, revokes, command, .. }) =
+            && let Some(Queued { origin, incarnation, request, revokes, command, .. }) =
                 self.leading.queue.pop_front()
         {
             if let Some(Handled::Put(index)) = self.step(Input::Propose { ticket: 0, command }) {
-                let (client, request) = names(origin.0.into(), life, request);
+                let (client, request) = names(origin.0.into(), incarnation, request);
                 self.record(Fact::Taken { client, request, index, term: self.raft.term() });
                 self.leading.awaited.push_back((index, origin));
                 self.leading.revoked.extend(revokes.map(|id| (id, index)));

@@ -46,7 +46,7 @@ pub enum Action {
 pub struct Node {
     pub(super) raft: Raft,
     pub(super) settings: Settings,
-    pub(super) life: u32,
+    pub(super) incarnation: u32,
     pub(super) now: Micros,
     pub(super) actions: Vec<Action>,
     /// The number of the last message sent.
@@ -163,9 +163,9 @@ pub(super) enum Confirming {
 /// A command that the core has not accepted yet.
 #[derive(Debug)]
 pub(super) struct Queued {
-    /// The member whose client waits, its life, and the request's number there.
+    /// The member whose client waits, its incarnation, and the request's number there.
     pub origin: Member,
-    pub life: u32,
+    pub incarnation: u32,
     pub request: RequestId,
     /// The lease that it revokes, if any.
     pub revokes: Option<i64>,

@@ -17,10 +17,10 @@ const MAX_PENDING: usize = 10_000;
 const MAX_PENDING_BYTES: usize = 64 << 20;
 
 /// How records name the clients of the member with this rank, and one of their requests.
-pub(super) fn names(origin: u32, life: u32, request: RequestId) -> (Address, u64) {
+pub(super) fn names(origin: u32, incarnation: u32, request: RequestId) -> (Address, u64) {
     (
         Address(0xC000 + origin as u16),
-        u64::from(origin) << 56 ^ u64::from(life as u16) << 40 ^ request,
+        u64::from(origin) << 56 ^ u64::from(incarnation as u16) << 40 ^ request,
     )
 }
 
@@ -39,10 +39,10 @@ impl Node {
 
     /// Encodes a log entry. Request 0 has no client.
     pub(super) fn command(&self, request: RequestId, write: Write) -> Arc<[u8]> {
-        let (origin, life) = (self.raft.member().0.into(), self.life);
+        let (origin, incarnation) = (self.raft.member().0.into(), self.incarnation);
         let (seen_index, seen_digest) = (self.state.index, self.state.keys.digest());
         let (is_deep, write) = (write.is_deep(), Some(write));
-        Command { origin, life, request, seen_index, seen_digest, write, is_deep }
+        Command { origin, incarnation, request, seen_index, seen_digest, write, is_deep }
             .encode_to_vec()
             .into()
     }
@@ -51,7 +51,7 @@ impl Node {
         self.now = now;
         self.requests.last_id += 1;
         let id = self.requests.last_id;
-        let (client, request) = names(self.raft.member().0.into(), self.life, id);
+        let (client, request) = names(self.raft.member().0.into(), self.incarnation, id);
         self.record(Fact::Asked { client, request, operation });
         self.requests
             .pending
@@ -66,10 +66,10 @@ impl Node {
 
     /// Fails the writes whose clients have left, unless they are in a log or on their way to one.
     pub fn withdraw(&mut self, has_left: impl Fn(RequestId) -> bool) {
-        let (me, mut left) = ((self.raft.member(), self.life), Vec::new());
+        let (me, mut left) = ((self.raft.member(), self.incarnation), Vec::new());
         left.extend(self.requests.unsent.iter().filter(|id| has_left(**id)));
         self.leading.queue.retain(|queued| {
-            let is_left = (queued.origin, queued.life) == me && has_left(queued.request);
+            let is_left = (queued.origin, queued.incarnation) == me && has_left(queued.request);
             left.extend(is_left.then_some(queued.request));
             !is_left
         });
@@ -84,7 +84,7 @@ impl Node {
             let requests = &mut self.requests;
             return requests.unsent.retain(|id| requests.pending.contains_key(id));
         };
-        let (term, life) = (self.raft.term(), self.life);
+        let (term, incarnation) = (self.raft.term(), self.incarnation);
         let (mut commands, mut asks, mut newest_read) = (Vec::new(), Vec::new(), None);
         let holds_reads = self.is_confirming_read();
         for request in std::mem::take(&mut self.requests.unsent) {
@@ -97,12 +97,12 @@ impl Node {
             match &pending.work {
                 Work::Write(command) => commands.push(command.clone()),
                 Work::Read(None) => newest_read = newest_read.max(Some(request)),
-                Work::Read(query) => asks.push(Ask { life, request, query: *query }),
+                Work::Read(query) => asks.push(Ask { incarnation, request, query: *query }),
             }
         }
         if let Some(request) = newest_read {
             self.requests.last_read = (request, self.now);
-            asks.push(Ask { life, request, query: None });
+            asks.push(Ask { incarnation, request, query: None });
         }
         if self.raft.is_leader() {
             self.enqueue(leader, commands);
@@ -127,7 +127,7 @@ impl Node {
     /// An answer to a plain read also serves the earlier ones: they arrived before it was sent.
     pub(super) fn on_answer(&mut self, answer: Answer) {
         let Answer { ask, index, value } = answer;
-        if ask.life != self.life {
+        if ask.incarnation != self.incarnation {
             return;
         }
         // A renewal returns nothing of the state, so a slow apply here must not delay it.
@@ -179,7 +179,7 @@ impl Node {
         if let Work::Write(command) = &work {
             self.requests.bytes -= command.len();
         }
-        let (client, request) = names(self.raft.member().0.into(), self.life, id);
+        let (client, request) = names(self.raft.member().0.into(), self.incarnation, id);
         let term = self.raft.log().position(index).term;
         self.record(Fact::Answered { client, request, outcome, index, term });
         Some(work)

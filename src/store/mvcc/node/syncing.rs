@@ -73,7 +73,7 @@ impl Node {
             let job = WriteJob {
                 snapshot: syncing.installed.take(),
                 unstored,
-                lives: self.raft.lives().clone(),
+                incarnations: self.raft.lives().clone(),
             };
             self.actions.push(Action::Write(Box::new(job)));
         }

@@ -3,7 +3,7 @@
 use laconic_raft::{
     Disposition, Event, Handled, Input, Member, MemberSet, Message, Micros, Output, Raft,
 };
-use laconic_records::{Fact, Record, life_of, numbers_before};
+use laconic_records::{Fact, Record, incarnation_of, numbers_before};
 
 use super::parts::{Action, Leading, Node, Syncing};
 use super::settings::Settings;
@@ -24,18 +24,18 @@ impl Node {
         now: Micros,
         recovered: Recovered,
     ) -> Node {
-        let Recovered { stored, state, life, lives, .. } = recovered;
+        let Recovered { stored, state, incarnation, incarnations, .. } = recovered;
         let mut raft = Raft::restore(me, RANKS, settings.tuning.clone(), seed, now, stored);
-        raft.check_disk(life, seed, lives);
+        raft.check_disk(incarnation, seed, incarnations);
         raft.manage();
         let (term, last) = (raft.term(), raft.log().last_index());
         let mut node = Node {
             raft,
             settings,
-            life,
+            incarnation,
             now,
             actions: Vec::new(),
-            number: numbers_before(life),
+            number: numbers_before(incarnation),
             is_in_step: false,
             state,
             applying: Default::default(),
@@ -46,7 +46,7 @@ impl Node {
             snapshot_pause: now,
             alive_at: Default::default(),
         };
-        node.record(Fact::Began { life, term, last });
+        node.record(Fact::Began { life: incarnation, term, last });
         node
     }
 
@@ -108,7 +108,7 @@ impl Node {
         let Frame { number, term, body } = frame;
         let (kind, why) = body.kind_and_why();
         // Ignore a removed member whose rank another one has now (rule R39).
-        let counts = life_of(number) >= self.raft.counts_since(from);
+        let counts = incarnation_of(number) >= self.raft.counts_since(from);
         let is_for_leader = self.raft.is_leader() && term == self.raft.term();
         // The receipt is recorded before its effects, but only they decide its disposition.
         let position = self.actions.len();

@@ -11,8 +11,8 @@ use crate::error::Error;
 pub const RANKS: usize = 12;
 /// The largest cluster.
 pub const MAX_MEMBERS: usize = 9;
-/// The lives reserved for each member that uses a rank.
-const LIVES_PER_SLOT: u32 = 1 << 22;
+/// The incarnations reserved for each member that uses a rank.
+const INCARNATIONS_PER_SLOT: u32 = 1 << 22;
 
 /// The latest member with a given rank.
 #[derive(Clone, PartialEq, Message)]
@@ -20,7 +20,7 @@ pub struct Slot {
     /// The member as clients see it.
     #[prost(message, required, tag = "1")]
     pub member: Member,
-    /// Its first life; 0 for an initial member (rule R39).
+    /// Its first incarnation; 0 for an initial member (rule R39).
     #[prost(uint32, tag = "2")]
     pub since: u32,
     /// The index of its removal; 0 while it is a member.
@@ -88,12 +88,12 @@ impl Members {
             return Err(Error::TooManyMembers);
         }
         if self.slots.len() < RANKS {
-            self.slots.push(Slot { member, since: LIVES_PER_SLOT, removed_at: 0 });
+            self.slots.push(Slot { member, since: INCARNATIONS_PER_SLOT, removed_at: 0 });
             return Ok(());
         }
         let free = self.slots.iter_mut().filter(|slot| slot.removed_at > 0);
         let slot = free.min_by_key(|slot| slot.removed_at).ok_or(Error::TooManyMembers)?;
-        let since = slot.since.checked_add(LIVES_PER_SLOT).ok_or(Error::TooManyMembers)?;
+        let since = slot.since.checked_add(INCARNATIONS_PER_SLOT).ok_or(Error::TooManyMembers)?;
         *slot = Slot { member, since, removed_at: 0 };
         Ok(())
     }

@@ -74,8 +74,9 @@ fn r46_a_crash_at_any_point_of_an_installation_leaves_usable_files() {
         cluster.run_for(MOMENT);
         cluster.crash(old, false, seconds(7));
         cluster.puts(other, 8);
-        let has_snapshot =
-            |cluster: &Cluster| cluster.life(old).is_some() && cluster.revision_at(old) == 10;
+        let has_snapshot = |cluster: &Cluster| {
+            cluster.incarnation(old).is_some() && cluster.revision_at(old) == 10
+        };
         assert!(cluster.run_until(seconds(10), has_snapshot));
         cluster.hosts[old].files.left.set(changes);
         cluster.run_for(MOMENT);

@@ -112,8 +112,8 @@ impl Node {
         (self.busy_until, self.active_at, self.turn) = (at, at, Micros(0));
         self.leaves_at = Micros::NEVER;
         self.made = vec![self.replica.hello()];
-        let life = self.storage.as_ref().map_or(1, Storage::life);
-        self.replica.tell_begin(local, life, sink);
+        let incarnation = self.storage.as_ref().map_or(1, Storage::incarnation);
+        self.replica.tell_begin(local, incarnation, sink);
         true
     }
 }

@@ -8,7 +8,7 @@ use crate::cluster::{each_answered, fast, ms};
 use crate::durable::Durable;
 use crate::solo::{Solo, append, vote, vote_request};
 
-/// The announcement of a member that starts life `number` with a log ending in `last`. `mark`
+/// The announcement of a member that restarts as `number` with a log ending in `last`. `mark`
 /// identifies its process.
 fn begins(number: u64, mark: u64, last: (u64, u64)) -> Message {
     let question = (1 << 62) + (number << 30) + mark;
