@@ -66,7 +66,7 @@ impl Files for SharedFiles {
     }
 
     fn sync(&mut self, name: &str) -> io::Result<()> {
-        self.change()?.sync(name)
+        self.change().inspect_err(|_| self.disk.borrow_mut().fail_sync(name))?.sync(name)
     }
 
     fn sync_folder(&mut self) -> io::Result<()> {
