@@ -20,8 +20,7 @@ pub(super) fn on_pre_vote(
     request: PreVote,
 ) -> Disposition {
     let core = &context.core;
-    if matches!(request.asks(), Some(Question::Started(incarnation)) if incarnation != core.incarnations.of(from))
-    {
+    if matches!(request.asks(), Some(Question::Started(new)) if new != core.incarnations.of(from)) {
         // The objection was sent already (rule R43). A second reply would look like an approval.
         return Disposition::Rejected;
     }

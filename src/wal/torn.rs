@@ -1,8 +1,8 @@
 //! Tells a write that a power loss has torn from one that was damaged later (rule R55).
 //!
 //! A batch overwrites zeros. A power loss can leave any of its sectors unwritten, or written only
-//! up to some byte. So it can only add zeros at the ends of sectors. Each batch states how many such
-//! zeros it has, and a bad batch is torn only if it has more.
+//! up to some byte. So it can only add zeros at the ends of sectors. Each batch states how many
+//! such zeros it has, and a bad batch is torn only if it has more.
 
 use super::batch::{LENGTH, MIN_BYTES, ZEROS};
 

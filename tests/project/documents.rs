@@ -384,7 +384,7 @@ fn every_link_leads_to_a_file_and_a_heading() {
             }
             count += 1;
             let (file, heading) = target.split_once('#').unwrap_or((target, ""));
-            let path = page.parent().unwrap().join(file);
+            let path = if file.is_empty() { page.clone() } else { page.with_file_name(file) };
             assert!(path.is_file(), "{}: {target}", page.display());
             let there = fs::read_to_string(&path).unwrap_or_default();
             let mut headings = there.lines().filter_map(|line| line.strip_prefix('#'));

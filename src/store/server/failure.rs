@@ -17,8 +17,9 @@ pub enum Failure {
 }
 
 /// The advice for a member whose data is lost.
-pub(crate) const REPLACE: &str = "replace this member with `etcdctl member remove`, `member add` and an empty folder; without a \
-     quorum, use --force-new-cluster on an intact member, or --restore a backup";
+pub(crate) const REPLACE: &str = "replace this member with `etcdctl member remove`, \
+     `member add` and an empty folder; without a quorum, use --force-new-cluster on an intact \
+     member, or --restore a backup";
 
 impl Failure {
     pub(crate) fn input(place: impl Display, cause: impl Display) -> Failure {

@@ -1,7 +1,8 @@
 //! A healthy cluster gets one lasting condition and a steady load. It must keep committing, its
 //! followers must catch up, and its queues must stay bounded.
 //!
-//! Sizes are in full appends, so that they fit scaled settings too. With the server's, one is 60 kB.
+//! Sizes are in full appends, so that they fit scaled settings too. With the server's, one is 60
+//! kB.
 
 use laconic_mvcc::api::LeaseGrantRequest;
 use laconic_mvcc::command::Write;

@@ -166,7 +166,9 @@ impl Head {
         tokio::select! {
             biased;
             result = handler => result,
-            () = stopped, if OPEN_ENDED.iter().any(|end| path.ends_with(end)) => Err(Error::Stopped),
+            () = stopped, if OPEN_ENDED.iter().any(|end| path.ends_with(end)) => {
+                Err(Error::Stopped)
+            }
         }
     }
 
@@ -288,7 +290,9 @@ impl Call {
                         biased;
                         () = sender.closed() => return Err(Status::cancelled("")),
                         result = head.serve(handler) => result,
-                        () = head.until_leaderless(), if head.requires_leader => Err(Error::NoLeader),
+                        () = head.until_leaderless(), if head.requires_leader => {
+                            Err(Error::NoLeader)
+                        }
                     };
                     failure.get().cloned().map_or(result.map_err(status), Err)
                 };
