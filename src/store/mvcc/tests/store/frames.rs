@@ -33,7 +33,7 @@ fn frames() -> Vec<Frame> {
     let reply = AppendReply { term, round: 3, cause, through: 62, members, refusal, repeated };
     let refusal = Some(Refusal { refused: 60, hint: Hint { term: 4, first: 0, last: 59 } });
     let answer = |granted, leader| PreVoteReply { term, campaign_term: 8, granted, cause, leader };
-    let ask = Ask { life: 2, request: 9, query: Some(Query::Renew(-1)) };
+    let ask = Ask { incarnation: 2, request: 9, query: Some(Query::Renew(-1)) };
     let messages = [
         Message::Append(append),
         Message::AppendReply(reply),
