@@ -376,7 +376,7 @@ pub mod foreign {
         pub use laconic_foreign::message::SeenMessage;
     }
     pub mod names {
-        pub use laconic_foreign::names::{MOST_REPLICAS, Names, TooMany};
+        pub use laconic_foreign::names::{MAX_REPLICAS as MOST_REPLICAS, Names, TooMany};
     }
     pub mod observe {
         #[doc(hidden)]

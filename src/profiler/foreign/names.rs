@@ -3,7 +3,7 @@
 use laconic_raft::Member;
 
 /// The maximum number of replicas that a budget supports.
-pub const MOST_REPLICAS: usize = 21;
+pub const MAX_REPLICAS: usize = 21;
 
 /// Why a replica name is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -35,7 +35,7 @@ impl Names {
         if self.is_closed {
             return Err(TooMany::Unknown(name.to_owned()));
         }
-        if self.names.len() == MOST_REPLICAS {
+        if self.names.len() == MAX_REPLICAS {
             return Err(TooMany::Replicas(name.to_owned()));
         }
         self.names.push(name.to_owned());

@@ -2,14 +2,21 @@
 
 use std::io::{self, BufRead, Read};
 
-/// No packet is longer: tcpdump cuts them at 256 KiB, and offloading makes none above 64 KiB.
-const MOST_PACKET_BYTES: u32 = 1 << 20;
-/// More interfaces than a machine captures from.
-const MOST_INTERFACES: usize = 4_096;
+use pcap_parser::nom::{self, IResult, Needed};
+use pcap_parser::{
+    Block, EPB_MAGIC, IDB_MAGIC, InterfaceDescriptionBlock, PcapError, SHB_MAGIC, parse_block_be,
+    parse_block_le, parse_pcap_frame, parse_pcap_frame_be, parse_pcap_header,
+    parse_sectionheaderblock, parse_unknownblock_be, parse_unknownblock_le,
+};
 
-const NG_SECTION: u32 = 0x0a0d_0d0a;
-const NG_INTERFACE: u32 = 1;
-const NG_PACKET: u32 = 6;
+/// No packet is longer: tcpdump cuts them at 256 KiB, and offloading makes none above 64 KiB.
+const MAX_PACKET_BYTES: usize = 1 << 20;
+/// Other blocks of a pcapng file can hold tables of names or keys.
+const MAX_BLOCK_BYTES: usize = 16 << 20;
+/// More interfaces than a machine captures from.
+const MAX_INTERFACES: usize = 4_096;
+
+type Parsed<'a, T> = IResult<&'a [u8], T, PcapError<&'a [u8]>>;
 
 /// Why a capture cannot be read. Each prints as one line.
 #[derive(Debug, thiserror::Error)]
@@ -54,23 +61,17 @@ struct Interface {
     offset_us: i64,
 }
 
-#[derive(Debug)]
-enum Format {
-    Pcap(Interface),
-    Ng(Vec<Interface>),
-}
-
 /// The packets of a capture, one after the other.
 #[derive(Debug)]
 pub struct Capture<R> {
     input: R,
-    format: Format,
+    /// The only interface of a pcap file. `None` in a pcapng file.
+    pcap: Option<Interface>,
+    interfaces: Vec<Interface>,
     is_big: bool,
     packets: u64,
-    /// A packet or block that reaches beyond what is buffered.
-    data: Vec<u8>,
-    /// The number of buffered bytes that belong to the last packet.
-    used: usize,
+    /// The current packet or block.
+    block: Vec<u8>,
 }
 
 /// Guesses the type of a file that is not a capture, from its first bytes.
@@ -91,42 +92,32 @@ fn other_kind(start: &[u8]) -> &'static str {
     }
 }
 
-/// The number of four bytes at `place`, which is within `bytes`.
-fn number(bytes: &[u8], place: usize, is_big: bool) -> u32 {
-    let four = bytes[place..].first_chunk().copied().unwrap_or_default();
-    if is_big { u32::from_be_bytes(four) } else { u32::from_le_bytes(four) }
-}
-
 impl<R: BufRead> Capture<R> {
     /// Reads the head of a capture.
     ///
     /// # Errors
     /// If the input is not a capture.
     pub fn open(mut input: R) -> Result<Capture<R>, CaptureError> {
-        let mut start = Vec::with_capacity(24);
-        input.by_ref().take(24).read_to_end(&mut start)?;
-        let magic = start.first_chunk().copied().unwrap_or_default();
-        let (is_big, units) = match (u32::from_le_bytes(magic), u32::from_be_bytes(magic)) {
-            (NG_SECTION, _) => (false, 0),
-            (0xa1b2_c3d4, _) => (false, 1_000_000),
-            (0xa1b2_3c4d, _) => (false, 1_000_000_000),
-            (_, 0xa1b2_c3d4) => (true, 1_000_000),
-            (_, 0xa1b2_3c4d) => (true, 1_000_000_000),
-            _ => return Err(CaptureError::Other(other_kind(&start))),
+        let mut block = Vec::new();
+        input.by_ref().take(24).read_to_end(&mut block)?;
+        let (pcap, is_big) = match parse_pcap_header(&block) {
+            Ok((_, header)) if !header.is_modified_format() => {
+                let units =
+                    if header.is_nanosecond_precision() { 1_000_000_000 } else { 1_000_000 };
+                // The upper bits say whether packets end in a checksum.
+                let link = header.network.0 as u32 & 0xffff;
+                (Some(Interface { link, units, offset_us: 0 }), header.is_bigendian())
+            }
+            _ if block.starts_with(&SHB_MAGIC.to_le_bytes()) => (None, false),
+            Err(nom::Err::Incomplete(_)) if block.len() >= 4 => {
+                return Err(CaptureError::Truncated(1));
+            }
+            _ => return Err(CaptureError::Other(other_kind(&block))),
         };
-        if start.len() < 24 {
-            return Err(CaptureError::Truncated(1));
-        }
-        let format = if units == 0 {
-            Format::Ng(Vec::new())
-        } else {
-            // The upper bits say whether packets end in a checksum.
-            let link = number(&start, 20, is_big) & 0xffff;
-            Format::Pcap(Interface { link, units, offset_us: 0 })
-        };
-        let mut capture = Capture { input, format, is_big, packets: 0, data: Vec::new(), used: 0 };
-        if units == 0 {
-            capture.begin_section([4, 8].map(|place| number(&start, place, false)), 24)?;
+        let mut capture =
+            Capture { input, pcap, interfaces: Vec::new(), is_big, packets: 0, block };
+        if pcap.is_none() {
+            capture.begin_section()?;
         }
         Ok(capture)
     }
@@ -136,179 +127,111 @@ impl<R: BufRead> Capture<R> {
     /// # Errors
     /// If the capture is cut off or damaged, or cannot be read.
     pub fn next_packet(&mut self) -> Result<Option<Packet<'_>>, CaptureError> {
-        match self.format {
-            Format::Pcap(interface) => self.next_pcap(interface),
-            Format::Ng(_) => self.next_ng(),
-        }
-    }
-
-    fn next_pcap(&mut self, interface: Interface) -> Result<Option<Packet<'_>>, CaptureError> {
-        let Some(head) = self.head::<16>()? else {
+        let Some(Interface { link, units, .. }) = self.pcap else { return self.next_ng() };
+        if !self.begin_block(16)? {
             return Ok(None);
-        };
-        self.packets += 1;
-        let [seconds, part, kept, length] =
-            [0, 4, 8, 12].map(|place| number(&head, place, self.is_big));
-        if u64::from(part) >= interface.units {
-            return Err(self.damaged(format!("has an invalid timestamp fraction ({part})")));
         }
-        let at_us = u64::from(seconds) * 1_000_000 + u64::from(part) * 1_000_000 / interface.units;
-        let (link, is_cut) = (interface.link, kept < length);
-        let is_buffered = self.input.fill_buf().is_ok_and(|bytes| bytes.len() >= kept as usize);
-        let data = if is_buffered && kept <= MOST_PACKET_BYTES {
-            // Most packets need no copy.
-            self.used = kept as usize;
-            &self.input.fill_buf()?[..self.used]
-        } else {
-            self.read_data(kept)?;
-            &self.data
-        };
-        Ok(Some(Packet { at_us, link, data, is_cut }))
+        let parse = if self.is_big { parse_pcap_frame_be } else { parse_pcap_frame };
+        self.complete(MAX_PACKET_BYTES, |bytes| parse(bytes).map(|(rest, _)| (rest, ())))?;
+        let frame = parse(&self.block).ok().map(|(_, frame)| frame);
+        let frame = frame.filter(|frame| u64::from(frame.ts_usec) < units);
+        let frame = frame.ok_or_else(|| self.damaged("has an invalid timestamp"))?;
+        self.packets += 1;
+        let at_us =
+            u64::from(frame.ts_sec) * 1_000_000 + u64::from(frame.ts_usec) * 1_000_000 / units;
+        Ok(Some(Packet { at_us, link, data: frame.data, is_cut: frame.caplen < frame.origlen }))
     }
 
-    /// A pcapng file is a row of blocks, each with its kind and its length on both ends.
+    /// Blocks of other types are skipped unparsed, so damage inside them does no harm.
     fn next_ng(&mut self) -> Result<Option<Packet<'_>>, CaptureError> {
-        while let Some(head) = self.head::<8>()? {
-            let [kind, length] = [0, 4].map(|place| number(&head, place, self.is_big));
-            if kind == NG_SECTION {
-                let order = self.must::<4>()?;
-                self.begin_section([number(&head, 4, false), number(&order, 0, false)], 12)?;
+        while self.begin_block(12)? {
+            if self.block.starts_with(&SHB_MAGIC.to_le_bytes()) {
+                self.begin_section()?;
                 continue;
             }
-            let Some(rest) = length.checked_sub(8).filter(|rest| *rest >= 4 && rest % 4 == 0)
-            else {
-                return Err(self.damaged(format!("comes after a block of {length} bytes")));
-            };
-            if !matches!(kind, NG_INTERFACE | NG_PACKET) {
-                self.skip(rest)?;
-                continue;
+            let frame = if self.is_big { parse_unknownblock_be } else { parse_unknownblock_le };
+            let kind = self.complete(MAX_BLOCK_BYTES, |bytes| {
+                frame(bytes).map(|(rest, block)| (rest, block.block_type))
+            })?;
+            let parse = if self.is_big { parse_block_be } else { parse_block_le };
+            let kind = if self.is_big { kind.swap_bytes() } else { kind };
+            if kind == IDB_MAGIC && self.interfaces.len() < MAX_INTERFACES {
+                let Ok((_, Block::InterfaceDescription(found))) = parse(&self.block) else {
+                    return Err(self.damaged("comes after an invalid interface"));
+                };
+                self.interfaces.push(Interface::of(&found, self.is_big));
+            } else if kind == EPB_MAGIC {
+                let Ok((_, Block::EnhancedPacket(packet))) = parse(&self.block) else {
+                    return Err(self.damaged("does not fit its block"));
+                };
+                let interface = self.interfaces.get(packet.if_id as usize).copied();
+                let Interface { link, units, offset_us } = interface
+                    .ok_or_else(|| self.damaged("is of an interface that is not described"))?;
+                self.packets += 1;
+                let time = u128::from(packet.ts_high) << 32 | u128::from(packet.ts_low);
+                let at_us = ((time * 1_000_000 / u128::from(units)) as u64)
+                    .saturating_add_signed(offset_us);
+                let data = &packet.data[..packet.caplen as usize];
+                return Ok(Some(Packet {
+                    at_us,
+                    link,
+                    data,
+                    is_cut: packet.caplen < packet.origlen,
+                }));
             }
-            self.packets += u64::from(kind == NG_PACKET);
-            self.read_data(rest)?;
-            let least = if kind == NG_PACKET { 24 } else { 12 };
-            if self.data.len() < least {
-                return Err(self.damaged(format!("has a block of {length} bytes")));
-            }
-            self.data.truncate(self.data.len() - 4);
-            let Format::Ng(interfaces) = &mut self.format else {
-                return Ok(None);
-            };
-            if kind == NG_INTERFACE {
-                if interfaces.len() < MOST_INTERFACES {
-                    interfaces.push(Interface::of_block(&self.data, self.is_big));
-                }
-                continue;
-            }
-            let [of, high, low, kept, length] =
-                [0, 4, 8, 12, 16].map(|place| number(&self.data, place, self.is_big));
-            let interface = interfaces.get(of as usize).copied();
-            let Some(interface) = interface else {
-                return Err(self.damaged(format!("is of interface {of}, which is not described")));
-            };
-            if self.data.len() - 20 < kept as usize {
-                return Err(self.damaged(format!("is {kept} bytes long in a shorter block")));
-            }
-            let time = u128::from(high) << 32 | u128::from(low);
-            let since = (time * 1_000_000 / u128::from(interface.units)) as u64;
-            let at_us = since.saturating_add_signed(interface.offset_us);
-            let (link, data) = (interface.link, &self.data[20..20 + kept as usize]);
-            return Ok(Some(Packet { at_us, link, data, is_cut: kept < length }));
         }
         Ok(None)
     }
 
-    /// Starts a section, of which `read` bytes were consumed. Its length and byte-order mark were
-    /// read as little-endian.
-    fn begin_section(&mut self, [length, order]: [u32; 2], read: u32) -> Result<(), CaptureError> {
-        self.is_big = match order {
-            0x1a2b_3c4d => false,
-            0x4d3c_2b1a => true,
-            _ => return Err(self.damaged("comes after a section without byte order".to_owned())),
-        };
-        let length = if self.is_big { length.swap_bytes() } else { length };
-        self.format = Format::Ng(Vec::new());
-        match length.checked_sub(read) {
-            Some(rest) if length % 4 == 0 => self.skip(rest),
-            _ => Err(self.damaged(format!("comes after a section header of {length} bytes"))),
-        }
+    fn begin_section(&mut self) -> Result<(), CaptureError> {
+        self.interfaces.clear();
+        self.is_big = self.complete(MAX_BLOCK_BYTES, |bytes| {
+            parse_sectionheaderblock(bytes).map(|(rest, section)| (rest, section.big_endian()))
+        })?;
+        Ok(())
     }
 
-    /// The header of the next packet or block; `None` at the end.
-    fn head<const N: usize>(&mut self) -> Result<Option<[u8; N]>, CaptureError> {
-        self.input.consume(std::mem::take(&mut self.used));
-        let mut head = [0; N];
-        let mut filled = 0;
-        while filled < N {
-            match self.input.read(&mut head[filled..]) {
-                Ok(0) if filled == 0 => return Ok(None),
-                Ok(0) => return Err(CaptureError::Truncated(self.packets + 1)),
-                Ok(read) => filled += read,
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) => return Err(error.into()),
+    /// Reads the first `bytes` of the next block. False at the end of the input.
+    fn begin_block(&mut self, bytes: u64) -> io::Result<bool> {
+        self.block.clear();
+        Ok(self.input.by_ref().take(bytes).read_to_end(&mut self.block)? > 0)
+    }
+
+    /// Reads what `parse` asks for and no more, because a live capture may not have more yet.
+    fn complete<T>(
+        &mut self,
+        max_bytes: usize,
+        parse: impl Fn(&[u8]) -> Parsed<'_, T>,
+    ) -> Result<T, CaptureError> {
+        loop {
+            let needed = match parse(&self.block) {
+                Ok((_, parsed)) => return Ok(parsed),
+                Err(nom::Err::Incomplete(Needed::Size(needed))) => needed.get(),
+                Err(_) => return Err(self.damaged("comes after an invalid block")),
+            };
+            if needed > max_bytes.saturating_sub(self.block.len()) {
+                return Err(self.damaged(&format!("would be {needed} bytes long")));
+            }
+            if self.input.by_ref().take(needed as u64).read_to_end(&mut self.block)? < needed {
+                return Err(CaptureError::Truncated(self.packets + 1));
             }
         }
-        Ok(Some(head))
     }
 
-    fn must<const N: usize>(&mut self) -> Result<[u8; N], CaptureError> {
-        self.head()?.ok_or(CaptureError::Truncated(self.packets + 1))
-    }
-
-    fn read_data(&mut self, length: u32) -> Result<(), CaptureError> {
-        if length > MOST_PACKET_BYTES {
-            return Err(self.damaged(format!("would be {length} bytes long")));
-        }
-        self.data.resize(length as usize, 0);
-        match self.input.read_exact(&mut self.data) {
-            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
-                Err(CaptureError::Truncated(self.packets))
-            }
-            result => Ok(result?),
-        }
-    }
-
-    fn skip(&mut self, length: u32) -> Result<(), CaptureError> {
-        let skipped = io::copy(&mut self.input.by_ref().take(length.into()), &mut io::sink())?;
-        let is_whole = skipped == u64::from(length);
-        if is_whole { Ok(()) } else { Err(CaptureError::Truncated(self.packets + 1)) }
-    }
-
-    fn damaged(&self, reason: String) -> CaptureError {
-        CaptureError::Damaged { packet: self.packets.max(1), reason }
+    fn damaged(&self, reason: &str) -> CaptureError {
+        CaptureError::Damaged { packet: self.packets + 1, reason: reason.to_owned() }
     }
 }
 
 impl Interface {
-    /// Parses an interface description block: the link type and the timestamp options.
-    fn of_block(block: &[u8], is_big: bool) -> Interface {
-        let short = |place: usize| {
-            let two = block[place..].first_chunk().copied().unwrap_or_default();
-            if is_big { u16::from_be_bytes(two) } else { u16::from_le_bytes(two) }
-        };
-        let mut found = Interface { link: u32::from(short(0)), units: 1_000_000, offset_us: 0 };
-        let mut place = 8;
-        while place + 4 <= block.len() {
-            let (code, length) = (short(place), usize::from(short(place + 2)));
-            let Some(value) = block.get(place + 4..place + 4 + length) else {
-                break;
-            };
-            match (code, value) {
-                (0, _) => break,
-                // The unit is a power of ten or, with the highest bit, of two.
-                (9, [power]) if power & 0x80 == 0 => {
-                    found.units = 10_u64.pow(u32::from(*power).min(19))
-                }
-                (9, [power]) => found.units = 1 << (power & 0x7f).min(63),
-                (14, _) if length == 8 => {
-                    let eight = value.first_chunk().copied().unwrap_or_default();
-                    let seconds =
-                        if is_big { i64::from_be_bytes(eight) } else { i64::from_le_bytes(eight) };
-                    found.offset_us = seconds.saturating_mul(1_000_000);
-                }
-                _ => {}
-            }
-            place += 4 + length.next_multiple_of(4);
+    /// pcap-parser rejects units that are powers of two, and reads the offset as little-endian.
+    fn of(block: &InterfaceDescriptionBlock<'_>, is_big: bool) -> Interface {
+        let binary = || 1 << (block.if_tsresol & 0x7f).min(63);
+        let seconds = if is_big { block.if_tsoffset.swap_bytes() } else { block.if_tsoffset };
+        Interface {
+            link: block.linktype.0 as u32,
+            units: block.ts_resolution().unwrap_or_else(binary),
+            offset_us: seconds.saturating_mul(1_000_000),
         }
-        found
     }
 }

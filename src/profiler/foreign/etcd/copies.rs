@@ -16,7 +16,7 @@ type Way = (SocketAddr, SocketAddr);
 /// The number of segments remembered. A copy arrives within microseconds.
 const REMEMBERED: usize = 256;
 /// The maximum number of address pairs remembered as copies.
-const MOST_COPIES: usize = 1 << 16;
+const MAX_COPIES: usize = 1 << 16;
 
 /// Finds copies by what they carry.
 #[derive(Debug, Default)]
@@ -57,7 +57,7 @@ impl Copies {
         let original = seen.clone().find(|(other, _)| *other == print).map(|(_, way)| *way);
         if let Some((from, to)) = original {
             if (from, to) != way {
-                if self.originals.len() >= MOST_COPIES {
+                if self.originals.len() >= MAX_COPIES {
                     self.originals.clear();
                 }
                 self.originals.insert(way, (from, to));

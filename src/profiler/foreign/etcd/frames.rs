@@ -8,13 +8,13 @@
 use super::protobuf::{Entry, Malformed, RaftMessage};
 
 /// No frame is longer: etcd takes requests of 1.5 MB, and its makers advise against 10 MB.
-const MOST_FRAME_BYTES: u64 = 1 << 25;
+const MAX_FRAME_BYTES: u64 = 1 << 25;
 /// The buffer capacity kept for the next frame.
-const MOST_ROOM: usize = 1 << 14;
+const MAX_ROOM: usize = 1 << 14;
 /// Where the first entry of an append begins.
 const FIRST_ENTRY: (u64, usize) = (0, 9);
 /// More entries than one append has.
-const MOST_ENTRIES: u64 = 1 << 20;
+const MAX_ENTRIES: u64 = 1 << 20;
 
 /// Types of messages.
 pub mod kind {
@@ -111,7 +111,7 @@ impl Frames {
             Framing::Appends => 9,
         };
         let mut message = if self.framing == Framing::Appends && rest.first() == Some(&1) {
-            let entries = long(&rest, 1).filter(|entries| (1..=MOST_ENTRIES).contains(entries))?;
+            let entries = long(&rest, 1).filter(|entries| (1..=MAX_ENTRIES).contains(entries))?;
             let entry = Entry::decode_start(rest.get(FIRST_ENTRY.1 + 8..)?);
             if entry.index == 0 {
                 return None;
@@ -137,7 +137,7 @@ impl Frames {
             // Only entries make a message so long.
             message.entries = 1;
         }
-        let bytes = (rest.len() as u64 + missing).min(MOST_FRAME_BYTES) as u32;
+        let bytes = (rest.len() as u64 + missing).min(MAX_FRAME_BYTES) as u32;
         Some(Found { message, bytes, is_alone: false })
     }
 
@@ -161,7 +161,7 @@ impl Frames {
         let read = self.read_all(&rest, out)?;
         rest.drain(..read);
         // Long frames are rare, so release their memory.
-        rest.shrink_to(rest.len().max(MOST_ROOM));
+        rest.shrink_to(rest.len().max(MAX_ROOM));
         self.rest = rest;
         Ok(())
     }
@@ -189,7 +189,7 @@ impl Frames {
             let is_long = high.iter().take(4).any(|byte| *byte != 0);
             return if is_long { Err(Malformed) } else { Ok(Read::Part) };
         };
-        if length == 0 || length > MOST_FRAME_BYTES {
+        if length == 0 || length > MAX_FRAME_BYTES {
             return Err(Malformed);
         }
         let (start, end) = (before + 8, before + 8 + length as usize);
@@ -229,7 +229,7 @@ impl Frames {
         let Some(entries) = long(bytes, 1) else {
             return Ok(Read::Part);
         };
-        if entries > MOST_ENTRIES {
+        if entries > MAX_ENTRIES {
             return Err(Malformed);
         }
         // Resume after the entries that were already scanned.
@@ -239,7 +239,7 @@ impl Frames {
             let Some(length) = long(bytes, place) else {
                 return Ok(Read::Part);
             };
-            if length == 0 || length > MOST_FRAME_BYTES || place as u64 > MOST_FRAME_BYTES {
+            if length == 0 || length > MAX_FRAME_BYTES || place as u64 > MAX_FRAME_BYTES {
                 return Err(Malformed);
             }
             if bytes.len() < place + 8 + length as usize {

@@ -2,13 +2,17 @@
 
 use std::collections::VecDeque;
 
+use httparse::{EMPTY_HEADER, Status, parse_chunk_size, parse_headers};
+
 use super::frames::{Found, Frames, Framing, decode};
 use super::protobuf::{Malformed, RaftMessage};
 
 /// The maximum size of HTTP headers.
-const MOST_HEAD_BYTES: usize = 1 << 14;
+const MAX_HEAD_BYTES: usize = 1 << 14;
+/// Eight digits and a line end.
+const MAX_CHUNK_HEAD_BYTES: usize = 10;
 /// The maximum size of a message sent in its own request.
-const MOST_ALONE_BYTES: usize = 1 << 25;
+const MAX_ALONE_BYTES: usize = 1 << 25;
 
 /// The kind of request, which determines how its response is parsed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,7 +53,7 @@ impl Snapshot {
         let Some(length) = self.start.first_chunk().map(|long| u64::from_be_bytes(*long)) else {
             return Ok(());
         };
-        if length > MOST_ALONE_BYTES as u64 {
+        if length > MAX_ALONE_BYTES as u64 {
             return Err(Malformed);
         }
         if let Some(message) = self.start.get(8..8 + length as usize) {
@@ -108,20 +112,11 @@ pub struct Talk {
     pub is_raft: bool,
 }
 
-/// The number in a chunk's head.
-fn chunk_length(line: &[u8]) -> Option<u64> {
-    let digits = line.split(|byte| *byte == b';').next()?;
-    if digits.is_empty() || digits.len() > 8 {
-        return None;
-    }
-    u64::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()
-}
-
 /// Parses the chunk header at the start of `bytes`. Returns the data's offset and length.
 fn chunk_at(bytes: &[u8]) -> Option<(usize, u64)> {
-    let end = bytes.iter().take(9).position(|byte| *byte == b'\r')?;
-    let length = chunk_length(&bytes[..end])?;
-    (bytes.get(end + 1) == Some(&b'\n') && length > 0).then_some((end + 2, length))
+    let start = &bytes[..bytes.len().min(MAX_CHUNK_HEAD_BYTES)];
+    let Ok(Status::Complete(found)) = parse_chunk_size(start) else { return None };
+    start[0].is_ascii_hexdigit().then_some(found)
 }
 
 /// Guesses the framing of a chunk that begins with a frame; `None` if that is unclear.
@@ -233,7 +228,7 @@ impl Talk {
             if is_head {
                 self.stage = Stage::Head;
                 self.lost = None;
-            } else if let Some((begin, length)) = chunk_at(here)
+            } else if let Some((begin, length)) = chunk_at(here).filter(|(_, length)| *length > 0)
                 && let Some(framing) = framing_of(&here[begin..])
                 && self.lost.as_ref().is_none_or(|lost| lost.framing() == framing)
             {
@@ -255,7 +250,7 @@ impl Talk {
     /// Reads up to the delimiter `end`. Returns the bytes consumed and whether it was found.
     fn read_until(&mut self, bytes: &[u8], end: &[u8]) -> Result<(usize, bool), Malformed> {
         let before = self.line.len();
-        let room = MOST_HEAD_BYTES.saturating_sub(before).min(bytes.len());
+        let room = MAX_HEAD_BYTES.saturating_sub(before).min(bytes.len());
         self.line.extend_from_slice(&bytes[..room]);
         let from = before.saturating_sub(end.len() - 1);
         match memchr::memmem::find(&self.line[from..], end) {
@@ -264,7 +259,7 @@ impl Talk {
                 self.line.truncate(whole);
                 Ok((whole - before, true))
             }
-            None if self.line.len() >= MOST_HEAD_BYTES => Err(Malformed),
+            None if self.line.len() >= MAX_HEAD_BYTES => Err(Malformed),
             None => Ok((room, false)),
         }
     }
@@ -286,14 +281,9 @@ impl Talk {
             return Ok(read);
         }
         let line = std::mem::take(&mut self.line);
-        let text = String::from_utf8_lossy(&line);
-        let mut lines = text.split("\r\n");
-        let first = lines.next().unwrap_or_default();
-        let mut head = Head::default();
-        lines.filter_map(|line| line.split_once(':')).for_each(|(name, value)| {
-            head.note(name.trim(), value.trim());
-        });
-        let path = first.split(' ').nth(1).unwrap_or_default();
+        let end = memchr::memchr(b'\n', &line).unwrap_or_default();
+        let (first, head) = (String::from_utf8_lossy(&line[..end]), Head::of(&line[end + 1..])?);
+        let path = first.split_whitespace().nth(1).unwrap_or_default();
         let body = if first.starts_with("GET ") {
             let framing = if path.starts_with("/raft/stream/msgapp/") {
                 Some(Framing::Appends)
@@ -357,18 +347,12 @@ impl Talk {
                 (read as usize, false)
             }
             Left::ChunkHead => {
-                if self.line.is_empty()
-                    && let Some((read, length)) = chunk_at(bytes)
-                {
-                    // Fast path: the chunk header is complete.
-                    *left = Left::Chunk(length + 2);
+                let (read, is_whole) =
+                    self.read_until(&bytes[..bytes.len().min(MAX_CHUNK_HEAD_BYTES)], b"\r\n")?;
+                if !is_whole && self.line.len() < MAX_CHUNK_HEAD_BYTES {
                     return Ok(read);
                 }
-                let (read, is_whole) = self.read_until(bytes, b"\r\n")?;
-                if !is_whole {
-                    return if self.line.len() > 10 { Err(Malformed) } else { Ok(read) };
-                }
-                let length = chunk_length(&self.line[..self.line.len() - 2]).ok_or(Malformed)?;
+                let (_, length) = chunk_at(&self.line).ok_or(Malformed)?;
                 self.line.clear();
                 if let Stage::Body(_, left) = &mut self.stage {
                     *left = if length == 0 { Left::Trailer } else { Left::Chunk(length + 2) };
@@ -398,7 +382,7 @@ impl Body {
             Body::Stream(frames) => frames.take_in(bytes, out),
             Body::Alone(message) => {
                 message.extend_from_slice(bytes);
-                if message.len() > MOST_ALONE_BYTES { Err(Malformed) } else { Ok(()) }
+                if message.len() > MAX_ALONE_BYTES { Err(Malformed) } else { Ok(()) }
             }
             Body::Snapshot(snapshot) => snapshot.take_in(bytes),
         }
@@ -424,7 +408,6 @@ fn tell(bytes: &[u8], out: &mut impl FnMut(Found)) -> Result<(), Malformed> {
 }
 
 /// The relevant HTTP headers.
-#[derive(Debug, Default)]
 struct Head {
     is_chunked: bool,
     length: u64,
@@ -433,14 +416,21 @@ struct Head {
 }
 
 impl Head {
-    fn note(&mut self, name: &str, value: &str) {
-        let member = || u64::from_str_radix(value, 16).unwrap_or_default();
-        match name.to_ascii_lowercase().as_str() {
-            "transfer-encoding" => self.is_chunked = value.eq_ignore_ascii_case("chunked"),
-            "content-length" => self.length = value.parse().unwrap_or_default(),
-            "x-server-from" => self.from = member(),
-            "x-raft-to" => self.to = member(),
-            _ => {}
-        }
+    fn of(bytes: &[u8]) -> Result<Head, Malformed> {
+        let mut room = [EMPTY_HEADER; 64];
+        let Ok(Status::Complete((_, headers))) = parse_headers(bytes, &mut room) else {
+            return Err(Malformed);
+        };
+        let value = |name: &str| {
+            let found = headers.iter().find(|header| header.name.eq_ignore_ascii_case(name));
+            found.and_then(|header| str::from_utf8(header.value).ok()).unwrap_or_default()
+        };
+        let member = |name| u64::from_str_radix(value(name), 16).unwrap_or_default();
+        Ok(Head {
+            is_chunked: value("transfer-encoding").eq_ignore_ascii_case("chunked"),
+            length: value("content-length").parse().unwrap_or_default(),
+            from: member("x-server-from"),
+            to: member("x-raft-to"),
+        })
     }
 }

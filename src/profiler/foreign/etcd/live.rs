@@ -14,7 +14,7 @@ use crate::log::Line;
 /// Every member sends at least one message within this time.
 const LEARNING_US: u64 = 2_000_000;
 /// The maximum number of messages that wait until the members are known.
-const MOST_WAITING: usize = 1 << 16;
+const MAX_WAITING: usize = 1 << 16;
 
 /// The state after the members are known.
 #[derive(Debug)]
@@ -61,7 +61,7 @@ impl Live {
         let now_us = sighting.at_us;
         self.waiting.push(sighting);
         let since_us = self.waiting.first().map_or(now_us, |first| first.at_us);
-        let is_full = self.waiting.len() >= MOST_WAITING;
+        let is_full = self.waiting.len() >= MAX_WAITING;
         if now_us < since_us + LEARNING_US && !is_full {
             return Ok(Vec::new());
         }

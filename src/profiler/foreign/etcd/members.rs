@@ -9,10 +9,10 @@ use rustc_hash::FxHashMap;
 use super::frames::kind;
 use super::tap::Sighting;
 use super::tenures::{Change, Tenure, tenures};
-use crate::names::MOST_REPLICAS;
+use crate::names::MAX_REPLICAS;
 
 /// The maximum number of member IDs that are tracked.
-const MOST_MEMBERS: usize = 1_000;
+const MAX_MEMBERS: usize = 1_000;
 
 /// What a stream's messages say of its ends: the members' numbers, 0 if unknown, and addresses.
 #[derive(Clone, Copy, Debug)]
@@ -144,7 +144,7 @@ impl Survey {
             return;
         }
         (ends.members, ends.is_known) = (members, true);
-        if self.members.len() > MOST_MEMBERS || members.0 == 0 || members.1 == 0 {
+        if self.members.len() > MAX_MEMBERS || members.0 == 0 || members.1 == 0 {
             return;
         }
         self.members.extend([members.0, members.1]);
@@ -217,7 +217,7 @@ impl Survey {
             tenures(&self.members, &learners?, &self.changes, began_us, ended_us);
         if ranks < 3 {
             return Err(MembersError::Few);
-        } else if ranks > MOST_REPLICAS {
+        } else if ranks > MAX_REPLICAS {
             return Err(MembersError::Many(ranks));
         }
         let names = (0..ranks as u8).map(|rank| {

@@ -1,4 +1,7 @@
-//! Protocol buffers, as far as etcd's Raft messages need them: nothing is copied.
+//! The fields of etcd's Raft messages that a budget needs.
+
+use prost::Message;
+use prost::encoding::{DecodeContext, decode_key, decode_varint, skip_field};
 
 use super::tenures::{Change, Role};
 
@@ -6,69 +9,55 @@ use super::tenures::{Change, Role};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Malformed;
 
-/// A value of a field.
-#[derive(Clone, Copy, Debug)]
-enum Value<'a> {
-    Number(u64),
-    Bytes(&'a [u8]),
+#[derive(Message)]
+struct WireMessage {
+    #[prost(uint64, tag = "1")]
+    kind: u64,
+    #[prost(uint64, tag = "2")]
+    to: u64,
+    #[prost(uint64, tag = "3")]
+    from: u64,
+    #[prost(uint64, tag = "4")]
+    term: u64,
+    #[prost(uint64, tag = "6")]
+    index: u64,
+    #[prost(message, repeated, tag = "7")]
+    entries: Vec<WireEntry>,
+    #[prost(uint64, tag = "8")]
+    commit: u64,
+    #[prost(message, required, tag = "9")]
+    snapshot: WireSnapshot,
+    #[prost(bool, tag = "10")]
+    reject: bool,
+    #[prost(bytes = "vec", tag = "12")]
+    context: Vec<u8>,
 }
 
-/// The fields of a message: their numbers and values, in order.
-struct Fields<'a>(&'a [u8]);
-
-impl<'a> Fields<'a> {
-    fn number(&mut self) -> Option<u64> {
-        if let [byte @ ..0x80, rest @ ..] = self.0 {
-            // Most numbers, and all tags that matter, are small.
-            self.0 = rest;
-            return Some(u64::from(*byte));
-        }
-        let mut value = 0;
-        for (place, byte) in self.0.iter().enumerate().take(10) {
-            value |= u64::from(byte & 0x7f).checked_shl(place as u32 * 7)?;
-            if *byte < 0x80 {
-                self.0 = &self.0[place + 1..];
-                return Some(value);
-            }
-        }
-        None
-    }
-
-    fn bytes(&mut self, length: u64) -> Option<&'a [u8]> {
-        let (bytes, rest) = self.0.split_at_checked(usize::try_from(length).ok()?)?;
-        self.0 = rest;
-        Some(bytes)
-    }
-
-    fn field(&mut self) -> Option<(u64, Value<'a>)> {
-        let tag = self.number()?;
-        let value = match tag & 7 {
-            0 => Value::Number(self.number()?),
-            1 => Value::Bytes(self.bytes(8)?),
-            2 => {
-                let length = self.number()?;
-                Value::Bytes(self.bytes(length)?)
-            }
-            5 => Value::Bytes(self.bytes(4)?),
-            _ => return None,
-        };
-        Some((tag >> 3, value)).filter(|(number, _)| *number > 0)
-    }
+#[derive(Message)]
+struct WireEntry {
+    #[prost(uint64, tag = "1")]
+    kind: u64,
+    #[prost(uint64, tag = "2")]
+    term: u64,
+    #[prost(uint64, tag = "3")]
+    index: u64,
+    #[prost(bytes = "vec", tag = "4")]
+    data: Vec<u8>,
 }
 
-impl<'a> Iterator for Fields<'a> {
-    type Item = Result<(u64, Value<'a>), Malformed>;
+#[derive(Message)]
+struct WireSnapshot {
+    #[prost(message, required, tag = "2")]
+    metadata: Numbers,
+}
 
-    fn next(&mut self) -> Option<Self::Item> {
-        if self.0.is_empty() {
-            return None;
-        }
-        let field = self.field();
-        if field.is_none() {
-            self.0 = &[];
-        }
-        Some(field.ok_or(Malformed))
-    }
+/// A snapshot's index, or the type of a membership change and its member.
+#[derive(Message)]
+struct Numbers {
+    #[prost(uint64, tag = "2")]
+    first: u64,
+    #[prost(uint64, tag = "3")]
+    second: u64,
 }
 
 /// An entry of the log.
@@ -86,14 +75,7 @@ pub struct Entry {
 
 /// The change of the cluster that an entry has: its type, and the member's number.
 fn change_in(data: &[u8]) -> Option<(u64, Role)> {
-    let (mut kind, mut member) = (0, 0);
-    for field in Fields(data) {
-        match field.ok()? {
-            (2, Value::Number(value)) => kind = value,
-            (3, Value::Number(value)) => member = value,
-            _ => {}
-        }
-    }
+    let Numbers { first: kind, second: member } = Numbers::decode(data).ok()?;
     let role = match kind {
         0 => Role::Voter,
         1 => Role::Removed,
@@ -105,11 +87,40 @@ fn change_in(data: &[u8]) -> Option<(u64, Role)> {
 }
 
 /// Fields of a request in the log: put, delete, transaction, compaction, and what leases need.
-const WRITES: std::ops::RangeInclusive<u64> = 4..=9;
-/// The protobuf tag of an entry's data field.
-const DATA: u8 = 4 << 3 | 2;
+const WRITES: std::ops::RangeInclusive<u32> = 4..=9;
+/// The field of an entry's data.
+const DATA: u32 = 4;
 /// The field that every request of a client has.
-const HEADER: u64 = 100;
+const HEADER: u32 = 100;
+
+/// The number of each field, and the bytes after its key. The last field may be cut off.
+fn fields(mut bytes: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
+    std::iter::from_fn(move || {
+        let ((number, kind), value) = (decode_key(&mut bytes).ok()?, bytes);
+        if skip_field(kind, number, &mut bytes, DecodeContext::default()).is_err() {
+            bytes = &[];
+        }
+        Some((number, value))
+    })
+}
+
+/// The fields that are complete in the start of a message.
+fn start_of<M: Message + Default>(bytes: &[u8]) -> M {
+    let mut message = M::default();
+    let _ = message.merge(bytes);
+    message
+}
+
+impl From<WireEntry> for Entry {
+    fn from(WireEntry { kind, term, index, data }: WireEntry) -> Entry {
+        // Members also write their own attributes, in an older format without a header.
+        let numbers = || fields(&data).map(|(number, _)| number);
+        let is_write = kind == 0
+            && numbers().any(|number| WRITES.contains(&number))
+            && numbers().any(|number| number == HEADER);
+        Entry { term, index, is_write, change: (kind == 1).then(|| change_in(&data)).flatten() }
+    }
+}
 
 impl Entry {
     /// Reads an entry.
@@ -117,24 +128,19 @@ impl Entry {
     /// # Errors
     /// If the entry is malformed.
     pub fn decode(bytes: &[u8]) -> Result<Entry, Malformed> {
-        let mut entry = Entry::default();
-        let (mut is_normal, mut is_change) = (true, false);
-        for field in Fields(bytes) {
-            match field? {
-                (1, Value::Number(kind)) => (is_normal, is_change) = (kind == 0, kind == 1),
-                (2, Value::Number(term)) => entry.term = term,
-                (3, Value::Number(index)) => entry.index = index,
-                (4, Value::Bytes(data)) if is_normal => {
-                    // Members also write their own attributes, in an older format without a header.
-                    let numbers = || Fields(data).map_while(Result::ok).map(|(number, _)| number);
-                    entry.is_write = numbers().any(|number| WRITES.contains(&number))
-                        && numbers().any(|number| number == HEADER);
-                }
-                (4, Value::Bytes(data)) if is_change => entry.change = change_in(data),
-                _ => {}
-            }
-        }
-        Ok(entry)
+        WireEntry::decode(bytes).map(Entry::from).map_err(|_| Malformed)
+    }
+
+    /// Reads the beginning of an entry, of which the rest is missing.
+    pub fn decode_start(bytes: &[u8]) -> Entry {
+        let WireEntry { kind, term, index, .. } = start_of(bytes);
+        // The data is cut off, so only its first field can show a write.
+        let first = fields(bytes).find(|(number, _)| *number == DATA).and_then(|(_, mut data)| {
+            decode_varint(&mut data).ok()?;
+            fields(data).next()
+        });
+        let is_write = kind == 0 && first.is_some_and(|(number, _)| WRITES.contains(&number));
+        Entry { term, index, is_write, change: None }
     }
 }
 
@@ -167,47 +173,12 @@ pub struct RaftMessage {
     pub reads: Option<u64>,
 }
 
-impl Entry {
-    /// Reads the beginning of an entry, of which the rest is missing.
-    pub fn decode_start(bytes: &[u8]) -> Entry {
-        let mut entry = Entry::default();
-        let mut fields = Fields(bytes);
-        let mut is_normal = true;
-        while let Some((number, value)) = fields.field() {
-            match (number, value) {
-                (1, Value::Number(kind)) => is_normal = kind == 0,
-                (2, Value::Number(term)) => entry.term = term,
-                (3, Value::Number(index)) => entry.index = index,
-                _ => {}
-            }
-        }
-        // Parsing stopped at the truncated data field. Read its tag, its length and the request's
-        // first tag.
-        let mut data = Fields(bytes);
-        while data.0.first().is_some_and(|tag| *tag != DATA) && data.field().is_some() {}
-        let first = data.number().and(data.number()).and(data.number());
-        entry.is_write = is_normal && first.is_some_and(|tag| WRITES.contains(&(tag >> 3)));
-        entry
-    }
-}
-
 impl RaftMessage {
     /// Reads the beginning of a message, of which the rest is missing: its type, its ends, its term
     /// and its index come first.
     pub fn decode_start(bytes: &[u8]) -> RaftMessage {
-        let mut message = RaftMessage::default();
-        let mut fields = Fields(bytes);
-        while let Some((number, Value::Number(value))) = fields.field() {
-            match number {
-                1 => message.kind = value,
-                2 => message.to = value,
-                3 => message.from = value,
-                4 => message.term = value,
-                6 => message.index = value,
-                _ => {}
-            }
-        }
-        message
+        let WireMessage { kind, to, from, term, index, .. } = start_of(bytes);
+        RaftMessage { kind, to, from, term, index, ..RaftMessage::default() }
     }
 
     /// Reads a message.
@@ -215,26 +186,14 @@ impl RaftMessage {
     /// # Errors
     /// If the message is malformed.
     pub fn decode(bytes: &[u8]) -> Result<RaftMessage, Malformed> {
-        let mut message = RaftMessage::default();
-        for field in Fields(bytes) {
-            match field? {
-                (1, Value::Number(kind)) => message.kind = kind,
-                (2, Value::Number(to)) => message.to = to,
-                (3, Value::Number(from)) => message.from = from,
-                (4, Value::Number(term)) => message.term = term,
-                (6, Value::Number(index)) => message.index = index,
-                (7, Value::Bytes(entry)) => message.add(Entry::decode(entry)?),
-                (8, Value::Number(commit)) => message.commit = commit,
-                (9, Value::Bytes(snapshot)) => message.snapshot = snapshot_index(snapshot)?,
-                (10, Value::Number(reject)) => message.reject = reject != 0,
-                (12, Value::Bytes(reads)) if !reads.is_empty() => {
-                    let number = reads.iter().fold(0_u64, |sum, byte| sum << 8 | u64::from(*byte));
-                    message.reads = Some(number);
-                }
-                (1..=6 | 8 | 10 | 11, Value::Bytes(_)) | (7 | 9 | 12, _) => return Err(Malformed),
-                _ => {}
-            }
-        }
+        let WireMessage { kind, to, from, term, index, entries, commit, snapshot, reject, context } =
+            WireMessage::decode(bytes).map_err(|_| Malformed)?;
+        let number = context.iter().fold(0_u64, |sum, byte| sum << 8 | u64::from(*byte));
+        let mut message =
+            RaftMessage { kind, to, from, term, index, commit, reject, ..<_>::default() };
+        (message.snapshot, message.reads) =
+            (snapshot.metadata.first, (!context.is_empty()).then_some(number));
+        entries.into_iter().for_each(|entry| message.add(entry.into()));
         Ok(message)
     }
 
@@ -247,18 +206,4 @@ impl RaftMessage {
         let change = entry.change.map(|(member, role)| Change { index: entry.index, member, role });
         self.changes.extend(change);
     }
-}
-
-/// The index in a snapshot's description of itself.
-fn snapshot_index(snapshot: &[u8]) -> Result<u64, Malformed> {
-    for field in Fields(snapshot) {
-        if let (2, Value::Bytes(place)) = field? {
-            for field in Fields(place) {
-                if let (2, Value::Number(index)) = field? {
-                    return Ok(index);
-                }
-            }
-        }
-    }
-    Ok(0)
 }

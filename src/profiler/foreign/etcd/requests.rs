@@ -18,7 +18,7 @@ const CLIENT: Address = Address(0x100);
 /// After this time, a request counts as unanswered.
 const PATIENCE: Micros = Micros::from_seconds(5);
 /// The maximum number of lines that wait for answers.
-const MOST_LINES: usize = 1 << 16;
+const MAX_LINES: usize = 1 << 16;
 
 /// Where a request waits among the lines.
 type Place = u64;
@@ -185,7 +185,7 @@ impl Requests {
             if let Line::Request(request) = line
                 && request.answer.is_none()
                 && now.since(request.at) < PATIENCE
-                && self.lines.len() < MOST_LINES
+                && self.lines.len() < MAX_LINES
             {
                 break;
             }

@@ -14,17 +14,17 @@ use super::sealed::{Records, SealedSurvey, Unsealer, is_record};
 use super::tcp::{Order, Piece, Segment, is_known, segment};
 
 /// The maximum number of connections that are followed at a time.
-const MOST_CONNECTIONS: usize = 1 << 16;
+const MAX_CONNECTIONS: usize = 1 << 16;
 
 /// The maximum of buffered bytes over all connections. It is checked each time this many bytes have
 /// arrived.
-const MOST_HELD_BYTES: usize = 1 << 26;
+const MAX_HELD_BYTES: usize = 1 << 26;
 
 /// This many data segments of a connection are checked for being copies.
 const LOOKED_AT: u32 = 64;
 
 /// The maximum number of messages of a direction that are in flight.
-const MOST_UNDER_WAY: usize = 1 << 12;
+const MAX_UNDER_WAY: usize = 1 << 12;
 
 /// A message that was seen.
 #[derive(Clone, Debug)]
@@ -201,7 +201,7 @@ impl Connection {
         for sighting in new {
             let side = (sighting.stream % 2) as usize;
             let under_way = &mut self.under_way[side];
-            if under_way.len() < MOST_UNDER_WAY {
+            if under_way.len() < MAX_UNDER_WAY {
                 under_way.push_back(self.orders[side].next());
             }
         }
@@ -251,7 +251,7 @@ impl Tap {
         self.overview.segments += u64::from(!segment.data.is_empty());
         self.overview.cut_segments += u64::from(segment.cut > 0);
         self.uncounted += segment.data.len();
-        if self.uncounted > MOST_HELD_BYTES {
+        if self.uncounted > MAX_HELD_BYTES {
             self.hold_less();
         }
         self.copies.translate(&mut segment);
@@ -335,19 +335,19 @@ impl Tap {
     /// never do.
     fn hold_less(&mut self) {
         self.uncounted = 0;
-        if self.connections.values().map(Connection::held).sum::<usize>() > MOST_HELD_BYTES {
-            let share = MOST_HELD_BYTES / self.connections.len().max(1);
+        if self.connections.values().map(Connection::held).sum::<usize>() > MAX_HELD_BYTES {
+            let share = MAX_HELD_BYTES / self.connections.len().max(1);
             self.connections.retain(|_, connection| connection.held() <= share);
         }
     }
 
     /// Drops idle and non-Raft connections if there are too many.
     fn make_room(&mut self, now_us: u64) {
-        if self.connections.len() < MOST_CONNECTIONS {
+        if self.connections.len() < MAX_CONNECTIONS {
             return;
         }
         self.connections.retain(|_, old| old.is_raft() && now_us < old.seen_us + 10_000_000);
-        if self.connections.len() >= MOST_CONNECTIONS {
+        if self.connections.len() >= MAX_CONNECTIONS {
             self.connections.clear();
         }
     }

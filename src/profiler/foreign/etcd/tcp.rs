@@ -8,8 +8,8 @@ use etherparse::{EtherType, LaxNetSlice, LaxSlicedPacket, TransportSlice};
 use super::capture::Packet;
 
 /// The maximum number of bytes that wait for earlier ones, and of their segments.
-const MOST_WAITING_BYTES: usize = 1 << 22;
-const MOST_WAITING: usize = 1 << 12;
+const MAX_WAITING_BYTES: usize = 1 << 22;
+const MAX_WAITING: usize = 1 << 12;
 /// An acknowledgement may be captured this long before the bytes that it covers.
 const GRACE_US: u64 = 10_000;
 /// The longest wait for missing bytes that were not acknowledged.
@@ -188,7 +188,7 @@ impl Order {
     fn look(&mut self, at_us: u64, out: &mut impl FnMut(Piece<'_>)) {
         let waits_us = at_us.saturating_sub(self.waits_since_us);
         let next = self.next.unwrap_or_default();
-        let is_full = self.waiting_bytes > MOST_WAITING_BYTES || self.waiting.len() > MOST_WAITING;
+        let is_full = self.waiting_bytes > MAX_WAITING_BYTES || self.waiting.len() > MAX_WAITING;
         let was_got = self.acknowledged > next && waits_us >= GRACE_US;
         if was_got || waits_us >= LATE_US || is_full {
             self.give_up(out);

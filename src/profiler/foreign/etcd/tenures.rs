@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use laconic_raft::Member;
 
-use crate::names::MOST_REPLICAS;
+use crate::names::MAX_REPLICAS;
 
 /// A member's role after a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -100,7 +100,7 @@ fn usual_number(votes: &[(u64, u64, u64)], began_us: u64, ended_us: u64) -> usiz
         let number = votes.iter().filter(|(since, until, _)| since <= from && from < until).count();
         *lasted.entry(number).or_default() += to - from;
     }
-    let fits = |number: &usize| (3..=MOST_REPLICAS).contains(number);
+    let fits = |number: &usize| (3..=MAX_REPLICAS).contains(number);
     let longest = lasted.iter().max_by_key(|(number, time)| (fits(number), **time));
     longest.map_or(0, |(number, _)| *number)
 }

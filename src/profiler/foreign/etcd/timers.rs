@@ -17,11 +17,11 @@ pub const USUAL_TIMEOUT: Micros = Micros::from_seconds(1);
 /// Followers start an election after one to two timeouts.
 pub const LONGEST_WAIT: u64 = 2;
 /// The longest election timeout that etcd accepts.
-const MOST_TIMEOUT: Micros = Micros::from_seconds(50);
+const MAX_TIMEOUT: Micros = Micros::from_seconds(50);
 /// The maximum number of questions that wait for an answer.
-const MOST_ASKED: usize = 1_024;
+const MAX_ASKED: usize = 1_024;
 /// The minimum number of replies for a round-trip estimate.
-const LEAST_ANSWERS: u64 = 20;
+const MIN_ANSWERS: u64 = 20;
 /// CPU time of a heartbeat or reply in etcd 3.4.23, for sender and receiver together.
 /// `tests/etcd/clusters.py` measures it by comparing three members at 100 and 10 heartbeats per
 /// second.
@@ -101,7 +101,7 @@ impl Timers {
             let link = &mut self.links[link];
             if !is_answer {
                 link.asked.push_back((question, at));
-                if link.asked.len() > MOST_ASKED {
+                if link.asked.len() > MAX_ASKED {
                     link.asked.pop_front();
                 }
             } else if let Some(place) = link.asked.iter().position(|(asked, _)| *asked == question)
@@ -119,7 +119,7 @@ impl Timers {
                 if let Some(before) = self.links[place(from, to)].beat.replace(at) {
                     let gap = at.since(before);
                     // A longer gap means that another member led, or that the capture has a hole.
-                    if gap < MOST_TIMEOUT {
+                    if gap < MAX_TIMEOUT {
                         *self.gaps.entry((gap.0 + 500) / 1_000).or_default() += 1;
                     }
                 }
@@ -144,7 +144,7 @@ impl Timers {
 
     /// The average round trip to the follower that is farthest away.
     fn round_trip(&self) -> Option<Micros> {
-        let known = self.links.iter().filter(|link| link.answers >= LEAST_ANSWERS);
+        let known = self.links.iter().filter(|link| link.answers >= MIN_ANSWERS);
         known.map(|link| Micros(link.waited.0 / link.answers)).max()
     }
 
@@ -156,7 +156,7 @@ impl Timers {
             heartbeat,
             timeout: Micros(heartbeat.0 * ROUND_TRIPS)
                 .max(timeout.unwrap_or_default())
-                .min(MOST_TIMEOUT),
+                .min(MAX_TIMEOUT),
             idle: 2.0 * (self.replicas - 1) as f64 / heartbeat.as_seconds(),
         };
         Vec::from_iter(self.interval().map(|interval| setting(trip.max(interval))))

@@ -44,7 +44,7 @@ pub fn name(kind: u64) -> &'static str {
 }
 
 /// The maximum number of unanswered appends that are tracked per follower.
-const MOST_OPEN: usize = 4_096;
+const MAX_OPEN: usize = 4_096;
 
 /// Entries sent this long after their first sending count as catch-up. Shorter delays come from the
 /// order of capture.
@@ -109,7 +109,7 @@ impl Translator {
                 let newest = &mut self.newest[from.rank()];
                 message.why = link.why(&message, newest).map(Why::Own);
                 link.open.push_back((self.number, message.through().unwrap_or_default()));
-                if link.open.len() > MOST_OPEN {
+                if link.open.len() > MAX_OPEN {
                     link.open.pop_front();
                 }
             }
@@ -157,7 +157,7 @@ impl Link {
         self.sent = self.sent.max(through);
         if newest.back().is_none_or(|(last, _)| *last < through) {
             newest.push_back((through, append.at));
-            if newest.len() > MOST_OPEN {
+            if newest.len() > MAX_OPEN {
                 newest.pop_front();
             }
         }

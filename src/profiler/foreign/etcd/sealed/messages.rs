@@ -9,7 +9,7 @@ use crate::etcd::frames::kind;
 use crate::etcd::protobuf::RaftMessage;
 
 /// The maximum number of questions that wait for an answer.
-const MOST_ASKED: usize = 4_096;
+const MAX_ASKED: usize = 4_096;
 
 /// What a leader has asked a follower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,7 +86,7 @@ impl Unsealer {
     fn ask(&mut self, Stream { from, to, .. }: Stream, question: Asked) {
         let asked = &mut self.link(from, to).asked;
         asked.push_back(question);
-        if asked.len() > MOST_ASKED {
+        if asked.len() > MAX_ASKED {
             asked.pop_front();
         }
     }

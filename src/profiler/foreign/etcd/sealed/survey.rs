@@ -7,16 +7,16 @@ use rustc_hash::FxHashMap;
 
 use super::lengths::{ALIVE, NOTICES, Stream};
 use super::messages::Unsealer;
-use crate::names::MOST_REPLICAS;
+use crate::names::MAX_REPLICAS;
 
 /// What TLS adds to a record: in version 1.3, and in 1.2 with the usual ciphers.
 const OVERHEADS: [u32; 3] = [17, 24, 16];
 /// The possible lengths of a member's shortest message, apart from appends.
 const SHORTEST: std::ops::RangeInclusive<u32> = 50..=90;
 /// The minimum number of records of a busy stream.
-const LEAST_RECORDS: u64 = 5;
+const MIN_RECORDS: u64 = 5;
 /// The maximum number of lengths of a stream that are counted.
-const MOST_LENGTHS: usize = 1_000;
+const MAX_LENGTHS: usize = 1_000;
 
 /// How often each length came in a stream.
 #[derive(Clone, Debug)]
@@ -56,7 +56,7 @@ impl SealedSurvey {
     pub fn take_in(&mut self, stream: u64, way: (SocketAddr, SocketAddr), length: u32) {
         let new = || Seen { way, lengths: BTreeMap::new() };
         let lengths = &mut self.streams.entry(stream).or_insert_with(new).lengths;
-        if lengths.len() < MOST_LENGTHS || lengths.contains_key(&length) {
+        if lengths.len() < MAX_LENGTHS || lengths.contains_key(&length) {
             *lengths.entry(length).or_default() += 1;
         }
     }
@@ -73,12 +73,12 @@ impl SealedSurvey {
         };
         // Drop the request direction of each stream, which carries almost nothing.
         self.streams.retain(|_, seen| {
-            let is_busy = seen.load(overhead) >= LEAST_RECORDS && seen.base(overhead).is_some();
+            let is_busy = seen.load(overhead) >= MIN_RECORDS && seen.base(overhead).is_some();
             has_appends(seen) || seen.count(&ALIVE, overhead) > 0 || is_busy
         });
         let members: BTreeSet<SocketAddr> = self.streams.values().map(|seen| seen.way.0).collect();
         let members: Vec<SocketAddr> = members.into_iter().collect();
-        if !(3..=MOST_REPLICAS).contains(&members.len()) {
+        if !(3..=MAX_REPLICAS).contains(&members.len()) {
             return None;
         }
         let number = |at: &SocketAddr| members.binary_search(at).map_or(0, |rank| rank as u64 + 1);
