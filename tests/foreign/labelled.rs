@@ -14,9 +14,11 @@ use serde_json::Value;
 use super::learn::{REPLICAS, datagrams_in, explained, unpacked};
 
 /// Each run, and the problem that its author should fix first.
-const RUNS: [(&str, Disease); 18] = [
+const RUNS: [(&str, Disease); 22] = [
     ("p01-run", Disease::CommitAlone),
     ("p01-crash", Disease::CommitAlone),
+    ("p02-run", Disease::OneByOne),
+    ("p02-crash", Disease::Unanswered),
     ("p04-run", Disease::LateAnswers),
     ("p04-crash", Disease::LateAnswers),
     ("p05-run", Disease::ForgottenEntries),
@@ -27,6 +29,8 @@ const RUNS: [(&str, Disease); 18] = [
     ("p09-crash", Disease::OneByOne),
     ("p10-run", Disease::RefusalsFirst),
     ("p10-crash", Disease::LostWaiting),
+    ("p11-run", Disease::OneByOne),
+    ("p11-crash", Disease::OneByOne),
     ("p12-run", Disease::OneEntryAtATime),
     ("p12-crash", Disease::OneEntryAtATime),
     ("p16-run", Disease::EmptyEntries),
@@ -61,7 +65,7 @@ fn share_right(run: &str, explained: &[(Line, Option<Inferred>)]) -> f64 {
         }
         let delivery = (datagram.at, datagram.from.unwrap(), to, datagram.bytes);
         let why = found.get_mut(&delivery).map(|causes| causes.remove(0));
-        let is_right = why.is_some_and(|why| {
+        let is_right = why.map_or(truth == "other", |why| {
             let is_own = matches!(why, Why::Own(_));
             is_own != cause.is_empty() && truth.split('/').any(|name| name == why.cause().name())
         });
@@ -101,4 +105,39 @@ fn findings_name_the_types_and_fields_of_the_program() {
     let (_, learnt) = explained(&datagrams, &lexicon, &[]);
     let first = &learnt.symptoms[0];
     assert!(first.what.contains("(`append`) carry a new `leader_commit`"), "{}", first.what);
+}
+
+/// Edits the messages of a run with one election and no resends, and returns the findings.
+fn findings_after(edit: impl Fn(&mut Value, usize)) -> Vec<Disease> {
+    let mut datagrams = datagrams_in("labelled/p11-run.jsonl.gz");
+    for (place, datagram) in datagrams.iter_mut().enumerate() {
+        edit(&mut datagram.body, place);
+    }
+    let (_, learnt) = explained(&datagrams, &suggest(&datagrams, REPLICAS).lexicon, &[]);
+    learnt.symptoms.iter().map(|symptom| symptom.disease).collect()
+}
+
+#[test]
+fn a_misleading_term_or_index_causes_no_false_finding() {
+    let change = |body: &mut Value, kind: &str, key: &str, new: &dyn Fn(u64) -> Value| {
+        if let Some(old) = body[key].as_u64().filter(|_| body["type"] == kind) {
+            body[key] = new(old);
+        }
+    };
+    let cases: [(&str, &str, &str, fn(u64, usize) -> Value); 6] = [
+        ("no term in a vote request", "VoteRequest", "newterm", |_, _| Value::Null),
+        ("the term before the election", "VoteRequest", "newterm", |term, _| (term - 1).into()),
+        ("a term in appends that differs", "AppendEntry", "term", |term, _| (term + 1).into()),
+        ("a counter called term", "update", "term", |_, place| (place % 7).into()),
+        ("an index that sometimes stands still", "AppendEntry", "lastIndex", |n, _| {
+            (n - n / 9).into()
+        }),
+        ("a count of keys in replies", "AppendEntryResponse", "loglength", |n, _| (n / 2).into()),
+    ];
+    for (name, kind, key, new) in cases {
+        let found = findings_after(|body, place| change(body, kind, key, &|old| new(old, place)));
+        assert_eq!(found.first(), Some(&Disease::OneByOne), "{name}: {found:?}");
+        let wrong = [Disease::NeedlessElection, Disease::ElectionStorm, Disease::HastyResends];
+        assert!(!found.iter().any(|disease| wrong.contains(disease)), "{name}: {found:?}");
+    }
 }

@@ -50,6 +50,10 @@ pub struct RaftTextArguments {
     pub force: bool,
 }
 
+/// How many messages show what the lines of a log look like.
+const START_MESSAGES: usize = 100;
+const YEAR_US: u64 = 365 * 86_400_000_000;
+
 /// A member's log.
 struct Source<'a> {
     path: &'a Path,
@@ -57,6 +61,8 @@ struct Source<'a> {
     kept: Option<Vec<u8>>,
     /// The timestamp format of this log.
     times: TimeReader,
+    /// Whether the first message has lost part of its sender or of its time.
+    is_cut: bool,
 }
 
 impl Source<'_> {
@@ -65,14 +71,36 @@ impl Source<'_> {
     }
 
     fn of(path: &Path) -> Result<Source<'_>, Failure> {
-        let mut source = Source { path, kept: None, times: TimeReader::default() };
+        let mut source = Source { path, kept: None, times: TimeReader::default(), is_cut: false };
         if !std::fs::metadata(path).is_ok_and(|found| found.is_file()) {
             let mut kept = Vec::new();
             let read = open_text(path).and_then(|mut input| input.read_to_end(&mut kept));
             read.map_err(|error| source.wrong(&error))?;
             source.kept = Some(kept);
         }
+        source.learn_start()?;
         Ok(source)
+    }
+
+    /// `tail -c` and log rotation can cut the first line anywhere, so the next lines must say what
+    /// it should look like.
+    fn learn_start(&mut self) -> Result<(), Failure> {
+        let mut log = self.open()?;
+        let start = std::iter::from_fn(|| log.next_message().transpose()).take(START_MESSAGES);
+        let start: Vec<Logged> = start.collect::<Result<_, _>>().map_err(|e| self.wrong(&e))?;
+        self.times = log.times();
+        if let [first, rest @ ..] = &start[..] {
+            let ids =
+                || rest.iter().flat_map(|found| [&found.description.from, &found.description.to]);
+            let sender = &first.description.from;
+            let is_part_of_id =
+                ids().all(|id| id != sender) && ids().any(|id| id.ends_with(sender));
+            let again = self.open()?.next_message().map_err(|error| self.wrong(&error))?;
+            let apart =
+                again.zip(rest.last()).map_or(0, |(first, last)| first.at.0.abs_diff(last.at.0));
+            self.is_cut = is_part_of_id || apart > YEAR_US;
+        }
+        Ok(())
     }
 
     fn open(&self) -> Result<Log<Stream>, Failure> {
@@ -80,7 +108,11 @@ impl Source<'_> {
             Some(kept) => Box::new(Cursor::new(kept.clone())),
             None => open_text(self.path).map_err(|error| self.wrong(&error))?,
         };
-        Ok(Log::new(input, self.times.clone()))
+        let mut log = Log::new(input, self.times.clone());
+        if self.is_cut {
+            log.next_message().map_err(|error| self.wrong(&error))?;
+        }
+        Ok(log)
     }
 }
 
@@ -190,6 +222,11 @@ fn choose(
 pub fn import(arguments: &RaftTextArguments) -> Result<(Value, Option<Live>), Failure> {
     let sources: Result<Vec<_>, _> = arguments.logs.iter().map(|path| Source::of(path)).collect();
     let mut sources = sources?;
+    for other in
+        Vec::from_iter(sources.iter().filter(|log| !log.is_cut).map(|log| log.times.clone()))
+    {
+        sources.iter_mut().for_each(|source| source.times.align(&other));
+    }
     let first = &arguments.logs[0].display();
     let wrong = |reason: String| Failure::input(format!("{first}: {reason}"));
     let wanted = arguments.group.as_deref();

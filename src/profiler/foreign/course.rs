@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use laconic_raft::{Kind, Member};
 use laconic_records::archive::datagram::{Datagram, omits_zeros};
 use laconic_records::{Address, AnswerKind, OperationKind, Text};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::lexicon::Lexicon;
 use super::lexicon::path::entries_at;
@@ -70,7 +70,11 @@ pub fn lines(datagrams: &[Datagram], lexicon: &Lexicon, replicas: usize) -> Vec<
                     message.called = Some(laconic_util::text_file::printable(name).into());
                     lexicon.read_as(body, &mut message, omits_zeros);
                     if message.kind == Some(Kind::Append) && message.entries > Some(0) {
-                        let sent = lexicon.entries(body, *to).unwrap_or_default();
+                        let mut sent = lexicon.entries(body, *to).unwrap_or_default();
+                        if message.entries == Some(1) && sent.is_string() && sent == body["key"] {
+                            // Two puts can have the same key, but not the same MID.
+                            sent = json!([[sent, body["MID"]]]);
+                        }
                         if message.index.is_none() {
                             message.index = Some(entries.index_before(from, &sent));
                         }

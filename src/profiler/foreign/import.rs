@@ -21,7 +21,7 @@ use super::symptoms::{Fields, Symptom, SymptomKind, Symptoms};
 pub use silence::Silences;
 
 /// The maximum number of non-Raft message types that are counted separately.
-const MOST_NAMES: usize = 50;
+const MAX_NAMES: usize = 50;
 
 /// Totals of a log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -255,8 +255,7 @@ impl Importer {
             }
             let name = message.called.as_deref().unwrap_or("other");
             let is_new = !self.tally.others.contains_key(name);
-            let name =
-                if is_new && self.tally.others.len() >= MOST_NAMES { "others" } else { name };
+            let name = if is_new && self.tally.others.len() >= MAX_NAMES { "others" } else { name };
             *self.tally.others.entry(name.to_owned()).or_default() += 1;
             if let Some(bytes) = message.bytes {
                 *self.tally.others_bytes.entry(name.to_owned()).or_default() += u64::from(bytes);

@@ -173,13 +173,13 @@ const GONE_AFTER: u64 = 15;
 /// A vote request this many round trips after the previous one starts a new campaign.
 const RESTART_AFTER: u64 = 60;
 /// The initial and minimum estimate of the round-trip time.
-const LEAST_TRIP: Micros = Micros::from_millis(1);
+const MIN_TRIP: Micros = Micros::from_millis(1);
 
 impl Inference {
     /// For `replicas` replicas.
     pub fn new(replicas: usize, timing: Timing) -> Inference {
         let members = vec![View::default(); replicas];
-        let (terms, trip, beat) = (BTreeMap::new(), LEAST_TRIP, Micros(0));
+        let (terms, trip, beat) = (BTreeMap::new(), MIN_TRIP, Micros(0));
         Inference { replicas, members, terms, timing, trip, beat }
     }
 
@@ -377,7 +377,7 @@ impl Inference {
             let follower = &mut led.followers[member.rank()];
             if let Some(since) = follower.waits_since.take() {
                 let trip = at.since(since).min(Micros(self.trip.0 * 4));
-                self.trip = Micros((self.trip.0 * 7 + trip.0) / 8).max(LEAST_TRIP);
+                self.trip = Micros((self.trip.0 * 7 + trip.0) / 8).max(MIN_TRIP);
             }
             if let Why::Reject(_) = why {
                 follower.refused |= member == message.from;

@@ -5,7 +5,7 @@ use laconic_raft::{Cause, Kind, Micros, Why};
 use super::message::SeenMessage;
 
 /// The maximum number of samples that are kept of each.
-const MOST_SAMPLES: usize = 10_000;
+const MAX_SAMPLES: usize = 10_000;
 
 /// What was seen of a program's timers.
 #[derive(Clone, Debug)]
@@ -108,7 +108,7 @@ impl Steady {
 }
 
 fn keep(samples: &mut Vec<u64>, since: Option<Micros>, at: Micros) {
-    if let Some(since) = since.filter(|_| samples.len() < MOST_SAMPLES) {
+    if let Some(since) = since.filter(|_| samples.len() < MAX_SAMPLES) {
         samples.push(at.since(since).0);
     }
 }

@@ -26,7 +26,7 @@ pub use read::{Log, Logged};
 pub use time::TimeReader;
 
 /// The maximum number of messages that wait for a duplicate in another log.
-const MOST_WAITING: usize = 1 << 16;
+const MAX_WAITING: usize = 1 << 16;
 
 /// Merges the logs of several members in time order. A message logged by both sender and receiver
 /// counts once. Equal descriptions in two logs are paired in order.
@@ -75,7 +75,7 @@ impl Logs {
         self.open.entry(description.clone()).or_default().push_back((log, place));
         let message = description.message(at, from, to);
         self.waiting.push_back((description, message));
-        Ok(if self.waiting.len() > MOST_WAITING { self.release() } else { None })
+        Ok(if self.waiting.len() > MAX_WAITING { self.release() } else { None })
     }
 
     /// Like [`Logs::add`], for a message from [`find`].

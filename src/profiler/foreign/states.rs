@@ -31,7 +31,7 @@ struct State {
 const ALL_SENT: Micros = Micros::from_millis(500);
 
 /// The maximum number of puts whose places are remembered.
-const MOST_PLACES: usize = 1 << 20;
+const MAX_PLACES: usize = 1 << 20;
 
 /// Infers the changes of state.
 #[derive(Clone, Debug)]
@@ -115,7 +115,9 @@ impl States {
                 self.commit(at, to, through, out);
             }
             Some(Kind::VoteReply) if is_yes => {
-                let stands = self.members[to.rank()].stands.map_or(term, |(term, _)| term);
+                // The term of the request is 0 if it could not be read.
+                let stands = self.members[to.rank()].stands.map(|(term, _)| term);
+                let stands = stands.filter(|term| *term > 0).unwrap_or(term);
                 let votes = self.votes.entry((stands, to)).or_default();
                 votes.insert(from);
                 if votes.len() == self.others_needed && self.members[to.rank()].leads.is_none() {
@@ -158,9 +160,9 @@ impl States {
             let next = entry.map_or(state.given + 1, |entry| entry.index);
             (state.given, state.given_at) = (next, at);
             let index = state.given;
-            if self.places.len() >= MOST_PLACES {
+            if self.places.len() >= MAX_PLACES {
                 // Puts from so long ago have their answers.
-                let last = index.saturating_sub(MOST_PLACES as Index / 2);
+                let last = index.saturating_sub(MAX_PLACES as Index / 2);
                 self.places.retain(|_, (_, index)| *index > last);
             }
             self.places.insert(request, (term, index));

@@ -174,6 +174,41 @@ fn the_same_messages_are_the_same_run_in_every_kind_of_log() {
     }
 }
 
+/// The other logs have the first message too, so nothing is lost.
+#[test]
+fn a_log_that_is_cut_anywhere_in_its_first_line_gives_the_same_run() {
+    let folder = tempfile::tempdir().unwrap();
+    let run = folder.path().join("run");
+    let epoch = |line: &str| format!("{} {}", micros(parts(line).0), parts(line).1);
+    let long_ids = |line: &str| {
+        let (time, text) = parts(line);
+        format!("{time} ab{}", text.replacen("->", "->ab", 1))
+    };
+    for form in [str::to_owned, epoch, long_ids] as [fn(&str) -> String; 3] {
+        let logs = logs().map(|log| log.lines().map(|line| form(line) + "\n").collect::<String>());
+        let mut bytes = logs.clone().map(String::into_bytes);
+        assert!(import(&bytes, &run, &[]).status.success());
+        let expected = told(&run);
+        for cut in (1..logs[1].find("Msg").unwrap()).filter(|cut| *cut < 12 || cut % 2 == 1) {
+            bytes[1] = logs[1][cut..].into();
+            assert!(import(&bytes, &run, &[]).status.success());
+            assert_eq!(told(&run), expected, "{}", &logs[1][cut..][..60]);
+        }
+    }
+}
+
+#[test]
+fn a_log_without_dates_takes_them_from_the_others() {
+    let folder = tempfile::tempdir().unwrap();
+    let run = folder.path().join("run");
+    let mut bytes = logs().map(String::into_bytes);
+    assert!(import(&bytes, &run, &[]).status.success());
+    let expected = told(&run);
+    bytes[0] = logs()[0].lines().flat_map(|line| [&line[11..], "\n"]).collect::<String>().into();
+    assert!(import(&bytes, &run, &[]).status.success());
+    assert_eq!(told(&run), expected);
+}
+
 /// CockroachDB logs all ranges of a node into one file.
 #[test]
 fn of_several_groups_one_is_chosen() {

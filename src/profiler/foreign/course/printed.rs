@@ -38,10 +38,10 @@ fn python_place(line: &str) -> Option<String> {
 }
 
 /// The maximum length of a quoted line, in characters.
-const MOST_LETTERS: usize = 200;
+const MAX_LETTERS: usize = 200;
 
 fn short(line: &str) -> String {
-    laconic_util::text_file::printable(&line.trim().chars().take(MOST_LETTERS).collect::<String>())
+    laconic_util::text_file::printable(&line.trim().chars().take(MAX_LETTERS).collect::<String>())
 }
 
 #[cfg(test)]

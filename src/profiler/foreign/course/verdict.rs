@@ -220,9 +220,11 @@ fn unanswered(outcome: &Value, datagrams: &[Datagram]) -> Option<Symptom> {
         let before = datagrams.partition_point(|sent| sent.at <= at);
         let own = |sent: &&Datagram| sent.from.is_some_and(|from| from.to_string() == to);
         let leader = datagrams[..before].iter().rev().find(own)?.body["leader"].as_str()?;
+        let has_ended = |end: &Value| end["replica"] == leader && time(end, "at_us") <= at;
         Some(match leader {
             leader if leader == to => "the leader",
             "FFFF" => "a replica that knew no leader",
+            _ if list(outcome, "ends").iter().any(has_ended) => "a follower whose leader had died",
             _ => "a follower that knew the leader",
         })
     };

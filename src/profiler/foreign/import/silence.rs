@@ -10,7 +10,7 @@ use crate::log::Line;
 use crate::message::SeenMessage;
 
 /// The maximum number of lines that wait.
-const MOST_WAITING: usize = 1 << 16;
+const MAX_WAITING: usize = 1 << 16;
 /// A leader that misses this many heartbeats counts as down.
 const HEARTBEATS: u64 = 3;
 /// The number of gaps used to estimate the heartbeat interval.
@@ -72,7 +72,7 @@ impl Silences {
             _ => self.leader.is_none(),
         };
         self.lines.push_back(line);
-        if is_certain || self.lines.len() >= MOST_WAITING {
+        if is_certain || self.lines.len() >= MAX_WAITING {
             self.certain = self.lines.len();
         }
     }

@@ -58,7 +58,7 @@ pub(super) fn first_index(lexicon: &mut Lexicon, groups: &[Group<'_>], omits_zer
 }
 
 /// Infers whether a reply names the last confirmed index or the next wanted one, by comparing
-/// replies with their appends.
+/// replies with their appends. Drops a number that is neither.
 pub(super) fn answers_by_index(lexicon: &mut Lexicon, groups: &[Group<'_>], omits_zeros: bool) {
     let known = lexicon.clone();
     let mut newest: BTreeMap<Member, u64> = BTreeMap::new();
@@ -93,8 +93,11 @@ pub(super) fn answers_by_index(lexicon: &mut Lexicon, groups: &[Group<'_>], omit
     for (place, counts) in differences {
         let usual =
             counts.iter().max_by_key(|(_, count)| **count).map(|(difference, _)| *difference);
+        let near: usize = counts.range(-1..=1).map(|(_, count)| count).sum();
+        let is_index = near * 4 >= counts.values().sum();
         let form = &mut lexicon.message[place];
         match usual {
+            _ if !is_index => (form.index, form.next_index) = (None, None),
             Some(1) if form.index.is_some() => form.next_index = form.index.take(),
             Some(-1) if form.next_index.is_some() => form.index = form.next_index.take(),
             _ => {}

@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use laconic_raft::{Cause, Kind, Member};
+use laconic_records::archive::datagram::Datagram;
 use serde_json::Value;
 
-use super::forms::{Form, Yes};
+use super::forms::{Form, Lexicon, Yes};
 use super::groups::{Data, Group, fields, has_data, text_of};
 use super::path::{Path, entries, entries_at, truth, whole};
-use super::words::{BEFORE, COMMIT, INDEX, NO, TERM, VOTE, YES, hints, words};
+use super::words::{BEFORE, COMMIT, INDEX, NO, VOTE, YES, hints, is_term, words};
 
 /// Finds Raft's fields in the messages of a group.
 ///
@@ -22,10 +23,15 @@ pub(super) fn form(
 ) -> Form {
     let columns = Columns::of(group);
     // Skip the terms of entries. The message's own term appears in all kinds of message.
-    let is_term = |name: &str| hints(name, &TERM) && !hints(name, &["prev", "last", "log", "entr"]);
+    let is_of_entry = |name: &str| {
+        ["prev", "last", "log", "entr"]
+            .iter()
+            .any(|stem| words(name).iter().any(|word| word.starts_with(stem)))
+    };
+    let is_own_term = |name: &str| is_term(name) && !is_of_entry(name) && never_falls(group, name);
     let is_own =
         |name: &str, _: &[Value]| (!shared.iter().any(|key| key == name), words(name).len());
-    let term = columns.best_number(is_term, is_own).or_else(|| columns.rises_seldom(shared));
+    let term = columns.best_number(is_own_term, is_own).or_else(|| columns.rises_seldom(shared));
     let title = group.title();
     let mut form = Form {
         kind: kind.name().to_owned(),
@@ -39,7 +45,7 @@ pub(super) fn form(
         commit: None,
         yes: None,
     };
-    let is_taken = |name: &str| term.as_deref() == Some(name) || hints(name, &TERM);
+    let is_taken = |name: &str| term.as_deref() == Some(name) || is_term(name);
     match kind {
         Kind::Append => {
             // A commit notice may repeat an entry that another message already carried.
@@ -64,7 +70,10 @@ pub(super) fn form(
                     && !inside(name)
                     && commit.as_deref() != Some(name)
             };
-            let places = sent.as_ref().map(|path| Places::of(group, path)).unwrap_or_default();
+            let places = sent
+                .as_ref()
+                .map(|path| Places::of(&group.datagrams, path, data))
+                .unwrap_or_default();
             let is_wrong = |name: &str, _: &[Value]| (!places.fit(name), !hints(name, &BEFORE));
             let found = columns.best_number(is_index, is_wrong).filter(|path| places.fit(path));
             match found.filter(|_| !form.whole_log).map(Path) {
@@ -96,6 +105,36 @@ pub(super) fn form(
     form
 }
 
+/// Drops an index of appends that the whole run contradicts. A form can have its index from
+/// heartbeats, which have no entries to test it with.
+pub(super) fn check_indexes(lexicon: &mut Lexicon, datagrams: &[Datagram], data: &Data) {
+    for form in &mut lexicon.message {
+        let (Some(entries), Some(index)) =
+            (&form.entries, form.index.as_ref().or(form.next_index.as_ref()))
+        else {
+            continue;
+        };
+        let fits =
+            |sent: &&Datagram| sent.to.first().is_some_and(|(to, _)| form.fits(&sent.body, *to));
+        if !Places::of(&Vec::from_iter(datagrams.iter().filter(fits)), &entries.0, data)
+            .fit(&index.0)
+        {
+            (form.index, form.next_index) = (None, None);
+        }
+    }
+    let mut with_entries = lexicon.message.iter().filter(|form| form.entries.is_some()).peekable();
+    let has_no_index = with_entries.peek().is_some()
+        && with_entries
+            .all(|form| form.index.is_none() && form.next_index.is_none() && !form.whole_log);
+    if has_no_index {
+        // The entries get numbers of our own, which no number in a reply can match.
+        for form in lexicon.message.iter_mut().filter(|form| form.kind == Kind::AppendReply.name())
+        {
+            (form.index, form.next_index) = (None, None);
+        }
+    }
+}
+
 /// The values of a group's messages, by path.
 struct Columns {
     values: BTreeMap<String, Vec<Value>>,
@@ -103,13 +142,13 @@ struct Columns {
 }
 
 /// The maximum number of messages of a group that are looked into.
-const MOST_SAMPLES: usize = 400;
+const MAX_SAMPLES: usize = 400;
 
 impl Columns {
     fn of(group: &Group<'_>) -> Columns {
         let mut values: BTreeMap<String, Vec<Value>> = BTreeMap::new();
         // Sample the whole run, because the first messages carry no entries.
-        let step = (group.datagrams.len() / MOST_SAMPLES).max(1);
+        let step = (group.datagrams.len() / MAX_SAMPLES).max(1);
         let mut messages = 0;
         for datagram in group.datagrams.iter().step_by(step) {
             messages += 1;
@@ -223,39 +262,55 @@ fn grows(group: &Group<'_>, path: &str) -> bool {
     longest >= 5 && same > 5 && same > other * 9
 }
 
-/// The maximum number of appends whose entries are looked at.
-const MOST_APPENDS: usize = 2_000;
+/// Whether the number at `path` rarely falls from one message of a sender to its next.
+fn never_falls(group: &Group<'_>, path: &str) -> bool {
+    let (path, mut last, mut falls) = (Path(path.to_owned()), BTreeMap::new(), 0);
+    for datagram in &group.datagrams {
+        let number = datagram.to.first().and_then(|(to, _)| whole(&*path.of(&datagram.body, *to)?));
+        falls += usize::from(number.is_some_and(|now| last.insert(datagram.from, now) > Some(now)));
+    }
+    // A reply may repeat the term of a late request.
+    falls <= 1 + group.datagrams.len() / 10
+}
 
 /// The first entry of each append with its datagram, to check candidate index fields.
 #[derive(Default)]
-struct Places<'a>(Vec<(String, Member, &'a Value)>);
+struct Places<'a>(Vec<(String, Member, &'a Datagram)>);
 
 impl<'a> Places<'a> {
-    fn of(group: &Group<'a>, entries_path: &str) -> Places<'a> {
+    fn of(datagrams: &[&'a Datagram], entries_path: &str, data: &Data) -> Places<'a> {
         let path = Path(entries_path.to_owned());
-        let with_entries = group.datagrams.iter().filter_map(|datagram| {
+        let with_entries = datagrams.iter().filter_map(|datagram| {
             let (to, _) = datagram.to.first()?;
             let sent = path.of(&datagram.body, *to)?;
-            let first = entries_at(&sent).into_iter().next()?;
-            Some((first.to_string(), *to, &datagram.body))
+            let mut first = entries_at(&sent).into_iter().next()?.to_string();
+            if !sent.is_array() && !sent.is_object() {
+                // The entry is spread over the datagram, and its key alone does not identify it.
+                let parts = datagram.body.as_object()?.values();
+                first.extend(parts.filter(|part| has_data(part, data)).map(Value::to_string));
+            }
+            Some((first, *to, *datagram))
         });
-        Places(with_entries.take(MOST_APPENDS).collect())
+        Places(with_entries.collect())
     }
 
-    /// Whether the number at `path` behaves like a log index: equal for the same entry and
-    /// different for different entries.
+    /// Whether the number at `path` behaves like a log index over the whole run: an entry keeps its
+    /// number, and a leader gives different entries different numbers. A count of keys or of
+    /// committed entries does not. Without an index, the entries themselves give the order.
     fn fit(&self, path: &str) -> bool {
         let path = Path(path.to_owned());
-        let mut known: BTreeMap<&str, i64> = BTreeMap::new();
+        let mut known: BTreeMap<(Option<Member>, &str), i64> = BTreeMap::new();
         let (mut same, mut all) = (0, 0);
-        for (entry, to, body) in &self.0 {
-            let Some(index) = path.of(body, *to).and_then(|value| whole(&value)) else {
+        for (entry, to, datagram) in &self.0 {
+            let Some(index) = path.of(&datagram.body, *to).and_then(|value| whole(&value)) else {
                 continue;
             };
             all += 1;
-            same += usize::from(*known.entry(entry).or_insert(index) == index);
+            same += usize::from(*known.entry((datagram.from, entry)).or_insert(index) == index);
         }
-        let indexes: BTreeSet<i64> = known.values().copied().collect();
-        same * 10 >= all * 9 && indexes.len() * 2 >= known.len()
+        let indexes: BTreeSet<_> =
+            known.iter().map(|((leader, _), index)| (leader, index)).collect();
+        // A leader that is elected again may replace a few of its entries.
+        same * 10 >= all * 9 && indexes.len() * 50 >= known.len() * 49
     }
 }

@@ -15,7 +15,7 @@ const COMMON: [&str; 5] = ["src", "dst", "leader", "type", "MID"];
 /// The longest delay of a reply.
 const PROMPT: Micros = Micros::from_millis(50);
 /// The maximum number of values of a key that tells sorts apart.
-const MOST_SORTS: usize = 12;
+const MAX_SORTS: usize = 12;
 /// `leader` while none is known.
 const EVERYONE: &str = "FFFF";
 /// How deep values are looked for.
@@ -166,7 +166,7 @@ fn sorting_key(datagrams: &[&Datagram]) -> Option<String> {
         for (key, value) in object.iter().filter(|(key, _)| !COMMON.contains(&key.as_str())) {
             if let Some(text) = value.as_str() {
                 let known = values.entry(key).or_default();
-                if known.len() <= MOST_SORTS {
+                if known.len() <= MAX_SORTS {
                     known.insert(text);
                 }
             }
@@ -174,7 +174,7 @@ fn sorting_key(datagrams: &[&Datagram]) -> Option<String> {
     }
     let hint = |text: &&&str| [&VOTE[..], &APPEND, &REPLY].iter().any(|stems| hints(text, stems));
     let tells = |known: &BTreeSet<&str>| {
-        (2..=MOST_SORTS).contains(&known.len())
+        (2..=MAX_SORTS).contains(&known.len())
             && known.iter().filter(hint).count() * 2 > known.len()
     };
     values.into_iter().find(|(_, known)| tells(known)).map(|(key, _)| key.clone())

@@ -8,7 +8,7 @@ use laconic_raft::Kind;
 use laconic_records::archive::datagram::{Datagram, omits_zeros};
 
 use super::counting::{answers_by_index, first_index};
-use super::fields::form;
+use super::fields::{check_indexes, form};
 use super::forms::{Condition, Form, Lexicon};
 use super::groups::{Group, data, groups};
 use super::path::Path;
@@ -79,6 +79,7 @@ pub fn suggest(datagrams: &[Datagram], replicas: usize) -> Suggestion {
         }
     }
     let omits_zeros = omits_zeros(datagrams);
+    check_indexes(&mut lexicon, datagrams, &data);
     first_index(&mut lexicon, &groups, omits_zeros);
     answers_by_index(&mut lexicon, &groups, omits_zeros);
     // The order of the kinds, so that a person finds them.

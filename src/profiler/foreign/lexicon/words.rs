@@ -93,7 +93,7 @@ pub const NO: [&str; 12] = [
 /// Pre-votes.
 pub const PRE: [&str; 3] = ["pre", "prevote", "trial"];
 /// Terms.
-pub const TERM: [&str; 10] = [
+const TERM: [&str; 10] = [
     "t",
     "term",
     "trm",
@@ -105,6 +105,10 @@ pub const TERM: [&str; 10] = [
     "electionterm",
     "currentterm",
 ];
+/// Whether `name` is that of a term. Some run their words together, as in `newterm`.
+pub fn is_term(name: &str) -> bool {
+    hints(name, &TERM) || words(name).iter().any(|word| word.ends_with("term"))
+}
 /// Commit indexes.
 pub const COMMIT: [&str; 6] = ["commit", "cmt", "ci", "applied", "lc", "leadercommit"];
 /// Indexes.

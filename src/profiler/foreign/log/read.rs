@@ -17,7 +17,7 @@ use crate::message::SeenMessage;
 use crate::names::{Names, TooMany};
 
 /// The maximum length of a line.
-const MOST_LINE_BYTES: u64 = 1 << 20;
+const MAX_LINE_BYTES: u64 = 1 << 20;
 
 /// Why a log cannot be read. Each prints as one line.
 #[derive(Debug, thiserror::Error)]
@@ -145,11 +145,11 @@ impl<R: BufRead> LogReader<R> {
             self.text.clear();
             self.line += 1;
             let read =
-                self.input.by_ref().take(MOST_LINE_BYTES).read_until(b'\n', &mut self.text)?;
+                self.input.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', &mut self.text)?;
             if read == 0 {
                 return Ok(None);
             }
-            if read as u64 == MOST_LINE_BYTES {
+            if read as u64 == MAX_LINE_BYTES {
                 return Err(self.wrong("longer than 1 MB: this is not a message log"));
             }
             let text = self.text.trim_ascii();

@@ -11,7 +11,7 @@ use super::time::TimeReader;
 use super::unwrap::{Unwrapped, unwrap};
 
 /// No line with a message is longer: etcd's library puts 1 MB into one.
-const MOST_LINE_BYTES: usize = 1 << 24;
+const MAX_LINE_BYTES: usize = 1 << 24;
 
 /// A message that a log describes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,7 +54,7 @@ impl<R: BufRead> Log<R> {
     pub fn next_message(&mut self) -> io::Result<Option<Logged>> {
         loop {
             self.line.clear();
-            if !read_line(&mut self.input, &mut self.line, MOST_LINE_BYTES)? {
+            if !read_line(&mut self.input, &mut self.line, MAX_LINE_BYTES)? {
                 return Ok(self.latest.take().map(|(message, _)| message));
             }
             let line = std::mem::take(&mut self.line);

@@ -5,6 +5,8 @@ mod date;
 mod epoch;
 mod stamp;
 
+use std::cmp::Ordering;
+
 use laconic_raft::Micros;
 
 use stamp::{DAY_US, Date, Stamp};
@@ -50,6 +52,8 @@ pub struct TimeReader {
     digits: Vec<u8>,
     /// How many days or years have passed that no line names.
     passed_us: i64,
+    /// The first time of a message, among those with the most complete date.
+    first: Option<Stamp>,
 }
 
 impl TimeReader {
@@ -64,14 +68,22 @@ impl TimeReader {
             }
         }
         let finest = stamps.iter().zip(&self.digits).max_by_key(|(_, digits)| **digits);
-        let Some((stamp, _)) = finest else {
+        let Some((finest, _)) = finest else {
             return self.last();
         };
-        let dated = stamps.iter().max_by_key(|stamp| stamp.date).unwrap_or(stamp);
-        self.last_us = if dated.date > stamp.date {
-            near(stamp.at_us, dated.at_us, DAY_US)
-        } else {
-            self.unwind(*stamp)
+        let dated = stamps.iter().max_by_key(|stamp| stamp.date).unwrap_or(finest);
+        let mut stamp = *finest;
+        if dated.date > stamp.date {
+            (stamp.at_us, stamp.date) = (near(stamp.at_us, dated.at_us, DAY_US), dated.date);
+        }
+        self.last_us = match self.first.map(|first| first.date.cmp(&stamp.date)) {
+            // The line has lost its date.
+            Some(Ordering::Greater) => near(stamp.at_us, self.last_us, DAY_US),
+            Some(Ordering::Equal) => self.unwind(stamp),
+            Some(Ordering::Less) | None => {
+                (self.first, self.passed_us) = (Some(stamp), 0);
+                stamp.at_us
+            }
         };
         self.last()
     }
@@ -81,16 +93,33 @@ impl TimeReader {
         self.read_parts([line])
     }
 
-    /// Resets the reader for another pass. It remembers which timestamp of a line to use.
+    /// Resets the reader for another pass. It remembers which timestamp of a line to use, and gives
+    /// the first time to the lines before it.
     pub fn anew(self) -> TimeReader {
-        TimeReader { digits: self.digits, ..TimeReader::default() }
+        TimeReader { last_us: self.first.map_or(0, |first| first.at_us), passed_us: 0, ..self }
+    }
+
+    /// If `other` reads a log with more complete dates, takes the missing parts from its start.
+    #[doc(hidden)]
+    pub fn align(&mut self, other: &TimeReader) {
+        if other.first.map(|first| first.date) > self.first.map(|first| first.date) {
+            (self.first, self.last_us) = (other.first, other.last_us);
+        }
     }
 
     /// Notes the time of a line without a message: the next one may have none.
     pub fn pass(&mut self, line: &str) {
-        let digits = self.digits.clone();
+        let before = self.clone();
         self.read_parts([line]);
-        self.digits = digits;
+        // Only messages show what the times of this log look like.
+        match before.first {
+            Some(_) if self.first != before.first => *self = before,
+            Some(_) => self.digits = before.digits,
+            None => {
+                let stamp = std::mem::replace(self, before).first;
+                self.last_us = stamp.map_or(self.last_us, |stamp| self.unwind(stamp));
+            }
+        }
     }
 
     /// The time of the line before.

@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 
 /// More layers than logs have.
-const MOST_LAYERS: usize = 6;
+const MAX_LAYERS: usize = 6;
 
 /// A line without its layers.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,7 +19,7 @@ pub struct Unwrapped<'a> {
 pub fn unwrap(line: &str, find: impl Fn(&str) -> Option<usize>) -> Option<Unwrapped<'_>> {
     let mut text = plain(line);
     let mut around = Vec::new();
-    for _ in 0..MOST_LAYERS {
+    for _ in 0..MAX_LAYERS {
         let place = find(&text)?;
         let Some(quote) = open_quote(&text[..place]) else {
             break;

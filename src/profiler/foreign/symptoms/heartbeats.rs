@@ -11,7 +11,7 @@ const HEARTBEATS_ENOUGH: u64 = 4;
 /// The heartbeat interval that the Raft of the paper has on such a network.
 const USUAL_INTERVAL: Micros = Micros::from_millis(150);
 /// The maximum number of appends whose times are kept.
-const MOST_SAMPLES: usize = 1 << 20;
+const MAX_SAMPLES: usize = 1 << 20;
 
 /// An append on its way from one replica to another.
 #[derive(Clone, Copy, Debug)]
@@ -42,7 +42,7 @@ impl Heartbeats {
     pub fn on_append(&mut self, message: &SeenMessage, is_heartbeat: bool) {
         let SeenMessage { at, from, to, .. } = *message;
         let link = from.rank() * self.replicas + to.rank();
-        if self.sent.len() < MOST_SAMPLES {
+        if self.sent.len() < MAX_SAMPLES {
             self.sent.push(Sent { link, at, is_heartbeat });
         }
         if !is_heartbeat {

@@ -33,6 +33,8 @@ pub(super) struct Trouble {
     /// Elections though the leader lived.
     needless: Seen,
     has_died: bool,
+    /// The replicas that have asked for votes since they last became the leader.
+    have_stood: MemberSet,
     /// Whether messages were lost, or replicas cut off.
     has_losses: bool,
     /// Requests that were answered `fail` by replicas that knew no leader, and by followers that
@@ -75,6 +77,7 @@ impl Trouble {
             return;
         }
         self.candidacies += 1;
+        self.have_stood.insert(from);
         if let Some((before, who, _)) = self.stood
             && at.since(before) <= SAME_ELECTION
             && self.leader.is_none()
@@ -93,8 +96,13 @@ impl Trouble {
     }
 
     pub fn on_leader(&mut self, at: Micros, leader: Member) {
-        self.elections += 1;
+        let has_stood = self.have_stood.contains(leader);
+        self.have_stood.remove(leader);
+        // If nobody was asked, only the field that we took for the term has changed.
+        let is_election = has_stood || self.led_last != Some(leader);
+        self.elections += u64::from(is_election);
         if let Some(before) = self.led_last.replace(leader)
+            && is_election
             && !std::mem::take(&mut self.has_died)
         {
             self.needless.note(|| {
