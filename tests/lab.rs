@@ -229,7 +229,9 @@ fn the_lab_the_terminal_and_the_report_show_one_median() {
 #[test]
 fn the_lab_and_the_report_start_with_what_went_wrong() {
     let lab = Lab::start(&[]);
-    let problem = "1 of 400 requests was not answered.";
+    let problem = "1 of 400 requests was not answered. The run still passes, because its scenario \
+                   allows some. The usual cause is a server that crashes or is cut off while it \
+                   holds a request.";
     assert_eq!(lab.post("/run", "scenario=crash-3")["problems"], json!([problem]));
     let report = |link| String::from_utf8(lab.get(&format!("/report?{link}"), "").1).unwrap();
     let start = format!("<section id=\"headline\">\n<p id=\"problems\">{problem}</p>");

@@ -16,7 +16,7 @@ for (const [name, query, width, height, colorScheme] of [
   await save(name);
 }
 
-// The page after its first ten seconds, without a click.
+// The page after its first lesson, without a click.
 await page.setViewportSize({ width: 1280, height: 720 });
 await open("");
 await page.waitForFunction(() => !watch.isPlaying());

@@ -22,9 +22,9 @@ use laconic_util::text_file::shell_word;
 use serde_json::Value;
 
 /// The longest run, in simulated seconds.
-pub(super) const MOST_SECONDS: u64 = 1_200;
+pub(super) const MAX_SECONDS: u64 = 1_200;
 /// The most requests of a run.
-pub(super) const MOST_REQUESTS: u64 = 20_000;
+pub(super) const MAX_REQUESTS: u64 = 20_000;
 
 /// The name of a modified scenario or profile, and of the files that the page exports for them.
 pub(super) const OWN: &str = "lab";
@@ -197,10 +197,9 @@ fn scenario_of(name: &str, keys: Vec<(String, Value)>) -> Result<(Scenario, Vec<
         scenario = built_in;
     }
     let seconds = scenario.duration().0 / 1_000_000;
-    for (what, value, most) in [
-        ("simulated seconds", seconds, MOST_SECONDS),
-        ("requests", scenario.requests, MOST_REQUESTS),
-    ] {
+    for (what, value, most) in
+        [("simulated seconds", seconds, MAX_SECONDS), ("requests", scenario.requests, MAX_REQUESTS)]
+    {
         if value > most {
             let rule = format!("the lab does runs of at most {most} {what}, not {value}");
             return Err(format!("{rule}; laconic sim does longer ones"));

@@ -7,7 +7,7 @@ use laconic_sim::scenario::names;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::bench::{MOST_REQUESTS, MOST_SECONDS};
+use super::bench::{MAX_REQUESTS, MAX_SECONDS};
 use super::lessons::{Lesson, lessons};
 
 /// A knob as the page offers it.
@@ -58,7 +58,7 @@ pub(super) const KEYS: [Key; 14] = [
         .number(3.0, 21.0, 1.0),
     key("requests", "requests", "Each *request* reads or writes one value.").number(
         0.0,
-        MOST_REQUESTS as f64,
+        MAX_REQUESTS as f64,
         10.0,
     ),
     key("drops", "lost messages, %", "The network loses this share of all messages.")
@@ -153,7 +153,7 @@ pub(super) fn catalogue() -> Result<Value, TuningFileError> {
         "keys": KEYS,
         "troubles": troubles(),
         "lessons": lessons,
-        "most_seconds": MOST_SECONDS,
+        "most_seconds": MAX_SECONDS,
     }))
 }
 

@@ -15,7 +15,7 @@ use super::bench::Bench;
 use super::stage::Stage;
 
 /// The most records of a run. Each takes about 70 bytes.
-const MOST_RECORDS: usize = 1_500_000;
+const MAX_RECORDS: usize = 1_500_000;
 
 /// Why there is no picture.
 #[derive(Clone, Debug, PartialEq)]
@@ -118,7 +118,7 @@ impl Observer for StageBuilder<'_> {
     }
 
     fn goes_on(&self) -> bool {
-        self.records < MOST_RECORDS && (self.wanted)()
+        self.records < MAX_RECORDS && (self.wanted)()
     }
 }
 
@@ -131,7 +131,7 @@ fn drawn(bench: &Bench, wanted: Wanted<'_>) -> Result<(Drawn, RunOutcome), NoPic
     if !wanted() {
         return Err(NoPicture::Unwanted);
     }
-    if builder.records >= MOST_RECORDS {
+    if builder.records >= MAX_RECORDS {
         let rule = "the lab keeps at most 1,500,000 records of a run";
         return Err(NoPicture::Refused(format!("{rule}; laconic sim does larger ones")));
     }

@@ -29,7 +29,7 @@ use super::picture::{Kept, NoPicture, Wanted, of_kept, parts, parts_of, picture,
 use super::spread::spread;
 
 /// The most bytes of a link, with the one that it is compared with.
-const MOST_LINK_BYTES: usize = 64_000;
+const MAX_LINK_BYTES: usize = 64_000;
 
 /// Forbids embedding the page. The rest of its content security policy is in the page.
 const FRAMES: &str = "frame-ancestors 'none'";
@@ -130,8 +130,8 @@ impl Lab {
         request: Request<Incoming>,
         make: fn(&Bench, Wanted<'_>) -> Result<T, NoPicture>,
     ) -> Result<Response<Full<Bytes>>, Refusal> {
-        let body = Limited::new(request.into_body(), MOST_LINK_BYTES).collect().await;
-        let line = || format!("a link has at most {MOST_LINK_BYTES} bytes");
+        let body = Limited::new(request.into_body(), MAX_LINK_BYTES).collect().await;
+        let line = || format!("a link has at most {MAX_LINK_BYTES} bytes");
         let body = body.map_err(|_| (StatusCode::PAYLOAD_TOO_LARGE, line()))?.to_bytes();
         let json = self.work(move |wanted| {
             let link = String::from_utf8_lossy(&body);
@@ -205,7 +205,7 @@ impl Site for Lab {
     /// A long run takes some seconds, and may wait for others.
     const PATIENCE: Duration = Duration::from_secs(120);
     // A link with many faults is long.
-    const MAX_HEAD_BYTES: usize = MOST_LINK_BYTES + 8_192;
+    const MAX_HEAD_BYTES: usize = MAX_LINK_BYTES + 8_192;
 
     async fn answer(&self, request: Request<Incoming>) -> Response<Full<Bytes>> {
         self.route(request).await.unwrap_or_else(|(status, line)| {

@@ -8,7 +8,7 @@ use laconic_replica::Replica;
 use serde::Serialize;
 
 /// The limit on kept states and leases, and on kept requests. Later ones are not animated.
-const MOST_KEPT: usize = 200_000;
+const MAX_KEPT: usize = 200_000;
 
 /// A replica's state from a moment on. In JSON a list, in this order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
@@ -75,6 +75,8 @@ pub(super) struct Stage {
     states: Vec<Vec<State>>,
     /// By rank, leases and promises in order of time; empty for a run that was kept.
     leases: Vec<Vec<Lease>>,
+    /// By rank, `[at_us, index, term]`: from then on, the entries from that index on have that term.
+    terms: Vec<Vec<[u64; 3]>>,
     /// By rank, when the first election timer ends; empty for a run that was kept.
     pub timers: Vec<u64>,
     /// The requests, in order of creation.
@@ -91,6 +93,7 @@ impl Stage {
         Stage {
             states: vec![vec![State::default()]; replicas],
             leases: vec![Vec::new(); replicas],
+            terms: vec![Vec::new(); replicas],
             timers: Vec::new(),
             requests: Vec::new(),
             seen: HashMap::new(),
@@ -114,7 +117,7 @@ impl Stage {
         }
         if last.0 == at.0 {
             states.pop();
-        } else if self.kept >= MOST_KEPT {
+        } else if self.kept >= MAX_KEPT {
             return;
         }
         self.kept += 1;
@@ -135,7 +138,7 @@ impl Stage {
         let promise = on_the_runs_clock(status.promise_until);
         let leases = &mut self.leases[status.member.rank()];
         let is_new = leases.last().is_none_or(|last| (last.1, last.2) != (lease, promise));
-        if is_new && self.kept < MOST_KEPT {
+        if is_new && self.kept < MAX_KEPT {
             self.kept += 1;
             leases.push((now.0, lease, promise));
         }
@@ -160,13 +163,21 @@ impl Stage {
                 replied.map(|(rank, _)| rank),
             )
         };
-        self.requests = requests.iter().take(MOST_KEPT).map(told).collect();
+        self.requests = requests.iter().take(MAX_KEPT).map(told).collect();
     }
 }
 
 impl Sink for Stage {
     fn record(&mut self, record: &Record) {
         let Record { at, source, fact } = *record;
+        if let Fact::State(Event::Appended { first, term, .. }) = fact
+            && let Some(terms) = self.terms.get_mut(source.rank())
+            && terms.last().is_none_or(|last| last[2] != term || last[1] > first)
+            && self.kept < MAX_KEPT
+        {
+            self.kept += 1;
+            terms.push([at.0, first, term]);
+        }
         match fact {
             Fact::State(event) => self.change(at, source, |state| follow(state, event, source)),
             Fact::Killed { member, .. } if source == SIMULATOR => {
@@ -175,7 +186,7 @@ impl Sink for Stage {
             Fact::Began { term, last, .. } => self.change(at, source, |state| {
                 *state = State(at.0, RoleName::Follower as u8, term, last, 0, None);
             }),
-            Fact::Asked { request, .. } if self.seen.len() < MOST_KEPT => {
+            Fact::Asked { request, .. } if self.seen.len() < MAX_KEPT => {
                 let seen = self.seen.entry(request).or_default();
                 seen.taken.get_or_insert((source.0, at.0));
             }

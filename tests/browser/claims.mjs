@@ -151,10 +151,12 @@ const PHRASES = {
     any(run.now("sent", { source: from })),
 
   // Costs
-  "sends # messages": (run, count) => run.now("routed").length === count,
+  "sends # messages": (run, count) =>
+    run.now("sent").flatMap(({ to }) => (to === "everyone" ? run.servers.slice(1) : [to]))
+      .length === count,
   "all heartbeats and replies": (run) =>
     run.now("sent").every(({ why }) => why.includes("heartbeat")),
-  "the minimum: # copies and # reply": (run, appends, replies) =>
+  "the minimum for one write: # copies and # reply": (run, appends, replies) =>
     appends === majority(run) - 1 &&
     run.now("sent", { kind: "append" }).length === appends &&
     run.now("sent", { kind: "append_reply" }).length === replies,

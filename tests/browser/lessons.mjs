@@ -7,7 +7,7 @@ import { rerun, windowOf } from "./records.mjs";
 import { address, browser, complaints, open, page } from "./session.mjs";
 
 /**
- * Runs in the page. Each frame takes a tenth of a second on the page's clock, so the test is quick
+ * Runs in the page. Each frame takes a fifth of a second on the page's clock, so the test is quick
  * and does not depend on the machine. Notes each step as it looks in its last frame.
  */
 function film() {
@@ -15,13 +15,14 @@ function film() {
   Object.assign(window, { steps: [], playedMs: 0 });
   window.requestAnimationFrame = (draw) =>
     nextFrame(() => {
-      if (draw.length > 0) playedMs += 100;
+      if (draw.length > 0) playedMs += 200;
       draw(playedMs);
       const caption = document.querySelector("#captions [aria-current]");
       if (!caption) return;
       const all = (selector) => [...document.querySelectorAll(`.ring:last-child ${selector}`)];
       const index = [...caption.parentNode.children].indexOf(caption);
       steps[index] = {
+        shownMs: (steps[index]?.shownMs ?? 0) + (draw.length > 0 ? 200 : 0),
         caption: caption.innerText,
         to: watch.moment(),
         leaders: all(".leader").map((node) => Number(node.dataset.rank)),
@@ -60,7 +61,10 @@ try {
     );
     const [seen, playedMs] = await page.evaluate(() => [steps, playedMs]);
     assert.ok((await page.locator("#title").innerText()).startsWith(lesson.title));
-    assert.ok(playedMs > 8_000 && playedMs < 12_000, `${lesson.id} plays for ${playedMs} ms`);
+    assert.ok(playedMs < 30_000, `${lesson.id} plays for ${playedMs} ms`);
+    // The last caption stays. The others leave time to read 180 words a minute, and to look.
+    for (const { caption, shownMs } of seen.slice(0, -1))
+      assert.ok(shownMs > 700 + caption.split(" ").length * 333, `${shownMs} ms for: ${caption}`);
     assert.ok(
       seen.every((step) => step.watched > 0 && step.hasDiagram),
       lesson.id,

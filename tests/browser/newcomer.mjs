@@ -160,6 +160,50 @@ const checks = {
     assert.equal(await roleOf(2), "follower");
   },
 
+  async "rival entries show their terms, and a partition is drawn while it lasts"() {
+    const terms = (rank) => page.locator(`.node[data-rank="${rank}"] .term`).allTextContents();
+    await open("?lesson=two-leaders&step=3");
+    assert.deepEqual([(await terms(2))[2], (await terms(0))[2]], ["t1", "t2"]);
+    assert.equal(await page.locator(".walls line").count(), 2);
+    assert.match(await text("#details"), /red line/);
+    await open("?lesson=two-leaders&step=4");
+    assert.deepEqual(await terms(2), await terms(0));
+    assert.equal(await page.locator(".walls line").count(), 0);
+    assert.doesNotMatch(await text("#details"), /red line/);
+  },
+
+  async "the budget lesson shows one total for each side"() {
+    await open("?lesson=budget&step=4");
+    await page.locator("#results").scrollIntoViewIfNeeded();
+    await page.locator("#space_time output").waitFor();
+    const totals = (await text("#cluster")).matchAll(/(\d\d+) messages/g);
+    assert.deepEqual([...new Set([...totals].map((found) => found[1]))], ["868", "84"]);
+  },
+
+  async "the note about orange rings leaves with them"() {
+    await open("?lesson=election&step=1&at=500");
+    assert.match(await text("#details"), /orange/);
+    await page.evaluate(() => watch.focus(1_200_000, {}));
+    assert.doesNotMatch(await text("#details"), /orange/);
+  },
+
+  async "a small phone shows each caption with the ring that it describes"() {
+    await page.setViewportSize({ width: 375, height: 667 });
+    await open("");
+    const hidden = [];
+    for (const { id, steps, sides } of await page.evaluate(() => catalogue.lessons)) {
+      await open(`?lesson=${id}&step=1`);
+      for (const [index, { caption }] of steps.entries()) {
+        await page.evaluate((step) => guide.enter(step, Infinity), index);
+        const named = sides?.findLastIndex((side) => new RegExp(side, "i").test(caption)) ?? -1;
+        const ring = await page.locator(".ring > svg").nth(named).boundingBox();
+        const { y } = await page.locator("#captions [aria-current]").boundingBox();
+        if (!ring || y < 0 || ring.y + ring.height > 668) hidden.push(`${id} ${index + 1}`);
+      }
+    }
+    assert.deepEqual(hidden, []);
+  },
+
   async "a phone shows the lesson first and the settings last"() {
     await page.setViewportSize({ width: 390, height: 844 });
     await open("?lesson=election&step=2");

@@ -9,15 +9,17 @@ const details = (() => {
 
   function clear() {
     const hasLog = activeLesson()?.shows.includes("log") ?? true;
-    const hasTimer =
-      activeLesson()?.shows.includes("timer") && watch.run().state(0, watch.moment()).term === 0;
+    const hasTerms = hasLog && activeLesson()?.shows.includes("term");
+    // The style sheet shows these two only while the ring has such a part.
     const key = [
-      hasTimer && "Each orange ring is a timer.",
-      "Each arrow is a message.",
-      hasLog && "A server fills an entry's box once it knows that the entry is safe.",
+      h("span", { class: "of-timers" }, "Each orange ring is a timer. "),
+      h("span", { class: "of-walls" }, "No message between servers crosses a red line. "),
+      "Each arrow is a message. ",
+      hasLog && "A server fills an entry's box once it knows that the entry is safe. ",
+      hasTerms && "An entry with t1 is from term 1. ",
       "Click an arrow or a server.",
     ];
-    place.replaceChildren(h("p", { class: "quiet" }, key.filter(Boolean).join(" ")));
+    place.replaceChildren(h("p", { class: "quiet" }, key.filter(Boolean)));
     part("told").replaceChildren();
     remember(nothing);
   }

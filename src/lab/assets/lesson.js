@@ -1,10 +1,10 @@
 "use strict";
 // Plays a lesson step by step.
 
-/** The playing time of a lesson. Its steps share it by the length of their captions. */
-const LESSON_MS = 11_000;
+/** A step lasts this long, plus the time to read its caption at about 160 words a minute. */
+const [LOOKING_MS, LETTER_MS] = [1500, 70];
 /** A step moves for this share of its time, and then rests. */
-const MOVING_SHARE = 0.65;
+const MOVING_SHARE = 0.5;
 
 /** A link to another URL of the lab. */
 function anchor(text, href, more) {
@@ -48,11 +48,25 @@ const guide = (() => {
     setText(part("progress"), `Step ${step + 1} of ${lesson.steps.length}`);
     part("onward").classList.toggle("later", !isLast());
     remember({ step: step + 1, at: null, view: null });
+    revealRing();
+  }
+
+  /** Brings the ring that the caption describes onto a phone's screen, below the caption. */
+  function revealRing() {
+    const caption = lesson.steps[step].caption.toLowerCase();
+    const [first, second] = (lesson.sides ?? []).map((side) => caption.includes(side.toLowerCase()));
+    const rings = [...part("rings").children];
+    const described = first && !second ? rings[0] : rings.at(-1);
+    rings.forEach((ring) => ring.classList.toggle("other", ring !== described));
+    const top = part("story").getBoundingClientRect().top;
+    const hidden = described.getBoundingClientRect().bottom - innerHeight;
+    // A reader who has scrolled past the caption stays there.
+    if (top > 0 && hidden > 0 && matchMedia("(max-width: 700px)").matches)
+      scrollBy(0, Math.min(top, Math.ceil(hidden)));
   }
 
   function animate(goesOn) {
-    const letters = lesson.steps.reduce((sum, { caption }) => sum + caption.length, 0);
-    const stepMs = (LESSON_MS * lesson.steps[step].caption.length) / letters;
+    const stepMs = LOOKING_MS + LETTER_MS * lesson.steps[step].caption.length;
     const playMs = MOVING_SHARE * stepMs;
     if (!goesOn || isLast()) return watch.animate({ ...span(), playMs, done: watch.stop });
     const done = () => {

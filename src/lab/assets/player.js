@@ -10,7 +10,7 @@ const SPEEDS = [0.0001, 0.001, 0.01, 0.1, 1, 10];
 const watch = (() => {
   let [rings, table, at, focus, animation] = [[], null, 0, {}, null];
   const run = () => rings.at(-1)?.run;
-  const end = () => run().report.run.duration_us;
+  const end = () => Math.max(...rings.map((each) => each.run.report.run.duration_us));
   const faults = timeline(() => at, seek);
 
   function draw(us) {

@@ -94,6 +94,9 @@ function replay({ report, stage }, scenario) {
       const left = (until) => (role === "crashed" ? 0 : Math.max(0, until - at));
       return { since, role, term, last, commit, lease: left(lease), promise: left(promise) };
     },
+    /** The term of an entry in a server's log. */
+    termOf: (rank, index, at) =>
+      stage.terms[rank].findLast(([since, first]) => since <= at && first <= index)?.[2],
     /** What is left of a server's first election timer, as a share of the longest. */
     timer: (rank, at) => Math.max(0, stage.timers[rank] - at) / Math.max(...stage.timers),
     cutOff(at) {

@@ -2,7 +2,9 @@
 // The results of the whole run: what went wrong, its figures, comparisons and files.
 
 const FIGURE_HELP = {
-  messages_per_commit: "A *commit* is a write that a majority has stored.",
+  messages_per_commit:
+    "A *commit* is a write that a majority has stored. " +
+    "The minimum also counts the messages that an idle leader must send, so a single write can need less.",
   messages_per_read: "A read only fetches data.",
   idle_messages_per_second: "These are sent while there are no requests.",
   p50_latency_us: "Half of all answers come within the *median latency*.",
@@ -32,7 +34,7 @@ const results = (() => {
       .join(" ")
       .replace(/\b(put|get)(?=s?\b)/g, (word) => (word === "put" ? "write" : "read"));
     setText(part("outcome"), wrong || fine);
-    part("outcome").classList.toggle("bad", problems.length > 0);
+    part("outcome").classList.toggle("bad", problems.length > 0 && !report.run.verdict?.passed);
     part("failures").replaceChildren(...(outcome?.faults ?? []).map((line) => h("li", {}, line)));
   }
 
@@ -50,7 +52,7 @@ const results = (() => {
           h(
             "span",
             { class: "word", tabindex: 0, "data-tip": `The theoretical minimum: ${floor_means}.` },
-            `minimum ${amount(floor)}`,
+            `minimum for this run: ${amount(floor)}`,
           ),
         was && h("p", {}, `${activeLesson()?.sides[0] ?? "Before"}: ${amount(was.value)}`),
         h("p", { class: "quiet" }, explained(FIGURE_HELP[name] ?? "")),

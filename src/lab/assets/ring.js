@@ -4,7 +4,7 @@
 const [RING_WIDTH, RING_RADIUS, CLIENTS_RADIUS] = [420, 142, 27];
 const [LOG_CELLS, CELL_WIDTH] = [4, 28];
 /** With more arrows than this, their labels would overlap. */
-const MOST_LABELS = 7;
+const MAX_LABELS = 7;
 
 /** What a message says, in a word or two. */
 function labelOf({ kind, form, cause, first, entries }, showsLog) {
@@ -20,7 +20,9 @@ function ring(run, shows, title) {
   const isRoomy = run.ranks.length <= 7;
   const has = (what) => shows.includes(what) && (isRoomy || what === "clients");
   const radius = isRoomy ? 37 : 17;
-  const margin = radius + (has("log") ? 50 : 28);
+  // Rival entries have the same index, so a lesson about terms shows the term of each entry.
+  const cellHeight = has("term") ? 34 : 20;
+  const margin = radius + (has("log") ? 30 + cellHeight : 28);
   const centre = [RING_WIDTH / 2, RING_RADIUS + margin];
   const place = (rank) => {
     if (rank === CLIENTS) return centre;
@@ -37,6 +39,7 @@ function ring(run, shows, title) {
     }),
   );
   const arrows = s("g", { "aria-hidden": "true" });
+  const walls = s("g", { class: "walls" });
   const clients = s(
     "g",
     { class: "clients", transform: `translate(${centre})` },
@@ -51,6 +54,7 @@ function ring(run, shows, title) {
     s(
       "svg",
       { viewBox: `0 0 ${RING_WIDTH} ${height}`, role: "group", "aria-label": "The servers" },
+      walls,
       arrows,
       has("clients") && clients,
       nodes,
@@ -74,7 +78,7 @@ function ring(run, shows, title) {
     return { timer, labels, drawn: null };
   });
 
-  function logCells({ last, commit }, x, y) {
+  function logCells({ last, commit }, termOf, x, y) {
     const count = Math.min(last, last > 999 ? LOG_CELLS - 2 : LOG_CELLS);
     const width = last > 999 ? 2 * CELL_WIDTH : CELL_WIDTH;
     return Array.from({ length: count }, (_, cell) => {
@@ -83,8 +87,9 @@ function ring(run, shows, title) {
       return s(
         "g",
         { class: index <= commit ? "entry committed" : "entry", transform },
-        s("rect", { x: 1, y: -10, width: width - 2, height: 20, rx: 3 }),
-        s("text", { x: width / 2, y: 4 }, index),
+        s("rect", { x: 1, y: -cellHeight / 2, width: width - 2, height: cellHeight, rx: 3 }),
+        s("text", { x: width / 2, y: 14 - cellHeight / 2 }, index),
+        has("term") && s("text", { class: "term", x: width / 2, y: 12 }, `t${termOf(index)}`),
       );
     });
   }
@@ -93,7 +98,10 @@ function ring(run, shows, title) {
     const state = run.state(rank, at);
     const face = faces[rank];
     const isTiming = has("timer") && state.term === 0;
-    face.timer.style.strokeDasharray = `${isTiming ? run.timer(rank, at) : 0} 1`;
+    const left = isTiming ? run.timer(rank, at) : 0;
+    face.timer.style.strokeDasharray = `${left} 1`;
+    face.timer.classList.toggle("running", left > 0);
+    const termOf = (index) => run.termOf(rank, index, at);
     const clock = state.role === "leader" ? "lease" : "promise";
     const notes = [
       isCut && "cut off",
@@ -103,7 +111,7 @@ function ring(run, shows, title) {
       .filter(Boolean)
       .join(", ");
     const looks = `node ${state.role}${isWatched ? " watched" : ""}${isCut ? " cut" : ""}`;
-    const drawn = [looks, notes, state.last, state.commit].join();
+    const drawn = [looks, notes, state.last, state.commit, termOf(state.last)].join();
     if (face.drawn === drawn) return;
     face.drawn = drawn;
     fill(
@@ -114,12 +122,26 @@ function ring(run, shows, title) {
     if (!isRoomy) return face.labels.replaceChildren(s("text", { class: "strong", y: 5 }, rank));
     const [x, y] = place(rank);
     const [aside, outward] = [(x - centre[0]) * 0.08, y <= centre[1] ? -1 : 1];
+    const logOffset = radius + 10 + cellHeight / 2;
     face.labels.replaceChildren(
       s("text", { class: "name strong", y: -2 }, `Server ${rank}`),
       s("text", { class: "role", y: 14 }, state.role),
-      ...(has("log") ? logCells(state, aside, outward * (radius + 20)) : []),
+      ...(has("log") ? logCells(state, termOf, aside, outward * logOffset) : []),
       s("text", { class: "note", x: aside, y: outward * (margin - 10) + 4 }, notes),
     );
+  }
+
+  /** Draws a wall between neighbours on different sides. It spares the clients, who reach both. */
+  function drawWalls(cut) {
+    if (walls.dataset.cut === cut.join()) return;
+    walls.dataset.cut = cut.join();
+    const count = run.ranks.length;
+    const gaps = run.ranks.filter((rank) => cut.includes(rank) !== cut.includes((rank + 1) % count));
+    const wall = (rank) => {
+      const transform = `translate(${centre}) rotate(${(360 * (rank + 0.5)) / count})`;
+      return s("line", { transform, y1: -CLIENTS_RADIUS - 12, y2: -RING_RADIUS - 30 });
+    };
+    walls.replaceChildren(...gaps.map(wall));
   }
 
   function describe([, , from, to, index]) {
@@ -206,7 +228,7 @@ function ring(run, shows, title) {
       if (!visible.has(flight)) visible.set(flight, arrowOf(flight));
       visible
         .get(flight)
-        .extend(at, isRoomy && labelled.size <= MOST_LABELS && labelled.has(flight));
+        .extend(at, isRoomy && labelled.size <= MAX_LABELS && labelled.has(flight));
     }
   }
 
@@ -228,6 +250,7 @@ function ring(run, shows, title) {
     draw(at, { from = at - run.hop / 2, look = [], only }) {
       const cut = run.cutOff(at);
       run.ranks.forEach((rank) => drawServer(rank, at, look.includes(rank), cut.includes(rank)));
+      drawWalls(cut);
       drawFlights(flights(from, at, only), at);
       const [before, now] = [look.length > 0 ? from - 1 : -1, at].map((us) =>
         countUntil(run.report.space_time.messages, us),

@@ -90,12 +90,16 @@ pub(super) fn verdict(run: &RunSummary) -> String {
 
 /// What went wrong, one sentence each: unanswered requests, then failed checks.
 pub fn problems(run: &RunSummary) -> Vec<String> {
-    let Some(RunVerdict { unanswered, failed_checks, .. }) = &run.verdict else {
+    let Some(RunVerdict { unanswered, failed_checks, passed, .. }) = &run.verdict else {
         return Vec::new();
     };
     let all = counted(run.puts + run.reads + unanswered, "request", "requests");
     let verb = if *unanswered == 1 { "was" } else { "were" };
-    let lost = format!("{} of {all} {verb} not answered.", count(*unanswered));
+    let mut lost = format!("{} of {all} {verb} not answered.", count(*unanswered));
+    if *passed {
+        lost += " The run still passes, because its scenario allows some. The usual cause is a \
+                 server that crashes or is cut off while it holds a request.";
+    }
     let failed = failed_checks.iter().map(|name| format!("{}.", capital(failed_check(name))));
     (*unanswered > 0).then_some(lost).into_iter().chain(failed).collect()
 }

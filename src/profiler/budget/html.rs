@@ -214,20 +214,26 @@ fn with_charts(report: &BudgetReport, names: &[&str], told: &[Block]) -> String 
 fn headline(report: &BudgetReport) -> String {
     let run = &report.run;
     let cards = report.figures.iter().map(|figure| {
-        let floor = figure.floor.map(|floor| format!("minimum {}", number(floor, 2)));
-        let watched = figure.watched_floor.filter(|watched| Some(*watched) != figure.floor);
-        let watched = watched.map(|watched| format!("with f watchers {}", number(watched, 2)));
-        let ratio = figure.ratio.map(|ratio| format!("{} × that", number(ratio, 2)));
-        let beside = [floor, watched, ratio].into_iter().flatten().collect::<Vec<_>>().join(" · ");
+        let beside = match (figure.floor.map(|floor| number(floor, 2)), figure.ratio) {
+            (Some(floor), Some(ratio)) => {
+                format!("{} times the minimum of {floor}", number(ratio, 2))
+            }
+            (Some(floor), None) => format!("the minimum is {floor}"),
+            (None, _) => "no data".to_owned(),
+        };
+        let mut tooltip = floor_means(figure);
+        if let Some(lower) = figure.watched_floor.filter(|lower| Some(*lower) != figure.floor) {
+            tooltip += &format!(
+                " If heartbeats went only to a majority, the minimum would be {}.",
+                number(lower, 2)
+            );
+        }
         let value = figure.value.map_or_else(|| "–".to_owned(), |value| number(value, 2));
         [
             "<div class=\"card\">",
             &text("h3", figure.title),
             &text("span class=\"value\"", &value),
-            &with_tooltip(
-                if beside.is_empty() { "no data" } else { &beside },
-                &floor_means(figure),
-            ),
+            &with_tooltip(&beside, &tooltip),
             "</div>\n",
         ]
         .concat()
@@ -242,8 +248,9 @@ fn headline(report: &BudgetReport) -> String {
         }
     };
     let problems = problems(run).join(" ");
-    let problems =
-        if problems.is_empty() { problems } else { text("p id=\"problems\"", &problems) };
+    let passed = run.verdict.as_ref().is_some_and(|verdict| verdict.passed);
+    let element = if passed { "p id=\"problems\"" } else { "p id=\"problems\" class=\"bad\"" };
+    let problems = if problems.is_empty() { problems } else { text(element, &problems) };
     [
         &problems,
         &elements(&opening(report)),
