@@ -75,7 +75,7 @@ pub(super) struct Stage {
     states: Vec<Vec<State>>,
     /// By rank, leases and promises in order of time; empty for a run that was kept.
     leases: Vec<Vec<Lease>>,
-    /// By rank, `[at_us, index, term]`: from then on, the entries from that index on have that term.
+    /// By rank, `[at_us, index, term]`: from then on, entries from that index on have that term.
     terms: Vec<Vec<[u64; 3]>>,
     /// By rank, when the first election timer ends; empty for a run that was kept.
     pub timers: Vec<u64>,
