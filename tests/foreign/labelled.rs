@@ -124,7 +124,8 @@ fn a_misleading_term_or_index_causes_no_false_finding() {
             body[key] = new(old);
         }
     };
-    let cases: [(&str, &str, &str, fn(u64, usize) -> Value); 6] = [
+    type Edit = fn(u64, usize) -> Value;
+    let cases: [(&str, &str, &str, Edit); 6] = [
         ("no term in a vote request", "VoteRequest", "newterm", |_, _| Value::Null),
         ("the term before the election", "VoteRequest", "newterm", |term, _| (term - 1).into()),
         ("a term in appends that differs", "AppendEntry", "term", |term, _| (term + 1).into()),

@@ -54,7 +54,8 @@ const guide = (() => {
   /** Brings the ring that the caption describes onto a phone's screen, below the caption. */
   function revealRing() {
     const caption = lesson.steps[step].caption.toLowerCase();
-    const [first, second] = (lesson.sides ?? []).map((side) => caption.includes(side.toLowerCase()));
+    const isNamed = (side) => caption.includes(side.toLowerCase());
+    const [first, second] = (lesson.sides ?? []).map(isNamed);
     const rings = [...part("rings").children];
     const described = first && !second ? rings[0] : rings.at(-1);
     rings.forEach((ring) => ring.classList.toggle("other", ring !== described));

@@ -4,7 +4,8 @@
 const FIGURE_HELP = {
   messages_per_commit:
     "A *commit* is a write that a majority has stored. " +
-    "The minimum also counts the messages that an idle leader must send, so a single write can need less.",
+    "The minimum also counts the messages that an idle leader must send, " +
+    "so a single write can need less.",
   messages_per_read: "A read only fetches data.",
   idle_messages_per_second: "These are sent while there are no requests.",
   p50_latency_us: "Half of all answers come within the *median latency*.",

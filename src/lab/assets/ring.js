@@ -136,7 +136,8 @@ function ring(run, shows, title) {
     if (walls.dataset.cut === cut.join()) return;
     walls.dataset.cut = cut.join();
     const count = run.ranks.length;
-    const gaps = run.ranks.filter((rank) => cut.includes(rank) !== cut.includes((rank + 1) % count));
+    const isCut = (rank) => cut.includes(rank % count);
+    const gaps = run.ranks.filter((rank) => isCut(rank) !== isCut(rank + 1));
     const wall = (rank) => {
       const transform = `translate(${centre}) rotate(${(360 * (rank + 0.5)) / count})`;
       return s("line", { transform, y1: -CLIENTS_RADIUS - 12, y2: -RING_RADIUS - 30 });

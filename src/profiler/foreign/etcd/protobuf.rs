@@ -186,14 +186,14 @@ impl RaftMessage {
     /// # Errors
     /// If the message is malformed.
     pub fn decode(bytes: &[u8]) -> Result<RaftMessage, Malformed> {
-        let WireMessage { kind, to, from, term, index, entries, commit, snapshot, reject, context } =
-            WireMessage::decode(bytes).map_err(|_| Malformed)?;
+        let wire = WireMessage::decode(bytes).map_err(|_| Malformed)?;
+        let WireMessage { kind, to, from, term, index, commit, reject, context, .. } = wire;
         let number = context.iter().fold(0_u64, |sum, byte| sum << 8 | u64::from(*byte));
         let mut message =
             RaftMessage { kind, to, from, term, index, commit, reject, ..<_>::default() };
         (message.snapshot, message.reads) =
-            (snapshot.metadata.first, (!context.is_empty()).then_some(number));
-        entries.into_iter().for_each(|entry| message.add(entry.into()));
+            (wire.snapshot.metadata.first, (!context.is_empty()).then_some(number));
+        wire.entries.into_iter().for_each(|entry| message.add(entry.into()));
         Ok(message)
     }
 
