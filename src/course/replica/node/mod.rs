@@ -46,10 +46,10 @@ pub use taken::MAX_RECALLED;
 /// Here there is no leader yet, so the request is redirected after the hold time:
 ///
 /// ```
-/// use laconic_replica::interface::{Address, Operation, Outcome, Request};
 /// use laconic_raft::Micros;
-/// use laconic_replica::{Arrival, Replica};
-/// use laconic_replica::wire::{Membership, Payload};
+/// use laconic_records::{Address, Membership, Outcome};
+/// use laconic_replica::interface::{Operation, Request};
+/// use laconic_replica::{Arrival, Replica, wire::Payload};
 ///
 /// let members = Membership::new(Address(0), &[Address(1), Address(2)])?;
 /// let tuning = laconic_raft::Tuning::default();
