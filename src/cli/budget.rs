@@ -1,6 +1,7 @@
 //! `laconic budget`: a run's messages by cause, their floors, and suggested changes.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
 use laconic_budget::report::{Model, Verification};
@@ -18,6 +19,7 @@ use laconic_sim::tune::{Experiment, model, verify};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::endpoints::{Endpoints, parse_period};
 use super::failure::{ExitStatus, Failure};
 use super::output::{check_files, complain, open, print, print_styled, write};
 
@@ -26,6 +28,8 @@ use super::output::{check_files, complain, open, print, print_styled, write};
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 #[command(after_help = "\
 Examples:
+  laconic budget --endpoints localhost:2379 a running cluster, for 30 s
+  laconic budget data                       what `laconic cluster data` spent
   laconic sim simple-2 --seed 1 --out run
   laconic budget run                        the report, in the terminal
   laconic budget run --format html -o run.html
@@ -35,7 +39,8 @@ Examples:
   laconic budget diff run other             what changed, by cause
 
 Charts: figures references limits seconds knobs causes fates phases matrix
-trade_off latency story linger_saved linger_wait.
+trade_off latency story linger_saved linger_wait. For a served cluster: prefixes
+clients purposes.
 
 A damaged run folder is analysed as far as it can be read; the report says so,
 and the exit status is 2.
@@ -45,8 +50,8 @@ usage, 3 only a budget exceeded, 4 the environment failed.")]
 pub struct BudgetArguments {
     #[command(subcommand)]
     command: Option<BudgetCommand>,
-    /// Run folders, as written by `laconic sim ... --out`
-    #[arg(required = true, value_name = "RUN")]
+    /// Folders, as written by `laconic cluster` or with `--out`
+    #[arg(required_unless_present = "endpoints", value_name = "RUN")]
     runs: Vec<PathBuf>,
     /// Rerun in virtual time with each suggested change, and compare expected and actual savings
     #[arg(long)]
@@ -72,6 +77,15 @@ pub struct BudgetArguments {
     /// Open the output file in its default application
     #[arg(long, requires = "output")]
     open: bool,
+    #[command(flatten)]
+    endpoints: Endpoints,
+    /// Observe it for this time; Ctrl-C ends that early
+    #[arg(long = "for", value_name = "TIME", default_value = "30s", value_parser = parse_period)]
+    #[arg(conflicts_with = "runs")]
+    period: Duration,
+    /// Keep what was observed in this folder, for `laconic budget diff`
+    #[arg(long, value_name = "DIR", conflicts_with = "runs")]
+    out: Option<PathBuf>,
 }
 
 #[derive(Subcommand)]
@@ -144,7 +158,16 @@ pub fn run(arguments: &BudgetArguments) -> Result<ExitStatus, Failure> {
         return run_diff(arguments);
     }
     check_output(arguments.output.as_deref(), &arguments.runs)?;
-    let chart = chart_of(arguments)?;
+    let is_live = arguments.endpoints.is_chosen(!arguments.runs.is_empty())?;
+    #[cfg(feature = "serve")]
+    if is_live || arguments.runs.iter().any(|run| served::is_stored(run)) {
+        return served::run(arguments);
+    }
+    if is_live {
+        return Err(super::serve::not_built());
+    }
+    let known = Vec::from_iter(chart_names().map(|(name, _)| name));
+    let chart = chart_of(arguments, &known)?;
     // Checks all folders first: verifying the first run takes long, and a missing later one should
     // not be noticed only then.
     arguments
@@ -170,9 +193,12 @@ pub fn run(arguments: &BudgetArguments) -> Result<ExitStatus, Failure> {
 }
 
 /// The chart to draw; `None` unless the format is svg.
-fn chart_of(arguments: &BudgetArguments) -> Result<Option<&str>, Failure> {
+fn chart_of<'a>(
+    arguments: &'a BudgetArguments,
+    names: &[&str],
+) -> Result<Option<&'a str>, Failure> {
     let is_picture = arguments.format == Format::Svg;
-    let known = || chart_names().map(|(name, _)| name).collect::<Vec<_>>().join(", ");
+    let known = || names.join(", ");
     match (&arguments.chart, is_picture) {
         (None, false) => Ok(None),
         (Some(_), false) => Err(Failure::input("--chart is for --format svg")),
@@ -182,7 +208,7 @@ fn chart_of(arguments: &BudgetArguments) -> Result<Option<&str>, Failure> {
         (Some(_), true) if arguments.runs.len() > 1 => {
             Err(Failure::input("--format svg draws one run at a time"))
         }
-        (Some(name), true) if chart_names().any(|(known, _)| known == name) => Ok(Some(name)),
+        (Some(name), true) if names.contains(&name.as_str()) => Ok(Some(name)),
         (Some(name), true) => {
             Err(Failure::input(format!("unknown chart {name}; the charts are {}", known())))
         }
@@ -210,6 +236,10 @@ pub(super) fn check_output(output: Option<&Path>, runs: &[PathBuf]) -> Result<()
 fn run_diff(arguments: &DiffArguments) -> Result<ExitStatus, Failure> {
     let runs = [arguments.before.clone(), arguments.after.clone()];
     check_output(arguments.form.output.as_deref(), &runs)?;
+    #[cfg(feature = "serve")]
+    if runs.iter().any(|run| served::is_stored(run)) {
+        return served::run_diff(arguments);
+    }
     let reports = [analyse(&arguments.before)?, analyse(&arguments.after)?];
     let difference = budget::diff(&reports[0], &reports[1]);
     arguments.form.emit(&reports, &difference)?;
@@ -378,5 +408,74 @@ fn status(reports: &[BudgetReport]) -> ExitStatus {
         ExitStatus::BudgetExceeded
     } else {
         ExitStatus::Good
+    }
+}
+
+/// The same for a served cluster.
+#[cfg(feature = "serve")]
+mod served {
+    use laconic_budget::{Block, Chart, markdown, page, text};
+    use laconic_store_budget::{CHARTS, Report, chart, diff, document};
+
+    use super::{BudgetArguments, DiffArguments, DiffFormat, Format, chart_of, emit, json, open};
+    use crate::cli::failure::{ExitStatus, Failure};
+    pub use crate::cli::live::is_stored;
+    use crate::cli::live::{observed, stored};
+
+    fn status(reports: &[Report]) -> ExitStatus {
+        if reports.iter().any(|report| !report.problems.is_empty()) {
+            ExitStatus::BadInput
+        } else if reports.iter().flat_map(|report| &report.limits).any(|limit| limit.exceeded) {
+            ExitStatus::BudgetExceeded
+        } else {
+            ExitStatus::Good
+        }
+    }
+
+    pub fn run(arguments: &BudgetArguments) -> Result<ExitStatus, Failure> {
+        let BudgetArguments { runs, endpoints, period, out, verify, format, output, .. } =
+            arguments;
+        if arguments.model {
+            return Err(Failure::input("--model is for imported runs: use --verify"));
+        }
+        let name = chart_of(arguments, &CHARTS)?.unwrap_or_default();
+        let mut reports =
+            runs.iter().map(|run| stored(run, *verify)).collect::<Result<Vec<_>, _>>()?;
+        if runs.is_empty() {
+            reports.push(observed(endpoints, *period, out.as_deref(), *verify)?);
+        }
+        let blocks: Vec<Block> = reports.iter().flat_map(document).collect();
+        let rendered = match format {
+            Format::Text => text(&blocks),
+            Format::Markdown => markdown(&blocks),
+            Format::Json => json(&reports)?,
+            Format::Html => {
+                let charts =
+                    reports.iter().flat_map(|report| CHARTS.map(|name| chart(report, name)));
+                page("Laconic", &Vec::<Chart>::from_iter(charts.flatten()), &blocks)
+            }
+            Format::Svg => {
+                chart(&reports[0], name).map(|chart| chart.picture()).ok_or_else(|| {
+                    Failure::input(format!("the cluster has nothing to draw in the chart {name}"))
+                })?
+            }
+        };
+        emit(&rendered, *format == Format::Text, output.as_deref())?;
+        output.iter().filter(|_| arguments.open).for_each(|path| open(path));
+        Ok(status(&reports))
+    }
+
+    pub fn run_diff(arguments: &DiffArguments) -> Result<ExitStatus, Failure> {
+        let reports = [stored(&arguments.before, false)?, stored(&arguments.after, false)?];
+        let (difference, form) = (diff(&reports[0], &reports[1]), &arguments.form);
+        let rendered = match form.format {
+            DiffFormat::Text => text(&difference.document()),
+            DiffFormat::Markdown => markdown(&difference.document()),
+            DiffFormat::Json => json(&difference)?,
+            DiffFormat::Html => page("Two budgets", &[], &difference.document()),
+        };
+        emit(&rendered, form.format == DiffFormat::Text, form.output.as_deref())?;
+        form.output.iter().filter(|_| form.open).for_each(|path| open(path));
+        Ok(status(&reports))
     }
 }

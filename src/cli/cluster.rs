@@ -39,6 +39,9 @@ pub struct ClusterArguments {
     /// The first of six consecutive ports [default: 2379, or the one that DIR was created with]
     #[arg(long, value_parser = value_parser!(u16).range(1..=65_530))]
     port: Option<u16>,
+    /// The members' goals: default, flash, regions, or a TOML file
+    #[arg(long, value_name = "NAME")]
+    profile: Option<String>,
     /// More flags of `laconic serve`, for every member
     #[arg(last = true)]
     flags: Vec<String>,
@@ -101,6 +104,7 @@ impl Member {
             .arg(folder.join(&name))
             .arg("--black-box")
             .arg(folder.join("boxes"));
+        command.args(arguments.profile.iter().map(|name| format!("--profile={name}")));
         // Ctrl-C must reach only this process, which then stops the members by closing their input.
         command
             .args(&arguments.flags)
@@ -217,6 +221,7 @@ fn announce(folder: &Path, port: u16) -> Result<(), Failure> {
 
   connect   etcdctl --endpoints=http://{all} put hello world
   watch     laconic top --discovery {folder}/targets.json
+  budget    laconic budget --endpoints {first}
   metrics   http://{first}/metrics
   logs      {folder}/m1.log, m2.log, m3.log
   crashes   laconic postmortem {folder}/boxes, or {folder}/crash after a restart

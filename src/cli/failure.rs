@@ -32,6 +32,16 @@ pub struct Failure {
     pub message: String,
 }
 
+#[cfg(feature = "serve")]
+impl From<laconic_server::Failure> for Failure {
+    fn from(failure: laconic_server::Failure) -> Failure {
+        match failure {
+            laconic_server::Failure::Input(line) => Failure::input(line),
+            laconic_server::Failure::Environment(line) => Failure::environment(line),
+        }
+    }
+}
+
 impl Failure {
     /// The user's input is wrong.
     pub fn input(message: impl ToString) -> Failure {

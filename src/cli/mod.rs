@@ -6,11 +6,14 @@ mod calibrate;
 mod campaign;
 mod cluster;
 mod compare;
+mod endpoints;
 mod failure;
 mod import;
 mod lab;
 mod lexicon;
 mod list;
+#[cfg(feature = "serve")]
+mod live;
 mod manual;
 mod members;
 mod output;

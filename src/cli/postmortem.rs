@@ -9,6 +9,7 @@ use clap::Args;
 use laconic_instruments::recorder::{Postmortem, ReadBox, examine, read_box};
 use laconic_records::archive::{RecordFileError, RunFiles, read_records};
 
+use super::endpoints::Endpoints;
 use super::failure::{ExitStatus, Failure};
 use super::output::{complain, print};
 use from_records::{Recovered, collect};
@@ -32,26 +33,39 @@ operation, replica, asked_us, state, entry, holders, later), next_leader.
 Exit status: 0 success; 2 if a box is missing, foreign or damaged (the rest is
 reported), there are no boxes, or no replica failed.
 
+With --endpoints, it explains each change of leader that the members remember.
+
 Examples:
+  laconic postmortem --endpoints localhost:2379
   laconic sim crash-4 --real --out run
   laconic postmortem run
   laconic sim crash-4 --out run; laconic postmortem run
   LACONIC_BLACK_BOX=boxes ./run config.json; laconic postmortem boxes")]
 pub struct PostmortemArguments {
     /// The run's folder, or that of its black boxes
-    folder: PathBuf,
+    #[arg(required_unless_present = "endpoints")]
+    folder: Option<PathBuf>,
     /// Print one JSON object
     #[arg(long)]
     json: bool,
+    #[command(flatten)]
+    endpoints: Endpoints,
 }
 
 /// Prints the postmortem.
 pub fn run(arguments: &PostmortemArguments) -> Result<ExitStatus, Failure> {
-    let mut evidence = BoxEvidence::collect(&arguments.folder)?;
+    arguments.endpoints.is_chosen(arguments.folder.is_some())?;
+    let Some(folder) = &arguments.folder else {
+        #[cfg(feature = "serve")]
+        return super::live::postmortem(&arguments.endpoints, arguments.json);
+        #[cfg(not(feature = "serve"))]
+        return Err(super::serve::not_built());
+    };
+    let mut evidence = BoxEvidence::collect(folder)?;
     let simulator = evidence.simulator.take();
     let simulator = simulator.as_ref().map(|(start_us, records)| (*start_us, &**records));
     let Some(postmortem) = examine(&evidence.boxes, simulator) else {
-        let folder = arguments.folder.display();
+        let folder = folder.display();
         return Err(Failure::input(format!("{folder}: its black boxes hold no records")));
     };
     print(&text_of(&postmortem, arguments.json))?;

@@ -26,9 +26,5 @@ pub fn run(_: &ServeArguments) -> Result<ExitStatus, Failure> {
 
 #[cfg(feature = "serve")]
 pub fn run(arguments: &ServeArguments) -> Result<ExitStatus, Failure> {
-    match laconic_server::serve(&arguments.flags) {
-        Ok(()) => Ok(ExitStatus::Good),
-        Err(laconic_server::Failure::Input(line)) => Err(Failure::input(line)),
-        Err(laconic_server::Failure::Environment(line)) => Err(Failure::environment(line)),
-    }
+    Ok(laconic_server::serve(&arguments.flags).map(|()| ExitStatus::Good)?)
 }

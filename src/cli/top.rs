@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
+use super::endpoints::Endpoints;
 #[cfg(not(feature = "top"))]
 use super::failure::{ExitStatus, Failure};
 
@@ -15,12 +16,13 @@ Asks each replica for /metrics and /status at each interval; q or Escape quits,
 and a closed terminal end it too, with status 130.
 
 Examples:
+  laconic top --endpoints localhost:2379    the busiest clients and prefixes
   laconic sim simple-2 --real --metrics targets.json &
   laconic top --discovery targets.json
   laconic top 127.0.0.1:9100 127.0.0.1:9101 127.0.0.1:9102")]
 pub struct TopArguments {
     /// Where replicas serve their metrics: HOST:PORT
-    #[arg(value_name = "ADDRESS", required_unless_present = "discovery")]
+    #[arg(value_name = "ADDRESS", required_unless_present_any = ["discovery", "endpoints"])]
     addresses: Vec<String>,
     /// Take the addresses from this Prometheus service discovery file
     #[arg(long, value_name = "FILE", conflicts_with = "addresses")]
@@ -31,6 +33,8 @@ pub struct TopArguments {
         value_parser = clap::value_parser!(u64).range(100..=60_000)
     )]
     interval_ms: u64,
+    #[command(flatten)]
+    endpoints: Endpoints,
 }
 
 /// Says how to get a program with this command.
@@ -48,6 +52,7 @@ mod with_terminal {
     use std::sync::mpsc::{self, Receiver};
     use std::time::{Duration, Instant};
 
+    use ratatui::Frame;
     use ratatui::crossterm::event::{self, Event, KeyCode, KeyEventKind, KeyModifiers};
     use rayon::prelude::*;
 
@@ -59,23 +64,98 @@ mod with_terminal {
     /// The longest delay of a signal.
     const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
+    /// What the terminal shows.
+    trait Screen {
+        fn refresh(&mut self);
+        fn press(&mut self, key: KeyCode);
+        fn draw(&self, frame: &mut Frame);
+    }
+
+    /// The replicas, from their metrics.
+    struct Replicas {
+        targets: Vec<Target>,
+        began: Instant,
+        view: View,
+        viewport: Viewport,
+    }
+
+    impl Screen for Replicas {
+        fn refresh(&mut self) {
+            let scrapes = self.targets.par_iter().map(scrape).collect();
+            self.view.update(self.began.elapsed().as_secs_f64(), scrapes);
+        }
+
+        fn press(&mut self, key: KeyCode) {
+            self.viewport.press(key, self.view.rows.len(), self.view.events.len());
+        }
+
+        fn draw(&self, frame: &mut Frame) {
+            draw(frame, &self.view, &self.viewport);
+        }
+    }
+
+    /// The busiest clients and prefixes of a served cluster.
+    #[cfg(feature = "serve")]
+    struct Clients {
+        busiest: crate::cli::live::Busiest,
+        text: String,
+        first_line: u16,
+    }
+
+    #[cfg(feature = "serve")]
+    impl Screen for Clients {
+        fn refresh(&mut self) {
+            self.text = self.busiest.refresh();
+        }
+
+        fn press(&mut self, key: KeyCode) {
+            let lines = match key {
+                KeyCode::Up => -1,
+                KeyCode::Down => 1,
+                KeyCode::PageUp => -10,
+                KeyCode::PageDown => 10,
+                _ => 0,
+            };
+            let last = self.text.lines().count().saturating_sub(1) as u16;
+            self.first_line = self.first_line.saturating_add_signed(lines).min(last);
+        }
+
+        fn draw(&self, frame: &mut Frame) {
+            let text = ratatui::widgets::Paragraph::new(&*self.text).scroll((self.first_line, 0));
+            frame.render_widget(text, frame.area());
+        }
+    }
+
+    fn screen_of(arguments: &TopArguments) -> Result<Box<dyn Screen>, Failure> {
+        let TopArguments { addresses, discovery, endpoints, .. } = arguments;
+        if endpoints.is_chosen(discovery.is_some() || !addresses.is_empty())? {
+            #[cfg(feature = "serve")]
+            return crate::cli::live::Busiest::new(endpoints).map(|busiest| {
+                Box::new(Clients { busiest, text: String::new(), first_line: 0 }) as _
+            });
+            #[cfg(not(feature = "serve"))]
+            return Err(crate::cli::serve::not_built());
+        }
+        let target = |address: &String| Target { name: address.clone(), address: address.clone() };
+        let targets = match discovery {
+            Some(path) => targets_of(path).map_err(Failure::input)?,
+            None => addresses.iter().map(target).collect(),
+        };
+        let (began, (view, viewport)) = (Instant::now(), Default::default());
+        Ok(Box::new(Replicas { targets, began, view, viewport }))
+    }
+
     /// Shows the cluster until the user quits.
     pub fn run(arguments: &TopArguments) -> Result<ExitStatus, Failure> {
-        let targets = match &arguments.discovery {
-            Some(path) => targets_of(path).map_err(Failure::input)?,
-            None => arguments
-                .addresses
-                .iter()
-                .map(|address| Target { name: address.clone(), address: address.clone() })
-                .collect(),
-        };
+        let mut screen = screen_of(arguments)?;
         if !stdout().is_terminal() {
             return Err(Failure::input("top needs a terminal as its standard output"));
         }
         interrupt::watch().map_err(Failure::environment)?;
         // After a panic the terminal is restored before the message is printed.
         let mut terminal = ratatui::try_init().map_err(Failure::environment)?;
-        let watched = watch(&mut terminal, &targets, Duration::from_millis(arguments.interval_ms));
+        let watched =
+            watch(&mut terminal, &mut *screen, Duration::from_millis(arguments.interval_ms));
         // In every case the terminal is restored.
         if ratatui::try_restore().and_then(|()| terminal.show_cursor()).is_err() {
             // Its destructor would print the error to the closed terminal, and panic.
@@ -102,17 +182,14 @@ mod with_terminal {
 
     fn watch(
         terminal: &mut ratatui::DefaultTerminal,
-        targets: &[Target],
+        screen: &mut dyn Screen,
         interval: Duration,
     ) -> io::Result<()> {
-        let (began, events) = (Instant::now(), events());
-        let mut view = View::default();
-        let mut viewport = Viewport::default();
+        let events = events();
         loop {
             let looked = Instant::now();
-            let scrapes = targets.par_iter().map(scrape).collect();
-            view.update(began.elapsed().as_secs_f64(), scrapes);
-            terminal.draw(|frame| draw(frame, &view, &viewport))?;
+            screen.refresh();
+            terminal.draw(|frame| screen.draw(frame))?;
             // After a change of size the screen is drawn at once, from the data that is there.
             // Slow replicas can use up the interval, but keys and signals still get a turn.
             let next = (looked + interval).max(Instant::now() + POLL_INTERVAL);
@@ -130,11 +207,11 @@ mod with_terminal {
                             if interrupts || quits {
                                 return Ok(());
                             }
-                            viewport.press(key.code, view.rows.len(), view.events.len());
-                            terminal.draw(|frame| draw(frame, &view, &viewport))?;
+                            screen.press(key.code);
+                            terminal.draw(|frame| screen.draw(frame))?;
                         }
                         Event::Resize(_, _) => {
-                            terminal.draw(|frame| draw(frame, &view, &viewport))?;
+                            terminal.draw(|frame| screen.draw(frame))?;
                         }
                         _ => {}
                     }

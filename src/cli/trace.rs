@@ -3,6 +3,7 @@
 use std::fs::{self, File};
 use std::io::{BufReader, BufWriter, Write};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::Args;
 use flate2::Compression;
@@ -10,10 +11,11 @@ use flate2::write::GzEncoder;
 use laconic_budget::read_run;
 use laconic_instruments::trace::{Arrows, SpanFile, Window, draw};
 use laconic_raft::Micros;
-use laconic_records::SIMULATOR;
 use laconic_records::archive::{RunFiles, RunRecords, read_history};
+use laconic_records::{ClientRequest, Record, SIMULATOR};
 use laconic_sim::folder::files_of_a_run;
 
+use super::endpoints::{Endpoints, parse_period};
 use super::failure::{ExitStatus, Failure};
 use super::output::{check_files, complain, print};
 
@@ -34,20 +36,22 @@ A real run under LACONIC_SPANS (see laconic replica --help) has span files too:
 each replica then has a track of spans, with the measured time of receive
 (decode, step (apply, answer)), encode, send.
 
-The replicas of a run on one machine share its clock. For a run on several
-machines, the clock offsets would have to be measured first.
+With --endpoints, the members of a served cluster hand out their latest records
+and sampled requests. Their clocks are aligned from their messages.
 
 Exit status: 0 success; 2 if a file of the run cannot be read in full (the rest
 is drawn) or there is none; 4 if the trace cannot be written.
 
 Examples:
+  laconic trace --endpoints localhost:2379 --last 10s
   laconic sim crash-4 --seed 1 --out run
   laconic trace run -o trace.json
   laconic trace run --from 12 --to 15 -o kill.json.gz
   LACONIC_SPANS=1/10 laconic sim simple-2 --real --trace trace.json")]
 pub struct TraceArguments {
     /// A run folder from `laconic sim ... --out`
-    run: PathBuf,
+    #[arg(required_unless_present = "endpoints")]
+    run: Option<PathBuf>,
     /// The file to write
     #[arg(short, long, value_name = "FILE", default_value = "trace.json")]
     output: PathBuf,
@@ -60,6 +64,12 @@ pub struct TraceArguments {
     /// End the trace at this second of the run
     #[arg(long, value_name = "T", value_parser = parse_moment)]
     to: Option<Micros>,
+    #[command(flatten)]
+    endpoints: Endpoints,
+    /// Draw this much of its past, as far as the members remember it
+    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = parse_period)]
+    #[arg(conflicts_with = "run")]
+    last: Duration,
 }
 
 /// Reads a moment of the run, given in seconds.
@@ -111,15 +121,42 @@ fn is_gzip(path: &Path) -> bool {
 /// Draws the trace, and prints what is in it.
 pub fn run(arguments: &TraceArguments) -> Result<ExitStatus, Failure> {
     let drawing = DrawingOptions::of(arguments)?;
-    let ended_at = ended_at(&arguments.run);
+    arguments.endpoints.is_chosen(arguments.run.is_some())?;
+    let Some(run) = &arguments.run else { return run_live(arguments, drawing) };
+    let ended_at = ended_at(run);
     if let Some((from, end)) = arguments.from.zip(ended_at).filter(|(from, end)| from >= end) {
-        let (from, run, end) = (from.as_seconds(), arguments.run.display(), end.as_seconds());
+        let (from, run, end) = (from.as_seconds(), run.display(), end.as_seconds());
         return Err(Failure::input(format!("--from {from}: {run} ended at {end:.3} s")));
     }
-    check_files(&[&arguments.output], &files_of_a_run(&arguments.run).unwrap_or_default())?;
-    let (arrows, problems) = draw_run(&arguments.run, &arguments.output, drawing)?;
+    check_files(&[&arguments.output], &files_of_a_run(run).unwrap_or_default())?;
+    let (arrows, problems) = draw_run(run, &arguments.output, drawing)?;
     let part = if drawing.window == Window::ALL { "" } else { "a part of " };
     print(&format!("{}: {part}{}\n", arguments.output.display(), summary(&arrows)))?;
+    problems.iter().for_each(complain);
+    Ok(if problems.is_empty() { ExitStatus::Good } else { ExitStatus::BadInput })
+}
+
+#[cfg(not(feature = "serve"))]
+fn run_live(_: &TraceArguments, _: DrawingOptions) -> Result<ExitStatus, Failure> {
+    Err(super::serve::not_built())
+}
+
+#[cfg(feature = "serve")]
+fn run_live(arguments: &TraceArguments, drawing: DrawingOptions) -> Result<ExitStatus, Failure> {
+    let output = &arguments.output;
+    check_files(&[output], &[])?;
+    let super::live::Recent { records, spans, length, problems } =
+        super::live::trace(&arguments.endpoints, arguments.last)?;
+    let ranks =
+        records.iter().map(|record| record.source.0).chain(spans.iter().map(SpanFile::rank));
+    let replicas = ranks.max().unwrap_or(0) + 1;
+    let arrows = write(records, replicas, Vec::new(), spans, output, drawing)?;
+    print(&format!(
+        "{}: the last {:.1} s, {}\n",
+        output.display(),
+        length.as_seconds(),
+        summary(&arrows)
+    ))?;
     problems.iter().for_each(complain);
     Ok(if problems.is_empty() { ExitStatus::Good } else { ExitStatus::BadInput })
 }
@@ -158,20 +195,30 @@ pub(super) fn draw_run(
         }
         Vec::new()
     });
-    let failed = |error| Failure::io(output, error);
-    let mut out = BufWriter::with_capacity(1 << 16, File::create(output).map_err(failed)?);
-    let replicas = highest.saturating_add(1);
-    let arrows = if drawing.gzip {
-        let mut out = GzEncoder::new(out, Compression::default());
-        let window = drawing.window;
-        let drawn = draw(records.by_ref(), replicas, requests, spans, window, &mut out);
-        drawn.and_then(|arrows| out.finish()?.flush().map(|()| arrows))
-    } else {
-        draw(records.by_ref(), replicas, requests, spans, drawing.window, &mut out)
-    };
-    let arrows = arrows.map_err(failed)?;
+    let arrows =
+        write(records.by_ref(), highest.saturating_add(1), requests, spans, output, drawing)?;
     problems.extend_from_slice(records.problems());
     Ok((arrows, problems))
+}
+
+fn write(
+    records: impl IntoIterator<Item = Record>,
+    replicas: u8,
+    requests: Vec<ClientRequest>,
+    spans: Vec<SpanFile>,
+    output: &Path,
+    DrawingOptions { window, gzip }: DrawingOptions,
+) -> Result<Arrows, Failure> {
+    let failed = |error| Failure::io(output, error);
+    let mut out = BufWriter::with_capacity(1 << 16, File::create(output).map_err(failed)?);
+    let arrows = if gzip {
+        let mut out = GzEncoder::new(out, Compression::default());
+        let drawn = draw(records, replicas, requests, spans, window, &mut out);
+        drawn.and_then(|arrows| out.finish()?.flush().map(|()| arrows))
+    } else {
+        draw(records, replicas, requests, spans, window, &mut out)
+    };
+    arrows.map_err(failed)
 }
 
 /// The span files of the replicas of `run`, if there are any. A run in virtual time has none, so

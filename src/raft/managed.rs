@@ -231,6 +231,14 @@ impl Raft {
         self.as_leader(now, out, |leader, context| leader.add_learner(context, member, since));
     }
 
+    /// Whether this leader leaves the healthy `member` out of its quorums, because it is slow.
+    #[doc(hidden)]
+    pub fn is_left_out(&self, member: Member) -> bool {
+        self.leadership().is_some_and(|leader| {
+            leader.healthy(&self.core).without(leader.prompt(&self.core)).contains(member)
+        })
+    }
+
     /// Whether this leader knows that `member` is alive and has nearly all of the log.
     pub fn is_caught_up(&self, member: Member) -> bool {
         self.leadership().is_some_and(|leader| {

@@ -8,7 +8,9 @@ use serde::{Serialize, Serializer};
 
 /// A point in time, or a span of time, in microseconds. A point counts from the start of the run
 /// (virtual engine) or of the process (service). The core only uses differences.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, serde::Deserialize,
+)]
 pub struct Micros(pub u64);
 
 impl Micros {

@@ -4,6 +4,7 @@ use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use laconic_util::lock::lock;
 use laconic_util::private::FILE_MODE;
@@ -197,6 +198,13 @@ impl Folder {
     }
 }
 
+static SYNCS: AtomicU64 = AtomicU64::new(0);
+
+/// How many syncs this process has made in all its [`Folder`]s.
+pub fn syncs() -> u64 {
+    SYNCS.load(Ordering::Relaxed)
+}
+
 impl Files for Folder {
     fn names(&mut self) -> io::Result<Vec<String>> {
         let names = fs::read_dir(&self.path)?;
@@ -258,10 +266,12 @@ impl Files for Folder {
     }
 
     fn sync(&mut self, name: &str) -> io::Result<()> {
+        SYNCS.fetch_add(1, Ordering::Relaxed);
         self.file(name)?.sync_data()
     }
 
     fn sync_folder(&mut self) -> io::Result<()> {
+        SYNCS.fetch_add(1, Ordering::Relaxed);
         self.folder.sync_all()
     }
 

@@ -44,7 +44,7 @@ use batch::Batch;
 use segment::Header;
 
 pub use error::StoreError;
-pub use files::{Files, Folder, Room};
+pub use files::{Files, Folder, Room, syncs};
 pub use owner::Owner;
 pub use snapshot::Snapshot;
 

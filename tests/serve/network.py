@@ -22,6 +22,8 @@ class Network:
     def __init__(self, lab: Lab) -> None:
         self.loss = 0.0
         self.delay = 0.0
+        self.distances: dict[Member, float] = {}
+        """The extra delay from and to each of these members."""
         self.rate = float("inf")
         """Of each link, in bytes per second. Its queue holds 0.2 s."""
         self.cut: set[tuple[Member, Member]] = set()
@@ -70,6 +72,7 @@ class Network:
                 if is_open and leaves < now + 0.2 and random.random() >= self.loss:
                     free_at[sender, receiver] = leaves + len(packet) / self.rate
                     due = leaves + self.delay * random.uniform(0.5, 1.5)
+                    due += sum(self.distances.get(self.members[it], 0) for it in (sender, receiver))
                     heapq.heappush(waiting, (due, self.devices[receiver], packet))
             while waiting and waiting[0][0] <= time.monotonic():
                 os.write(*heapq.heappop(waiting)[1:])

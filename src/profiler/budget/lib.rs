@@ -32,7 +32,7 @@
 //! Design §3 and §6 say what messages and floors are, and what they assume.
 
 mod analysis;
-mod blocks;
+pub mod blocks;
 pub mod bounds;
 mod charts;
 mod decisions;
@@ -50,7 +50,7 @@ mod knobs;
 mod latency;
 mod leaderships;
 mod ledger;
-mod limits;
+pub mod limits;
 mod markdown;
 mod message;
 mod page;
@@ -63,13 +63,13 @@ mod space_time;
 mod tables;
 mod text;
 pub mod tuning_file;
-mod words;
+pub mod words;
 
 pub use analysis::Analysis;
 pub use blocks::{Block, Table};
 pub use charts::{
-    Chart, FrontPlot, FrontPoint, SpreadPanel, SpreadRow, Standing, chart, names as chart_names,
-    spreads,
+    Chart, FrontPlot, FrontPoint, SpreadPanel, SpreadRow, Standing, bar_chart, chart,
+    names as chart_names, spreads,
 };
 pub use diff::{Difference, diff};
 pub use document::{document, summary};

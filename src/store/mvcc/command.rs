@@ -83,6 +83,20 @@ pub struct Lease {
 }
 
 impl Write {
+    /// Its operation in a word, and its first key.
+    pub fn summary(&self) -> (&'static str, Bytes) {
+        let operation = match self {
+            Write::Keys(RequestOp { request: Some(request) }) => {
+                return (request.operation(), request.first_key().cloned().unwrap_or_default());
+            }
+            Write::Compact(_) => "compact",
+            Write::Grant(_) => "lease grant",
+            Write::Revoke(_) | Write::Expire(_) => "lease revoke",
+            _ => "maintenance",
+        };
+        (operation, Bytes::new())
+    }
+
     /// See [`Request::is_deep`].
     pub fn is_deep(&self) -> bool {
         matches!(self, Write::Keys(RequestOp { request: Some(request) }) if request.is_deep())
@@ -96,6 +110,29 @@ impl From<Request> for RequestOp {
 }
 
 impl Request {
+    /// Its operation in a word.
+    pub const fn operation(&self) -> &'static str {
+        match self {
+            Request::Range(_) => "range",
+            Request::Put(_) => "put",
+            Request::DeleteRange(_) => "delete",
+            Request::Txn(_) => "txn",
+        }
+    }
+
+    /// The first key of its operations, or else of its comparisons.
+    pub fn first_key(&self) -> Option<&Bytes> {
+        match self {
+            Request::Range(RangeRequest { key, .. })
+            | Request::Put(PutRequest { key, .. })
+            | Request::DeleteRange(DeleteRangeRequest { key, .. }) => Some(key),
+            Request::Txn(txn) => {
+                let mut all = txn.success.iter().chain(&txn.failure).flat_map(|op| &op.request);
+                all.find_map(Request::first_key).or(txn.compare.first().map(|one| &one.key))
+            }
+        }
+    }
+
     /// Whether this request, or any in its branches, satisfies `test`.
     pub fn any(&self, test: fn(&Request) -> bool) -> bool {
         let Request::Txn(txn) = self else { return test(self) };

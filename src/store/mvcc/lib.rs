@@ -6,14 +6,17 @@
 //!   cheap, immutable view.
 //! - [`watch`] reads events from such views.
 //! - [`node`] is one member. It turns requests and messages into actions for its caller.
+//! - [`control`] tunes it to the operator's goals, and [`measure`] explains its costs and delays.
 //! - [`frame`] encodes the messages between members, and [`snapshot`] the whole state.
 //! - [`disk`] keeps the log and the snapshots in files. [`recovery`] founds a cluster from them.
 
 pub mod api;
 pub mod command;
+pub mod control;
 pub mod disk;
 mod error;
 pub mod frame;
+pub mod measure;
 pub mod node;
 pub mod recovery;
 pub mod snapshot;

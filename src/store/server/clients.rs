@@ -19,8 +19,8 @@ use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::handle::Handle;
-use crate::listen::{Connection, HANDSHAKE_TIMEOUT, Stream};
-use crate::{authority, grpc, pages};
+use crate::listen::{Caller, Connection, HANDSHAKE_TIMEOUT, Stream};
+use crate::{authority, explain, grpc, pages};
 
 /// How long a member that is not ready and has no leader delays an HTTP/2 handshake.
 const LEADERLESS_DELAY: Duration = Duration::from_millis(500);
@@ -47,6 +47,8 @@ pub struct Site {
 /// What the requests of one connection share.
 struct Session {
     site: Site,
+    /// The client's name.
+    client: Arc<str>,
     backlog: grpc::Backlog,
     /// Whether this connection serves calls that need a quorum. The first such call decides.
     is_admitted: OnceLock<bool>,
@@ -58,7 +60,7 @@ struct Session {
 }
 
 impl Site {
-    pub async fn serve(self, mut connection: Connection) {
+    pub async fn serve(self, mut connection: Connection, caller: Caller) {
         // A metrics port answers until the process exits.
         let leave = if self.has_grpc { self.handle.stopping.child_token() } else { <_>::default() };
         let mut first = [0; 3];
@@ -68,6 +70,7 @@ impl Site {
         let input = Cursor::new(first).chain(input);
         let session = Arc::new(Session {
             site: self,
+            client: caller.name().into(),
             backlog: grpc::Backlog::new(),
             is_admitted: OnceLock::new(),
             has_backup: AtomicBool::new(false),
@@ -149,6 +152,13 @@ impl Session {
         request: Request<Incoming>,
     ) -> Result<grpc::Answer, Infallible> {
         let Site { handle, series, has_grpc, .. } = &self.site;
+        // These name keys, so they are only for clients that could read them with gRPC. A web page
+        // cannot use HTTP/2 without TLS.
+        let may_read_keys = *has_grpc && request.version() == hyper::Version::HTTP_2;
+        if may_read_keys && [explain::OBSERVATION, explain::RECORDS].contains(&request.uri().path())
+        {
+            return Ok(explain::answer(handle, request.uri()).await);
+        }
         let kind = request.headers().get(CONTENT_TYPE);
         if !has_grpc || !kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc")) {
             return Ok(pages::answer(handle, series, request.uri()).await);
@@ -159,7 +169,7 @@ impl Session {
         } else if !self.is_admitted.get_or_init(|| handle.view().is_ready) {
             return Ok(self.send_elsewhere(&request).await);
         }
-        Ok(grpc::route(handle.clone(), &self.backlog, request).await)
+        Ok(grpc::route(handle.clone(), &self.client, &self.backlog, request).await)
     }
 
     /// Makes the client leave this connection and repeat its call, even if that is a write. gRPC

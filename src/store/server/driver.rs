@@ -1,26 +1,33 @@
 //! The loop that passes events to the node and performs its actions.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
 use laconic_mvcc::Error;
 use laconic_mvcc::api::alarm;
-use laconic_mvcc::node::{Action, Node, RequestId};
+use laconic_mvcc::measure::Timeline;
+use laconic_mvcc::node::{Action, Adjustment, Node, RequestId};
 use laconic_mvcc::state::Outcome;
 use laconic_raft::{Member, MemberSet, Micros};
-use laconic_records::MonotonicClock;
+use laconic_records::{MonotonicClock, Record};
+use laconic_store_budget::{Happening, adjustment_words, explain};
 use tokio::sync::{mpsc, oneshot, watch};
 
+use crate::account::name_of;
 use crate::failure::{Failure, REPLACE};
-use crate::handle::{Event, Handle, LinkState, Reply, View};
+use crate::handle::{Client, Event, Handle, LinkState, View};
 use crate::observe::Instruments;
 use crate::peers::Peers;
 use crate::workers::{LogJob, Workers};
 
 /// The most events in one turn.
 const TURN_EVENTS: usize = 256;
-const LONGEST_SLEEP: Duration = Duration::from_secs(60);
+/// The driver wakes this often, so that it notices when the process has not run.
+const LONGEST_SLEEP: Micros = Micros::from_millis(250);
+const SHORTEST_PAUSE: Micros = Micros::from_millis(200);
+/// How many records stay in memory for `laconic trace`.
+const RECENT_RECORDS: usize = 1 << 15;
 /// A removed member may still have to answer the request that removed it.
 const LEAVE_AFTER: Micros = Micros::from_seconds(1);
 /// How long a member that stops waits for each of its last two syncs.
@@ -35,10 +42,13 @@ pub struct Driver {
     pub workers: Workers,
     pub instruments: Instruments,
     pub views: watch::Sender<Arc<View>>,
-    pub writes: HashMap<RequestId, Reply<Outcome>>,
-    pub reads: HashMap<RequestId, Reply<i64>>,
+    pub writes: HashMap<RequestId, Client<Outcome>>,
+    pub reads: HashMap<RequestId, Client<i64>>,
+    pub recent: VecDeque<Record>,
     /// When a removed member exits.
     pub leave_at: Micros,
+    /// When this thread last ran, or when it has asked to be woken.
+    pub awake_at: Micros,
 }
 
 pub fn view_of(node: &Node, connected: MemberSet, is_ready: bool) -> View {
@@ -61,6 +71,7 @@ impl Driver {
     pub async fn run(mut self, mut events: mpsc::Receiver<Event>) -> Result<(), Failure> {
         let mut arrived = Vec::new();
         loop {
+            self.check_pause();
             self.turn();
             if self.node.raft().outdated().is_some() {
                 let cause = format!("another member knows a later state of this folder: {REPLACE}");
@@ -76,18 +87,17 @@ impl Driver {
                 tracing::warn!("this member was removed from the cluster");
                 return Ok(());
             }
-            let deadline = self.node.deadline().min(self.leave_at);
-            let wait = Duration::from_micros(deadline.since(self.clock.now()).0);
+            let now = self.check_pause();
+            let deadline = self.node.deadline().min(self.leave_at).clamp(now, now + LONGEST_SLEEP);
+            self.awake_at = deadline;
+            let wait = Duration::from_micros(deadline.since(now).0);
             if wait.is_zero() && events.is_empty() {
                 // A timer would take a millisecond.
                 tokio::task::yield_now().await;
                 continue;
             }
-            let _ = tokio::time::timeout(
-                wait.min(LONGEST_SLEEP),
-                events.recv_many(&mut arrived, TURN_EVENTS),
-            )
-            .await;
+            let _ = tokio::time::timeout(wait, events.recv_many(&mut arrived, TURN_EVENTS)).await;
+            self.check_pause();
             let mut is_stopping = false;
             for event in arrived.drain(..) {
                 is_stopping |= self.handle(event).transpose()?.is_some();
@@ -98,8 +108,20 @@ impl Driver {
         }
     }
 
+    /// Tells the node if this thread has run much later than it should. Returns the time.
+    fn check_pause(&mut self) -> Micros {
+        let now = self.clock.now();
+        let pause = now.since(std::mem::replace(&mut self.awake_at, now));
+        if pause >= SHORTEST_PAUSE {
+            self.node.on_pause(now, pause);
+            self.handle.profiler.note(Happening::Paused(pause));
+            tracing::warn!("this process did not run for {:.2} s", pause.as_seconds());
+        }
+        now
+    }
+
     fn turn(&mut self) {
-        self.node.withdraw(|id| self.writes.get(&id).is_some_and(Reply::is_closed));
+        self.node.withdraw(|id| self.writes.get(&id).is_some_and(|it| it.reply.is_closed()));
         let actions = self.node.turn(self.clock.now());
         // An answered client must find its result in the view.
         self.publish();
@@ -142,6 +164,7 @@ impl Driver {
                 &self.handle,
                 self.writes.len(),
             )))),
+            Event::Recent(reply) => drop(reply.send(Ok(self.recent.iter().copied().collect()))),
             Event::Stop(result) => return Some(result),
         }
         None
@@ -185,6 +208,7 @@ impl Driver {
         self.views.send_replace(new.into());
         if !Arc::ptr_eq(&old.state.members, &state.members) {
             self.peers.learn(&state.members);
+            self.handle.profiler.learn(&state.members);
         }
         for (kind, text) in [
             (alarm::NO_SPACE, "NOSPACE: the quota is exceeded"),
@@ -212,23 +236,54 @@ impl Driver {
             Action::Write(job) => drop(self.workers.log.send(LogJob::Write(job))),
             Action::Save(snapshot) => drop(self.workers.save.send(snapshot)),
             Action::Apply(job) => drop(self.workers.apply.send(job)),
-            Action::Written(id, result) => {
+            Action::Written(id, result, timeline) => {
                 let client = self.writes.remove(&id);
-                let has_left = client.as_ref().is_some_and(Reply::is_closed);
+                let has_left = client.as_ref().is_some_and(|it| it.reply.is_closed());
                 if has_left || matches!(result, Err(Error::Timeout | Error::TooManyRequests)) {
                     metrics::counter!("etcd_server_proposals_failed_total").increment(1);
                 }
-                answer(client, result);
+                answer(client, result, true, timeline);
             }
-            Action::Read(id, result) => answer(self.reads.remove(&id), result),
-            Action::Record(record) => self.instruments.record(&record, &self.node),
+            Action::Read(id, result, timeline) => {
+                answer(self.reads.remove(&id), result, false, timeline)
+            }
+            Action::Record(record) => {
+                if self.recent.len() == RECENT_RECORDS {
+                    self.recent.pop_front();
+                }
+                self.recent.push_back(record);
+                self.instruments.record(&record, &self.node);
+            }
+            Action::Adjusted(adjustment) => {
+                let (goals, note) = (self.node.goals(), Happening::Adjusted(adjustment));
+                let words = adjustment_words(&adjustment, &goals);
+                match adjustment {
+                    Adjustment::BatchWait(_) => tracing::debug!("{words}"),
+                    Adjustment::Timers(_, plan) if Some(plan.failover) > goals.failover => {
+                        tracing::warn!("{words}")
+                    }
+                    Adjustment::Timers(..) => tracing::info!("{words}"),
+                }
+                self.handle.profiler.note(note);
+            }
+            Action::LeaderChanged(change) => {
+                let name = |rank| name_of(&self.node.state().members, Member(rank));
+                tracing::info!("{}", explain(&[change], false, name).words);
+                self.handle.profiler.note(Happening::LeaderChanged(change));
+            }
         }
     }
 }
 
 /// The client may have left, and the node's own writes have none.
-fn answer<T>(client: Option<Reply<T>>, result: Result<T, Error>) {
-    if let Some(client) = client {
-        let _ = client.send(result);
+fn answer<T>(
+    client: Option<Client<T>>,
+    result: Result<T, Error>,
+    is_write: bool,
+    timeline: Timeline,
+) {
+    if let Some(Client { reply, account }) = client {
+        account.into_iter().for_each(|account| account.served().add(is_write, timeline.clone()));
+        let _ = reply.send(result);
     }
 }

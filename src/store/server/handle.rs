@@ -10,12 +10,18 @@ use laconic_mvcc::frame::Query;
 use laconic_mvcc::node::Node;
 use laconic_mvcc::state::{Outcome, State};
 use laconic_raft::{Configuration, Index, Member, MemberSet, Micros, Term};
+use laconic_records::Record;
+use laconic_store_budget::Stage;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
+use crate::account::{self, Account, Profiler};
 use crate::failure::Failure;
 use crate::flags::Flags;
 use crate::identity::Identity;
+
+/// A read that takes this long is named by those that wait for it.
+const LONG_SCAN: Micros = Micros::from_millis(10);
 
 /// An immutable view of a member.
 #[derive(Clone)]
@@ -55,12 +61,25 @@ pub enum LinkState {
 }
 
 pub type Reply<T> = oneshot::Sender<Result<T, Error>>;
+
+/// Who waits for a write or a read.
+pub struct Client<T> {
+    pub reply: Reply<T>,
+    pub account: Option<Arc<Account>>,
+}
+
+impl<T> Client<T> {
+    fn current(reply: Reply<T>) -> Client<T> {
+        Client { reply, account: account::current() }
+    }
+}
+
 type Call = Box<dyn FnOnce(&mut Node, Micros) + Send>;
 
 /// Something for the driver to handle.
 pub enum Event {
-    Write(Write, Reply<Outcome>),
-    Read(Option<Query>, Reply<i64>),
+    Write(Write, Client<Outcome>),
+    Read(Option<Query>, Client<i64>),
     Call(Call),
     Link(Member, LinkState),
     Ready,
@@ -68,6 +87,8 @@ pub enum Event {
     Removed,
     /// Refresh the gauges. The reply is `/status`, and the source of `/metrics`.
     Observe(Reply<(String, laconic_instruments::metrics::MetricsHandle)>),
+    /// The reply is the latest records.
+    Recent(Reply<Vec<Record>>),
     Stop(Result<(), Failure>),
 }
 
@@ -81,6 +102,7 @@ impl Event {
 pub struct Handle {
     pub flags: Arc<Flags>,
     pub identity: Identity,
+    pub profiler: Arc<Profiler>,
     pub events: mpsc::Sender<Event>,
     pub views: watch::Receiver<Arc<View>>,
     pub request_timeout: Duration,
@@ -113,16 +135,22 @@ impl Handle {
     }
 
     pub async fn write(&self, write: Write) -> Result<Outcome, Error> {
-        self.ask(|reply| Event::Write(write, reply)).await
+        account::update(|served| {
+            served.tally.bytes_written += write.encoded_len() as u64;
+            if served.key.is_empty() {
+                served.key = write.summary().1;
+            }
+        });
+        self.ask(|reply| Event::Write(write, Client::current(reply))).await
     }
 
     pub async fn query(&self, query: Query) -> Result<i64, Error> {
-        self.ask(|reply| Event::Read(Some(query), reply)).await
+        self.ask(|reply| Event::Read(Some(query), Client::current(reply))).await
     }
 
     /// A view that contains every write that was answered before this call.
     pub async fn linearizable(&self) -> Result<Arc<View>, Error> {
-        self.ask(|reply| Event::Read(None, reply)).await?;
+        self.ask(|reply| Event::Read(None, Client::current(reply))).await?;
         Ok(self.view())
     }
 
@@ -147,9 +175,27 @@ impl Handle {
         &self,
         read: impl FnOnce(&State) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
+        let (clock, is_busy) = (self.profiler.clock, self.scans.available_permits() == 0);
+        let asked_at = clock.now();
         let (permit, view) = (self.scans.clone().acquire_owned().await, self.view());
-        let done = tokio::task::spawn_blocking(move || (read(&view.state), permit)).await;
-        done.map_err(|_| Error::Stopped)?.0
+        let (account, began) = (account::current(), clock.now());
+        let scan = move || {
+            let before =
+                account.as_ref().filter(|_| is_busy).and_then(|it| it.profiler.swap_scan(None));
+            let result = read(&view.state);
+            if let Some(account) = account {
+                let mut served = account.served();
+                served.behind_read = before;
+                served.spend(Stage::Queue, began.since(asked_at));
+                served.spend(Stage::Read, clock.now().since(began));
+                if clock.now() > began + LONG_SCAN {
+                    account.profiler.swap_scan(Some(served.words()));
+                }
+            }
+            drop(permit);
+            result
+        };
+        tokio::task::spawn_blocking(scan).await.map_err(|_| Error::Stopped)?
     }
 
     /// The header of a response at `revision`.

@@ -8,12 +8,15 @@
 //! - `clients` accepts connections on other threads, and passes requests to `grpc` and `pages`.
 //!   They reach the driver through a `handle`, and read from immutable views of the state.
 //! - `tls` and `listen` secure the ports, and `observe` feeds the instruments.
+//! - Each call has an `account`. `explain` hands out their sums, and `remote` fetches them.
 
+mod account;
 mod authority;
 mod bootstrap;
 mod clients;
 mod compactor;
 mod driver;
+mod explain;
 mod failure;
 mod flags;
 mod founding;
@@ -24,10 +27,12 @@ mod listen;
 mod observe;
 mod pages;
 mod peers;
+mod remote;
 mod serve;
 mod stop;
 mod tls;
 mod workers;
 
 pub use failure::Failure;
+pub use remote::{Credentials, Remote};
 pub use serve::serve;

@@ -16,7 +16,7 @@ use tokio_rustls::rustls::pki_types::CertificateDer;
 
 use crate::failure::Failure;
 use crate::flags::Url;
-use crate::tls::Tls;
+use crate::tls::{Tls, common_name};
 
 /// How long a new connection may take for its first byte and its handshake.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -36,6 +36,14 @@ pub struct Caller {
     pub address: IpAddr,
     /// Its certificate, which a trusted authority has signed.
     pub certificate: Option<CertificateDer<'static>>,
+}
+
+impl Caller {
+    /// The name in its certificate, or else its address.
+    pub fn name(&self) -> String {
+        let named = self.certificate.as_ref().and_then(common_name).filter(|name| !name.is_empty());
+        named.unwrap_or_else(|| self.address.to_canonical().to_string())
+    }
 }
 
 pub fn reject(reason: &'static str, from: IpAddr, detail: impl Display) {

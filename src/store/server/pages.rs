@@ -8,6 +8,7 @@ use metrics_exporter_prometheus::PrometheusHandle;
 use serde_json::json;
 use tonic::body::Body;
 
+use crate::explain;
 use crate::flags::ETCD_VERSION;
 use crate::handle::{Event, Handle};
 
@@ -44,9 +45,11 @@ pub async fn answer(handle: &Handle, series: &PrometheusHandle, uri: &Uri) -> Re
         "/version" => page(true, JSON, json!({"etcdserver": ETCD_VERSION, "etcdcluster": "3.5.0"})),
         path @ ("/metrics" | "/status") => match handle.ask(Event::Observe).await {
             Ok((status, _)) if path == "/status" => page(true, JSON, status),
-            Ok((_, own)) => {
-                page(true, Format::Text.content_type(), own.render(Format::Text) + &series.render())
-            }
+            Ok((_, own)) => page(
+                true,
+                Format::Text.content_type(),
+                own.render(Format::Text) + &series.render() + &explain::named_series(handle),
+            ),
             Err(error) => page(false, TEXT, error),
         },
         _ => {

@@ -17,6 +17,7 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::Instant;
 use tracing::Level;
 
+use crate::account::Profiler;
 use crate::clients::Site;
 use crate::compactor::Retention;
 use crate::driver::{Driver, view_of};
@@ -28,7 +29,7 @@ use crate::observe::{self, Instruments};
 use crate::peers::Peers;
 use crate::tls::Tls;
 use crate::workers::Workers;
-use crate::{bootstrap, listen, stop};
+use crate::{bootstrap, explain, listen, stop};
 
 /// The most connections on the peer ports, and on the metrics ports.
 const OTHER_CONNECTIONS: usize = 128;
@@ -135,9 +136,12 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<(), Failure>
     let views = watch::Sender::new(Arc::new(view_of(&node, MemberSet::only(me), false)));
     let (watchers, scans) =
         (Semaphore::new(flags.max_watchers as usize), Arc::new(Semaphore::new(CONCURRENT_SCANS)));
+    let profiler = Arc::new(Profiler::new(&flags, clock));
+    profiler.learn(&node.state().members);
     let handle = Arc::new(Handle {
         flags,
         identity,
+        profiler,
         events,
         views: views.subscribe(),
         request_timeout,
@@ -166,14 +170,28 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<(), Failure>
     if let Some(retention) = retention {
         tokio::spawn(retention.enforce(handle.clone()));
     }
+    client_threads.spawn(explain::keep_saving(handle.clone()));
     tokio::spawn(announce(handle.clone()));
     tokio::spawn(stop::on_signal(handle.clone(), drained));
     tokio::spawn(stop::on_removal(handle.clone()));
-    let (writes, reads) = Default::default();
-    let leave_at = Micros::NEVER;
-    Driver { node, clock, handle, peers, workers, instruments, views, writes, reads, leave_at }
-        .run(arrived)
-        .await
+    let (writes, reads, recent) = Default::default();
+    let (leave_at, awake_at) = (Micros::NEVER, clock.now());
+    Driver {
+        node,
+        clock,
+        handle,
+        peers,
+        workers,
+        instruments,
+        views,
+        writes,
+        reads,
+        recent,
+        leave_at,
+        awake_at,
+    }
+    .run(arrived)
+    .await
 }
 
 /// Accepts clients until the member stops. The result waits until their connections have ended.
@@ -187,13 +205,14 @@ fn serve_clients(
     let room = Arc::new(Semaphore::new(max));
     for port in client_ports {
         let (site, stopping) = (site.clone(), site.handle.stopping.clone());
-        let accept = port.accept(room.clone(), |connection, _| site.serve(connection));
+        let accept = port.accept(room.clone(), |connection, caller| site.serve(connection, caller));
         threads.spawn(stopping.run_until_cancelled_owned(accept));
     }
     let each = OTHER_CONNECTIONS / metrics_ports.len().max(1);
     for port in metrics_ports {
         let site = Site { has_grpc: false, ..site.clone() };
-        threads.spawn(port.accept_newest(each, |connection, _| site.serve(connection)));
+        threads
+            .spawn(port.accept_newest(each, |connection, caller| site.serve(connection, caller)));
     }
     async move { drop(room.acquire_many(max as u32).await) }
 }

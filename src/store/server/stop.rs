@@ -7,10 +7,12 @@ use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
 
+use crate::explain;
 use crate::handle::{Event, Handle};
 
 /// How long the calls in progress may take. It covers an election.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+const SAVE_TIMEOUT: Duration = Duration::from_secs(1);
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Waits for a signal, and then for `drained`: the end of all client connections.
@@ -33,7 +35,9 @@ pub async fn on_signal(handle: Arc<Handle>, drained: impl Future) -> io::Result<
         // The operator does not want to wait.
         _ = interrupt.recv() => {}
     }
+    let is_leader = handle.is_leader();
     transfer_leadership(&handle).await;
+    let _ = timeout(SAVE_TIMEOUT, explain::save(&handle, is_leader)).await;
     handle.send(Event::Stop(Ok(()))).await;
     Ok(())
 }

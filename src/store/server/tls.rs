@@ -62,11 +62,7 @@ impl Tls {
         let Some((certificate, key)) = certificate.clone().zip(key.clone()) else {
             return Ok(None);
         };
-        #[allow(
-            deprecated,
-            reason = "ring lacks post-quantum key exchange; docs/cluster.md says so"
-        )]
-        let mut provider = ring::default_provider();
+        let mut provider = provider();
         provider.cipher_suites.retain(|suite| {
             // Go also knows some suites without the name of their hash.
             let name = suite.suite().as_str().unwrap_or_default();
@@ -108,6 +104,63 @@ pub fn is_valid_for(certificate: &CertificateDer, url: &Url) -> bool {
     parsed.is_ok_and(|parsed| name.is_ok_and(|name| verify_server_name(&parsed, &name).is_ok()))
 }
 
+/// The common name in `certificate`, which etcd takes as the name of a user.
+pub fn common_name(certificate: &CertificateDer) -> Option<String> {
+    fn parts(der: &[u8]) -> Option<Vec<Vec<u8>>> {
+        yasna::parse_der(der, |it| it.collect_sequence_of(|part| part.read_der())).ok()
+    }
+    let signed = parts(parts(certificate)?.first()?)?;
+    // The subject follows the serial number, the algorithm, the issuer and the validity.
+    let has_version = signed.first()?.first() == Some(&0xA0);
+    let attributes =
+        parts(signed.get(4 + usize::from(has_version))?)?.into_iter().flat_map(|set| {
+            yasna::parse_der(&set, |it| it.collect_set_of(|part| part.read_der()))
+                .unwrap_or_default()
+        });
+    let mut names = attributes.filter_map(|attribute| {
+        let read = |it: &mut yasna::BERReaderSeq| {
+            Ok((it.next().read_oid()?, it.next().read_tagged_der()?))
+        };
+        let (kind, value) = yasna::parse_der(&attribute, |it| it.read_sequence(read)).ok()?;
+        (*kind.components() == [2, 5, 4, 3]).then(|| String::from_utf8_lossy(value.value()).into())
+    });
+    names.next_back()
+}
+
+/// The settings of a client that trusts `authorities`; `None` if there are no files.
+pub fn connector(
+    authorities: Option<&Path>,
+    identity: Option<&(PathBuf, PathBuf)>,
+) -> Result<Option<TlsConnector>, Failure> {
+    let Some(authorities) = authorities else {
+        return identity.map_or(Ok(None), |_| Err(Failure::input("--cert", "needs --cacert")));
+    };
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(certificates(authorities)?);
+    let failed = |error| Failure::input("--cert", error);
+    let builder = ClientConfig::builder_with_provider(provider().into());
+    let builder = builder.with_safe_default_protocol_versions().map_err(failed)?;
+    let builder = builder.with_root_certificates(roots);
+    let mut client = match identity {
+        Some((chain, key)) => builder
+            .with_client_auth_cert(certificates(chain)?, private_key(key)?)
+            .map_err(failed)?,
+        None => builder.with_no_client_auth(),
+    };
+    client.alpn_protocols = vec![b"h2".to_vec()];
+    Ok(Some(Arc::new(client).into()))
+}
+
+#[allow(deprecated, reason = "ring lacks post-quantum key exchange; docs/cluster.md says so")]
+fn provider() -> CryptoProvider {
+    ring::default_provider()
+}
+
+fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, Failure> {
+    let failed = |error| Failure::input(path.display(), format!("no private key: {error}"));
+    PrivateKeyDer::from_pem_file(path).map_err(failed)
+}
+
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Failure> {
     let all = CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>);
     let all = all.map_err(|error| Failure::input(path.display(), error))?;
@@ -126,10 +179,7 @@ impl Sources {
 
     fn load(&self) -> Result<Loaded, Failure> {
         let (modified, chain) = (self.modified(), certificates(&self.certificate)?);
-        let key = PrivateKeyDer::from_pem_file(&self.key);
-        let key = key.map_err(|error| {
-            Failure::input(self.key.display(), format!("no private key: {error}"))
-        })?;
+        let key = private_key(&self.key)?;
         let (mut roots, mut verifier) =
             (RootCertStore::empty(), WebPkiClientVerifier::no_client_auth());
         if let Some(path) = &self.authorities {

@@ -60,7 +60,11 @@ impl Case {
         // Values of the real maximum size are rare, because they make a run fifty times as slow.
         let has_large_values = factor > 1 || seed.is_multiple_of(100);
         let timeout = Micros::from_millis(pick(&[1_000, 2_000]));
-        let mut settings = scaled(Settings::new(timeout), factor);
+        let (goal, wait) = (Micros(timeout.0 * 3 / 2), Micros::from_millis(pick(&[0, 20])));
+        let is_pinned = pick(&[0, 1, 1]) == 0;
+        let settings =
+            if is_pinned { Settings::new(timeout) } else { Settings::for_goals(goal, wait) };
+        let mut settings = scaled(settings, factor);
         settings.snapshot_entries = pick(&[2, 8, 24]);
         settings.kept_entries = pick(&[1, 4, 16, 5_000]);
         let tuning = &mut settings.tuning;

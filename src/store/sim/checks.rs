@@ -55,7 +55,9 @@ fn check_recovery(cluster: &mut Cluster) {
 /// An idle cluster keeps its leader, and sends little more than heartbeats and their replies.
 fn check_rest(cluster: &mut Cluster) {
     let (before, leaders) = (cluster.counted("messages"), cluster.judge.leaders.len());
-    cluster.run_for(Micros(4 * cluster.setup.settings.tuning.heartbeat_interval_us));
+    let interval = |host| cluster.node(host).raft().tuning().heartbeat_interval_us;
+    let interval = cluster.leader().map(interval).expect("a cluster at rest has a leader");
+    cluster.run_for(Micros(4 * interval));
     let (idle, followers) =
         (cluster.counted("messages") - before, cluster.running().len() as u64 - 1);
     assert!(idle <= 12 * followers, "an idle cluster sends {idle} messages");
@@ -67,7 +69,8 @@ fn check_speed(cluster: &mut Cluster) {
     let Setup { latency, sync, apply, ref settings, .. } = cluster.setup;
     // The leader sends a limited number of batches per round trip.
     let trips = 16 + BURST_BYTES / settings.tuning.batch_most_bytes;
-    cluster.patience = Micros(trips * (latency + sync + apply).0) + settings.notice_interval;
+    let waits = settings.notice_interval + settings.goals.batch_wait;
+    cluster.patience = Micros(trips * (latency + sync + apply).0) + waits;
     let span = Micros(4 * (latency + sync).0);
     cluster.repeat(Micros(span.0 / 16), cluster.now + span, Cluster::send_requests);
     cluster.run_for(span + cluster.patience + Micros::from_seconds(LONGEST_TTL));

@@ -8,6 +8,7 @@ use laconic_campaign::SharedFiles;
 use laconic_campaign::random_stream::RandomStream;
 use laconic_mvcc::Error;
 use laconic_mvcc::disk::Disk;
+use laconic_mvcc::measure::{LeaderChange, Timeline};
 use laconic_mvcc::node::{Node, RequestId, Settings};
 use laconic_mvcc::state::{Members, RANKS};
 use laconic_raft::{Index, Member, Micros, Term};
@@ -106,6 +107,14 @@ pub struct Link {
     pub waiting: Vec<(Micros, Vec<u8>)>,
 }
 
+/// How long requests have waited.
+#[derive(Default)]
+pub struct Waited {
+    pub sum: Micros,
+    pub longest_queue: Micros,
+    pub last: Timeline,
+}
+
 pub struct Event {
     /// The host and incarnation in which it happens. It waits for a pause, and is lost in a crash.
     pub owner: Option<(usize, u32)>,
@@ -119,6 +128,8 @@ pub struct Cluster {
     /// By time and serial number.
     pub events: BTreeMap<(Micros, u64), Event>,
     pub serial: u64,
+    /// A run with more events has a message storm.
+    pub max_events: u64,
     pub hosts: Vec<Host>,
     /// Until when nothing gets from one host to another.
     pub blocked: BTreeMap<(usize, usize), Micros>,
@@ -134,6 +145,9 @@ pub struct Cluster {
     pub answer: Option<Result<i64, Error>>,
     /// The longest time that an answer may take.
     pub patience: Micros,
+    pub waited: Waited,
+    /// What the members have reported about their leaders.
+    pub changes: Vec<LeaderChange>,
     pub counts: Counts,
     /// A line for each event, if they are wanted.
     pub story: Option<String>,

@@ -8,9 +8,6 @@ use laconic_raft::Micros;
 use crate::cluster::{Cluster, Event, Setup};
 use crate::judge::Judge;
 
-/// A run with more events has a message storm.
-const MAX_EVENTS: u64 = 300_000;
-
 impl Cluster {
     pub fn new(seed: u64, setup: Setup) -> Cluster {
         let founder = |id| Member { id, name: "founder".into(), ..Member::default() };
@@ -23,6 +20,7 @@ impl Cluster {
             now: Micros(0),
             events: Default::default(),
             serial: 0,
+            max_events: 300_000,
             hosts: Vec::new(),
             blocked: Default::default(),
             flaky_until: Micros(0),
@@ -32,6 +30,8 @@ impl Cluster {
             judge,
             answer: None,
             patience: Micros::NEVER,
+            waited: Default::default(),
+            changes: Vec::new(),
             counts: Default::default(),
             story: None,
         };
@@ -63,7 +63,7 @@ impl Cluster {
 
     fn schedule(&mut self, time: Micros, event: Event) {
         self.serial += 1;
-        assert!(self.serial < MAX_EVENTS, "the members send messages without end");
+        assert!(self.serial < self.max_events, "the members send messages without end");
         self.events.insert((time, self.serial), event);
     }
 

@@ -8,6 +8,7 @@
 //! - `rescue` damages files, and recovers clusters from backups and folders.
 //! - `case` makes one run out of these. Then `checks` tests that the cluster has recovered, and
 //!   `strain` that it keeps working under a lasting condition.
+//! - `replay` runs given requests without faults, and counts their costs.
 
 mod case;
 #[cfg(test)]
@@ -21,6 +22,7 @@ mod model;
 mod network;
 mod operator;
 mod process;
+mod replay;
 mod rescue;
 mod strain;
 mod watching;
@@ -28,3 +30,4 @@ mod workload;
 
 pub use case::{Case, Violation};
 pub use cluster::Counts;
+pub use replay::{Arrival, Replay, Replayed};

@@ -3,9 +3,11 @@
 use laconic_campaign::SharedFiles;
 use laconic_mvcc::Error;
 use laconic_mvcc::disk::{self, Disk, Recovered, WriteJob};
+use laconic_mvcc::measure::Timeline;
 use laconic_mvcc::node::{Action, Node, RequestId};
 use laconic_mvcc::snapshot::Snapshot;
-use laconic_raft::{Index, Micros};
+use laconic_raft::{Event, Index, Micros};
+use laconic_records::Fact;
 use laconic_wal::{StoreError, Written};
 
 use crate::cluster::{Cluster, Host, Process};
@@ -171,19 +173,31 @@ impl Cluster {
                     cluster.input(host, |node, now| node.on_applied(now, job.run()));
                 });
             }
-            Action::Written(id, result) => {
-                if let Some(asked) = self.answered(host, id, result.clone().map(|_| 0)) {
+            Action::Written(id, result, timeline) => {
+                if let Some(asked) = self.answered(host, id, result.clone().map(|_| 0), timeline) {
                     let name = (self.hosts[host].rank.0.into(), self.process(host).incarnation, id);
                     self.judge.check_write(name, &asked, &result);
                 }
             }
-            Action::Read(id, result) => {
-                if let Some(asked) = self.answered(host, id, result) {
+            Action::Read(id, result, timeline) => {
+                if let Some(asked) = self.answered(host, id, result, timeline) {
                     let state = self.node(host).state().clone();
                     self.judge.check_read(&asked, &state, result.expect("a read only times out"));
                 }
             }
-            Action::Record(record) => self.note(host, format_args!("{:?}", record.fact)),
+            Action::Record(record) => {
+                if let Fact::State(Event::MembersChanged { learner: Some(rank), .. }) = record.fact
+                {
+                    // A leader starts anew with a learner, even if its rank is still connected.
+                    self.process(host).links[rank.rank()].may_repeat = true;
+                }
+                self.note(host, format_args!("{:?}", record.fact));
+            }
+            Action::Adjusted(adjustment) => {
+                self.count("decisions of the controller");
+                self.note(host, format_args!("{adjustment:?}"));
+            }
+            Action::LeaderChanged(change) => self.changes.push(change),
         }
     }
 
@@ -193,6 +207,7 @@ impl Cluster {
         host: usize,
         id: RequestId,
         answer: Result<i64, Error>,
+        timeline: Timeline,
     ) -> Option<Asked> {
         let asked = self.process(host).asked.remove(&id)?;
         let is_late = answer == Err(Error::Timeout);
@@ -203,6 +218,9 @@ impl Cluster {
         let took = self.now.since(asked.at);
         assert!(took <= self.patience, "request {id} takes {took} s in a healthy cluster");
         self.answer = Some(answer);
+        self.waited.sum += took;
+        self.waited.longest_queue = self.waited.longest_queue.max(timeline.queue);
+        self.waited.last = timeline;
         self.count(if is_late { "requests timed out" } else { "requests answered" });
         (!is_late).then_some(asked)
     }

@@ -69,6 +69,19 @@ fn mark(colour: &str, share: f64, tooltip: String) -> Part {
     Part { class: format!("mark fill-{colour}"), share, density: 1.0, tooltip }
 }
 
+/// A chart of shares. Each row has its name, a remark, and its share of 1.
+pub fn bar_chart(
+    name: &'static str,
+    title: &str,
+    rows: Vec<(String, String, f64)>,
+) -> Option<Chart> {
+    let row = |(name, more, share)| {
+        let parts = vec![mark("accent", share, percent(share))];
+        Row { name, value: percent(share), more, parts, is_strong: false }
+    };
+    draw(name, title, &Vec::from_iter(rows.into_iter().map(row)))
+}
+
 /// A part for each cause that has messages.
 fn by_cause(report: &BudgetReport, counts: &[u64], most: u64) -> Vec<Part> {
     let causes = report.causes.iter().zip(counts).filter(|(_, messages)| **messages > 0);

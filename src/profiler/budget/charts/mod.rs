@@ -14,6 +14,7 @@ mod seconds;
 mod spreads;
 mod stages;
 
+pub use bars::bar_chart;
 pub use drawing::{Chart, STYLE};
 pub use front::{FrontPlot, FrontPoint, Standing};
 pub use palette::of_page as colours;

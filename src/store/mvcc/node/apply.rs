@@ -4,15 +4,19 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use laconic_raft::{Configuration, Entry, Index};
+use laconic_raft::{Configuration, Entry, Index, Member};
 use prost::Message;
 
 use crate::command::{Command, Write};
 use crate::error::Error;
+use crate::measure::Heavy;
 use crate::state::{Outcome, Revision, State};
 
 /// How many recent digests are kept to compare with those of other members.
 const DIGESTS: usize = 4_096;
+/// A write is heavy if it is this large, or changes this many keys. A compaction always is.
+const HEAVY_BYTES: u64 = 256 << 10;
+const HEAVY_KEYS: u64 = 1_000;
 
 /// Entries to apply.
 #[derive(Debug)]
@@ -38,6 +42,8 @@ pub struct Applied {
     pub(super) leases: Vec<i64>,
     /// Whether this member's state differs from another's, or an entry could not be read.
     pub(super) has_diverged: bool,
+    /// The last heavy write.
+    pub(super) heavy: Option<Heavy>,
 }
 
 impl ApplyJob {
@@ -45,6 +51,7 @@ impl ApplyJob {
     pub fn run(self) -> Applied {
         let ApplyJob { mut state, entries, mut digests, release, origin } = self;
         let (mut results, mut leases, mut has_diverged) = (Vec::new(), Vec::new(), false);
+        let mut heavy = None;
         for entry in entries.iter() {
             digests.truncate(DIGESTS - 1);
             digests.push_front(state.keys.digest());
@@ -69,14 +76,22 @@ impl ApplyJob {
                 Write::Revoke(id) => Some(*id),
                 _ => None,
             });
+            let ((operation, key), count) = (write.summary(), state.keys.count());
+            let is_compaction = matches!(write, Write::Compact(_));
             if origin == Some((command.origin, command.incarnation)) {
                 results.push((state.index, command.request, state.apply(write)));
             } else {
                 state.apply_unasked(write);
             }
+            let (keys, bytes) =
+                (count.abs_diff(state.keys.count()) as u64, entry.command.len() as u64);
+            if is_compaction || keys >= HEAVY_KEYS || bytes >= HEAVY_BYTES {
+                let (index, origin) = (state.index, Member(command.origin as u8));
+                heavy = Some(Heavy { index, origin, operation, key, keys, bytes });
+            }
         }
         state.keys.release_history(release);
-        Applied { state, digests, results, leases, has_diverged }
+        Applied { state, digests, results, leases, has_diverged, heavy }
     }
 }
 

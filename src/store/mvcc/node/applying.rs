@@ -59,9 +59,13 @@ impl Node {
         }
         let term_before = self.applied_term();
         (self.state, self.applying.digests) = (applied.state, applied.digests);
+        if let Some(heavy) = applied.heavy {
+            self.measures.heavy = Some((now, heavy.into()));
+        }
         for (index, request, result) in applied.results {
             self.finish_write(request, index, result);
         }
+        self.forget_commits();
         if self.applied_term() > term_before {
             self.repeat_lost_writes(self.applied_term());
         }

@@ -6,7 +6,7 @@ use laconic_raft::{Handled, Index, Input, Member, MemberSet, Micros, Term};
 use laconic_records::Fact;
 use prost::Message;
 
-use super::parts::{Action, Confirming, Node, Queued};
+use super::parts::{Action, Confirming, Node, Queued, Uncommitted};
 use super::requests::names;
 use super::timers::LeaseTimers;
 use crate::command::Write;
@@ -27,16 +27,28 @@ struct Head {
     /// See [`Write::Revoke`].
     #[prost(int64, optional, tag = "9")]
     revokes: Option<i64>,
+    /// See [`Write::UpdateMember`].
+    #[prost(message, optional, tag = "13")]
+    announces: Option<()>,
 }
 
 impl Node {
     pub(super) fn enqueue(&mut self, origin: Member, commands: Vec<Arc<[u8]>>) {
-        let until = self.now + self.settings.request_timeout;
-        self.leading.queue.extend(commands.into_iter().map(|command| {
-            let Head { incarnation, request, revokes } =
+        let (since, until) = (self.now, self.now + self.settings.request_timeout);
+        let leading = &mut self.leading;
+        for command in commands {
+            let Head { incarnation, request, revokes, announces } =
                 Head::decode(&*command).unwrap_or_default();
-            Queued { origin, incarnation, request, revokes, until, command }
-        }));
+            // Members that start together announce themselves together. They are not clients.
+            if announces.is_none() {
+                let newest = leading.uncommitted.back().map_or(0, |write| write.index);
+                let overlaps = !leading.queue.is_empty() || newest > self.raft.commit();
+                self.measures.costs.overlaps += u64::from(overlaps);
+                leading.batching.on_write(since, overlaps, self.settings.goals.batch_wait);
+            }
+            let queued = Queued { origin, incarnation, request, revokes, since, until, command };
+            leading.queue.push_back(queued);
+        }
     }
 
     pub(super) fn on_ask(&mut self, from: Member, term: Term, ask: Ask) {
@@ -124,6 +136,7 @@ impl Node {
                         incarnation,
                         request: 0,
                         revokes: None,
+                        since: self.now,
                         until,
                         command,
                     });
@@ -168,17 +181,26 @@ impl Node {
     }
 
     fn propose(&mut self) {
+        if self.waits_for_company() {
+            return;
+        }
         while !self.leading.queue.is_empty()
             && self.leading.transfer.is_none()
             && self.raft.accepts_proposals(self.now)
             && self.has_room()
-            && let Some(Queued { origin, incarnation, request, revokes, command, .. }) =
+            && let Some(Queued { origin, incarnation, request, revokes, since, command, .. }) =
                 self.leading.queue.pop_front()
         {
+            let bytes = command.len() as u64;
             if let Some(Handled::Put(index)) = self.step(Input::Propose { ticket: 0, command }) {
-                let (client, request) = names(origin.0.into(), incarnation, request);
-                self.record(Fact::Taken { client, request, index, term: self.raft.term() });
-                self.leading.awaited.push_back((index, origin));
+                let (client, name) = names(origin.0.into(), incarnation, request);
+                self.record(Fact::Taken { client, request: name, index, term: self.raft.term() });
+                self.leading.uncommitted.push_back(Uncommitted { index, origin, since, bytes });
+                if (origin, incarnation) == (self.raft.member(), self.incarnation)
+                    && let Some(pending) = self.requests.pending.get_mut(&request)
+                {
+                    pending.left_at = Some(self.now);
+                }
                 self.leading.revoked.extend(revokes.map(|id| (id, index)));
             }
         }
@@ -192,16 +214,21 @@ impl Node {
     /// at most one notice an interval, so in a burst the next append usually replaces it.
     pub(super) fn send_notices(&mut self) {
         let now = self.now;
-        while let Some(&(index, origin)) = self.leading.awaited.front()
-            && index <= self.raft.commit()
+        while self
+            .leading
+            .uncommitted
+            .front()
+            .is_some_and(|write| write.index <= self.raft.commit())
+            && let Some(write) = self.leading.uncommitted.pop_front()
         {
-            self.leading.awaited.pop_front();
-            self.leading.notice_at[origin.rank()] = now;
+            self.leading.notice_at[write.origin.rank()] = now;
+            self.measure_write(&write);
         }
         for member in self.raft.lacks_commit().iter() {
             if now >= self.leading.notice_at[member.rank()] {
                 self.leading.notice_at[member.rank()] = now + self.settings.notice_interval;
                 self.drive(|raft, out| raft.send_commit(now, member, out));
+                self.time_spare_follower(member);
             }
         }
     }
@@ -260,6 +287,7 @@ impl Node {
         let waiting = self.raft.needs_snapshot().without(self.receiving);
         let snapshots = waiting.iter().map(|_| self.snapshot_pause);
         let transfer = self.leading.transfer.map(|(_, until)| until);
-        notices.chain(snapshots).chain(transfer).fold(self.expiry_at(), Micros::min)
+        let batch = self.leading.batching.due_at();
+        notices.chain(snapshots).chain(transfer).chain(batch).fold(self.expiry_at(), Micros::min)
     }
 }

@@ -9,19 +9,21 @@
 //!    disk takes too long.
 //! 4. `applying` starts the job in `apply`, and answers the client with its result.
 //!
-//! `turn` connects them to the core.
+//! `turn` connects them to the core. `tuning` runs the controller, and `measuring` keeps the costs.
 
 mod apply;
 mod applying;
 mod leading;
+mod measuring;
 mod parts;
 mod requests;
 mod settings;
 mod stalls;
 mod syncing;
 mod timers;
+mod tuning;
 mod turn;
 
 pub use apply::{Applied, ApplyJob, replay};
-pub use parts::{Action, Node, RequestId};
+pub use parts::{Action, Adjustment, Node, RequestId};
 pub use settings::Settings;

@@ -5,13 +5,16 @@ use std::sync::Arc;
 
 use laconic_raft::{Index, Member, MemberSet, Message, Micros, Raft, Term, Ticket};
 use laconic_records::Record;
+use serde::{Deserialize, Serialize};
 
 use super::apply::ApplyJob;
 use super::settings::Settings;
 use super::timers::LeaseTimers;
+use crate::control::{Batching, Delays, Plan, Timers};
 use crate::disk::WriteJob;
 use crate::error::Error;
 use crate::frame::{Ask, Query};
+use crate::measure::{Agreement, Awaited, Costs, Heavy, LeaderChange, Rounds, Timeline, Witness};
 use crate::snapshot::Snapshot;
 use crate::state::{Outcome, RANKS, Revision, State};
 
@@ -34,11 +37,25 @@ pub enum Action {
     /// Run the job, then call [`Node::on_applied`].
     Apply(Box<ApplyJob>),
     /// A write has finished.
-    Written(RequestId, Result<Outcome, Error>),
+    Written(RequestId, Result<Outcome, Error>, Timeline),
     /// A read or a query has finished. [`Node::state`] is now recent enough to answer it.
-    Read(RequestId, Result<i64, Error>),
+    Read(RequestId, Result<i64, Error>, Timeline),
     /// Record a fact.
     Record(Record),
+    /// Tell the operator what the controller has changed.
+    Adjusted(Adjustment),
+    /// Tell the operator about a change of leader.
+    LeaderChanged(LeaderChange),
+}
+
+/// A decision of the controller.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Adjustment {
+    /// These delays have led to new timers.
+    Timers(Delays, Plan),
+    /// Writes now wait for company for this long.
+    BatchWait(Micros),
 }
 
 /// One member of the store.
@@ -65,6 +82,29 @@ pub struct Node {
     pub(super) snapshot_pause: Micros,
     /// When this member last told each other one that it is alive.
     pub(super) alive_at: [Micros; RANKS],
+    pub(super) timers: Timers,
+    pub(super) measures: Measures,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Measures {
+    pub costs: Costs,
+    pub witness: Witness,
+    /// The rounds of all requests and of writes at a leader, and of all and of reads at a follower.
+    pub leader_rounds: Rounds,
+    pub write_rounds: Rounds,
+    pub follower_rounds: Rounds,
+    pub read_rounds: Rounds,
+    /// Since when a leader has needed no message.
+    pub quiet_since: Micros,
+    /// Where the present input came from.
+    pub input: Awaited,
+    /// The commits that are not applied yet, by their last index.
+    pub commits: VecDeque<(Index, Agreement)>,
+    /// When the last finished write began and ended.
+    pub last_write: (Micros, Micros),
+    /// The last heavy write, and when it was applied.
+    pub heavy: Option<(Micros, Arc<Heavy>)>,
 }
 
 #[derive(Debug, Default)]
@@ -133,8 +173,10 @@ pub(super) struct Pending {
     pub since: Micros,
     /// The term of the leader that it was passed to.
     pub sent_in: Option<Term>,
-    /// Whether the leader has answered this read.
-    pub is_answered: bool,
+    /// When it was last proposed, or passed on.
+    pub left_at: Option<Micros>,
+    /// Set when the leader has answered this read.
+    pub answered: Option<Agreement>,
 }
 
 #[derive(Debug, Default)]
@@ -169,9 +211,20 @@ pub(super) struct Queued {
     pub request: RequestId,
     /// The lease that it revokes, if any.
     pub revokes: Option<i64>,
-    /// When it is dropped.
+    /// When it arrived, and when it is dropped.
+    pub since: Micros,
     pub until: Micros,
     pub command: Arc<[u8]>,
+}
+
+/// A command in the leader's log.
+#[derive(Debug)]
+pub(super) struct Uncommitted {
+    pub index: Index,
+    /// The member whose client waits, and when it arrived at the leader.
+    pub origin: Member,
+    pub since: Micros,
+    pub bytes: u64,
 }
 
 #[derive(Debug, Default)]
@@ -179,8 +232,10 @@ pub(super) struct Leading {
     pub queue: VecDeque<Queued>,
     /// The possible successors in a transfer of leadership, and when it is given up.
     pub transfer: Option<(MemberSet, Micros)>,
-    /// The uncommitted entries for which a follower's client waits.
-    pub awaited: VecDeque<(Index, Member)>,
+    pub uncommitted: VecDeque<Uncommitted>,
+    pub batching: Batching,
+    /// Whether the last recorded decision lets writes wait.
+    pub is_batching: bool,
     pub last_ticket: Ticket,
     pub confirming: BTreeMap<Ticket, Confirming>,
     /// Confirmed work, with the commit index at that time.

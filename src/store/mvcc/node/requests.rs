@@ -10,6 +10,7 @@ use super::parts::{Action, Node, Pending, RequestId, Work};
 use crate::command::{Command, Write};
 use crate::error::Error;
 use crate::frame::{Answer, Ask, Body, Query};
+use crate::measure::{Agreement, Timeline};
 use crate::state::Outcome;
 
 /// The limits on pending requests. One more is refused at once.
@@ -55,7 +56,7 @@ impl Node {
         self.record(Fact::Asked { client, request, operation });
         self.requests
             .pending
-            .insert(id, Pending { work, since: now, sent_in: None, is_answered: false });
+            .insert(id, Pending { work, since: now, sent_in: None, left_at: None, answered: None });
         if self.requests.pending.len() > MAX_PENDING || self.requests.bytes > MAX_PENDING_BYTES {
             self.fail(id, Error::TooManyRequests);
         } else {
@@ -94,6 +95,8 @@ impl Node {
                 continue;
             }
             pending.sent_in = Some(term);
+            let is_queued = self.raft.is_leader() && matches!(pending.work, Work::Write(_));
+            pending.left_at = (!is_queued).then_some(self.now);
             match &pending.work {
                 Work::Write(command) => commands.push(command.clone()),
                 Work::Read(None) => newest_read = newest_read.max(Some(request)),
@@ -119,7 +122,7 @@ impl Node {
     fn is_confirming_read(&self) -> bool {
         let (id, sent_at) = self.requests.last_read;
         let read = self.requests.pending.get(&id);
-        read.is_some_and(|read| read.sent_in.is_some() && !read.is_answered)
+        read.is_some_and(|read| read.sent_in.is_some() && read.answered.is_none())
             && self.now < sent_at + Micros(self.settings.tuning.resend_timeout_us)
             && self.raft.configuration().voters.len() > 1
     }
@@ -134,13 +137,15 @@ impl Node {
         let is_renewed = matches!(ask.query, Some(Query::Renew(_))) && value > 0;
         let index = if is_renewed { 0 } else { index };
         let first = if ask.query.is_some() { ask.request } else { 0 };
-        for (id, pending) in self.requests.pending.range_mut(first..=ask.request) {
-            if matches!(pending.work, Work::Read(query) if query == ask.query)
-                && !pending.is_answered
-            {
-                pending.is_answered = true;
-                self.requests.answered.insert((index, *id), value);
-            }
+        let mut served = Vec::from_iter(self.requests.pending.range_mut(first..=ask.request));
+        served.retain(|(_, pending)| {
+            matches!(pending.work, Work::Read(query) if query == ask.query)
+                && pending.answered.is_none()
+        });
+        let (awaited, requests) = (self.measures.input, served.len() as u32);
+        for (id, pending) in served {
+            pending.answered = Some(Agreement { at: self.now, awaited, requests });
+            self.requests.answered.insert((index, *id), value);
         }
     }
 
@@ -149,8 +154,8 @@ impl Node {
             && first.key().0 <= self.state.index
         {
             let ((_, id), value) = first.remove_entry();
-            if self.finish(id, AnswerKind::Ok, 0).is_some() {
-                self.actions.push(Action::Read(id, Ok(value)));
+            if let Some((_, timeline)) = self.finish(id, AnswerKind::Ok, 0) {
+                self.actions.push(Action::Read(id, Ok(value), timeline));
             }
         }
     }
@@ -161,34 +166,42 @@ impl Node {
         index: Index,
         result: Result<Outcome, Error>,
     ) {
-        if self.finish(id, AnswerKind::Ok, index).is_some() {
-            self.actions.push(Action::Written(id, result));
+        if let Some((_, timeline)) = self.finish(id, AnswerKind::Ok, index) {
+            self.actions.push(Action::Written(id, result, timeline));
         }
     }
 
     pub(super) fn fail(&mut self, id: RequestId, error: Error) {
-        match self.finish(id, AnswerKind::Fail, 0) {
-            Some(Work::Write(_)) => self.actions.push(Action::Written(id, Err(error))),
-            Some(Work::Read(_)) => self.actions.push(Action::Read(id, Err(error))),
-            None => {}
-        }
+        let Some((work, timeline)) = self.finish(id, AnswerKind::Fail, 0) else { return };
+        self.actions.push(match work {
+            Work::Write(_) => Action::Written(id, Err(error), timeline),
+            Work::Read(_) => Action::Read(id, Err(error), timeline),
+        });
     }
 
-    fn finish(&mut self, id: RequestId, outcome: AnswerKind, index: Index) -> Option<Work> {
-        let Pending { work, .. } = self.requests.pending.remove(&id)?;
+    fn finish(
+        &mut self,
+        id: RequestId,
+        outcome: AnswerKind,
+        index: Index,
+    ) -> Option<(Work, Timeline)> {
+        let pending = self.requests.pending.remove(&id)?;
+        let (timeline, work) = (self.measure_request(&pending, index), pending.work);
         if let Work::Write(command) = &work {
             self.requests.bytes -= command.len();
         }
         let (client, request) = names(self.raft.member().0.into(), self.incarnation, id);
         let term = self.raft.log().position(index).term;
         self.record(Fact::Answered { client, request, outcome, index, term });
-        Some(work)
+        Some((work, timeline))
     }
 
     /// Sends the unanswered reads again, which is always safe.
     pub(super) fn repeat_reads(&mut self) {
         self.requests.retried_at = self.now;
-        self.repeat(|pending, _| matches!(pending.work, Work::Read(_)) && !pending.is_answered);
+        self.repeat(|pending, _| {
+            matches!(pending.work, Work::Read(_)) && pending.answered.is_none()
+        });
     }
 
     /// Sends the writes again that went to a leader before `applied_term`. All committed entries of

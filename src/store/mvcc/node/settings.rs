@@ -3,11 +3,15 @@
 use laconic_raft::tuning::{FanOut, HeartbeatTo};
 use laconic_raft::{Micros, Tuning};
 
+use crate::control::Goals;
+
 /// A member's timers and limits.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// The core's knobs.
+    /// The core's knobs, before the controller changes any.
     pub tuning: Tuning,
+    /// The controller's goals.
+    pub goals: Goals,
     /// How long a request may wait before it fails.
     pub request_timeout: Micros,
     /// The shortest time between two commit notices to a follower whose clients are not waiting.
@@ -25,10 +29,26 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// The default minimum election timeout. A closed connection reveals a crash sooner.
+    /// The minimum election timeout that goes with the default failover goal.
     pub const ELECTION_TIMEOUT: Micros = Micros::from_seconds(2);
 
-    /// The settings that go with a minimum election timeout.
+    /// The settings for a controller with these goals.
+    pub fn for_goals(failover: Micros, batch_wait: Micros) -> Settings {
+        Settings::with(Goals { failover: Some(failover), batch_wait, heartbeat: None }, Micros(0))
+    }
+
+    /// The settings for `goals`. Without a failover goal, `pinned` is the election timeout.
+    pub fn with(goals: Goals, pinned: Micros) -> Settings {
+        let timeout = goals.failover.map_or(pinned, |goal| Micros(goal.0 * 2 / 3));
+        let mut settings = Settings { goals, ..Settings::new(timeout) };
+        if let Some(interval) = goals.heartbeat {
+            settings.tuning.heartbeat_interval_us = interval.0;
+            settings.tuning.resend_timeout_us = settings.tuning.resend_timeout_us.min(interval.0);
+        }
+        settings
+    }
+
+    /// The settings that go with a pinned minimum election timeout.
     pub fn new(election_timeout: Micros) -> Settings {
         let percent = |share| election_timeout.0 * share / 100;
         let tuning = Tuning {
@@ -51,6 +71,7 @@ impl Settings {
         };
         Settings {
             tuning,
+            goals: Goals::default(),
             request_timeout: Micros::from_seconds(5) + election_timeout,
             notice_interval: Micros::from_millis(5),
             snapshot_entries: 100_000,

@@ -8,6 +8,7 @@ use laconic_wal::Written;
 use super::parts::{Action, Held, Node, Writing};
 use crate::disk::WriteJob;
 use crate::frame::Body;
+use crate::measure::Awaited;
 
 /// A follower syncs unacknowledged entries after this time, or when they reach this size.
 const LAZY_FOR: Micros = Micros::from_millis(200);
@@ -98,8 +99,16 @@ impl Node {
     /// The last [`Action::Write`] is synced.
     pub fn on_written(&mut self, now: Micros, written: Written) {
         self.now = now;
-        let Some(Writing { term, entries, .. }) = self.syncing.writing.take() else { return };
+        let Some(Writing { term, entries, since, .. }) = self.syncing.writing.take() else {
+            return;
+        };
         self.syncing.synced_term = term;
+        self.timers.on_synced(now, written.took);
+        (self.measures.input, self.measures.last_write) = (Awaited::Disk, (since, now));
+        let costs = &mut self.measures.costs;
+        costs.syncs += 1;
+        costs.sync_time += written.took;
+        costs.written += written.bytes as u64;
         self.record(Fact::Stored { entries, bytes: written.bytes as u32, took: written.took });
         self.release(|held| held.is_covered);
         self.drive(|raft, out| raft.on_stored(now, out));

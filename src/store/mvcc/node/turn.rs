@@ -7,8 +7,10 @@ use laconic_records::{Fact, Record, incarnation_of, numbers_before};
 
 use super::parts::{Action, Leading, Node, Syncing};
 use super::settings::Settings;
+use crate::control::Timers;
 use crate::disk::Recovered;
 use crate::frame::{Body, Frame};
+use crate::measure::{Awaited, Purpose};
 use crate::snapshot::Snapshot;
 use crate::state::{RANKS, State};
 
@@ -25,7 +27,13 @@ impl Node {
         recovered: Recovered,
     ) -> Node {
         let Recovered { stored, state, incarnation, incarnations, .. } = recovered;
-        let mut raft = Raft::restore(me, RANKS, settings.tuning.clone(), seed, now, stored);
+        let mut tuning = settings.tuning.clone();
+        if settings.goals.failover.is_some() {
+            // Nothing is measured yet, so the first election must work on any network.
+            let timeout = tuning.election_timeout_min().max(Settings::ELECTION_TIMEOUT);
+            tuning = Timers::with_timeout(&tuning, timeout, &settings.goals);
+        }
+        let mut raft = Raft::restore(me, RANKS, tuning, seed, now, stored);
         raft.check_disk(incarnation, seed, incarnations);
         raft.manage();
         let (term, last) = (raft.term(), raft.log().last_index());
@@ -45,6 +53,8 @@ impl Node {
             receiving: MemberSet::EMPTY,
             snapshot_pause: now,
             alive_at: Default::default(),
+            timers: Default::default(),
+            measures: Default::default(),
         };
         node.record(Fact::Began { life: incarnation, term, last });
         node
@@ -70,6 +80,8 @@ impl Node {
         self.now = now;
         self.expire_requests();
         self.check_own_write();
+        self.tune();
+        self.measure_idle_time();
         // A wake can make this member the leader, and new proposals need another wake.
         for _ in 0..2 {
             self.dispatch_requests();
@@ -114,8 +126,14 @@ impl Node {
         let position = self.actions.len();
         self.is_in_step = true;
         let mut disposition = Disposition::Accepted;
+        self.measures.input =
+            if self.raft.is_leader() { Awaited::Follower(from) } else { Awaited::Leader };
         match (counts.then_some(body), snapshot) {
             (Some(Body::Raft(message)), _) => {
+                self.learn_timers(from, &message);
+                if let Message::Append(append) = &message {
+                    self.measures.witness.on_append(now, from, term, append.transfer().is_some());
+                }
                 if let Message::PreVote(asked) = message {
                     self.drive(|raft, out| raft.change_members(now, from, asked, out));
                 }
@@ -141,12 +159,14 @@ impl Node {
     /// The connection to `member` is open again. Frames may have been lost.
     pub fn on_connected(&mut self, now: Micros, member: Member) {
         self.now = now;
+        self.timers.forget_rounds(MemberSet::only(member));
         self.drive(|raft, out| raft.probe(now, member, out));
     }
 
     /// The connection to `member` has closed. If it leads, this starts an inquiry at once.
     pub fn on_disconnected(&mut self, now: Micros, member: Member) {
         self.now = now;
+        self.measures.witness.on_closed(member);
         self.drive(|raft, out| raft.on_unreachable(now, member, out));
     }
 
@@ -197,6 +217,7 @@ impl Node {
                 }
                 Output::Event(event) => {
                     self.record(Fact::State(event));
+                    self.measure_event(event);
                     if matches!(event, Event::BecameLeader { .. } | Event::SteppedDown { .. }) {
                         self.leading = Leading::default();
                     }
@@ -227,7 +248,16 @@ impl Node {
             Body::Raft(message) => (message.term(), message.first_and_entries()),
             _ => (self.raft.term(), (0, 0)),
         };
+        if let Body::Raft(Message::Append(append)) = &body
+            && append.wants_answer
+        {
+            self.timers.on_asked(self.now, to, append.round);
+        }
+        let purpose = Purpose::of(&body);
         let encoded = Frame { number, term, body }.encode();
+        let traffic = self.measures.costs.sent.entry((purpose, kind, why)).or_default();
+        (traffic.messages, traffic.bytes) =
+            (traffic.messages + 1, traffic.bytes + encoded.len() as u64);
         let (to, entries, bytes) =
             (laconic_raft::To::Member(to), entries as u32, encoded.len() as u32);
         self.record(Fact::Sent { to, number, kind, why, term, first, entries, bytes });

@@ -219,6 +219,12 @@ impl Keys {
         }
     }
 
+    /// The versions that count for the quota, each with its size and whether it is current.
+    pub fn stored(&self) -> impl Iterator<Item = (&KeyValue, u64, bool)> {
+        let live = self.live.values().map(|version| (&**version, size_of(version), true));
+        live.chain(self.replaced.values().map(|version| (&**version, size_of(version), false)))
+    }
+
     /// Drops the versions that were replaced at or before `revision`.
     ///
     /// # Errors

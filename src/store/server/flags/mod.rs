@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use clap::{Arg, CommandFactory, Parser};
+use laconic_store_budget::Profile;
 use laconic_util::text_file;
 use yaml_rust2::{Yaml, YamlLoader};
 
@@ -72,11 +73,19 @@ pub fn read(arguments: &[String]) -> Result<Invocation, Failure> {
             return Err(Failure::input(place, "unknown flag; `laconic serve --help` lists all"));
         }
     }
-    let flags = Flags::try_parse_from(accepted).map_err(|error| {
+    let mut flags = Flags::try_parse_from(accepted).map_err(|error| {
         let text = error.to_string();
         let first = text.split("\n\n").next().unwrap_or_default().trim_start_matches("error:");
         Failure::Input(first.split_whitespace().collect::<Vec<_>>().join(" "))
     })?;
+    // The course's replica reads this variable too, and has other profiles.
+    let named = std::env::var("LACONIC_PROFILE").ok().filter(|name| !name.is_empty());
+    if let Some(name) = named.filter(|_| flags.profile.is_none()) {
+        match Profile::load(&name) {
+            Ok(profile) => flags.profile = Some(profile),
+            Err(cause) => warnings.push(format!("LACONIC_PROFILE is ignored: {cause}")),
+        }
+    }
     Ok(Invocation::Serve(Box::new(flags), warnings))
 }
 

@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use clap::builder::BoolishValueParser;
 use clap::{ArgAction, Parser, value_parser};
+use laconic_mvcc::control::Goals;
 use laconic_mvcc::node::Settings;
 use laconic_raft::Micros;
 use laconic_raft::tuning::Reads;
+use laconic_store_budget::Profile;
 
 use super::url::Url;
 use crate::failure::Failure;
@@ -75,12 +77,15 @@ pub struct Flags {
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t)]
     #[arg(value_parser = BoolishValueParser::new())]
     pub force_new_cluster: bool,
-    /// The time between heartbeats [default: 65 % of the election timeout]
+    /// Pin the time between heartbeats [default: tuned to --failover-goal]
     #[arg(long, value_name = "MS", value_parser = value_parser!(u64).range(1..=10_000))]
     pub heartbeat_interval: Option<u64>,
-    /// The minimum election timeout [default: 2000]
+    /// Pin the minimum election timeout [default: tuned to --failover-goal]
     #[arg(long, value_name = "MS", value_parser = value_parser!(u64).range(50..=50_000))]
     pub election_timeout: Option<u64>,
+    /// Log the requests that take this long
+    #[arg(long, value_name = "TIME", default_value = "300ms", value_parser = duration)]
+    pub warning_unary_request_duration: Duration,
     /// The least severe messages to log
     #[arg(long, value_name = "LEVEL", default_value = "info")]
     #[arg(value_parser = ["debug", "info", "warn", "error", "panic", "fatal"])]
@@ -150,6 +155,23 @@ pub struct Flags {
     #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = "TLS")]
     pub cipher_suites: Vec<String>,
 
+    /// Replace a dead leader within this time [default: 3s]
+    #[arg(long, value_name = "TIME", value_parser = goal, help_heading = "Laconic only")]
+    pub failover_goal: Option<Duration>,
+    /// Let a write wait this long to share its messages and its sync with others [default: 0]
+    #[arg(long, value_name = "TIME", value_parser = goal, help_heading = "Laconic only")]
+    pub batch_wait: Option<Duration>,
+    /// These goals and a budget: default, flash, regions, or a TOML file [env: LACONIC_PROFILE]
+    #[arg(long, value_name = "NAME", value_parser = Profile::load, help_heading = "Laconic only")]
+    pub profile: Option<Profile>,
+    /// Keep the spans of one request in N, for `laconic trace`
+    #[arg(long, value_name = "1/N", default_value = "1/100", env = "LACONIC_SPANS")]
+    #[arg(value_parser = sampling, help_heading = "Laconic only")]
+    pub spans: u64,
+    /// Name this many of the busiest clients and key prefixes in /metrics, for all who can read it
+    #[arg(long, value_name = "N", default_value_t = 0, help_heading = "Laconic only")]
+    #[arg(value_parser = value_parser!(u8).range(..=100))]
+    pub metrics_names: u8,
     /// Allow http URLs on addresses other than loopback
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t)]
     #[arg(value_parser = BoolishValueParser::new(), help_heading = "Laconic only")]
@@ -196,7 +218,50 @@ fn duration(text: &str) -> Result<Duration, humantime::DurationError> {
     text.parse().map(Duration::from_nanos).or_else(|_| humantime::parse_duration(text))
 }
 
+/// A goal needs its unit, so that nobody sets 50 ns for 50 ms.
+fn goal(text: &str) -> Result<Duration, &'static str> {
+    humantime::parse_duration(text).map_err(|_| "must be a time with its unit, such as 50ms or 3s")
+}
+
+fn sampling(text: &str) -> Result<u64, &'static str> {
+    let every =
+        if text == "1" { Some(1) } else { text.strip_prefix("1/").and_then(|n| n.parse().ok()) };
+    every.filter(|every| *every > 0).ok_or("must be 1 or 1/N, such as 1/100")
+}
+
 impl Flags {
+    pub fn profile(&self) -> Profile {
+        self.profile.unwrap_or_default()
+    }
+
+    fn goals(&self) -> Result<Goals, Failure> {
+        let chosen = |flag: Option<Duration>, profile: Option<u32>| {
+            let flag = flag.map(|time| Micros(time.as_micros().try_into().unwrap_or(u64::MAX)));
+            flag.or(profile.map(|millis| Micros::from_millis(millis.into())))
+        };
+        let failover = chosen(self.failover_goal, self.profile().failover_goal_ms);
+        let failover = failover.unwrap_or(Goals::FAILOVER);
+        let batch_wait = chosen(self.batch_wait, self.profile().batch_wait_ms).unwrap_or_default();
+        if !(Micros::from_millis(200)..=Micros::from_seconds(60)).contains(&failover) {
+            return Err(Failure::input("--failover-goal", "must be from 200ms to 60s"));
+        }
+        if batch_wait > Micros::from_seconds(1) {
+            return Err(Failure::input("--batch-wait", "must be at most 1s"));
+        }
+        if self.failover_goal.is_some() && self.election_timeout.is_some() {
+            return Err(Failure::input(
+                "--failover-goal",
+                "has no effect beside --election-timeout",
+            ));
+        }
+        let failover = self.election_timeout.is_none().then_some(failover);
+        Ok(Goals {
+            failover,
+            batch_wait,
+            heartbeat: self.heartbeat_interval.map(Micros::from_millis),
+        })
+    }
+
     pub fn folder(&self) -> PathBuf {
         self.data_dir.clone().unwrap_or_else(|| format!("{}.etcd", self.name).into())
     }
@@ -210,20 +275,14 @@ impl Flags {
     }
 
     pub fn settings(&self) -> Result<Settings, Failure> {
-        let timeout = self.election_timeout.map_or(Settings::ELECTION_TIMEOUT, Micros::from_millis);
-        let mut settings = Settings::new(timeout);
+        let pinned = Micros::from_millis(self.election_timeout.unwrap_or_default());
+        let mut settings = Settings::with(self.goals()?, pinned);
         settings.snapshot_entries = self.snapshot_count;
         settings.kept_entries = settings.kept_entries.min(self.snapshot_count);
         let tuning = &mut settings.tuning;
-        if let Some(interval) = self.heartbeat_interval.map(Micros::from_millis) {
-            if interval > tuning.heartbeat_interval() {
-                return Err(Failure::input(
-                    "--heartbeat-interval",
-                    "must be at most 65 % of --election-timeout",
-                ));
-            }
-            tuning.heartbeat_interval_us = interval.0;
-            tuning.resend_timeout_us = tuning.resend_timeout_us.min(interval.0);
+        if tuning.heartbeat_interval_us > tuning.election_timeout_min_us * 65 / 100 {
+            let rule = "must be at most 65 % of --election-timeout, or 43 % of --failover-goal";
+            return Err(Failure::input("--heartbeat-interval", rule));
         }
         match (self.lease_reads, self.confirm_reads) {
             (true, Some(true)) => {

@@ -2,12 +2,9 @@
 
 use std::sync::Arc;
 
-use http_body_util::BodyExt;
 use laconic_mvcc::Error;
 use prost::Message;
-use prost::bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tonic::body::Body;
 
 /// A larger response is sent alone.
 const MAX_BYTES: usize = 64 << 20;
@@ -18,21 +15,10 @@ const SMALL_BYTES: usize = 16 << 10;
 #[derive(Clone)]
 pub struct Backlog(Arc<Semaphore>);
 
-/// One response's share of a backlog.
+/// One response's share of a backlog. It must be kept until the last byte is sent.
 #[derive(Clone)]
 pub struct Share {
     _permit: Arc<OwnedSemaphorePermit>,
-}
-
-struct Chunk {
-    bytes: Bytes,
-    _share: Share,
-}
-
-impl AsRef<[u8]> for Chunk {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
-    }
 }
 
 impl Backlog {
@@ -57,14 +43,5 @@ impl Backlog {
             response = read().await?;
         }
         Ok((response, permit.map(|permit| Share { _permit: Arc::new(permit) })))
-    }
-}
-
-impl Share {
-    /// Keeps this share until the last byte of `body` is sent.
-    pub fn attach(self, body: Body) -> Body {
-        Body::new(body.map_frame(move |frame| {
-            frame.map_data(|bytes| Bytes::from_owner(Chunk { bytes, _share: self.clone() }))
-        }))
     }
 }

@@ -4,10 +4,12 @@ use std::error::Error as _;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use laconic_mvcc::Error;
 use metrics::counter;
 use prost::Message;
+use prost::bytes::Bytes;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::body::Body;
@@ -19,6 +21,7 @@ use tower::service_fn;
 use super::backlog::{Backlog, Share};
 use super::meter::{Meter, timeout_of};
 use super::retry::learner_code;
+use crate::account::{Account, CURRENT};
 use crate::handle::Handle;
 
 /// gRPC accepts this much more than the largest request, as in etcd.
@@ -35,6 +38,36 @@ pub type Answer = hyper::Response<Body>;
 /// An operator needs these calls most when the cluster has lost its quorum.
 pub fn needs_no_quorum(path: &str) -> bool {
     matches!(path.strip_prefix("/etcdserverpb.Maintenance/"), Some("Status" | "Snapshot"))
+}
+
+/// What the budget calls the method at `path`.
+fn operation(path: &str) -> &'static str {
+    match path.rsplit('/').next().unwrap_or_default() {
+        "Range" => "range",
+        "Put" => "put",
+        "DeleteRange" => "delete",
+        "Txn" => "txn",
+        "Compact" => "compact",
+        "Watch" => "watch",
+        "LeaseGrant" => "lease grant",
+        "LeaseRevoke" => "lease revoke",
+        "LeaseKeepAlive" => "keep-alive stream",
+        "LeaseTimeToLive" | "LeaseLeases" => "lease query",
+        _ if path.starts_with("/v3") => "lock or election",
+        _ => "maintenance",
+    }
+}
+
+/// A part of a response, and what must last until it is sent.
+struct Chunk {
+    bytes: Bytes,
+    _kept: (Share, Arc<Account>),
+}
+
+impl AsRef<[u8]> for Chunk {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
 }
 
 fn status(error: Error) -> Status {
@@ -120,8 +153,10 @@ fn count_received(request: &impl Message) {
         .increment(request.encoded_len() as u64);
 }
 
-fn count_sent(response: &impl Message) {
-    counter!("etcd_network_client_grpc_sent_bytes_total").increment(response.encoded_len() as u64);
+fn count_sent(response: &impl Message) -> usize {
+    let bytes = response.encoded_len();
+    counter!("etcd_network_client_grpc_sent_bytes_total").increment(bytes as u64);
+    bytes
 }
 
 /// The responses of a stream.
@@ -139,6 +174,7 @@ impl<T: Message> Responses<T> {
 #[derive(Clone)]
 struct Head {
     handle: Arc<Handle>,
+    account: Arc<Account>,
     uri: hyper::Uri,
     requires_leader: bool,
     timeout: Option<Duration>,
@@ -165,7 +201,7 @@ impl Head {
         };
         tokio::select! {
             biased;
-            result = handler => result,
+            result = CURRENT.scope(self.account.clone(), handler) => result,
             () = stopped, if OPEN_ENDED.iter().any(|end| path.ends_with(end)) => {
                 Err(Error::Stopped)
             }
@@ -188,11 +224,14 @@ pub struct Call {
 }
 
 impl Call {
-    pub fn new(handle: Arc<Handle>, request: hyper::Request<Incoming>) -> Call {
+    pub fn new(handle: Arc<Handle>, client: &Arc<str>, request: hyper::Request<Incoming>) -> Call {
         let requires_leader =
             request.headers().get("hasleader").is_some_and(|value| value == "true");
         let (uri, timeout) = (request.uri().clone(), timeout_of(request.headers()));
-        Call { head: Head { handle, uri, requires_leader, timeout }, request }
+        let is_timed =
+            !OPEN_ENDED.iter().chain(&["/Snapshot"]).any(|end| uri.path().ends_with(end));
+        let account = Account::open(&handle.profiler, client, operation(uri.path()), is_timed);
+        Call { head: Head { handle, account, uri, requires_leader, timeout }, request }
     }
 
     fn codec<Q: Message + Default + 'static, R: Message + 'static>(
@@ -256,16 +295,18 @@ impl Call {
                 })
             };
             let (response, share) = meter.run(answer).await?;
-            count_sent(&response);
+            head.account.on_answered(count_sent(&response));
             let mut response = tonic::Response::new(response);
             response.extensions_mut().insert(share);
             Ok(response)
         });
         let mut answer = Box::pin(codec.client_streaming(service, self.request)).await;
-        match answer.extensions_mut().remove::<Option<Share>>().flatten() {
-            Some(share) => answer.map(|body| share.attach(body)),
-            None => answer,
-        }
+        let Some(share) = answer.extensions_mut().remove::<Option<Share>>().flatten() else {
+            return answer;
+        };
+        let kept = (share, head.account.clone());
+        let attach = move |bytes| Bytes::from_owner(Chunk { bytes, _kept: kept.clone() });
+        answer.map(|body| Body::new(body.map_frame(move |frame| frame.map_data(&attach))))
     }
 
     /// Serves a call with streams. The handler is dropped when the client leaves.

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::Write;
-use laconic_mvcc::state::Outcome;
+use laconic_mvcc::state::{Outcome, State};
 
+use crate::account;
 use crate::handle::Handle;
 
 /// Refuses a write of `bytes` that would exceed the quota, and raises the alarm.
@@ -55,6 +56,7 @@ async fn check_cost(handle: &Handle, request: Request) -> Result<Request, Error>
 
 async fn execute(handle: &Handle, request: Request) -> Result<Response, Error> {
     request.check(handle.flags.max_txn_ops)?;
+    account::update(|served| served.key = request.first_key().cloned().unwrap_or_default());
     if writes(&request) {
         if request.encoded_len() > handle.flags.max_request_bytes as usize {
             return Err(Error::TooLarge);
@@ -63,9 +65,15 @@ async fn execute(handle: &Handle, request: Request) -> Result<Response, Error> {
             check_quota(handle, request.encoded_len()).await?;
         }
         let request = check_cost(handle, request).await?;
+        let is_unchanged = account::changes_nothing(&request, &handle.view().state.keys);
         let Outcome::Keys(response) = handle.write(Write::Keys(request.into())).await? else {
             unreachable!("a write of keys returns a response")
         };
+        account::update(|served| match &response {
+            Response::DeleteRange(deletion) => served.keys = deletion.deleted as u64,
+            Response::Txn(txn) if !txn.succeeded => {}
+            _ => served.tally.unchanged = is_unchanged.into(),
+        });
         return Ok(response);
     }
     // A transaction with only comparisons is linearizable too.
@@ -77,10 +85,14 @@ async fn execute(handle: &Handle, request: Request) -> Result<Response, Error> {
         }
         handle.linearizable().await?;
     }
-    match &request {
-        Request::Range(range) if range.range_end.is_empty() => handle.view().state.read(&request),
-        _ => handle.scan(move |state| state.read(&request)).await,
-    }
+    let is_one_key = matches!(&request, Request::Range(range) if range.range_end.is_empty());
+    let account = account::current();
+    let read = move |state: &State| {
+        let response = state.read(&request)?;
+        account.inspect(|it| account::note_read(&mut it.served(), &request, &response));
+        Ok(response)
+    };
+    if is_one_key { read(&handle.view().state) } else { handle.scan(read).await }
 }
 
 macro_rules! method {

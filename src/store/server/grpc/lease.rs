@@ -10,6 +10,7 @@ use tokio::sync::{Semaphore, mpsc};
 
 use super::call::{Requests, Responses};
 use super::kv::{check_quota, write};
+use crate::account::{self, CURRENT};
 use crate::handle::{Handle, random};
 
 /// The shortest lease, in seconds. This is etcd's value with its default timers.
@@ -42,16 +43,18 @@ pub async fn keep_alive(
     mut requests: Requests<LeaseId>,
     responses: Responses<LeaseResponse>,
 ) -> Result<(), Error> {
+    let account = account::current().ok_or(Error::Stopped)?;
     let (started, mut unanswered) = mpsc::channel(MAX_RENEWALS);
     let start = async move {
         while let Some(LeaseId { id }) = requests.next().await {
             let (handle, permit) = (handle.clone(), RENEWALS.acquire().await);
             // In a task of its own, it frees its permit even if the client reads no answers.
-            let renewal = tokio::spawn(async move {
+            let renew = async move {
                 // Taken first, so that the lease was not revoked at or before this revision.
                 let (header, _permit) = (handle.header(), permit);
                 Ok(LeaseResponse { header, id, ttl: handle.query(Query::Renew(id)).await? })
-            });
+            };
+            let renewal = tokio::spawn(CURRENT.scope(account.beside("keep-alive"), renew));
             started.send(renewal).await.map_err(|_| Error::Stopped)?;
         }
         Ok(())

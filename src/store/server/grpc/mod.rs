@@ -24,9 +24,14 @@ use call::Call;
 pub use call::{Answer, needs_no_quorum};
 pub use retry::{is_go_client, not_started};
 
-pub async fn route(handle: Arc<Handle>, backlog: &Backlog, request: Request<Incoming>) -> Answer {
+pub async fn route(
+    handle: Arc<Handle>,
+    client: &Arc<str>,
+    backlog: &Backlog,
+    request: Request<Incoming>,
+) -> Answer {
     let uri = request.uri().clone();
-    let call = Call::new(handle, request);
+    let call = Call::new(handle, client, request);
     match uri.path().strip_prefix("/etcdserverpb.").unwrap_or(uri.path()) {
         "KV/Range" => call.large(kv::range, |_| true, backlog).await,
         "KV/Put" => call.unary(kv::put).await,

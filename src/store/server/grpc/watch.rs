@@ -10,6 +10,7 @@ use tokio::sync::SemaphorePermit;
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
 use super::call::{Requests, Responses};
+use crate::account;
 use crate::handle::Handle;
 
 /// No view is held while this waits, so a client that never reads keeps no old state alive.
@@ -46,6 +47,7 @@ pub async fn watch(
         }
         for mut response in ready {
             handle.complete(&mut response.header);
+            account::note_events(&response.events);
             responses.send(response).await?;
         }
     }

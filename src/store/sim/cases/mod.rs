@@ -1,6 +1,7 @@
 //! Tests with scripted faults. The judge checks every answer in them too.
 
 mod costs;
+mod explaining;
 mod leases;
 mod recovery;
 mod requests;
@@ -8,3 +9,4 @@ mod script;
 mod seeds;
 mod snapshots;
 mod streams;
+mod tuning;

@@ -1,0 +1,48 @@
+//! The flags that name a running cluster. They are etcdctl's.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+
+use super::failure::Failure;
+
+/// A running cluster.
+#[derive(Args)]
+#[command(next_help_heading = "A running cluster")]
+pub struct Endpoints {
+    /// The client URLs of one member or more; the others are found
+    #[arg(long, value_name = "URLS", value_delimiter = ',', env = "ETCDCTL_ENDPOINTS")]
+    pub endpoints: Vec<String>,
+    /// The authorities that sign the members' certificates
+    #[arg(long, value_name = "FILE", env = "ETCDCTL_CACERT")]
+    pub cacert: Option<PathBuf>,
+    /// The client certificate
+    #[arg(long, value_name = "FILE", env = "ETCDCTL_CERT")]
+    pub cert: Option<PathBuf>,
+    /// Its private key
+    #[arg(long, value_name = "FILE", env = "ETCDCTL_KEY")]
+    pub key: Option<PathBuf>,
+}
+
+impl Endpoints {
+    /// Whether to ask a cluster. A command that `has_other` input ignores etcdctl's variable.
+    pub fn is_chosen(&self, has_other: bool) -> Result<bool, Failure> {
+        let variable = std::env::var("ETCDCTL_ENDPOINTS").unwrap_or_default();
+        if has_other && !self.endpoints.is_empty() && self.endpoints.join(",") != variable {
+            return Err(Failure::input("--endpoints replaces the other input: give only one"));
+        }
+        Ok(!has_other)
+    }
+}
+
+/// Reads a time such as `30s` or `5m`. A bare number is seconds.
+pub fn parse_period(text: &str) -> Result<Duration, String> {
+    let period =
+        humantime::parse_duration(text).or_else(|_| humantime::parse_duration(&format!("{text}s")));
+    let allowed = Duration::from_millis(100)..=Duration::from_secs(86_400);
+    period
+        .ok()
+        .filter(|period| allowed.contains(period))
+        .ok_or("must be a time from 100ms to 24h, such as 30s".into())
+}

@@ -1,0 +1,185 @@
+//! A report as headings, sentences, tables and charts.
+
+use laconic_budget::blocks::{heading, table};
+use laconic_budget::words::{bytes, count, counted, limit, limited, number, percent, spaced, time};
+use laconic_budget::{Block, Chart, bar_chart};
+
+use super::findings::{Finding, Verified};
+use super::report::{Cost, Report};
+use super::shares::{Share, part};
+
+/// The names of the charts.
+pub const CHARTS: [&str; 3] = ["prefixes", "clients", "purposes"];
+/// Longer names lose their middle in tables, so that these fit a terminal.
+const NAME_LETTERS: usize = 36;
+
+fn shortened(name: &str) -> String {
+    let letters = Vec::from_iter(name.chars());
+    if letters.len() <= NAME_LETTERS {
+        return name.to_owned();
+    }
+    let end = &letters[letters.len() - NAME_LETTERS * 2 / 3..];
+    letters[..NAME_LETTERS / 3 - 1].iter().chain(&['…']).chain(end).collect()
+}
+
+pub fn amount(name: &str, value: u64) -> String {
+    if name.starts_with("bytes") { bytes(value) } else { count(value) }
+}
+
+fn costs(first: &'static str, rows: &[Cost], commits: u64) -> Block {
+    let row = |&Cost { name, spent, minimum }: &Cost| {
+        let ratio = if minimum > 0 { number(part(spent, minimum), 1) } else { "-".into() };
+        let each = if commits > 0 { number(part(spent, commits), 2) } else { "-".into() };
+        vec![name.to_owned(), amount(name, spent), amount(name, minimum), ratio, each]
+    };
+    let rows = rows.iter().filter(|cost| cost.spent + cost.minimum > 0).map(row).collect();
+    table(&[first, "spent", "minimum", "ratio", "per commit"], 1, rows)
+}
+
+fn shares(first: &'static str, rows: &[Share]) -> Block {
+    let measures: [fn(&Share) -> f64; 3] =
+        [|it| it.commits as f64, |it| it.messages, |it| it.syncs];
+    let row = |share: &Share| {
+        let parts = measures.map(|of| match rows.iter().map(of).sum::<f64>() {
+            all if of(share) / all >= 0.000_5 => percent(of(share) / all),
+            _ => "-".into(),
+        });
+        let counts = [shortened(&share.name), count(share.requests), count(share.events)];
+        counts.into_iter().chain(parts).collect()
+    };
+    table(
+        &[first, "requests", "events", "commits", "msgs", "syncs"],
+        1,
+        rows.iter().map(row).collect(),
+    )
+}
+
+/// The busiest prefixes, clients and operations.
+pub fn busiest(report: &Report) -> Vec<Block> {
+    let all = [
+        ("prefix", &report.prefixes),
+        ("client", &report.clients),
+        ("operation", &report.operations),
+    ];
+    let tables = all.map(|(name, rows)| [heading(&format!("By {name}")), shares(name, rows)]);
+    tables.into_iter().flatten().collect()
+}
+
+fn finding(found: &Finding) -> String {
+    let saved = [(found.saved_messages, "messages"), (found.saved_syncs, "syncs")];
+    let saved = saved.iter().filter(|(sum, _)| *sum >= 1.0);
+    let saved = Vec::from_iter(saved.map(|(sum, unit)| format!("{} {unit}", number(*sum, 0))));
+    let mut words = found.words.clone();
+    if !saved.is_empty() {
+        words += &format!(" That would have saved {}.", saved.join(" and "));
+    }
+    if let Some(Verified { messages, syncs, latency_us }) = found.verified {
+        let [messages, syncs] = [messages, syncs].map(|pair| pair.map(count).join(" to "));
+        words +=
+            &format!(" In a replay, the messages go from {messages}, and the syncs from {syncs}.");
+        if latency_us[0] > 0 {
+            let latency = latency_us.map(|us| time(us as f64)).join(" to ");
+            words += &format!(" The mean time of a request goes from {latency}.");
+        }
+    }
+    words
+}
+
+/// The whole report.
+pub fn document(report: &Report) -> Vec<Block> {
+    let mut summary = format!(
+        "{} served {} in {} s, with {} and {}.",
+        report.members.join(", "),
+        counted(report.requests, "request", "requests"),
+        number(report.seconds, 1),
+        counted(report.commits, "commit", "commits"),
+        counted(report.reads, "confirmed read", "confirmed reads"),
+    );
+    if let Some(top) = report.prefixes.first().filter(|top| top.commits > 0 && top.requests > 0) {
+        summary +=
+            &format!(" {}: {} of commits.", top.name, percent(part(top.commits, report.commits)));
+    }
+    let mut blocks = vec![heading("Message budget"), Block::Paragraph(summary)];
+    let mut list = |title, items: Vec<String>, if_empty: Option<&str>| {
+        if !items.is_empty() {
+            blocks.extend([heading(title), Block::List(items)]);
+        } else if let Some(words) = if_empty {
+            blocks.extend([heading(title), Block::Paragraph(words.to_owned())]);
+        }
+    };
+    list("This report is incomplete", report.problems.clone(), None);
+    list(
+        "Trouble",
+        report.troubles.iter().map(|it| it.words.clone()).collect(),
+        Some("None was seen."),
+    );
+    list("What to change", report.findings.iter().map(finding).collect(), Some("Nothing."));
+    list("Slow requests", report.slow_requests.clone(), None);
+    list("Decisions of the controller", report.decisions.clone(), None);
+    if !report.limits.is_empty() {
+        let rows = report.limits.iter().map(|row| {
+            let spent = row.spent.map_or("-".into(), |spent| limited(row.name, spent));
+            let verdict = if row.exceeded { "exceeded" } else { "" };
+            vec![limit(row.name), verdict.into(), limited(row.name, row.allowed), spent]
+        });
+        blocks.extend([
+            heading("Limits"),
+            table(&["limit", "", "allowed", "spent"], 2, rows.collect()),
+        ]);
+    }
+    blocks.extend([heading("Costs"), costs("cost", &report.costs, report.commits)]);
+    blocks.extend([
+        heading("Messages by purpose"),
+        costs("purpose", &report.purposes, report.commits),
+    ]);
+    let rows = report.messages.iter().map(|row| {
+        vec![spaced(&row.kind), spaced(&row.cause), count(row.messages), bytes(row.bytes)]
+    });
+    blocks.extend([
+        heading("Messages by type and cause"),
+        table(&["type", "cause", "messages", "bytes"], 2, rows.collect()),
+    ]);
+    blocks.extend(busiest(report));
+    if let Some(storage) = report.storage.as_ref().filter(|it| it.live + it.old > 0) {
+        let all = [("(all keys)".to_owned(), storage.live, storage.old)];
+        let rows = storage.prefixes.iter().take(12).chain(&all).map(|(name, live, old)| {
+            vec![
+                shortened(name),
+                bytes(*live),
+                bytes(*old),
+                format!("{} %", number(100.0 * part(live + old, storage.quota), 1)),
+            ]
+        });
+        let head = ["prefix", "current", "old versions", "of the quota"];
+        blocks.extend([heading("What fills the quota"), table(&head, 1, rows.collect())]);
+    }
+    blocks
+}
+
+/// The chart with one of the names in [`CHARTS`]; `None` if there is nothing to draw.
+pub fn chart(report: &Report, name: &str) -> Option<Chart> {
+    let messages = report.costs[0].spent;
+    let of_shares = |rows: &[Share]| {
+        let row = |share: &Share| {
+            let (commits, sent) =
+                (part(share.commits, report.commits), share.messages / messages as f64);
+            (share.name.clone(), format!("{} of commits", percent(commits)), sent)
+        };
+        Vec::from_iter(rows.iter().map(row).filter(|(_, _, sent)| *sent >= 0.005))
+    };
+    match name {
+        "prefixes" => {
+            bar_chart("prefixes", "Share of the messages, by prefix", of_shares(&report.prefixes))
+        }
+        "clients" => {
+            bar_chart("clients", "Share of the messages, by client", of_shares(&report.clients))
+        }
+        _ => {
+            let rows = report.purposes.iter().filter(|cost| cost.spent > 0).map(|cost| {
+                let value = format!("{}, minimum {}", count(cost.spent), count(cost.minimum));
+                (cost.name.to_owned(), value, part(cost.spent, messages))
+            });
+            bar_chart("purposes", "Share of the messages, by purpose", rows.collect())
+        }
+    }
+}

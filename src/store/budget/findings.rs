@@ -1,0 +1,189 @@
+//! What to change, and what that would save: settings, and the habits of clients.
+
+use std::collections::BTreeMap;
+
+use laconic_budget::bounds::fewest_batches;
+use laconic_budget::words::{bytes, count, number, percent, time};
+use laconic_mvcc::control::{Delays, Goals, Plan};
+use laconic_mvcc::measure::Purpose;
+use laconic_mvcc::node::Settings;
+use laconic_raft::Micros;
+use serde::Serialize;
+
+use super::observation::{Observation, Storage};
+use super::shares::part;
+use super::table;
+use super::tally::Tally;
+use super::totals::{Totals, arrivals};
+
+/// The wait that is suggested for writes.
+const BATCH_WAIT: Micros = Micros::from_millis(50);
+/// A smaller part of the messages or syncs is not worth a change of settings.
+const WORTHWHILE: f64 = 0.2;
+/// A habit must occur this often in all, and this often in a second.
+const HABIT: (u64, f64) = (20, 1.0);
+/// Fewer old versions are not worth a compaction.
+const OLD_BYTES: u64 = 1 << 20;
+
+/// A suggested change.
+#[derive(Clone, Debug, Serialize)]
+pub struct Finding {
+    /// Which kind it is.
+    pub name: &'static str,
+    /// What was seen, and what to do.
+    pub words: String,
+    /// The messages that it would have saved.
+    pub saved_messages: f64,
+    /// The syncs that it would have saved.
+    pub saved_syncs: f64,
+    /// The goals that it suggests, if it is about settings.
+    pub goals: Option<Goals>,
+    /// What a replay has shown.
+    pub verified: Option<Verified>,
+}
+
+/// The costs of a replay with the present settings, and with the suggested ones.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct Verified {
+    /// The messages.
+    pub messages: [u64; 2],
+    /// The syncs.
+    pub syncs: [u64; 2],
+    /// The mean time of a request.
+    pub latency_us: [u64; 2],
+}
+
+fn finding(name: &'static str, words: String, [saved_messages, saved_syncs]: [f64; 2]) -> Finding {
+    Finding { name, words, saved_messages, saved_syncs, goals: None, verified: None }
+}
+
+pub fn findings(all: &[Observation], totals: &Totals, storage: Option<&Storage>) -> Vec<Finding> {
+    let Some(leader) = all.iter().max_by_key(|one| (one.is_leader, one.started_us)) else {
+        return Vec::new();
+    };
+    let found = [
+        batching(all, leader, totals),
+        pinned_timers(leader, totals),
+        unchanged_values(totals),
+        polling(totals),
+        unpaged_lists(totals),
+        storage.and_then(never_compacted),
+    ];
+    found.into_iter().flatten().collect()
+}
+
+fn batching(all: &[Observation], leader: &Observation, totals: &Totals) -> Option<Finding> {
+    let (spent, (arrivals, length)) = (&totals.spent, arrivals(all));
+    let writes = Vec::from_iter(arrivals.iter().filter_map(|(at, _, size)| size.map(|_| *at)));
+    if leader.goals.batch_wait > Micros(0) || writes.len() < 50 {
+        return None;
+    }
+    // Independent writes overlap as often as one is in progress. A lone client's never do, and
+    // clients that keep the leader busy would only be slowed down.
+    let is_write = |row: &&Tally| row.commits > 0 && row.reads == 0;
+    let busy_us: u64 = totals.operations.values().filter(is_write).map(|row| row.busy_us).sum();
+    let busy = busy_us as f64 / 1e6 / totals.seconds;
+    if spent.overlaps < 3 || part(spent.overlaps, spent.commits) < busy / 5.0 || busy > 0.5 {
+        return None;
+    }
+    let batches_now = totals.tally.batch_parts as f64 / 1e6 / totals.seconds;
+    let batches = fewest_batches(&writes, BATCH_WAIT, None) as f64 / length.as_seconds();
+    let saved = 1.0 - batches / batches_now;
+    let messages = totals.messages(&[Purpose::Write, Purpose::Notice]) as f64;
+    let words = format!(
+        "Independent writes arrive {} times a second, and few share a sync. With --batch-wait=50ms \
+         the members would sync {} less. A write would wait up to 50 ms, unless its client is alone.",
+        number(writes.len() as f64 / length.as_seconds(), 0),
+        percent(saved),
+    );
+    let found = finding("batching", words, [messages * saved, spent.log_syncs as f64 * saved]);
+    let goals = Some(Goals { batch_wait: BATCH_WAIT, ..leader.goals });
+    (saved >= WORTHWHILE).then_some(Finding { goals, ..found })
+}
+
+fn pinned_timers(leader: &Observation, totals: &Totals) -> Option<Finding> {
+    if leader.goals.failover.is_some() && leader.goals.heartbeat.is_none() {
+        return None;
+    }
+    let round_trip = leader.members.values().filter_map(|peer| peer.round_trip).max()?;
+    let (delays, goal) = (Delays { round_trip, ..Delays::default() }, Goals::FAILOVER);
+    let plan = Plan::new(goal, None, delays, &Settings::for_goals(goal, Micros(0)).tuning);
+    let heartbeats = totals.messages(&[Purpose::Heartbeat]) as f64;
+    let saved = heartbeats * (1.0 - part(leader.heartbeat.0, plan.heartbeat.0));
+    let all: u64 = totals.sent.iter().map(|row| row.messages).sum();
+    let words = format!(
+        "Flags pin the heartbeat interval to {}. Without --heartbeat-interval and \
+         --election-timeout it would be {}. A crashed leader is replaced as fast, and a silent one \
+         within {}.",
+        time(leader.heartbeat.0 as f64),
+        time(plan.heartbeat.0 as f64),
+        time(goal.0 as f64),
+    );
+    let goals = Some(Goals { failover: Some(goal), heartbeat: None, ..leader.goals });
+    let found = Finding { goals, ..finding("pinned_timers", words, [saved, 0.0]) };
+    (saved >= WORTHWHILE * all.max(1) as f64).then_some(found)
+}
+
+/// The client and the prefix with the most of a habit, in words.
+fn culprits(totals: &Totals, of: fn(&Tally) -> u64) -> (String, String) {
+    let most = |rows: &BTreeMap<String, Tally>| {
+        rows.iter().max_by_key(|(_, tally)| of(tally)).map(|(name, _)| name.clone())
+    };
+    let half = of(&totals.tally) / 2;
+    let prefixes = table::longest(totals.prefixes.clone(), |tally| of(tally) > half);
+    let under = most(&prefixes.into_iter().collect()).map(|name| format!(" under {name}"));
+    (most(&totals.clients).unwrap_or_default(), under.unwrap_or_default())
+}
+
+fn is_habit(times: u64, totals: &Totals) -> bool {
+    times >= HABIT.0 && times as f64 >= HABIT.1 * totals.seconds
+}
+
+fn unchanged_values(totals: &Totals) -> Option<Finding> {
+    let (all, (client, under)) = (&totals.tally, culprits(totals, |it| it.unchanged));
+    let (share, costs) = (part(all.unchanged, all.commits).min(1.0), totals.share("", all));
+    let messages = totals.messages(&super::shares::FOR_WRITES) as f64;
+    let words = format!(
+        "{} writes ({}) stored the value that was already there, most of them from {client}{under}. \
+         Write only what has changed, or keep the key alive with a lease.",
+        count(all.unchanged),
+        percent(share),
+    );
+    is_habit(all.unchanged, totals)
+        .then(|| finding("unchanged_values", words, [messages * share, costs.syncs * share]))
+}
+
+fn polling(totals: &Totals) -> Option<Finding> {
+    let (all, (client, under)) = (&totals.tally, culprits(totals, |it| it.polls));
+    let messages = totals.messages(&super::shares::FOR_READS) as f64;
+    let words = format!(
+        "{} reads got the same answer as before, most of them from {client}{under}. Watch these \
+         keys instead of polling them.",
+        count(all.polls),
+    );
+    let saved = messages * part(all.polls, all.reads).min(1.0);
+    is_habit(all.polls, totals).then(|| finding("polling", words, [saved, 0.0]))
+}
+
+fn unpaged_lists(totals: &Totals) -> Option<Finding> {
+    let (all, (client, under)) = (&totals.tally, culprits(totals, |it| it.unpaged_keys));
+    let keys = all.unpaged_keys.checked_div(all.unpaged)?;
+    let words = format!(
+        "Lists without a limit returned {} keys each, most of them to {client}{under}. With pages \
+         of 500 keys, a list would need {} less memory in the member.",
+        count(keys),
+        percent(1.0 - part(500, keys)),
+    );
+    Some(finding("unpaged_lists", words, [0.0; 2]))
+}
+
+fn never_compacted(storage: &Storage) -> Option<Finding> {
+    let words = format!(
+        "The history was never compacted. Old versions take {}, and current ones {}. Compact it, \
+         or set --auto-compaction-retention=1h, to free them.",
+        bytes(storage.old),
+        bytes(storage.live),
+    );
+    let is_worth_it = !storage.was_compacted && storage.old > storage.live.max(OLD_BYTES);
+    is_worth_it.then(|| finding("never_compacted", words, [0.0; 2]))
+}

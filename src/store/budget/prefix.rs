@@ -1,0 +1,40 @@
+//! Finds the prefixes of a key, and turns names into text.
+
+const SEPARATORS: [u8; 2] = *b"/:";
+const MAX_DEPTH: usize = 4;
+/// Longer names are cut, so that the tables have a fixed size.
+pub const MAX_NAME_BYTES: usize = 96;
+
+/// The prefixes of `key`, shortest first. They end with `/` or `:`. A key without these has one: up
+/// to its first digit or punctuation, so that `job-17` and `job-18` share a row.
+pub fn prefixes(key: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let key = &key[..key.len().min(MAX_NAME_BYTES)];
+    let ends = (1..key.len()).filter(|place| SEPARATORS.contains(&key[*place]));
+    let mut ends = ends.map(|place| place + 1).take(MAX_DEPTH).peekable();
+    let stem = ends.peek().is_none().then(|| {
+        let end = key.iter().position(|byte| byte.is_ascii_digit() || b"-_.".contains(byte));
+        end.map_or(key.len(), |end| end + usize::from(!key[end].is_ascii_digit()))
+    });
+    ends.chain(stem.filter(|end| *end > 0)).map(|end| &key[..end])
+}
+
+/// Whether the row of `parent` also counts the keys of `child`.
+pub fn contains(parent: &str, child: &str) -> bool {
+    child.len() > parent.len() && child.starts_with(parent) && parent.ends_with(['/', ':'])
+}
+
+/// `name` as text that no terminal interprets. Different names stay different.
+pub fn printable(name: &[u8]) -> String {
+    let mut text = String::new();
+    for chunk in name[..name.len().min(MAX_NAME_BYTES)].utf8_chunks() {
+        for letter in chunk.valid().chars() {
+            if matches!(letter, '"' | '\'') {
+                text.push(letter);
+            } else {
+                text.extend(letter.escape_debug());
+            }
+        }
+        text.extend(chunk.invalid().escape_ascii().map(char::from));
+    }
+    text
+}

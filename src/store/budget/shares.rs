@@ -1,0 +1,114 @@
+//! Divides the costs among clients, prefixes and operations.
+//!
+//! Each write owns an equal part of the batch that carried it, and each read a part of its
+//! confirmation. The messages and syncs for writes and for reads are divided by these parts, and
+//! their bytes by the sizes of the writes. Heartbeats, elections and lease expiries belong to the
+//! cluster itself. So the rows of each table add up to the totals.
+
+use laconic_mvcc::measure::Purpose;
+use serde::Serialize;
+
+use super::table;
+use super::tally::Tally;
+use super::totals::Totals;
+
+const MAX_ROWS: usize = 12;
+pub const OTHERS: &str = "(others)";
+const ITSELF: &str = "(the cluster itself)";
+pub const FOR_WRITES: [Purpose; 4] =
+    [Purpose::Write, Purpose::Forward, Purpose::Notice, Purpose::CatchUp];
+pub const FOR_READS: [Purpose; 2] = [Purpose::Confirm, Purpose::Ask];
+
+/// The costs of one client, prefix or operation.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Share {
+    /// Its name.
+    pub name: String,
+    /// Its requests.
+    pub requests: u64,
+    /// Its commits.
+    pub commits: u64,
+    /// Its watch events.
+    pub events: u64,
+    /// Its part of the messages between members.
+    pub messages: f64,
+    /// Its part of the syncs.
+    pub syncs: f64,
+    /// Its part of the bytes sent between members.
+    pub bytes_sent: f64,
+    /// Its part of the bytes written to the logs.
+    pub bytes_written: f64,
+    /// The bytes of its responses and events.
+    pub bytes_returned: u64,
+}
+
+pub fn part(some: u64, all: u64) -> f64 {
+    if all == 0 { 0.0 } else { some as f64 / all as f64 }
+}
+
+impl Totals {
+    /// The costs of the requests in `tally`.
+    pub fn share(&self, name: &str, tally: &Tally) -> Share {
+        let (all, spent) = (&self.tally, &self.spent);
+        let of_clients = part(all.commits, spent.commits.max(all.commits));
+        let writes = of_clients * part(tally.batch_parts, all.batch_parts);
+        let reads = part(tally.confirmation_parts, all.confirmation_parts);
+        let size = of_clients * part(tally.bytes_written, all.bytes_written);
+        let bytes = |purposes: &[Purpose]| {
+            let rows = self.sent.iter().filter(|row| purposes.contains(&row.purpose));
+            rows.map(|row| row.bytes as f64).sum::<f64>()
+        };
+        Share {
+            name: name.to_owned(),
+            requests: tally.requests,
+            commits: tally.commits,
+            events: tally.events,
+            messages: writes * self.messages(&FOR_WRITES) as f64
+                + reads * self.messages(&FOR_READS) as f64,
+            syncs: writes * spent.log_syncs as f64,
+            bytes_sent: size * bytes(&FOR_WRITES) + reads * bytes(&FOR_READS),
+            bytes_written: size * spent.bytes_written as f64,
+            bytes_returned: tally.bytes_returned,
+        }
+    }
+
+    /// The largest part that `tally` has of any measure.
+    fn importance(&self, tally: &Tally) -> f64 {
+        let measures: [fn(&Tally) -> u64; 5] = [
+            |it| it.commits,
+            |it| it.requests,
+            |it| it.events,
+            |it| it.bytes_written,
+            |it| it.bytes_returned,
+        ];
+        measures.iter().map(|of| part(of(tally), of(&self.tally))).fold(0.0, f64::max)
+    }
+
+    /// The prefixes that have at least a hundredth of anything.
+    pub fn busy_prefixes(&self) -> Vec<(String, Tally)> {
+        table::longest(self.prefixes.clone(), |tally| self.importance(tally) >= 0.01)
+    }
+
+    /// The most important of `rows` by their commits and requests, and then the rest.
+    pub fn shares(&self, rows: impl IntoIterator<Item = (String, Tally)>) -> Vec<Share> {
+        let mut rows = Vec::from_iter(rows);
+        rows.sort_by(|one, other| self.importance(&other.1).total_cmp(&self.importance(&one.1)));
+        rows.truncate(MAX_ROWS);
+        rows.sort_by_key(|(_, tally)| (!tally.commits, !tally.requests, !tally.events));
+        let rest = rows.iter().fold(self.tally, |rest, (_, tally)| rest.without(tally));
+        rows.extend((rest != Tally::default()).then(|| (OTHERS.to_owned(), rest)));
+        let mut shares = Vec::from_iter(rows.iter().map(|(name, tally)| self.share(name, tally)));
+        let clients = self.share(ITSELF, &self.tally);
+        let left = |all: u64, taken: f64| (all as f64 - taken).max(0.0);
+        shares.push(Share {
+            commits: self.spent.commits.saturating_sub(clients.commits),
+            messages: left(self.sent.iter().map(|row| row.messages).sum(), clients.messages),
+            syncs: left(self.spent.syncs, clients.syncs),
+            bytes_sent: left(self.sent.iter().map(|row| row.bytes).sum(), clients.bytes_sent),
+            bytes_written: left(self.spent.bytes_written, clients.bytes_written),
+            name: clients.name,
+            ..Share::default()
+        });
+        shares
+    }
+}

@@ -1,0 +1,88 @@
+//! Sets of counters that can be added and subtracted.
+
+use serde::{Deserialize, Serialize};
+
+macro_rules! counters {
+    ($(#[$doc:meta])* $name:ident { $($(#[$field_doc:meta])* $field:ident,)* }) => {
+        $(#[$doc])*
+        #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+        #[serde(default)]
+        pub struct $name {
+            $($(#[$field_doc])* pub $field: u64,)*
+        }
+
+        impl $name {
+            /// Adds `other`.
+            pub const fn add(&mut self, other: &$name) {
+                $(self.$field = self.$field.saturating_add(other.$field);)*
+            }
+
+            /// What remains without `other`.
+            pub const fn without(&self, other: &$name) -> $name {
+                $name { $($field: self.$field.saturating_sub(other.$field),)* }
+            }
+        }
+    };
+}
+
+counters! {
+    /// What some requests have done.
+    Tally {
+        /// All requests, also keep-alives.
+        requests,
+        /// Those that went into the log.
+        commits,
+        /// Those that the leader had to confirm.
+        reads,
+        /// Their parts of the batches that carried them, in millionths.
+        batch_parts,
+        /// Their parts of confirmations, in millionths.
+        confirmation_parts,
+        /// The size of the writes.
+        bytes_written,
+        /// The size of the responses and events.
+        bytes_returned,
+        /// The events sent to watchers.
+        events,
+        /// Their time together.
+        busy_us,
+        /// The writes that stored what was already there.
+        unchanged,
+        /// The reads that got the same answer as the same client's last such read.
+        polls,
+        /// The lists of many keys that had no limit.
+        unpaged,
+        /// The keys in those lists.
+        unpaged_keys,
+    }
+}
+
+counters! {
+    /// What a member has spent, and its part of the minimum.
+    Spent {
+        /// The writes that it has committed as the leader.
+        commits,
+        /// Those that arrived while another was not committed yet.
+        overlaps,
+        /// The syncs of its log.
+        log_syncs,
+        /// Their time together.
+        log_sync_us,
+        /// All its calls of `fsync` and `fdatasync`.
+        syncs,
+        /// The bytes of the records in its log.
+        bytes_written,
+        /// See [`laconic_mvcc::measure::Minimum`].
+        min_quorum_messages,
+        /// The same.
+        min_follower_messages,
+        /// The same.
+        min_idle_messages,
+        /// The same.
+        min_syncs,
+        /// The same.
+        min_bytes_sent,
+        /// The same.
+        min_bytes_written,
+    }
+}

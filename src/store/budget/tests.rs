@@ -1,0 +1,115 @@
+//! What real clusters cannot show quickly. `tests/serve/test_budget.py` has the rest.
+
+use std::collections::BTreeMap;
+
+use laconic_mvcc::measure::Purpose;
+use laconic_raft::{Cause, Disposition, Kind, Member, Micros, To, Why};
+use laconic_records::{Fact, Record};
+
+use crate::prefix::prefixes;
+use crate::table::MAX_ROWS;
+use crate::{Observation, Profile, Report, Sent, Served, Spent, Tally, Usage, offsets, printable};
+
+/// A write that shared its batch with `company` others.
+fn write(usage: &mut Usage, client: &str, key: String, company: u64) {
+    let batch_parts = 1_000_000 / (company + 1);
+    let tally =
+        Tally { requests: 1, commits: 1, batch_parts, bytes_written: 9, ..Tally::default() };
+    let (client, key) = (client.into(), key.into());
+    usage.add(&Served { client, operation: "put", key, tally, ..Served::default() }, true);
+}
+
+#[test]
+fn prefixes_come_from_the_keys_alone() {
+    let of = |key: &str| Vec::from_iter(prefixes(key.as_bytes()).map(printable));
+    assert_eq!(of("/registry/leases/w1"), ["/registry/", "/registry/leases/"]);
+    assert_eq!(of("a:b:c:d:e:f"), ["a:", "a:b:", "a:b:c:", "a:b:c:d:"]);
+    assert_eq!([of("job-17"), of("key17"), of("/hello")], [["job-"], ["key"], ["/hello"]]);
+    assert!(of("").is_empty() && of("17").is_empty());
+}
+
+#[test]
+fn a_name_stays_text() {
+    assert_eq!(printable(b"\x1b[2J\xff\\\"\n"), r#"\u{1b}[2J\xff\\"\n"#);
+    assert_eq!(printable("größe\u{202e}".as_bytes()), r"größe\u{202e}");
+}
+
+#[test]
+fn a_busy_name_is_counted_exactly_among_endless_others() {
+    let mut usage = Usage::default();
+    (0..50_000).for_each(|number| write(&mut usage, "old", format!("/old/{number}/x"), 0));
+    let before = usage.observe(false);
+    for number in 0..50_000 {
+        write(&mut usage, &format!("client {number}"), format!("/users/{number}/x"), 0);
+        if number % 10 == 0 {
+            write(&mut usage, "busy", format!("/users/busy/{number}"), 0);
+        }
+    }
+    let after = usage.observe(false);
+    assert!(after.clients.len() <= MAX_ROWS && after.prefixes.len() <= MAX_ROWS);
+    let report = Report::of(&[after.since(&before)], Vec::new());
+    let first = |rows: &[crate::shares::Share], count| {
+        Vec::from_iter(rows[..count].iter().map(|row| format!("{} {}", row.name, row.commits)))
+    };
+    assert_eq!(first(&report.prefixes, 2), ["/users/ 50000", "/users/busy/ 5000"]);
+    assert_eq!(first(&report.clients, 1), ["busy 5000"]);
+}
+
+#[test]
+fn a_batch_is_divided_among_its_writes_and_the_shares_add_up() {
+    let mut usage = Usage::default();
+    write(&mut usage, "alone", "a/".into(), 0);
+    (0..4).for_each(|_| write(&mut usage, "together", "b/".into(), 3));
+    let sent = |purpose, messages| Sent {
+        purpose,
+        kind: "append".into(),
+        cause: String::new(),
+        messages,
+        bytes: 0,
+    };
+    let sent = vec![sent(Purpose::Write, 8), sent(Purpose::Heartbeat, 3)];
+    let spent = Spent { commits: 5, log_syncs: 4, syncs: 5, ..Spent::default() };
+    let report = Report::of(&[Observation { sent, spent, ..usage.observe(false) }], Vec::new());
+    for rows in [&report.clients, &report.prefixes] {
+        let costs = Vec::from_iter(rows.iter().map(|row| (row.commits, row.messages, row.syncs)));
+        assert_eq!(costs, [(4, 4.0, 2.0), (1, 4.0, 2.0), (0, 3.0, 1.0)]);
+    }
+}
+
+#[test]
+fn clocks_are_aligned_from_the_fastest_messages() {
+    let (clocks, mut records) = ([0, 5_000_000, 70], Vec::new());
+    let (kind, why, term) = (Kind::Append, Why::Own(Cause::Heartbeat), 1);
+    let messages = [(1, 0, 100), (0, 1, 100), (0, 1, 900), (1, 2, 40), (2, 1, 40), (2, 1, 7_000)];
+    for (number, (from, to, delay)) in (1..).zip(messages) {
+        let mut record = |rank: u8, at: u64, fact| {
+            records.push(Record {
+                at: Micros(at + clocks[rank as usize]),
+                source: Member(rank),
+                fact,
+            });
+        };
+        let (receiver, disposition) = (To::Member(Member(to)), Disposition::Accepted);
+        let sent =
+            Fact::Sent { to: receiver, number, kind, why, term, first: 0, entries: 0, bytes: 0 };
+        record(from, number, sent);
+        record(
+            to,
+            number + delay,
+            Fact::Received { from: Member(from), number, kind, why, term, disposition },
+        );
+    }
+    let guesses = BTreeMap::from_iter((0..4).map(|rank| (Member(rank), i64::from(rank))));
+    assert_eq!(Vec::from_iter(offsets(&records, &guesses).into_values()), [0, -5_000_000, -70, 3]);
+}
+
+#[test]
+fn the_built_in_profiles_are_valid() {
+    let goals = |name| Profile::load(name).map(|it| (it.failover_goal_ms, it.batch_wait_ms));
+    assert_eq!(goals("default"), Ok((Some(3_000), Some(0))));
+    assert_eq!(
+        [goals("Flash"), goals("regions")],
+        [Ok((Some(6_000), Some(50))), Ok((Some(6_000), Some(10)))]
+    );
+    assert!(goals("course").unwrap_err().contains("default, flash, regions"));
+}

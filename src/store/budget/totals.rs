@@ -1,0 +1,96 @@
+//! Adds up the observations of all members.
+
+use std::collections::BTreeMap;
+
+use laconic_mvcc::measure::Purpose;
+use laconic_raft::Micros;
+
+use super::observation::{Observation, Sent};
+use super::table::Rows;
+use super::tally::{Spent, Tally};
+use super::usage::MAX_ARRIVALS;
+
+/// The sums over a cluster.
+pub struct Totals {
+    /// The longest time for which a member was observed.
+    pub seconds: f64,
+    pub spent: Spent,
+    pub tally: Tally,
+    /// The most frequent first.
+    pub sent: Vec<Sent>,
+    pub clients: BTreeMap<String, Tally>,
+    pub prefixes: BTreeMap<String, Tally>,
+    pub operations: BTreeMap<String, Tally>,
+}
+
+fn merged(all: &[Observation], rows: fn(&Observation) -> &Rows) -> BTreeMap<String, Tally> {
+    let mut sums = BTreeMap::<String, Tally>::new();
+    for (name, row) in all.iter().flat_map(rows) {
+        sums.entry(name.clone()).or_default().add(&row.tally);
+    }
+    sums
+}
+
+impl Totals {
+    pub fn of(all: &[Observation]) -> Totals {
+        let (mut spent, mut tally, mut sent) =
+            (Spent::default(), Tally::default(), Vec::<Sent>::new());
+        let mut lengths = BTreeMap::<u8, f64>::new();
+        for one in all {
+            spent.add(&one.spent);
+            tally.add(&one.total);
+            *lengths.entry(one.rank).or_default() += one.length().as_seconds();
+        }
+        for row in all.iter().flat_map(|one| &one.sent) {
+            match sent.iter_mut().find(|sum| sum.is_like(row)) {
+                Some(sum) => sum.add(row),
+                None => sent.push(row.clone()),
+            }
+        }
+        sent.sort_by_key(|row| !row.messages);
+        Totals {
+            seconds: lengths.into_values().fold(1e-6, f64::max),
+            spent,
+            tally,
+            sent,
+            clients: merged(all, |one| &one.clients),
+            prefixes: merged(all, |one| &one.prefixes),
+            operations: merged(all, |one| &one.operations),
+        }
+    }
+
+    /// The messages for any of `purposes`.
+    pub fn messages(&self, purposes: &[Purpose]) -> u64 {
+        self.sent.iter().filter(|row| purposes.contains(&row.purpose)).map(|row| row.messages).sum()
+    }
+}
+
+/// The mean time of a sync of these members' logs.
+pub fn mean_sync<'a>(members: impl IntoIterator<Item = &'a Observation>) -> Option<Micros> {
+    let mut spent = Spent::default();
+    members.into_iter().for_each(|one| spent.add(&one.spent));
+    spent.log_sync_us.checked_div(spent.log_syncs).map(Micros)
+}
+
+/// The requests of the last period for which every member still knows all of them: the time since
+/// its start, the member's place in `all`, and the size of a write. Also the length of that period.
+pub fn arrivals(all: &[Observation]) -> (Vec<(Micros, usize, Option<u32>)>, Micros) {
+    let is_latest = |one: &Observation| {
+        all.iter().all(|other| other.rank != one.rank || other.incarnation <= one.incarnation)
+    };
+    let latest = || all.iter().enumerate().filter(|(_, one)| is_latest(one));
+    // The members were observed at about the same time, so count back from there.
+    let known = latest().map(|(_, one)| match one.arrivals.first() {
+        Some((first, _)) if one.arrivals.len() >= MAX_ARRIVALS => one.until.since(*first),
+        _ => one.length(),
+    });
+    let length = known.min().unwrap_or_default();
+    let mut arrivals = Vec::new();
+    for (place, one) in latest() {
+        let start = one.until.since(length);
+        let within = one.arrivals.iter().filter(|(at, _)| *at >= start);
+        arrivals.extend(within.map(|(at, size)| (at.since(start), place, *size)));
+    }
+    arrivals.sort();
+    (arrivals, length)
+}

@@ -1,0 +1,20 @@
+//! What the operator wants.
+
+use laconic_raft::Micros;
+use serde::{Deserialize, Serialize};
+
+/// What the operator wants.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Goals {
+    /// How soon a dead leader must be replaced. `None`: the election timeout is pinned.
+    pub failover: Option<Micros>,
+    /// How long a write may wait to share its messages and its sync with others.
+    pub batch_wait: Micros,
+    /// The heartbeat interval, if it is pinned.
+    pub heartbeat: Option<Micros>,
+}
+
+impl Goals {
+    /// The default of [`Goals::failover`].
+    pub const FAILOVER: Micros = Micros::from_seconds(3);
+}

@@ -1,0 +1,189 @@
+//! Chooses the longest election timeout that meets the failover goal, because that needs the fewest
+//! heartbeats (rule R58).
+
+use laconic_raft::{Member, MemberSet, Micros, Round, Tuning};
+use serde::{Deserialize, Serialize};
+
+use super::goals::Goals;
+use crate::state::RANKS;
+
+/// The longest election timeout, and the heartbeat interval, in percent of the shortest timeout.
+const SPREAD: u64 = 112;
+const HEARTBEAT: u64 = 65;
+/// A longer delay is a fault, not a property of the network or the disk.
+const LONGEST_DELAY: Micros = Micros::from_seconds(1);
+/// Shorter delays count as this, so that noise changes no timer.
+const SHORTEST_DELAY: Micros = Micros::from_millis(8);
+const WINDOW: Micros = Micros::from_seconds(1);
+/// How long a pause is remembered.
+const PAUSE_LASTS: Micros = Micros::from_seconds(600);
+
+/// The usual value of a delay: the smallest sample in the last two windows that had any.
+#[derive(Clone, Copy, Debug, Default)]
+struct Usual {
+    least: [Option<Micros>; 2],
+    window_ends: Micros,
+}
+
+impl Usual {
+    fn add(&mut self, now: Micros, sample: Micros) {
+        if now >= self.window_ends {
+            (self.least, self.window_ends) = ([None, self.least[0]], now + WINDOW);
+        }
+        self.least[0] = Some(self.least[0].map_or(sample, |least| least.min(sample)));
+    }
+
+    fn get(&self) -> Option<Micros> {
+        self.least.into_iter().flatten().min()
+    }
+}
+
+/// What a decision about the timers is based on.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Delays {
+    /// The round trip to the slowest follower that an election would need.
+    pub round_trip: Micros,
+    /// The time of a sync here.
+    pub sync: Micros,
+    /// The longest recent time in which this process did not run.
+    pub pause: Micros,
+}
+
+/// The timers for some delays.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Plan {
+    /// The shortest election timeout.
+    pub timeout: Micros,
+    /// The heartbeat interval.
+    pub heartbeat: Micros,
+    /// The longest time from the death of the leader until the next one commits.
+    pub failover: Micros,
+}
+
+impl Plan {
+    /// The timers that meet `goal`, or else the shortest that cause no needless elections.
+    pub fn new(goal: Micros, pinned: Option<Micros>, delays: Delays, tuning: &Tuning) -> Plan {
+        let [trip, sync] = [delays.round_trip, delays.sync]
+            .map(|delay| delay.clamp(SHORTEST_DELAY, LONGEST_DELAY).0);
+        // Two followers ask the old leader, one after the other (rule R28). Then come the pre-vote,
+        // the vote with two syncs, and the first append with its sync. Delays vary, so half a round
+        // trip and half a sync are added.
+        let inquiry = tuning.resend_timeout_us.max(trip * 3 / 2) * 5 / 4;
+        let election = 2 * inquiry + 7 * (trip + sync) / 2;
+        let shortest = (4 * (trip + sync))
+            .max(tuning.promise_us)
+            .max(pinned.map_or(0, |interval| (interval.0 * 100).div_ceil(HEARTBEAT)));
+        let timeout = (goal.0.saturating_sub(election) * 100 / SPREAD).max(shortest);
+        // A pause just before a heartbeat must not cause an election, if that can be helped.
+        let before_pause = timeout.checked_sub(delays.pause.0 * 3 / 2).unwrap_or(timeout);
+        let heartbeat = (timeout * HEARTBEAT / 100).min(before_pause.max(timeout / 4));
+        Plan {
+            timeout: Micros(timeout),
+            heartbeat: pinned.unwrap_or(Micros(heartbeat)),
+            failover: Micros(timeout * SPREAD / 100 + election),
+        }
+    }
+}
+
+/// The measurements of one member, and its decisions as the leader.
+#[derive(Debug, Default)]
+pub struct Timers {
+    trips: [Usual; RANKS],
+    /// The oldest unanswered round of each follower that is being timed, and when it left.
+    timed: [Option<(Round, Micros)>; RANKS],
+    sync: Usual,
+    /// The longest recent pause, and when it is forgotten.
+    pause: (Micros, Micros),
+    next_at: Micros,
+}
+
+impl Timers {
+    /// `tuning` with this election timeout, and with the heartbeats that go with it.
+    pub fn with_timeout(tuning: &Tuning, timeout: Micros, goals: &Goals) -> Tuning {
+        let heartbeat = goals.heartbeat.map_or(timeout.0 * HEARTBEAT / 100, |pinned| pinned.0);
+        Tuning {
+            election_timeout_min_us: timeout.0,
+            election_timeout_max_us: timeout.0 * SPREAD / 100,
+            heartbeat_interval_us: heartbeat.min(10_000_000),
+            ..tuning.clone()
+        }
+    }
+
+    /// Forgets the rounds that `members` may never answer.
+    pub fn forget_rounds(&mut self, members: MemberSet) {
+        members.iter().for_each(|member| self.timed[member.rank()] = None);
+    }
+
+    /// An append that wants an answer has left.
+    pub fn on_asked(&mut self, now: Micros, to: Member, round: Round) {
+        self.timed[to.rank()].get_or_insert((round, now));
+    }
+
+    /// A follower has answered `round`.
+    pub fn on_answer(&mut self, now: Micros, from: Member, round: Round) {
+        if let Some((_, since)) = self.timed[from.rank()].take_if(|(timed, _)| *timed <= round) {
+            self.trips[from.rank()].add(now, now.since(since));
+        }
+    }
+
+    /// Whether `member` has not been timed for two windows.
+    pub fn is_stale(&self, now: Micros, member: Member) -> bool {
+        self.timed[member.rank()].is_none() && now > self.trips[member.rank()].window_ends + WINDOW
+    }
+
+    /// A sync has ended.
+    pub fn on_synced(&mut self, now: Micros, took: Micros) {
+        self.sync.add(now, took);
+    }
+
+    /// This process has not run for `length`.
+    pub fn on_pause(&mut self, now: Micros, length: Micros) {
+        if length >= self.pause.0 || now >= self.pause.1 {
+            self.pause = (length, now + PAUSE_LASTS);
+        }
+    }
+
+    /// The usual round trip to `member`. Under load it includes a sync there.
+    pub fn round_trip(&self, member: Member) -> Option<Micros> {
+        self.trips[member.rank()].get()
+    }
+
+    /// The delays of an election among `followers`; `None` if none of them was timed.
+    pub fn delays(&self, now: Micros, followers: MemberSet) -> Option<Delays> {
+        let mut trips = Vec::from_iter(followers.iter().flat_map(|one| self.round_trip(one)));
+        trips.sort();
+        let round_trip = *trips.get(followers.len().div_ceil(2)).or(trips.last())?;
+        let pause = if now < self.pause.1 { self.pause.0 } else { Micros(0) };
+        Some(Delays { round_trip, sync: self.sync.get().unwrap_or_default(), pause })
+    }
+
+    /// Whether it is time to [`Timers::step`].
+    pub fn is_due(&self, now: Micros) -> bool {
+        now >= self.next_at
+    }
+
+    /// The next tuning on the way to `plan`; `None` if the present one is close enough.
+    pub fn step(
+        &mut self,
+        now: Micros,
+        plan: Plan,
+        tuning: &Tuning,
+        goals: &Goals,
+    ) -> Option<Tuning> {
+        let (timeout, heartbeat) = (tuning.election_timeout_min_us, tuning.heartbeat_interval_us);
+        self.next_at = now + Micros(WINDOW.0 / 4);
+        // The leader steps down if it hears nothing for a timeout. So the timeout must stay above
+        // the heartbeat interval that the followers still know.
+        let wanted = Micros(plan.timeout.0.max(timeout * 3 / 4));
+        let mut next = Timers::with_timeout(tuning, wanted, goals);
+        if wanted == plan.timeout {
+            next.heartbeat_interval_us = next.heartbeat_interval_us.min(plan.heartbeat.0);
+        }
+        let is_near = |present: u64, wanted: u64| (present..=present * 26 / 25).contains(&wanted);
+        if is_near(timeout, wanted.0) && is_near(heartbeat, next.heartbeat_interval_us) {
+            return None;
+        }
+        self.next_at = now + Micros(heartbeat);
+        Some(next).filter(|next| next.check().is_ok())
+    }
+}

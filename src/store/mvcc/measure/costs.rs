@@ -1,0 +1,123 @@
+//! A member's messages and syncs, and the minimum for the requests that really arrived.
+
+use std::collections::BTreeMap;
+
+use laconic_raft::{Cause, Kind, Micros, Why};
+use serde::{Deserialize, Serialize};
+
+use crate::frame::Body;
+
+/// What a message is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Purpose {
+    /// It carries new entries to a quorum, or acknowledges them.
+    Write,
+    /// It confirms the leader for a read.
+    Confirm,
+    /// It passes writes to the leader.
+    Forward,
+    /// It passes a read or a renewal to the leader, or answers one.
+    Ask,
+    /// It tells a follower what is committed.
+    Notice,
+    /// It shows that a member is alive.
+    Heartbeat,
+    /// It brings a follower up to date.
+    CatchUp,
+    /// It elects a leader, or checks on a silent member.
+    Election,
+}
+
+impl Purpose {
+    /// The purpose of a message.
+    pub fn of(body: &Body) -> Purpose {
+        match body {
+            Body::Forward(_) => Purpose::Forward,
+            Body::Ask(_) | Body::Answer(_) => Purpose::Ask,
+            Body::Snapshot => Purpose::CatchUp,
+            Body::Alive => Purpose::Heartbeat,
+            Body::Raft(message) => match message.why().cause() {
+                Cause::Replicate => Purpose::Write,
+                Cause::Confirm => Purpose::Confirm,
+                Cause::Commit => Purpose::Notice,
+                Cause::Heartbeat => Purpose::Heartbeat,
+                Cause::CatchUp | Cause::Resend => Purpose::CatchUp,
+                Cause::Probe | Cause::Campaign | Cause::Retry | Cause::Inquiry => Purpose::Election,
+            },
+        }
+    }
+}
+
+/// Some messages.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Traffic {
+    /// How many.
+    pub messages: u64,
+    /// Their size together.
+    pub bytes: u64,
+}
+
+/// What a member has spent since its start.
+#[derive(Clone, Debug, Default)]
+pub struct Costs {
+    /// The messages that it has sent.
+    pub sent: BTreeMap<(Purpose, Kind, Why), Traffic>,
+    /// The syncs of its log.
+    pub syncs: u64,
+    /// Their time together.
+    pub sync_time: Micros,
+    /// The bytes that it has written to its log.
+    pub written: u64,
+    /// The writes that it has committed as the leader.
+    pub commits: u64,
+    /// How many of them arrived while another was not committed yet.
+    pub overlaps: u64,
+    /// Its part of the cluster's minimum.
+    pub minimum: Minimum,
+}
+
+/// What no protocol could avoid if it has a leader, tolerates f failed members, gives each message
+/// one of these purposes, and answers each request as soon as this cluster did. The cluster's
+/// minimum is the sum over its members. [`Rounds`] has the proof.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Minimum {
+    /// f + 1 for each round at the leader: f members must hear of it, and the leader of them.
+    pub quorum_messages: u64,
+    /// One to the leader for each round at a follower, and one back for each round of reads.
+    pub follower_messages: u64,
+    /// f for each failover goal without a round: a survivor must notice a dead leader in time.
+    pub idle_messages: u64,
+    /// f + 1 for each round of writes.
+    pub syncs: u64,
+    /// Each write reaches every other member.
+    pub bytes_sent: u64,
+    /// Each write is stored by every member.
+    pub bytes_written: u64,
+}
+
+impl Minimum {
+    /// All messages.
+    pub const fn messages(&self) -> u64 {
+        self.quorum_messages + self.follower_messages + self.idle_messages
+    }
+}
+
+/// Finds the largest set of requests of which no two were waiting at the same time. No message or
+/// sync can serve two of them, because it must come after a request arrives and before it ends.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Rounds {
+    ended_at: Micros,
+}
+
+impl Rounds {
+    /// A request that arrived at `since` ends now. Returns whether it is in the set. Taking those
+    /// that end first is optimal.
+    pub fn is_new(&mut self, since: Micros, now: Micros) -> bool {
+        let is_new = since > self.ended_at;
+        if is_new {
+            self.ended_at = now;
+        }
+        is_new
+    }
+}

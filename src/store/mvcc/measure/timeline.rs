@@ -1,0 +1,70 @@
+//! Where the time of one request went.
+
+use std::sync::Arc;
+
+use laconic_raft::{Index, Member, Micros};
+
+use crate::api::Bytes;
+
+/// What a request waited for last, before the cluster had agreed on it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Awaited {
+    /// The leader, to which it was forwarded.
+    #[default]
+    Leader,
+    /// This member's disk.
+    Disk,
+    /// The answer of this follower.
+    Follower(Member),
+    /// Any quorum: it gave up waiting.
+    Quorum,
+}
+
+/// How a commit, or the confirmation of some reads, came about.
+#[derive(Clone, Copy, Debug)]
+pub struct Agreement {
+    /// When this member learned of it.
+    pub at: Micros,
+    /// What had been missing.
+    pub awaited: Awaited,
+    /// How many requests shared it.
+    pub requests: u32,
+}
+
+/// A write that took much work to apply.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Heavy {
+    /// Its entry.
+    pub index: Index,
+    /// The member that it was sent to.
+    pub origin: Member,
+    /// Its operation.
+    pub operation: &'static str,
+    /// Its first key, if it has one.
+    pub key: Bytes,
+    /// The keys that it changed.
+    pub keys: u64,
+    /// Its size.
+    pub bytes: u64,
+}
+
+/// Where the time of one request went.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Timeline {
+    /// Until it was proposed, or passed to the leader.
+    pub queue: Micros,
+    /// From then until the cluster had agreed.
+    pub agreement: Micros,
+    /// What that time was spent on.
+    pub awaited: Awaited,
+    /// From then until the state was recent enough to answer.
+    pub apply: Micros,
+    /// Whether the cluster has agreed. Otherwise the request has failed.
+    pub is_agreed: bool,
+    /// How many requests shared its messages and syncs; 0 if it needed none.
+    pub shared_by: u32,
+    /// Whether there was no leader at some time.
+    pub saw_election: bool,
+    /// Another write that was applied meanwhile, and took much work.
+    pub behind: Option<Arc<Heavy>>,
+}

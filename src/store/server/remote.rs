@@ -1,0 +1,217 @@
+//! The client side of `explain`: finds the members of a running cluster, and asks them.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use laconic_records::{Record, frame};
+use laconic_store_budget::Observation;
+use tokio::net::TcpStream;
+use tokio::runtime::{Builder, Runtime};
+use tokio::task::JoinSet;
+use tokio_rustls::TlsConnector;
+
+use crate::explain::{OBSERVATION, RECORDS};
+use crate::failure::Failure;
+use crate::flags::Url;
+use crate::listen::Connection;
+use crate::tls;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Counting the storage of a large state takes a while.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+const MAX_ANSWER_BYTES: usize = 64 << 20;
+
+/// The files of etcdctl's `--cacert`, `--cert` and `--key`.
+#[derive(Debug, Default)]
+pub struct Credentials {
+    /// The authorities that sign the members' certificates.
+    pub authorities: Option<PathBuf>,
+    /// The client's certificate and its key.
+    pub identity: Option<(PathBuf, PathBuf)>,
+}
+
+/// The members of a running cluster.
+pub struct Remote {
+    runtime: Runtime,
+    connector: Option<TlsConnector>,
+    cluster: String,
+    /// The name of each member, and its URL if that is known.
+    members: BTreeMap<u8, (String, Option<Url>)>,
+}
+
+type Error = Box<dyn std::error::Error + Send + Sync>;
+
+async fn open(
+    url: &Url,
+    connector: Option<TlsConnector>,
+) -> Result<h2::client::SendRequest<&'static [u8]>, Error> {
+    let stream = TcpStream::connect((url.host.as_str(), url.port)).await?;
+    let stream: Connection = match connector.filter(|_| url.is_tls) {
+        Some(connector) => Box::new(connector.connect(url.host.clone().try_into()?, stream).await?),
+        None if url.is_tls => return Err("https needs --cacert".into()),
+        None => Box::new(stream),
+    };
+    let mut builder = h2::client::Builder::new();
+    builder.initial_window_size(8 << 20).initial_connection_window_size(8 << 20);
+    let (sender, mut connection) = builder.handshake(stream).await?;
+    let pong = connection.ping_pong();
+    tokio::spawn(connection);
+    // The kernel accepts connections even for a process that is paused.
+    pong.ok_or("no ping")?.ping(h2::Ping::opaque()).await?;
+    Ok(sender.ready().await?)
+}
+
+async fn get(url: Url, connector: Option<TlsConnector>, path: String) -> Result<Vec<u8>, String> {
+    let read = async {
+        let opened = tokio::time::timeout(CONNECT_TIMEOUT, open(&url, connector)).await;
+        let mut sender = opened.map_err(|_| "it does not answer")??;
+        let request = hyper::Request::get(format!("{url}{path}")).body(())?;
+        let response = sender.send_request(request, true)?.0.await?;
+        if !response.status().is_success() {
+            let status = response.status();
+            return Err(format!("it answers {status}; is it a current version of Laconic?").into());
+        }
+        let (mut body, mut bytes) = (response.into_body(), Vec::new());
+        while let Some(chunk) = body.data().await.transpose()? {
+            body.flow_control().release_capacity(chunk.len())?;
+            bytes.extend(chunk);
+            if bytes.len() > MAX_ANSWER_BYTES {
+                return Err("its answer is too large".into());
+            }
+        }
+        Ok::<_, Error>(bytes)
+    };
+    let read = tokio::time::timeout(ANSWER_TIMEOUT, read).await;
+    let read = read.unwrap_or_else(|_| Err("it does not answer".into()));
+    read.map_err(|error| format!("{url}: {error}"))
+}
+
+fn parse(bytes: &[u8]) -> Result<Observation, String> {
+    let parsed = serde_json::from_slice::<Observation>(bytes).ok();
+    parsed.filter(|it| !it.cluster.is_empty()).ok_or("its answer is not from Laconic".into())
+}
+
+impl Remote {
+    /// Finds the members from those at `endpoints`.
+    ///
+    /// # Errors
+    /// If an endpoint or a file is invalid, or no member answers.
+    pub fn find(endpoints: &[String], credentials: &Credentials) -> Result<Remote, Failure> {
+        let connector =
+            tls::connector(credentials.authorities.as_deref(), credentials.identity.as_ref())?;
+        let runtime = Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.map_err(|error| Failure::environment("cannot start", error))?;
+        let mut urls = Vec::new();
+        for endpoint in endpoints {
+            let scheme = match (endpoint.contains("://"), connector.is_some()) {
+                (true, _) => "",
+                (false, true) => "https://",
+                (false, false) => "http://",
+            };
+            let url = format!("{scheme}{}", endpoint.trim()).parse::<Url>();
+            urls.push(
+                url.map_err(|cause| Failure::input(format!("--endpoints {endpoint}"), cause))?,
+            );
+        }
+        let mut remote =
+            Remote { runtime, connector, cluster: String::new(), members: BTreeMap::new() };
+        let mut failures = Vec::new();
+        let answers = remote.get_all(urls.iter().map(|url| (url.clone(), OBSERVATION.into())));
+        for (url, answer) in urls.into_iter().zip(answers) {
+            match answer.and_then(|bytes| parse(&bytes).map_err(|cause| format!("{url}: {cause}")))
+            {
+                Ok(seen) if !remote.cluster.is_empty() && seen.cluster != remote.cluster => {
+                    return Err(Failure::input(
+                        url,
+                        "belongs to another cluster than the first endpoint",
+                    ));
+                }
+                Ok(seen) => {
+                    for (&rank, peer) in &seen.members {
+                        let url = peer.client_urls.iter().find_map(|url| url.parse().ok());
+                        remote.members.entry(rank).or_insert((seen.name_of(rank), url));
+                    }
+                    // What the user gave works even through a tunnel.
+                    remote.members.insert(seen.rank, (seen.name(), Some(url)));
+                    remote.cluster = seen.cluster;
+                }
+                Err(failure) => failures.push(failure),
+            }
+        }
+        if remote.members.is_empty() {
+            Err(Failure::Environment(failures.join("; ")))
+        } else {
+            Ok(remote)
+        }
+    }
+
+    /// Makes these requests at the same time.
+    fn get_all(
+        &self,
+        requests: impl Iterator<Item = (Url, String)>,
+    ) -> Vec<Result<Vec<u8>, String>> {
+        self.runtime.block_on(async {
+            let mut tasks = JoinSet::new();
+            for (place, (url, path)) in requests.enumerate() {
+                let answer = get(url, self.connector.clone(), path);
+                tasks.spawn(async move { (place, answer.await) });
+            }
+            let mut answers = tasks.join_all().await;
+            answers.sort_by_key(|(place, _)| *place);
+            answers.into_iter().map(|(_, answer)| answer).collect()
+        })
+    }
+
+    /// Asks each member for its `path`. Returns the answers, and a line for each that is missing.
+    fn ask<T>(
+        &self,
+        path: impl Fn(u8) -> String,
+        read: impl Fn(u8, &[u8]) -> Result<T, String>,
+    ) -> (Vec<T>, Vec<String>) {
+        let requests =
+            self.members.iter().filter_map(|(rank, (_, url))| Some((url.clone()?, path(*rank))));
+        let mut answers = self.get_all(requests).into_iter();
+        let (mut all, mut problems) = (Vec::new(), Vec::new());
+        for (rank, (name, url)) in &self.members {
+            let answer = url.as_ref().and_then(|_| answers.next());
+            match answer
+                .unwrap_or(Err("it has not started yet".into()))
+                .and_then(|bytes| read(*rank, &bytes))
+            {
+                Ok(answer) => all.push(answer),
+                Err(cause) => problems.push(format!("{name} is missing: {cause}")),
+            }
+        }
+        (all, problems)
+    }
+
+    /// What the members have counted. `details` are their latest arrivals and spans. The member
+    /// with the rank `counts_storage` also counts what fills the quota.
+    pub fn observe(
+        &self,
+        has_details: bool,
+        counts_storage: Option<u8>,
+    ) -> (Vec<Observation>, Vec<String>) {
+        let path = |rank| {
+            let words = [(has_details, "details"), (counts_storage == Some(rank), "storage")];
+            let words = Vec::from_iter(words.iter().filter(|(is_on, _)| *is_on).map(|it| it.1));
+            format!("{OBSERVATION}?{}", words.join("&"))
+        };
+        self.ask(path, |rank, bytes| match parse(bytes)? {
+            seen if (&seen.cluster, seen.rank) == (&self.cluster, rank) => Ok(seen),
+            _ => Err("its client URL leads to another member; name it in --endpoints".into()),
+        })
+    }
+
+    /// The latest records of each member, each on its own clock.
+    pub fn records(&self) -> (Vec<Vec<Record>>, Vec<String>) {
+        let read = |rank, bytes: &[u8]| {
+            let records: Option<Vec<Record>> =
+                bytes.as_chunks().0.iter().map(frame::decode).collect();
+            let records = records.filter(|all| all.iter().all(|record| record.source.0 == rank));
+            records.ok_or("its records cannot be read".to_owned())
+        };
+        self.ask(|_| RECORDS.into(), read)
+    }
+}

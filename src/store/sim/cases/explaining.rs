@@ -1,0 +1,89 @@
+//! The minimum, the timelines of requests, and the evidence about changes of leader.
+
+use laconic_mvcc::measure::{Awaited, Minimum, OwnCause};
+use laconic_raft::{MemberSet, Micros};
+
+use super::script::{seconds, started};
+use crate::cluster::Cluster;
+use crate::workload::{get, put, put_of};
+
+/// What `work` adds to the cluster's minimum of messages and syncs.
+fn minimum(cluster: &mut Cluster, work: impl FnOnce(&mut Cluster)) -> [u64; 2] {
+    let sum = |cluster: &Cluster, of: fn(&Minimum) -> u64| {
+        (0..3).map(|host| of(&cluster.node(host).costs().minimum)).sum::<u64>()
+    };
+    let both = |cluster: &Cluster| [sum(cluster, Minimum::messages), sum(cluster, |it| it.syncs)];
+    let before = both(cluster);
+    work(cluster);
+    [0, 1].map(|place| both(cluster)[place] - before[place])
+}
+
+#[test]
+fn the_minimum_counts_only_requests_that_could_not_share_messages() {
+    let (mut cluster, [leader, follower, _]) = started();
+    assert_eq!(minimum(&mut cluster, |cluster| cluster.puts(leader, 10)), [20, 20]);
+    assert_eq!(minimum(&mut cluster, |cluster| cluster.puts(follower, 10)), [30, 20]);
+    assert_eq!(minimum(&mut cluster, |it| assert!(it.call(follower, get()).is_ok())), [2, 0]);
+    let together = |cluster: &mut Cluster| {
+        (0..10).for_each(|_| cluster.ask(leader, put()));
+        cluster.run_for(seconds(1));
+    };
+    assert_eq!(minimum(&mut cluster, together), [2, 2]);
+    assert_eq!(minimum(&mut cluster, |cluster| cluster.run_for(seconds(26))), [10, 0]);
+}
+
+#[test]
+fn a_timeline_names_the_stage_that_took_the_time() {
+    let (mut cluster, [leader, one, other]) = started();
+    let slow = Micros::from_millis(40);
+    let timeline = |cluster: &mut Cluster, host| {
+        cluster.call(host, put()).unwrap();
+        cluster.waited.last.clone()
+    };
+    cluster.hosts[leader].stalled_until = cluster.now + slow;
+    let last = timeline(&mut cluster, leader);
+    assert!(last.awaited == Awaited::Disk && last.agreement >= slow, "{last:?}");
+    cluster.hosts[leader].stalled_until = cluster.now + slow;
+    assert_eq!(timeline(&mut cluster, one).awaited, Awaited::Leader);
+    [one, other].iter().for_each(|host| cluster.hosts[*host].stalled_until = cluster.now + slow);
+    let last = timeline(&mut cluster, leader);
+    assert!(matches!(last.awaited, Awaited::Follower(_)) && last.agreement >= slow, "{last:?}");
+
+    cluster.hosts[leader].applies_from = cluster.now + seconds(1);
+    cluster.ask(one, put_of(300_000));
+    cluster.run_for(slow);
+    cluster.ask(leader, put());
+    cluster.run_for(seconds(2));
+    let last = &cluster.waited.last;
+    assert!(last.apply > Micros::from_millis(900), "{last:?}");
+    assert_eq!(last.behind.as_ref().unwrap().origin, cluster.hosts[one].rank);
+}
+
+#[test]
+fn each_end_of_a_leader_leaves_its_own_evidence() {
+    let evidence = |fault: fn(&mut Cluster, usize)| {
+        let (mut cluster, [leader, _, _]) = started();
+        fault(&mut cluster, leader);
+        cluster.run_for(seconds(10));
+        let all = &cluster.changes;
+        let own_cause = all.iter().find_map(|change| change.own_cause);
+        (own_cause, all.iter().any(|it| it.has_closed), all.iter().any(|it| it.was_announced))
+    };
+    assert_eq!(evidence(|it, host| it.crash(host, false, seconds(4))), (None, true, false));
+    assert_eq!(evidence(|it, host| it.crash(host, true, seconds(8))), (None, false, false));
+    assert_eq!(evidence(|it, host| it.partition(&[host], seconds(4))).0, Some(OwnCause::CutOff));
+    let paused = evidence(|cluster, host| {
+        cluster.hosts[host].paused_until = cluster.now + seconds(4);
+        cluster.run_for(seconds(4));
+        cluster.input(host, |node, now| node.on_pause(now, seconds(4)));
+    });
+    assert_eq!(paused, (Some(OwnCause::Paused(seconds(4))), false, false));
+    let stalled = evidence(|cluster, host| {
+        cluster.hosts[host].stalled_until = cluster.now + seconds(5);
+        cluster.ask(host, put());
+    });
+    assert_eq!(stalled, (Some(OwnCause::StalledDisk), false, true));
+    let moved =
+        evidence(|it, host| it.input(host, |node, now| node.hand_over(now, MemberSet::all(3))));
+    assert_eq!(moved, (Some(OwnCause::Transfer), false, true));
+}
