@@ -157,7 +157,7 @@ def test_folder_of_a_cluster_is_read_across_restarts_and_checks_limits(lab: Lab)
 
 
 def test_names_stay_text_in_every_format(lab: Lab) -> None:
-    leader, *_ = lab.cluster("--metrics-names=2", "--warning-unary-request-duration=1ns")
+    leader, *_ = lab.cluster("--metrics-names=2", "--warning-unary-request-duration=1us")
     with observed(lab, leader) as report:
         until(lambda: leader.client.put(EVIL + b"a") and SHOWN in leader.process.log())
     assert names(report["prefixes"])[0] == SHOWN

@@ -18,6 +18,8 @@ use super::totals::{Totals, arrivals};
 
 /// The wait that is suggested for writes.
 const BATCH_WAIT: Micros = Micros::from_millis(50);
+/// More writes a second than this, one after the other, are from clients that write all they can.
+const FAST_WRITES: f64 = 200.0;
 /// A smaller part of the messages or syncs is not worth a change of settings.
 const WORTHWHILE: f64 = 0.2;
 /// A habit must occur this often in all, and this often in a second.
@@ -83,7 +85,8 @@ fn batching(all: &[Observation], leader: &Observation, totals: &Totals) -> Optio
     let is_write = |row: &&Tally| row.commits > 0 && row.reads == 0;
     let busy_us: u64 = totals.operations.values().filter(is_write).map(|row| row.busy_us).sum();
     let busy = busy_us as f64 / 1e6 / totals.seconds;
-    if spent.overlaps < 3 || part(spent.overlaps, spent.commits) < busy / 5.0 || busy > 0.5 {
+    let is_saturated = busy > 0.5 && spent.commits as f64 > FAST_WRITES * totals.seconds;
+    if spent.overlaps < 3 || part(spent.overlaps, spent.commits) < busy.min(1.0) / 5.0 || is_saturated {
         return None;
     }
     let batches_now = totals.tally.batch_parts as f64 / 1e6 / totals.seconds;

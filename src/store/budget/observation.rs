@@ -230,7 +230,7 @@ pub fn adjustment_words(adjustment: &Adjustment, goals: &Goals) -> String {
         Adjustment::BatchWait(wait) => {
             format!("writes wait up to {} for others: several clients write", shown(wait))
         }
-        Adjustment::Timers(Delays { round_trip, sync, pause }, plan) => {
+        Adjustment::Timers(Delays { round_trip, sync, pause, .. }, plan) => {
             let [timeout, heartbeat, trip, sync, failover] =
                 [plan.timeout, plan.heartbeat, round_trip, sync, plan.failover].map(shown);
             let mut words = format!(

@@ -9,7 +9,7 @@ use crate::state::RANKS;
 
 /// The longest election timeout, and the heartbeat interval, in percent of the shortest timeout.
 const SPREAD: u64 = 112;
-const HEARTBEAT: u64 = 65;
+const HEARTBEAT: u64 = 70;
 /// A longer delay is a fault, not a property of the network or the disk.
 const LONGEST_DELAY: Micros = Micros::from_seconds(1);
 /// Shorter delays count as this, so that noise changes no timer.
@@ -43,6 +43,8 @@ impl Usual {
 pub struct Delays {
     /// The round trip to the slowest follower that an election would need.
     pub round_trip: Micros,
+    /// Whether it was measured under load, so that it includes a sync.
+    pub is_loaded: bool,
     /// The time of a sync here.
     pub sync: Micros,
     /// The longest recent time in which this process did not run.
@@ -69,7 +71,7 @@ impl Plan {
         // the vote with two syncs, and the first append with its sync. Delays vary, so half a round
         // trip and half a sync are added.
         let inquiry = tuning.resend_timeout_us.max(trip * 3 / 2) * 5 / 4;
-        let election = 2 * inquiry + 7 * (trip + sync) / 2;
+        let election = 2 * inquiry + 7 * (trip + if delays.is_loaded { 0 } else { sync }) / 2;
         let shortest = (4 * (trip + sync))
             .max(tuning.promise_us)
             .max(pinned.map_or(0, |interval| (interval.0 * 100).div_ceil(HEARTBEAT)));
@@ -92,6 +94,7 @@ pub struct Timers {
     /// The oldest unanswered round of each follower that is being timed, and when it left.
     timed: [Option<(Round, Micros)>; RANKS],
     sync: Usual,
+    synced_at: Micros,
     /// The longest recent pause, and when it is forgotten.
     pause: (Micros, Micros),
     next_at: Micros,
@@ -134,6 +137,7 @@ impl Timers {
     /// A sync has ended.
     pub fn on_synced(&mut self, now: Micros, took: Micros) {
         self.sync.add(now, took);
+        self.synced_at = now;
     }
 
     /// This process has not run for `length`.
@@ -154,7 +158,8 @@ impl Timers {
         trips.sort();
         let round_trip = *trips.get(followers.len().div_ceil(2)).or(trips.last())?;
         let pause = if now < self.pause.1 { self.pause.0 } else { Micros(0) };
-        Some(Delays { round_trip, sync: self.sync.get().unwrap_or_default(), pause })
+        let is_loaded = now < self.synced_at + WINDOW + WINDOW;
+        Some(Delays { round_trip, is_loaded, sync: self.sync.get().unwrap_or_default(), pause })
     }
 
     /// Whether it is time to [`Timers::step`].
@@ -174,7 +179,7 @@ impl Timers {
         self.next_at = now + Micros(WINDOW.0 / 4);
         // The leader steps down if it hears nothing for a timeout. So the timeout must stay above
         // the heartbeat interval that the followers still know.
-        let wanted = Micros(plan.timeout.0.max(timeout * 3 / 4));
+        let wanted = Micros(plan.timeout.0.max(timeout * 4 / 5));
         let mut next = Timers::with_timeout(tuning, wanted, goals);
         if wanted == plan.timeout {
             next.heartbeat_interval_us = next.heartbeat_interval_us.min(plan.heartbeat.0);
