@@ -62,8 +62,9 @@ fn main() -> ExitCode {
 
 fn run(arguments: &Arguments) -> Result<(), Problem> {
     let project = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let project =
-        project.canonicalize().map_err(|error| Problem(format!("{}: {error}", project.display())))?;
+    let project = project
+        .canonicalize()
+        .map_err(|error| Problem(format!("{}: {error}", project.display())))?;
     let place = project.join("target/schemata");
     std::fs::create_dir_all(&place)
         .map_err(|error| Problem(format!("{}: {error}", place.display())))?;
