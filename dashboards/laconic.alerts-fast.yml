@@ -111,7 +111,7 @@ groups:
           __panelId__: '8'
       - alert: LaconicBudgetBurn
         expr: >-
-          max by (job, cluster, limit) (laconic_budget_spent)
+          laconic:budget_spent:max
           / max by (job, cluster, limit) (laconic_budget_allowed) > 1
         for: 10s
         labels: { severity: warning }
@@ -140,7 +140,7 @@ groups:
         annotations:
           summary: >-
             Cluster {{ $labels.cluster }}: one sync in a hundred of replica
-            {{ $labels.replica }} takes {{ $value | humanizeDuration }} or longer
+            {{ or $labels.member $labels.replica }} takes {{ $value | humanizeDuration }} or longer
           runbook_url: docs/runbooks.md#laconicslowdisk
           __dashboardUid__: laconic-cluster
           __panelId__: '35'
@@ -151,7 +151,7 @@ groups:
         annotations:
           summary: >-
             Cluster {{ $labels.cluster }}: {{ $value | humanizePercentage }} of the disk of
-            replica {{ $labels.replica }} is free
+            replica {{ or $labels.member $labels.replica }} is free
           runbook_url: docs/runbooks.md#laconicdisknearlyfull
           __dashboardUid__: laconic-cluster
           __panelId__: '39'

@@ -50,12 +50,38 @@ groups:
         expr: >-
           sum by (job, cluster) (rate(laconic_commit_floor_messages_total[1m]))
           / (laconic:commits:rate1m > 0)
-      # Commit notices are no waste where followers have clients, as with `laconic serve`.
+      - record: laconic:above_minimum:ratio_rate1m
+        expr: >-
+          1 - sum by (job, cluster) (rate(laconic_commit_floor_messages_total[1m]))
+          / (sum by (job, cluster) (laconic:messages_sent:rate1m) > 0)
+      - record: laconic:messages_per_read:ratio_rate1m
+        expr: >-
+          sum by (job, cluster) (laconic:messages_sent:rate1m{cause="confirm"})
+          / (sum by (job, cluster) (
+          rate(laconic_client_requests_total{operation="get",outcome="ok"}[1m])) > 0)
+      # No member of `laconic serve` knows all requests, so its spending is summed up here, as
+      # `laconic budget` does it. The course's leader reports its own.
+      - record: laconic:budget_spent:max
+        expr: >-
+          label_replace(sum by (job, cluster) (
+          rate(laconic_purpose_messages_total{purpose=~"write|forward|notice|catch_up"}[1m]))
+          / (laconic:commits:rate1m > 0), "limit", "messages_per_commit", "", "")
+          or label_replace(laconic:messages_per_read:ratio_rate1m
+          and on (job, cluster) laconic_purpose_messages_total,
+          "limit", "messages_per_read", "", "")
+          or label_replace(sum by (job, cluster) (
+          rate(laconic_purpose_messages_total{purpose="heartbeat"}[1m])),
+          "limit", "idle_messages_per_second", "", "")
+          or max by (job, cluster, limit) (laconic_budget_spent{limit="leaderless_seconds"})
+          or (max by (job, cluster, limit) (laconic_budget_spent)
+          unless on (job, cluster) laconic_purpose_messages_total)
+      # Messages that a healthy cluster does not send. `laconic serve` needs commit notices for its
+      # followers' clients, and probes to time the followers outside the quorum.
       - record: laconic:waste:ratio_rate1m
         expr: >-
           (sum by (job, cluster) (
-          laconic:messages_sent:rate1m{cause=~"resend|catch_up|probe|retry"}
-          or (laconic:messages_sent:rate1m{cause="commit"}
+          laconic:messages_sent:rate1m{cause=~"resend|catch_up|retry"}
+          or (laconic:messages_sent:rate1m{cause=~"commit|probe"}
           unless on (job, cluster) etcd_server_has_leader))
           or 0 * sum by (job, cluster) (laconic:messages_sent:rate1m))
           / (sum by (job, cluster) (laconic:messages_sent:rate1m) > 0)
@@ -69,5 +95,5 @@ groups:
     rules:
       - record: laconic:sync_duration_seconds:p99_rate1m
         expr: >-
-          histogram_quantile(0.99, sum by (job, cluster, replica, le) (
+          histogram_quantile(0.99, sum by (job, cluster, replica, member, le) (
           rate(laconic_sync_duration_seconds_bucket[1m])))

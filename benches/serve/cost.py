@@ -5,24 +5,22 @@ docs/research/cluster.md describes the method.
 
 import contextlib
 import json
+import math
 import os
 import signal
 import statistics
 import sys
 import tempfile
 import time
-from collections import Counter
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from members import HERE, LACONIC, Lab, Member, Store, isolate, page, run
+from members import HERE, LACONIC, Lab, Member, Store, isolate, run
 
 Figures = dict[str, float]
 
 IDLE_SECONDS = 26
-IDLE_MINIMUM = 3 / 1.3
 SAMPLES = 1_000
-WRITES = "Txn", "Put", "DeleteRange", "Compact", "LeaseGrant"
 SYNCS = {
     "laconic": ["laconic_syncs_total"],
     "etcd": [
@@ -31,24 +29,14 @@ SYNCS = {
 }
 
 
-def minimum_messages(member: Member) -> float:
-    """The fewest messages for this member's requests so far, if they share none."""
-    calls: Counter[str] = Counter()
-    for line in page(member.metrics, "/metrics")[1].splitlines():
-        if line.startswith("grpc_server_started_total{"):
-            calls[line.split('grpc_method="')[1].split('"')[0]] += int(line.split()[-1])
-    writes = sum(calls[method] for method in WRITES)
-    return 3 * writes if member.metric("etcd_server_is_leader") else 4 * writes + 2 * calls["Range"]
-
-
 def counters(store: Store, members: list[Member]) -> Figures:
     figures = {
         "commits": members[0].client.call("Status").raftIndex,
-        "minimum": sum(map(minimum_messages, members)),
         "syncs": sum(member.metric(name) for member in members for name in SYNCS[store]),
     }
     if store == "laconic":
         figures["messages"] = sum(one.metric("laconic_messages_sent_total") for one in members)
+        figures["minimum"] = sum(one.metric("laconic_minimum_messages_total") for one in members)
     return figures
 
 
@@ -115,12 +103,11 @@ def one_round(store: Store) -> Figures:
         time.sleep(6)
         idle = measure(store, members, lambda: time.sleep(IDLE_SECONDS))
         assert members[0].client.call("Status").raftTerm == term, "the leader has changed"
-        minimum = busy["minimum"] + IDLE_MINIMUM * busy["seconds"]
         return {
             "duration, s": busy["seconds"],
             "commits": busy["commits"],
             "messages per commit": busy["messages"] / busy["commits"],
-            "messages / minimum": busy["messages"] / minimum,
+            "messages / minimum": busy["messages"] / busy.get("minimum", math.nan),
             "syncs per commit": busy["syncs"] / busy["commits"],
             "written, MB": busy["bytes"] / 1e6,
             "CPU time, s": busy["cpu"],
@@ -133,6 +120,9 @@ def one_round(store: Store) -> Figures:
 
 def summary(values: list[float]) -> str:
     median = statistics.median(values)
+    if math.isnan(median):
+        # The minimum depends on which requests overlapped, and only Laconic measures that.
+        return "not measured"
     form = ",.0f" if median >= 20 else ".2f"
     return f"{median:{form}} ({min(values):{form}} to {max(values):{form}})"
 

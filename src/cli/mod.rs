@@ -16,6 +16,7 @@ mod list;
 mod live;
 mod manual;
 mod members;
+mod names;
 mod output;
 mod postmortem;
 mod profiles;

@@ -1,6 +1,7 @@
 //! `laconic postmortem`: analyses a cluster's last failure from black boxes or records.
 
 mod from_records;
+mod served;
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -11,6 +12,7 @@ use laconic_records::archive::{RecordFileError, RunFiles, read_records};
 
 use super::endpoints::Endpoints;
 use super::failure::{ExitStatus, Failure};
+use super::names::names_in;
 use super::output::{complain, print};
 use from_records::{Recovered, collect};
 
@@ -23,7 +25,8 @@ are relative to it. `last n` is the number of the replica's last message. A
 message sent more than a second before counts as lost, not as in flight. A box
 keeps 65,536 records: overwritten values are shown as `?`. A run without boxes,
 virtual or imported, is read from its records. In a capture, a member counts as
-failed if it sent nothing in the last three seconds.
+failed if it sent nothing in the last three seconds. The boxes of laconic serve
+show no failure (kind none) unless a member has missed another.
 
 JSON (--json): failure (replica, at_us, kind, silent_for_us), leaders,
 replicas (role, term, last, commit, last_sent, box_ends_us, records, torn),
@@ -64,10 +67,24 @@ pub fn run(arguments: &PostmortemArguments) -> Result<ExitStatus, Failure> {
     let mut evidence = BoxEvidence::collect(folder)?;
     let simulator = evidence.simulator.take();
     let simulator = simulator.as_ref().map(|(start_us, records)| (*start_us, &**records));
-    let Some(postmortem) = examine(&evidence.boxes, simulator) else {
+    let mut names = names_in(folder);
+    let is_healthy = !names.is_empty() && !served::is_anyone_missed(&evidence.boxes);
+    // These hold boxes that were set aside at a restart.
+    if folder.ends_with("crash") || folder.ends_with("previous") {
+        names = names_in(&folder.join(".."));
+    }
+    for (id, read) in evidence.boxes.iter_mut().filter(|_| !arguments.json) {
+        if let Some(name) = names.remove(&read.header.source.0) {
+            *id = name;
+        }
+    }
+    let Some(mut postmortem) = examine(&evidence.boxes, simulator) else {
         let folder = folder.display();
         return Err(Failure::input(format!("{folder}: its black boxes hold no records")));
     };
+    if is_healthy {
+        postmortem.failure.kind = "none";
+    }
     print(&text_of(&postmortem, arguments.json))?;
     Ok(if evidence.complete { ExitStatus::Good } else { ExitStatus::BadInput })
 }

@@ -56,6 +56,9 @@ and, for each change of a replica's state:
   leader_given_up       leader, term
   members_changed       voters, learner
 
+A message has a type too, if its kind only says how it is stored: forward,
+read_request, read_answer, commit_notice, snapshot or alive.
+
 Examples:
   laconic sim simple-2 --seed 1 --out run
   laconic records run | head

@@ -1,5 +1,6 @@
 //! `laconic trace`: a kept run as one Chrome trace file.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{BufReader, BufWriter, Write};
 use std::path::{Path, PathBuf};
@@ -9,14 +10,15 @@ use clap::Args;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use laconic_budget::read_run;
-use laconic_instruments::trace::{Arrows, SpanFile, Window, draw};
-use laconic_raft::Micros;
+use laconic_instruments::trace::{Arrows, SpanFile, Window, draw_named};
+use laconic_raft::{Member, Micros};
 use laconic_records::archive::{RunFiles, RunRecords, read_history};
 use laconic_records::{ClientRequest, Record, SIMULATOR};
 use laconic_sim::folder::files_of_a_run;
 
 use super::endpoints::{Endpoints, parse_period};
 use super::failure::{ExitStatus, Failure};
+use super::names::names_in;
 use super::output::{check_files, complain, print};
 
 /// Export a saved run as a Chrome trace, for ui.perfetto.dev or chrome://tracing
@@ -145,12 +147,12 @@ fn run_live(_: &TraceArguments, _: DrawingOptions) -> Result<ExitStatus, Failure
 fn run_live(arguments: &TraceArguments, drawing: DrawingOptions) -> Result<ExitStatus, Failure> {
     let output = &arguments.output;
     check_files(&[output], &[])?;
-    let super::live::Recent { records, spans, length, problems } =
+    let super::live::Recent { records, names, spans, length, problems } =
         super::live::trace(&arguments.endpoints, arguments.last)?;
     let ranks =
         records.iter().map(|record| record.source.0).chain(spans.iter().map(SpanFile::rank));
     let replicas = ranks.max().unwrap_or(0) + 1;
-    let arrows = write(records, replicas, Vec::new(), spans, output, drawing)?;
+    let arrows = write(records, by_rank(names, replicas), Vec::new(), spans, output, drawing)?;
     print(&format!(
         "{}: the last {:.1} s, {}\n",
         output.display(),
@@ -195,15 +197,21 @@ pub(super) fn draw_run(
         }
         Vec::new()
     });
-    let arrows =
-        write(records.by_ref(), highest.saturating_add(1), requests, spans, output, drawing)?;
+    let names = by_rank(names_in(run), highest.saturating_add(1));
+    let arrows = write(records.by_ref(), names, requests, spans, output, drawing)?;
     problems.extend_from_slice(records.problems());
     Ok((arrows, problems))
 }
 
+/// The name of each replica, or else its ID.
+fn by_rank(mut names: BTreeMap<u8, String>, replicas: u8) -> Vec<String> {
+    let name = |rank| names.remove(&rank).unwrap_or_else(|| Member(rank).to_string());
+    (0..replicas).map(name).collect()
+}
+
 fn write(
     records: impl IntoIterator<Item = Record>,
-    replicas: u8,
+    names: Vec<String>,
     requests: Vec<ClientRequest>,
     spans: Vec<SpanFile>,
     output: &Path,
@@ -213,10 +221,10 @@ fn write(
     let mut out = BufWriter::with_capacity(1 << 16, File::create(output).map_err(failed)?);
     let arrows = if gzip {
         let mut out = GzEncoder::new(out, Compression::default());
-        let drawn = draw(records, replicas, requests, spans, window, &mut out);
+        let drawn = draw_named(records, names, requests, spans, window, &mut out);
         drawn.and_then(|arrows| out.finish()?.flush().map(|()| arrows))
     } else {
-        draw(records, replicas, requests, spans, window, &mut out)
+        draw_named(records, names, requests, spans, window, &mut out)
     };
     arrows.map_err(failed)
 }

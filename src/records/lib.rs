@@ -3,6 +3,7 @@
 //!
 //! - `fact`: what can be recorded, and where it goes; `ends`: what is recorded about one message;
 //! - `address`, `membership`, `request`, `garbage`: how facts name members, requests and drops;
+//! - [`message_type`]: the types of messages, including those of the store;
 //! - `decision`: what a controller decides about a knob, and how two tunings differ;
 //! - [`frame`]: a record in 64 bytes with a checksum; `text`: as a sentence, and as a line of JSON;
 //!   `former_key`, `version_3`: older keys and records;
@@ -20,6 +21,7 @@ pub mod frame;
 mod garbage;
 mod history;
 mod membership;
+pub mod message_type;
 mod observable;
 mod request;
 // The tests of other crates use these too.
@@ -40,6 +42,7 @@ pub use frame::VERSION;
 pub use garbage::Garbage;
 pub use history::ClientRequest;
 pub use membership::{BadMembership, Membership};
+pub use message_type::type_name;
 pub use observable::Observable;
 pub use request::{AnswerKind, OperationKind, Outcome, RequestId, Text, request_id};
 pub use version_3::Upgrade;

@@ -3,17 +3,36 @@
 use std::fmt;
 
 use laconic_raft::{Event, MemberSet, To};
+use serde::Serialize;
 
-use super::{AnswerKind, Decision, Fact, Record, SIMULATOR};
+use super::{AnswerKind, Decision, Fact, Record, SIMULATOR, type_name};
 
 impl Record {
     /// The record as one line of JSON, without a line end: `at_us`, `source` (a rank or
-    /// `"simulator"`), `fact`, and the fact's own keys.
+    /// `"simulator"`), `fact`, and the fact's own keys. A message has `type` too, if its `kind`
+    /// is not its type.
     pub fn json_line(&self) -> String {
-        match serde_json::to_string(self) {
+        #[derive(Serialize)]
+        struct Line<'a> {
+            #[serde(flatten)]
+            record: &'a Record,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            r#type: Option<&'static str>,
+        }
+        match serde_json::to_string(&Line { record: self, r#type: self.fact.own_type() }) {
             Ok(line) => line,
             Err(error) => unreachable!("names and numbers: {error}"),
         }
+    }
+}
+
+impl Fact {
+    /// The type of a message that was sent or received, if that differs from its kind.
+    pub fn own_type(&self) -> Option<&'static str> {
+        let (Fact::Sent { kind, why, .. } | Fact::Received { kind, why, .. }) = *self else {
+            return None;
+        };
+        Some(type_name(kind, why)).filter(|name| *name != kind.name())
     }
 }
 
@@ -35,7 +54,7 @@ impl fmt::Display for Fact {
                     To::Member(member) => member.to_string(),
                     To::Everyone => "everyone".into(),
                 };
-                let (kind, why) = (kind.name(), why.words());
+                let (kind, why) = (type_name(kind, why), why.words());
                 write!(f, "sends {kind} {number} to {to}: {why}, term {term}")?;
                 match entries {
                     0 => Ok(()),
@@ -44,7 +63,7 @@ impl fmt::Display for Fact {
                 }
             }
             Fact::Received { from, number, kind, why, term, disposition } => {
-                let (kind, why) = (kind.name(), why.words());
+                let (kind, why) = (type_name(kind, why), why.words());
                 let came_of_it = disposition.name();
                 write!(f, "receives {kind} {number} from {from}: {why}, term {term}, {came_of_it}")
             }

@@ -37,7 +37,7 @@ def test_cluster_keeps_the_black_boxes_when_it_restarts_a_member(lab: Lab) -> No
     lab.spawn("cluster", LACONIC, "cluster", "data", "--port", port).wait_for("is ready")
     os.kill(int((lab.folder / "data/m2.pid").read_text()), signal.SIGKILL)
     until(lambda: (lab.folder / "data/m2.log").read_text().count("ready to serve") == 2)
-    assert "Replica 0001 fell silent" in run(LACONIC, "postmortem", lab.folder / "data/crash")
+    assert "Replica m2 fell silent" in run(LACONIC, "postmortem", lab.folder / "data/crash")
 
 
 def test_cluster_does_not_restart_a_removed_member(lab: Lab) -> None:

@@ -27,7 +27,7 @@ def test_metrics_have_the_series_of_etcds_dashboards_and_alerts(lab: Lab) -> Non
         assert leader.metric(name) == 0
     assert leader.metric("grpc_server_handled_total", "etcdserverpb.KV", "Put", "OK", "unary") == 1
     assert leader.metric("laconic_syncs_total", "entries") >= 2
-    assert follower.metric("laconic_messages_sent_total", "relay") >= 1
+    assert follower.metric("laconic_messages_sent_total", "forward") >= 1
     lines = page(leader.address, "/metrics")[1].splitlines()
     series = [line.rpartition(" ")[0] for line in lines if line and not line.startswith("#")]
     assert len(series) == len(set(series))
@@ -67,4 +67,30 @@ def test_black_box_and_trace_show_a_killed_leader(lab: Lab) -> None:
     run(LACONIC, "trace", lab.folder / "run", "-o", trace := lab.folder / "trace.json")
     events = json.loads(trace.read_text())["traceEvents"]
     assert any(event.get("cat") == "message" for event in events)
-    assert any("relay" in event.get("name", "") for event in events)
+    names = {event.get("name") for event in events}
+    assert {"forward", "read_request", "read_answer", "commit_notice"} <= names
+    tracks = {event["args"]["name"] for event in events if event.get("name") == "thread_name"}
+    assert f"{leader.name} role" in tracks
+
+
+def test_postmortem_finds_the_leader_after_a_read_at_a_follower(lab: Lab) -> None:
+    leader, *others = lab.cluster("--black-box=boxes")
+    until(lambda: len(list(lab.folder.glob("boxes/observations/*.json"))) == 3)
+    others[0].client.get(b"a")
+    leader.process.kill()
+    successor = leader_first(others)[0]
+    text = run(LACONIC, "postmortem", lab.folder / "boxes")
+    assert text.startswith(f"Replica {leader.name} fell silent first"), text
+    assert "It led in term" in text and f"Replica {successor.name} led next" in text, text
+    assert f"follows {successor.name} of term" in leader_first(others)[1].process.log()
+
+
+def test_postmortem_finds_no_failure_until_a_follower_is_killed(lab: Lab) -> None:
+    leader, follower, _ = lab.cluster("--black-box=boxes")
+    until(lambda: len(list(lab.folder.glob("boxes/observations/*.json"))) == 3)
+    follower.client.put(b"a")
+    text = run(LACONIC, "postmortem", lab.folder / "boxes")
+    assert text.startswith("The boxes show no failure") and "no leader" not in text, text
+    follower.process.kill()
+    words = f"Replica {follower.name} fell silent"
+    until(lambda: words in run(LACONIC, "postmortem", lab.folder / "boxes"))

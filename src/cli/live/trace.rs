@@ -16,6 +16,8 @@ use crate::cli::failure::Failure;
 /// What a running cluster did recently. The time starts at 0.
 pub struct Recent {
     pub records: Vec<Record>,
+    /// The members' names, by rank.
+    pub names: BTreeMap<u8, String>,
     pub spans: Vec<SpanFile>,
     /// The time that all members still remember.
     pub length: Micros,
@@ -72,6 +74,7 @@ pub fn trace(endpoints: &Endpoints, last: Duration) -> Result<Recent, Failure> {
     let spans = all.iter().filter_map(|one| span_file(one, |at| shifted(Member(one.rank), at)));
     Ok(Recent {
         records,
+        names: all.iter().map(|one| (one.rank, one.name())).collect(),
         spans: spans.collect(),
         length: Micros((end - start).max(0) as u64),
         problems,

@@ -86,7 +86,10 @@ fn batching(all: &[Observation], leader: &Observation, totals: &Totals) -> Optio
     let busy_us: u64 = totals.operations.values().filter(is_write).map(|row| row.busy_us).sum();
     let busy = busy_us as f64 / 1e6 / totals.seconds;
     let is_saturated = busy > 0.5 && spent.commits as f64 > FAST_WRITES * totals.seconds;
-    if spent.overlaps < 3 || part(spent.overlaps, spent.commits) < busy.min(1.0) / 5.0 || is_saturated {
+    if spent.overlaps < 3
+        || part(spent.overlaps, spent.commits) < busy.min(1.0) / 5.0
+        || is_saturated
+    {
         return None;
     }
     let batches_now = totals.tally.batch_parts as f64 / 1e6 / totals.seconds;

@@ -161,7 +161,7 @@ impl Session {
         }
         let kind = request.headers().get(CONTENT_TYPE);
         if !has_grpc || !kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc")) {
-            return Ok(pages::answer(handle, series, request.uri()).await);
+            return Ok(pages::answer(handle, series, request.uri(), request.headers()).await);
         }
         let path = request.uri().path();
         if grpc::needs_no_quorum(path) {

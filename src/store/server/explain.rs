@@ -9,7 +9,7 @@ use hyper::{Response, StatusCode, Uri};
 use laconic_mvcc::Error;
 use laconic_mvcc::node::Node;
 use laconic_raft::Micros;
-use laconic_records::frame;
+use laconic_records::{frame, type_name};
 use laconic_store_budget::{Observation, Peer, Report, Sent, Spent, Storage, folder};
 use tonic::body::Body;
 
@@ -25,7 +25,7 @@ fn complete(observation: &mut Observation, node: &Node, now: Micros) {
     let (costs, tuning, minimum) = (node.costs(), node.raft().tuning(), node.costs().minimum);
     let sent = costs.sent.iter().map(|(&(purpose, kind, why), traffic)| Sent {
         purpose,
-        kind: kind.name().into(),
+        kind: type_name(kind, why).into(),
         cause: why.cause().name().into(),
         messages: traffic.messages,
         bytes: traffic.bytes + FRAMING_BYTES * traffic.messages,

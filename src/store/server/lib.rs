@@ -23,6 +23,7 @@ mod founding;
 mod grpc;
 mod handle;
 mod identity;
+mod lag;
 mod listen;
 mod observe;
 mod pages;

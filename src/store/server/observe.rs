@@ -2,21 +2,27 @@
 
 use std::fs;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use laconic_instruments::Sinks;
-use laconic_instruments::metrics::{MetricsHandle, MetricsSink, core_status_json};
+use laconic_instruments::metrics::{MetricsHandle, MetricsSink, core_status_json, family};
+use laconic_mvcc::measure::{Costs, Purpose};
 use laconic_mvcc::node::Node;
 use laconic_raft::{Event, Member, Micros, To};
 use laconic_records::{Fact, Membership, MonotonicClock, OperationKind, Record, Sink};
+use laconic_store_budget::printable;
 use laconic_util::private;
 use laconic_wal::Folder;
 use metrics::{counter, describe_counter, gauge, histogram};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
+use tokio::sync::watch;
 
+use crate::account::name_of;
 use crate::failure::Failure;
 use crate::flags::{ETCD_VERSION, Flags};
-use crate::handle::Handle;
+use crate::handle::{Handle, View};
+use crate::lag::Lags;
 use crate::listen::REJECTED;
 use crate::workers::SYNCS;
 
@@ -60,7 +66,68 @@ pub struct Instruments {
     ranks: Membership,
     sinks: Sinks<MetricsSink>,
     folder: Folder,
+    flags: Arc<Flags>,
+    views: watch::Receiver<Arc<View>>,
+    lags: Lags,
     started: f64,
+}
+
+const PURPOSES: [(Purpose, &str); 8] = [
+    (Purpose::Write, "write"),
+    (Purpose::Confirm, "confirm"),
+    (Purpose::Forward, "forward"),
+    (Purpose::Ask, "ask"),
+    (Purpose::Notice, "notice"),
+    (Purpose::Heartbeat, "heartbeat"),
+    (Purpose::CatchUp, "catch_up"),
+    (Purpose::Election, "election"),
+];
+
+fn new_sink(ranks: &Membership, flags: &Flags, started: f64) -> MetricsSink {
+    let name = printable(flags.name.as_bytes());
+    let mut sink = MetricsSink::of_store(ranks, &name, &flags.profile().budget);
+    sink.publish_start(started);
+    sink
+}
+
+/// Publishes the totals and the minimum that `laconic budget` reports.
+fn publish_costs(sink: &mut MetricsSink, Costs { sent, minimum, .. }: &Costs) {
+    for (purpose, name) in PURPOSES {
+        let rows = sent.iter().filter(|((of, ..), _)| *of == purpose);
+        let messages = rows.map(|(_, traffic)| traffic.messages).sum();
+        sink.publish_measured(&family::PURPOSE_MESSAGES, &[name], messages);
+    }
+    for (part, messages) in [
+        ("quorum", minimum.quorum_messages),
+        ("follower", minimum.follower_messages),
+        ("idle", minimum.idle_messages),
+    ] {
+        sink.publish_measured(&family::MINIMUM_MESSAGES, &[part], messages);
+    }
+    for (family, value) in [
+        (&family::DISK_SYNCS, laconic_wal::syncs()),
+        (&family::MINIMUM_SYNCS, minimum.syncs),
+        (&family::MINIMUM_SENT_BYTES, minimum.bytes_sent),
+        (&family::MINIMUM_STORED_BYTES, minimum.bytes_written),
+    ] {
+        sink.publish_measured(family, &[], value);
+    }
+    sink.publish_minimum(minimum.messages());
+}
+
+/// Logs a record, with the members' names in place of their IDs.
+fn log(record: &Record, node: &Node) {
+    let members = &node.state().members;
+    let named = |word: &str| {
+        let id = word.trim_end_matches([' ', ',']);
+        let mut ranks = (0..members.slots.len() as u8).map(Member);
+        match ranks.find(|rank| rank.to_string() == id) {
+            Some(rank) => name_of(members, rank) + &word[id.len()..],
+            None => word.to_owned(),
+        }
+    };
+    let line = format!("{} {}", record.source, record.fact);
+    tracing::info!("{}", line.split_inclusive(' ').map(named).collect::<String>());
 }
 
 /// Moves the file of the previous start to `previous/`, because it may show a crash.
@@ -72,31 +139,34 @@ fn keep_previous(folder: &Path, source: Member, extension: &str) {
 }
 
 impl Instruments {
-    pub fn open(
-        handle: &Handle,
-        node: &Node,
-        clock: MonotonicClock,
-        folder: Folder,
-    ) -> Instruments {
+    pub fn open(handle: &Handle, clock: MonotonicClock, folder: Folder) -> Instruments {
         let (source, Flags { out, black_box, .. }) = (handle.identity.me(), &*handle.flags);
         out.iter().for_each(|out| keep_previous(&out.join("records"), source, "bin"));
         black_box.iter().for_each(|folder| keep_previous(folder, source, "box"));
         let ranks = Membership::of_ranks(source, handle.identity.known.slots.len());
-        let metrics = MetricsSink::new(&ranks, node.raft().tuning(), &Default::default());
         let started = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs_f64();
+        let started = started - clock.now().as_seconds();
+        let metrics = new_sink(&ranks, &handle.flags, started);
         let (out, boxes) = (out.as_deref(), black_box.as_deref());
         let sinks = Sinks::open(out, boxes, &ranks, clock.start_us(), metrics, |_, error| {
             tracing::warn!("{error}; continuing without this file");
         });
-        Instruments { ranks, sinks, folder, started }
+        Instruments {
+            ranks,
+            sinks,
+            folder,
+            flags: handle.flags.clone(),
+            views: handle.views.clone(),
+            lags: Lags::default(),
+            started,
+        }
     }
 
     /// Makes room for the series of new members. This resets the counters, like a restart.
     fn cover(&mut self, ranks: usize, node: &Node) {
         if ranks > self.ranks.count() {
             self.ranks = Membership::of_ranks(self.ranks.me(), ranks);
-            self.sinks.metrics =
-                MetricsSink::new(&self.ranks, node.raft().tuning(), &Default::default());
+            self.sinks.metrics = new_sink(&self.ranks, &self.flags, self.started);
             let (term, source) = (node.raft().term(), self.ranks.me());
             let event = node.raft().leader().map(|leader| {
                 if leader == source {
@@ -131,14 +201,16 @@ impl Instruments {
             }
             Fact::State(Event::BecameLeader { .. } | Event::LeaderHeard { .. }) => {
                 counter!("etcd_server_leader_changes_seen_total").increment(1);
-                tracing::info!("{} {}", record.source, record.fact);
+                log(record, node);
             }
             Fact::State(Event::SteppedDown { .. } | Event::MembersChanged { .. }) => {
-                tracing::info!("{} {}", record.source, record.fact)
+                log(record, node)
             }
             _ => {}
         }
         tracing::debug!("{record}");
+        let is_connected = |member| self.views.borrow().connected.contains(member);
+        self.lags.record(&record.fact, node.raft(), is_connected);
         self.sinks.record(record);
     }
 
@@ -157,8 +229,11 @@ impl Instruments {
     ) -> (String, MetricsHandle) {
         let (raft, state) = (node.raft(), node.state());
         self.cover(raft.log().members().map_or(0, |members| members.ranks()), node);
-        self.sinks.metrics.publish_start(self.started);
+        publish_costs(&mut self.sinks.metrics, node.costs());
         self.sinks.metrics.publish_core(now, raft, state.index);
+        for (peer, lag) in self.lags.of(raft) {
+            self.sinks.metrics.publish_measured(&family::PEER_LAG, &[&peer.to_string()], lag);
+        }
         self.sinks.metrics.publish_members(state.members.current().count(), raft.tuning());
         self.sinks.metrics.process_gauges().publish();
         if let Ok(room) = self.folder.room() {

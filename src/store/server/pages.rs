@@ -1,8 +1,9 @@
 //! The HTTP endpoints: health checks, version, status and metrics.
 
 use hyper::header::{CONTENT_TYPE, HeaderValue};
-use hyper::{Response, StatusCode, Uri};
-use laconic_instruments::metrics::exposition::Format;
+use hyper::{HeaderMap, Response, StatusCode, Uri};
+use laconic_instruments::metrics::exposition::{Format, as_open_metrics};
+use laconic_instruments::scrape::wanted_format;
 use laconic_mvcc::api::alarm;
 use metrics_exporter_prometheus::PrometheusHandle;
 use serde_json::json;
@@ -27,7 +28,12 @@ fn has(uri: &Uri, key: &str, value: &str) -> bool {
         .any(|pair| pair.0 == key && pair.1 == value)
 }
 
-pub async fn answer(handle: &Handle, series: &PrometheusHandle, uri: &Uri) -> Response<Body> {
+pub async fn answer(
+    handle: &Handle,
+    series: &PrometheusHandle,
+    uri: &Uri,
+    headers: &HeaderMap,
+) -> Response<Body> {
     match uri.path() {
         "/health" => {
             let reason = health(handle, uri).await.err().unwrap_or_default();
@@ -45,11 +51,16 @@ pub async fn answer(handle: &Handle, series: &PrometheusHandle, uri: &Uri) -> Re
         "/version" => page(true, JSON, json!({"etcdserver": ETCD_VERSION, "etcdcluster": "3.5.0"})),
         path @ ("/metrics" | "/status") => match handle.ask(Event::Observe).await {
             Ok((status, _)) if path == "/status" => page(true, JSON, status),
-            Ok((_, own)) => page(
-                true,
-                Format::Text.content_type(),
-                own.render(Format::Text) + &series.render() + &explain::named_series(handle),
-            ),
+            Ok((_, own)) => {
+                let (format, others) =
+                    (wanted_format(headers), series.render() + &explain::named_series(handle));
+                let text = match format {
+                    Format::Text => own.render(format) + &others,
+                    // The registry's part has the end mark.
+                    Format::OpenMetrics => as_open_metrics(&others) + &own.render(format),
+                };
+                page(true, format.content_type(), text)
+            }
             Err(error) => page(false, TEXT, error),
         },
         _ => {

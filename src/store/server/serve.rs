@@ -123,7 +123,8 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<(), Failure>
     let (identity, mut disk, recovered) = bootstrap::open(&flags, peer_tls.as_deref()).await?;
     let (peer_ports, me, clock) = (open_peer_ports()?, identity.me(), MonotonicClock::start());
     tracing::info!(
-        "starting member {:x} of cluster {:x}; its ID in metrics and records is {me}",
+        "starting member {} ({:x}) of cluster {:x}; its ID in metrics and records is {me}",
+        flags.name,
         identity.member_id,
         identity.cluster_id
     );
@@ -149,7 +150,7 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<(), Failure>
         scans,
         stopping: Default::default(),
     });
-    let instruments = Instruments::open(&handle, &node, clock, disk.files().beside()?);
+    let instruments = Instruments::open(&handle, clock, disk.files().beside()?);
     let (workers, peers) =
         (Workers::start(disk, &handle.events)?, Peers::start(handle.clone(), peer_tls));
 

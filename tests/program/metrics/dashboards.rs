@@ -11,6 +11,7 @@ use laconic::metrics::family::{FAMILIES, FamilyKind, markdown_table};
 use laconic::raft::Micros;
 use laconic::sim::real::{RealOptions, run};
 use laconic::sim::scenario::{Event, EventKind, Scenario};
+use laconic_instruments::metrics::family::{MEMBER_LABEL, SERVED};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -141,7 +142,7 @@ fn names(expression: &str) -> BTreeSet<String> {
 #[test]
 fn every_query_speaks_of_what_there_is_and_every_family_is_on_a_panel() {
     let mut known: BTreeMap<String, &str> = BTreeMap::new();
-    for family in FAMILIES {
+    for family in FAMILIES.iter().chain(SERVED) {
         let suffixes: &[&str] = match family.kind {
             FamilyKind::Histogram => &["_bucket", "_sum", "_count"],
             _ => &[""],
@@ -151,7 +152,7 @@ fn every_query_speaks_of_what_there_is_and_every_family_is_on_a_panel() {
         }
     }
     let recorded: BTreeSet<String> = rules(RECORDED).into_iter().map(|rule| rule.name).collect();
-    assert_eq!(recorded.len(), 13, "{recorded:?}");
+    assert_eq!(recorded.len(), 16, "{recorded:?}");
     let mut shown = BTreeSet::new();
     let boards = boards();
     let asked = boards.iter().flat_map(|board| [board.queries(), board.annotations()].concat());
@@ -163,7 +164,7 @@ fn every_query_speaks_of_what_there_is_and_every_family_is_on_a_panel() {
             shown.extend(family.copied());
         }
     }
-    let all: BTreeSet<&str> = FAMILIES.iter().map(|family| family.name).collect();
+    let all: BTreeSet<&str> = FAMILIES.iter().chain(SERVED).map(|family| family.name).collect();
     assert_eq!(shown, all, "families on a panel");
 }
 
@@ -367,13 +368,24 @@ fn assert_answers(prometheus: &Prometheus) {
         legend: String::new(),
     });
     let asked: Vec<Asked> = panels.iter().cloned().chain(rules).collect();
+    // tests/serve/test_dashboards.py checks what only `laconic serve` has, and its members' names.
+    let needs_server = |expression: &str| {
+        let is_served = |name: &String| SERVED.iter().any(|family| family.name == name);
+        names(expression).iter().any(is_served)
+            && !expression.contains(" or ")
+            && !expression.contains(" unless ")
+    };
     for Asked { title, expression, legend } in &asked {
+        if needs_server(expression) {
+            continue;
+        }
         let query = Board::substituted(expression, "short", &leader);
         let series = prometheus.query(&query);
         let finite = series.iter().filter(|(_, value)| value.is_finite()).count();
         assert!(finite > 0, "{title}: {query} finds {series:?}");
         for label in legend.split("{{").skip(1).filter_map(|rest| rest.split("}}").next()) {
-            assert!(series[0].0[label].is_string(), "{title}: no label {label}: {series:?}");
+            let is_there = series[0].0[label].is_string() || label == MEMBER_LABEL;
+            assert!(is_there, "{title}: no label {label}: {series:?}");
         }
     }
     // No query for the other cluster is refused, and queries for all its replicas never return the

@@ -169,7 +169,6 @@ impl Lexicon {
             None => omits_zeros.then_some(0),
         };
         message.kind = Some(kind);
-        message.why = form.cause.as_ref().and_then(|cause| cause.parse().ok()).map(Why::Own);
         message.term = number(&form.term).and_then(|term| term.try_into().ok());
         message.commit = number(&form.commit).map(|index| self.index(index));
         message.index = number(&form.index)
@@ -187,6 +186,13 @@ impl Lexicon {
             Some(Yes::At(path)) => path.of(body, to).as_deref().map_or(Some(false), truth),
             None => None,
         };
+        // Records use a reply with `Why::Own` for messages of the store.
+        let why = match (kind, message.yes) {
+            (Kind::AppendReply, Some(false)) => Why::Reject,
+            (Kind::AppendReply, _) => Why::Ack,
+            _ => Why::Own,
+        };
+        message.why = form.cause.as_ref().and_then(|cause| cause.parse().ok()).map(why);
         true
     }
 

@@ -100,6 +100,11 @@ impl Requests {
         }
     }
 
+    /// Whether the latest answer was slow, and has no exemplar yet.
+    pub const fn is_slow(&self) -> bool {
+        self.slow.is_some()
+    }
+
     /// Keeps `mid` as the exemplar of the latest answer, if that was slow. The replica started at
     /// `start_unix_seconds`.
     pub fn on_answering(&mut self, mid: &str, start_unix_seconds: f64) {
@@ -221,6 +226,12 @@ impl Commits {
     /// Sets the knobs that are now in force in a cluster of `replicas`.
     pub fn retune(&mut self, tuning: &Tuning, replicas: usize) {
         self.floor_of_batch = floor_of_batch(tuning, replicas as u64);
+    }
+
+    /// Raises the sum of the floors to `messages`, for a replica that finds its own minimum.
+    pub fn raise_floor(&mut self, messages: u64) {
+        self.floor.add(messages.saturating_sub(self.floor_sum));
+        self.floor_sum = self.floor_sum.max(messages);
     }
 
     /// Forgets all entries and batches under way: they are another leader's now.

@@ -9,7 +9,7 @@ use metrics::{Counter, Gauge, Key, Label, Level, Metadata, Recorder};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle, PrometheusRecorder};
 
 use super::exposition::{Format, escaped};
-use super::family::{FAMILIES, FORMER, Family, REPLICA_LABEL};
+use super::family::{FAMILIES, FORMER, Family, MEMBER_LABEL, REPLICA_LABEL, SERVED};
 use super::tally::{Observations, ObservationsReader, Tally, TallyReader};
 
 /// Makes the series that values are exported to. Each series is made once and then kept. Gauges go
@@ -23,7 +23,7 @@ pub(super) struct Exporter {
 /// What the fold has counted and observed, shared with the threads that read it.
 struct Exported {
     counters: Mutex<Vec<(TallyReader, Counter)>>,
-    /// The label that every series has, as it is written between the braces.
+    /// The labels that every series has, as they are written between the braces.
     replica: String,
     /// Histograms by the family's name, then by the labels as they are written between the braces.
     histograms: Mutex<BTreeMap<&'static str, BTreeMap<String, ObservationsReader>>>,
@@ -34,8 +34,17 @@ const METADATA: Metadata<'static> = Metadata::new("laconic", Level::INFO, None);
 impl Exporter {
     /// Makes the exporter of the replica with this ID; nothing is exported yet.
     pub fn new(replica: &str) -> Exporter {
-        let recorder = PrometheusBuilder::new().add_global_label(REPLICA_LABEL, replica);
-        let replica = format!("{REPLICA_LABEL}=\"{}\"", escaped(replica));
+        Exporter::named(replica, None)
+    }
+
+    /// Like [`Exporter::new`], for a replica that may have a name too.
+    pub fn named(replica: &str, name: Option<&str>) -> Exporter {
+        let mut recorder = PrometheusBuilder::new().add_global_label(REPLICA_LABEL, replica);
+        let mut replica = format!("{REPLICA_LABEL}=\"{}\"", escaped(replica));
+        if let Some(name) = name {
+            recorder = recorder.add_global_label(MEMBER_LABEL, name);
+            replica += &format!(",{MEMBER_LABEL}=\"{}\"", escaped(name));
+        }
         let exported =
             Exported { counters: Mutex::default(), replica, histograms: Mutex::default() };
         Exporter { recorder: Arc::new(recorder.build_recorder()), exported: Arc::new(exported) }
@@ -110,7 +119,7 @@ impl MetricsHandle {
         let histograms: Vec<_> =
             replicas.iter().map(|replica| lock(&replica.exported.histograms)).collect();
         let mut text = String::new();
-        for family in FAMILIES.iter().chain(FORMER) {
+        for family in FAMILIES.iter().chain(SERVED).chain(FORMER) {
             let samples = samples.iter().filter_map(|samples| samples.get(family.name));
             let observations = histograms.iter().filter_map(|found| found.get(family.name));
             let (mut samples, mut observations) = (samples.peekable(), observations.peekable());

@@ -50,6 +50,21 @@ impl Format {
     }
 }
 
+/// Rewrites families in Prometheus's text format as OpenMetrics, without the end mark.
+pub fn as_open_metrics(text: &str) -> String {
+    let counters =
+        text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.strip_suffix(" counter"));
+    let counters = Vec::from_iter(counters);
+    let rewrite = |line: &str| match line.strip_prefix("# ").and_then(|head| head.split(' ').nth(1))
+    {
+        Some(name) if counters.contains(&name) => {
+            line.replacen(name, name.trim_end_matches("_total"), 1) + "\n"
+        }
+        _ => format!("{line}\n"),
+    };
+    text.lines().filter(|line| !line.is_empty()).map(rewrite).collect()
+}
+
 /// A label's value, as it is written between its quotes.
 pub(super) fn escaped(value: &str) -> Cow<'_, str> {
     if value.contains(['\\', '"', '\n']) {

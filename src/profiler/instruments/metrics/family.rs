@@ -40,6 +40,9 @@ pub enum Occurs {
 /// The label that every series has: the ID of the replica that exposes it.
 pub const REPLICA_LABEL: &str = "replica";
 
+/// The label with the name of a member of `laconic serve`, on all its series of this registry.
+pub const MEMBER_LABEL: &str = "member";
+
 /// A family of metrics.
 #[derive(Debug)]
 pub struct Family {
@@ -143,7 +146,8 @@ families! {
         WithDisk &[], "Total size of that disk; not in virtual time.";
     COMMIT_FLOOR: Counter "laconic_commit_floor_messages_total" [""] {}
         Always &[], "Theoretical minimum of messages for this leader's batches: f + ceil(f / (d - \
-                     1)) each, for a fan-out with d message delays.";
+                     1)) each, for a fan-out with d message delays. With laconic serve, the sum \
+                     of laconic_minimum_messages_total.";
     LEADERLESS: Counter "laconic_leaderless_seconds_total" ["seconds"] {}
         Always &[], "Time since start in which this replica knew no live leader.";
     START_TIME: Gauge "process_start_time_seconds" ["seconds"] {}
@@ -167,7 +171,8 @@ families! {
     LAST_INDEX: Gauge "laconic_last_index" [""] {}
         Always &[], "Last index of the log.";
     PEER_LAG: Gauge "laconic_peer_lag_entries" [""] {"peer"}
-        Always &[], "Entries that a follower is not known to hold; 0 unless this replica leads.";
+        Always &[], "Entries that a follower is not known to hold, or with laconic serve that \
+                     could not be sent to it; 0 unless this replica leads.";
     PEER_ROUND_TRIP: Gauge "laconic_peer_round_trip_seconds" ["seconds"] {"peer"}
         Always &[], "Smoothed time from the start of a round to a follower's answer (RFC 6298); 0 \
                      while not known.";
@@ -204,6 +209,24 @@ families! {
 }
 
 families! {
+    /// The families that only a member of `laconic serve` has.
+    SERVED;
+    PURPOSE_MESSAGES: Counter "laconic_purpose_messages_total" [""] {"purpose"}
+        Always &[], "Messages sent, by the purposes of laconic budget.";
+    MINIMUM_MESSAGES: Counter "laconic_minimum_messages_total" [""] {"part"}
+        Always &[], "This member's share of the fewest messages for the requests that arrived, by \
+                     part: quorum, follower or idle.";
+    DISK_SYNCS: Counter "laconic_disk_syncs_total" [""] {}
+        Always &[], "All syncs of this member, including those of snapshots and folders.";
+    MINIMUM_SYNCS: Counter "laconic_minimum_syncs_total" [""] {}
+        Always &[], "Fewest syncs in the cluster for the writes that this leader committed.";
+    MINIMUM_SENT_BYTES: Counter "laconic_minimum_sent_bytes_total" ["bytes"] {}
+        Always &[], "Fewest bytes that the cluster must send for those writes.";
+    MINIMUM_STORED_BYTES: Counter "laconic_minimum_stored_bytes_total" ["bytes"] {}
+        Always &[], "Fewest bytes that the cluster must store for those writes.";
+}
+
+families! {
     /// Deprecated families. They are undocumented and kept for compatibility (`docs/promises.md`).
     #[doc(hidden)]
     FORMER;
@@ -219,7 +242,7 @@ families! {
 /// The registry as a Markdown table, for `dashboards/README.md`.
 pub fn markdown_table() -> String {
     let mut table = "| family | type | labels | meaning |\n| --- | --- | --- | --- |\n".to_owned();
-    for family in FAMILIES {
+    for family in FAMILIES.iter().chain(SERVED) {
         let labels: Vec<String> = family.labels.iter().map(|label| format!("`{label}`")).collect();
         let row =
             [&format!("`{}`", family.name), family.kind.name(), &labels.join(", "), family.help];
@@ -236,7 +259,7 @@ mod tests {
     #[test]
     fn names_follow_the_rules_of_prometheus() {
         let mut names = std::collections::BTreeSet::new();
-        for family in FAMILIES {
+        for family in FAMILIES.iter().chain(SERVED) {
             let name = family.name;
             assert!(names.insert(name), "{name} is declared twice");
             // Figures of the process have the usual names, which every program's metrics use.

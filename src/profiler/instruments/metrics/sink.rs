@@ -9,8 +9,9 @@ use super::elections::Elections;
 use super::exporter::{Exporter, MetricsHandle};
 use super::family::{
     BUDGET_SPENT, DISK_FREE, DISK_SIZE, FORMER_LEADERLESS, FORMER_READ_FLOOR, FORMER_UPTIME,
-    LEADERLESS, MESSAGES_PER_COMMIT, MESSAGES_PER_COMMIT_FLOOR, MESSAGES_PER_READ, RESEND_TIMEOUTS,
-    START_TIME, STORED_BYTES, STORED_ENTRIES, SYNC_DURATION, TELEMETRY_COST, TRUNCATED_ENTRIES,
+    Family, LEADERLESS, MESSAGES_PER_COMMIT, MESSAGES_PER_COMMIT_FLOOR, MESSAGES_PER_READ,
+    RESEND_TIMEOUTS, START_TIME, STORED_BYTES, STORED_ENTRIES, SYNC_DURATION, TELEMETRY_COST,
+    TRUNCATED_ENTRIES,
 };
 use super::gauges::{ProcessGauges, StateGauges, TuningGauges, publish_limits, ratio};
 use super::tally::{Observations, Tally};
@@ -33,6 +34,8 @@ pub struct MetricsSink {
     tuning: TuningGauges,
     /// When the replica's clock showed 0, in seconds since the Unix epoch.
     started: f64,
+    /// Whether this is a member of `laconic serve`, which finds its own minimum.
+    is_store: bool,
 }
 
 impl MetricsSink {
@@ -40,8 +43,23 @@ impl MetricsSink {
     /// states `limits`.
     pub fn new(members: &Membership, tuning: &Tuning, limits: &Limits) -> MetricsSink {
         let exporter = Exporter::new(&members.address(members.me()).to_string());
-        let mut commits = Commits::new(&exporter);
-        commits.retune(tuning, members.count());
+        let mut sink = MetricsSink::on(exporter, members, limits, false);
+        sink.commits.retune(tuning, members.count());
+        sink
+    }
+
+    /// Makes the sink of the member of `laconic serve` that is called `name`.
+    pub fn of_store(members: &Membership, name: &str, limits: &Limits) -> MetricsSink {
+        let exporter = Exporter::named(&members.address(members.me()).to_string(), Some(name));
+        MetricsSink::on(exporter, members, limits, true)
+    }
+
+    fn on(
+        exporter: Exporter,
+        members: &Membership,
+        limits: &Limits,
+        is_store: bool,
+    ) -> MetricsSink {
         publish_limits(limits, &exporter);
         let timeouts = |member: Member| {
             let peer = members.address(member).to_string();
@@ -49,9 +67,9 @@ impl MetricsSink {
             (member != members.me()).then(timeouts)
         };
         let sink = MetricsSink {
-            traffic: Traffic::new(members, &exporter),
+            traffic: Traffic::new(members, &exporter, is_store),
             requests: Requests::new(&exporter),
-            commits,
+            commits: Commits::new(&exporter),
             elections: Elections::new(&exporter),
             disk: None,
             resend_timeouts: (0..members.count() as u8).map(Member).map(timeouts).collect(),
@@ -61,6 +79,7 @@ impl MetricsSink {
             members: members.clone(),
             exporter,
             started: 0.0,
+            is_store,
         };
         // Create these series, so that they exist from the start.
         sink.set_cost_gauges(Micros(0));
@@ -98,7 +117,19 @@ impl MetricsSink {
     /// Sets the size of a cluster that does not use all of its ranks.
     pub fn publish_members(&mut self, count: usize, tuning: &Tuning) {
         self.exporter.gauge(&super::family::REPLICAS, &[]).set(count as f64);
-        self.commits.retune(tuning, count);
+        if !self.is_store {
+            self.commits.retune(tuning, count);
+        }
+    }
+
+    /// Sets a series that the store measures itself, with these values of its labels.
+    pub fn publish_measured(&self, family: &Family, labels: &[&str], value: u64) {
+        self.exporter.gauge(family, labels).set(value as f64);
+    }
+
+    /// Sets the store's share of the fewest messages since its start.
+    pub fn publish_minimum(&mut self, messages: u64) {
+        self.commits.raise_floor(messages);
     }
 
     /// Counts a write that this leader commits for a follower, which answers the client.
@@ -113,7 +144,7 @@ impl MetricsSink {
     }
 
     fn publish_costs(&mut self, now: Micros, tuning: &Tuning) {
-        if self.tuning.publish(tuning, &self.exporter) {
+        if self.tuning.publish(tuning, &self.exporter) && !self.is_store {
             self.commits.retune(tuning, self.members.count());
         }
         self.traffic.seen.advance(now);
@@ -225,6 +256,10 @@ impl Sink for MetricsSink {
             Fact::Held { .. } => self.requests.on_held(),
             Fact::Answered { request, outcome, index, .. } => {
                 self.requests.on_answered(now, request, outcome, index);
+                // The store's requests have no MID, so exemplars name them as the records do.
+                if self.is_store && self.requests.is_slow() {
+                    self.requests.on_answering(&format!("{request:016x}"), self.started);
+                }
             }
             Fact::State(event) => self.on_state(now, event),
             // Only the simulator records these.

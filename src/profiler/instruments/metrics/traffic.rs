@@ -1,7 +1,8 @@
 //! Messages between replicas, and what they cost as a leader sees it.
 
 use laconic_raft::{Cause, Disposition, Form, Kind, Member, Micros, To, Why};
-use laconic_records::{Garbage, Membership};
+use laconic_records::message_type::{OF_STORE, READ_ANSWER, READ_REQUEST};
+use laconic_records::{Garbage, Membership, type_name};
 
 use super::exporter::Exporter;
 use super::family::{
@@ -27,14 +28,26 @@ struct ByWhy {
     counters: Vec<Option<Tally>>,
     members: Membership,
     exporter: Exporter,
+    /// The course's replica keeps `append` as the label of its commit notices.
+    is_store: bool,
 }
 
 impl ByWhy {
-    fn new(family: &'static Family, members: &Membership, exporter: &Exporter) -> ByWhy {
+    fn new(
+        family: &'static Family,
+        members: &Membership,
+        exporter: &Exporter,
+        is_store: bool,
+    ) -> ByWhy {
         let counters = (0..members.count() * KINDS * FORMS * CAUSES).map(|_| None).collect();
-        let mut by_why =
-            ByWhy { family, counters, members: members.clone(), exporter: exporter.clone() };
-        for (kind, why) in possible_messages() {
+        let mut by_why = ByWhy {
+            family,
+            counters,
+            members: members.clone(),
+            exporter: exporter.clone(),
+            is_store,
+        };
+        for (kind, why) in possible_messages().chain(OF_STORE.into_iter().filter(|_| is_store)) {
             for peer in To::Everyone.receivers(members.me(), members.count()).iter() {
                 by_why.of(kind, why, peer);
             }
@@ -45,7 +58,8 @@ impl ByWhy {
     fn of(&mut self, kind: Kind, why: Why, peer: Member) -> &mut Tally {
         self.counters[place(peer, kind, why)].get_or_insert_with(|| {
             let peer = self.members.address(peer).to_string();
-            let labels = [kind.name(), why.form().name(), why.cause().name(), &peer];
+            let kind = if self.is_store { type_name(kind, why) } else { kind.name() };
+            let labels = [kind, why.form().name(), why.cause().name(), &peer];
             self.exporter.counter(self.family, &labels)
         })
     }
@@ -66,14 +80,14 @@ pub(super) struct Traffic {
 
 impl Traffic {
     /// Makes the counters of a replica in a cluster of `members`.
-    pub fn new(members: &Membership, exporter: &Exporter) -> Traffic {
+    pub fn new(members: &Membership, exporter: &Exporter, is_store: bool) -> Traffic {
         let handled =
             |disposition: Disposition| exporter.counter(&MESSAGES_HANDLED, &[disposition.name()]);
         let dropped = |reason: Garbage| exporter.counter(&DATAGRAMS_DROPPED, &[reason.name()]);
         Traffic {
-            sent: ByWhy::new(&MESSAGES_SENT, members, exporter),
-            sent_bytes: ByWhy::new(&SENT_BYTES, members, exporter),
-            received: ByWhy::new(&MESSAGES_RECEIVED, members, exporter),
+            sent: ByWhy::new(&MESSAGES_SENT, members, exporter, is_store),
+            sent_bytes: ByWhy::new(&SENT_BYTES, members, exporter, is_store),
+            received: ByWhy::new(&MESSAGES_RECEIVED, members, exporter, is_store),
             handled: DISPOSITIONS.map(handled),
             dropped: Garbage::ALL.map(dropped),
             seen: Seen::default(),
@@ -85,7 +99,7 @@ impl Traffic {
         for peer in to.receivers(self.sent.members.me(), self.sent.members.count()).iter() {
             self.sent.of(kind, why, peer).add(1);
             self.sent_bytes.of(kind, why, peer).add(bytes.into());
-            self.seen.count(why);
+            self.seen.count(kind, why);
         }
     }
 
@@ -93,7 +107,7 @@ impl Traffic {
     pub fn on_received(&mut self, from: Member, kind: Kind, why: Why, disposition: Disposition) {
         self.received.of(kind, why, from).add(1);
         self.handled[disposition as usize].add(1);
-        self.seen.count(why);
+        self.seen.count(kind, why);
     }
 
     /// Counts a datagram that could not be used.
@@ -160,12 +174,14 @@ struct Idle {
 }
 
 impl Seen {
-    fn count(&mut self, why: Why) {
+    fn count(&mut self, kind: Kind, why: Why) {
         self.all += 1;
         if self.leads {
             self.leading += 1;
             self.idle.messages_in_second += 1;
-            self.for_reads += u64::from(why.cause() == Cause::Confirm);
+            // A follower counts the reads that it asks about.
+            let is_for_follower = [READ_REQUEST, READ_ANSWER].contains(&(kind, why));
+            self.for_reads += u64::from(why.cause() == Cause::Confirm && !is_for_follower);
         }
     }
 
@@ -192,5 +208,15 @@ impl Seen {
     /// The average number of messages in an idle second.
     pub fn idle_messages_per_second(&self) -> f64 {
         super::gauges::ratio(self.idle.messages as f64, self.idle.seconds)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_core_sends_nothing_that_is_recorded_like_a_message_of_the_store() {
+        assert!(possible_messages().all(|message| !OF_STORE.contains(&message)));
     }
 }

@@ -132,6 +132,9 @@ impl KnownState {
                 self.leader = Some(record.source);
                 self.term = Some(term);
             }
+            // Older servers recorded the requests of followers as appends.
+            Fact::Received { term, .. }
+                if self.role == Some(RoleName::Leader) && self.term == Some(term) => {}
             Fact::Received {
                 kind: Kind::Append,
                 term,

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use laconic_raft::{Event, Index, Member, RoleName, Term};
-use laconic_records::{Fact, OperationKind, Record, SIMULATOR};
+use laconic_records::{Fact, OperationKind, Record, SIMULATOR, type_name};
 use serde::Serialize;
 
 use super::black_box::ReadBox;
@@ -20,7 +20,8 @@ pub struct Failure {
     /// When it failed, in microseconds since the run began.
     pub at_us: u64,
     /// How the failure was detected. `killed` and `ended` come from the simulator. `silent` means
-    /// that no failure was recorded and this box ends first.
+    /// that no failure was recorded and this box ends first. `none` means that it ends first,
+    /// but that no other replica missed it.
     pub kind: &'static str,
     /// The time between its last record and the failure, in microseconds.
     pub silent_for_us: u64,
@@ -396,7 +397,7 @@ impl<'a> FailureContext<'a> {
             from: self.cluster.name(key.from),
             to: self.cluster.name(key.to),
             n: key.number,
-            kind: flight.kind.name(),
+            kind: type_name(flight.kind, flight.why),
             why: flight.why.to_string(),
             sent_us: self.relative(flight.sent_us),
             fate: self.flights.fate_name(flight),

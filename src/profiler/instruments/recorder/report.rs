@@ -39,7 +39,12 @@ impl Postmortem {
             _ => "fell silent first (no kill was recorded)",
         };
         let at = failure.at_us as f64 / 1e6;
-        writeln!(f, "Replica {} {what} at {at:.6} s of the run.", failure.replica)?;
+        if failure.kind == "none" {
+            writeln!(f, "The boxes show no failure: no replica missed another.")?;
+            writeln!(f, "The box of {} ends first, at {at:.6} s of the run.", failure.replica)?;
+        } else {
+            writeln!(f, "Replica {} {what} at {at:.6} s of the run.", failure.replica)?;
+        }
         if failure.silent_for_us > 0 {
             writeln!(f, "Its last record is {} older.", TimeSpan(failure.silent_for_us))?;
         }

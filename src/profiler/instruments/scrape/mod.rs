@@ -17,7 +17,8 @@ use laconic_util::http::{Site, serve};
 
 use crate::metrics::SeenHandle;
 use crate::metrics::exposition::Format;
-use negotiation::{takes_gzip, wanted_format};
+use negotiation::takes_gzip;
+pub use negotiation::wanted_format;
 
 /// A response.
 pub struct Page {

@@ -7,7 +7,7 @@ use crate::metrics::exposition::Format;
 
 /// OpenMetrics if the client names it and does not prefer the text format; otherwise the text
 /// format, whatever else the client asks for. A scrape is never refused because of its headers.
-pub(super) fn wanted_format(headers: &HeaderMap) -> Format {
+pub fn wanted_format(headers: &HeaderMap) -> Format {
     let mut liked = [0.0_f64; 2];
     for item in items(headers, ACCEPT.as_str()) {
         let version = item.parameter("version");

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::scrape::{Reading, Scrape};
+use crate::metrics::family::MEMBER_LABEL;
 
 /// How many events are kept.
 const MAX_EVENTS: usize = 200;
@@ -206,7 +207,10 @@ fn row_of(scrape: Scrape, at_seconds: f64) -> Row {
         Ok(reading) => (Some(reading), None),
         Err(why) => (None, Some(Away { why, since_seconds: at_seconds })),
     };
-    let name = reading.as_ref().map(|reading| reading.status.id.clone());
+    let name = reading.as_ref().map(|reading| {
+        let name = reading.metrics.keys().find_map(|series| series.label(MEMBER_LABEL));
+        name.unwrap_or(&reading.status.id).to_owned()
+    });
     let name = name.unwrap_or(scrape.target.name);
     Row { name, reading, away, sent_rate: 0.0, received_rate: 0.0, behind: 0 }
 }

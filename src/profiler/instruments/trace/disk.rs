@@ -3,7 +3,7 @@
 
 use std::io::Write;
 
-use laconic_raft::{Member, Micros};
+use laconic_raft::Micros;
 use laconic_records::{Fact, Record};
 use serde_json::json;
 
@@ -13,7 +13,7 @@ use super::messages::Messages;
 /// The track of a replica's disk.
 #[derive(Debug)]
 pub(super) struct DiskTrack {
-    member: Member,
+    member: String,
     place: Place,
     /// Whether something was stored yet. If nothing ever is, the track is not shown.
     is_shown: bool,
@@ -23,9 +23,9 @@ pub(super) struct DiskTrack {
 
 impl DiskTrack {
     /// Of the replica `member`, below its other tracks.
-    pub fn new<W: Write>(member: Member, chrome: &mut ChromeFile<W>) -> DiskTrack {
+    pub fn new<W: Write>(member: &str, chrome: &mut ChromeFile<W>) -> DiskTrack {
         let place = chrome.reserve_place(REPLICAS);
-        DiskTrack { member, place, is_shown: false, reached: Micros(0) }
+        DiskTrack { member: member.to_owned(), place, is_shown: false, reached: Micros(0) }
     }
 
     /// Draws the sync in a `Stored` record.

@@ -1,7 +1,7 @@
 //! Groups records into handlings. A handling has the records of one step.
 
 use laconic_raft::{Kind, Member, Micros, Why};
-use laconic_records::{Fact, Record};
+use laconic_records::{Fact, Record, type_name};
 use serde_json::{Value, json};
 
 use super::chrome::Slice;
@@ -17,10 +17,18 @@ pub(super) struct Handling {
     pub records: Vec<Record>,
 }
 
+fn details_of(record: &Record) -> Value {
+    let mut details = json!(record.fact);
+    if let Some(name) = record.fact.own_type() {
+        details["type"] = name.into();
+    }
+    details
+}
+
 impl Handling {
     /// The handling as a slice, without arrows.
     pub fn slice(&self) -> Slice {
-        let facts: Vec<Value> = self.records.iter().map(|record| json!(record.fact)).collect();
+        let facts: Vec<Value> = self.records.iter().map(details_of).collect();
         let (category, details) = ("handling", json!({"facts": facts}));
         Slice { category, name: self.name(), details, tips: Vec::new() }
     }
@@ -38,14 +46,14 @@ impl Handling {
     /// Adds its records to the slice of the earlier handling that it completes.
     pub fn complete(&self, slice: &mut Slice) {
         if let Some(facts) = slice.details["facts"].as_array_mut() {
-            facts.extend(self.records.iter().map(|record| json!(record.fact)));
+            facts.extend(self.records.iter().map(details_of));
         }
     }
 
     fn name(&self) -> String {
         let names = self.records.iter().find_map(|record| match record.fact {
             Fact::Asked { operation, .. } => Some(operation.name()),
-            Fact::Received { kind, .. } => Some(kind.name()),
+            Fact::Received { kind, why, .. } => Some(type_name(kind, why)),
             Fact::Retuned { .. } => Some("retune"),
             Fact::Began { .. } => Some("begin"),
             Fact::Stored { .. } => Some("stored"),

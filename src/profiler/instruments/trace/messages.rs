@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 
 use laconic_raft::{Kind, Member, Micros, Why};
-use laconic_records::{Ends, Fact, Fate, MessageEnd, MessageId, Record};
+use laconic_records::{Ends, Fact, Fate, MessageEnd, MessageId, Record, type_name};
 
 use super::arrows::Arrows;
 use super::chrome::{Arrow, ChromeFile, LostArrow, Slice, Tip};
@@ -56,7 +56,7 @@ impl Messages {
         let from = record.source;
         self.newest.insert(from, number);
         for id in MessageId::each(from, number, to, self.replicas.into()) {
-            let arrow = chrome.new_arrow("message", format!("{} {}", kind.name(), why));
+            let arrow = chrome.new_arrow("message", format!("{} {}", type_name(kind, why), why));
             slice.tips.push(Tip { arrow: arrow.clone(), starts: true });
             if self.early.remove(&id) {
                 self.arrows.against_the_clock += 1;

@@ -77,9 +77,29 @@ pub fn draw(
     window: Window,
     out: impl Write,
 ) -> io::Result<Arrows> {
-    let mut drawing = Drawing::new(replicas, requests, window, out);
+    let names = (0..replicas).map(|rank| Member(rank).to_string()).collect();
+    draw_named(records, names, requests, spans, window, out)
+}
+
+/// Like [`draw`], with the name of each replica, by rank.
+///
+/// # Errors
+/// If `out` cannot be written.
+pub fn draw_named(
+    records: impl IntoIterator<Item = Record>,
+    names: Vec<String>,
+    requests: Vec<ClientRequest>,
+    spans: Vec<SpanFile>,
+    window: Window,
+    out: impl Write,
+) -> io::Result<Arrows> {
+    let mut drawing = Drawing::new(&names, requests, window, out);
     records.into_iter().for_each(|record| drawing.take_in(&record));
-    spans.into_iter().for_each(|file| file.draw(&mut drawing.chrome));
+    for file in spans {
+        let name = names.get(usize::from(file.rank())).cloned();
+        let name = name.unwrap_or_else(|| Member(file.rank()).to_string());
+        file.draw(&name, &mut drawing.chrome);
+    }
     drawing.finish()
 }
 
@@ -98,14 +118,12 @@ struct Drawing<W: Write> {
 }
 
 impl<W: Write> Drawing<W> {
-    fn new(replicas: u8, requests: Vec<ClientRequest>, window: Window, out: W) -> Drawing<W> {
+    fn new(names: &[String], requests: Vec<ClientRequest>, window: Window, out: W) -> Drawing<W> {
         let mut chrome = ChromeFile::begin(out, window);
         Drawing {
-            replicas: (0..replicas)
-                .map(|rank| ReplicaTracks::begin(Member(rank), &mut chrome))
-                .collect(),
+            replicas: names.iter().map(|name| ReplicaTracks::begin(name, &mut chrome)).collect(),
             handlings: Handlings::default(),
-            messages: Messages::new(replicas),
+            messages: Messages::new(names.len() as u8),
             clients: Clients::new(requests),
             partition: Partition::default(),
             chrome,

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::io::Write;
 
-use laconic_raft::{Event, Index, Member, Micros, RoleName, Term};
+use laconic_raft::{Event, Index, Micros, RoleName, Term};
 use laconic_records::{Address, Decision, Fact, Record, RequestId};
 use serde_json::json;
 
@@ -25,7 +25,8 @@ enum Waiting {
 /// The tracks of one replica.
 #[derive(Debug)]
 pub(super) struct ReplicaTracks {
-    member: Member,
+    /// The replica's name.
+    member: String,
     handlings: Track,
     disk: DiskTrack,
     roles: Place,
@@ -38,11 +39,11 @@ pub(super) struct ReplicaTracks {
 
 impl ReplicaTracks {
     /// Tracks for the replica `member`.
-    pub fn begin<W: Write>(member: Member, chrome: &mut ChromeFile<W>) -> ReplicaTracks {
+    pub fn begin<W: Write>(member: &str, chrome: &mut ChromeFile<W>) -> ReplicaTracks {
         let roles = chrome.new_place(REPLICAS, &format!("{member} role"));
         let handlings = chrome.new_place(REPLICAS, &format!("{member} handling"));
         ReplicaTracks {
-            member,
+            member: member.to_owned(),
             handlings: Track::new(handlings),
             disk: DiskTrack::new(member, chrome),
             roles,

@@ -9,7 +9,6 @@
 
 use std::io::{BufRead, Lines};
 
-use laconic_raft::Member;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -96,8 +95,8 @@ impl SpanFile {
 
     /// Draws the spans on a track of their own. Spans before the beginning of the run are left out,
     /// and so are spans that had not ended when the replica did.
-    pub(super) fn draw<W: std::io::Write>(mut self, chrome: &mut ChromeFile<W>) {
-        let place = chrome.new_place(REPLICAS, &format!("{} spans", Member(self.rank)));
+    pub(super) fn draw<W: std::io::Write>(mut self, name: &str, chrome: &mut ChromeFile<W>) {
+        let place = chrome.new_place(REPLICAS, &format!("{name} spans"));
         let mut open: Vec<Event> = Vec::new();
         while let Some(event) = self.first.take().or_else(|| next_event(&mut self.lines)) {
             match event.ph.as_str() {

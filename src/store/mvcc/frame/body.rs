@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use laconic_raft::{Cause, Kind, Message as RaftMessage, Term, Why};
+use laconic_records::message_type;
 use prost::{Message, Oneof};
 
 /// A question for the leader. It is answered only after the leader has confirmed its role.
@@ -65,15 +66,15 @@ pub enum Body {
 }
 
 impl Body {
-    /// How records show the message. A request that a follower passes to the leader is a relay.
+    /// How records show the message.
     pub fn kind_and_why(&self) -> (Kind, Why) {
         match self {
             Body::Raft(message) => (message.kind(), message.why()),
-            Body::Forward(_) => (Kind::Append, Why::Relay(Cause::Replicate)),
-            Body::Ask(_) => (Kind::Append, Why::Relay(Cause::Confirm)),
-            Body::Answer(_) => (Kind::AppendReply, Why::Ack(Cause::Confirm)),
-            Body::Snapshot => (Kind::Append, Why::Own(Cause::CatchUp)),
-            Body::Alive => (Kind::AppendReply, Why::Ack(Cause::Heartbeat)),
+            Body::Forward(_) => message_type::FORWARD,
+            Body::Ask(_) => message_type::READ_REQUEST,
+            Body::Answer(_) => message_type::READ_ANSWER,
+            Body::Snapshot => message_type::SNAPSHOT,
+            Body::Alive => message_type::ALIVE,
         }
     }
 

@@ -8,6 +8,7 @@ use laconic_mvcc::frame::VERSION;
 use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::{Members, RANKS, Slot};
 use laconic_raft::Member;
+use laconic_store_budget::printable;
 use metrics::counter;
 use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt, BufStream};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, watch};
@@ -52,6 +53,15 @@ pub struct Peers {
     pub(super) handle: Arc<Handle>,
     pub(super) tls: Option<Arc<Tls>>,
     links: Vec<Link>,
+}
+
+/// A member that was just added has no name yet.
+fn name_of(Slot { member, .. }: &Slot) -> String {
+    if member.name.is_empty() {
+        format!("{:x}", member.id)
+    } else {
+        printable(member.name.as_bytes())
+    }
 }
 
 impl Peers {
@@ -166,10 +176,11 @@ impl Peers {
                 continue;
             };
             let id = format!("{:x}", slot.member.id);
+            let name = name_of(&slot);
             let failures = counter!("etcd_network_peer_sent_failures_total", "To" => id.clone());
             match self.connect(&slot, false).await {
                 Ok((stream, version)) => {
-                    tracing::info!("connected to member {id}");
+                    tracing::info!("connected to member {name}");
                     last_error.clear();
                     self.handle.send(Event::Link(rank, LinkState::Open { version })).await;
                     let is_replaced = |now: &Option<Slot>| {
@@ -181,7 +192,7 @@ impl Peers {
                         biased;
                         ended = watch_receipts(input, version, &link.doubt, ask) => {
                             if ended.is_err_and(|error| error.kind() == io::ErrorKind::TimedOut) {
-                                tracing::warn!("the connection to member {id} has gone silent");
+                                tracing::warn!("the connection to member {name} has gone silent");
                             }
                         }
                         _ = pump(output, version, &mut queued, id.clone()) => {}
@@ -192,7 +203,7 @@ impl Peers {
                 Err(error) => {
                     failures.increment(1);
                     if std::mem::replace(&mut last_error, error.to_string()) != last_error {
-                        tracing::warn!("cannot reach member {id}: {error}");
+                        tracing::warn!("cannot reach member {name}: {error}");
                         self.handle.send(Event::Link(rank, LinkState::Unreachable)).await;
                     }
                     let _ = timeout(REDIAL_AFTER, link.is_up.notified()).await;
@@ -210,8 +221,8 @@ impl Peers {
         snapshot: Box<Snapshot>,
     ) {
         let (slot, index) = (self.slot(to).unwrap_or_default(), snapshot.state.index);
-        let id = format!("{:x}", slot.member.id);
-        let sent = counter!("etcd_network_peer_sent_bytes_total", "To" => id.clone());
+        let (id, name) = (format!("{:x}", slot.member.id), name_of(&slot));
+        let sent = counter!("etcd_network_peer_sent_bytes_total", "To" => id);
         let transfer = async {
             let (mut stream, version) = self.connect(&slot, true).await?;
             write_message(&mut stream, &translate(frame, version).unwrap_or_default()).await?;
@@ -227,8 +238,8 @@ impl Peers {
             timeout(2 * SILENCE_TIMEOUT, stream.read_u8()).await?
         };
         match transfer.await {
-            Ok(_) => tracing::info!(index, "sent a snapshot to member {id}"),
-            Err(error) => tracing::warn!("cannot send a snapshot to member {id}: {error}"),
+            Ok(_) => tracing::info!(index, "sent a snapshot to member {name}"),
+            Err(error) => tracing::warn!("cannot send a snapshot to member {name}: {error}"),
         }
         self.handle.send(Event::call(move |node, now| node.on_snapshot_sent(now, to, index))).await;
     }

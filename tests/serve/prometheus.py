@@ -1,0 +1,71 @@
+"""A real Prometheus with the rules in `dashboards`, and the dashboards' queries."""
+
+import json
+import urllib.parse
+from collections.abc import Sequence
+from typing import Any
+
+from members import PORTS, ROOT, Lab, Member, page, until
+
+DASHBOARDS = ROOT / "dashboards"
+
+
+def panel_queries() -> dict[tuple[str, str], list[dict[str, str]]]:
+    """The queries of each panel, by dashboard and title."""
+    return {
+        (file.stem, panel["title"]): panel["targets"]
+        for file in DASHBOARDS.glob("grafana/*.json")
+        for panel in json.loads(file.read_text())["panels"]
+        if panel["type"] != "row"
+    }
+
+
+class Prometheus:
+    def __init__(self, lab: Lab, members: Sequence[Member]) -> None:
+        self.address = f"127.0.0.1:{next(PORTS)}"
+        targets = {"targets": [member.metrics for member in members], "labels": {"cluster": "c"}}
+        rules = "laconic.rules.yml", "laconic.alerts-fast.yml"
+        config = {
+            "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
+            "rule_files": [str(DASHBOARDS / name) for name in rules],
+            "scrape_configs": [{"job_name": "laconic", "static_configs": [targets]}],
+        }
+        (lab.folder / "prometheus.yml").write_text(json.dumps(config))
+        flags = "--config.file=prometheus.yml", "--storage.tsdb.path=series"
+        flags_of_web = f"--web.listen-address={self.address}", "--enable-feature=exemplar-storage"
+        lab.spawn("prometheus", "prometheus", *flags, *flags_of_web)
+        until(lambda: page(self.address, "/-/ready")[0] == 200)
+        until(lambda: self.values("sum(up)") == [len(members)])
+
+    def get(self, path: str, **fields: object) -> Any:
+        status, text = page(self.address, f"/api/v1/{path}?{urllib.parse.urlencode(fields)}")
+        assert status == 200, f"{fields}: {text}"
+        return json.loads(text)["data"]
+
+    def series(self, query: str, **fields: object) -> list[tuple[dict[str, str], float]]:
+        found = self.get("query", query=query, **fields)["result"]
+        return [(row["metric"], float(row["value"][1])) for row in found]
+
+    def values(self, query: str) -> list[float]:
+        return [value for _, value in self.series(query)]
+
+    def firing(self) -> dict[str, Any]:
+        alerts = self.get("alerts")["alerts"]
+        return {it["labels"]["alertname"]: it for it in alerts if it["state"] == "firing"}
+
+    def panel(
+        self, board: str, title: str, replica: str, at: float, seconds: int
+    ) -> dict[str, float]:
+        """What Grafana would show at the time `at`, by legend, with rates over `seconds`."""
+        shown = {}
+        for target in panel_queries()[board, title]:
+            query, window = target["expr"], f"{seconds}s"
+            variables = {"__rate_interval": window, "__range": window, "job": "laconic"}
+            for name, text in (variables | {"cluster": "c", "replica": replica}).items():
+                query = query.replace(f"${name}", text)
+            for labels, value in self.series(query, time=at):
+                legend = target["legendFormat"]
+                for name, text in labels.items():
+                    legend = legend.replace("{{" + name + "}}", text)
+                shown[legend] = value
+        return shown

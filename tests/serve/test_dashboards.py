@@ -1,0 +1,332 @@
+"""The values of panels and alerts in a real Prometheus, beside the records and the budget."""
+
+import json
+import math
+import os
+import signal
+import time
+from collections import Counter
+from collections.abc import Callable, Iterable
+from typing import Any
+
+import pytest
+
+from budget import observed, spent, trace_syncs
+from members import LACONIC, Lab, Member, leader_first, page, run, until
+from prometheus import Prometheus, panel_queries
+
+Record = dict[str, Any]
+Shown = dict[str, float]
+WINDOW = 60
+"""The seconds over which the recording rules take rates."""
+
+
+def id_of(member: Member) -> str:
+    return str(json.loads(page(member.metrics, "/status")[1])["id"])
+
+
+def records_of(member: Member) -> list[Record]:
+    file = member.lab.folder / f"run/records/{id_of(member)}.bin"
+    lines = run(LACONIC, "records", file, status=None).splitlines()
+    return [json.loads(line) for line in lines if line.startswith("{")]
+
+
+def rates(
+    records: Iterable[Record], fact: str, key: Callable[[Record], str], weight: str = ""
+) -> Shown:
+    sums: Counter[str] = Counter()
+    for record in records:
+        if record["fact"] == fact:
+            sums[key(record)] += record[weight] if weight else 1
+    return {name: total / WINDOW for name, total in sums.items()}
+
+
+def cause(record: Record) -> str:
+    why = record["why"].removesuffix("}").split("of: ")[-1]
+    return "replicate" if why == "relay" else str(why)
+
+
+def form(record: Record) -> str:
+    word = record["why"].split("{")[0]
+    return str(word) if word in ("relay", "ack", "reject") else "own"
+
+
+def bucket(seconds: float) -> tuple[float, float]:
+    """The bounds of the histograms' bucket that has this duration."""
+    bounds = [0.0] + [digit * 10.0**power for power in range(-5, 2) for digit in (1, 2, 5)][2:]
+    return max(it for it in bounds if it < seconds), min(it for it in bounds if it >= seconds)
+
+
+@pytest.mark.long
+def test_every_panel_shows_what_the_records_and_the_budget_say(lab: Lab) -> None:
+    limits = "messages_per_commit = 2.0", "messages_per_read = 8.0"
+    (lab.folder / "tight.toml").write_text("\n".join(["[budget]", *limits]))
+    born = time.time()
+    members = lab.cluster("--out=run", "--profile=tight.toml")
+    leader, ids = members[0], {member: id_of(member) for member in members}
+    prometheus = Prometheus(lab, members)
+    # One window holds all requests, and begins and ends while the cluster is idle.
+    time.sleep(2)
+    with observed(lab, leader) as report:
+        skipped, began = {member: len(records_of(member)) for member in members}, time.time()
+        time.sleep(3)
+        for number in range(300):
+            members[number % 3].client.put(b"a", bytes(100))
+            members[number % 3].client.get(b"a")
+            if time.time() > began + WINDOW - 15:
+                break
+        time.sleep(max(0, began + WINDOW - time.time()))
+        at = time.time()
+    whole = {member: records_of(member) for member in members}
+    own = {member: whole[member][skipped[member] :] for member in members}
+    every = [record for member in members for record in own[member]]
+    checked, wrong = set(), []
+
+    def shown(board: str, title: str) -> Shown:
+        checked.add((board, title))
+        replica = ids[leader] if board == "replica" else ".*"
+        return prometheus.panel(board, title, replica, at, WINDOW)
+
+    def check(board: str, title: str, expected: Shown, slack: float = 0.1) -> None:
+        """Rates are extrapolated, and a few heartbeats fall at the edges of the window."""
+        found = shown(board, title)
+        for name in found | expected:
+            value, wanted = found.get(name), expected.get(name, 0)
+            if value != pytest.approx(wanted, rel=0.04, abs=slack):
+                wrong.append(f"{title}, {name}: {value}, not {wanted}")
+
+    def within(board: str, title: str, ranges: dict[str, tuple[float, float]]) -> None:
+        found = shown(board, title)
+        for name, (low, high) in ranges.items():
+            if not low * 0.999 <= found.get(name, math.nan) <= high * 1.001:
+                wrong.append(f"{title}, {name}: {found.get(name)}, not {low} to {high}")
+
+    def each(value: Callable[[Member], float]) -> Shown:
+        return {f"{member.name} {ids[member]}": value(member) for member in members}
+
+    def rate(records: list[Record], fact: str, weight: str = "") -> float:
+        return rates(records, fact, lambda _: "", weight).get("", 0)
+
+    def quantiles(micros: list[int], **shares: float) -> dict[str, tuple[float, float]]:
+        """Prometheus extrapolates each bucket by itself, which can move a quantile a little."""
+        seconds = sorted(max(it, 1) / 1e6 for it in micros)
+
+        def around(share: float) -> tuple[float, float]:
+            return bucket(seconds[min(int(share * len(seconds)), len(seconds) - 1)])
+
+        return {name: (around(it - 0.03)[0], around(it + 0.03)[1]) for name, it in shares.items()}
+
+    def took(records: list[Record], *operations: str) -> list[int]:
+        asked = {it["request"]: it for it in records if it["fact"] == "asked"}
+        pairs = [(asked[it["request"]], it) for it in records if it["fact"] == "answered"]
+        return [end["at_us"] - it["at_us"] for it, end in pairs if it["operation"] in operations]
+
+    # The budget.
+    board, commits, reads = "message-budget", report["commits"], report["reads"]
+    least = {row["name"]: row["minimum"] for row in report["costs"] + report["purposes"]}
+    purposes: Counter[str] = Counter()
+    for row in report["messages"]:
+        purposes[row["purpose"]] += row["messages"]
+    messages, for_reads = spent(report, "messages"), purposes["confirm"] + purposes["ask"]
+    per_commit = {"seen": messages / commits, "floor": least["messages"] / commits}
+    check(board, "Messages per commit", per_commit)
+    check(board, "Messages per read", {"seen": for_reads / reads})
+    syncs = {"seen": spent(report, "syncs") / commits, "minimum": least["syncs"] / commits}
+    check(board, "Syncs per commit", syncs)
+    parts = {
+        "quorum": "reaching a quorum",
+        "follower": "requests at followers",
+        "idle": "heartbeats",
+    }
+    minima = {f"minimum: {part}": least[name] / WINDOW for part, name in parts.items()}
+    by_purpose = {name: count / WINDOW for name, count in purposes.items()}
+    check(board, "Messages per second by purpose", by_purpose | minima)
+    quorum = {
+        "floor": minima["minimum: quorum"],
+        "seen": by_purpose["write"] + by_purpose["confirm"],
+    }
+    check(board, "Minimum messages per second for the batches", quorum)
+    sizes = {"sent": rate(every, "sent", "bytes"), "sent, minimum": least["bytes sent"] / WINDOW}
+    sizes["stored"] = spent(report, "bytes written") / WINDOW
+    check(board, "Bytes per second", sizes | {"stored, minimum": least["bytes written"] / WINDOW})
+    causes, sent = rates(every, "sent", cause), rate(every, "sent")
+    again = causes.get("resend", 0) + causes.get("retry", 0)
+    waste = {"waste": (again + causes.get("catch_up", 0)) / sent, "resends": again / sent}
+    check(board, "Waste", waste | {"above the minimum": 1 - least["messages"] / messages}, 0.01)
+    for_writes = sum(purposes[name] for name in ("write", "forward", "notice", "catch_up"))
+    used = {"messages_per_commit": for_writes / commits, "messages_per_read": for_reads / reads}
+    leaderless = max(one.metric("laconic_leaderless_seconds_total") for one in members)
+    others = {"idle_messages_per_second": causes["heartbeat"], "leaderless_seconds": leaderless}
+    check(board, "Spent", used | others, 0.15)
+    shares = {name: used[name] / limit for name, limit in zip(used, (2, 8), strict=True)}
+    check(board, "Share of budget used", shares, 0.01)
+    check(board, "Messages per second by cause", causes)
+    check(board, "Share by cause", {name: it / sent for name, it in causes.items()}, 0.01)
+    kinds = rates(every, "sent", lambda it: f"{it.get('type', it['kind'])} {form(it)}")
+    assert {"forward relay", "read_request relay", "read_answer own"} < set(kinds)
+    check(board, "Messages per second by kind and form", kinds)
+    check(board, "Bytes per second by cause", rates(every, "sent", cause, "bytes"), 5)
+    check(board, "Sent and received", {"sent": sent, "taken in": rate(every, "received")})
+    check(
+        board, "Entries per batch, mean", {"entries": commits / WINDOW / rate(every, "batch_sent")}
+    )
+    check(board, "Batches per second", each(lambda it: rate(own[it], "batch_sent")))
+    seen = WINDOW * (rate(whole[leader], "sent") + rate(whole[leader], "received"))
+    since = {f"{leader.name} {ids[leader]}": seen / (WINDOW * rate(whole[leader], "taken"))}
+    check(board, "Messages per commit, since the leader began", since)
+    status = json.loads(page(leader.metrics, "/status")[1])
+    tuning = status["tuning"]
+    timeout = tuning["election_timeout_min_us"] / 1e6
+    within(board, "Time knobs", {"election_timeout_min_seconds": (timeout * 0.8, timeout * 1.25)})
+    within(
+        board, "Number and switch knobs", {"lag_most_entries": (tuning["lag_most_entries"],) * 2}
+    )
+    within(board, "Choice knobs", {f"reads: {tuning['reads']}": (1, 1)})
+    check(board, "Telemetry per message", each(lambda _: 0), 0)
+
+    # The cluster.
+    board, term, index = "cluster", status["term"], status["commit"]
+    check(board, "Leaders", {"leaders": 1})
+    check(board, "Term", {"term": term})
+    check(board, "Members", {"members": 3, "scraped": 3})
+    check(board, "Members that follow the leader", {"follow": 3, "quorum": 2, "members": 3})
+    check(board, "Who leads", each(lambda it: int(it is leader)))
+    check(board, "Term by replica", each(lambda _: term))
+    check(board, "Followers by leader", {ids[leader]: 3})
+    check(board, "Commits per second", {"commits": commits / WINDOW})
+    check(board, "Requests answered", {"put ok": commits / WINDOW, "get ok": reads / WINDOW})
+    check(board, "Requests failed", {"failed": 0}, 0)
+    check(board, "Elections", {"won": 0}, 0)
+    check(board, "Leaderships lost", {"no_quorum": 0}, 0)
+    check(board, "Lag by follower", dict.fromkeys(ids.values(), 0), 0)
+    for title in "Leader changes", "Without a leader", "Truncated entries":
+        check(board, title, each(lambda _: 0), 0)
+    check(board, "Requests waiting for a leader", each(lambda _: 0), 0)
+    check(board, "Lease remaining", each(lambda _: 0), 0)
+    for title in "Commit index", "Applied index", "Last index":
+        assert shown(board, title) == each(lambda _: index)
+    within(board, "Median latency", quantiles(took(every, "put", "get"), p50=0.5))
+    for title in "99th percentile", "Latency, 99th percentile":
+        within(board, title, quantiles(took(every, "put", "get"), p99=0.99))
+    for kind in "put", "get":
+        within(
+            board, f"Latency of {kind}s", quantiles(took(every, kind), p50=0.5, p90=0.9, p99=0.99)
+        )
+    steps = [
+        [it["at_us"] for it in own[leader] if it["fact"] == fact]
+        for fact in ("taken", "batch_sent", "committed")
+    ]
+    batched = [end - start for start, end in zip(steps[0], steps[1], strict=True)]
+    agreed = [end - start for start, end in zip(steps[1], steps[2], strict=True)]
+    for title, share in ("median", 0.5), ("99th percentile", 0.99):
+        stages = quantiles(batched, batched=share) | quantiles(agreed, quorum=share)
+        within(board, f"Commit latency by stage, {title}", stages)
+    check(board, "Syncs per second", each(lambda it: rate(own[it], "stored")))
+    check(board, "Bytes stored per second", each(lambda it: rate(own[it], "stored", "bytes")))
+    per_sync = each(lambda it: rate(own[it], "stored", "entries") / rate(own[it], "stored"))
+    check(board, "Entries per sync, mean", per_sync)
+    times = [it["took_us"] for it in own[leader] if it["fact"] == "stored"]
+    within(board, "Sync time, 99th percentile", quantiles(times, **dict.fromkeys(since, 0.99)))
+    disk = os.statvfs(lab.folder)
+    check(board, "Free disk space", each(lambda _: disk.f_bavail / disk.f_blocks), 0.05)
+
+    # The leader.
+    board, records = "replica", own[leader]
+    check(board, "Role", {"leader": 1})
+    check(board, "Term", {"term": term})
+    check(board, "Build", {status["version"]: 1})
+    check(board, "Indexes", dict.fromkeys(("last", "committed", "applied"), index))
+    check(board, "Sent by peer", rates(records, "sent", lambda it: f"{it['to']:04}"))
+    check(board, "Received by peer", rates(records, "received", lambda it: f"{it['from']:04}"))
+    check(board, "Sent by cause", rates(records, "sent", lambda it: f"{cause(it)} {form(it)}"))
+    by_peer = rates(records, "sent", lambda it: f"{it['to']:04}", "bytes")
+    check(board, "Bytes per second by peer", by_peer)
+    results = rates(records, "received", lambda it: it["disposition"])
+    check(board, "Results of received messages", results)
+    check(board, "Datagrams dropped", rates(records, "garbage", lambda it: it["reason"]), 0)
+    late = rates(records, "resend_timeout", lambda it: f"{it['member']:04}")
+    check(board, "Resend timeouts", late, 0.02)
+    check(board, "Requests answered", rates(records, "asked", lambda it: f"{it['operation']} ok"))
+    ranges = quantiles(took(records, "put", "get"), p50=0.5, p99=0.99)
+    within(board, "Time from arrival to answer", ranges)
+    peers = {it["id"]: it for it in status["followers"]}
+    check(board, "Lag", dict.fromkeys(peers, 0), 0)
+    check(board, "Loss", {id: it["loss_ppm"] / 1e6 for id, it in peers.items()}, 0.05)
+    check(board, "Round trip", {id: it["round_trip_us"] / 1e6 for id, it in peers.items()}, 0.05)
+    check(board, "Uptime", {"uptime": at - born}, 5)
+    assert shown(board, "Started")["started"] / 1000 == pytest.approx(born, abs=5)
+    memory, files = leader.process.memory(), leader.process.open_files()
+    within(board, "Memory", {"memory": (memory / 2, memory * 2)})
+    check(board, "Open descriptors", {"open": files}, 5)
+    cpu = leader.metric("process_cpu_seconds_total") / WINDOW
+    within(board, "Processor", {"processors": (cpu / 3, cpu * 1.04)})
+
+    assert not wrong, "\n".join(wrong)
+    assert checked == set(panel_queries())
+    # A busy machine may be slow or full. Nothing else is wrong but the budget.
+    of_machine = {"LaconicSlowDisk", "LaconicClientLatency", "LaconicDiskNearlyFull"}
+    query = f"count by (alertname) (count_over_time(ALERTS{{alertstate='firing'}}[{WINDOW}s]))"
+    fired = {labels["alertname"] for labels, _ in prometheus.series(query, time=at)}
+    assert fired - of_machine == {"LaconicBudgetBurn"}
+
+
+@pytest.mark.long
+def test_alerts_count_missing_members_and_entries_and_end_with_their_remedies(lab: Lab) -> None:
+    first, second, dead = members = lab.cluster("--out=run")
+    prometheus, rank = Prometheus(lab, members), id_of(dead)
+
+    def write(count: int) -> None:
+        put = second.client.method("Put")
+        for _ in range(count // 10):
+            for answer in [put.future({"key": b"a"}) for _ in range(10)]:
+                answer.result()
+
+    def lag() -> float:
+        return prometheus.panel("cluster", "Lag by follower", ".*", time.time(), 4)[rank]
+
+    def value(alert: str) -> float:
+        return float(until(lambda: prometheus.firing().get(alert))["value"])
+
+    write(1_500)
+    until(lambda: dead.metric("laconic_last_index") == first.metric("laconic_last_index"))
+    held = dead.metric("laconic_last_index")
+    dead.process.kill()
+    # The next leader has never had an answer from the dead member.
+    first.etcdctl("move-leader", f"{second.id():x}")
+    assert leader_first([first, second])[0] is second
+    assert (value("LaconicMemberDown"), value("LaconicQuorumAtRisk")) == (1, 2)
+    write(10)
+    until(lambda: lag() == second.metric("laconic_last_index") - held)
+    assert "LaconicLag" not in prometheus.firing()
+    write(1_100)
+    until(lambda: value("LaconicLag") == second.metric("laconic_last_index") - held)
+
+    first.process.kill()
+    assert value("LaconicNoLeader") == 0
+    for member in first, dead:
+        member.start()
+    ended = {"LaconicNoLeader", "LaconicMemberDown", "LaconicQuorumAtRisk", "LaconicLag"}
+    until(lambda: not ended & set(prometheus.firing()))
+    until(lambda: lag() == 0)
+
+
+def test_slow_disk_alerts_name_the_member_and_exemplars_name_its_requests(lab: Lab) -> None:
+    member = lab.single("--out=run")
+    prometheus = Prometheus(lab, [member])
+    slow, _ = trace_syncs(lab, member, "-e", "inject=fdatasync:delay_exit=600000")
+    alerts = {"LaconicSlowDisk", "LaconicClientLatency"}
+    until(lambda: member.client.put(b"a") and alerts <= set(prometheus.firing()))
+    firing, records = prometheus.firing(), records_of(member)
+    slow.signal(signal.SIGINT)
+    assert f"replica {member.name} takes" in firing["LaconicSlowDisk"]["annotations"]["summary"]
+    longest = max(it["took_us"] for it in records if it["fact"] == "stored") / 1e6
+    assert 0.5 < float(firing["LaconicSlowDisk"]["value"]) <= bucket(longest)[1]
+
+    query = "laconic_client_request_duration_seconds_bucket{operation='put'}"
+    exemplar = prometheus.get("query_exemplars", query=query)[0]["exemplars"][0]
+    times = {
+        it["fact"]: it["at_us"] for it in records if it.get("request") == exemplar["labels"]["mid"]
+    }
+    assert float(exemplar["value"]) == pytest.approx((times["answered"] - times["asked"]) / 1e6)
+    # etcd's series have come through OpenMetrics too.
+    assert prometheus.values("grpc_server_started_total{grpc_method='Put'} > bool 0") == [1]
