@@ -413,7 +413,8 @@ pub(super) fn on_pre_vote_reply(
         }
         let mut asked = candidacy.granted;
         asked.remove(context.core.me);
-        if !context.core.tuning.fan_out.is_to_a_quorum() {
+        // A vote needs a sync, and a member with a stalled disk still grants pre-votes (rule R54).
+        if !context.core.tuning.fan_out.is_to_a_quorum() || context.core.is_managed {
             asked = context.core.others();
         }
         become_candidate(role, context, asked);

@@ -2,8 +2,8 @@
 
 use laconic_mvcc::Error;
 use laconic_mvcc::node::Settings;
-use laconic_raft::Micros;
 use laconic_raft::tuning::Reads;
+use laconic_raft::{MemberSet, Micros};
 
 use super::script::{MOMENT, seconds, short_log, started, started_with};
 use crate::case::scaled;
@@ -131,4 +131,17 @@ fn a_write_whose_client_has_left_is_not_proposed() {
     cluster.run_for(seconds(6));
     assert_eq!((cluster.answer, cluster.revision_at(one)), (Some(Err(Error::Timeout)), 2));
     cluster.puts(one, 1);
+}
+
+#[test]
+fn r54_an_election_does_not_wait_for_the_vote_of_a_stalled_member() {
+    for successor in [1, 2] {
+        let (mut cluster, hosts) = started::<3>();
+        cluster.run_for(seconds(1));
+        cluster.hosts[hosts[0]].stalled_until = cluster.now + seconds(5);
+        let rank = MemberSet::only(cluster.hosts[hosts[successor]].rank);
+        cluster.input(hosts[0], |node, now| node.hand_over(now, rank));
+        cluster.run_for(Micros::from_millis(20));
+        assert_eq!(cluster.leader(), Some(hosts[successor]));
+    }
 }
