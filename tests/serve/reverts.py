@@ -1,0 +1,106 @@
+#!/usr/bin/env python3
+"""Takes fixes out of a copy of the source, one at a time, and lets the store's campaign find each.
+
+Prints a table for docs/research/store-testing.md. Fails if a fault is not found.
+"""
+
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+COPY = ROOT / "target/reverts"
+SEEDS = 500
+
+REVERTS = {
+    "catching up sends one append per round trip": (
+        "raft/stream.rs",
+        "self.bytes < WINDOW_APPENDS * tuning.batch_most_bytes",
+        "self.bytes < if OFF { 1 } else { WINDOW_APPENDS } * tuning.batch_most_bytes",
+    ),
+    "what is on its way is sent again": (
+        "raft/leader/streaming.rs",
+        "let is_stream = core.is_managed &&",
+        "let is_stream = !OFF && core.is_managed &&",
+    ),
+    "arriving bytes do not show that the sender is alive": (
+        "store/mvcc/node/turn.rs",
+        "pub fn on_bytes(&mut self, now: Micros, member: Member) {",
+        "pub fn on_bytes(&mut self, now: Micros, member: Member) { if OFF { return; }",
+    ),
+    "a leader with a stalled disk keeps its role": (
+        "store/mvcc/node/stalls.rs",
+        ".filter(|_| self.raft.is_leader())",
+        ".filter(|_| !OFF && self.raft.is_leader())",
+    ),
+    "entries are dropped while a follower stores its snapshot": (
+        "store/mvcc/node/applying.rs",
+        "if !is_needed ||",
+        "if OFF || !is_needed ||",
+    ),
+    "a silent connection is never dialled again": (
+        "store/mvcc/node/turn.rs",
+        "if body.shows_trouble() {",
+        "if !OFF && body.shows_trouble() {",
+    ),
+    "a renewal waits behind a long apply": (
+        "store/mvcc/node/leading.rs",
+        "Query::Renew(id) if is_running(id)",
+        "Query::Renew(id) if !OFF && is_running(id)",
+    ),
+    "a flipped bit counts as a torn write": (
+        "wal/lib.rs",
+        "!torn::is_torn(&content, self.end)",
+        "!OFF && !torn::is_torn(&content, self.end)",
+    ),
+    "a backup without a quorum has only the applied state": (
+        "store/mvcc/recovery.rs",
+        "state.index + 1, log.last_index());",
+        "state.index + 1, if OFF { state.index } else { log.last_index() });",
+    ),
+    "a transaction nested 50 deep cannot be read from the log": (
+        "store/mvcc/node/apply.rs",
+        "if !command.is_deep && write.is_deep() {",
+        "if (OFF || !command.is_deep) && write.is_deep() {",
+    ),
+}
+"""The fault, and the file with the text that `OFF` disables."""
+
+SEARCH = f"""//! Prints the first seed that fails.
+fn main() {{
+    for seed in 1..={SEEDS} {{
+        if let Err(found) = laconic_store_sim::Case::draw(seed).run() {{
+            return println!("{{seed}} | {{}}", found.detail.lines().next().unwrap_or_default());
+        }}
+    }}
+}}"""
+
+
+def main() -> int:
+    for name in "src", "tests", "benches", "profiles":
+        shutil.copytree(ROOT / name, COPY / name, dirs_exist_ok=True)
+    for name in "Cargo.toml", "Cargo.lock":
+        shutil.copy(ROOT / name, COPY)
+    for number, (fault, (name, old, new)) in enumerate(REVERTS.items()):
+        file = COPY / "src" / name
+        text = file.read_text().replace("const fn has_room", "fn has_room")
+        assert text.count(old) == 1, f"{name} has changed: {fault}"
+        switch = f'std::env::var_os("REVERT_{number}").is_some()'
+        file.write_text(text.replace(old, new.replace("OFF", switch)))
+    (COPY / "src/store/sim/examples").mkdir(exist_ok=True)
+    (COPY / "src/store/sim/examples/search.rs").write_text(SEARCH)
+    build = ["cargo", "build", "--quiet", "-p", "laconic-store-sim", "--example", "search"]
+    subprocess.run(build, cwd=COPY, env=os.environ | {"CARGO_TARGET_DIR": "."}, check=True)
+    missed = 0
+    for number, fault in enumerate(REVERTS):
+        search, variables = COPY / "debug/examples/search", {f"REVERT_{number}": "1"}
+        found = subprocess.run(search, env=variables, capture_output=True, text=True, check=True)
+        print(f"| {fault} | {found.stdout.strip()[:90] or 'none | '} |", flush=True)
+        missed += not found.stdout
+    return missed
+
+
+if __name__ == "__main__":
+    sys.exit(main())
