@@ -417,7 +417,9 @@ mod served {
     use laconic_budget::{Block, Chart, markdown, page, text};
     use laconic_store_budget::{CHARTS, Report, chart, diff, document};
 
-    use super::{BudgetArguments, DiffArguments, DiffFormat, Format, chart_of, emit, json, open};
+    use crate::cli::budget::{
+        BudgetArguments, DiffArguments, DiffFormat, Format, chart_of, emit, json, open,
+    };
     use crate::cli::failure::{ExitStatus, Failure};
     pub use crate::cli::live::is_stored;
     use crate::cli::live::{observed, stored};

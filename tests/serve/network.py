@@ -12,14 +12,17 @@ import struct
 import threading
 import time
 
-from members import Lab, Member, run
+from members import Lab, Member, Store, run
 
 TUNSETIFF = 0x4004_54CA
 IFF_TUN_NO_PI = 0x1001
 
 
 class Network:
-    def __init__(self, lab: Lab) -> None:
+    def __init__(self, lab: Lab, store: Store = "laconic") -> None:
+        self.store = store
+        self.data_packets = 0
+        """How many TCP packets with a payload the members have sent."""
         self.loss = 0.0
         self.delay = 0.0
         self.distances: dict[Member, float] = {}
@@ -55,8 +58,8 @@ class Network:
         run("ip", "-batch", "-", input=outside)
         lab.cleanup.callback(run, "ip", "link", "delete", f"member{rank}")
         run(*enter, "ip", "-batch", "-", input=inside)
-        member = Member(lab, host=host)
-        member.command = [*enter, *member.command, "--allow-plaintext"]
+        member = Member(lab, self.store, host)
+        member.command = [*enter, *member.command, *["--allow-plaintext"] * (self.store != "etcd")]
         return member
 
     def route(self) -> None:
@@ -68,6 +71,7 @@ class Network:
                 packet = os.read(device, 2_000)
                 is_ipv4, sender, receiver = packet[0] >> 4 == 4, packet[14], packet[18]
                 is_open = is_ipv4 and (self.members[sender], self.members[receiver]) not in self.cut
+                self.data_packets += is_ipv4 and len(packet) > 20 + 4 * (packet[32] >> 4)
                 leaves = max(now := time.monotonic(), free_at.get((sender, receiver), 0))
                 if is_open and leaves < now + 0.2 and random.random() >= self.loss:
                     free_at[sender, receiver] = leaves + len(packet) / self.rate

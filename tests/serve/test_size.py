@@ -1,5 +1,7 @@
 """Small requests that are deep or costly."""
 
+from typing import Any
+
 import grpc
 import pytest
 
@@ -24,7 +26,7 @@ def nested(depth: int) -> bytes:
 
 def test_deep_transactions_apply_or_are_refused(lab: Lab, store: Store) -> None:
     members = lab.cluster(store=store)
-    call = members[1].client.channel.unary_unary("/etcdserverpb.KV/Txn")
+    call: Any = members[1].client.channel.unary_unary("/etcdserverpb.KV/Txn")
     for depth in 49, 50, 51, 128:
         call(nested(depth), PATIENCE)
     for depth in 129, 5_000:

@@ -48,7 +48,8 @@ impl Busiest {
                 report.seconds
             )),
             Block::Paragraph(format!(
-                "Per second: {requests} requests, {commits} commits, {messages} messages, {syncs} syncs."
+                "Per second: {requests} requests, {commits} commits, {messages} messages, \
+                 {syncs} syncs."
             )),
             Block::List(report.problems.iter().cloned().chain(troubles).collect()),
         ];
