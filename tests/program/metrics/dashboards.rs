@@ -355,7 +355,10 @@ fn shows_all(prometheus: &Prometheus) -> bool {
         let up = prometheus.query(&format!("sum(up{{cluster=\"{cluster}\"}})"));
         up.first().is_some_and(|(_, count)| *count == alive)
     };
-    !prometheus.query(LEADING).is_empty() && ALIVE.into_iter().all(is_up)
+    // A recording rule sees a new leader up to one evaluation later.
+    let recorded = "laconic:leaders:count{cluster=\"short\"} == 1";
+    [LEADING, recorded].iter().all(|query| !prometheus.query(query).is_empty())
+        && ALIVE.into_iter().all(is_up)
 }
 
 fn assert_answers(prometheus: &Prometheus) {
