@@ -81,12 +81,12 @@ groups:
           __dashboardUid__: laconic-cluster
           __panelId__: '32'
       - alert: LaconicLag
-        expr: max by (job, cluster, peer) (laconic_peer_lag_entries) > 1000
+        expr: max by (job, cluster, peer, peer_name) (laconic_peer_lag_entries) > 1000
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: >-
-            Cluster {{ $labels.cluster }}: follower {{ $labels.peer }} lags
+            Cluster {{ $labels.cluster }}: follower {{ or $labels.peer_name $labels.peer }} lags
             {{ $value | printf "%.0f" }} entries
           runbook_url: docs/runbooks.md#laconiclag
           __dashboardUid__: laconic-cluster

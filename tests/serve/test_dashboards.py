@@ -80,6 +80,7 @@ def test_every_panel_shows_what_the_records_and_the_budget_say(lab: Lab) -> None
     whole = {member: records_of(member) for member in members}
     own = {member: whole[member][skipped[member] :] for member in members}
     every = [record for member in members for record in own[member]]
+    named = {int(ids[member], 16): f"{member.name} {ids[member]}" for member in members}
     checked, wrong = set(), []
 
     def shown(board: str, title: str) -> Shown:
@@ -192,13 +193,13 @@ def test_every_panel_shows_what_the_records_and_the_budget_say(lab: Lab) -> None
     check(board, "Members that follow the leader", {"follow": 3, "quorum": 2, "members": 3})
     check(board, "Who leads", each(lambda it: int(it is leader)))
     check(board, "Term by replica", each(lambda _: term))
-    check(board, "Followers by leader", {ids[leader]: 3})
+    check(board, "Followers by leader", {f"{leader.name} {ids[leader]}": 3})
     check(board, "Commits per second", {"commits": commits / WINDOW})
     check(board, "Requests answered", {"put ok": commits / WINDOW, "get ok": reads / WINDOW})
     check(board, "Requests failed", {"failed": 0}, 0)
     check(board, "Elections", {"won": 0}, 0)
     check(board, "Leaderships lost", {"no_quorum": 0}, 0)
-    check(board, "Lag by follower", dict.fromkeys(ids.values(), 0), 0)
+    check(board, "Lag by follower", each(lambda _: 0), 0)
     for title in "Leader changes", "Without a leader", "Truncated entries":
         check(board, title, each(lambda _: 0), 0)
     check(board, "Requests waiting for a leader", each(lambda _: 0), 0)
@@ -236,20 +237,20 @@ def test_every_panel_shows_what_the_records_and_the_budget_say(lab: Lab) -> None
     check(board, "Term", {"term": term})
     check(board, "Build", {status["version"]: 1})
     check(board, "Indexes", dict.fromkeys(("last", "committed", "applied"), index))
-    check(board, "Sent by peer", rates(records, "sent", lambda it: f"{it['to']:04}"))
-    check(board, "Received by peer", rates(records, "received", lambda it: f"{it['from']:04}"))
+    check(board, "Sent by peer", rates(records, "sent", lambda it: named[it["to"]]))
+    check(board, "Received by peer", rates(records, "received", lambda it: named[it["from"]]))
     check(board, "Sent by cause", rates(records, "sent", lambda it: f"{cause(it)} {form(it)}"))
-    by_peer = rates(records, "sent", lambda it: f"{it['to']:04}", "bytes")
+    by_peer = rates(records, "sent", lambda it: named[it["to"]], "bytes")
     check(board, "Bytes per second by peer", by_peer)
     results = rates(records, "received", lambda it: it["disposition"])
     check(board, "Results of received messages", results)
     check(board, "Datagrams dropped", rates(records, "garbage", lambda it: it["reason"]), 0)
-    late = rates(records, "resend_timeout", lambda it: f"{it['member']:04}")
+    late = rates(records, "resend_timeout", lambda it: named[it["member"]])
     check(board, "Resend timeouts", late, 0.02)
     check(board, "Requests answered", rates(records, "asked", lambda it: f"{it['operation']} ok"))
     ranges = quantiles(took(records, "put", "get"), p50=0.5, p99=0.99)
     within(board, "Time from arrival to answer", ranges)
-    peers = {it["id"]: it for it in status["followers"]}
+    peers = {named[int(it["id"], 16)]: it for it in status["followers"]}
     check(board, "Lag", dict.fromkeys(peers, 0), 0)
     check(board, "Loss", {id: it["loss_ppm"] / 1e6 for id, it in peers.items()}, 0.05)
     check(board, "Round trip", {id: it["round_trip_us"] / 1e6 for id, it in peers.items()}, 0.05)
@@ -273,7 +274,7 @@ def test_every_panel_shows_what_the_records_and_the_budget_say(lab: Lab) -> None
 @pytest.mark.long
 def test_alerts_count_missing_members_and_entries_and_end_with_their_remedies(lab: Lab) -> None:
     first, second, dead = members = lab.cluster("--out=run")
-    prometheus, rank = Prometheus(lab, members), id_of(dead)
+    prometheus, legend = Prometheus(lab, members), f"{dead.name} {id_of(dead)}"
 
     def write(count: int) -> None:
         put = second.client.method("Put")
@@ -282,7 +283,7 @@ def test_alerts_count_missing_members_and_entries_and_end_with_their_remedies(la
                 answer.result()
 
     def lag() -> float:
-        return prometheus.panel("cluster", "Lag by follower", ".*", time.time(), 4)[rank]
+        return prometheus.panel("cluster", "Lag by follower", ".*", time.time(), 4)[legend]
 
     def value(alert: str) -> float:
         return float(until(lambda: prometheus.firing().get(alert))["value"])
@@ -300,6 +301,7 @@ def test_alerts_count_missing_members_and_entries_and_end_with_their_remedies(la
     assert "LaconicLag" not in prometheus.firing()
     write(1_100)
     until(lambda: value("LaconicLag") == second.metric("laconic_last_index") - held)
+    assert f"follower {dead.name} " in prometheus.firing()["LaconicLag"]["annotations"]["summary"]
 
     first.process.kill()
     assert value("LaconicNoLeader") == 0

@@ -73,6 +73,17 @@ def test_black_box_and_trace_show_a_killed_leader(lab: Lab) -> None:
     assert f"{leader.name} role" in tracks
 
 
+def test_snapshot_is_counted_as_a_snapshot(lab: Lab) -> None:
+    leader, _, behind = lab.cluster("--snapshot-count=10")
+    behind.process.kill()
+    for _ in range(100):
+        leader.client.put(b"a")
+    assert leader.metric("laconic_messages_sent_total", "snapshot") == 0
+    behind.restart()
+    assert leader.metric("laconic_messages_sent_total", "snapshot", behind.name) >= 1
+    assert behind.metric("laconic_messages_received_total", "snapshot", leader.name) >= 1
+
+
 def test_postmortem_finds_the_leader_after_a_read_at_a_follower(lab: Lab) -> None:
     leader, *others = lab.cluster("--black-box=boxes")
     until(lambda: len(list(lab.folder.glob("boxes/observations/*.json"))) == 3)

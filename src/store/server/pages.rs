@@ -2,13 +2,14 @@
 
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{HeaderMap, Response, StatusCode, Uri};
-use laconic_instruments::metrics::exposition::{Format, as_open_metrics};
+use laconic_instruments::metrics::exposition::{Format, add_name, as_open_metrics};
 use laconic_instruments::scrape::wanted_format;
 use laconic_mvcc::api::alarm;
 use metrics_exporter_prometheus::PrometheusHandle;
 use serde_json::json;
 use tonic::body::Body;
 
+use crate::account::name_of;
 use crate::explain;
 use crate::flags::ETCD_VERSION;
 use crate::handle::{Event, Handle};
@@ -54,10 +55,14 @@ pub async fn answer(
             Ok((_, own)) => {
                 let (format, others) =
                     (wanted_format(headers), series.render() + &explain::named_series(handle));
+                let (mut own, view) = (own.render(format), handle.view());
+                for (rank, _) in view.state.members.current() {
+                    add_name(&mut own, &rank.to_string(), &name_of(&view.state.members, rank));
+                }
                 let text = match format {
-                    Format::Text => own.render(format) + &others,
+                    Format::Text => own + &others,
                     // The registry's part has the end mark.
-                    Format::OpenMetrics => as_open_metrics(&others) + &own.render(format),
+                    Format::OpenMetrics => as_open_metrics(&others) + &own,
                 };
                 page(true, format.content_type(), text)
             }

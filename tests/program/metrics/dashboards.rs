@@ -387,7 +387,8 @@ fn assert_answers(prometheus: &Prometheus) {
         let finite = series.iter().filter(|(_, value)| value.is_finite()).count();
         assert!(finite > 0, "{title}: {query} finds {series:?}");
         for label in legend.split("{{").skip(1).filter_map(|rest| rest.split("}}").next()) {
-            let is_there = series[0].0[label].is_string() || label == MEMBER_LABEL;
+            let is_there = series[0].0[label].is_string()
+                || [MEMBER_LABEL, "peer_name", "leader_name"].contains(&label);
             assert!(is_there, "{title}: no label {label}: {series:?}");
         }
     }

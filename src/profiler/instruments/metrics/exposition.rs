@@ -65,6 +65,15 @@ pub fn as_open_metrics(text: &str) -> String {
     text.lines().filter(|line| !line.is_empty()).map(rewrite).collect()
 }
 
+/// Adds `peer_name` or `leader_name` to each series whose `peer` or `leader` is `id`. Names are
+/// added to the text because they are learned later than the series are made.
+pub fn add_name(text: &mut String, id: &str, name: &str) {
+    for label in ["peer", "leader"] {
+        let pair = format!(",{label}=\"{id}\"");
+        *text = text.replace(&pair, &format!("{pair},{label}_name=\"{}\"", escaped(name)));
+    }
+}
+
 /// A label's value, as it is written between its quotes.
 pub(super) fn escaped(value: &str) -> Cow<'_, str> {
     if value.contains(['\\', '"', '\n']) {
