@@ -155,7 +155,9 @@ impl Member {
         self.child = None;
         let _ = fs::remove_file(file("pid"));
         let log = fs::read_to_string(file("log")).unwrap_or_default();
-        let cause = log.lines().last().unwrap_or_default().trim_start_matches("laconic: ");
+        // The requests that were waiting at its end are logged after its last word.
+        let last = log.lines().rfind(|line| !line.contains(" slow request: "));
+        let cause = last.unwrap_or_default().trim_start_matches("laconic: ");
         let line = format!("{}: {cause}", self.name);
         if cause.ends_with("removed from the cluster") {
             self.is_ready = true;

@@ -4,7 +4,7 @@ use laconic_mvcc::control::Goals;
 use laconic_mvcc::node::Settings;
 use laconic_raft::Micros;
 use laconic_raft::tuning::Reads;
-use laconic_store_budget::{Finding, Observation, Verified, arrivals, mean_sync};
+use laconic_store_budget::{Finding, Observation, Verified, arrivals, leader_of, mean_sync};
 use laconic_store_sim::{Arrival, Replay};
 
 /// The simulator keeps every write, so it replays at most this many, each at most this large.
@@ -19,7 +19,7 @@ fn settings(goals: Goals, timeout: Micros) -> Settings {
 }
 
 pub fn verify(all: &[Observation], findings: &mut [Finding]) -> Result<(), String> {
-    let Some(leader) = all.iter().max_by_key(|one| (one.is_leader, one.started_us)) else {
+    let Some(leader) = leader_of(all) else {
         return Ok(());
     };
     let (members, sync) = (leader.members.len().max(1), mean_sync(all).unwrap_or(Micros(1_000)));

@@ -14,7 +14,7 @@ use super::observation::{Observation, Storage};
 use super::shares::part;
 use super::table;
 use super::tally::Tally;
-use super::totals::{Totals, arrivals};
+use super::totals::{Totals, arrivals, leader_of};
 
 /// The wait that is suggested for writes.
 const BATCH_WAIT: Micros = Micros::from_millis(50);
@@ -60,7 +60,7 @@ fn finding(name: &'static str, words: String, [saved_messages, saved_syncs]: [f6
 }
 
 pub fn findings(all: &[Observation], totals: &Totals, storage: Option<&Storage>) -> Vec<Finding> {
-    let Some(leader) = all.iter().max_by_key(|one| (one.is_leader, one.started_us)) else {
+    let Some(leader) = leader_of(all) else {
         return Vec::new();
     };
     let found = [

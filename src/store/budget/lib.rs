@@ -39,5 +39,5 @@ pub use profile::Profile;
 pub use report::Report;
 pub use served::{Served, Stage};
 pub use tally::{Spent, Tally};
-pub use totals::{arrivals, mean_sync};
+pub use totals::{arrivals, leader_of, mean_sync};
 pub use usage::Usage;

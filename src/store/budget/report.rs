@@ -12,7 +12,7 @@ use super::findings::{Finding, findings};
 use super::observation::{Happening, Observation, Sent, Storage, adjustment_words};
 use super::shares::{FOR_READS, FOR_WRITES, Share, part};
 use super::tally::Tally;
-use super::totals::Totals;
+use super::totals::{Totals, leader_of};
 use super::trouble::{Trouble, troubles};
 
 /// How many of the latest slow requests and decisions are listed.
@@ -119,8 +119,7 @@ fn limit_rows(all: &[Observation], totals: &Totals, changes: &[Change]) -> Vec<L
         p99_latency_us: quantile(all, 0.99),
         leaderless_us: Some(changes.iter().map(|change| change.leaderless_us).sum::<u64>() as f64),
     };
-    let leader = all.iter().max_by_key(|one| (one.is_leader, one.started_us));
-    leader.map_or(Vec::new(), |one| one.limits.rows(StatedBy::Profile, &spent))
+    leader_of(all).map_or(Vec::new(), |one| one.limits.rows(StatedBy::Profile, &spent))
 }
 
 /// The words for the latest happenings that have any, each with its member.

@@ -2,13 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use laconic_mvcc::measure::Purpose;
+use laconic_mvcc::measure::{Awaited, Heavy, Purpose, Timeline};
 use laconic_raft::{Cause, Disposition, Kind, Member, Micros, To, Why};
 use laconic_records::{Fact, Record};
 
 use crate::prefix::prefixes;
 use crate::table::MAX_ROWS;
-use crate::{Observation, Profile, Report, Sent, Served, Spent, Tally, Usage, offsets, printable};
+use crate::{
+    Observation, Profile, Report, Sent, Served, Spent, Stage, Tally, Usage, offsets, printable,
+};
 
 /// A write that shared its batch with `company` others.
 fn write(usage: &mut Usage, client: &str, key: String, company: u64) {
@@ -74,6 +76,26 @@ fn a_batch_is_divided_among_its_writes_and_the_shares_add_up() {
         let costs = Vec::from_iter(rows.iter().map(|row| (row.commits, row.messages, row.syncs)));
         assert_eq!(costs, [(4, 4.0, 2.0), (1, 4.0, 2.0), (0, 3.0, 1.0)]);
     }
+}
+
+#[test]
+fn a_slow_request_names_its_longest_stage_and_what_it_waited_behind() {
+    let name = |member: Member| format!("m{}", member.0 + 1);
+    let tally = Tally { busy_us: 500_000, ..Tally::default() };
+    let (client, key) = ("api".into(), "/a/b".into());
+    let mut served = Served { client, operation: "put", key, tally, ..Served::default() };
+    let (operation, key) = ("delete", "/big/".into());
+    let heavy = Heavy { index: 1, origin: Member(2), operation, key, keys: 9_000, bytes: 20 };
+    let (awaited, behind) = (Awaited::Follower(Member(1)), Some(heavy.into()));
+    let (agreement, apply) = (Micros(9_000), Micros(90_000));
+    served.add(true, Timeline { agreement, awaited, apply, behind, ..Timeline::default() });
+    assert_eq!(
+        served.explain(name),
+        "a put under /a/ from api took 500 ms; applying took 90 ms; it waited behind a delete of \
+         9,000 keys under /big/ sent to m3"
+    );
+    served.spend(Stage::Send, Micros(400_000));
+    assert!(served.explain(name).contains("; sending the response took 400 ms;"));
 }
 
 #[test]

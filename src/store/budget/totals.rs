@@ -65,6 +65,16 @@ impl Totals {
     }
 }
 
+fn is_latest(one: &Observation, all: &[Observation]) -> bool {
+    all.iter().all(|other| other.rank != one.rank || other.incarnation <= one.incarnation)
+}
+
+/// The member whose settings count: the leader, or else the one that started last.
+pub fn leader_of(all: &[Observation]) -> Option<&Observation> {
+    let latest = all.iter().filter(|one| is_latest(one, all));
+    latest.max_by_key(|one| (one.is_leader, one.started_us))
+}
+
 /// The mean time of a sync of these members' logs.
 pub fn mean_sync<'a>(members: impl IntoIterator<Item = &'a Observation>) -> Option<Micros> {
     let mut spent = Spent::default();
@@ -75,10 +85,7 @@ pub fn mean_sync<'a>(members: impl IntoIterator<Item = &'a Observation>) -> Opti
 /// The requests of the last period for which every member still knows all of them: the time since
 /// its start, the member's place in `all`, and the size of a write. Also the length of that period.
 pub fn arrivals(all: &[Observation]) -> (Vec<(Micros, usize, Option<u32>)>, Micros) {
-    let is_latest = |one: &Observation| {
-        all.iter().all(|other| other.rank != one.rank || other.incarnation <= one.incarnation)
-    };
-    let latest = || all.iter().enumerate().filter(|(_, one)| is_latest(one));
+    let latest = || all.iter().enumerate().filter(|(_, one)| is_latest(one, all));
     // The members were observed at about the same time, so count back from there.
     let known = latest().map(|(_, one)| match one.arrivals.first() {
         Some((first, _)) if one.arrivals.len() >= MAX_ARRIVALS => one.until.since(*first),

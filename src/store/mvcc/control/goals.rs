@@ -17,4 +17,6 @@ pub struct Goals {
 impl Goals {
     /// The default of [`Goals::failover`].
     pub const FAILOVER: Micros = Micros::from_seconds(3);
+    /// Its highest value.
+    pub const MAX_FAILOVER: Micros = Micros::from_seconds(60);
 }

@@ -64,6 +64,7 @@ impl Node {
             Message::Append(append)
                 if self.settings.goals.failover.is_some()
                     && append.term >= self.raft.term()
+                    && append.election_timeout <= Goals::MAX_FAILOVER
                     && append.election_timeout != self.raft.tuning().election_timeout_min() =>
             {
                 let (tuning, goals) = (self.raft.tuning(), &self.settings.goals);

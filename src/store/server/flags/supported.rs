@@ -242,7 +242,7 @@ impl Flags {
         let failover = chosen(self.failover_goal, self.profile().failover_goal_ms);
         let failover = failover.unwrap_or(Goals::FAILOVER);
         let batch_wait = chosen(self.batch_wait, self.profile().batch_wait_ms).unwrap_or_default();
-        if !(Micros::from_millis(200)..=Micros::from_seconds(60)).contains(&failover) {
+        if !(Micros::from_millis(200)..=Goals::MAX_FAILOVER).contains(&failover) {
             return Err(Failure::input("--failover-goal", "must be from 200ms to 60s"));
         }
         if batch_wait > Micros::from_seconds(1) {
