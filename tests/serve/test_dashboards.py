@@ -12,8 +12,9 @@ from typing import Any
 import pytest
 
 from budget import observed, spent, trace_syncs
-from members import LACONIC, Lab, Member, leader_first, page, run, until
+from members import LACONIC, Lab, Member, found, leader_first, page, run, until
 from prometheus import Prometheus, panel_queries
+from rpc import fails
 
 Record = dict[str, Any]
 Shown = dict[str, float]
@@ -332,3 +333,37 @@ def test_slow_disk_alerts_name_the_member_and_exemplars_name_its_requests(lab: L
     assert float(exemplar["value"]) == pytest.approx((times["answered"] - times["asked"]) / 1e6)
     # etcd's series have come through OpenMetrics too.
     assert prometheus.values("grpc_server_started_total{grpc_method='Put'} > bool 0") == [1]
+
+
+def test_alerts_on_flapping_failures_and_a_full_disk_have_the_right_values(lab: Lab) -> None:
+    members = [Member(lab) for _ in range(3)]
+    (small := members[0].folder).mkdir()
+    run("mount", "-t", "tmpfs", "-o", "size=400m", "tmpfs", small)
+    lab.cleanup.callback(run, "umount", "--lazy", small)
+    prometheus = Prometheus(lab, found(members))
+
+    def value(alert: str) -> float:
+        return float(until(lambda: prometheus.firing().get(alert))["value"])
+
+    assert members[0].metric("laconic_budget_allowed", "messages_per_commit") == 12
+    run("fallocate", "--length=370M", small / "other")
+    disk = os.statvfs(small)
+    free = pytest.approx(disk.f_bavail / disk.f_blocks, abs=0.01)
+    assert value("LaconicDiskNearlyFull") == free
+    (small / "other").unlink()
+    until(lambda: "LaconicDiskNearlyFull" not in prometheus.firing())
+
+    for _ in range(6):
+        leader, successor, _ = leader_first(members)
+        leader.client.call("MoveLeader", targetID=successor.id())
+    # Prometheus extrapolates an increase to the ends of its window.
+    until(lambda: 5.5 <= value("LaconicLeaderFlapping") <= 8)
+
+    survivor, *others = leader_first(members)
+    for _ in range(3):
+        survivor.client.put(b"a")
+    for member in others:
+        member.process.kill()
+    with fails("UNAVAILABLE", "timed out"):
+        survivor.client.put(b"a")
+    assert 0.1 < value("LaconicRequestsFailing") <= 1

@@ -26,7 +26,8 @@ pub struct Recent {
 
 /// The spans of a member as tracing-chrome writes them. Those on one track must not overlap.
 fn span_file(one: &Observation, at: impl Fn(Micros) -> Option<Micros>) -> Option<SpanFile> {
-    let anchor = json!({"ph": "i", "name": "anchor", "args": {"rank": one.rank.to_string(), "clock_us": "0"}});
+    let args = json!({"rank": one.rank.to_string(), "clock_us": "0"});
+    let anchor = json!({"ph": "i", "name": "anchor", "args": args});
     let (mut text, mut free_at) = (format!("[\n{anchor}\n"), Micros(0));
     let mut mark = |phase, name: &str, at: Micros| {
         text += &format!("{}\n", json!({"ph": phase, "name": name, "ts": at.0, "args": {}}))

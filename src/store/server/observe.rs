@@ -85,7 +85,12 @@ const PURPOSES: [(Purpose, &str); 8] = [
 
 fn new_sink(ranks: &Membership, flags: &Flags, started: f64) -> MetricsSink {
     let name = printable(flags.name.as_bytes());
-    let mut sink = MetricsSink::of_store(ranks, &name, &flags.profile().budget);
+    let mut limits = flags.profile().budget;
+    if limits.is_empty() {
+        // About twice what an isolated put at a follower costs.
+        limits.messages_per_commit = Some(4.0 * ranks.count() as f64);
+    }
+    let mut sink = MetricsSink::of_store(ranks, &name, &limits);
     sink.publish_start(started);
     sink
 }
