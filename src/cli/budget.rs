@@ -39,8 +39,8 @@ Examples:
   laconic budget diff run other             what changed, by cause
 
 Charts: figures references limits seconds knobs causes fates phases matrix
-trade_off latency story linger_saved linger_wait. For a served cluster: prefixes
-clients purposes.
+trade_off latency story linger_saved linger_wait.
+A served cluster has the charts prefixes, clients and purposes.
 
 A damaged run folder is analysed as far as it can be read; the report says so,
 and the exit status is 2.
