@@ -396,7 +396,13 @@ impl Context<'_> {
         if through <= self.core.commit {
             return false;
         }
+        let was_joining = self.core.is_managed && !self.core.may_vote();
         self.core.commit = through;
+        if was_joining && self.core.may_vote() {
+            // Its reply lets the leader promote it. A voter that forgot its admission in a restart
+            // would never vote, and no leader could be elected to tell it again (rule R40).
+            self.core.storing.iter_mut().for_each(|storing| storing.has_news = true);
+        }
         self.core.heard_commit = self.core.heard_commit.max(through);
         self.out.push(Output::Commit { through });
         self.emit(Event::Committed { through });

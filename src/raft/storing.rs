@@ -76,7 +76,7 @@ pub(super) struct Storing {
     under_way: Option<Index>,
     /// The log is stored up to here.
     through: Index,
-    /// Whether a snapshot or another member's new incarnation still has to be written.
+    /// Whether a snapshot, an admission or another member's new incarnation is not written yet.
     pub has_news: bool,
     /// Whether the write in progress changes more than the log.
     writes_state: Incidental<bool>,

@@ -1,11 +1,11 @@
 //! Reads and writes with slow disks, old leaders, removed members and wrong states.
 
 use laconic_mvcc::Error;
-use laconic_mvcc::api::{KeyValue, alarm};
+use laconic_mvcc::api::{KeyValue, Member, alarm};
 use laconic_mvcc::command::Write;
 use laconic_mvcc::frame::{Body, Frame};
 use laconic_raft::message::PreVote;
-use laconic_raft::{Cause, Input, Message};
+use laconic_raft::{Cause, Input, Message, Micros};
 
 use super::script::{MOMENT, seconds, short_log, started, started_with};
 use crate::judge::Call;
@@ -150,4 +150,21 @@ fn r51_a_member_whose_state_differs_is_noticed() {
         assert!(hosts.iter().all(|host| cluster.node(*host).state().has_alarm(alarm::CORRUPT)));
         assert_eq!(cluster.call(leader, put()), Err(Error::Corrupt));
     }
+}
+
+#[test]
+fn r40_a_member_that_loses_power_just_after_its_promotion_can_vote() {
+    let (mut cluster, [founder]) = started();
+    let add = Write::AddMember(Member { id: 9, ..Member::default() });
+    cluster.call(founder, Call::Write(add)).unwrap();
+    cluster.start_new_members();
+    let has_two = |cluster: &crate::cluster::Cluster| {
+        cluster.node(founder).raft().log().members().is_some_and(|all| all.voters.len() == 2)
+    };
+    assert!(cluster.run_until(seconds(10), has_two));
+    cluster.run_for(Micros(10));
+    cluster.crash(1, true, seconds(8));
+    cluster.run_for(seconds(20));
+    assert!(cluster.node(1).raft().may_vote());
+    cluster.puts(founder, 1);
 }
