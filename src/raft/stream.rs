@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 
 use super::tuning::Tuning;
-use super::types::{Index, Micros};
+use super::types::{Index, Micros, Round};
 
 /// The window, in full appends. With the server's settings it is 3.8 MB, which carries 38 MB/s at a
 /// round trip of 100 ms.
@@ -26,9 +26,20 @@ pub struct Stream {
     pub is_closed: bool,
     /// When the follower last showed that it is alive.
     pub heard_at: Micros,
+    /// The commit index that the follower has confirmed.
+    pub known_commit: Index,
+    /// An unanswered round, and the commit index that it carried.
+    pub told: Option<(Round, Index)>,
 }
 
 impl Stream {
+    /// The follower has accepted `round`, and has thereby checked its log up to `through`.
+    pub fn on_accepted(&mut self, round: Round, through: Index) {
+        if let Some((_, commit)) = self.told.take_if(|(told, _)| *told <= round) {
+            self.known_commit = self.known_commit.max(commit.min(through));
+        }
+    }
+
     /// Whether more entries may be sent. One append may exceed the rest of the window.
     pub const fn has_room(&self, tuning: &Tuning) -> bool {
         self.bytes < WINDOW_APPENDS * tuning.batch_most_bytes

@@ -128,7 +128,8 @@ impl Leader {
         // A voter must be able to vote, which requires knowing that its readmission is committed.
         let lag = context.core.tuning.lag_most_entries;
         let is_ready = progress.knows(index) && progress.matched + lag >= self.batched_through;
-        if is_ready && context.core.may_promote(member, found) {
+        let is_admitted = !context.core.is_managed || progress.stream.known_commit >= index;
+        if is_ready && is_admitted && context.core.may_promote(member, found) {
             self.promote(context, &found.taken_in());
         } else {
             self.send_append_to(context, member, Cause::CatchUp, true);
@@ -152,7 +153,9 @@ impl Leader {
         self.fill_window(context, member);
         let progress = &self.progress[member.rank()];
         let keeps_up = !self.lags(context.core, member) && !progress.stream.is_stalled;
-        if keeps_up && progress.knows(index) && context.core.may_promote(member, &members) {
+        // It must have synced its admission, or it could not vote after a restart (rule R40).
+        let is_admitted = progress.stream.known_commit >= index;
+        if keeps_up && is_admitted && context.core.may_promote(member, &members) {
             self.promote(context, &members.taken_in());
         }
     }
