@@ -4,7 +4,7 @@ use std::fmt;
 use std::ops::{Add, AddAssign, Sub};
 use std::sync::Arc;
 
-use serde::{Serialize, Serializer};
+use serde::{Deserialize, Serialize, Serializer};
 
 /// A point in time, or a span of time, in microseconds. A point counts from the start of the run
 /// (virtual engine) or of the process (service). The core only uses differences.
