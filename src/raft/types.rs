@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize, Serializer};
 /// A point in time, or a span of time, in microseconds. A point counts from the start of the run
 /// (virtual engine) or of the process (service). The core only uses differences.
 #[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, serde::Deserialize,
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct Micros(pub u64);
 
