@@ -80,7 +80,6 @@ def test_busy_port_is_named(lab: Lab) -> None:
         ("--nonsense", "--help"),
         ("--name", "needs a value"),
         ("--wal-dir=log", "--data-dir"),
-        ("--force-new-cluster", "--restore"),
         ("--auto-tls", "--cert-file"),
         ("--client-cert-auth", "--trusted-ca-file"),
         ("--listen-client-urls=http://0.0.0.0:9", "--allow-plaintext"),

@@ -1,9 +1,10 @@
 """Other faults of other implementations. A slow disk is tested in virtual time."""
 
+import shutil
 import signal
 import time
 
-from members import Lab, Member, Store, initial_cluster, leader_first, page, until
+from members import Lab, Member, Store, found, leader_first, page, until
 from rpc import ALL, PATIENCE, Client, Watch, fails, put
 
 
@@ -16,14 +17,22 @@ def test_one_key_put_twice_in_a_transaction_is_refused(client: Client) -> None:
 
 
 def test_member_whose_state_differs_is_noticed(lab: Lab) -> None:
-    """An operator restores one member from the wrong backup."""
+    """An operator gives one member the snapshot file of another cluster."""
     for name in "right", "wrong":
         source = lab.single()
         source.client.put(b"a", name.encode())
         source.etcdctl("snapshot", "save", lab.folder / name)
     members = [Member(lab) for _ in range(3)]
-    for member, name in zip(members, ["right", "right", "wrong"], strict=True):
-        member.start(initial_cluster(members), f"--restore={name}")
+    for member in found(members, "--restore=wrong"):
+        member.process.kill()
+    wrong = next(members[2].folder.glob("state-*"))
+    content = wrong.read_bytes()
+    for member in members:
+        shutil.rmtree(member.folder)
+    found(members, "--restore=right")
+    members[2].process.kill()
+    wrong.write_bytes(content)
+    members[2].start()
     for member in members:
         member.process.wait_for("alarm CORRUPT")
     until(lambda: members[2].client.call("Alarm").alarms)

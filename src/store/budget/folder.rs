@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use laconic_util::text_file;
+use laconic_util::{private, text_file};
 
 use super::observation::Observation;
 
@@ -30,6 +30,11 @@ pub fn save(folder: &Path, observation: &Observation) -> io::Result<()> {
         let _ = fs::remove_file(path(old));
     }
     fs::rename(new, path(*incarnation))
+}
+
+/// Makes the observations in `folder` private, also if someone has opened them to others.
+pub fn restrict(folder: &Path) {
+    private::restrict(&folder.join(INNER), "json");
 }
 
 /// Where the observations are, if `folder` is that of `laconic cluster`, or has them itself.

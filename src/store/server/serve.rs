@@ -10,6 +10,7 @@ use laconic_mvcc::command::Write;
 use laconic_mvcc::node::Node;
 use laconic_raft::{MemberSet, Micros};
 use laconic_records::MonotonicClock;
+use laconic_store_budget::folder;
 use rustix::fs::Mode;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit, umask};
 use tokio::runtime::{Builder, Runtime};
@@ -151,6 +152,7 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<(), Failure>
         stopping: Default::default(),
     });
     let instruments = Instruments::open(&handle, clock, disk.files().beside()?);
+    handle.flags.out.iter().chain(&handle.flags.black_box).for_each(|path| folder::restrict(path));
     let (workers, peers) =
         (Workers::start(disk, &handle.events)?, Peers::start(handle.clone(), peer_tls));
 
