@@ -24,9 +24,15 @@ COMMANDS = [
 ]
 
 
+def listeners() -> set[str]:
+    """The addresses of this worker that take connections. An earlier test may have left one."""
+    return {line.split()[3] for line in run("ss", "-Htln").splitlines()}
+
+
 @pytest.mark.parametrize("command", COMMANDS)
 @pytest.mark.parametrize("hangup", [True, False], ids=["with SIGHUP", "then SIGTERM"])
 def test_command_ends_after_its_terminal_closes(lab: Lab, command: str, hangup: bool) -> None:
+    before = listeners()
     user, terminal = os.openpty()
     # The kernel sends SIGHUP only if this is the controlling terminal.
     words = ["setsid", *["--ctty"] * hangup, LACONIC, *command.split()]
@@ -41,7 +47,7 @@ def test_command_ends_after_its_terminal_closes(lab: Lab, command: str, hangup: 
     if not hangup:
         child.terminate()
     assert child.wait(PATIENCE) not in (101, -signal.SIGABRT), "it panicked"
-    until(lambda: not run("ss", "-Htln"))
+    until(lambda: listeners() <= before)
 
 
 def test_cluster_under_nohup_survives_a_hangup(lab: Lab) -> None:
