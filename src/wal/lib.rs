@@ -243,7 +243,9 @@ impl<F: Files> Store<F> {
             }
             // Check the whole rest, because any part of a torn batch may have reached the disk.
             let is_clean = content.iter().skip(self.end).all(|byte| *byte == 0);
-            if !is_clean && (self.has_later(&content) || !torn::is_torn(&content, self.end)) {
+            if !is_clean
+                && (self.has_later(&content) || !torn::is_torn(&content, self.end, self.header.id))
+            {
                 return Err(StoreError::Damaged { file: path, at: self.end });
             }
             torn = (!is_clean).then_some((path, self.end));

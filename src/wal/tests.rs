@@ -133,12 +133,14 @@ fn r55_a_flipped_bit_in_the_last_batch_is_damage() {
     for (offset, command) in [0, 480, 504].into_iter().zip(commands().iter().cycle()) {
         let folder = tempfile::tempdir().unwrap();
         let (file, content, batch) = with_last_batch(folder.path(), offset, command);
+        let id = open(folder.path()).unwrap().0.header.id;
+        fs::write(&file, &content).unwrap();
         for (at, bit) in batch.flat_map(|at| (0..8).map(move |bit| (at, 1 << bit))) {
             let mut damaged = content.clone();
             damaged[at] ^= bit;
             let is_like_a_tear =
                 damaged[at..(at + 1).next_multiple_of(512)].iter().all(|b| *b == 0);
-            assert!(is_like_a_tear || !torn::is_torn(&damaged, 512 + offset), "{at} {bit}");
+            assert!(is_like_a_tear || !torn::is_torn(&damaged, 512 + offset, id), "{at} {bit}");
         }
         let mut damaged = content;
         damaged[512 + offset + 94] ^= 1;
@@ -155,10 +157,11 @@ fn r55_a_batch_is_torn_wherever_a_sector_ends_early() {
         for command in commands() {
             let folder = tempfile::tempdir().unwrap();
             let (_, content, batch) = with_last_batch(folder.path(), offset, &command);
+            let id = open(folder.path()).unwrap().0.header.id;
             for at in batch.clone() {
                 let mut torn = content.clone();
                 torn[at..(at + 1).next_multiple_of(512)].fill(0);
-                assert!(torn == content || torn::is_torn(&torn, batch.start), "{offset} {at}");
+                assert!(torn == content || torn::is_torn(&torn, batch.start, id), "{offset} {at}");
             }
         }
     }

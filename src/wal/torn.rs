@@ -4,6 +4,8 @@
 //! up to some byte. So it can only add zeros at the ends of sectors. Each batch states how many
 //! such zeros it has, and a bad batch is torn only if it has more.
 
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
 use super::batch::{LENGTH, MIN_BYTES, ZEROS};
 
 /// The smallest unit that a disk writes.
@@ -44,14 +46,15 @@ pub fn state_zeros(batch: &mut [u8], at: usize) {
     batch[ZEROS].copy_from_slice(&field);
 }
 
-/// Whether a power loss can explain that `segment` has no valid batch at offset `at`.
-pub fn is_torn(segment: &[u8], at: usize) -> bool {
+/// Whether a power loss can explain that `segment` has no valid batch at offset `at`. `id` is the
+/// seed of its checksums.
+pub fn is_torn(segment: &[u8], at: usize, id: u64) -> bool {
     let Some(tail) = segment.get(at..).filter(|tail| tail.len() >= MIN_BYTES) else { return false };
     let is_lost_from =
         |place: usize| is_zero(&tail[place..tail.len().min(place + rest_of_sector(at + place))]);
     // A whole header has no zeros in these places. Batches of earlier versions state no count.
     if is_zero(&tail[..CHECKSUM_BYTES])
-        || is_lost_from(CHECKSUM_BYTES - 1)
+        || (rest_of_sector(at) > CHECKSUM_BYTES && is_lost_from(CHECKSUM_BYTES - 1))
         || is_lost_from(LENGTH.end)
         || tail[ZEROS.end - 1] == 0
     {
@@ -61,6 +64,17 @@ pub fn is_torn(segment: &[u8], at: usize) -> bool {
     let (length, stated) = (number(&tail[LENGTH]) as usize, number(&tail[ZEROS][..3]));
     let parts = tail.split_at_checked(length).filter(|_| length >= MIN_BYTES);
     parts.is_some_and(|(batch, after)| {
-        batch[ZEROS] == field(stated, length) && is_zero(after) && count_zeros(batch, at) > stated
+        let has_lost = count_zeros(batch, at) > stated || has_cut_checksum(batch, at, id);
+        batch[ZEROS] == field(stated, length) && is_zero(after) && has_lost
     })
+}
+
+/// Whether the checksum ends a sector, and has lost only its last bytes. A whole one can end with a
+/// zero too, so the bytes before that must be right.
+fn has_cut_checksum(batch: &[u8], at: usize, id: u64) -> bool {
+    let (found, rest) = batch.split_at(CHECKSUM_BYTES);
+    let kept = found.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
+    rest_of_sector(at) == CHECKSUM_BYTES
+        && kept < CHECKSUM_BYTES
+        && xxh3_64_with_seed(rest, id).to_le_bytes().starts_with(&found[..kept])
 }

@@ -52,8 +52,8 @@ REVERTS = {
     ),
     "a flipped bit counts as a torn write": (
         "wal/lib.rs",
-        "!torn::is_torn(&content, self.end)",
-        "!OFF && !torn::is_torn(&content, self.end)",
+        "!torn::is_torn(&content, self.end, self.header.id)",
+        "!OFF && !torn::is_torn(&content, self.end, self.header.id)",
     ),
     "a backup without a quorum has only the applied state": (
         "store/mvcc/recovery.rs",

@@ -16,3 +16,11 @@ fn random_clusters_survive_random_faults() {
 fn equal_seeds_give_equal_runs() {
     assert!(Case::draw(3).story() == Case::draw(3).story());
 }
+
+/// The first two flip a bit in a write whose checksum ends a sector with a zero (rule R55).
+#[test]
+fn seeds_that_have_found_a_fault_pass() {
+    for seed in [45_883, 46_567, 3_827, 78_918] {
+        assert_eq!(Case::draw(seed).run().err(), None, "{seed}");
+    }
+}
