@@ -98,7 +98,8 @@ fn batching(all: &[Observation], leader: &Observation, totals: &Totals) -> Optio
     let messages = totals.messages(&[Purpose::Write, Purpose::Notice]) as f64;
     let words = format!(
         "Independent writes arrive {} times a second, and few share a sync. With --batch-wait=50ms \
-         the members would sync {} less. A write would wait up to 50 ms, unless its client is alone.",
+         the members would sync {} less. A write would wait up to 50 ms, unless its client is \
+         alone.",
         number(writes.len() as f64 / length.as_seconds(), 0),
         percent(saved),
     );
@@ -150,8 +151,8 @@ fn unchanged_values(totals: &Totals) -> Option<Finding> {
     let (share, costs) = (part(all.unchanged, all.commits).min(1.0), totals.share("", all));
     let messages = totals.messages(&super::shares::FOR_WRITES) as f64;
     let words = format!(
-        "{} writes ({}) stored the value that was already there, most of them from {client}{under}. \
-         Write only what has changed, or keep the key alive with a lease.",
+        "{} writes ({}) stored the value that was already there, most of them from \
+         {client}{under}. Write only what has changed, or keep the key alive with a lease.",
         count(all.unchanged),
         percent(share),
     );
