@@ -26,11 +26,83 @@ pub struct Command {
     #[prost(fixed64, tag = "5")]
     pub seen_digest: u64,
     /// The change to make.
-    #[prost(oneof = "Write", tags = "6, 7, 8, 9, 10, 11, 12, 13, 14, 16")]
+    #[prost(oneof = "Write", tags = "6, 7, 8, 9, 10, 11, 12, 13, 14, 16, 18")]
     pub write: Option<Write>,
     /// Set if [`Write::is_deep`]. Without it, such a write is from `3281029`, which skipped it.
     #[prost(bool, tag = "17")]
     pub is_deep: bool,
+    /// Who asked for it; `None` while authentication is off at the origin.
+    #[prost(message, optional, boxed, tag = "19")]
+    pub caller: Option<Box<Caller>>,
+}
+
+/// Who makes a request. The member that received it has checked the token or the certificate.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct Caller {
+    /// The user's name.
+    #[prost(string, tag = "1")]
+    pub user: String,
+    /// If not 0, the token is valid only while [`User::password_id`] has this value.
+    #[prost(fixed64, tag = "2")]
+    pub password_id: u64,
+    /// If not 0, the token is valid only up to this auth revision.
+    #[prost(uint64, tag = "3")]
+    pub revision: u64,
+    /// Whether a member makes the request for itself. It needs no permission.
+    #[prost(bool, tag = "4")]
+    pub is_member: bool,
+}
+
+/// An [`AuthChange`] as a message.
+#[derive(Clone, PartialEq, Message)]
+pub struct AuthWrite {
+    /// The change.
+    #[prost(oneof = "AuthChange", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
+    pub change: Option<AuthChange>,
+}
+
+/// A change of users or roles. It holds the hash of a password, never the password.
+#[derive(Clone, PartialEq, Oneof)]
+pub enum AuthChange {
+    /// Turns authentication on or off.
+    #[prost(bool, tag = "1")]
+    Enable(bool),
+    /// Adds a user without roles.
+    #[prost(message, tag = "2")]
+    AddUser(User),
+    /// Deletes the user with this name.
+    #[prost(string, tag = "3")]
+    DeleteUser(String),
+    /// Sets the password of the user with the given name.
+    #[prost(message, tag = "4")]
+    SetPassword(User),
+    /// Gives a user a role.
+    #[prost(message, tag = "5")]
+    GrantRole(UserRoleRequest),
+    /// Takes a role from a user.
+    #[prost(message, tag = "6")]
+    RevokeRole(UserRoleRequest),
+    /// Adds a role with this name.
+    #[prost(string, tag = "7")]
+    AddRole(String),
+    /// Deletes the role with this name, and takes it from all users.
+    #[prost(string, tag = "8")]
+    DeleteRole(String),
+    /// Adds a permission to a role, or replaces the one for the same range.
+    #[prost(message, tag = "9")]
+    GrantPermission(GrantPermissionRequest),
+    /// Takes a permission from a role.
+    #[prost(message, tag = "10")]
+    RevokePermission(RevokePermissionRequest),
+    /// Sets the key that signs simple tokens, unless there is one.
+    #[prost(bytes = "bytes", tag = "11")]
+    TokenKey(Bytes),
+}
+
+impl From<AuthChange> for Write {
+    fn from(change: AuthChange) -> Write {
+        Write::Auth(AuthWrite { change: Some(change) })
+    }
 }
 
 /// A change of the state.
@@ -66,6 +138,9 @@ pub enum Write {
     /// Makes the learner with this ID a voter.
     #[prost(uint64, tag = "16")]
     PromoteMember(u64),
+    /// Changes users or roles.
+    #[prost(message, tag = "18")]
+    Auth(AuthWrite),
 }
 
 /// A granted lease.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use laconic_raft::log::Log;
 use laconic_raft::{Configuration, Entry, Member, MemberSet};
 use laconic_wal::{Files, StoreError};
+use prost::Message;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::disk::{Disk, Recovered, WriteJob, state_of};
@@ -21,18 +22,19 @@ pub fn with_whole_log(state: State, mut log: Log) -> Snapshot {
     Snapshot { base: log, state: replay(state, entries) }
 }
 
-/// The keys and leases of `backup`, as the first snapshot of a cluster of `members`.
+/// The keys, leases, users and roles of `backup`, as the first snapshot of a cluster of `members`.
 pub fn restored(backup: State, members: &Members) -> Snapshot {
-    let State { index, keys, leases, .. } = backup;
+    let State { index, keys, leases, auth, .. } = backup;
     let (index, mut base) = (index.max(1), Log::default());
     base.push_row(index, Entry { term: 1, command: Arc::default() });
-    Snapshot { base, state: State { index, keys, leases, ..State::new(members.clone()) } }
+    Snapshot { base, state: State { index, keys, leases, auth, ..State::new(members.clone()) } }
 }
 
 /// Identifies the state from which a cluster starts. It is never 0.
 pub fn origin(state: &State) -> u64 {
     let mut numbers = vec![state.index, state.keys.digest(), state.keys.compacted() as u64];
     numbers.extend(state.leases.values().flat_map(|lease| [lease.id as u64, lease.ttl as u64]));
+    numbers.extend(state.auth.is_used().then(|| xxh3_64(&state.auth.encode_to_vec())));
     xxh3_64(&Vec::from_iter(numbers.into_iter().flat_map(u64::to_le_bytes))).max(1)
 }
 

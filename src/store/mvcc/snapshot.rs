@@ -12,7 +12,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::api::{AlarmMember, KeyValue};
 use crate::command::Lease;
-use crate::state::{Keys, Members, RANKS, State};
+use crate::state::{Auth, Keys, Members, RANKS, State};
 
 const MAGIC: &[u8] = b"laconic state 1\n";
 const CHUNK_BYTES: usize = 256 << 10;
@@ -53,6 +53,8 @@ struct Head {
     compacted: i64,
     #[prost(fixed64, tag = "6")]
     digest: u64,
+    #[prost(message, optional, tag = "7")]
+    auth: Option<Auth>,
 }
 
 /// Every further chunk.
@@ -79,7 +81,7 @@ impl Snapshot {
             checksum = xxh3_64_with_seed(body, checksum);
             out(&[&(body.len() as u32).to_le_bytes()[..], &checksum.to_le_bytes(), body].concat())
         };
-        let State { keys, leases, members, .. } = &self.state;
+        let State { keys, leases, members, auth, .. } = &self.state;
         let rows = self.base.cleaned().map(|(through, entry)| Row {
             through,
             term: entry.term,
@@ -92,6 +94,7 @@ impl Snapshot {
             alarms: self.state.list_alarms(),
             compacted: keys.compacted(),
             digest: keys.digest(),
+            auth: auth.is_used().then(|| Auth::clone(auth)),
         };
         chunk(&head.encode_to_vec())?;
         let (mut versions, mut body) = (keys.versions(), Vec::new());
@@ -172,6 +175,7 @@ impl Snapshot {
             leases: head.leases.into_iter().map(|lease| (lease.id, lease)).collect(),
             alarms: head.alarms.iter().map(|active| (active.alarm, active.member_id)).collect(),
             members: head.members.into(),
+            auth: head.auth.unwrap_or_default().into(),
         };
         Ok(Snapshot { base, state })
     }

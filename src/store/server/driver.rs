@@ -152,7 +152,9 @@ impl Driver {
     fn handle(&mut self, event: Event) -> Option<Result<(), Failure>> {
         let (now, node) = (self.clock.now(), &mut self.node);
         match event {
-            Event::Write(write, reply) => drop(self.writes.insert(node.write(now, write), reply)),
+            Event::Write(write, caller, reply) => {
+                drop(self.writes.insert(node.write_as(now, write, caller), reply))
+            }
             Event::Read(query, reply) => drop(self.reads.insert(node.read(now, query), reply)),
             Event::Call(call) => call(node, now),
             Event::Link(member, state) => self.on_link(now, member, &state),

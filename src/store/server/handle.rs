@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use laconic_mvcc::Error;
 use laconic_mvcc::api::ResponseHeader;
-use laconic_mvcc::command::Write;
+use laconic_mvcc::command::{Caller, Write};
 use laconic_mvcc::frame::Query;
 use laconic_mvcc::node::Node;
 use laconic_mvcc::state::{Outcome, State};
@@ -78,7 +78,7 @@ type Call = Box<dyn FnOnce(&mut Node, Micros) + Send>;
 
 /// Something for the driver to handle.
 pub enum Event {
-    Write(Write, Client<Outcome>),
+    Write(Write, Option<Caller>, Client<Outcome>),
     Read(Option<Query>, Client<i64>),
     Call(Call),
     Link(Member, LinkState),
@@ -134,14 +134,20 @@ impl Handle {
         answer.await.unwrap_or(Err(Error::Stopped))
     }
 
+    /// Makes a write of this member, which needs no permission.
     pub async fn write(&self, write: Write) -> Result<Outcome, Error> {
+        let member = self.views.borrow().state.auth.member();
+        self.write_as(write, member).await
+    }
+
+    pub async fn write_as(&self, write: Write, caller: Option<Caller>) -> Result<Outcome, Error> {
         account::update(|served| {
             served.tally.bytes_written += write.encoded_len() as u64;
             if served.key.is_empty() {
                 served.key = write.summary().1;
             }
         });
-        self.ask(|reply| Event::Write(write, Client::current(reply))).await
+        self.ask(|reply| Event::Write(write, caller, Client::current(reply))).await
     }
 
     pub async fn query(&self, query: Query) -> Result<i64, Error> {

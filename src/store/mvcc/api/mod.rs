@@ -2,6 +2,7 @@
 
 #![allow(missing_docs, reason = "etcd's API reference documents each field")]
 
+mod auth;
 mod cluster;
 mod election;
 mod kv;
@@ -9,6 +10,7 @@ mod lease;
 mod nesting;
 mod watch;
 
+pub use auth::*;
 pub use cluster::*;
 pub use election::*;
 pub use kv::*;

@@ -70,6 +70,11 @@ impl ApplyJob {
             let age = (state.index - 1).checked_sub(command.seen_index);
             let own = age.and_then(|age| digests.get(age as usize));
             has_diverged |= own.is_some_and(|own| *own != command.seen_digest);
+            let is_own = origin == Some((command.origin, command.incarnation));
+            if let Err(denial) = state.permit(command.caller.as_deref(), write.need()) {
+                results.extend(is_own.then_some((state.index, command.request, Err(denial))));
+                continue;
+            }
             leases.extend(match &write {
                 Write::Grant(request) => Some(request.id),
                 Write::Expire(lease) => Some(lease.id),
@@ -78,7 +83,7 @@ impl ApplyJob {
             });
             let ((operation, key), count) = (write.summary(), state.keys.count());
             let is_compaction = matches!(write, Write::Compact(_));
-            if origin == Some((command.origin, command.incarnation)) {
+            if is_own {
                 results.push((state.index, command.request, state.apply(write)));
             } else {
                 state.apply_unasked(write);

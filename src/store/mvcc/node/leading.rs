@@ -128,7 +128,7 @@ impl Node {
                 let expired = std::iter::from_fn(|| timers.pop_expired(time)).take(MAX_EXPIRIES);
                 // These are never forwarded: a later leader may have renewed the lease (rule R50).
                 for lease in expired.collect::<Vec<_>>() {
-                    let command = self.command(0, Write::Expire(lease));
+                    let command = self.command(0, Write::Expire(lease), None);
                     let (origin, incarnation, until) =
                         (self.raft.member(), self.incarnation, Micros::NEVER);
                     self.leading.queue.push_back(Queued {

@@ -7,7 +7,7 @@ use laconic_records::{Address, AnswerKind, Fact, OperationKind};
 use prost::Message;
 
 use super::parts::{Action, Node, Pending, RequestId, Work};
-use crate::command::{Command, Write};
+use crate::command::{Caller, Command, Write};
 use crate::error::Error;
 use crate::frame::{Answer, Ask, Body, Query};
 use crate::measure::{Agreement, Timeline};
@@ -26,9 +26,15 @@ pub(super) fn names(origin: u32, incarnation: u32, request: RequestId) -> (Addre
 }
 
 impl Node {
-    /// Starts a write. It ends with an [`Action::Written`].
+    /// Starts a write of this member, which needs no permission. It ends with an
+    /// [`Action::Written`].
     pub fn write(&mut self, now: Micros, write: Write) -> RequestId {
-        let command = self.command(self.requests.last_id + 1, write);
+        self.write_as(now, write, self.state.auth.member())
+    }
+
+    /// The same for a client. Its permissions are checked when the write applies.
+    pub fn write_as(&mut self, now: Micros, write: Write, caller: Option<Caller>) -> RequestId {
+        let command = self.command(self.requests.last_id + 1, write, caller);
         self.requests.bytes += command.len();
         self.start(now, OperationKind::Put, Work::Write(command))
     }
@@ -39,11 +45,16 @@ impl Node {
     }
 
     /// Encodes a log entry. Request 0 has no client.
-    pub(super) fn command(&self, request: RequestId, write: Write) -> Arc<[u8]> {
+    pub(super) fn command(
+        &self,
+        request: RequestId,
+        write: Write,
+        caller: Option<Caller>,
+    ) -> Arc<[u8]> {
         let (origin, incarnation) = (self.raft.member().0.into(), self.incarnation);
         let (seen_index, seen_digest) = (self.state.index, self.state.keys.digest());
-        let (is_deep, write) = (write.is_deep(), Some(write));
-        Command { origin, incarnation, request, seen_index, seen_digest, write, is_deep }
+        let (is_deep, write, caller) = (write.is_deep(), Some(write), caller.map(Box::new));
+        Command { origin, incarnation, request, seen_index, seen_digest, write, is_deep, caller }
             .encode_to_vec()
             .into()
     }

@@ -1,8 +1,10 @@
 //! The state machine. It is deterministic: time enters only through log entries.
 
 mod allowance;
+mod auth;
 mod keys;
 mod members;
+mod permissions;
 mod txn;
 
 use std::sync::Arc;
@@ -10,8 +12,10 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 use laconic_raft::Index;
 
+pub use auth::{Auth, ROOT};
 pub use keys::{Change, Keys, Revision, in_range};
 pub use members::{MAX_MEMBERS, Members, RANKS, Slot};
+pub use permissions::Need;
 
 use crate::api::{AlarmMember, AlarmRequest, Request, Response, alarm, alarm_action};
 use crate::command::{Lease, Write};
@@ -37,6 +41,8 @@ pub struct State {
     pub alarms: OrdSet<(i32, u64)>,
     /// The members.
     pub members: Arc<Members>,
+    /// The users and roles.
+    pub auth: Arc<Auth>,
 }
 
 /// The result of a write.
@@ -54,7 +60,8 @@ impl State {
     /// The state of a new cluster.
     pub fn new(members: Members) -> State {
         let (keys, members) = (Keys::new(-1), Arc::new(members));
-        State { index: 0, keys, leases: OrdMap::new(), alarms: OrdSet::new(), members }
+        let (leases, alarms, auth) = Default::default();
+        State { index: 0, keys, leases, alarms, members, auth }
     }
 
     /// The size that counts towards the quota, in bytes. It is roughly the state's memory.
@@ -155,6 +162,8 @@ impl State {
             Write::UpdateMember(member) => Arc::make_mut(&mut self.members).update(member)?,
             Write::RemoveMember(id) => Arc::make_mut(&mut self.members).remove(id, self.index)?,
             Write::PromoteMember(id) => Arc::make_mut(&mut self.members).promote(id)?,
+            Write::Auth(write) => Arc::make_mut(&mut self.auth)
+                .change(write.change.ok_or(Error::InvalidAuthChange)?)?,
         }
         Ok(Outcome::Done(self.keys.revision()))
     }

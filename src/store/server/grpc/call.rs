@@ -80,6 +80,12 @@ fn status(error: Error) -> Status {
         | Error::DuplicateKey
         | Error::InvalidSort
         | Error::TooLarge
+        | Error::UserEmpty
+        | Error::RoleEmpty
+        | Error::AuthFailed
+        | Error::PermissionNotGiven
+        | Error::InvalidAuthChange
+        | Error::OldAuthRevision
         | Error::BadUrls => Code::InvalidArgument,
         Error::Compacted | Error::FutureRevision | Error::TtlTooLarge => Code::OutOfRange,
         Error::NoSpace
@@ -95,12 +101,23 @@ fn status(error: Error) -> Status {
         | Error::LearnerNotReady
         | Error::TooManyLearners
         | Error::NotLeader
+        | Error::RootUserMissing
+        | Error::RootRoleMissing
+        | Error::UserExists
+        | Error::UserNotFound
+        | Error::RoleExists
+        | Error::RoleNotFound
+        | Error::RoleNotGranted
+        | Error::PermissionNotGranted
+        | Error::AuthNotEnabled
         | Error::BadTransferee => Code::FailedPrecondition,
         Error::NotForLearner
         | Error::NoLeader
         | Error::Timeout
         | Error::Stopped
         | Error::Unhealthy => Code::Unavailable,
+        Error::PermissionDenied => Code::PermissionDenied,
+        Error::InvalidToken => Code::Unauthenticated,
         Error::Corrupt => Code::DataLoss,
         Error::SessionNotFound
         | Error::SessionExpired

@@ -90,11 +90,13 @@ async fn logged_members(handle: &Handle) -> Option<Arc<Members>> {
     let replay = move || {
         for entry in entries.iter() {
             state.index += 1;
-            if let Ok(Command { write: Some(write), .. }) = Command::decode(&*entry.command)
+            if let Ok(Command { write: Some(write), caller, .. }) = Command::decode(&*entry.command)
                 && let Write::AddMember(_)
                 | Write::UpdateMember(_)
                 | Write::RemoveMember(_)
-                | Write::PromoteMember(_) = write
+                | Write::PromoteMember(_)
+                | Write::Auth(_) = write
+                && state.permit(caller.as_deref(), write.need()).is_ok()
             {
                 // A change that fails here fails on every member.
                 let _ = state.apply(write);

@@ -17,6 +17,8 @@ use crate::listen::{Connection, tune};
 use crate::tls::Tls;
 
 pub const MAGIC: &[u8; 15] = b"laconic peer 1\n";
+/// Why a member of version 1 is refused. It would ignore permissions, and serve every client.
+pub const TOO_OLD: &str = "the cluster has users or roles, so every member needs a newer Laconic";
 const MAX_HELLO_BYTES: u32 = 1 << 20;
 const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 

@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::blocking::Blocking;
 use super::certificate::may_act_as;
-use super::handshake::{Hello, MAGIC, Welcome, read_message, write_message};
+use super::handshake::{Hello, MAGIC, TOO_OLD, Welcome, read_message, write_message};
 use super::outbound::Peers;
 use super::wire::Receiver;
 use crate::handle::Event;
@@ -103,6 +103,7 @@ impl Peers {
             // They may have writes that the operator still wants.
             Some(_) if conflict.is_some() => welcome.refusal.extend(conflict),
             Some(slot) if view.is_removed(rank, slot.since) => welcome.is_removed = true,
+            Some(_) if version < 2 && view.state.auth.is_used() => welcome.refusal = TOO_OLD.into(),
             Some(slot) => {
                 if !may_act_as(&self.handle, self.tls.as_ref(), caller, (rank, slot)).await {
                     welcome.refusal = format!(

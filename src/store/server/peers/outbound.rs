@@ -16,7 +16,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::blocking::{Blocking, SILENCE_TIMEOUT};
-use super::handshake::{Hello, dial, write_message};
+use super::handshake::{Hello, TOO_OLD, dial, write_message};
 use super::wire::{MAX_FRAME_BYTES, translate, watch_receipts};
 use crate::handle::{Event, Handle, LinkState};
 use crate::listen::Connection;
@@ -158,6 +158,9 @@ impl Peers {
         // A member of version 1 does not check this.
         if let Some(conflict) = identity.origin.conflict(welcome.origin) {
             return Err(io::Error::other(conflict));
+        }
+        if welcome.version < 2 && self.handle.view().state.auth.is_used() {
+            return Err(io::Error::other(TOO_OLD));
         }
         Ok((stream, welcome.version.max(1)))
     }
