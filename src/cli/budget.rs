@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
-use laconic_budget::report::{Model, Verification};
+use laconic_budget::report::{LimitRow, Model, Verification};
 use laconic_budget::{
-    self as budget, Analysis, BudgetReport, Difference, RunInfo, chart, chart_names, document,
-    html, markdown, read_run, text,
+    self as budget, Analysis, Block, BudgetReport, Chart, Difference, RunInfo, chart, chart_names,
+    document, html, markdown, read_run, text,
 };
 use laconic_foreign::Program;
 use laconic_raft::Micros;
@@ -186,10 +186,7 @@ pub fn run(arguments: &BudgetArguments) -> Result<ExitStatus, Failure> {
         }
         reports.push(report);
     }
-    let rendered = render(arguments.format, chart, &reports)?;
-    emit(&rendered, arguments.format == Format::Text, arguments.output.as_deref())?;
-    arguments.output.iter().filter(|_| arguments.open).for_each(|path| open(path));
-    Ok(status(&reports))
+    show(arguments, chart, &reports)
 }
 
 /// The chart to draw; `None` unless the format is svg.
@@ -215,14 +212,62 @@ fn chart_of<'a>(
     }
 }
 
-/// The chart `name` of the one report, as a picture.
-fn draw(reports: &[BudgetReport], name: Option<&str>) -> Result<String, Failure> {
-    let drawn = reports.first().zip(name).and_then(|(report, name)| chart(report, name));
-    let nothing = || {
-        let name = name.unwrap_or_default();
-        Failure::input(format!("the run has nothing to draw in the chart {name}"))
+/// A budget of either kind: of a run, or of a served cluster.
+trait Budget: Serialize + Sized {
+    fn document(&self) -> Vec<Block>;
+    fn chart(&self, name: &str) -> Option<Chart>;
+    fn page(all: &[Self]) -> Result<String, Failure>;
+    /// Whether it is incomplete, and whether its counts do not add up.
+    fn flaws(&self) -> (bool, bool);
+    fn limits(&self) -> &[LimitRow];
+}
+
+impl Budget for BudgetReport {
+    fn document(&self) -> Vec<Block> {
+        document(self)
+    }
+
+    fn chart(&self, name: &str) -> Option<Chart> {
+        chart(self, name)
+    }
+
+    fn page(all: &[Self]) -> Result<String, Failure> {
+        html(all).map_err(Failure::environment)
+    }
+
+    fn flaws(&self) -> (bool, bool) {
+        (!self.run.problems.is_empty(), !self.books.faults.is_empty())
+    }
+
+    fn limits(&self) -> &[LimitRow] {
+        &self.limits
+    }
+}
+
+/// Writes `reports` as the arguments ask. `chart` is the one to draw.
+fn show<B: Budget>(
+    arguments: &BudgetArguments,
+    chart: Option<&str>,
+    reports: &[B],
+) -> Result<ExitStatus, Failure> {
+    let all = |render: fn(&[Block]) -> String| {
+        Vec::from_iter(reports.iter().map(|report| render(&report.document()))).join("\n")
     };
-    Ok(drawn.ok_or_else(nothing)?.picture())
+    let rendered = match arguments.format {
+        Format::Text => all(text),
+        Format::Markdown => all(markdown),
+        Format::Json => json(&reports)?,
+        Format::Html => B::page(reports)?,
+        Format::Svg => {
+            let name = chart.unwrap_or_default();
+            let nothing = format!("the run has nothing to draw in the chart {name}");
+            let drawn = reports.first().and_then(|report| report.chart(name));
+            drawn.ok_or_else(|| Failure::input(nothing))?.picture()
+        }
+    };
+    let is_styled = arguments.format == Format::Text;
+    emit(&rendered, is_styled, arguments.output.as_deref(), arguments.open)?;
+    Ok(status(reports))
 }
 
 /// Checks that the file `output`, if there is to be one, can be written and belongs to none of
@@ -253,26 +298,41 @@ impl DifferenceForm {
         reports: &[BudgetReport; 2],
         difference: &Difference,
     ) -> Result<(), Failure> {
+        let page = || budget::html_of_difference(reports, difference).map_err(Failure::environment);
+        self.show(&difference.document(), difference, page)
+    }
+
+    fn show(
+        &self,
+        blocks: &[Block],
+        difference: &impl Serialize,
+        page: impl FnOnce() -> Result<String, Failure>,
+    ) -> Result<(), Failure> {
         let rendered = match self.format {
-            DiffFormat::Text => text(&difference.document()),
-            DiffFormat::Markdown => markdown(&difference.document()),
+            DiffFormat::Text => text(blocks),
+            DiffFormat::Markdown => markdown(blocks),
             DiffFormat::Json => json(difference)?,
-            DiffFormat::Html => {
-                budget::html_of_difference(reports, difference).map_err(Failure::environment)?
-            }
+            DiffFormat::Html => page()?,
         };
-        emit(&rendered, self.format == DiffFormat::Text, self.output.as_deref())?;
-        self.output.iter().filter(|_| self.open).for_each(|path| open(path));
-        Ok(())
+        emit(&rendered, self.format == DiffFormat::Text, self.output.as_deref(), self.open)
     }
 }
 
-/// Writes `rendered` into the file `output`, or prints it.
-fn emit(rendered: &str, is_styled: bool, output: Option<&Path>) -> Result<(), Failure> {
+/// Writes `rendered` into the file `output`, which it `opens` on request, or prints it.
+fn emit(
+    rendered: &str,
+    is_styled: bool,
+    output: Option<&Path>,
+    opens: bool,
+) -> Result<(), Failure> {
     match output {
         Some(path) => {
             write(path, &anstream::adapter::strip_str(rendered).to_string())?;
-            print(&format!("Written: {}\n", path.display()))
+            print(&format!("Written: {}\n", path.display()))?;
+            if opens {
+                open(path);
+            }
+            Ok(())
         }
         None if is_styled => print_styled(rendered),
         None => print(rendered),
@@ -376,35 +436,17 @@ fn complete(outcome: &mut Value, folder: &Path) -> Result<(), Failure> {
     Ok(())
 }
 
-fn render(
-    format: Format,
-    chart: Option<&str>,
-    reports: &[BudgetReport],
-) -> Result<String, Failure> {
-    let all = |render: fn(&[budget::Block]) -> String| {
-        reports.iter().map(|report| render(&document(report))).collect::<Vec<_>>().join("\n")
-    };
-    Ok(match format {
-        Format::Text => all(text),
-        Format::Markdown => all(markdown),
-        Format::Json => json(&reports)?,
-        Format::Html => html(reports).map_err(Failure::environment)?,
-        Format::Svg => draw(reports, chart)?,
-    })
-}
-
 fn json(value: &impl Serialize) -> Result<String, Failure> {
     Ok(serde_json::to_string(value).map_err(Failure::environment)? + "\n")
 }
 
 /// The exit status for the reports: the first of 2, 1 and 3 that applies.
-fn status(reports: &[BudgetReport]) -> ExitStatus {
-    let any = |is: fn(&BudgetReport) -> bool| reports.iter().any(is);
-    if any(|report| !report.run.problems.is_empty()) {
+fn status(reports: &[impl Budget]) -> ExitStatus {
+    if reports.iter().any(|report| report.flaws().0) {
         ExitStatus::BadInput
-    } else if any(|report| !report.books.faults.is_empty()) {
+    } else if reports.iter().any(|report| report.flaws().1) {
         ExitStatus::CheckFailed
-    } else if any(|report| report.limits.iter().any(|limit| limit.exceeded)) {
+    } else if reports.iter().flat_map(Budget::limits).any(|limit| limit.exceeded) {
         ExitStatus::BudgetExceeded
     } else {
         ExitStatus::Good
@@ -414,70 +456,58 @@ fn status(reports: &[BudgetReport]) -> ExitStatus {
 /// The same for a served cluster.
 #[cfg(feature = "serve")]
 mod served {
-    use laconic_budget::{Block, Chart, markdown, page, text};
+    use laconic_budget::report::LimitRow;
+    use laconic_budget::{Block, Chart, page};
     use laconic_store_budget::{CHARTS, Report, chart, diff, document};
 
-    use crate::cli::budget::{
-        BudgetArguments, DiffArguments, DiffFormat, Format, chart_of, emit, json, open,
-    };
+    use crate::cli::budget::{Budget, BudgetArguments, DiffArguments, chart_of, show, status};
     use crate::cli::failure::{ExitStatus, Failure};
     pub use crate::cli::live::is_stored;
     use crate::cli::live::{observed, stored};
 
-    fn status(reports: &[Report]) -> ExitStatus {
-        if reports.iter().any(|report| !report.problems.is_empty()) {
-            ExitStatus::BadInput
-        } else if reports.iter().flat_map(|report| &report.limits).any(|limit| limit.exceeded) {
-            ExitStatus::BudgetExceeded
-        } else {
-            ExitStatus::Good
+    impl Budget for Report {
+        fn document(&self) -> Vec<Block> {
+            document(self)
+        }
+
+        fn chart(&self, name: &str) -> Option<Chart> {
+            chart(self, name)
+        }
+
+        fn page(all: &[Self]) -> Result<String, Failure> {
+            let charts = all.iter().flat_map(|report| CHARTS.map(|name| chart(report, name)));
+            let blocks = Vec::from_iter(all.iter().flat_map(document));
+            Ok(page("Laconic", &Vec::from_iter(charts.flatten()), &blocks))
+        }
+
+        fn flaws(&self) -> (bool, bool) {
+            (!self.problems.is_empty(), false)
+        }
+
+        fn limits(&self) -> &[LimitRow] {
+            &self.limits
         }
     }
 
     pub fn run(arguments: &BudgetArguments) -> Result<ExitStatus, Failure> {
-        let BudgetArguments { runs, endpoints, period, out, verify, format, output, .. } =
-            arguments;
+        let BudgetArguments { runs, endpoints, period, out, verify, .. } = arguments;
         if arguments.model {
             return Err(Failure::input("--model is for imported runs: use --verify"));
         }
-        let name = chart_of(arguments, &CHARTS)?.unwrap_or_default();
+        let chart = chart_of(arguments, &CHARTS)?;
         let mut reports =
             runs.iter().map(|run| stored(run, *verify)).collect::<Result<Vec<_>, _>>()?;
         if runs.is_empty() {
             reports.push(observed(endpoints, *period, out.as_deref(), *verify)?);
         }
-        let blocks: Vec<Block> = reports.iter().flat_map(document).collect();
-        let rendered = match format {
-            Format::Text => text(&blocks),
-            Format::Markdown => markdown(&blocks),
-            Format::Json => json(&reports)?,
-            Format::Html => {
-                let charts =
-                    reports.iter().flat_map(|report| CHARTS.map(|name| chart(report, name)));
-                page("Laconic", &Vec::<Chart>::from_iter(charts.flatten()), &blocks)
-            }
-            Format::Svg => {
-                chart(&reports[0], name).map(|chart| chart.picture()).ok_or_else(|| {
-                    Failure::input(format!("the cluster has nothing to draw in the chart {name}"))
-                })?
-            }
-        };
-        emit(&rendered, *format == Format::Text, output.as_deref())?;
-        output.iter().filter(|_| arguments.open).for_each(|path| open(path));
-        Ok(status(&reports))
+        show(arguments, chart, &reports)
     }
 
     pub fn run_diff(arguments: &DiffArguments) -> Result<ExitStatus, Failure> {
         let reports = [stored(&arguments.before, false)?, stored(&arguments.after, false)?];
-        let (difference, form) = (diff(&reports[0], &reports[1]), &arguments.form);
-        let rendered = match form.format {
-            DiffFormat::Text => text(&difference.document()),
-            DiffFormat::Markdown => markdown(&difference.document()),
-            DiffFormat::Json => json(&difference)?,
-            DiffFormat::Html => page("Two budgets", &[], &difference.document()),
-        };
-        emit(&rendered, form.format == DiffFormat::Text, form.output.as_deref())?;
-        form.output.iter().filter(|_| form.open).for_each(|path| open(path));
+        let difference = diff(&reports[0], &reports[1]);
+        let blocks = difference.document();
+        arguments.form.show(&blocks, &difference, || Ok(page("Two budgets", &[], &blocks)))?;
         Ok(status(&reports))
     }
 }

@@ -10,10 +10,26 @@ pub fn names_in(folder: &Path) -> BTreeMap<u8, String> {
     let mut all = find(folder).map_or(Vec::new(), |found| load(&found).0);
     // A newer member may have the rank of a removed one.
     all.sort_by_key(|one| one.started_us);
-    all.iter().map(|one| (one.rank, one.name())).collect()
+    // A member's own name comes last, because the others may not have learned it yet.
+    let peers = all.iter().flat_map(|one| one.members.keys().map(|it| (*it, one.name_of(*it))));
+    peers.chain(all.iter().map(|one| (one.rank, one.name()))).collect()
 }
 
 #[cfg(not(feature = "serve"))]
 pub fn names_in(_: &Path) -> BTreeMap<u8, String> {
     BTreeMap::new()
+}
+
+/// The `line` of a record, with these `names` in place of the members' IDs.
+#[cfg(feature = "serve")]
+pub fn named(line: String, names: &BTreeMap<u8, String>) -> String {
+    if names.is_empty() {
+        return line;
+    }
+    laconic_store_budget::with_names(&line, |member| names.get(&member.0).cloned())
+}
+
+#[cfg(not(feature = "serve"))]
+pub fn named(line: String, _: &BTreeMap<u8, String>) -> String {
+    line
 }

@@ -3,12 +3,15 @@
 mod from_records;
 mod served;
 
+use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 use laconic_instruments::recorder::{Postmortem, ReadBox, examine, read_box};
+use laconic_raft::Member;
 use laconic_records::archive::{RecordFileError, RunFiles, read_records};
+use serde::Serialize;
 
 use super::endpoints::Endpoints;
 use super::failure::{ExitStatus, Failure};
@@ -32,6 +35,7 @@ JSON (--json): failure (replica, at_us, kind, silent_for_us), leaders,
 replicas (role, term, last, commit, last_sent, box_ends_us, records, torn),
 in_flight (from, to, n, kind, why, sent_us, fate), requests (request, client,
 operation, replica, asked_us, state, entry, holders, later), next_leader.
+The boxes of laconic serve add names: the name of the member with each ID.
 
 Exit status: 0 success; 2 if a box is missing, foreign or damaged (the rest is
 reported), there are no boxes, or no replica failed.
@@ -74,8 +78,8 @@ pub fn run(arguments: &PostmortemArguments) -> Result<ExitStatus, Failure> {
         names = names_in(&folder.join(".."));
     }
     for (id, read) in evidence.boxes.iter_mut().filter(|_| !arguments.json) {
-        if let Some(name) = names.remove(&read.header.source.0) {
-            *id = name;
+        if let Some(name) = names.get(&read.header.source.0) {
+            id.clone_from(name);
         }
     }
     let Some(mut postmortem) = examine(&evidence.boxes, simulator) else {
@@ -85,14 +89,22 @@ pub fn run(arguments: &PostmortemArguments) -> Result<ExitStatus, Failure> {
     if is_healthy {
         postmortem.failure.kind = "none";
     }
-    print(&text_of(&postmortem, arguments.json))?;
+    print(&text_of(&postmortem, &names, arguments.json))?;
     Ok(if evidence.complete { ExitStatus::Good } else { ExitStatus::BadInput })
 }
 
-fn text_of(postmortem: &Postmortem, json: bool) -> String {
+fn text_of(postmortem: &Postmortem, names: &BTreeMap<u8, String>, json: bool) -> String {
+    #[derive(Serialize)]
+    struct Named<'a> {
+        #[serde(flatten)]
+        postmortem: &'a Postmortem,
+        #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+        names: BTreeMap<String, &'a String>,
+    }
     if json {
+        let names = names.iter().map(|(rank, name)| (Member(*rank).to_string(), name)).collect();
         // Numbers, strings and lists of them always serialize.
-        serde_json::to_string(postmortem).unwrap_or_default() + "\n"
+        serde_json::to_string(&Named { postmortem, names }).unwrap_or_default() + "\n"
     } else {
         postmortem.to_string()
     }

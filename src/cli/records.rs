@@ -12,6 +12,7 @@ use laconic_records::Sink;
 use laconic_records::archive::{RunFiles, RunRecords, read_history};
 
 use super::failure::{ExitStatus, Failure};
+use super::names::{named, names_in};
 use super::output::{complain, print};
 
 /// Lines are printed in pieces of about this many bytes.
@@ -94,9 +95,12 @@ pub fn run(arguments: &RecordsArguments) -> Result<ExitStatus, Failure> {
         Some(RecordsForm::OpenMetrics) => print_metrics(&arguments.run, &mut records)?,
         None => {}
     }
-    let mut lines = String::new();
+    // A record file is in the folder `records`.
+    let folder = arguments.run.ancestors().nth(if arguments.run.is_file() { 2 } else { 0 });
+    let (names, mut lines) = (folder.map(names_in).unwrap_or_default(), String::new());
     for record in records.by_ref() {
-        lines += &if arguments.text { record.to_string() } else { record.json_line() };
+        lines +=
+            &if arguments.text { named(record.to_string(), &names) } else { record.json_line() };
         lines.push('\n');
         if lines.len() >= CHUNK_BYTES {
             print(&std::mem::take(&mut lines))?;

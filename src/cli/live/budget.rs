@@ -62,14 +62,14 @@ pub fn observed(
     let counter = before.iter().min_by_key(|one| one.is_leader).map(|one| one.rank);
     let (after, mut problems) = remote.observe(true, counter);
     let mut all = Vec::new();
-    for one in after {
+    for one in &after {
         let name = one.name();
         match before.iter().find(|old| old.rank == one.rank) {
-            Some(old) if old.incarnation == one.incarnation => all.push(one.since(old)),
+            Some(old) if old.incarnation == one.incarnation => all.push(one.clone().since(old)),
             _ if one.until.0 <= began.elapsed().as_micros() as u64 => {
                 problems
                     .push(format!("{name} has restarted, so its costs before that are missing"));
-                all.push(one);
+                all.push(one.clone());
             }
             _ => problems.push(format!("{name} is missing: it did not answer at the start")),
         }
@@ -82,5 +82,5 @@ pub fn observed(
             .try_for_each(|one| folder::save(out, one))
             .map_err(|error| Failure::io(out, error))?;
     }
-    report(&all, problems, verifies)
+    Ok(report(&all, problems, verifies)?.with_outages(&after))
 }

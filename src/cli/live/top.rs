@@ -32,7 +32,7 @@ impl Busiest {
                 |old: &&Observation| (old.rank, old.incarnation) == (one.rank, one.incarnation);
             one.clone().since(self.earlier.iter().flatten().find(same).unwrap_or(one))
         });
-        let report = Report::of(&Vec::from_iter(recent), problems);
+        let report = Report::of(&Vec::from_iter(recent), problems).with_outages(&now);
         let leader =
             now.iter().find(|one| one.is_leader).map_or("Nobody".into(), Observation::name);
         self.earlier.push_back(now);

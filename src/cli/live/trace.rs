@@ -6,7 +6,7 @@ use std::time::Duration;
 use laconic_instruments::trace::SpanFile;
 use laconic_raft::{Member, Micros};
 use laconic_records::Record;
-use laconic_store_budget::{Observation, Span, offsets};
+use laconic_store_budget::{Span, offsets};
 use serde_json::json;
 
 use super::endpoints::find;
@@ -24,28 +24,41 @@ pub struct Recent {
     pub problems: Vec<String>,
 }
 
-/// The spans of a member as tracing-chrome writes them. Those on one track must not overlap.
-fn span_file(one: &Observation, at: impl Fn(Micros) -> Option<Micros>) -> Option<SpanFile> {
-    let args = json!({"rank": one.rank.to_string(), "clock_us": "0"});
-    let anchor = json!({"ph": "i", "name": "anchor", "args": args});
-    let (mut text, mut free_at) = (format!("[\n{anchor}\n"), Micros(0));
+/// Sorts requests onto tracks, because those on one track must not overlap.
+fn tracks(spans: &[Span]) -> Vec<Vec<&Span>> {
+    let (mut spans, mut tracks) = (Vec::from_iter(spans), Vec::<Vec<&Span>>::new());
+    spans.sort_by_key(|span| span.began);
+    for span in spans {
+        let is_free = |last: &&Span| last.began + last.took <= span.began;
+        match tracks.iter_mut().find(|track| track.last().is_some_and(is_free)) {
+            Some(track) => track.push(span),
+            None => tracks.push(vec![span]),
+        }
+    }
+    tracks
+}
+
+/// One track of the member with this `rank`, as tracing-chrome writes it. `None` if it is empty.
+fn span_file(rank: u8, spans: &[&Span], at: impl Fn(Micros) -> Option<Micros>) -> Option<SpanFile> {
+    let mut text = String::new();
     let mut mark = |phase, name: &str, at: Micros| {
         text += &format!("{}\n", json!({"ph": phase, "name": name, "ts": at.0, "args": {}}))
     };
-    for Span { name, began, took, stages } in &one.spans {
-        let Some(mut time) = at(*began).filter(|began| *began >= free_at) else { continue };
-        free_at = time + *took;
+    for Span { name, began, took, stages } in spans {
+        let Some(mut time) = at(*began) else { continue };
+        let end = time + *took;
         mark("B", name, time);
         for (stage, spent) in stages.iter().filter(|(_, spent)| *spent > Micros(0)) {
-            if time + *spent < free_at {
-                mark("B", stage, time);
-                time += *spent;
-                mark("E", stage, time);
-            }
+            mark("B", stage, time);
+            time = end.min(time + *spent);
+            mark("E", stage, time);
         }
-        mark("E", name, free_at);
+        mark("E", name, end);
     }
-    SpanFile::open(Box::new(std::io::Cursor::new(text)), 0).ok().flatten()
+    let args = json!({"rank": rank.to_string(), "clock_us": "0"});
+    let anchor = json!({"ph": "i", "name": "anchor", "args": args});
+    let file = (!text.is_empty()).then(|| format!("[\n{anchor}\n{text}"))?;
+    SpanFile::open(Box::new(std::io::Cursor::new(file)), 0).ok().flatten()
 }
 
 pub fn trace(endpoints: &Endpoints, last: Duration) -> Result<Recent, Failure> {
@@ -72,7 +85,10 @@ pub fn trace(endpoints: &Endpoints, last: Duration) -> Result<Recent, Failure> {
         .filter_map(|record| Some(Record { at: shifted(record.source, record.at)?, ..*record }));
     let mut records = Vec::from_iter(records);
     records.sort_by_key(|record| (record.at, record.source));
-    let spans = all.iter().filter_map(|one| span_file(one, |at| shifted(Member(one.rank), at)));
+    let spans = all.iter().flat_map(|one| {
+        let at = |at| shifted(Member(one.rank), at);
+        tracks(&one.spans).into_iter().filter_map(move |track| span_file(one.rank, &track, at))
+    });
     Ok(Recent {
         records,
         names: all.iter().map(|one| (one.rank, one.name())).collect(),

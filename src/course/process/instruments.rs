@@ -3,7 +3,6 @@
 
 use std::fmt::Display;
 use std::io;
-use std::time::Instant;
 
 use laconic_budget::tuning_file::Profile;
 use laconic_instruments::{Output, Sinks};
@@ -134,11 +133,10 @@ impl Instruments {
 
 impl Sink for Instruments {
     fn record(&mut self, record: &Record) {
-        let sampled = self.sinks.metrics.as_mut().is_some_and(Telemetry::samples_next);
-        let start = sampled.then(Instant::now);
+        let began = self.sinks.metrics.as_mut().and_then(|telemetry| telemetry.cost.begin());
         self.pass_on(record);
-        if let (Some(start), Some(telemetry)) = (start, &mut self.sinks.metrics) {
-            telemetry.add_sample(start);
+        if let Some(telemetry) = &mut self.sinks.metrics {
+            telemetry.cost.end(began);
         }
     }
 

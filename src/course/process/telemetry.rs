@@ -3,9 +3,10 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use laconic_budget::tuning_file::Profile;
+use laconic_instruments::RecordingCost;
 use laconic_instruments::metrics::exposition::Format;
 use laconic_instruments::metrics::{MetricsSink, ProcessGauges, status_json};
 use laconic_instruments::scrape::Endpoint;
@@ -19,9 +20,6 @@ use super::complaint::complain;
 use super::endpoint::{PublishSignal, ReplicaPages};
 use super::waiting::Waker;
 
-/// One record in this many is timed, since reading the clock costs more than counting.
-const SAMPLED: u64 = 64;
-
 /// The metrics of a replica.
 pub(super) struct Telemetry {
     sink: MetricsSink,
@@ -29,7 +27,7 @@ pub(super) struct Telemetry {
     publish_signal: Arc<PublishSignal>,
     /// The file for the last figures.
     file: Option<PathBuf>,
-    cost: Cost,
+    pub cost: RecordingCost,
 }
 
 impl Telemetry {
@@ -71,7 +69,7 @@ impl Telemetry {
         }
         let file = out.map(|out| out.join(format!("{id}.prom")));
         let process = sink.process_gauges();
-        Some(Telemetry { sink, process, publish_signal, file, cost: Cost::default() })
+        Some(Telemetry { sink, process, publish_signal, file, cost: RecordingCost::default() })
     }
 
     /// Whether a scrape has asked for fresh figures since the last call.
@@ -98,17 +96,6 @@ impl Telemetry {
             write(path, &self.sink.handle().render(Format::Text));
         }
     }
-
-    /// Whether to measure the cost of the next record.
-    pub fn samples_next(&mut self) -> bool {
-        self.cost.records += 1;
-        self.cost.records.is_multiple_of(SAMPLED)
-    }
-
-    /// Adds the time since `since`, which recording one record took in all instruments.
-    pub fn add_sample(&mut self, since: Instant) {
-        self.cost.sampled += since.elapsed();
-    }
 }
 
 impl Sink for Telemetry {
@@ -118,25 +105,6 @@ impl Sink for Telemetry {
 
     fn begin(&mut self, work: Work<'_>) {
         self.sink.begin(work);
-    }
-}
-
-/// The measured cost of recording.
-#[derive(Default)]
-struct Cost {
-    records: u64,
-    sampled: Duration,
-}
-
-impl Cost {
-    /// The time for all records in seconds, estimated from those that were timed.
-    fn seconds(&self) -> f64 {
-        let timed = self.records / SAMPLED;
-        if timed == 0 {
-            0.0
-        } else {
-            self.sampled.as_secs_f64() / timed as f64 * self.records as f64
-        }
     }
 }
 

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use laconic_budget::words::time;
 use laconic_mvcc::measure::{LeaderChange, OwnCause};
 use laconic_raft::{Micros, Term};
 use serde::Serialize;
 
 use super::observation::{Happening, Observation};
+use super::words::shown;
 
 /// A change of leader, and its cause.
 #[derive(Clone, Debug, Serialize)]
@@ -44,7 +44,7 @@ pub fn explain(saw: &[LeaderChange], has_restarted: bool, name: impl Fn(u8) -> S
     let silence = silence.or(saw().map(|change| change.silence).min()).unwrap_or_default();
     let waited = others().map(|change| change.longest_wait).max();
     let waited = waited.or(saw().map(|change| change.longest_wait).max()).unwrap_or_default();
-    let (from, to, shown) = (name(from), name(to), |span: Micros| time(span.0 as f64));
+    let (from, to) = (name(from), name(to));
     let (cause, why) = match own_cause {
         Some(OwnCause::Transfer) => {
             ("transfer", "transferred its role on request, or to stop".into())

@@ -5,7 +5,7 @@
 //! - A member hands out all that it has counted as an [`Observation`]. `folder` stores them.
 //! - A [`Report`] is made from the observations of all members. `totals` adds them up, `shares`
 //!   divides the costs, `findings` suggests changes, `trouble` names what is wrong, and `changes`
-//!   explains each change of leader. `document` and `diff` put it into words.
+//!   explains each change of leader. `document` and `diff` put it into `words`.
 //! - `clocks` aligns the members' records for a trace. A [`Profile`] holds an operator's goals.
 
 mod changes;
@@ -27,6 +27,7 @@ mod tests;
 mod totals;
 mod trouble;
 mod usage;
+mod words;
 
 pub use changes::{Change, explain, leader_changes};
 pub use clocks::offsets;
@@ -41,3 +42,4 @@ pub use served::{Served, Stage};
 pub use tally::{Spent, Tally};
 pub use totals::{arrivals, leader_of, mean_sync};
 pub use usage::Usage;
+pub use words::{member_name, with_names};

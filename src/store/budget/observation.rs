@@ -4,17 +4,17 @@
 use std::collections::BTreeMap;
 
 use laconic_budget::Limits;
-use laconic_budget::words::time;
 use laconic_mvcc::control::{Delays, Goals, Plan};
 use laconic_mvcc::measure::{LeaderChange, Purpose};
 use laconic_mvcc::node::Adjustment;
 use laconic_mvcc::state::Keys;
-use laconic_raft::Micros;
+use laconic_raft::{Member, Micros};
 use serde::{Deserialize, Serialize};
 
-use super::prefix::{prefixes, printable};
+use super::prefix::prefixes;
 use super::table::{self, Rows, Table};
 use super::tally::{Spent, Tally};
+use super::words::{member_name, shown};
 
 /// All that one member has counted in a period of one incarnation. Times are on its own clock.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -36,6 +36,8 @@ pub struct Observation {
     pub members: BTreeMap<u8, Peer>,
     /// Whether it leads.
     pub is_leader: bool,
+    /// Whether it knows no leader.
+    pub is_leaderless: bool,
     /// Its controller's goals.
     pub goals: Goals,
     /// Its election timeout.
@@ -72,7 +74,12 @@ pub struct Observation {
 
 /// A member as another sees it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Peer {
+    /// Its ID in etcd's API.
+    pub id: u64,
+    /// Whether it has no vote.
+    pub is_learner: bool,
     /// Its name.
     pub name: String,
     /// Where it serves clients.
@@ -184,8 +191,8 @@ impl Storage {
 impl Observation {
     /// The name of the member with this rank.
     pub fn name_of(&self, rank: u8) -> String {
-        let known = self.members.get(&rank).filter(|peer| !peer.name.is_empty());
-        known.map_or_else(|| format!("member {rank}"), |peer| printable(peer.name.as_bytes()))
+        let known = self.members.get(&rank).map(|peer| member_name(&peer.name, peer.id));
+        known.unwrap_or_else(|| Member(rank).to_string())
     }
 
     /// This member's name.
@@ -224,7 +231,6 @@ impl Observation {
 
 /// A decision of the controller, with its reason.
 pub fn adjustment_words(adjustment: &Adjustment, goals: &Goals) -> String {
-    let shown = |span: Micros| time(span.0 as f64);
     match *adjustment {
         Adjustment::BatchWait(Micros(0)) => "writes no longer wait: they come alone".into(),
         Adjustment::BatchWait(wait) => {

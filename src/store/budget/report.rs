@@ -13,7 +13,7 @@ use super::observation::{Happening, Observation, Sent, Storage, adjustment_words
 use super::shares::{FOR_READS, FOR_WRITES, Share, part};
 use super::tally::Tally;
 use super::totals::{Totals, leader_of};
-use super::trouble::{Trouble, troubles};
+use super::trouble::{Trouble, outages, troubles};
 
 /// How many of the latest slow requests and decisions are listed.
 const LATEST: usize = 5;
@@ -150,6 +150,13 @@ impl Report {
             rows.truncate(count);
             (label, rows)
         })
+    }
+
+    /// Adds the troubles that show in the last `answers` of a running cluster.
+    #[must_use]
+    pub fn with_outages(mut self, answers: &[Observation]) -> Report {
+        self.troubles.splice(..0, outages(answers));
+        self
     }
 
     /// The budget of the members in `all`.

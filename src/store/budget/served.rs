@@ -9,6 +9,7 @@ use laconic_raft::{Member, Micros};
 
 use super::prefix::{prefixes, printable};
 use super::tally::Tally;
+use super::words::shown;
 
 /// Where a request spends time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -113,7 +114,7 @@ impl Served {
         let took = time(self.tally.busy_us as f64);
         let mut line = format!("{} took {took}", self.words());
         if let Some((stage, spent)) = self.stages.iter().max_by_key(|(_, spent)| *spent) {
-            line += &format!("; {} took {}", stage.words(&name), time(spent.0 as f64));
+            line += &format!("; {} took {}", stage.words(&name), shown(*spent));
         }
         if let Some(Heavy { origin, operation, key, keys, bytes: size, .. }) =
             self.behind_write.as_deref()

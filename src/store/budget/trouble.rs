@@ -1,13 +1,14 @@
 //! Names what is wrong with a cluster. A healthy one gets no complaint.
 
-use laconic_budget::words::{capital, number, percent, time};
+use laconic_budget::words::{capital, number, percent};
 use laconic_raft::Micros;
 use serde::Serialize;
 
 use super::changes::Change;
 use super::observation::{Happening, Observation};
 use super::shares::part;
-use super::totals::{Totals, mean_sync};
+use super::totals::{Totals, leader_of, mean_sync};
+use super::words::shown;
 
 /// A disk is slow if its mean sync takes this long.
 const SLOW_SYNC: Micros = Micros::from_millis(30);
@@ -30,8 +31,34 @@ pub struct Trouble {
     pub words: String,
 }
 
-fn shown(span: Micros) -> String {
-    time(span.0 as f64)
+/// The members that have not answered, and whether the others have a leader. Only a running
+/// cluster shows this: a folder may hold the observations of a single member.
+pub fn outages(answers: &[Observation]) -> Vec<Trouble> {
+    let Some(view) = leader_of(answers).or(answers.first()) else { return Vec::new() };
+    let is_missing = |rank: &u8| answers.iter().all(|one| one.rank != *rank);
+    let mut found = Vec::new();
+    if answers.iter().all(|one| one.is_leaderless) {
+        let voters = view.members.iter().filter(|(_, peer)| !peer.is_learner);
+        let (missing, present): (Vec<u8>, _) = voters.map(|(rank, _)| *rank).partition(is_missing);
+        let (lost, voters) = (missing.len(), missing.len() + present.len());
+        let names = |ranks: Vec<u8>| Vec::from_iter(ranks.iter().map(|it| view.name_of(*it)));
+        found.push(if 2 * lost >= voters {
+            let words = format!(
+                "The majority is lost: {lost} of {voters} voting members are missing, so nothing \
+                 can be committed. Restart them, or follow docs/recover.md."
+            );
+            Trouble { name: "lost_majority", culprit: names(missing).join(", "), words }
+        } else {
+            let words = "No member leads, although a majority is running. If this lasts, check \
+                         the network between their peer URLs.";
+            Trouble { name: "no_leader", culprit: names(present).join(", "), words: words.into() }
+        });
+    }
+    for name in view.members.keys().filter(|rank| is_missing(rank)).map(|it| view.name_of(*it)) {
+        let words = format!("{name} does not answer: it is down, or cannot be reached from here.");
+        found.push(Trouble { name: "missing_member", culprit: name, words });
+    }
+    found
 }
 
 pub fn troubles(all: &[Observation], totals: &Totals, changes: &[Change]) -> Vec<Trouble> {

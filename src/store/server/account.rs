@@ -8,7 +8,7 @@ use laconic_mvcc::api::{Event, Request, Response};
 use laconic_mvcc::state::{Keys, Members};
 use laconic_raft::{Member, Micros};
 use laconic_records::MonotonicClock;
-use laconic_store_budget::{Happening, Served, Span, Stage, Usage, printable};
+use laconic_store_budget::{Happening, Served, Span, Stage, Usage, member_name};
 use prost::Message;
 
 use crate::flags::Flags;
@@ -137,8 +137,8 @@ impl Profiler {
 
 /// A member's name, for people.
 pub fn name_of(members: &Members, rank: Member) -> String {
-    let slot = members.slots.get(rank.rank()).filter(|slot| !slot.member.name.is_empty());
-    slot.map_or_else(|| format!("member {}", rank.0), |slot| printable(slot.member.name.as_bytes()))
+    let member = members.slots.get(rank.rank()).map(|slot| &slot.member);
+    member.map_or_else(|| rank.to_string(), |member| member_name(&member.name, member.id))
 }
 
 /// One call. The driver and the response hold it too, so it outlives a client that has left.

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use hyper::{Response, StatusCode, Uri};
 use laconic_mvcc::Error;
+use laconic_mvcc::api::Member;
 use laconic_mvcc::node::Node;
 use laconic_raft::Micros;
 use laconic_records::{frame, type_name};
@@ -40,10 +41,8 @@ fn complete(observation: &mut Observation, node: &Node, now: Micros) {
     }
     let peers = node.state().members.current().map(|(rank, member)| {
         let round_trip = node.round_trip(rank).filter(|_| node.raft().is_leader());
-        (
-            rank.0,
-            Peer { name: member.name.clone(), client_urls: member.client_urls.clone(), round_trip },
-        )
+        let Member { id, name, client_urls, is_learner, .. } = member.clone();
+        (rank.0, Peer { id, is_learner, name, client_urls, round_trip })
     });
     observation.members = peers.collect();
     (observation.incarnation, observation.until) = (node.incarnation(), now);
@@ -51,6 +50,7 @@ fn complete(observation: &mut Observation, node: &Node, now: Micros) {
     (observation.timeout, observation.heartbeat) =
         (tuning.election_timeout_min(), tuning.heartbeat_interval());
     observation.plan = node.plan();
+    observation.is_leaderless = node.raft().trusted_leader().is_none();
     observation.spent = Spent {
         commits: costs.commits,
         overlaps: costs.overlaps,

@@ -7,7 +7,8 @@
 //!   write to the disk and apply entries on their own threads.
 //! - `clients` accepts connections on other threads, and passes requests to `grpc` and `pages`.
 //!   They reach the driver through a `handle`, and read from immutable views of the state.
-//! - `tls` and `listen` secure the ports, and `observe` feeds the instruments.
+//! - `tls` and `listen` secure the ports, and `observe` feeds the instruments. `exemplars` adds
+//!   to etcd's histograms.
 //! - Each call has an `account`. `explain` hands out their sums, and `remote` fetches them.
 
 mod account;
@@ -16,6 +17,7 @@ mod bootstrap;
 mod clients;
 mod compactor;
 mod driver;
+mod exemplars;
 mod explain;
 mod failure;
 mod flags;

@@ -5,13 +5,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use laconic_instruments::Sinks;
 use laconic_instruments::metrics::{MetricsHandle, MetricsSink, core_status_json, family};
+use laconic_instruments::{RecordingCost, Sinks};
 use laconic_mvcc::measure::{Costs, Purpose};
 use laconic_mvcc::node::Node;
 use laconic_raft::{Event, Member, Micros, To};
 use laconic_records::{Fact, Membership, MonotonicClock, OperationKind, Record, Sink};
-use laconic_store_budget::printable;
+use laconic_store_budget::{printable, with_names};
 use laconic_util::private;
 use laconic_wal::Folder;
 use metrics::{counter, describe_counter, gauge, histogram};
@@ -19,6 +19,7 @@ use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 use tokio::sync::watch;
 
 use crate::account::name_of;
+use crate::exemplars;
 use crate::failure::Failure;
 use crate::flags::{ETCD_VERSION, Flags};
 use crate::handle::{Handle, View};
@@ -31,8 +32,7 @@ const REQUESTS: &str = "laconic_consensus_requests_total";
 /// Installs the recorder for the series of the server. Counters start at 0, so that `increase()`
 /// sees their first event.
 pub fn install() -> Result<PrometheusHandle, Failure> {
-    let buckets: Vec<f64> =
-        (0..17).map(|doublings| 0.000_125 * f64::from(1 << doublings)).collect();
+    let buckets = Vec::from_iter(exemplars::buckets());
     let installed = PrometheusBuilder::new()
         .set_buckets(&buckets)
         .and_then(PrometheusBuilder::install_recorder);
@@ -69,6 +69,7 @@ pub struct Instruments {
     flags: Arc<Flags>,
     views: watch::Receiver<Arc<View>>,
     lags: Lags,
+    cost: RecordingCost,
     started: f64,
 }
 
@@ -123,16 +124,8 @@ fn publish_costs(sink: &mut MetricsSink, Costs { sent, minimum, .. }: &Costs) {
 /// Logs a record, with the members' names in place of their IDs.
 fn log(record: &Record, node: &Node) {
     let members = &node.state().members;
-    let named = |word: &str| {
-        let id = word.trim_end_matches([' ', ',']);
-        let mut ranks = (0..members.slots.len() as u8).map(Member);
-        match ranks.find(|rank| rank.to_string() == id) {
-            Some(rank) => name_of(members, rank) + &word[id.len()..],
-            None => word.to_owned(),
-        }
-    };
-    let line = format!("{} {}", record.source, record.fact);
-    tracing::info!("{}", line.split_inclusive(' ').map(named).collect::<String>());
+    let name = |rank: Member| (rank.rank() < members.slots.len()).then(|| name_of(members, rank));
+    tracing::info!("{}", with_names(&format!("{} {}", record.source, record.fact), name));
 }
 
 /// Moves the file of the previous start to `previous/`, because it may show a crash.
@@ -145,6 +138,7 @@ fn keep_previous(folder: &Path, source: Member, extension: &str) {
 
 impl Instruments {
     pub fn open(handle: &Handle, clock: MonotonicClock, folder: Folder) -> Instruments {
+        exemplars::start(clock);
         let (source, Flags { out, black_box, .. }) = (handle.identity.me(), &*handle.flags);
         out.iter().for_each(|out| keep_previous(&out.join("records"), source, "bin"));
         black_box.iter().for_each(|folder| keep_previous(folder, source, "box"));
@@ -163,6 +157,7 @@ impl Instruments {
             flags: handle.flags.clone(),
             views: handle.views.clone(),
             lags: Lags::default(),
+            cost: RecordingCost::default(),
             started,
         }
     }
@@ -172,6 +167,7 @@ impl Instruments {
         if ranks > self.ranks.count() {
             self.ranks = Membership::of_ranks(self.ranks.me(), ranks);
             self.sinks.metrics = new_sink(&self.ranks, &self.flags, self.started);
+            self.cost = RecordingCost::default();
             let (term, source) = (node.raft().term(), self.ranks.me());
             let event = node.raft().leader().map(|leader| {
                 if leader == source {
@@ -191,6 +187,7 @@ impl Instruments {
     }
 
     pub fn record(&mut self, record: &Record, node: &Node) {
+        let began = self.cost.begin();
         match record.fact {
             Fact::Sent { to: To::Member(peer), .. } | Fact::Received { from: peer, .. } => {
                 self.cover(peer.rank() + 1, node)
@@ -217,6 +214,7 @@ impl Instruments {
         let is_connected = |member| self.views.borrow().connected.contains(member);
         self.lags.record(&record.fact, node.raft(), is_connected);
         self.sinks.record(record);
+        self.cost.end(began);
     }
 
     /// Writes buffered records.
@@ -236,7 +234,13 @@ impl Instruments {
         self.cover(raft.log().members().map_or(0, |members| members.ranks()), node);
         publish_costs(&mut self.sinks.metrics, node.costs());
         self.sinks.metrics.publish_core(now, raft, state.index);
-        for (peer, lag) in self.lags.of(raft) {
+        self.sinks.metrics.publish_cost(self.cost.seconds());
+        let mut status = core_status_json(now, raft, &self.ranks, state.index);
+        status["name"] = name_of(&state.members, self.ranks.me()).into();
+        for (place, (peer, lag)) in self.lags.of(raft).enumerate() {
+            let follower = &mut status["followers"][place];
+            (follower["name"], follower["lag"]) =
+                (name_of(&state.members, peer).into(), lag.into());
             self.sinks.metrics.publish_measured(&family::PEER_LAG, &[&peer.to_string()], lag);
         }
         self.sinks.metrics.publish_members(state.members.current().count(), raft.tuning());
@@ -275,9 +279,6 @@ impl Instruments {
                     .record(trip.as_seconds());
             }
         }
-        (
-            core_status_json(now, raft, &self.ranks, state.index).to_string(),
-            self.sinks.metrics.handle(),
-        )
+        (status.to_string(), self.sinks.metrics.handle())
     }
 }

@@ -10,9 +10,9 @@ use serde_json::json;
 use tonic::body::Body;
 
 use crate::account::name_of;
-use crate::explain;
 use crate::flags::ETCD_VERSION;
 use crate::handle::{Event, Handle};
+use crate::{exemplars, explain};
 
 const JSON: &str = "application/json";
 const TEXT: &str = "text/plain; charset=utf-8";
@@ -62,7 +62,7 @@ pub async fn answer(
                 let text = match format {
                     Format::Text => own + &others,
                     // The registry's part has the end mark.
-                    Format::OpenMetrics => as_open_metrics(&others) + &own,
+                    Format::OpenMetrics => exemplars::added_to(&as_open_metrics(&others)) + &own,
                 };
                 page(true, format.content_type(), text)
             }

@@ -9,9 +9,10 @@ use laconic_mvcc::node::ApplyJob;
 use laconic_mvcc::snapshot::Snapshot;
 use laconic_raft::Micros;
 use laconic_wal::{Folder, StoreError, Written};
-use metrics::{counter, histogram};
+use metrics::counter;
 use tokio::sync::{mpsc, oneshot};
 
+use crate::exemplars;
 use crate::failure::Failure;
 use crate::handle::Event;
 
@@ -69,7 +70,7 @@ fn write(disk: &mut Disk<Folder>, job: &WriteJob) -> Result<Event, StoreError> {
         (None, _) => "entries",
     };
     counter!(SYNCS, "cause" => cause).increment(1);
-    histogram!("etcd_disk_wal_fsync_duration_seconds").record(took);
+    exemplars::record("etcd_disk_wal_fsync_duration_seconds", &[], took);
     let written = Written { bytes, took: Micros(took.as_micros() as u64) };
     Ok(Event::call(move |node, now| node.on_written(now, written)))
 }
@@ -107,7 +108,7 @@ impl Workers {
         let apply = spawn("apply", events, |job: Box<ApplyJob>| {
             let began = Instant::now();
             let applied = job.run();
-            histogram!("etcd_disk_backend_commit_duration_seconds").record(began.elapsed());
+            exemplars::record("etcd_disk_backend_commit_duration_seconds", &[], began.elapsed());
             Some(Event::call(move |node, now| node.on_applied(now, applied)))
         })?;
         Ok(Workers { log, save, apply })

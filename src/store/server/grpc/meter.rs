@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use hyper::HeaderMap;
-use metrics::{counter, histogram};
+use metrics::counter;
 use tokio::time::{Instant, timeout_at};
 use tonic::{Code, Status};
+
+use crate::exemplars;
 
 /// The value of `grpc-timeout`: a number and a unit. A malformed one counts as none.
 pub fn timeout_of(headers: &HeaderMap) -> Option<Duration> {
@@ -60,7 +62,7 @@ impl Meter {
 impl Drop for Meter {
     fn drop(&mut self) {
         let elapsed = self.began.elapsed();
-        histogram!("grpc_server_handling_seconds", &self.labels).record(elapsed);
+        exemplars::record("grpc_server_handling_seconds", &self.labels, elapsed);
         // The client's timer started before ours, so it usually cancels the call first.
         let has_timed_out = self.timeout.is_some_and(|timeout| elapsed >= timeout / 10 * 9);
         let code = match self.code {

@@ -8,7 +8,7 @@ use laconic_mvcc::frame::VERSION;
 use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::{Members, RANKS, Slot};
 use laconic_raft::Member;
-use laconic_store_budget::printable;
+use laconic_store_budget::member_name;
 use metrics::counter;
 use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt, BufStream};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, watch};
@@ -53,15 +53,6 @@ pub struct Peers {
     pub(super) handle: Arc<Handle>,
     pub(super) tls: Option<Arc<Tls>>,
     links: Vec<Link>,
-}
-
-/// A member that was just added has no name yet.
-fn name_of(Slot { member, .. }: &Slot) -> String {
-    if member.name.is_empty() {
-        format!("{:x}", member.id)
-    } else {
-        printable(member.name.as_bytes())
-    }
 }
 
 impl Peers {
@@ -179,7 +170,7 @@ impl Peers {
                 continue;
             };
             let id = format!("{:x}", slot.member.id);
-            let name = name_of(&slot);
+            let name = member_name(&slot.member.name, slot.member.id);
             let failures = counter!("etcd_network_peer_sent_failures_total", "To" => id.clone());
             match self.connect(&slot, false).await {
                 Ok((stream, version)) => {
@@ -224,7 +215,8 @@ impl Peers {
         snapshot: Box<Snapshot>,
     ) {
         let (slot, index) = (self.slot(to).unwrap_or_default(), snapshot.state.index);
-        let (id, name) = (format!("{:x}", slot.member.id), name_of(&slot));
+        let (id, name) =
+            (format!("{:x}", slot.member.id), member_name(&slot.member.name, slot.member.id));
         let sent = counter!("etcd_network_peer_sent_bytes_total", "To" => id);
         let transfer = async {
             let (mut stream, version) = self.connect(&slot, true).await?;

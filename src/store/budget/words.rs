@@ -1,0 +1,26 @@
+//! Times and members as people read them.
+
+use laconic_budget::words::time;
+use laconic_raft::{Member, Micros};
+
+use super::prefix::printable;
+
+/// A time in a fitting unit.
+pub fn shown(span: Micros) -> String {
+    time(span.0 as f64)
+}
+
+/// A member's name. One that has not started yet has none, so it gets its ID as etcdctl shows it.
+pub fn member_name(name: &str, id: u64) -> String {
+    if name.is_empty() { format!("{id:x}") } else { printable(name.as_bytes()) }
+}
+
+/// The `line` of a record, with the names that `name` knows in place of the members' IDs.
+pub fn with_names(line: &str, name: impl Fn(Member) -> Option<String>) -> String {
+    let named = |word: &str| {
+        let id = word.trim_end_matches([' ', ',', ':']);
+        let member = u8::from_str_radix(id, 16).ok().map(Member).filter(|it| it.to_string() == id);
+        member.and_then(&name).map_or_else(|| word.to_owned(), |name| name + &word[id.len()..])
+    };
+    line.split_inclusive(' ').map(named).collect()
+}
