@@ -1,6 +1,7 @@
 """A real Prometheus with the rules in `dashboards`, and the dashboards' queries."""
 
 import json
+import re
 import urllib.parse
 from collections.abc import Sequence
 from typing import Any
@@ -21,13 +22,17 @@ def panel_queries() -> dict[tuple[str, str], list[dict[str, str]]]:
 
 
 class Prometheus:
-    def __init__(self, lab: Lab, members: Sequence[Member]) -> None:
+    def __init__(self, lab: Lab, members: Sequence[Member], window: int = 60) -> None:
+        """`window` replaces the minute over which the rules take rates."""
         self.address = f"127.0.0.1:{next(PORTS)}"
         targets = {"targets": [member.metrics for member in members], "labels": {"cluster": "c"}}
         rules = "laconic.rules.yml", "laconic.alerts-fast.yml"
+        for name in rules:
+            text = (DASHBOARDS / name).read_text()
+            (lab.folder / name).write_text(text.replace("[1m]", f"[{window}s]"))
         config = {
             "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
-            "rule_files": [str(DASHBOARDS / name) for name in rules],
+            "rule_files": rules,
             "scrape_configs": [{"job_name": "laconic", "static_configs": [targets]}],
         }
         (lab.folder / "prometheus.yml").write_text(json.dumps(config))
@@ -52,6 +57,12 @@ class Prometheus:
     def firing(self) -> dict[str, Any]:
         alerts = self.get("alerts")["alerts"]
         return {it["labels"]["alertname"]: it for it in alerts if it["state"] == "firing"}
+
+    def measured(self, alert: str, at: float) -> list[tuple[dict[str, str], float]]:
+        """The left side of an alert's comparison at the time `at`, whether it fires or not."""
+        rules = [rule for group in self.get("rules")["groups"] for rule in group["rules"]]
+        query = next(rule["query"] for rule in rules if rule["name"] == alert)
+        return self.series(re.split(r" [<>]=? (?!.* [<>]=? )", query)[0], time=at)
 
     def panel(
         self, board: str, title: str, replica: str, at: float, seconds: int

@@ -225,6 +225,14 @@ def test_trace_is_fetched_afterwards_with_aligned_clocks_and_spans(lab: Lab) -> 
     assert int(received[1]) >= 20 * 4
 
 
+def test_trace_keeps_requests_that_overlap(lab: Lab) -> None:
+    member, file = lab.single("--spans=1"), lab.folder / "trace.json"
+    for answer in [member.client.method("Put").future({"key": b"/a/b"}) for _ in range(30)]:
+        answer.result()
+    run(LACONIC, "trace", f"--endpoints={member.url}", "-o", file)
+    assert file.read_text().count("a put under /a/ from 127.0.0.1") == 30
+
+
 BAD: dict[str, Callable[[Lab], list[object]]] = {
     "must be a time with its unit": lambda _: ["serve", "--batch-wait=50"],
     "must be from 200ms to 60s": lambda _: ["serve", "--failover-goal=1ms"],

@@ -3,6 +3,7 @@
 import json
 import math
 import os
+import re
 import signal
 import time
 from collections import Counter
@@ -13,7 +14,7 @@ import pytest
 
 from budget import observed, spent, trace_syncs
 from members import LACONIC, Lab, Member, found, leader_first, page, run, until
-from prometheus import Prometheus, panel_queries
+from prometheus import DASHBOARDS, Prometheus, panel_queries
 from rpc import fails
 
 Record = dict[str, Any]
@@ -50,6 +51,10 @@ def cause(record: Record) -> str:
 def form(record: Record) -> str:
     word = record["why"].split("{")[0]
     return str(word) if word in ("relay", "ack", "reject") else "own"
+
+
+def subject(labels: dict[str, str]) -> str:
+    return next((labels[it] for it in ("term", "peer_name", "limit", "member") if it in labels), "")
 
 
 def bucket(seconds: float) -> tuple[float, float]:
@@ -184,7 +189,12 @@ def test_every_panel_shows_what_the_records_and_the_budget_say(lab: Lab) -> None
         board, "Number and switch knobs", {"lag_most_entries": (tuning["lag_most_entries"],) * 2}
     )
     within(board, "Choice knobs", {f"reads: {tuning['reads']}": (1, 1)})
-    check(board, "Telemetry per message", each(lambda _: 0), 0)
+    costs = shown(board, "Telemetry per message")
+    for member in members:
+        # No record holds this time. It is a part of the CPU time for each message.
+        count = WINDOW * (rate(whole[member], "sent") + rate(whole[member], "received"))
+        cost = costs[f"{member.name} {ids[member]}"]
+        assert 1e-8 < cost < member.metric("process_cpu_seconds_total") / count
 
     # The cluster.
     board, term, index = "cluster", status["term"], status["commit"]
@@ -263,10 +273,45 @@ def test_every_panel_shows_what_the_records_and_the_budget_say(lab: Lab) -> None
     cpu = leader.metric("process_cpu_seconds_total") / WINDOW
     within(board, "Processor", {"processors": (cpu / 3, cpu * 1.04)})
 
+    def near(value: float, slack: float = 0.01) -> tuple[float, float]:
+        return value * 0.96 - slack, value * 1.04 + slack
+
+    def sync_time(member: Member) -> tuple[float, float]:
+        times = [it["took_us"] for it in own[member] if it["fact"] == "stored"]
+        return quantiles(times, p99=0.99)["p99"]
+
+    # The alerts: the range of each series, by the label that tells them apart.
+    alerts: dict[str, dict[str, tuple[float, float]]] = {
+        "NoLeader": {"": (1, 1)},
+        "TwoLeaders": {str(term): (1, 1)},
+        "MemberDown": {"": (0, 0)},
+        "QuorumAtRisk": {"": (3, 3)},
+        "LeaderFlapping": {"": (0, 0)},
+        "ClientLatency": {"": quantiles(took(every, "put", "get"), p99=0.99)["p99"]},
+        "RequestsFailing": {"": (0, 0)},
+        "Lag": {member.name: (0, 0) for member in members},
+        "Waste": {"": near(waste["waste"])},
+        "RetryShare": {"": near(waste["resends"])},
+        "BudgetBurn": {name: near(share) for name, share in shares.items()},
+        "TelemetryCost": {"": (max(costs.values()),) * 2},
+        "SlowDisk": {member.name: sync_time(member) for member in members},
+        "DiskNearlyFull": {it.name: near(disk.f_bavail / disk.f_blocks, 0.05) for it in members},
+    }
+    for alert, expected in alerts.items():
+        series = prometheus.measured(f"Laconic{alert}", at)
+        values = {subject(labels): value for labels, value in series}
+        for name in values | expected:
+            low, high = expected.get(name, (math.nan, math.nan))
+            if not low * 0.999 <= values.get(name, math.nan) <= high * 1.001:
+                wrong.append(f"{alert}, {name}: {values.get(name)}, not {low} to {high}")
+
     assert not wrong, "\n".join(wrong)
+    rules = (DASHBOARDS / "laconic.alerts.yml").read_text()
+    assert set(alerts) == set(re.findall(r"alert: Laconic(\w+)", rules))
     assert checked == set(panel_queries())
     # A busy machine may be slow or full. Nothing else is wrong but the budget.
     of_machine = {"LaconicSlowDisk", "LaconicClientLatency", "LaconicDiskNearlyFull"}
+    of_machine |= {"LaconicTelemetryCost"} if max(costs.values()) > 1e-6 else set()
     query = f"count by (alertname) (count_over_time(ALERTS{{alertstate='firing'}}[{WINDOW}s]))"
     fired = {labels["alertname"] for labels, _ in prometheus.series(query, time=at)}
     assert fired - of_machine == {"LaconicBudgetBurn"}
@@ -300,6 +345,8 @@ def test_alerts_count_missing_members_and_entries_and_end_with_their_remedies(la
     write(10)
     until(lambda: lag() == second.metric("laconic_last_index") - held)
     assert "LaconicLag" not in prometheus.firing()
+    followers = json.loads(page(second.metrics, "/status")[1])["followers"]
+    assert {it["name"]: it["lag"] for it in followers} == {first.name: 0, dead.name: lag()}
     write(1_100)
     until(lambda: value("LaconicLag") == second.metric("laconic_last_index") - held)
     assert f"follower {dead.name} " in prometheus.firing()["LaconicLag"]["annotations"]["summary"]
@@ -331,6 +378,15 @@ def test_slow_disk_alerts_name_the_member_and_exemplars_name_its_requests(lab: L
         it["fact"]: it["at_us"] for it in records if it.get("request") == exemplar["labels"]["mid"]
     }
     assert float(exemplar["value"]) == pytest.approx((times["answered"] - times["asked"]) / 1e6)
+    # etcd's histograms have the time at which the request or the sync ended.
+    for histogram, fact in (
+        ("grpc_server_handling", "answered"),
+        ("etcd_disk_wal_fsync_duration", "stored"),
+    ):
+        series = prometheus.get("query_exemplars", query=f"{histogram}_seconds_bucket")
+        exemplar = next(it for one in series for it in one["exemplars"] if float(it["value"]) > 0.6)
+        ends = [it["at_us"] for it in records if it["fact"] == fact]
+        assert min(abs(end - int(exemplar["labels"]["at_us"])) for end in ends) < 300_000
     # etcd's series have come through OpenMetrics too.
     assert prometheus.values("grpc_server_started_total{grpc_method='Put'} > bool 0") == [1]
 

@@ -9,7 +9,7 @@ import pytest
 
 import http2
 from budget import Report, observed, postmortem, trace_syncs
-from members import Lab, Member, found, leader_first, until
+from members import LACONIC, Lab, Member, found, leader_first, run, until
 from network import Network
 from rpc import put
 from test_links import move_leader
@@ -140,6 +140,17 @@ def test_crashed_leader(lab: Lab) -> None:
     with replaced(members := lab.cluster(), "crash", "crashed"):
         members[0].process.kill()
     assert f"{members[0].name} is missing" in postmortem(members[1])["problems"][0]
+
+
+def test_missing_members_and_a_lost_majority_are_named(lab: Lab) -> None:
+    survivor, *others = lab.cluster()
+    with observed(lab, survivor) as report:
+        others[0].process.kill()
+    assert troubles(report) == {("missing_member", others[0].name)}
+    others[1].process.kill()
+    until(lambda: survivor.metric("etcd_server_has_leader") == 0)
+    text = run(LACONIC, "budget", f"--endpoints={survivor.url}", "--for=100ms", status=2)
+    assert "The majority is lost: 2 of 3" in text and text.count("does not answer: it is") == 2
 
 
 def test_transfer(lab: Lab) -> None:

@@ -18,6 +18,9 @@ def test_large_puts_on_slow_links_are_sent_once(lab: Lab) -> None:
         leader.client.put(b"a", os.urandom(1_000_000))
     assert_same_keys(members)
     assert leader.metric("etcd_network_peer_sent_bytes_total") < 6_100_000
+    # A follower that is still receiving an entry reports that it hears the leader.
+    assert members[1].metric("laconic_messages_sent_total", "alive", leader.name) >= 1
+    assert leader.metric("laconic_messages_received_total", "alive", members[1].name) >= 1
     assert leader.client.call("Status").raftTerm == term
 
 

@@ -1,6 +1,7 @@
 """Metrics, health pages, the black box and the trace."""
 
 import json
+import re
 import signal
 
 from members import LACONIC, Lab, Store, leader_first, page, run, until
@@ -71,6 +72,9 @@ def test_black_box_and_trace_show_a_killed_leader(lab: Lab) -> None:
     assert {"forward", "read_request", "read_answer", "commit_notice"} <= names
     tracks = {event["args"]["name"] for event in events if event.get("name") == "thread_name"}
     assert f"{leader.name} role" in tracks
+    for path in lab.folder / "run", *lab.folder.glob("run/records/*.bin"):
+        text = run(LACONIC, "records", "--text", path, status=None)
+        assert f" {leader.name}" in text and not re.search(r" 000\d\b", text), text
 
 
 def test_snapshot_is_counted_as_a_snapshot(lab: Lab) -> None:
@@ -94,6 +98,8 @@ def test_postmortem_finds_the_leader_after_a_read_at_a_follower(lab: Lab) -> Non
     assert text.startswith(f"Replica {leader.name} fell silent first"), text
     assert "It led in term" in text and f"Replica {successor.name} led next" in text, text
     assert f"follows {successor.name} of term" in leader_first(others)[1].process.log()
+    report = json.loads(run(LACONIC, "postmortem", lab.folder / "boxes", "--json"))
+    assert report["names"][report["failure"]["replica"]] == leader.name
 
 
 def test_postmortem_finds_no_failure_until_a_follower_is_killed(lab: Lab) -> None:
