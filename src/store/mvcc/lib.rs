@@ -9,12 +9,14 @@
 //! - [`control`] tunes it to the operator's goals, and [`measure`] explains its costs and delays.
 //! - [`frame`] encodes the messages between members, and [`snapshot`] the whole state.
 //! - [`disk`] keeps the log and the snapshots in files. [`recovery`] founds a cluster from them.
+//! - [`etcd_file`] reads and writes etcd's snapshots, which are also our backups.
 
 pub mod api;
 pub mod command;
 pub mod control;
 pub mod disk;
 mod error;
+pub mod etcd_file;
 pub mod frame;
 pub mod measure;
 pub mod node;

@@ -1,12 +1,10 @@
 //! Opens a member's data folder, and carries out `--restore` and `--force-new-cluster`.
 
-use std::fs::File;
-use std::io::{self, BufReader};
+use std::io;
 use std::path::Path;
 
 use laconic_mvcc::disk::{self, Disk, Recovered};
 use laconic_mvcc::recovery;
-use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::{Members, State};
 use laconic_wal::{Files, Folder};
 
@@ -16,6 +14,7 @@ use crate::founding::new_identity;
 use crate::handle::random;
 use crate::identity::{self, Identity, Origin, write_file};
 use crate::peers::{Hello, dial};
+use crate::restore;
 use crate::tls::Tls;
 
 const SEGMENT_BYTES: usize = 1 << 20;
@@ -37,15 +36,15 @@ pub async fn open(
     if known.is_none() && path.join(ETCD_DATA).is_dir() {
         return Err(Failure::input(
             path.display(),
-            "has the data of etcd, which Laconic cannot read: use another --data-dir",
+            "has the data of etcd: use another --data-dir, and --restore with a file from \
+             `etcdctl snapshot save`",
         ));
     }
     let has_log = folder.names().map_err(failed)?.iter().any(|name| name.starts_with("log-"));
     if known.is_some() && !has_log {
         return Err(lost("the log is missing"));
     }
-    let backup =
-        flags.restore.as_deref().filter(|_| known.is_none()).map(read_backup).transpose()?;
+    let backup = if known.is_none() { restore::first_state(flags)? } else { None };
     let mut identity = match &known {
         Some(identity) => identity.clone(),
         None => new_identity(flags, tls, origin_of(backup.as_ref())).await?,
@@ -84,13 +83,6 @@ pub async fn open(
         force_new_cluster(&mut identity, &mut disk, &mut recovered, tls).await?;
     }
     Ok((identity, disk, recovered))
-}
-
-/// The first state of a cluster that is restored from `backup`.
-fn read_backup(backup: &Path) -> Result<State, Failure> {
-    let read = File::open(backup).and_then(|file| Snapshot::decode(BufReader::new(file)));
-    let state = read.map_err(|error| Failure::input(backup.display(), error))?.state;
-    Ok(recovery::restored(state, &Members::default()).state)
 }
 
 fn origin_of(restored: Option<&State>) -> Origin {

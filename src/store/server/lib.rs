@@ -1,7 +1,7 @@
 //! `laconic serve`: a member of the multi-version store as a process, with etcd's v3 API.
 //!
 //! - `flags` reads etcd's flags, `bootstrap` opens the member's folder, and `serve` starts it.
-//!   At the first start, `founding` gives it an `identity`.
+//!   At the first start, `founding` gives it an `identity`, and `restore` can give it data.
 //!   `stop` ends it.
 //! - `driver` runs the member's `Node` on a thread that it shares only with `peers`. `workers`
 //!   write to the disk and apply entries on their own threads.
@@ -31,6 +31,7 @@ mod observe;
 mod pages;
 mod peers;
 mod remote;
+mod restore;
 mod serve;
 mod stop;
 mod tls;

@@ -187,6 +187,17 @@ pub struct Flags {
     /// Found the cluster with the data from `etcdctl snapshot save`
     #[arg(long, value_name = "FILE", help_heading = "Laconic only")]
     pub restore: Option<PathBuf>,
+    /// With --restore and --mark-compacted: raise the revision by this much
+    #[arg(long, value_name = "N", default_value_t, help_heading = "Laconic only")]
+    pub bump_revision: u64,
+    /// With --bump-revision: drop the history, so that clients with a cache list again
+    #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t)]
+    #[arg(value_parser = BoolishValueParser::new(), help_heading = "Laconic only")]
+    pub mark_compacted: bool,
+    /// With --restore: accept a file without a valid hash, such as etcd's member/snap/db
+    #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t)]
+    #[arg(value_parser = BoolishValueParser::new(), help_heading = "Laconic only")]
+    pub skip_hash_check: bool,
     /// The most client connections
     #[arg(long, value_name = "N", default_value_t = 10_000, help_heading = "Laconic only")]
     pub max_connections: u32,

@@ -1,20 +1,20 @@
-//! `Maintenance/Snapshot`: a backup as a stream.
+//! `Maintenance/Snapshot`: a backup in etcd's format, as a stream.
 
 use std::io;
 use std::sync::Arc;
 
 use laconic_mvcc::Error;
 use laconic_mvcc::api::{Bytes, SnapshotResponse};
+use laconic_mvcc::etcd_file::{self, Head, Layout};
 use laconic_mvcc::recovery::with_whole_log;
 use laconic_mvcc::snapshot::Snapshot;
+use laconic_mvcc::state::{Auth, State};
 use ring::digest::{Context, SHA256};
 use tokio::sync::Semaphore;
 
 use super::call::{Requests, Responses};
 use crate::handle::{Event, Handle, View};
 
-/// `etcdctl snapshot save` expects a multiple of this size, followed by its SHA-256.
-const BLOCK_BYTES: usize = 512;
 const BLOB_BYTES: usize = 32 << 10;
 /// Each backup in progress keeps a view and a thread.
 static BACKUPS: Semaphore = Semaphore::const_new(4);
@@ -79,29 +79,33 @@ pub async fn snapshot(
             .block_on(responses.send(response))
             .map_err(io::Error::other)
     };
-    let sent = tokio::task::spawn_blocking(move || send_backup(&snapshot, send)).await;
+    let sent = tokio::task::spawn_blocking(move || send_backup(&snapshot.state, send)).await;
     sent.ok().and_then(Result::ok).ok_or(Error::Stopped)
 }
 
-fn send_backup(
-    snapshot: &Snapshot,
-    send: impl Fn(&[u8], usize) -> io::Result<()>,
-) -> io::Result<()> {
-    let mut size = 0;
-    snapshot.encode(|piece| {
-        size += piece.len();
-        Ok(())
-    })?;
-    let (mut remaining, mut checksum) = (size.next_multiple_of(BLOCK_BYTES), Context::new(&SHA256));
-    let padding = vec![0; remaining - size];
-    let mut send_piece = |piece: &[u8]| {
-        checksum.update(piece);
-        piece.chunks(BLOB_BYTES).try_for_each(|blob| {
-            remaining -= blob.len();
-            send(blob, remaining)
-        })
+/// Sends the database, and then its SHA-256. `send` also gets the number of bytes that remain.
+fn send_backup(state: &State, send: impl Fn(&[u8], usize) -> io::Result<()>) -> io::Result<()> {
+    let head = Head {
+        compacted: state.keys.compacted(),
+        leases: state.leases.values().copied().collect(),
+        auth: Auth::clone(&state.auth),
     };
-    snapshot.encode(&mut send_piece)?;
-    send_piece(&padding)?;
-    send(checksum.finish().as_ref(), 0)
+    let mut all = Vec::from_iter(state.keys.versions().filter(|it| !it.key.is_empty()));
+    all.sort_by_key(|version| version.mod_revision);
+    let versions = || all.iter().copied().cloned().map(Ok);
+    let layout = Layout::of(&head, versions())?;
+    let (mut remaining, mut hash) = (layout.bytes() as usize, Context::new(&SHA256));
+    let mut unsent = Vec::new();
+    etcd_file::write(&head, versions(), layout, |pages| {
+        hash.update(pages);
+        pages.chunks(BLOB_BYTES).try_for_each(|piece| {
+            unsent.extend_from_slice(piece);
+            remaining -= piece.len();
+            if unsent.len() < BLOB_BYTES && remaining > 0 {
+                return Ok(());
+            }
+            send(&std::mem::take(&mut unsent), remaining)
+        })
+    })?;
+    send(hash.finish().as_ref(), 0)
 }

@@ -1,0 +1,229 @@
+//! The database in etcd's snapshots, as etcd 3.4 to 3.7 write it. Both directions are streams, so
+//! the values need not fit into memory.
+//!
+//! It is a bbolt file: `page` has the layout, `reader` and `writer` the trees. This file knows
+//! etcd's buckets. The crates for bbolt map a file or load it, and cannot write to a stream.
+
+mod page;
+mod reader;
+mod writer;
+
+use std::io::{self, Read, Seek};
+
+use prost::Message;
+
+use crate::api::{KeyValue, Role, User};
+use crate::command::Lease;
+use crate::state::{Auth, Revision};
+use page::{HEADER_BYTES, MAGIC, Meta, damaged};
+use reader::Reader;
+use writer::{Pair, Writer};
+
+/// No revision gets this large. Larger ones could overflow later.
+pub const MAX_REVISION: Revision = 1 << 60;
+/// The key of a version is its revision, `_`, and its place in the revision. A deletion adds `t`.
+const REVISION_BYTES: usize = 17;
+/// A compaction is scheduled first, and finished when its versions are gone.
+const COMPACTIONS: [&str; 2] = ["finishedCompactRev", "scheduledCompactRev"];
+
+/// All of a database but the versions.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Head {
+    /// The oldest revision that can be read; -1 before the first compaction.
+    pub compacted: Revision,
+    /// The leases.
+    pub leases: Vec<Lease>,
+    /// The users and roles.
+    pub auth: Auth,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct StoredLease {
+    #[prost(int64, tag = "1")]
+    id: i64,
+    #[prost(int64, tag = "2")]
+    ttl: i64,
+}
+
+/// Whether a file that begins with `start` is a bbolt file.
+pub fn is_database(start: &[u8]) -> bool {
+    start.get(HEADER_BYTES..).is_some_and(|rest| rest.starts_with(&MAGIC))
+}
+
+fn revision_key(revision: Revision, place: u64) -> Vec<u8> {
+    [&revision.to_be_bytes()[..], b"_", &place.to_be_bytes()].concat()
+}
+
+fn revision_of(key: &[u8]) -> io::Result<Revision> {
+    let first = key.first_chunk().filter(|_| key.len() >= REVISION_BYTES);
+    let revision = first.map(|bytes| Revision::from_be_bytes(*bytes));
+    let revision = revision.filter(|revision| (0..=MAX_REVISION).contains(revision));
+    revision.ok_or_else(|| damaged("a revision is invalid"))
+}
+
+fn decode<T: Message + Default>(bytes: Vec<u8>) -> io::Result<T> {
+    T::decode(prost::bytes::Bytes::from(bytes)).map_err(damaged)
+}
+
+/// What a trial run has found out about a file.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Layout(Meta);
+
+impl Layout {
+    /// Measures the file for [`write()`], without writing it.
+    ///
+    /// # Errors
+    /// As there.
+    pub fn of(
+        head: &Head,
+        versions: impl Iterator<Item = io::Result<KeyValue>>,
+    ) -> io::Result<Layout> {
+        write(head, versions, Layout::default(), |_| Ok(()))
+    }
+
+    /// The size of the file.
+    pub const fn bytes(&self) -> u64 {
+        self.0.pages * self.0.page_bytes
+    }
+}
+
+/// Passes a database to `out`, page by page. `versions` are in the order of their revisions, and a
+/// deletion has version 0. `layout` is that of the same content, and is returned.
+///
+/// # Errors
+/// The first error of `versions` or `out`, or if the versions are out of order.
+pub fn write(
+    head: &Head,
+    versions: impl Iterator<Item = io::Result<KeyValue>>,
+    layout: Layout,
+    mut out: impl FnMut(&[u8]) -> io::Result<()>,
+) -> io::Result<Layout> {
+    let mut file = Writer::new(layout.0, &mut out)?;
+    let mut last = (0, 0);
+    let pairs = versions.map(|version| {
+        let version = version?;
+        let revision = version.mod_revision;
+        if revision < last.0 {
+            return Err(io::Error::other("the versions are out of order"));
+        }
+        last = (revision, if revision == last.0 { last.1 + 1 } else { 0 });
+        let mut key = revision_key(revision, last.1);
+        if version.version > 0 {
+            return Ok((key, version.encode_to_vec()));
+        }
+        key.push(b't');
+        Ok((key, KeyValue { key: version.key, ..KeyValue::default() }.encode_to_vec()))
+    });
+    file.bucket("key", pairs)?;
+    for (name, mut pairs) in small_buckets(head) {
+        pairs.sort();
+        file.bucket(name, pairs.into_iter().map(Ok))?;
+    }
+    file.finish().map(Layout)
+}
+
+fn small_buckets(Head { compacted, leases, auth }: &Head) -> [(&'static str, Vec<Pair>); 9] {
+    let pair = |key: &str, value: &[u8]| (key.as_bytes().to_vec(), value.to_vec());
+    // etcd 3.6 takes a file with a term and a configuration for one of 3.5. Restoring replaces
+    // both, and the index.
+    let mut meta = vec![
+        pair("confState", br#"{"voters":[1],"auto_leave":false}"#),
+        pair("consistent_index", &1_u64.to_be_bytes()),
+        pair("term", &1_u64.to_be_bytes()),
+    ];
+    if *compacted >= 0 {
+        meta.extend(COMPACTIONS.map(|name| pair(name, &revision_key(*compacted, 0))));
+    }
+    let leases = leases.iter().map(|&Lease { id, ttl, .. }| {
+        (id.to_be_bytes().into(), StoredLease { id, ttl }.encode_to_vec())
+    });
+    let switches = vec![
+        pair("authEnabled", &[auth.is_enabled.into()]),
+        pair("authRevision", &auth.revision().to_be_bytes()),
+    ];
+    [
+        ("meta", meta),
+        ("lease", leases.collect()),
+        ("auth", switches),
+        ("authUsers", auth.users.values().map(|it| pair(&it.name, &it.encode_to_vec())).collect()),
+        ("authRoles", auth.roles.values().map(|it| pair(&it.name, &it.encode_to_vec())).collect()),
+        ("alarm", Vec::new()),
+        ("cluster", Vec::new()),
+        ("members", Vec::new()),
+        ("members_removed", Vec::new()),
+    ]
+}
+
+/// A database that is being read. Its members and alarms are ignored.
+pub struct Database<R>(Reader<R>);
+
+impl<R: Read + Seek> Database<R> {
+    /// Bytes behind the last page are ignored.
+    ///
+    /// # Errors
+    /// Here and below: if the input fails or is damaged.
+    pub fn open(input: R) -> io::Result<Database<R>> {
+        Reader::open(input).map(Database)
+    }
+
+    fn all(&mut self, bucket: &str) -> io::Result<Vec<Pair>> {
+        self.0.bucket(bucket)?.into_iter().flatten().collect()
+    }
+
+    /// Reads all but the versions. Each lease gets its whole time again.
+    ///
+    /// # Errors
+    /// As for [`Database::open`].
+    pub fn head(&mut self) -> io::Result<Head> {
+        let mut head = Head { compacted: -1, ..Head::default() };
+        for (key, value) in self.all("meta")? {
+            if COMPACTIONS.iter().any(|name| name.as_bytes() == key) {
+                head.compacted = head.compacted.max(revision_of(&value)?);
+            }
+        }
+        for (_, value) in self.all("lease")? {
+            let StoredLease { id, ttl } = decode(value)?;
+            head.leases.push(Lease { id, ttl, granted: 1 });
+        }
+        for (key, value) in self.all("auth")? {
+            match (&*key, value.first_chunk()) {
+                (b"authEnabled", _) => head.auth.is_enabled = value == [1],
+                (b"authRevision", Some(bytes)) => {
+                    head.auth.changes = u64::from_be_bytes(*bytes).saturating_sub(1)
+                }
+                _ => {}
+            }
+        }
+        for (_, value) in self.all("authUsers")? {
+            let user: User = decode(value)?;
+            head.auth.users.insert(user.name.clone(), user);
+        }
+        for (_, value) in self.all("authRoles")? {
+            let role: Role = decode(value)?;
+            head.auth.roles.insert(role.name.clone(), role);
+        }
+        Ok(head)
+    }
+
+    /// The versions in the order of their revisions. A deletion has version 0. Up to the compacted
+    /// revision, they can include versions that an unfinished compaction has left.
+    ///
+    /// # Errors
+    /// As for [`Database::open`].
+    pub fn versions(&mut self) -> io::Result<impl Iterator<Item = io::Result<KeyValue>>> {
+        let pairs = self.0.bucket("key")?.ok_or_else(|| damaged("it has no bucket of keys"))?;
+        let version = |(key, value): Pair| {
+            let (mod_revision, stored) = (revision_of(&key)?, decode::<KeyValue>(value)?);
+            let is_valid =
+                stored.mod_revision == mod_revision && (1..=MAX_REVISION).contains(&stored.version);
+            match &key[REVISION_BYTES..] {
+                // `etcdutl --bump-revision` marks its revision with an empty version.
+                _ if stored.key.is_empty() => Ok(None),
+                b"t" => Ok(Some(KeyValue { key: stored.key, mod_revision, ..KeyValue::default() })),
+                b"" if is_valid => Ok(Some(stored)),
+                _ => Err(damaged(format!("a version of revision {mod_revision} is invalid"))),
+            }
+        };
+        Ok(pairs.filter_map(move |pair| pair.and_then(version).transpose()))
+    }
+}

@@ -1,0 +1,138 @@
+//! Reads the trees of a bbolt file in the order of their keys. It keeps one node of each level.
+
+use std::io::{self, Read, Seek, SeekFrom};
+
+use super::page::{
+    BRANCH, BUCKET_BYTES, ELEMENT_BYTES, HEADER_BYTES, LEAF, META_BYTES, Meta, damaged, number,
+};
+
+pub struct Reader<R> {
+    input: R,
+    meta: Meta,
+}
+
+/// A node, and how far it has been read.
+struct Node {
+    bytes: Vec<u8>,
+    next: usize,
+    /// Where the key and the value of the previous element end.
+    read_to: usize,
+}
+
+/// The keys and values of one tree.
+pub struct Pairs<'a, R> {
+    reader: &'a mut Reader<R>,
+    path: Vec<Node>,
+    /// How many more pages may be read. This ends a cycle.
+    allowance: u64,
+    last_key: Option<Vec<u8>>,
+}
+
+fn read_at(input: &mut (impl Read + Seek), at: u64, bytes: &mut [u8]) -> io::Result<()> {
+    input.seek(SeekFrom::Start(at))?;
+    input.read_exact(bytes)
+}
+
+impl<R: Read + Seek> Reader<R> {
+    pub fn open(mut input: R) -> io::Result<Reader<R>> {
+        let length = input.seek(SeekFrom::End(0))?;
+        let mut meta_at = |at: u64| {
+            let mut bytes = [0; META_BYTES];
+            read_at(&mut input, at + HEADER_BYTES as u64, &mut bytes).ok()?;
+            Meta::decode(&bytes)
+        };
+        let first = meta_at(0);
+        // Without the first page, the page size is unknown.
+        let second = match first {
+            Some(first) => meta_at(first.page_bytes),
+            None => (9..=16).find_map(|power| meta_at(1 << power)),
+        };
+        let meta = first.into_iter().chain(second).max_by_key(|meta| meta.transaction);
+        let meta = meta.ok_or_else(|| damaged("it has no valid meta page"))?;
+        if meta.pages > length / meta.page_bytes {
+            return Err(damaged("it is truncated"));
+        }
+        Ok(Reader { input, meta })
+    }
+
+    /// The pairs of the bucket `name`; `None` if there is no such bucket.
+    pub fn bucket(&mut self, name: &str) -> io::Result<Option<Pairs<'_, R>>> {
+        let is_wanted = |pair: &io::Result<(Vec<u8>, _)>| {
+            pair.as_ref().map_or(true, |(key, _)| key == name.as_bytes())
+        };
+        let found = self.tree(self.meta.root, &[])?.find(is_wanted).transpose()?;
+        let Some((_, value)) = found else { return Ok(None) };
+        self.tree(number(&value, 0, 8)?, value.get(BUCKET_BYTES..).unwrap_or_default()).map(Some)
+    }
+
+    /// The tree at the page `root`, or in `inline` if that is 0.
+    fn tree(&mut self, root: u64, inline: &[u8]) -> io::Result<Pairs<'_, R>> {
+        let allowance = self.meta.pages;
+        let mut pairs = Pairs { reader: self, path: Vec::new(), allowance, last_key: None };
+        if root == 0 {
+            pairs.path.push(Node { bytes: inline.into(), next: 0, read_to: 0 });
+        } else {
+            pairs.descend(root)?;
+        }
+        Ok(pairs)
+    }
+}
+
+impl<R: Read + Seek> Pairs<'_, R> {
+    fn descend(&mut self, page: u64) -> io::Result<()> {
+        let Reader { input, meta: Meta { page_bytes, pages, .. } } = self.reader;
+        let wrong = || damaged(format!("page {page} is not a part of its tree"));
+        let room = pages.checked_sub(page).filter(|room| *room > 0).ok_or_else(wrong)?;
+        let mut bytes = vec![0; *page_bytes as usize];
+        read_at(input, page * *page_bytes, &mut bytes)?;
+        let taken = 1 + number(&bytes, 12, 4)?;
+        if number(&bytes, 0, 8)? != page || taken > room.min(self.allowance) {
+            return Err(wrong());
+        }
+        self.allowance -= taken;
+        bytes.resize((taken * *page_bytes) as usize, 0);
+        input.read_exact(&mut bytes[*page_bytes as usize..])?;
+        self.path.push(Node { bytes, next: 0, read_to: 0 });
+        Ok(())
+    }
+
+    fn advance(&mut self) -> io::Result<Option<(Vec<u8>, Vec<u8>)>> {
+        while let Some(node) = self.path.last_mut() {
+            let (kind, count) = (number(&node.bytes, 8, 2)? as u16, number(&node.bytes, 10, 2)?);
+            if kind != BRANCH && kind != LEAF {
+                return Err(damaged("a tree has a page of another kind"));
+            }
+            if node.next == count as usize {
+                self.path.pop();
+                continue;
+            }
+            let element = HEADER_BYTES + node.next * ELEMENT_BYTES;
+            node.next += 1;
+            let field = |at, size| number(&node.bytes, element + at, size);
+            if kind == BRANCH {
+                let child = field(8, 8)?;
+                self.descend(child)?;
+                continue;
+            }
+            let (start, key_bytes) = (element + field(4, 4)? as usize, field(8, 4)? as usize);
+            let end = start + key_bytes + field(12, 4)? as usize;
+            let pair = node.bytes.get(start..end).filter(|_| start >= node.read_to);
+            let (key, value) =
+                pair.ok_or_else(|| damaged("a leaf is invalid"))?.split_at(key_bytes);
+            node.read_to = end;
+            if self.last_key.replace(key.into()).is_some_and(|last| *last >= *key) {
+                return Err(damaged("its keys are out of order"));
+            }
+            return Ok(Some((key.into(), value.into())));
+        }
+        Ok(None)
+    }
+}
+
+impl<R: Read + Seek> Iterator for Pairs<'_, R> {
+    type Item = io::Result<(Vec<u8>, Vec<u8>)>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        self.advance().inspect_err(|_| self.path.clear()).transpose()
+    }
+}

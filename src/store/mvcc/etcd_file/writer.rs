@@ -1,0 +1,130 @@
+//! Writes the trees of a bbolt file from front to back. It keeps one node of each level.
+
+use std::io;
+
+use super::page::{BRANCH, BUCKET, ELEMENT_BYTES, FREE_LIST, HEADER_BYTES, LEAF, META, Meta};
+
+pub const PAGE_BYTES: usize = 4_096;
+/// bbolt panics when it removes a key below a branch with fewer children.
+const MIN_ELEMENTS: usize = 2;
+
+/// A key and its value. The value in a branch is the child's page number.
+pub type Pair = (Vec<u8>, Vec<u8>);
+
+/// The pairs of one level that are not yet written.
+#[derive(Default)]
+struct Level {
+    pairs: Vec<Pair>,
+    bytes: usize,
+}
+
+fn size_of((key, value): &Pair) -> usize {
+    ELEMENT_BYTES + key.len() + value.len()
+}
+
+pub struct Writer<'a> {
+    out: &'a mut dyn FnMut(&[u8]) -> io::Result<()>,
+    pages: u64,
+    /// The unfinished tree, leaves first.
+    levels: Vec<Level>,
+    /// The flags of its values.
+    flags: u32,
+    buckets: Vec<Pair>,
+}
+
+impl<'a> Writer<'a> {
+    /// Starts a file. Its first pages describe its end, so `meta` must come from a trial run.
+    pub fn new(meta: Meta, out: &'a mut dyn FnMut(&[u8]) -> io::Result<()>) -> io::Result<Self> {
+        let mut writer =
+            Writer { out, pages: 0, levels: Vec::new(), flags: 0, buckets: Vec::new() };
+        for transaction in 0..2 {
+            writer.write(META, 0, &Meta { transaction, ..meta }.encode())?;
+        }
+        writer.write(FREE_LIST, 0, &[])?;
+        Ok(writer)
+    }
+
+    /// Adds a bucket. Its `pairs` must be sorted by key.
+    pub fn bucket(
+        &mut self,
+        name: &str,
+        pairs: impl IntoIterator<Item = io::Result<Pair>>,
+    ) -> io::Result<()> {
+        pairs.into_iter().try_for_each(|pair| self.push(0, pair?))?;
+        let root = self.close_tree()?;
+        self.buckets.push((name.into(), [root.to_le_bytes(), [0; 8]].concat()));
+        Ok(())
+    }
+
+    /// Ends the file, and returns what its first pages must say.
+    pub fn finish(mut self) -> io::Result<Meta> {
+        let mut buckets = std::mem::take(&mut self.buckets);
+        buckets.sort();
+        self.flags = BUCKET;
+        buckets.into_iter().try_for_each(|pair| self.push(0, pair))?;
+        let (root, page_bytes) = (self.close_tree()?, PAGE_BYTES as u64);
+        Ok(Meta { page_bytes, root, free_list: 2, pages: self.pages, transaction: 0 })
+    }
+
+    fn push(&mut self, height: usize, pair: Pair) -> io::Result<()> {
+        if self.levels.len() == height {
+            self.levels.push(Level::default());
+        }
+        let level = &mut self.levels[height];
+        level.bytes += size_of(&pair);
+        level.pairs.push(pair);
+        if level.pairs.len() < 2 * MIN_ELEMENTS || HEADER_BYTES + level.bytes <= PAGE_BYTES {
+            return Ok(());
+        }
+        // Some pairs stay, because they may be all that the level's last node gets.
+        let full = Vec::from_iter(level.pairs.drain(..level.pairs.len() - MIN_ELEMENTS));
+        level.bytes = level.pairs.iter().map(size_of).sum();
+        self.pass_up(height, full)
+    }
+
+    fn pass_up(&mut self, height: usize, mut pairs: Vec<Pair>) -> io::Result<()> {
+        let page = self.node(height, &pairs)?;
+        self.push(height + 1, (pairs.swap_remove(0).0, page.to_le_bytes().into()))
+    }
+
+    /// Writes the last node of each level. Returns the page of the root.
+    fn close_tree(&mut self) -> io::Result<u64> {
+        let mut height = 0;
+        while height + 1 < self.levels.len() {
+            let pairs = std::mem::take(&mut self.levels[height].pairs);
+            self.pass_up(height, pairs)?;
+            height += 1;
+        }
+        let root = std::mem::take(&mut self.levels).pop().unwrap_or_default();
+        self.node(height, &root.pairs)
+    }
+
+    fn node(&mut self, height: usize, pairs: &[Pair]) -> io::Result<u64> {
+        let (mut table, mut data) = (Vec::new(), Vec::new());
+        for (place, (key, value)) in pairs.iter().enumerate() {
+            let offset = ((pairs.len() - place) * ELEMENT_BYTES + data.len()) as u32;
+            data.extend_from_slice(key);
+            if height == 0 {
+                let fields = [self.flags, offset, key.len() as u32, value.len() as u32];
+                table.extend(fields.map(u32::to_le_bytes).as_flattened());
+                data.extend_from_slice(value);
+            } else {
+                table.extend([offset, key.len() as u32].map(u32::to_le_bytes).as_flattened());
+                table.extend_from_slice(value);
+            }
+        }
+        table.append(&mut data);
+        self.write(if height == 0 { LEAF } else { BRANCH }, pairs.len() as u16, &table)
+    }
+
+    /// Returns the number of the first page.
+    fn write(&mut self, kind: u16, count: u16, body: &[u8]) -> io::Result<u64> {
+        let (first, pages) = (self.pages, (HEADER_BYTES + body.len()).div_ceil(PAGE_BYTES));
+        let (counts, further) = ([kind, count].map(u16::to_le_bytes), pages as u32 - 1);
+        let mut bytes =
+            [&first.to_le_bytes(), counts.as_flattened(), &further.to_le_bytes(), body].concat();
+        bytes.resize(pages * PAGE_BYTES, 0);
+        self.pages += pages as u64;
+        (self.out)(&bytes).map(|()| first)
+    }
+}

@@ -1,0 +1,132 @@
+"""Snapshots in both directions between etcd and Laconic."""
+
+import json
+import shutil
+import signal
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from members import Lab, Member, Store, found, initial_cluster, run
+from rpc import ALL, Client, Watch, fails, put
+
+
+def save(member: Member, *flags: str) -> Path:
+    member.etcdctl("snapshot", "save", file := member.lab.folder / f"{member.name}.db", *flags)
+    return file
+
+
+def restored(lab: Lab, store: Store, file: Path) -> Member:
+    """Starts a member from the file. It may not be ready yet."""
+    member = Member(lab, store)
+    if store == "etcd":
+        flags = [it for it in member.command if it.startswith(("--name", "--data", "--initial"))]
+        run("etcdctl", "snapshot", "restore", file, initial_cluster([member]), *flags)
+    member.start(initial_cluster([member]), *[f"--restore={file}"] * (store != "etcd"))
+    member.process.wait_for("ready to serve")
+    return member
+
+
+def content(client: Client, oldest: int, revision: int = 0) -> list[Any]:
+    """All that clients can see: the keys at several revisions, the events, and the leases."""
+    revision = revision or client.call("Range", key=b"a").header.revision
+    at = oldest, (oldest + revision) // 2, revision
+    keys = [list(client.call("Range", revision=it, **ALL).kvs) for it in at]
+    watch = Watch(client, start_revision=oldest + 1, prev_kv=True, **ALL)
+    events = watch.through(revision) if revision > oldest else []
+    events = [event for event in events if event.kv.mod_revision <= revision]
+    leases = [it.ID for it in client.call("LeaseLeases").leases]
+    held = [client.call("LeaseTimeToLive", ID=it, keys=True) for it in leases]
+    return [revision, keys, events, {it.ID: (it.grantedTTL, sorted(it.keys)) for it in held}]
+
+
+def fill(client: Client, turns: int) -> int:
+    """Returns the revision of a deletion in the middle."""
+    client.put_leased(b"leased/%d" % turns, 600)
+    for turn in range(turns):
+        keys = [b"%d/%d" % (turn % 7, number) for number in range(100)]
+        client.call("Txn", success=[put(key, bytes([turn]) * turn * 9) for key in keys])
+        client.put(b"\xff large", bytes([turn]) * 20_000)
+        if turn == turns // 2:
+            deleted = client.call("DeleteRange", key=b"1", range_end=b"3").header.revision
+    client.call("DeleteRange", key=b"0/1")
+    return int(deleted)
+
+
+@pytest.mark.parametrize("compaction", ["none", "middle", "last"])
+def test_keys_history_and_leases_move_in_and_out(lab: Lab, compaction: str) -> None:
+    etcd = lab.single(store="etcd")
+    middle = fill(etcd.client, 40)
+    last = etcd.client.call("Range", key=b"a").header.revision
+    oldest = {"none": 1, "middle": middle, "last": last}[compaction]
+    if oldest > 1:
+        etcd.client.call("Compact", revision=oldest, physical=True)
+    ours = restored(lab, "laconic", save(etcd))
+    ours.restart()
+    assert content(ours.client, oldest) == content(etcd.client, oldest)
+    if oldest > 1:
+        with fails("OUT_OF_RANGE", "compacted"):
+            ours.client.get(b"a", revision=oldest - 1)
+    same = restored(lab, "etcd", save(ours))
+    assert content(same.client, oldest) == content(etcd.client, oldest)
+
+    middle = fill(ours.client, 12)
+    ours.client.call("Compact", revision=middle)
+    file, expected = save(ours), content(ours.client, middle)
+    status = json.loads(run("etcdctl", "snapshot", "status", "-w", "json", file))
+    assert status["revision"] == expected[0]
+    back = restored(lab, "etcd", file)
+    assert content(back.client, middle) == expected
+    assert content(restored(lab, "laconic", file).client, middle) == expected
+    # etcd can change the trees that it did not write.
+    back.client.call("DeleteRange", **ALL)
+    back.client.call("Compact", revision=back.client.put(b"a"), physical=True)
+    run("etcdctl", "snapshot", "status", save(back))
+
+
+def test_empty_store_moves_out_and_in(lab: Lab) -> None:
+    etcd = restored(lab, "etcd", save(lab.single()))
+    assert restored(lab, "laconic", save(etcd)).client.put(b"a") == etcd.client.put(b"a") == 2
+
+
+def test_bumped_revision_is_compacted_and_moves_back(lab: Lab, store: Store) -> None:
+    source = lab.single(store=store)
+    fill(source.client, 8)
+    before = source.client.call("Range", **ALL)
+    bumped = before.header.revision + 10**9
+    members = lab.cluster(
+        f"--restore={save(source)}", "--bump-revision=1000000000", "--mark-compacted"
+    )
+    members[1].restart()
+    for member in members[1], restored(lab, "etcd", save(members[0])):
+        after = member.client.call("Range", **ALL)
+        assert (after.header.revision, after.kvs) == (bumped, before.kvs)
+        watch = Watch(member.client, start_revision=before.header.revision + 1, **ALL)
+        assert watch.next().compact_revision == bumped
+        watch = Watch(member.client, start_revision=bumped, **ALL)
+        assert member.client.put(b"a") == bumped + 1
+        assert [event.kv.key for event in watch.through(bumped + 1)] == [b"a"]
+
+
+def test_copied_database_needs_a_flag_and_a_damaged_snapshot_is_refused(lab: Lab) -> None:
+    etcd = lab.single(store="etcd")
+    etcd.client.put(b"a", b"value")
+    file = save(etcd)
+    etcd.process.signal(signal.SIGTERM)
+    etcd.process.wait()
+    shutil.copy(etcd.folder / "member/snap/db", copy := lab.folder / "db")
+    (damaged := lab.folder / "damaged").write_bytes(file.read_bytes().replace(b"value", b"other"))
+    for cause, flags in {
+        "can lack its latest writes": [f"--restore={copy}"],
+        "SHA-256 does not match": [f"--restore={damaged}"],
+        "is not a file from": [f"--restore={etcd.process.path}"],
+        "need each other": [f"--restore={file}", "--bump-revision=1"],
+        "needs --restore": ["--bump-revision=1", "--mark-compacted"],
+        "too large": [f"--restore={file}", f"--bump-revision={2**63}", "--mark-compacted"],
+    }.items():
+        output = run(*Member(lab).command, *flags, status=2)
+        assert (cause in output, output.count("\n")) == (True, 1), output
+    (member,) = found([Member(lab)], f"--restore={copy}", "--skip-hash-check")
+    assert member.client.get(b"a") == b"value"
+    assert "can lack its latest writes" in member.process.log()
