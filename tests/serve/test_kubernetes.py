@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from budget import Capture, observed, spent, trace_syncs
-from members import HERE, LACONIC, PORTS, Lab, Member, Process, metric, page, run, until
+from members import HERE, LACONIC, PORTS, Lab, Process, metric, page, run, until
 from rpc import ALL, Watch
 
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
@@ -46,15 +46,15 @@ def test_kubernetes_while_a_follower_and_then_the_leader_are_killed(lab: Lab) ->
     assert script.child.wait() == 0, script.log()
 
 
-def start_api_server(lab: Lab, members: list[Member], port: int) -> Process:
+def start_api_server(lab: Lab, urls: list[str], port: int, *more: str) -> Process:
     run("openssl", "genrsa", "-out", lab.folder / "key", "2048")
     (lab.folder / "tokens").write_text('secret,admin,admin,"system:masters"\n')
-    flags = f"""--etcd-servers={",".join(member.url for member in members)} --secure-port={port}
+    flags = f"""--etcd-servers={",".join(urls)} --secure-port={port}
         --bind-address=127.0.0.1 --advertise-address=127.0.0.1 --cert-dir=certs
         --service-cluster-ip-range=10.96.0.0/16 --endpoint-reconciler-type=none
         --service-account-issuer=https://kubernetes.default.svc --service-account-key-file=key
         --service-account-signing-key-file=key --token-auth-file=tokens"""
-    return lab.spawn("api", f"{os.environ['KUBERNETES']}/bin/kube-apiserver", *flags.split())
+    return lab.spawn("api", f"{os.environ['KUBERNETES']}/bin/kube-apiserver", *flags.split(), *more)
 
 
 class Api:
@@ -76,7 +76,7 @@ class Api:
 def test_budget_ranks_the_prefixes_and_agrees_with_a_watch_a_capture_and_strace(lab: Lab) -> None:
     # Heartbeats are rare with this goal, so none crosses an end of the observed period.
     members, port = lab.cluster("--failover-goal=15s"), next(PORTS)
-    server = start_api_server(lab, members, port)
+    server = start_api_server(lab, [member.url for member in members], port)
     until(lambda: Api(port).call("GET", "/readyz"))
     nodes, rewriter = Api(port), Api(port)
     until(lambda: rewriter.call("POST", MAPS, metadata={"name": "flapping"}))

@@ -1,0 +1,56 @@
+# A static pod for one control-plane node, with kubeadm's certificates. Save it as
+# /etc/kubernetes/manifests/etcd.yaml. For several nodes, use the patches in kubeadm/ instead.
+apiVersion: v1
+kind: Pod
+metadata:
+  name: etcd
+  namespace: kube-system
+  labels: {component: etcd, tier: control-plane}
+spec:
+  hostNetwork: true
+  priorityClassName: system-node-critical
+  securityContext: {seccompProfile: {type: RuntimeDefault}}
+  containers:
+    - name: etcd
+      image: localhost/laconic:0.1.0
+      command:
+        - laconic
+        - serve
+        - --data-dir=/var/lib/laconic
+        - --listen-client-urls=https://127.0.0.1:2379
+        - --advertise-client-urls=https://127.0.0.1:2379
+        - --listen-peer-urls=https://127.0.0.1:2380
+        - --initial-advertise-peer-urls=https://127.0.0.1:2380
+        - --listen-metrics-urls=http://127.0.0.1:2381
+        - --cert-file=/etc/kubernetes/pki/etcd/server.crt
+        - --key-file=/etc/kubernetes/pki/etcd/server.key
+        - --trusted-ca-file=/etc/kubernetes/pki/etcd/ca.crt
+        - --client-cert-auth=true
+        - --peer-cert-file=/etc/kubernetes/pki/etcd/peer.crt
+        - --peer-key-file=/etc/kubernetes/pki/etcd/peer.key
+        - --peer-trusted-ca-file=/etc/kubernetes/pki/etcd/ca.crt
+        - --peer-client-cert-auth=true
+      startupProbe:
+        httpGet: {host: 127.0.0.1, port: 2381, path: /livez}
+        failureThreshold: 60
+      livenessProbe:
+        httpGet: {host: 127.0.0.1, port: 2381, path: /livez}
+        timeoutSeconds: 15
+        failureThreshold: 8
+      readinessProbe:
+        httpGet: {host: 127.0.0.1, port: 2381, path: /readyz}
+        timeoutSeconds: 15
+      resources:
+        requests: {cpu: 100m, memory: 100Mi}
+      securityContext:
+        allowPrivilegeEscalation: false
+        capabilities: {drop: [ALL]}
+        readOnlyRootFilesystem: true
+      volumeMounts:
+        - {name: data, mountPath: /var/lib/laconic}
+        - {name: certificates, mountPath: /etc/kubernetes/pki/etcd, readOnly: true}
+  volumes:
+    - name: data
+      hostPath: {path: /var/lib/laconic, type: DirectoryOrCreate}
+    - name: certificates
+      hostPath: {path: /etc/kubernetes/pki/etcd, type: Directory}

@@ -1,0 +1,78 @@
+"""Three machines in namespaces, on which the commands of the guides run as they are written."""
+
+import os
+import re
+from pathlib import Path
+
+import grpc
+
+from members import HERE, LACONIC, ROOT, Lab, Process, run
+from rpc import Client
+
+NAMES = "m1", "m2", "m3"
+
+
+def blocks(guide: str, *headings: str) -> str:
+    """The `sh` blocks of a guide, or of its sections with these headings."""
+    sections = (ROOT / f"docs/{guide}.md").read_text().split("\n## ")
+    chosen = [it for it in sections if not headings or it.partition("\n")[0] in headings]
+    assert len(chosen) >= len(headings), headings
+    return "".join(re.findall(r"^```sh\n(.*?)^```", "\n".join(chosen), re.M | re.S))
+
+
+class Machines:
+    """Each has its own address, /etc, /var/lib, /run and /usr/local/bin."""
+
+    def __init__(self, lab: Lab) -> None:
+        self.lab, folder = lab, lab.folder
+        hosts = [
+            f"10.1.0.{rank + 1} {name} laconic-{rank}.laconic.default.svc"
+            for rank, name in enumerate(NAMES)
+        ]
+        (folder / "hosts").write_text("\n".join(["127.0.0.1 localhost", *hosts, ""]))
+        run("mount", "--bind", folder / "hosts", "/etc/hosts")
+        lab.cleanup.callback(run, "umount", "--lazy", "/etc/hosts")
+        run("ip", "link", "add", "name", "machines", "up", "type", "bridge")
+        lab.cleanup.callback(run, "ip", "link", "delete", "machines")
+        run("ip", "address", "add", "10.1.0.254/24", "dev", "machines")
+        (folder / "laconic").symlink_to(LACONIC)
+        (folder / "deploy").symlink_to(ROOT / "deploy")
+        path = f"{HERE}/machine:{os.environ['PATH']}"
+        self.variables = os.environ | {"PATH": path, "MACHINES": str(folder)}
+        for rank, name in enumerate(NAMES):
+            self.boot(name, f"10.1.0.{rank + 1}/24")
+
+    def boot(self, name: str, address: str) -> None:
+        script = """mount -t tmpfs tmpfs /run; cp -a /etc /run/etc; mount --bind /run/etc /etc
+            for it in /var/lib /usr/local/bin; do mount -t tmpfs -o mode=755 tmpfs $it; done
+            install -d -m 700 -o etcd /var/lib/etcd; echo up; exec sleep 900"""
+        holder = self.lab.spawn(f"machine-{name}", "unshare", "-nm", "sh", "-ec", script)
+        holder.wait_for("up\n")
+        (self.lab.folder / f"{name}.pid").write_text(pid := str(holder.child.pid))
+        pair = f"link add name {name} up master machines type veth peer name wire netns {pid}"
+        run("ip", *pair.split())
+        self.lab.cleanup.callback(run, "ip", "link", "delete", name)
+        self.ssh(name, f"ip link set lo up; ip link set wire up; ip addr add {address} dev wire")
+        self.lab.cleanup.callback(self.crash, name)
+
+    def ssh(self, name: str, command: str, status: int | None = 0) -> str:
+        return run("ssh", name, command, env=self.variables, status=status)
+
+    def spawn(self, name: str, *command: str) -> Process:
+        return self.lab.spawn(name, "ssh", name, "exec", *command, env=self.variables)
+
+    def crash(self, name: str) -> None:
+        """Kills the units that were started on this machine."""
+        self.ssh(name, "for it in /run/*.pid; do [ ! -f $it ] || kill -9 $(cat $it); done", None)
+
+    def shell(self, script: str) -> str:
+        """Runs commands until one fails. Variables and functions last until the next call."""
+        script = f"touch shell; . ./shell\n{script}\n{{ export -p; declare -f; }} >shell"
+        return run("bash", "-eo", "pipefail", "-c", script, cwd=self.lab.folder, env=self.variables)
+
+    def files(self) -> list[Path]:
+        return [self.lab.folder / "pki" / name for name in ("ca.crt", "root.key", "root.crt")]
+
+    def client(self, name: str, port: int = 2379) -> Client:
+        tls = grpc.ssl_channel_credentials(*(file.read_bytes() for file in self.files()))
+        return self.lab.connect(f"{name}:{port}", tls=tls)
