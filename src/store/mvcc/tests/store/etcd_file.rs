@@ -65,7 +65,7 @@ fn damage_to_the_start_of_any_page_never_panics() {
 #[test]
 fn a_branch_that_is_its_own_child_is_refused() {
     let mut file = file_of(&Head::default(), &versions(12, 1_500)).unwrap();
-    let branch = file.chunks_mut(4_096).find(|page| page[8..12] == [1, 0, 3, 0]).unwrap();
+    let branch = file.chunks_mut(4_096).find(|page| page[8..10] == [1, 0]).unwrap();
     branch.copy_within(..8, 24);
     assert!(read(&file).unwrap_err().to_string().contains("not a part of its tree"));
 }
