@@ -225,6 +225,22 @@ def test_trace_is_fetched_afterwards_with_aligned_clocks_and_spans(lab: Lab) -> 
     assert int(received[1]) >= 20 * 4
 
 
+def test_trace_after_the_election_has_the_roles_and_loses_no_request(lab: Lab) -> None:
+    leader, *others = members = lab.cluster()
+    file, term = lab.folder / "trace.json", leader.client.call("Status").raftTerm
+    time.sleep(4)
+    for member in members:
+        member.client.put(b"a")
+        member.client.get(b"a")
+    run(LACONIC, "trace", f"--endpoints={leader.url}", "--last=3s", "-o", file)
+    events = json.loads(file.read_text())["traceEvents"]
+    tracks = {it["tid"]: it["args"]["name"] for it in events if it.get("name") == "thread_name"}
+    roles = {(tracks[it["tid"]], it["name"]) for it in events if it.get("cat") == "role"}
+    expected = {(f"{member.name} role", f"follower of term {term}") for member in others}
+    assert roles == expected | {(f"{leader.name} role", f"leader of term {term}")}
+    assert not {"lost: never completed", "lost: answers never received"} & set(tracks.values())
+
+
 def test_trace_keeps_requests_that_overlap(lab: Lab) -> None:
     member, file = lab.single("--spans=1"), lab.folder / "trace.json"
     for answer in [member.client.method("Put").future({"key": b"/a/b"}) for _ in range(30)]:

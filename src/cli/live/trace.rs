@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use laconic_instruments::trace::SpanFile;
-use laconic_raft::{Member, Micros};
-use laconic_records::Record;
+use laconic_raft::{Event, Kind, Member, Micros};
+use laconic_records::{Fact, Record};
 use laconic_store_budget::{Span, offsets};
 use serde_json::json;
 
@@ -61,9 +61,27 @@ fn span_file(rank: u8, spans: &[&Span], at: impl Fn(Micros) -> Option<Micros>) -
     SpanFile::open(Box::new(std::io::Cursor::new(file)), 0).ok().flatten()
 }
 
+/// An event that gives a member the role that it had before the record `first` of its `ring`. The
+/// real one may be long gone, but appends show the role too.
+fn role_before(ring: &[Record], first: usize) -> Option<Event> {
+    let (before, after) = ring.split_at(first);
+    before.iter().rev().chain(after).find_map(|record| match record.fact {
+        Fact::Sent { kind: Kind::Append, term, .. } => {
+            Some(Event::BecameLeader { term, heard_commit: 0, opened: 0 })
+        }
+        Fact::Received { kind: Kind::Append, term, .. }
+        | Fact::State(Event::TermStarted { term } | Event::SteppedDown { term, .. }) => {
+            Some(Event::TermStarted { term })
+        }
+        Fact::State(event @ Event::BecameCandidate { .. }) => Some(event),
+        _ => None,
+    })
+}
+
 pub fn trace(endpoints: &Endpoints, last: Duration) -> Result<Recent, Failure> {
     let remote = find(endpoints)?;
-    let ((rings, problems), (all, _)) = (remote.records(), remote.observe(true, None));
+    // The records are fetched last, so that they cover all spans.
+    let ((all, _), (rings, problems)) = (remote.observe(true, None), remote.records());
     let guesses =
         BTreeMap::from_iter(all.iter().map(|one| (Member(one.rank), one.started_us as i64)));
     let offsets = offsets(&rings.concat(), &guesses);
@@ -72,8 +90,7 @@ pub fn trace(endpoints: &Endpoints, last: Duration) -> Result<Recent, Failure> {
     let end = end.ok_or_else(|| Failure::environment(problems.join("; ")))?;
     // A full ring has lost the other ends of older messages. A member's first record is its start.
     let firsts = || rings.iter().filter_map(|ring| ring.first());
-    let has_wrapped =
-        |record: &&Record| !matches!(record.fact, laconic_records::Fact::Began { .. });
+    let has_wrapped = |record: &&Record| !matches!(record.fact, Fact::Began { .. });
     let known =
         firsts().filter(has_wrapped).filter_map(|first| aligned(first.source, first.at)).max();
     let known = known.or(firsts().filter_map(|first| aligned(first.source, first.at)).min());
@@ -83,7 +100,13 @@ pub fn trace(endpoints: &Endpoints, last: Duration) -> Result<Recent, Failure> {
         .iter()
         .flatten()
         .filter_map(|record| Some(Record { at: shifted(record.source, record.at)?, ..*record }));
-    let mut records = Vec::from_iter(records);
+    let roles = rings.iter().filter_map(|ring| {
+        let first = ring.partition_point(|record| shifted(record.source, record.at).is_none());
+        let source = ring.first().filter(|it| first > 0 || has_wrapped(it))?.source;
+        let facts = [Fact::Woken, Fact::State(role_before(ring, first)?)];
+        Some(facts.map(|fact| Record { at: Micros(0), source, fact }))
+    });
+    let mut records = Vec::from_iter(roles.flatten().chain(records));
     records.sort_by_key(|record| (record.at, record.source));
     let spans = all.iter().flat_map(|one| {
         let at = |at| shifted(Member(one.rank), at);

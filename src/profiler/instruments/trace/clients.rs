@@ -81,6 +81,10 @@ impl Clients {
         slice: &mut Slice,
         chrome: &mut ChromeFile<W>,
     ) {
+        // The clients of a served cluster leave no history, so no answer can count as lost.
+        if self.requests.is_empty() {
+            return;
+        }
         let arrow = chrome.new_arrow("answer", outcome.name());
         slice.tips.push(Tip { arrow: arrow.clone(), starts: true });
         let found = self.find(request);

@@ -104,7 +104,8 @@ impl ReplicaTracks {
                 Fact::Taken { client, request, index, .. } => {
                     begun.push(Waiting::Entry(index));
                     let put = Waiting::Request(client, request);
-                    if !begun.contains(&put) {
+                    // A forwarded put waits at the member that will answer it.
+                    if !begun.contains(&put) && self.waiting.contains_key(&put) {
                         // The put was held. It has waited until here, and goes on waiting.
                         self.end_waiting(|waiting| *waiting == put, &mut slice);
                         begun.push(put);
