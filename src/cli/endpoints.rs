@@ -23,6 +23,12 @@ pub struct Endpoints {
     /// Its private key
     #[arg(long, value_name = "FILE", env = "ETCDCTL_KEY")]
     pub key: Option<PathBuf>,
+    /// A user with the role root, if authentication is on
+    #[arg(long, value_name = "NAME[:PASSWORD]", env = "ETCDCTL_USER", hide_env_values = true)]
+    pub user: Option<String>,
+    /// Its password
+    #[arg(long, value_name = "TEXT", env = "ETCDCTL_PASSWORD", hide_env_values = true)]
+    pub password: Option<String>,
 }
 
 impl Endpoints {

@@ -136,7 +136,11 @@ impl Folder {
         }
         if let Some(above) = path.parent().filter(|above| !above.as_os_str().is_empty()) {
             // The folder's own name must survive a crash too.
-            File::open(above).and_then(|above| above.sync_all()).map_err(failed)?;
+            match File::open(above) {
+                // Whoever may not list the parent has not made this folder in it.
+                Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {}
+                opened => opened.and_then(|above| above.sync_all()).map_err(failed)?,
+            }
         }
         Ok(Folder::new(path.to_owned(), folder))
     }

@@ -10,6 +10,12 @@ pub fn find(flags: &Endpoints) -> Result<Remote, Failure> {
         return Err(Failure::input("--cert and --key need each other"));
     }
     let identity = flags.cert.clone().zip(flags.key.clone());
-    let credentials = Credentials { authorities: flags.cacert.clone(), identity };
+    let login = flags.user.as_ref().map(|user| match &flags.password {
+        Some(password) => Some((user.clone(), password.clone())),
+        None => user.split_once(':').map(|(name, password)| (name.into(), password.into())),
+    });
+    let missing = || Failure::input("--user needs NAME:PASSWORD, or --password");
+    let login = login.map(|login| login.ok_or_else(missing)).transpose()?;
+    let credentials = Credentials { authorities: flags.cacert.clone(), identity, login };
     Ok(Remote::find(&flags.endpoints, &credentials)?)
 }

@@ -115,4 +115,18 @@ pub enum Error {
     InvalidAuthChange,
     #[error("etcdserver: revision of auth store is old")]
     OldAuthRevision,
+    #[error("auth: authentication failed, password was given for no password user")]
+    NoPasswordUser,
+    #[error("bcrypt: password length exceeds 72 bytes")]
+    PasswordTooLong,
+    #[error("auth: token signing error")]
+    CannotSign,
+    #[error("etcdserver: the first user or role needs all members to be running and upgraded")]
+    NotUpgraded,
+    #[error("RangeStream does not support custom sort orders")]
+    StreamIsSorted,
+    #[error("RangeStream does not support revision filters")]
+    StreamIsFiltered,
+    #[error("unknown service")]
+    UnknownService,
 }

@@ -1,4 +1,4 @@
-//! A client's connection. One port serves both gRPC and plain HTTP.
+//! A client's connection. One port serves gRPC, the JSON gateway and plain HTTP.
 
 use std::convert::Infallible;
 use std::io::{self, Cursor};
@@ -7,17 +7,23 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use hyper::Request;
 use hyper::body::Incoming;
 use hyper::header::CONTENT_TYPE;
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
+use hyper::{Request, StatusCode};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use laconic_mvcc::Error;
+use laconic_mvcc::state::Need;
 use metrics_exporter_prometheus::PrometheusHandle;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
+use tonic::Status;
+use tonic::body::Body;
 
+use crate::gateway::{self, browsers};
+use crate::grpc::access::{self, CREDENTIALS, Credentials};
 use crate::handle::Handle;
 use crate::listen::{Caller, Connection, HANDSHAKE_TIMEOUT, Stream};
 use crate::{authority, explain, grpc, pages};
@@ -49,6 +55,8 @@ struct Session {
     site: Site,
     /// The client's name.
     client: Arc<str>,
+    credentials: Credentials,
+    is_tls: bool,
     backlog: grpc::Backlog,
     /// Whether this connection serves calls that need a quorum. The first such call decides.
     is_admitted: OnceLock<bool>,
@@ -68,9 +76,12 @@ impl Site {
         let Some(Ok(Ok(_))) = leave.run_until_cancelled(start).await else { return };
         let (input, output) = tokio::io::split(connection);
         let input = Cursor::new(first).chain(input);
+        let user = caller.common_name().filter(|_| self.handle.flags.client_cert_auth);
         let session = Arc::new(Session {
             site: self,
             client: caller.name().into(),
+            credentials: Credentials::new(caller.address, user),
+            is_tls: caller.is_tls,
             backlog: grpc::Backlog::new(),
             is_admitted: OnceLock::new(),
             has_backup: AtomicBool::new(false),
@@ -120,9 +131,10 @@ impl Session {
                 return Ok(());
             }
         }
+        let streams = self.site.handle.flags.max_concurrent_streams;
         let mut builder = http2::Builder::new(TokioExecutor::new());
         builder
-            .max_concurrent_streams(self.site.handle.flags.max_concurrent_streams)
+            .max_concurrent_streams((streams > 0).then_some(streams))
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .max_pending_accept_reset_streams(MAX_RESETS)
             .max_local_error_reset_streams(MAX_RESETS);
@@ -151,25 +163,60 @@ impl Session {
         self: Arc<Self>,
         request: Request<Incoming>,
     ) -> Result<grpc::Answer, Infallible> {
-        let Site { handle, series, has_grpc, .. } = &self.site;
-        // These name keys, so they are only for clients that could read them with gRPC. A web page
-        // cannot use HTTP/2 without TLS.
-        let may_read_keys = *has_grpc && request.version() == hyper::Version::HTTP_2;
-        if may_read_keys && [explain::OBSERVATION, explain::RECORDS].contains(&request.uri().path())
-        {
-            return Ok(explain::answer(handle, request.uri()).await);
-        }
+        let Site { handle, has_grpc, .. } = &self.site;
         let kind = request.headers().get(CONTENT_TYPE);
-        if !has_grpc || !kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc")) {
-            return Ok(pages::answer(handle, series, request.uri(), request.headers()).await);
+        let is_grpc =
+            *has_grpc && kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
+        // A page can make this call only at its own origin, and over HTTP/2 only with TLS. The
+        // certificate then keeps it from passing a member off as that origin.
+        if is_grpc && request.version() == hyper::Version::HTTP_2 {
+            return Ok(self.call(request).await);
         }
-        let path = request.uri().path();
+        let origin = browsers::allowed_origin(&handle.flags, request.headers());
+        let mut answer = match browsers::intercept(&handle.flags, self.is_tls, &request) {
+            Some(answer) => answer,
+            None if is_grpc => Box::pin(self.call(request)).await,
+            None => Box::pin(self.answer_http(request)).await,
+        };
+        origin.into_iter().for_each(|origin| browsers::allow(origin, answer.headers_mut()));
+        Ok(answer)
+    }
+
+    async fn call(&self, request: Request<Incoming>) -> grpc::Answer {
+        let (handle, path) = (&self.site.handle, request.uri().path());
         if grpc::needs_no_quorum(path) {
             self.has_backup.fetch_or(path.ends_with("/Snapshot"), Ordering::Relaxed);
         } else if !self.is_admitted.get_or_init(|| handle.view().is_ready) {
-            return Ok(self.send_elsewhere(&request).await);
+            return self.send_elsewhere(&request).await;
         }
-        Ok(grpc::route(handle.clone(), &self.client, &self.backlog, request).await)
+        let request = request.map(Body::new);
+        grpc::route(handle.clone(), &self.client, &self.credentials, &self.backlog, request).await
+    }
+
+    async fn answer_http(&self, request: Request<Incoming>) -> grpc::Answer {
+        let (Site { handle, series, has_grpc, .. }, path) = (&self.site, request.uri().path());
+        // These name keys, so they are only for clients that could read all with gRPC. A web page
+        // cannot use HTTP/2 without TLS.
+        let may_read_keys = *has_grpc && request.version() == hyper::Version::HTTP_2;
+        if may_read_keys && [explain::OBSERVATION, explain::RECORDS].contains(&path) {
+            let credentials = self.credentials.with(request.headers());
+            return match CREDENTIALS.scope(credentials, access::require(handle, Need::Root)).await {
+                Ok(_) => explain::answer(handle, request.uri()).await,
+                Err(error) => pages::text(StatusCode::FORBIDDEN, error),
+            };
+        }
+        let has_gateway = *has_grpc && handle.flags.enable_grpc_gateway;
+        let Some(method) = gateway::method(path).filter(|_| has_gateway) else {
+            return pages::answer(handle, series, request.uri(), request.headers()).await;
+        };
+        let call = async |request| {
+            if !handle.view().is_ready && !grpc::needs_no_quorum(&method.path) {
+                return Status::unavailable(Error::NoLeader.to_string()).into_http();
+            }
+            let Session { client, credentials, backlog, .. } = self;
+            grpc::route(handle.clone(), client, credentials, backlog, request).await
+        };
+        gateway::answer(method, request, grpc::max_message_bytes(handle), call).await
     }
 
     /// Makes the client leave this connection and repeat its call, even if that is a write. gRPC

@@ -16,6 +16,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::account::{self, Account, Profiler};
+use crate::auth::{Passwords, Tokens};
 use crate::failure::Failure;
 use crate::flags::Flags;
 use crate::identity::Identity;
@@ -106,6 +107,8 @@ pub struct Handle {
     pub events: mpsc::Sender<Event>,
     pub views: watch::Receiver<Arc<View>>,
     pub request_timeout: Duration,
+    pub passwords: Passwords,
+    pub tokens: Tokens,
     /// Room for watchers.
     pub watchers: Semaphore,
     /// Room for reads that may take long. Each holds its result in memory.

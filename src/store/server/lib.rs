@@ -5,13 +5,15 @@
 //!   `stop` ends it.
 //! - `driver` runs the member's `Node` on a thread that it shares only with `peers`. `workers`
 //!   write to the disk and apply entries on their own threads.
-//! - `clients` accepts connections on other threads, and passes requests to `grpc` and `pages`.
+//! - `clients` accepts connections on other threads, and passes requests to `grpc`, the JSON
+//!   `gateway` and `pages`. `auth` checks passwords and tokens.
 //!   They reach the driver through a `handle`, and read from immutable views of the state.
 //! - `tls` and `listen` secure the ports, and `observe` feeds the instruments. `exemplars` adds
 //!   to etcd's histograms.
 //! - Each call has an `account`. `explain` hands out their sums, and `remote` fetches them.
 
 mod account;
+mod auth;
 mod authority;
 mod bootstrap;
 mod clients;
@@ -22,16 +24,19 @@ mod explain;
 mod failure;
 mod flags;
 mod founding;
+mod gateway;
 mod grpc;
 mod handle;
 mod identity;
 mod lag;
 mod listen;
+mod logging;
 mod observe;
 mod pages;
 mod peers;
 mod remote;
 mod restore;
+mod series;
 mod serve;
 mod stop;
 mod tls;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::fmt::Display;
 use std::io::{self, ErrorKind};
-use std::net::{IpAddr, ToSocketAddrs};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -15,8 +15,8 @@ use tokio::task::JoinHandle;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 
 use crate::failure::Failure;
-use crate::flags::Url;
-use crate::tls::{Tls, common_name};
+use crate::flags::{Flags, Url};
+use crate::tls::{Tls, der};
 
 /// How long a new connection may take for its first byte and its handshake.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -34,15 +34,19 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 /// The other end of an accepted connection.
 pub struct Caller {
     pub address: IpAddr,
+    pub is_tls: bool,
     /// Its certificate, which a trusted authority has signed.
     pub certificate: Option<CertificateDer<'static>>,
 }
 
 impl Caller {
+    pub fn common_name(&self) -> Option<String> {
+        self.certificate.as_ref().and_then(der::common_name).filter(|name| !name.is_empty())
+    }
+
     /// The name in its certificate, or else its address.
     pub fn name(&self) -> String {
-        let named = self.certificate.as_ref().and_then(common_name).filter(|name| !name.is_empty());
-        named.unwrap_or_else(|| self.address.to_canonical().to_string())
+        self.common_name().unwrap_or_else(|| self.address.to_string())
     }
 }
 
@@ -71,14 +75,33 @@ pub struct Port {
     tls: Option<Arc<Tls>>,
 }
 
+fn listen(address: SocketAddr, shares_port: bool) -> io::Result<TcpListener> {
+    let bind = |socket: TcpSocket, address| {
+        socket.set_reuseaddr(true)?;
+        socket.set_reuseport(shares_port)?;
+        socket.bind(address)?;
+        socket.listen(4_096)
+    };
+    // As in Go, `0.0.0.0` and `[::]` both mean all addresses of both families.
+    if address.ip().is_unspecified()
+        && let Ok(socket) = TcpSocket::new_v6()
+        && sockopt::set_ipv6_v6only(&socket, false).is_ok()
+    {
+        return bind(socket, (Ipv6Addr::UNSPECIFIED, address.port()).into());
+    }
+    bind(if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?, address)
+}
+
 /// Opens the `urls` of `flag` in the current runtime.
 pub fn open(
     flag: &str,
     urls: &[Url],
     tls: Option<&Arc<Tls>>,
-    allow_plaintext: bool,
+    flags: &Flags,
 ) -> Result<Vec<Port>, Failure> {
-    let open = |url: &Url| {
+    let allow_plaintext = flags.allow_plaintext || flag == "--listen-metrics-urls";
+    let mut opened = BTreeSet::new();
+    let mut open = |url: &Url| {
         let place = format!("{flag} {url}");
         let addresses = (url.host.as_str(), url.port)
             .to_socket_addrs()
@@ -98,16 +121,16 @@ pub fn open(
                 "anyone on the network could change the data: use https, or add --allow-plaintext",
             ));
         }
-        let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() };
-        let listener = socket.and_then(|socket| {
-            socket.set_reuseaddr(true)?;
-            socket.bind(address)?;
-            socket.listen(4_096)
-        });
+        // Several URLs may name one address.
+        let ip = Some(address.ip()).filter(|ip| !ip.is_unspecified());
+        if !opened.insert((ip, address.port(), url.is_tls)) {
+            return Ok(None);
+        }
+        let listener = listen(address, flags.socket_reuse_port);
         let listener = listener.map_err(|error| Failure::environment(place, error))?;
-        Ok(Port { listener, tls: tls.filter(|_| url.is_tls).cloned() })
+        Ok(Some(Port { listener, tls: tls.filter(|_| url.is_tls).cloned() }))
     };
-    urls.iter().map(open).collect()
+    urls.iter().filter_map(|url| open(url).transpose()).collect()
 }
 
 impl Port {
@@ -156,7 +179,7 @@ impl Port {
     async fn next(&self) -> (TcpStream, IpAddr) {
         loop {
             if let Ok((stream, from)) = self.listener.accept().await {
-                return (stream, from.ip());
+                return (stream, from.ip().to_canonical());
             }
             // The process is out of file descriptors, or the client has left.
             tokio::time::sleep(Duration::from_millis(50)).await;
@@ -170,9 +193,10 @@ async fn run<F: Future<Output = ()>>(
     tls: Option<Arc<Tls>>,
     serve: impl FnOnce(Connection, Caller) -> F,
 ) {
+    let is_tls = tls.is_some();
     let secured = tokio::time::timeout(HANDSHAKE_TIMEOUT, secure(stream, tls, address)).await;
     if let Ok(Some((connection, certificate))) = secured {
-        serve(connection, Caller { address, certificate }).await;
+        serve(connection, Caller { address, is_tls, certificate }).await;
     }
 }
 
@@ -194,7 +218,9 @@ async fn secure(
                     stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
                 return Some((Box::new(stream), certificate));
             }
-            Err(error) if error.kind() == ErrorKind::InvalidData => reject("tls", from, error),
+            Err(error) if error.kind() == ErrorKind::InvalidData => {
+                reject("tls", from, error.to_string().trim_start_matches("unexpected error: "))
+            }
             Err(_) => {}
         },
     }

@@ -5,17 +5,28 @@ use hyper::{HeaderMap, Response, StatusCode, Uri};
 use laconic_instruments::metrics::exposition::{Format, add_name, as_open_metrics};
 use laconic_instruments::scrape::wanted_format;
 use laconic_mvcc::api::alarm;
+use metrics::{counter, gauge};
 use metrics_exporter_prometheus::PrometheusHandle;
 use serde_json::json;
 use tonic::body::Body;
 
 use crate::account::name_of;
-use crate::flags::ETCD_VERSION;
+use crate::flags::{ETCD_MINOR_VERSION, ETCD_VERSION};
 use crate::handle::{Event, Handle};
+use crate::series::{HEALTHY, UNHEALTHY};
 use crate::{exemplars, explain};
 
 const JSON: &str = "application/json";
 const TEXT: &str = "text/plain; charset=utf-8";
+const LIVE: [&str; 1] = ["serializable_read"];
+const READY: [&str; 4] =
+    ["data_corruption", "serializable_read", "linearizable_read", "non_learner"];
+
+pub fn text(status: StatusCode, body: impl ToString) -> Response<Body> {
+    let mut response = page(true, TEXT, body);
+    *response.status_mut() = status;
+    response
+}
 
 fn page(is_good: bool, kind: &'static str, body: impl ToString) -> Response<Body> {
     let mut response = Response::new(Body::new(body.to_string()));
@@ -38,21 +49,24 @@ pub async fn answer(
     match uri.path() {
         "/health" => {
             let reason = health(handle, uri).await.err().unwrap_or_default();
+            (if reason.is_empty() { &HEALTHY } else { &UNHEALTHY }).add(1);
             page(
                 reason.is_empty(),
                 JSON,
                 json!({"health": reason.is_empty().to_string(), "reason": reason}),
             )
         }
-        "/livez" | "/healthz" => checks(handle, uri, &["serializable_read"]).await,
-        "/readyz" => {
-            checks(handle, uri, &["data_corruption", "serializable_read", "linearizable_read"])
-                .await
-        }
-        "/version" => page(true, JSON, json!({"etcdserver": ETCD_VERSION, "etcdcluster": "3.5.0"})),
+        "/livez" | "/healthz" => checks(handle, uri, &LIVE).await,
+        "/readyz" => checks(handle, uri, &READY).await,
+        "/version" => page(
+            true,
+            JSON,
+            json!({"etcdserver": ETCD_VERSION, "etcdcluster": format!("{ETCD_MINOR_VERSION}.0"), "storage": ETCD_VERSION}),
+        ),
         path @ ("/metrics" | "/status") => match handle.ask(Event::Observe).await {
             Ok((status, _)) if path == "/status" => page(true, JSON, status),
             Ok((_, own)) => {
+                crate::series::publish(handle);
                 let (format, others) =
                     (wanted_format(headers), series.render() + &explain::named_series(handle));
                 let (mut own, view) = (own.render(format), handle.view());
@@ -68,13 +82,14 @@ pub async fn answer(
             }
             Err(error) => page(false, TEXT, error),
         },
-        _ => {
-            let known = "/health, /livez, /readyz, /version, /status and /metrics";
-            let mut response =
-                page(false, TEXT, format!("not found: HTTP serves {known}; use gRPC for keys\n"));
-            *response.status_mut() = StatusCode::NOT_FOUND;
-            response
-        }
+        path => match path.rsplit_once('/') {
+            Some(("/livez", name)) if LIVE.contains(&name) => checks(handle, uri, &[name]).await,
+            Some(("/readyz", name)) if READY.contains(&name) => checks(handle, uri, &[name]).await,
+            _ => {
+                let known = "/health, /livez, /readyz, /version, /status, /metrics and the v3 API";
+                text(StatusCode::NOT_FOUND, format!("not found: HTTP serves {known}\n"))
+            }
+        },
     }
 }
 
@@ -96,6 +111,9 @@ async fn check(handle: &Handle, name: &str) -> Result<(), String> {
         "data_corruption" if handle.view().state.has_alarm(alarm::CORRUPT) => {
             return Err("ALARM CORRUPT".into());
         }
+        "non_learner" if handle.view().is_learner(handle.identity.member_id) => {
+            return Err("not supported for learner".into());
+        }
         "linearizable_read" if handle.stopping.is_cancelled() => return Err("STOPPING".into()),
         "linearizable_read" if handle.view().leader.is_none() => {
             return Err("RAFT NO LEADER".into());
@@ -114,6 +132,11 @@ async fn checks(handle: &Handle, uri: &Uri, names: &[&str]) -> Response<Body> {
     for name in names.iter().filter(|name| !has(uri, "exclude", name)) {
         let result = check(handle, name).await;
         is_good &= result.is_ok();
+        let kind = if uri.path().starts_with("/readyz") { "readyz" } else { "livez" };
+        let labels = [("type", kind.to_owned()), ("name", name.to_string())];
+        gauge!("etcd_server_healthcheck", &labels).set(u8::from(result.is_ok()));
+        let status = ("status", if result.is_ok() { "success" } else { "error" }.to_owned());
+        counter!("etcd_server_healthchecks_total", &[&labels[..], &[status]].concat()).increment(1);
         lines += &result.map_or_else(
             |cause| format!("[-]{name} failed: {cause}\n"),
             |()| format!("[+]{name} ok\n"),

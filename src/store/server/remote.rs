@@ -4,48 +4,59 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use laconic_mvcc::api::{AuthenticateRequest, AuthenticateResponse, Bytes};
 use laconic_records::{Record, frame};
 use laconic_store_budget::Observation;
+use prost::Message;
 use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinSet;
 use tokio_rustls::TlsConnector;
+use tonic::{Code, Status};
 
 use crate::explain::{OBSERVATION, RECORDS};
 use crate::failure::Failure;
 use crate::flags::Url;
 use crate::listen::Connection;
-use crate::tls;
+use crate::{gateway, tls};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Counting the storage of a large state takes a while.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_ANSWER_BYTES: usize = 64 << 20;
 
-/// The files of etcdctl's `--cacert`, `--cert` and `--key`.
+/// The files of etcdctl's `--cacert`, `--cert` and `--key`, and its `--user`.
 #[derive(Debug, Default)]
 pub struct Credentials {
     /// The authorities that sign the members' certificates.
     pub authorities: Option<PathBuf>,
     /// The client's certificate and its key.
     pub identity: Option<(PathBuf, PathBuf)>,
+    /// A user with the role `root`, and its password.
+    pub login: Option<(String, String)>,
 }
 
 /// The members of a running cluster.
 pub struct Remote {
     runtime: Runtime,
-    connector: Option<TlsConnector>,
+    access: Access,
     cluster: String,
     /// The name of each member, and its URL if that is known.
     members: BTreeMap<u8, (String, Option<Url>)>,
 }
 
+/// How to get into a member.
+#[derive(Clone)]
+struct Access {
+    connector: Option<TlsConnector>,
+    /// The request for a token, as a gRPC frame.
+    login: Option<Bytes>,
+}
+
+type Sender = h2::client::SendRequest<Bytes>;
 type Error = Box<dyn std::error::Error + Send + Sync>;
 
-async fn open(
-    url: &Url,
-    connector: Option<TlsConnector>,
-) -> Result<h2::client::SendRequest<&'static [u8]>, Error> {
+async fn open(url: &Url, connector: Option<TlsConnector>) -> Result<Sender, Error> {
     let stream = TcpStream::connect((url.host.as_str(), url.port)).await?;
     let stream: Connection = match connector.filter(|_| url.is_tls) {
         Some(connector) => Box::new(connector.connect(url.host.clone().try_into()?, stream).await?),
@@ -62,25 +73,53 @@ async fn open(
     Ok(sender.ready().await?)
 }
 
-async fn get(url: Url, connector: Option<TlsConnector>, path: String) -> Result<Vec<u8>, String> {
-    let read = async {
-        let opened = tokio::time::timeout(CONNECT_TIMEOUT, open(&url, connector)).await;
-        let mut sender = opened.map_err(|_| "it does not answer")??;
-        let request = hyper::Request::get(format!("{url}{path}")).body(())?;
-        let response = sender.send_request(request, true)?.0.await?;
-        if !response.status().is_success() {
-            let status = response.status();
-            return Err(format!("it answers {status}; is it a current version of Laconic?").into());
+async fn read_body(mut body: h2::RecvStream) -> Result<Vec<u8>, Error> {
+    let mut bytes = Vec::new();
+    while let Some(chunk) = body.data().await.transpose()? {
+        body.flow_control().release_capacity(chunk.len())?;
+        bytes.extend(chunk);
+        if bytes.len() > MAX_ANSWER_BYTES {
+            return Err("its answer is too large".into());
         }
-        let (mut body, mut bytes) = (response.into_body(), Vec::new());
-        while let Some(chunk) = body.data().await.transpose()? {
-            body.flow_control().release_capacity(chunk.len())?;
-            bytes.extend(chunk);
-            if bytes.len() > MAX_ANSWER_BYTES {
-                return Err("its answer is too large".into());
+    }
+    Ok(bytes)
+}
+
+/// A token; `None` if authentication is off.
+async fn log_in(url: &Url, sender: &mut Sender, login: Bytes) -> Result<Option<String>, Error> {
+    let request = hyper::Request::post(format!("{url}/etcdserverpb.Auth/Authenticate"));
+    let request = request.header("content-type", "application/grpc").body(())?;
+    let (response, mut output) = sender.send_request(request, false)?;
+    output.send_data(login, true)?;
+    let (head, body) = response.await?.into_parts();
+    match Status::from_header_map(&head.headers) {
+        Some(status) if status.code() == Code::FailedPrecondition => Ok(None),
+        Some(status) => Err(status.message().into()),
+        None => {
+            let frame = read_body(body).await?;
+            Ok(Some(AuthenticateResponse::decode(frame.get(5..).unwrap_or_default())?.token))
+        }
+    }
+}
+
+async fn get(url: Url, access: Access, path: String) -> Result<Vec<u8>, String> {
+    let read = async {
+        let opened = tokio::time::timeout(CONNECT_TIMEOUT, open(&url, access.connector)).await;
+        let mut sender = opened.map_err(|_| "it does not answer")??;
+        let mut request = hyper::Request::get(format!("{url}{path}"));
+        if let Some(login) = access.login
+            && let Some(token) = log_in(&url, &mut sender, login).await?
+        {
+            request = request.header("token", token);
+        }
+        let response = sender.ready().await?.send_request(request.body(())?, true)?.0.await?;
+        match response.status() {
+            status if status.is_success() => read_body(response.into_body()).await,
+            hyper::StatusCode::FORBIDDEN => Err("this needs the role root: see --user".into()),
+            status => {
+                Err(format!("it answers {status}; is it a current version of Laconic?").into())
             }
         }
-        Ok::<_, Error>(bytes)
     };
     let read = tokio::time::timeout(ANSWER_TIMEOUT, read).await;
     let read = read.unwrap_or_else(|_| Err("it does not answer".into()));
@@ -114,8 +153,12 @@ impl Remote {
                 url.map_err(|cause| Failure::input(format!("--endpoints {endpoint}"), cause))?,
             );
         }
+        let login = credentials.login.clone();
+        let login = login.map(|(name, password)| AuthenticateRequest { name, password });
+        let access =
+            Access { connector, login: login.map(|it| gateway::frame(&it.encode_to_vec())) };
         let mut remote =
-            Remote { runtime, connector, cluster: String::new(), members: BTreeMap::new() };
+            Remote { runtime, access, cluster: String::new(), members: BTreeMap::new() };
         let mut failures = Vec::new();
         let answers = remote.get_all(urls.iter().map(|url| (url.clone(), OBSERVATION.into())));
         for (url, answer) in urls.into_iter().zip(answers) {
@@ -154,7 +197,7 @@ impl Remote {
         self.runtime.block_on(async {
             let mut tasks = JoinSet::new();
             for (place, (url, path)) in requests.enumerate() {
-                let answer = get(url, self.connector.clone(), path);
+                let answer = get(url, self.access.clone(), path);
                 tasks.spawn(async move { (place, answer.await) });
             }
             let mut answers = tasks.join_all().await;

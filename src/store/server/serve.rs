@@ -16,9 +16,9 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit, umask};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::Instant;
-use tracing::Level;
 
 use crate::account::Profiler;
+use crate::auth::{Passwords, Tokens};
 use crate::clients::Site;
 use crate::compactor::Retention;
 use crate::driver::{Driver, view_of};
@@ -30,7 +30,7 @@ use crate::observe::{self, Instruments};
 use crate::peers::Peers;
 use crate::tls::Tls;
 use crate::workers::Workers;
-use crate::{bootstrap, explain, listen, stop};
+use crate::{bootstrap, explain, listen, logging, stop};
 
 /// The most connections on the peer ports, and on the metrics ports.
 const OTHER_CONNECTIONS: usize = 128;
@@ -54,7 +54,7 @@ pub fn serve(arguments: &[String]) -> Result<(), Failure> {
     };
     // Everything that a member writes is private.
     umask(Mode::RWXG | Mode::RWXO);
-    start_logging(flags.log_level.parse().unwrap_or(Level::ERROR));
+    logging::start(&flags)?;
     warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     let failed = |error| Failure::environment("cannot start threads", error);
     let core = Builder::new_current_thread().enable_all().build().map_err(failed)?;
@@ -65,23 +65,6 @@ pub fn serve(arguments: &[String]) -> Result<(), Failure> {
     std::thread::sleep(Duration::from_millis(100));
     [core, clients].into_iter().for_each(Runtime::shutdown_background);
     result
-}
-
-fn start_logging(level: Level) {
-    use tracing_subscriber::prelude::*;
-    let lines = tracing_subscriber::fmt::layer()
-        .with_writer(io::stderr)
-        .with_ansi(false)
-        .with_target(false)
-        .log_internal_errors(false);
-    let ours = tracing_subscriber::filter::Targets::new().with_target("laconic", level);
-    tracing_subscriber::registry().with(lines).with(ours).init();
-    // A member that has lost a thread would look alive and do nothing.
-    let report = std::panic::take_hook();
-    std::panic::set_hook(Box::new(move |panic| {
-        report(panic);
-        std::process::abort();
-    }));
 }
 
 /// Raises the limit on open files, and returns how many client connections fit into it.
@@ -96,30 +79,17 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<(), Failure>
     let (settings, retention, series) =
         (flags.settings()?, Retention::of(&flags)?, observe::install()?);
     let (client_tls, peer_tls) = (Tls::for_clients(&flags)?, Tls::for_peers(&flags)?);
+    let (tokens, passwords) = (Tokens::of(&flags)?, Passwords::new(flags.bcrypt_cost));
     let entered = client_threads.enter();
-    let client_ports = listen::open(
-        "--listen-client-urls",
-        &flags.listen_client_urls,
-        client_tls.as_ref(),
-        flags.allow_plaintext,
-    )?;
-    let metrics_ports = listen::open(
-        "--listen-metrics-urls",
-        &flags.listen_metrics_urls,
-        client_tls.as_ref(),
-        true,
-    )?;
+    let open = |flag, urls| listen::open(flag, urls, client_tls.as_ref(), &flags);
+    let mut client_ports = open("--listen-client-urls", &flags.listen_client_urls)?;
+    client_ports.extend(open("--listen-client-http-urls", &flags.listen_client_http_urls)?);
+    let metrics_ports = open("--listen-metrics-urls", &flags.listen_metrics_urls)?;
     drop(entered);
     // Check the peer ports before anything is stored. They stay closed during the bootstrap, or
     // founders that start together would wait for each other.
-    let open_peer_ports = || {
-        listen::open(
-            "--listen-peer-urls",
-            &flags.listen_peer_urls,
-            peer_tls.as_ref(),
-            flags.allow_plaintext,
-        )
-    };
+    let open_peer_ports =
+        || listen::open("--listen-peer-urls", &flags.listen_peer_urls, peer_tls.as_ref(), &flags);
     open_peer_ports()?;
     let (identity, mut disk, recovered) = bootstrap::open(&flags, peer_tls.as_deref()).await?;
     let (peer_ports, me, clock) = (open_peer_ports()?, identity.me(), MonotonicClock::start());
@@ -147,10 +117,13 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<(), Failure>
         events,
         views: views.subscribe(),
         request_timeout,
+        passwords,
+        tokens,
         watchers,
         scans,
         stopping: Default::default(),
     });
+    check_peer_urls(&handle);
     let instruments = Instruments::open(&handle, clock, disk.files().beside()?);
     handle.flags.out.iter().chain(&handle.flags.black_box).for_each(|path| folder::restrict(path));
     let (workers, peers) =
@@ -195,6 +168,20 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<(), Failure>
     }
     .run(arrived)
     .await
+}
+
+/// The other members call the stored URLs, so a change of the flags alone cuts this one off.
+fn check_peer_urls(handle: &Handle) {
+    let (view, id) = (handle.view(), handle.identity.member_id);
+    let found = view.state.members.find(id).or_else(|_| handle.identity.known.find(id));
+    let Ok((_, Member { peer_urls: stored, .. })) = found else { return };
+    if let Some(given) = handle.flags.moved_peer_urls(stored) {
+        tracing::warn!(
+            "the flags give the peer URLs {given}, but the other members call {}: change the flags \
+             back, or run `etcdctl member update {id:x} --peer-urls={given}`",
+            stored.join(",")
+        );
+    }
 }
 
 /// Accepts clients until the member stops. The result waits until their connections have ended.

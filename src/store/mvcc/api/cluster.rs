@@ -113,6 +113,13 @@ pub struct StatusResponse {
     pub db_size_in_use: i64,
     #[prost(bool, tag = "10")]
     pub is_learner: bool,
+    #[prost(string, tag = "11")]
+    pub storage_version: String,
+    #[prost(int64, tag = "12")]
+    pub db_size_quota: i64,
+    /// Always empty: no downgrade is in progress.
+    #[prost(message, optional, tag = "13")]
+    pub downgrade_info: Option<()>,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -74,6 +74,12 @@ pub struct RangeResponse {
 }
 
 #[derive(Clone, PartialEq, Message)]
+pub struct RangeStreamResponse {
+    #[prost(message, required, tag = "1")]
+    pub range_response: RangeResponse,
+}
+
+#[derive(Clone, PartialEq, Message)]
 pub struct PutRequest {
     #[prost(bytes = "bytes", tag = "1")]
     pub key: Bytes,

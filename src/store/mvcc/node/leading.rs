@@ -276,6 +276,11 @@ impl Node {
         }
     }
 
+    /// When a lease expires. Only the leader knows.
+    pub fn lease_deadline(&self, id: i64) -> Option<Micros> {
+        self.leading.timers.as_ref()?.get(id)?.1
+    }
+
     fn expiry_at(&self) -> Micros {
         let timers = self.leading.timers.as_ref().filter(|_| !self.leading.is_expiring);
         timers.map_or(Micros::NEVER, LeaseTimers::next_deadline)

@@ -14,7 +14,7 @@ use yaml_rust2::{Yaml, YamlLoader};
 
 use crate::failure::Failure;
 
-pub use supported::{ETCD_VERSION, Flags};
+pub use supported::{ETCD_MINOR_VERSION, ETCD_VERSION, Flags};
 pub use url::{Url, sorted};
 
 /// A value, and the place where the operator wrote it.
@@ -54,23 +54,26 @@ pub fn read(arguments: &[String]) -> Result<Invocation, Failure> {
         );
         values = from_file(Path::new(&file.value))?;
     }
-    let known: Vec<&str> = command.get_arguments().filter_map(|flag| flag.get_long()).collect();
     for (name, Given { value, place }) in values.iter().filter(|(_, given)| !given.value.is_empty())
     {
         let name = name.trim_start_matches("experimental-");
-        if known.contains(&name) {
-            accepted.push(format!("--{name}={value}"));
-        } else if let Some(reason) = unsupported::ignored_because(name) {
-            warnings.push(format!("{place} is ignored: {reason}"));
+        if let Some(flag) = command.get_arguments().find(|flag| flag.get_long() == Some(name)) {
+            let items = value.split(',').map(str::trim).filter(|item| !item.is_empty());
+            match flag.get_value_delimiter() {
+                Some(_) => accepted.extend(items.map(|item| format!("--{name}={item}"))),
+                None => accepted.push(format!("--{name}={value}")),
+            }
         } else if let Some(alternative) = unsupported::alternative(name) {
             if !["false", "off", "0"].contains(&value.to_lowercase().as_str()) {
                 return Err(Failure::Input(format!("{place} is not supported: {alternative}")));
             }
-        } else if place.starts_with("ETCD_") {
-            // Container platforms set such variables for their own purposes.
-            warnings.push(format!("{place} is ignored: there is no such flag"));
-        } else {
+        } else if let Some(reason) = unsupported::ignored_because(name) {
+            warnings.push(format!("{place} is ignored: {reason}"));
+        } else if place.starts_with("--") {
             return Err(Failure::input(place, "unknown flag; `laconic serve --help` lists all"));
+        } else {
+            // Container platforms set variables for their own purposes, and etcd skips unknown keys.
+            warnings.push(format!("{place} is ignored: there is no such flag"));
         }
     }
     let mut flags = Flags::try_parse_from(accepted).map_err(|error| {
@@ -78,6 +81,7 @@ pub fn read(arguments: &[String]) -> Result<Invocation, Failure> {
         let first = text.split("\n\n").next().unwrap_or_default().trim_start_matches("error:");
         Failure::Input(first.split_whitespace().collect::<Vec<_>>().join(" "))
     })?;
+    flags.adopt_listed_peer_urls();
     // The course's replica reads this variable too, and has other profiles.
     let named = std::env::var("LACONIC_PROFILE").ok().filter(|name| !name.is_empty());
     if let Some(name) = named.filter(|_| flags.profile.is_none()) {
@@ -146,13 +150,22 @@ fn from_file(path: &Path) -> Result<Values, Failure> {
         let prefix = match key.as_str() {
             "client-transport-security" => "",
             "peer-transport-security" => "peer-",
+            "socket-options" => "socket-",
+            "discovery-config" => "discovery-",
             _ => {
                 add(key, value)?;
                 continue;
             }
         };
         for (key, value) in value.as_hash().into_iter().flatten() {
-            add(format!("{prefix}{}", text(key).unwrap_or_default()), value)?;
+            let key = text(key).unwrap_or_default();
+            let name = match (prefix, key.as_str()) {
+                ("", "allowed-cn" | "allowed-hostname") => format!("client-cert-{key}"),
+                ("peer-", "allowed-cn" | "allowed-hostname") => format!("peer-cert-{key}"),
+                ("", "crl-file") => "client-crl-file".to_owned(),
+                _ => format!("{prefix}{}", key.trim_start_matches("discovery-")),
+            };
+            add(name, value)?;
         }
     }
     Ok(values)
@@ -165,6 +178,7 @@ fn text(value: &Yaml) -> Option<String> {
         Yaml::Boolean(is_on) => Some(is_on.to_string()),
         Yaml::Array(items) => Some(items.iter().map(text).collect::<Option<Vec<_>>>()?.join(",")),
         Yaml::Null => Some(String::new()),
+        Yaml::Hash(pairs) if pairs.is_empty() => Some(String::new()),
         _ => None,
     }
 }

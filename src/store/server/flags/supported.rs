@@ -11,12 +11,15 @@ use laconic_raft::Micros;
 use laconic_raft::tuning::Reads;
 use laconic_store_budget::Profile;
 
-use super::url::Url;
+use super::url::{Url, sorted};
 use crate::failure::Failure;
 
 /// The etcd version whose behaviour clients may expect. Kubernetes needs 3.5.13 or later before it
-/// relies on progress requests.
-pub const ETCD_VERSION: &str = "3.5.21";
+/// relies on progress requests, and kubeadm refuses versions before 3.5.24.
+pub const ETCD_VERSION: &str = "3.7.0";
+pub const ETCD_MINOR_VERSION: &str = "3.7";
+const PEER_URL: &str = "http://localhost:2380";
+const SNAPSHOT_COUNT: u64 = 100_000;
 
 /// Run one member of a cluster with etcd's v3 API
 #[derive(Debug, Parser)]
@@ -42,6 +45,13 @@ pub struct Flags {
         default_value = "http://localhost:2379"
     )]
     pub listen_client_urls: Vec<Url>,
+    /// More places to listen for clients
+    #[arg(long, value_name = "URLS", value_delimiter = ',')]
+    pub listen_client_http_urls: Vec<Url>,
+    /// Let other sockets of this user bind the same ports
+    #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t)]
+    #[arg(value_parser = BoolishValueParser::new())]
+    pub socket_reuse_port: bool,
     /// The client URLs in the member list [default: the listen URLs]
     #[arg(long, value_name = "URLS", value_delimiter = ',')]
     pub advertise_client_urls: Vec<Url>,
@@ -50,7 +60,7 @@ pub struct Flags {
         long,
         value_name = "URLS",
         value_delimiter = ',',
-        default_value = "http://localhost:2380"
+        default_value = PEER_URL
     )]
     pub listen_peer_urls: Vec<Url>,
     /// Where other members reach this one
@@ -58,7 +68,7 @@ pub struct Flags {
         long,
         value_name = "URLS",
         value_delimiter = ',',
-        default_value = "http://localhost:2380"
+        default_value = PEER_URL
     )]
     pub initial_advertise_peer_urls: Vec<Url>,
     /// More places that serve only metrics and health checks
@@ -90,6 +100,16 @@ pub struct Flags {
     #[arg(long, value_name = "LEVEL", default_value = "info")]
     #[arg(value_parser = ["debug", "info", "warn", "error", "panic", "fatal"])]
     pub log_level: String,
+    /// Text or JSON lines [default: json with --logger=zap, otherwise console]
+    #[arg(long, value_name = "FORMAT", value_parser = ["console", "json"])]
+    pub log_format: Option<String>,
+    /// The older flag for the same choice
+    #[arg(long, value_name = "NAME", default_value = "capnslog")]
+    #[arg(value_parser = ["capnslog", "zap"])]
+    pub logger: String,
+    /// Where to log: stderr, stdout or files
+    #[arg(long, value_name = "PLACES", value_delimiter = ',', default_value = "stderr")]
+    pub log_outputs: Vec<String>,
 
     /// Refuse puts above this size of keys and history; 0 means 2 GiB
     #[arg(long, value_name = "BYTES", default_value_t = 0, help_heading = "Limits")]
@@ -101,12 +121,11 @@ pub struct Flags {
     /// The most operations in a transaction
     #[arg(long, value_name = "N", default_value_t = 128, help_heading = "Limits")]
     pub max_txn_ops: usize,
-    /// The most open requests on one connection
+    /// The most open requests on one connection; 0 means no limit
     #[arg(long, value_name = "N", default_value_t = 10_000, help_heading = "Limits")]
     pub max_concurrent_streams: u32,
     /// Save a snapshot after this many entries
-    #[arg(long, value_name = "N", default_value_t = 100_000)]
-    #[arg(value_parser = value_parser!(u64).range(1..), help_heading = "Limits")]
+    #[arg(long, value_name = "N", default_value_t = SNAPSHOT_COUNT, help_heading = "Limits")]
     pub snapshot_count: u64,
     /// Whether the retention is a time or a number of revisions
     #[arg(long, value_name = "MODE", default_value = "periodic")]
@@ -133,6 +152,19 @@ pub struct Flags {
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t)]
     #[arg(value_parser = BoolishValueParser::new(), help_heading = "TLS")]
     pub client_cert_auth: bool,
+    /// Refuse the client certificates in this revocation list
+    #[arg(long, value_name = "FILE", help_heading = "TLS")]
+    pub client_crl_file: Option<PathBuf>,
+    /// Accept only client certificates with one of these common names
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = "TLS")]
+    pub client_cert_allowed_cn: Vec<String>,
+    /// Accept only client certificates for one of these hosts
+    #[arg(long, value_name = "HOSTS", value_delimiter = ',', help_heading = "TLS")]
+    pub client_cert_allowed_hostname: Vec<String>,
+    /// Without --cert-file, make a certificate that no client can check
+    #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t)]
+    #[arg(value_parser = BoolishValueParser::new(), help_heading = "TLS")]
+    pub auto_tls: bool,
     /// The certificate for connections between members
     #[arg(long, value_name = "FILE", requires_all = ["peer_key_file", "peer_trusted_ca_file"])]
     #[arg(help_heading = "TLS")]
@@ -147,13 +179,60 @@ pub struct Flags {
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t)]
     #[arg(value_parser = BoolishValueParser::new(), help_heading = "TLS")]
     pub peer_client_cert_auth: bool,
+    /// Another certificate for the connections that this member opens
+    #[arg(long, value_name = "FILE", requires = "peer_client_key_file", help_heading = "TLS")]
+    pub peer_client_cert_file: Option<PathBuf>,
+    /// Its private key
+    #[arg(long, value_name = "FILE", requires = "peer_client_cert_file", help_heading = "TLS")]
+    pub peer_client_key_file: Option<PathBuf>,
+    /// Refuse the members' certificates in this revocation list
+    #[arg(long, value_name = "FILE", help_heading = "TLS")]
+    pub peer_crl_file: Option<PathBuf>,
+    /// Accept only members with one of these common names
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = "TLS")]
+    pub peer_cert_allowed_cn: Vec<String>,
+    /// Accept only members with a certificate for one of these hosts
+    #[arg(long, value_name = "HOSTS", value_delimiter = ',', help_heading = "TLS")]
+    pub peer_cert_allowed_hostname: Vec<String>,
+    /// Accept a member whose certificate does not name the host of its peer URL
+    #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t)]
+    #[arg(value_parser = BoolishValueParser::new(), help_heading = "TLS")]
+    pub peer_skip_client_san_verification: bool,
+    /// Without --peer-cert-file, encrypt but let anyone act as a member
+    #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t)]
+    #[arg(value_parser = BoolishValueParser::new(), help_heading = "TLS")]
+    pub peer_auto_tls: bool,
     /// The oldest protocol version to accept
     #[arg(long, value_name = "VERSION", default_value = "TLS1.2")]
     #[arg(value_parser = ["TLS1.2", "TLS1.3"], help_heading = "TLS")]
     pub tls_min_version: String,
+    /// The newest protocol version to accept
+    #[arg(long, value_name = "VERSION", default_value = "TLS1.3")]
+    #[arg(value_parser = ["TLS1.2", "TLS1.3"], help_heading = "TLS")]
+    pub tls_max_version: String,
     /// The cipher suites to allow with TLS 1.2
     #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = "TLS")]
     pub cipher_suites: Vec<String>,
+
+    /// The kind of token: simple, or jwt,sign-method=NAME,priv-key=FILE,pub-key=FILE,ttl=TIME
+    #[arg(long, value_name = "KIND", default_value = "simple", help_heading = "Access")]
+    pub auth_token: String,
+    /// A simple token expires when it has not been used for this long
+    #[arg(long, value_name = "SECONDS", default_value_t = 300, help_heading = "Access")]
+    pub auth_token_ttl: u64,
+    /// The cost of a password's hash, from 4 to 31; each step doubles the time
+    #[arg(long, value_name = "N", default_value_t = 10, help_heading = "Access")]
+    pub bcrypt_cost: u32,
+    /// Serve the API as JSON at /v3/
+    #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t = true)]
+    #[arg(value_parser = BoolishValueParser::new(), help_heading = "Access")]
+    pub enable_grpc_gateway: bool,
+    /// The origins of web pages that may send requests, or * [default: none]
+    #[arg(long, value_name = "ORIGINS", value_delimiter = ',', help_heading = "Access")]
+    pub cors: Vec<String>,
+    /// The host names that HTTP requests without TLS may use [default: all]
+    #[arg(long, value_name = "HOSTS", value_delimiter = ',', help_heading = "Access")]
+    pub host_whitelist: Vec<String>,
 
     /// Replace a dead leader within this time [default: 3s]
     #[arg(long, value_name = "TIME", value_parser = goal, help_heading = "Laconic only")]
@@ -273,6 +352,34 @@ impl Flags {
         })
     }
 
+    /// `--initial-cluster` may spell this member's URLs differently. Its spelling then counts,
+    /// because the other founders use it too.
+    pub(super) fn adopt_listed_peer_urls(&mut self) {
+        let listed = self.initial_cluster.iter().filter(|(name, _)| *name == self.name);
+        for own in &mut self.initial_advertise_peer_urls {
+            let mut listed = listed.clone().map(|(_, url)| url);
+            if !listed.clone().any(|url| url == own)
+                && let Some(url) = listed.find(|url| url.leads_to(own))
+            {
+                *own = url.clone();
+            }
+        }
+    }
+
+    /// The peer URLs in the flags, if they contradict the `stored` ones.
+    pub fn moved_peer_urls(&self, stored: &[String]) -> Option<String> {
+        let stored: Vec<Url> = stored.iter().flat_map(|url| url.parse()).collect();
+        let (advertised, listened) = (&self.initial_advertise_peer_urls, &self.listen_peer_urls);
+        // After the first start, many leave out --initial-advertise-peer-urls.
+        let (given, is_same): (_, fn(&Url, &Url) -> bool) = if sorted(advertised) == [PEER_URL] {
+            (listened, |one, other| (one.is_tls, one.port) == (other.is_tls, other.port))
+        } else {
+            (advertised, |one, other| one == other || one.leads_to(other))
+        };
+        let is_reached = stored.iter().all(|old| given.iter().any(|new| is_same(old, new)));
+        (!is_reached).then(|| sorted(given).join(","))
+    }
+
     pub fn folder(&self) -> PathBuf {
         self.data_dir.clone().unwrap_or_else(|| format!("{}.etcd", self.name).into())
     }
@@ -288,8 +395,9 @@ impl Flags {
     pub fn settings(&self) -> Result<Settings, Failure> {
         let pinned = Micros::from_millis(self.election_timeout.unwrap_or_default());
         let mut settings = Settings::with(self.goals()?, pinned);
-        settings.snapshot_entries = self.snapshot_count;
-        settings.kept_entries = settings.kept_entries.min(self.snapshot_count);
+        let count = if self.snapshot_count == 0 { SNAPSHOT_COUNT } else { self.snapshot_count };
+        (settings.snapshot_entries, settings.kept_entries) =
+            (count, settings.kept_entries.min(count));
         let tuning = &mut settings.tuning;
         if tuning.heartbeat_interval_us > tuning.election_timeout_min_us * 65 / 100 {
             let rule = "must be at most 65 % of --election-timeout, or 43 % of --failover-goal";

@@ -1,4 +1,4 @@
-//! The flags of etcd that Laconic does not support.
+//! The flags of etcd 3.4 to 3.7 that Laconic does not support.
 
 /// Flags that are safe to ignore, with the reason. A name that ends with `-` is a prefix.
 const IGNORED: &[(&[&str], &str)] = &[
@@ -13,8 +13,9 @@ const IGNORED: &[(&[&str], &str)] = &[
         ],
         "Laconic has no database file",
     ),
+    (&["wal-dir"], "the log stays in --data-dir, so put that on the fast disk"),
     (
-        &["max-snapshots", "max-wals", "snapshot-catchup-entries"],
+        &["max-snapshots", "max-wals", "snapshot-catchup-entries", "snapshot-catch-up-entries"],
         "Laconic keeps only what it needs",
     ),
     (
@@ -31,19 +32,21 @@ const IGNORED: &[(&[&str], &str)] = &[
         "this is always on",
     ),
     (
-        &["logger", "log-", "debug", "enable-log-rotation", "warning-"],
-        "Laconic logs text to stderr; see --log-level",
+        &["log-output", "log-package-levels", "debug", "warning-"],
+        "see --log-level and --log-outputs",
+    ),
+    (
+        &["enable-log-rotation", "log-rotation-config-json"],
+        "rotate the file with logrotate's copytruncate",
     ),
     (&["grpc-keepalive-"], "clients may ping at any rate, and TCP detects dead ones"),
+    (&["raft-read-timeout", "raft-write-timeout"], "members replace a silent connection"),
     (
         &["metrics", "enable-pprof", "enable-distributed-tracing", "distributed-tracing-"],
         "see /metrics, --black-box and --out",
     ),
-    (&["auth-token", "auth-token-ttl", "bcrypt-cost"], "Laconic has no users and roles"),
-    (
-        &["enable-grpc-gateway", "cors", "host-whitelist", "v2-deprecation"],
-        "keys are served only over gRPC",
-    ),
+    (&["enable-v2", "enable-v2v3", "v2-deprecation"], "Laconic serves only the v3 API"),
+    (&["client-cert-file", "client-key-file"], "the JSON gateway opens no connection"),
     (
         &["enable-lease-checkpoint", "enable-lease-checkpoint-persist"],
         "a new leader gives each lease its full time",
@@ -53,44 +56,45 @@ const IGNORED: &[(&[&str], &str)] = &[
         &[
             "feature-gates",
             "proxy-",
-            "discovery-fallback",
+            "discovery-",
+            "downgrade-check-time",
+            "next-cluster-version-compatible",
             "self-signed-cert-validity",
-            "peer-skip-client-san-verification",
+            "set-member-localaddr",
             "unsupported-arch",
             "max-learners",
+            "wait-cluster-ready-timeout",
         ],
         "it has no effect in Laconic",
     ),
-];
-
-/// Flags that are refused unless they are switched off, with the alternative.
-const REFUSED: &[(&[&str], &str)] = &[
-    (&["wal-dir"], "put --data-dir on that disk"),
-    (&["discovery", "discovery-"], "use --initial-cluster"),
-    (
-        &["auto-tls", "peer-auto-tls"],
-        "create certificates, and use --cert-file and --peer-cert-file",
-    ),
-    (&["enable-v2", "enable-v2v3"], "use the v3 API"),
-    (&["proxy"], "connect clients to the members"),
-    (&["listen-client-http-urls"], "use --listen-metrics-urls"),
-    (&["socket-reuse-port"], "use a separate port for each member"),
-    (&["tls-max-version"], "use --tls-min-version"),
-    (
-        &["client-cert-file", "client-key-file", "peer-client-cert-file", "peer-client-key-file"],
-        "use one certificate for both directions",
-    ),
     (
         &[
-            "client-crl-file",
-            "peer-crl-file",
-            "client-cert-allowed-",
-            "peer-cert-allowed-",
-            "allowed-",
-            "peer-allowed-",
+            "cluster-active-size",
+            "cluster-remove-delay",
+            "cluster-sync-interval",
+            "config",
+            "force",
+            "max-result-buffer",
+            "max-retry-attempts",
+            "peer-election-timeout",
+            "peer-heartbeat-interval",
+            "retry-interval",
+            "snapshot",
+            "v",
+            "vv",
         ],
-        "use an authority that signs only the allowed certificates",
+        "etcd ignores it too",
     ),
+];
+
+/// Flags that are refused unless they are switched off, with the alternative. If they were ignored,
+/// each member would found a cluster of its own.
+const REFUSED: &[(&[&str], &str)] = &[
+    (
+        &["discovery", "discovery-srv", "discovery-endpoints", "discovery-token"],
+        "use --initial-cluster",
+    ),
+    (&["proxy"], "connect clients to the members"),
 ];
 
 fn find(table: &[(&[&str], &'static str)], name: &str) -> Option<&'static str> {
@@ -99,7 +103,7 @@ fn find(table: &[(&[&str], &'static str)], name: &str) -> Option<&'static str> {
     table.iter().find(|(names, _)| names.iter().any(matches)).map(|(_, text)| *text)
 }
 
-/// Why this flag can be ignored, if it can.
+/// Why this flag can be ignored, if it can and is not refused.
 pub fn ignored_because(name: &str) -> Option<&'static str> {
     find(IGNORED, name)
 }

@@ -1,6 +1,7 @@
 //! The URLs in flags and in the member list.
 
 use std::fmt;
+use std::net::ToSocketAddrs;
 use std::str::FromStr;
 
 use hyper::Uri;
@@ -12,6 +13,15 @@ pub struct Url {
     /// A name or an IP address, without brackets.
     pub host: String,
     pub port: u16,
+}
+
+impl Url {
+    /// Whether both URLs resolve to a common address.
+    pub fn leads_to(&self, other: &Url) -> bool {
+        let addresses = |url: &Url| (&*url.host, url.port).to_socket_addrs().into_iter().flatten();
+        (self.is_tls, self.port) == (other.is_tls, other.port)
+            && addresses(self).any(|own| addresses(other).any(|address| address == own))
+    }
 }
 
 impl FromStr for Url {

@@ -9,9 +9,11 @@ use laconic_mvcc::etcd_file::{self, Head, Layout};
 use laconic_mvcc::recovery::with_whole_log;
 use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::{Auth, State};
+use laconic_mvcc::state::Need;
 use ring::digest::{Context, SHA256};
 use tokio::sync::Semaphore;
 
+use super::access;
 use super::call::{Requests, Responses};
 use crate::handle::{Event, Handle, View};
 
@@ -68,6 +70,8 @@ pub async fn snapshot(
     while requests.next().await.is_some() {}
     let _permit = BACKUPS.try_acquire().map_err(|_| Error::TooManyRequests)?;
     let snapshot = take(&handle).await?;
+    // The state that admitted the call may have been older than the first user.
+    access::check(&handle, &snapshot.state, Need::Root)?;
     let header = handle.header_at(snapshot.state.keys.revision());
     let send = move |blob: &[u8], remaining: usize| {
         let response = SnapshotResponse {

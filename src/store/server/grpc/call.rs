@@ -5,7 +5,6 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use http_body_util::BodyExt;
-use hyper::body::Incoming;
 use laconic_mvcc::Error;
 use metrics::counter;
 use prost::Message;
@@ -13,11 +12,13 @@ use prost::bytes::Bytes;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::body::Body;
+use tonic::codec::CompressionEncoding::Gzip;
 use tonic::server::Grpc;
 use tonic::{Code, Status, Streaming};
 use tonic_prost::ProstCodec;
 use tower::service_fn;
 
+use super::access::{self, CREDENTIALS, Credentials};
 use super::backlog::{Backlog, Share};
 use super::meter::{Meter, timeout_of};
 use super::retry::learner_code;
@@ -37,13 +38,20 @@ pub type Answer = hyper::Response<Body>;
 
 /// An operator needs these calls most when the cluster has lost its quorum.
 pub fn needs_no_quorum(path: &str) -> bool {
-    matches!(path.strip_prefix("/etcdserverpb.Maintenance/"), Some("Status" | "Snapshot"))
+    matches!(
+        path.strip_prefix("/etcdserverpb."),
+        Some("Maintenance/Status" | "Maintenance/Snapshot" | "Auth/Authenticate")
+    )
+}
+
+pub fn max_message_bytes(handle: &Handle) -> usize {
+    handle.flags.max_request_bytes as usize + OVERHEAD_BYTES
 }
 
 /// What the budget calls the method at `path`.
 fn operation(path: &str) -> &'static str {
     match path.rsplit('/').next().unwrap_or_default() {
-        "Range" => "range",
+        "Range" | "RangeStream" => "range",
         "Put" => "put",
         "DeleteRange" => "delete",
         "Txn" => "txn",
@@ -53,6 +61,7 @@ fn operation(path: &str) -> &'static str {
         "LeaseRevoke" => "lease revoke",
         "LeaseKeepAlive" => "keep-alive stream",
         "LeaseTimeToLive" | "LeaseLeases" => "lease query",
+        "Authenticate" => "login",
         _ if path.starts_with("/v3") => "lock or election",
         _ => "maintenance",
     }
@@ -93,7 +102,7 @@ fn status(error: Error) -> Status {
         | Error::ResponseTooLarge
         | Error::TooManyRequests
         | Error::TooManyMembers => Code::ResourceExhausted,
-        Error::LeaseNotFound | Error::MemberNotFound => Code::NotFound,
+        Error::LeaseNotFound | Error::MemberNotFound | Error::UnknownService => Code::NotFound,
         Error::LeaseExists
         | Error::PeerUrlExists
         | Error::NotEnoughStarted
@@ -110,6 +119,7 @@ fn status(error: Error) -> Status {
         | Error::RoleNotGranted
         | Error::PermissionNotGranted
         | Error::AuthNotEnabled
+        | Error::NotUpgraded
         | Error::BadTransferee => Code::FailedPrecondition,
         Error::NotForLearner
         | Error::NoLeader
@@ -118,11 +128,15 @@ fn status(error: Error) -> Status {
         | Error::Unhealthy => Code::Unavailable,
         Error::PermissionDenied => Code::PermissionDenied,
         Error::InvalidToken => Code::Unauthenticated,
+        Error::StreamIsSorted | Error::StreamIsFiltered => Code::Unimplemented,
         Error::Corrupt => Code::DataLoss,
         Error::SessionNotFound
         | Error::SessionExpired
         | Error::NotElected
         | Error::NoCandidate
+        | Error::NoPasswordUser
+        | Error::PasswordTooLong
+        | Error::CannotSign
         | Error::NoLeaderKey => Code::Unknown,
     };
     Status::new(code, error.to_string())
@@ -192,6 +206,7 @@ impl<T: Message> Responses<T> {
 struct Head {
     handle: Arc<Handle>,
     account: Arc<Account>,
+    credentials: Credentials,
     uri: hyper::Uri,
     requires_leader: bool,
     timeout: Option<Duration>,
@@ -202,13 +217,16 @@ impl Head {
         Meter::start(kind, self.uri.path(), self.timeout)
     }
 
-    /// Runs `handler` if this member may serve the call.
-    async fn serve<T>(&self, handler: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+    /// Runs `handler` if this member may serve the call, and the client may make it.
+    async fn serve<T, F>(&self, handler: impl FnOnce() -> F) -> Result<T, Error>
+    where
+        F: Future<Output = Result<T, Error>>,
+    {
         let (handle, path) = (&self.handle, self.uri.path());
         if self.requires_leader && handle.view().leader.is_none() {
             return Err(Error::NoLeader);
         }
-        let is_for_learners = needs_no_quorum(path) || path.ends_with("/Range");
+        let is_for_learners = needs_no_quorum(path) || path.contains("KV/Range");
         if !is_for_learners && handle.view().is_learner(handle.identity.member_id) {
             return Err(Error::NotForLearner);
         }
@@ -216,6 +234,12 @@ impl Head {
             handle.stopping.cancelled().await;
             tokio::time::sleep(OPEN_ENDED_GRACE).await;
         };
+        let handler = CREDENTIALS.scope(self.credentials.clone(), async {
+            if handle.views.borrow().state.auth.is_enabled {
+                access::require(handle, access::need_of(path)).await?;
+            }
+            handler().await
+        });
         tokio::select! {
             biased;
             result = CURRENT.scope(self.account.clone(), handler) => result,
@@ -237,25 +261,36 @@ impl Head {
 
 pub struct Call {
     head: Head,
-    request: hyper::Request<Incoming>,
+    request: hyper::Request<Body>,
 }
 
 impl Call {
-    pub fn new(handle: Arc<Handle>, client: &Arc<str>, request: hyper::Request<Incoming>) -> Call {
+    pub fn new(
+        handle: Arc<Handle>,
+        client: &Arc<str>,
+        credentials: &Credentials,
+        request: hyper::Request<Body>,
+    ) -> Call {
         let requires_leader =
             request.headers().get("hasleader").is_some_and(|value| value == "true");
         let (uri, timeout) = (request.uri().clone(), timeout_of(request.headers()));
         let is_timed =
             !OPEN_ENDED.iter().chain(&["/Snapshot"]).any(|end| uri.path().ends_with(end));
         let account = Account::open(&handle.profiler, client, operation(uri.path()), is_timed);
-        Call { head: Head { handle, account, uri, requires_leader, timeout }, request }
+        let credentials = credentials.with(request.headers());
+        Call { head: Head { handle, account, credentials, uri, requires_leader, timeout }, request }
     }
 
     fn codec<Q: Message + Default + 'static, R: Message + 'static>(
         &self,
     ) -> Grpc<ProstCodec<R, Q>> {
-        let max = self.head.handle.flags.max_request_bytes as usize + OVERHEAD_BYTES;
-        Grpc::new(ProstCodec::default()).max_decoding_message_size(max)
+        let max = max_message_bytes(&self.head.handle);
+        let codec = Grpc::new(ProstCodec::default()).max_decoding_message_size(max);
+        // Many clients accept gzip without wanting it. As in Go, the request decides.
+        if self.request.headers().get("grpc-encoding").is_some_and(|name| name == "gzip") {
+            return codec.accept_compressed(Gzip).send_compressed(Gzip);
+        }
+        codec
     }
 
     /// Serves a call with one request and one response.
@@ -305,7 +340,7 @@ impl Call {
                 let request = requests.message().await.map_err(like_etcd)?.inspect(count_received);
                 let request = request.ok_or_else(|| Status::internal("the request is missing"))?;
                 requests.trailers().await?;
-                let result = head.serve(handler(head.handle.clone(), request)).await;
+                let result = head.serve(|| handler(head.handle.clone(), request)).await;
                 result.map_err(|error| match error {
                     Error::NotForLearner => Status::new(learner_code, error.to_string()),
                     _ => status(error),
@@ -343,7 +378,8 @@ impl Call {
                 let failure = Arc::new(OnceLock::new());
                 let requests = Requests { stream: request.into_inner(), failure: failure.clone() };
                 let serve = async {
-                    let handler = handler(head.handle.clone(), requests, Responses(sender.clone()));
+                    let responses = Responses(sender.clone());
+                    let handler = || handler(head.handle.clone(), requests, responses);
                     let result = tokio::select! {
                         biased;
                         () = sender.closed() => return Err(Status::cancelled("")),

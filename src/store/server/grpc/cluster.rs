@@ -8,8 +8,10 @@ use laconic_mvcc::command::Write;
 use laconic_mvcc::frame::Query;
 use laconic_raft::MemberSet;
 
+use super::access;
 use crate::flags::{Url, sorted};
 use crate::handle::{Handle, random};
+use crate::series;
 
 fn members(handle: &Handle) -> MembersResponse {
     let mut members =
@@ -35,7 +37,7 @@ pub async fn add(
 ) -> Result<MemberAddResponse, Error> {
     let (peer_urls, is_learner) = (checked(&request.peer_urls)?, request.is_learner);
     let member = Member { id: random().max(1), peer_urls, is_learner, ..Member::default() };
-    handle.write(Write::AddMember(member.clone())).await?;
+    access::write(&handle, Write::AddMember(member.clone())).await?;
     let MembersResponse { header, members } = members(&handle);
     Ok(MemberAddResponse { header, member: Some(member), members })
 }
@@ -50,7 +52,7 @@ pub async fn remove(handle: Arc<Handle>, request: MemberId) -> Result<MembersRes
     if remaining.without(view.connected).len() * 2 >= remaining.len() {
         return Err(Error::Unhealthy);
     }
-    handle.write(Write::RemoveMember(request.id)).await?;
+    access::write(&handle, Write::RemoveMember(request.id)).await?;
     // The operator may switch the member off next, so wait until no quorum needs it.
     match handle.until(|view| !view.configured.has(rank)).await {
         Err(Error::Stopped) if rank == handle.identity.me() => {}
@@ -65,7 +67,7 @@ pub async fn update(
 ) -> Result<MembersResponse, Error> {
     let member =
         Member { id: request.id, peer_urls: checked(&request.peer_urls)?, ..Member::default() };
-    handle.write(Write::UpdateMember(member)).await?;
+    access::write(&handle, Write::UpdateMember(member)).await?;
     Ok(members(&handle))
 }
 
@@ -85,7 +87,8 @@ pub async fn promote(handle: Arc<Handle>, request: MemberId) -> Result<MembersRe
     if handle.view().is_learner(request.id) && !is_caught_up {
         return Err(Error::LearnerNotReady);
     }
-    handle.write(Write::PromoteMember(request.id)).await?;
+    access::write(&handle, Write::PromoteMember(request.id)).await?;
+    series::PROMOTIONS.add(1);
     handle.until(|view| view.configured.voters.contains(rank)).await?;
     Ok(members(&handle))
 }

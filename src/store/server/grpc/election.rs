@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
-use laconic_mvcc::state::{Keys, Revision, in_range};
+use laconic_mvcc::state::{Keys, Need, Revision, in_range};
 
+use super::access::{self, CREDENTIALS, Credentials};
 use super::call::{Requests, Responses};
 use super::{kv, lease};
 use crate::handle::Handle;
@@ -23,6 +24,11 @@ struct Queue {
 impl Queue {
     fn of(name: &[u8]) -> Queue {
         Queue { start: [name, b"/"].concat().into(), end: [name, b"0"].concat().into() }
+    }
+
+    /// A candidate learns of the others, so it must be allowed to read their keys.
+    fn need(&self) -> Need<'_> {
+        Need::Read(&self.start, &self.end)
     }
 
     fn first(&self, keys: &Keys, revision: Revision) -> Option<KeyValue> {
@@ -75,12 +81,12 @@ fn delete(candidate: &LeaderKey) -> TxnRequest {
 }
 
 /// Deletes a candidate's key if its client stops waiting.
-struct Withdrawal(Option<(Arc<Handle>, TxnRequest)>);
+struct Withdrawal(Option<(Arc<Handle>, Credentials, TxnRequest)>);
 
 impl Drop for Withdrawal {
     fn drop(&mut self) {
-        if let Some((handle, request)) = self.0.take() {
-            tokio::spawn(kv::txn(handle, request));
+        if let Some((handle, credentials, request)) = self.0.take() {
+            tokio::spawn(CREDENTIALS.scope(credentials, kv::txn(handle, request)));
         }
     }
 }
@@ -111,8 +117,9 @@ pub async fn campaign(
     request: CampaignRequest,
 ) -> Result<CampaignResponse, Error> {
     let (queue, mut views) = (Queue::of(&request.name), handle.views.clone());
+    access::require(&handle, queue.need()).await?;
     let own = enqueue(&handle, request).await?;
-    let mut withdrawal = Withdrawal(Some((handle.clone(), delete(&own))));
+    let mut withdrawal = Withdrawal(Some((handle.clone(), CREDENTIALS.get(), delete(&own))));
     loop {
         let Some(other) = queue.before(&handle.view().state.keys, own.create_revision) else {
             break;
@@ -158,8 +165,10 @@ pub async fn resign(
 }
 
 pub async fn leader(handle: Arc<Handle>, name: Bytes) -> Result<LeaderResponse, Error> {
-    let keys = &handle.linearizable().await?.state.keys;
-    let first = Queue::of(&name).first(keys, keys.revision()).ok_or(Error::NoCandidate)?;
+    let (queue, state) = (Queue::of(&name), &handle.linearizable().await?.state);
+    access::check(&handle, state, queue.need())?;
+    let keys = &state.keys;
+    let first = queue.first(keys, keys.revision()).ok_or(Error::NoCandidate)?;
     Ok(LeaderResponse { header: handle.header_at(keys.revision()), kv: Some(first) })
 }
 
@@ -177,6 +186,7 @@ pub async fn observe(
         let kv = {
             let newer = views.wait_for(|view| view.state.keys.revision() > seen);
             let view = newer.await.map_err(|_| Error::Stopped)?.clone();
+            access::check(&handle, &view.state, queue.need())?;
             seen = queue.next_change(&view.state.keys, seen);
             queue.first(&view.state.keys, seen)
         };

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::Write;
-use laconic_mvcc::state::{Outcome, State};
+use laconic_mvcc::state::{Need, Outcome, State};
 
-use crate::account;
+use super::access;
 use crate::handle::Handle;
+use crate::{account, series};
 
 /// Refuses a write of `bytes` that would exceed the quota, and raises the alarm.
 pub async fn check_quota(handle: &Handle, bytes: usize) -> Result<(), Error> {
@@ -28,7 +29,7 @@ pub async fn check_quota(handle: &Handle, bytes: usize) -> Result<(), Error> {
 
 /// Makes a write that returns only a header.
 pub async fn write(handle: &Handle, write: Write) -> Result<HeaderResponse, Error> {
-    let Outcome::Done(revision) = handle.write(write).await? else {
+    let Outcome::Done(revision) = access::write(handle, write).await? else {
         unreachable!("this write has no result")
     };
     Ok(HeaderResponse { header: handle.header_at(revision) })
@@ -61,12 +62,16 @@ async fn execute(handle: &Handle, request: Request) -> Result<Response, Error> {
         if request.encoded_len() > handle.flags.max_request_bytes as usize {
             return Err(Error::TooLarge);
         }
+        let caller = access::require(handle, Need::Keys(&request)).await?;
         if request.has_put() {
+            series::count_put_bytes(&request);
             check_quota(handle, request.encoded_len()).await?;
         }
         let request = check_cost(handle, request).await?;
         let is_unchanged = account::changes_nothing(&request, &handle.view().state.keys);
-        let Outcome::Keys(response) = handle.write(Write::Keys(request.into())).await? else {
+        let Outcome::Keys(response) =
+            access::write_as(handle, Write::Keys(request.into()), caller).await?
+        else {
             unreachable!("a write of keys returns a response")
         };
         account::update(|served| match &response {
@@ -85,9 +90,11 @@ async fn execute(handle: &Handle, request: Request) -> Result<Response, Error> {
         }
         handle.linearizable().await?;
     }
+    let caller = access::require(handle, Need::Keys(&request)).await?;
     let is_one_key = matches!(&request, Request::Range(range) if range.range_end.is_empty());
     let account = account::current();
     let read = move |state: &State| {
+        state.permit(caller.as_ref(), Need::Keys(&request))?;
         let response = state.read(&request)?;
         account.inspect(|it| account::note_read(&mut it.served(), &request, &response));
         Ok(response)
@@ -99,6 +106,7 @@ macro_rules! method {
     ($name:ident, $variant:ident, $request:ty, $response:ty) => {
         pub async fn $name(handle: Arc<Handle>, request: $request) -> Result<$response, Error> {
             let answer = execute(&handle, Request::$variant(request)).await?;
+            series::count_operations(&answer);
             let Response::$variant(mut response) = answer else {
                 unreachable!("a response has the type of its request")
             };

@@ -6,12 +6,15 @@ use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::Write;
 use laconic_mvcc::frame::Query;
+use laconic_mvcc::state::Need;
 use tokio::sync::{Semaphore, mpsc};
 
+use super::access;
 use super::call::{Requests, Responses};
 use super::kv::{check_quota, write};
 use crate::account::{self, CURRENT};
-use crate::handle::{Handle, random};
+use crate::handle::{Event, Handle, random};
+use crate::series;
 
 /// The shortest lease, in seconds. This is etcd's value with its default timers.
 const MIN_TTL: i64 = 2;
@@ -29,11 +32,12 @@ pub async fn grant(
     let ttl = request.ttl.max(MIN_TTL);
     let HeaderResponse { header } =
         write(&handle, Write::Grant(LeaseGrantRequest { ttl, id })).await?;
+    series::GRANTS.add(1);
     Ok(LeaseResponse { header, id, ttl })
 }
 
 pub async fn revoke(handle: Arc<Handle>, request: LeaseId) -> Result<HeaderResponse, Error> {
-    write(&handle, Write::Revoke(request.id)).await
+    write(&handle, Write::Revoke(request.id)).await.inspect(|_| series::REVOCATIONS.add(1))
 }
 
 /// Starts each renewal when it arrives, and answers in order. A client renews all its leases on one
@@ -47,6 +51,8 @@ pub async fn keep_alive(
     let (started, mut unanswered) = mpsc::channel(MAX_RENEWALS);
     let start = async move {
         while let Some(LeaseId { id }) = requests.next().await {
+            access::require(&handle, Need::WriteLease(id)).await?;
+            series::RENEWALS.add(1);
             let (handle, permit) = (handle.clone(), RENEWALS.acquire().await);
             // In a task of its own, it frees its permit even if the client reads no answers.
             let renew = async move {
@@ -74,6 +80,7 @@ pub async fn time_to_live(
 ) -> Result<LeaseTimeToLiveResponse, Error> {
     let (id, ttl) = (request.id, handle.query(Query::Remaining(request.id)).await?);
     let state = &handle.view().state;
+    access::check(&handle, state, if request.keys { Need::ReadLease(id) } else { Need::User })?;
     let header = handle.header_at(state.keys.revision());
     let Some(lease) = state.leases.get(&id).filter(|_| ttl >= 0) else {
         return Ok(LeaseTimeToLiveResponse { header, id, ttl: -1, ..Default::default() });
@@ -82,8 +89,20 @@ pub async fn time_to_live(
     Ok(LeaseTimeToLiveResponse { header, id, ttl, granted_ttl: lease.ttl, keys })
 }
 
+/// As in etcd, the lease that expires first comes first. Only the leader knows the deadlines, so a
+/// follower sorts by the time to live, and then by age.
 pub async fn list(handle: Arc<Handle>, (): ()) -> Result<LeaseLeasesResponse, Error> {
-    let leases =
-        handle.linearizable().await?.state.leases.keys().map(|&id| LeaseId { id }).collect();
+    let state = &handle.linearizable().await?.state;
+    access::check(&handle, state, Need::ReadLeases)?;
+    let leases = state.leases.clone();
+    let timed = handle.ask(|reply| {
+        Event::call(move |node, _| {
+            let timed = leases.values().map(|lease| (node.lease_deadline(lease.id), *lease));
+            drop(reply.send(Ok(Vec::from_iter(timed))));
+        })
+    });
+    let mut timed = timed.await?;
+    timed.sort_by_key(|(deadline, lease)| (*deadline, lease.ttl, lease.granted));
+    let leases = timed.into_iter().map(|(_, lease)| LeaseId { id: lease.id }).collect();
     Ok(LeaseLeasesResponse { header: handle.header(), leases })
 }

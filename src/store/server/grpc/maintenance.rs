@@ -1,4 +1,4 @@
-//! The Maintenance service, and gRPC's health check.
+//! The Maintenance service.
 
 use std::sync::Arc;
 
@@ -8,6 +8,7 @@ use laconic_mvcc::command::Write;
 use laconic_mvcc::state::Outcome;
 use laconic_raft::MemberSet;
 
+use super::access;
 use crate::flags::ETCD_VERSION;
 use crate::handle::{Event, Handle};
 
@@ -16,7 +17,7 @@ pub async fn alarm(handle: Arc<Handle>, request: AlarmRequest) -> Result<AlarmRe
         // Health checks list the alarms all the time, so this must not cost a log entry.
         handle.linearizable().await?.state.clone().apply(Write::Alarm(request))
     } else {
-        handle.write(Write::Alarm(request)).await
+        access::write(&handle, Write::Alarm(request)).await
     };
     let Outcome::Alarms(alarms) = outcome? else { unreachable!("an alarm request returns alarms") };
     Ok(AlarmResponse { header: handle.header(), alarms })
@@ -41,17 +42,15 @@ pub async fn status(handle: Arc<Handle>, (): ()) -> Result<StatusResponse, Error
         raft_applied_index: view.state.index,
         errors,
         is_learner: view.is_learner(handle.identity.member_id),
+        storage_version: ETCD_VERSION.to_owned(),
+        db_size_quota: handle.flags.quota().try_into().unwrap_or(-1),
+        downgrade_info: Some(()),
     })
 }
 
 /// Compaction frees the space at once, so there is nothing to do. etcd's response is empty too.
 pub async fn defragment(_: Arc<Handle>, (): ()) -> Result<(), Error> {
     Ok(())
-}
-
-/// The response is field 1 with the value 1, `SERVING`.
-pub async fn health(_: Arc<Handle>, (): ()) -> Result<u32, Error> {
-    Ok(1)
 }
 
 pub async fn hash(handle: Arc<Handle>, request: HashRequest) -> Result<HashResponse, Error> {

@@ -15,6 +15,7 @@ use prost::Message;
 use tokio::task::JoinSet;
 
 use super::handshake::{Hello, dial};
+use crate::flags::Url;
 use crate::handle::{Event, Handle};
 use crate::listen::Caller;
 use crate::tls::{Tls, is_valid_for};
@@ -30,10 +31,13 @@ pub async fn may_act_as(
     (rank, claimed): (Member, &Slot),
 ) -> bool {
     let (Some(tls), Some(certificate)) = (tls, &caller.certificate) else { return true };
+    if handle.flags.peer_skip_client_san_verification {
+        return true;
+    }
     let fits = |slot: &Slot| {
         let mut urls = slot.member.peer_urls.iter().flat_map(|url| url.parse());
         (slot.since, slot.member.id) == (claimed.since, claimed.member.id)
-            && urls.any(|url| is_valid_for(certificate, &url))
+            && urls.any(|url: Url| is_valid_for(certificate, &url.host))
     };
     let is_listed = |members: &Members| members.slots.get(rank.rank()).is_some_and(fits);
     let view = handle.view();

@@ -1,0 +1,66 @@
+//! Finds out who a client is: `passwords` checks a login, and `simple` or `jwt` signs its token.
+//! What that user may do is decided by the state.
+
+mod jwt;
+mod passwords;
+mod simple;
+
+use std::time::{Duration, SystemTime};
+
+use laconic_mvcc::Error;
+use laconic_mvcc::api::User;
+use laconic_mvcc::command::Caller;
+use laconic_mvcc::state::Auth;
+
+use crate::failure::Failure;
+use crate::flags::Flags;
+use jwt::Jwt;
+pub use passwords::Passwords;
+use simple::Simple;
+pub use simple::new_key;
+
+/// The kind of token that `--auth-token` selects.
+pub enum Tokens {
+    Simple(Simple),
+    Jwt(Jwt),
+}
+
+/// The time since 1970. Tokens travel between members, so a monotonic clock would not do.
+fn now() -> Duration {
+    SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default()
+}
+
+impl Tokens {
+    pub fn of(flags: &Flags) -> Result<Tokens, Failure> {
+        let tokens = match flags.auth_token.split_once(',').unwrap_or((&flags.auth_token, "")) {
+            ("simple", _) => Ok(Tokens::Simple(Simple::new(flags.auth_token_ttl))),
+            ("jwt", options) => Jwt::new(options).map(Tokens::Jwt),
+            _ => Err("must be simple, or jwt with its options".to_owned()),
+        };
+        tokens.map_err(|cause| Failure::input("--auth-token", cause))
+    }
+
+    /// Whether the cluster must get a key before this member can issue a token.
+    pub fn lacks_key(&self, auth: &Auth) -> bool {
+        matches!(self, Tokens::Simple(_)) && auth.token_key.is_empty()
+    }
+
+    /// A token that is valid at every member, at most until the user's password changes.
+    pub fn issue(&self, auth: &Auth, user: &User) -> Result<String, Error> {
+        let (user, password_id) = (user.name.clone(), user.password_id());
+        let caller = Caller { user, password_id, ..Caller::default() };
+        match self {
+            Tokens::Simple(simple) => simple.issue(auth, caller, now()),
+            Tokens::Jwt(jwt) => jwt.issue(auth, &caller, now()),
+        }
+    }
+
+    /// Who has this token; `None` if it is forged or has expired.
+    pub fn verify(&self, auth: &Auth, token: &str) -> Option<Caller> {
+        let token = token.strip_prefix("Bearer ").unwrap_or(token);
+        match self {
+            Tokens::Simple(simple) => simple.verify(auth, token, now()),
+            Tokens::Jwt(jwt) => jwt.verify(token, now()),
+        }
+    }
+}

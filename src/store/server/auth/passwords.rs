@@ -1,0 +1,91 @@
+//! Hashes and checks passwords, on threads of their own and at a limited rate.
+
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use laconic_mvcc::Error;
+use laconic_mvcc::api::{Bytes, User};
+use laconic_store_budget::printable;
+use tokio::sync::Semaphore;
+
+/// etcd's default.
+const DEFAULT_COST: u32 = 10;
+/// bcrypt ignores the rest.
+const MAX_PASSWORD_BYTES: usize = 72;
+/// An address may get a user's password wrong this often, and then once in each `FORGIVEN_AFTER`.
+const MAX_FAILURES: u32 = 10;
+const FORGIVEN_AFTER: Duration = Duration::from_secs(2);
+
+/// When all failures of an address and a user are forgiven.
+type Failures = HashMap<(IpAddr, String), Instant>;
+
+pub struct Passwords {
+    cost: u32,
+    /// Half of the processors, so that logins never starve the log or other clients.
+    threads: Arc<Semaphore>,
+    failures: Arc<Mutex<Failures>>,
+}
+
+fn locked(failures: &Mutex<Failures>) -> MutexGuard<'_, Failures> {
+    failures.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Passwords {
+    pub fn new(mut cost: u32) -> Passwords {
+        if !(4..=31).contains(&cost) {
+            tracing::warn!("--bcrypt-cost must be from 4 to 31; using {DEFAULT_COST}");
+            cost = DEFAULT_COST;
+        }
+        let processors = std::thread::available_parallelism().map_or(1, usize::from);
+        let threads = Arc::new(Semaphore::new(processors.div_ceil(2)));
+        Passwords { cost, threads, failures: Arc::default() }
+    }
+
+    /// The thread keeps its permit, so a client that leaves cannot start more of them.
+    async fn run<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
+        let permit = self.threads.clone().acquire_owned().await;
+        let done = tokio::task::spawn_blocking(move || (work(), drop(permit)).0);
+        done.await.map_err(|_| Error::Stopped)?
+    }
+
+    /// A hash in the form that etcd writes.
+    pub async fn hash(&self, password: String) -> Result<Bytes, Error> {
+        if password.len() > MAX_PASSWORD_BYTES {
+            return Err(Error::PasswordTooLong);
+        }
+        let cost = self.cost;
+        self.run(move || {
+            let hash = bcrypt::hash_with_result(password, cost).map_err(|_| Error::CannotSign)?;
+            Ok(hash.format_for_version(bcrypt::Version::TwoA).into())
+        })
+        .await
+    }
+
+    pub async fn check(&self, user: &User, password: String, from: IpAddr) -> Result<(), Error> {
+        if !user.has_password() {
+            return Err(Error::NoPasswordUser);
+        }
+        let hash = String::from_utf8_lossy(&user.password).into_owned();
+        let (failures, who) = (self.failures.clone(), (from, user.name.clone()));
+        self.run(move || {
+            let limit = Instant::now() + FORGIVEN_AFTER * (MAX_FAILURES - 1);
+            if locked(&failures).get(&who).is_some_and(|forgiven_at| *forgiven_at > limit) {
+                return Err(Error::TooManyRequests);
+            }
+            if bcrypt::verify(password, &hash).unwrap_or(false) {
+                return Ok(());
+            }
+            tracing::warn!("{from} gave a wrong password for {}", printable(who.1.as_bytes()));
+            let (mut failures, now) = (locked(&failures), Instant::now());
+            failures.retain(|_, forgiven_at| *forgiven_at > now);
+            *failures.entry(who).or_insert(now) += FORGIVEN_AFTER;
+            Err(Error::AuthFailed)
+        })
+        .await
+    }
+}

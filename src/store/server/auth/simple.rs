@@ -1,0 +1,73 @@
+//! Simple tokens. They are signed with a key that all members share, so a login needs no log entry.
+//! As in etcd, a token expires at a member that has not seen it for a while.
+
+use std::collections::HashMap;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64, Engine};
+use laconic_mvcc::Error;
+use laconic_mvcc::api::Bytes;
+use laconic_mvcc::command::Caller;
+use laconic_mvcc::state::Auth;
+use prost::Message;
+use ring::hmac;
+use ring::rand::{SystemRandom, generate};
+
+const DEFAULT_TTL: Duration = Duration::from_secs(300);
+
+#[derive(Message)]
+struct Claims {
+    #[prost(message, required, tag = "1")]
+    caller: Caller,
+    #[prost(uint64, tag = "2")]
+    issued_ns: u64,
+}
+
+pub struct Simple {
+    ttl: Duration,
+    /// When each token was last used here, by its signature.
+    used_at: Mutex<HashMap<Vec<u8>, Duration>>,
+}
+
+pub fn new_key() -> Result<Bytes, Error> {
+    let key = generate::<[u8; 32]>(&SystemRandom::new()).map_err(|_| Error::CannotSign)?;
+    Ok(Bytes::copy_from_slice(&key.expose()))
+}
+
+fn key_of(auth: &Auth) -> Option<hmac::Key> {
+    (!auth.token_key.is_empty()).then(|| hmac::Key::new(hmac::HMAC_SHA256, &auth.token_key))
+}
+
+impl Simple {
+    pub fn new(ttl_seconds: u64) -> Simple {
+        let ttl = if ttl_seconds == 0 { DEFAULT_TTL } else { Duration::from_secs(ttl_seconds) };
+        Simple { ttl, used_at: Mutex::default() }
+    }
+
+    pub fn issue(&self, auth: &Auth, caller: Caller, now: Duration) -> Result<String, Error> {
+        let claims = Claims { caller, issued_ns: now.as_nanos() as u64 }.encode_to_vec();
+        let signature = hmac::sign(&key_of(auth).ok_or(Error::AuthNotEnabled)?, &claims);
+        Ok(format!("{}.{}", BASE64.encode(&claims), BASE64.encode(signature)))
+    }
+
+    pub fn verify(&self, auth: &Auth, token: &str, now: Duration) -> Option<Caller> {
+        let (claims, signature) = token.split_once('.')?;
+        let (claims, signature) = (BASE64.decode(claims).ok()?, BASE64.decode(signature).ok()?);
+        hmac::verify(&key_of(auth)?, &claims, &signature).ok()?;
+        let Claims { caller, issued_ns } = Claims::decode(&*claims).ok()?;
+        let is_recent = |time: Duration| now.saturating_sub(time) < self.ttl;
+        let mut used_at = self.used_at.lock().unwrap_or_else(PoisonError::into_inner);
+        if !is_recent(used_at.get(&signature).copied().unwrap_or(Duration::from_nanos(issued_ns))) {
+            return None;
+        }
+        if used_at.len() == used_at.capacity() {
+            used_at.retain(|_, time| is_recent(*time));
+            // Otherwise a full table of recent tokens would be searched for each request.
+            let count = used_at.len();
+            used_at.reserve(count + 1);
+        }
+        used_at.insert(signature, now);
+        Some(caller)
+    }
+}

@@ -1,0 +1,123 @@
+//! Splits the bodies of a call into messages: JSON objects on the way in, gRPC frames on the way out.
+
+use std::io;
+
+use http_body_util::BodyExt;
+use hyper::body::Incoming;
+use prost::bytes::{Buf, Bytes, BytesMut};
+use serde_json::Value;
+use tokio_stream::{Stream, StreamExt};
+use tokio_util::codec::{Decoder, FramedRead};
+use tokio_util::io::StreamReader;
+use tonic::body::Body;
+use tonic::{Code, Status};
+
+use super::mapping::{to_json, to_protobuf};
+use super::schema::Name;
+
+/// A flag for compression, and a length.
+const FRAME_HEADER_BYTES: usize = 5;
+
+/// Finds where each object ends. It looks at each byte once, however the bytes arrive.
+#[derive(Default)]
+struct Objects {
+    max_bytes: usize,
+    scanned: usize,
+    depth: usize,
+    is_in_string: bool,
+    is_escaped: bool,
+}
+
+impl Decoder for Objects {
+    type Item = BytesMut;
+    type Error = io::Error;
+
+    fn decode(&mut self, input: &mut BytesMut) -> io::Result<Option<BytesMut>> {
+        if self.scanned == 0 {
+            input.advance(input.len() - input.trim_ascii_start().len());
+        }
+        while let Some(&byte) = input.get(self.scanned) {
+            self.scanned += 1;
+            if self.scanned > self.max_bytes {
+                return Err(io::ErrorKind::FileTooLarge.into());
+            }
+            match byte {
+                _ if std::mem::take(&mut self.is_escaped) => {}
+                b'"' => self.is_in_string ^= true,
+                _ if self.is_in_string => self.is_escaped = byte == b'\\',
+                b'{' => self.depth += 1,
+                b'}' if self.depth > 0 => self.depth -= 1,
+                _ => {}
+            }
+            if self.depth == 0 {
+                return Ok(Some(input.split_to(std::mem::take(&mut self.scanned))));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The parser says what is wrong with an incomplete object.
+    fn decode_eof(&mut self, input: &mut BytesMut) -> io::Result<Option<BytesMut>> {
+        let whole = self.decode(input)?;
+        Ok(whole.or_else(|| (std::mem::take(&mut self.scanned) > 0).then(|| input.split())))
+    }
+}
+
+/// A message as a gRPC frame.
+pub fn frame(message: &[u8]) -> Bytes {
+    [&[0], &(message.len() as u32).to_be_bytes()[..], message].concat().into()
+}
+
+/// The objects in `body`, as gRPC frames with the message `name`.
+pub fn requests(
+    body: Incoming,
+    name: Name,
+    max_bytes: usize,
+) -> impl Stream<Item = Result<Bytes, Status>> + Unpin {
+    let reader = StreamReader::new(body.map_err(io::Error::other).into_data_stream());
+    FramedRead::new(reader, Objects { max_bytes, ..Objects::default() }).map(move |object| {
+        let object = object.map_err(|error| match error.kind() {
+            io::ErrorKind::FileTooLarge => Status::resource_exhausted(format!(
+                "grpc: received message larger than max: more than {max_bytes} bytes of JSON"
+            )),
+            _ => Status::cancelled(error.to_string()),
+        })?;
+        let json = serde_json::from_slice::<Value>(&object).map_err(|error| error.to_string());
+        let message = json.and_then(|json| to_protobuf(name, &json));
+        let invalid = |cause| Status::invalid_argument(format!("invalid request: {cause}"));
+        message.map(|message| frame(&message)).map_err(invalid)
+    })
+}
+
+/// The messages in the body of a gRPC response.
+pub struct Responses {
+    pub body: Body,
+    pub name: Name,
+    pub unread: BytesMut,
+}
+
+impl Responses {
+    /// The next message as JSON; `None` after the last. The bytes are the last part of its frame,
+    /// which holds the message's share of the connection's backlog.
+    pub async fn next(&mut self) -> Result<Option<(String, Bytes)>, Status> {
+        let mut last = Bytes::new();
+        loop {
+            if let Some([_, length @ ..]) = self.unread.first_chunk::<FRAME_HEADER_BYTES>()
+                && let size = FRAME_HEADER_BYTES + u32::from_be_bytes(*length) as usize
+                && self.unread.len() >= size
+            {
+                let (frame, mut json) = (self.unread.split_to(size), String::new());
+                let written = to_json(self.name, &frame[FRAME_HEADER_BYTES..], &mut json);
+                written.ok_or_else(|| Status::internal("the response has no form in JSON"))?;
+                return Ok(Some((json, last)));
+            }
+            let Some(frame) = self.body.frame().await.transpose()? else { return Ok(None) };
+            let status = frame.trailers_ref().and_then(Status::from_header_map);
+            if let Some(status) = status.filter(|status| status.code() != Code::Ok) {
+                return Err(status);
+            }
+            last = frame.into_data().unwrap_or_default();
+            self.unread.extend_from_slice(&last);
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! Connects a call to the state's check of permissions.
+//!
+//! Every method needs the role `root`, unless [`need_of`] lowers that. Handlers then ask for what
+//! their request needs. A write is checked once more when it applies.
+
+use std::net::IpAddr;
+use std::sync::{Arc, OnceLock};
+
+use hyper::HeaderMap;
+use laconic_mvcc::Error;
+use laconic_mvcc::command::{Caller, Write};
+use laconic_mvcc::state::{Need, Outcome, State};
+
+use crate::handle::Handle;
+
+tokio::task_local! {
+    /// Those of the call that this task serves.
+    pub static CREDENTIALS: Credentials;
+}
+
+struct Token {
+    text: String,
+    /// Set by the first check. A stream outlives its token, but not a change of the password.
+    caller: OnceLock<Caller>,
+}
+
+/// What a client has shown.
+#[derive(Clone)]
+pub struct Credentials {
+    pub address: IpAddr,
+    /// The common name in its certificate, if that names users.
+    name: Option<Arc<str>>,
+    token: Option<Arc<Token>>,
+}
+
+impl Credentials {
+    /// Those of a connection.
+    pub fn new(address: IpAddr, name: Option<String>) -> Credentials {
+        Credentials { address, name: name.map(Arc::from), token: None }
+    }
+
+    /// Those of one of its requests. A token counts more than the certificate.
+    pub fn with(&self, headers: &HeaderMap) -> Credentials {
+        let token = headers.get("token").or_else(|| headers.get(hyper::header::AUTHORIZATION));
+        let text = token.map(|token| String::from_utf8_lossy(token.as_bytes()).into_owned());
+        let token = text.map(|text| Arc::new(Token { text, caller: OnceLock::new() }));
+        Credentials { token, ..self.clone() }
+    }
+
+    fn caller(&self, handle: &Handle, state: &State) -> Result<Option<Caller>, Error> {
+        let Some(token) = &self.token else {
+            let named = |name: &str| Caller { user: name.to_owned(), ..Caller::default() };
+            return Ok(self.name.as_deref().map(named));
+        };
+        if token.caller.get().is_none() {
+            let caller = handle.tokens.verify(&state.auth, &token.text);
+            let _ = token.caller.set(caller.ok_or(Error::InvalidToken)?);
+        }
+        Ok(token.caller.get().cloned())
+    }
+}
+
+/// What a call of the method at `path` needs before its handler runs.
+pub fn need_of(path: &str) -> Need<'static> {
+    match path.strip_prefix("/etcdserverpb.").unwrap_or(path) {
+        // These check each request, after the errors that etcd reports first.
+        "KV/Range" | "KV/RangeStream" | "KV/Put" | "KV/DeleteRange" | "KV/Txn" | "Watch/Watch" => {
+            Need::Nothing
+        }
+        "Auth/Authenticate" | "Auth/AuthStatus" => Need::Nothing,
+        "Auth/UserGet" | "Auth/RoleGet" | "Cluster/MemberList" => Need::User,
+        "Maintenance/Status" | "Maintenance/Alarm" => Need::User,
+        path if path.starts_with("/grpc.health.") => Need::Nothing,
+        path if path.starts_with("Lease/") || path.starts_with("/v3") => Need::User,
+        _ => Need::Root,
+    }
+}
+
+/// Checks the current call against `state`. Returns its caller, if authentication is on.
+pub fn check(handle: &Handle, state: &State, need: Need) -> Result<Option<Caller>, Error> {
+    if !state.auth.is_enabled || matches!(need, Need::Nothing) {
+        return Ok(None);
+    }
+    let caller = CREDENTIALS.try_with(|shown| shown.caller(handle, state)).unwrap_or(Ok(None))?;
+    state.permit(caller.as_ref(), need).map(|()| caller)
+}
+
+/// Waits for the latest changes. Without a leader it returns at once: the operator must still be
+/// able to log in and take a backup.
+pub async fn catch_up(handle: &Handle) -> Result<(), Error> {
+    let can_ask = {
+        let view = handle.view();
+        view.is_ready && view.leader.is_some()
+    };
+    if can_ask { handle.linearizable().await.map(drop) } else { Ok(()) }
+}
+
+/// Checks the current call against this member's state. That may lack a recent grant or login, so a
+/// denial counts only after it has caught up.
+pub async fn require(handle: &Handle, need: Need<'_>) -> Result<Option<Caller>, Error> {
+    if matches!(need, Need::Nothing) || !handle.views.borrow().state.auth.is_enabled {
+        return Ok(None);
+    }
+    let checked = check(handle, &handle.view().state, need);
+    if checked.is_err() && Box::pin(catch_up(handle)).await.is_ok() {
+        return check(handle, &handle.view().state, need);
+    }
+    checked
+}
+
+/// Makes a write for the current call.
+pub async fn write(handle: &Handle, write: Write) -> Result<Outcome, Error> {
+    let caller = require(handle, write.need()).await?;
+    write_as(handle, write, caller).await
+}
+
+/// The same with the result of [`require`].
+pub async fn write_as(
+    handle: &Handle,
+    write: Write,
+    caller: Option<Caller>,
+) -> Result<Outcome, Error> {
+    let may_be_enabled = caller.is_none() && handle.views.borrow().state.auth.is_used();
+    let copy = may_be_enabled.then(|| Box::new(write.clone()));
+    match (handle.write_as(write, caller).await, copy) {
+        // Authentication was turned on just before the write, which therefore had no effect.
+        (Err(Error::UserEmpty), Some(write)) => {
+            let caller = check(handle, &handle.view().state, write.need())?;
+            Box::pin(handle.write_as(*write, Some(caller.ok_or(Error::UserEmpty)?))).await
+        }
+        (result, _) => result,
+    }
+}

@@ -1,0 +1,159 @@
+//! The Auth service.
+
+use std::sync::Arc;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use laconic_mvcc::Error;
+use laconic_mvcc::api::*;
+use laconic_mvcc::command::{AuthChange, Write};
+use laconic_mvcc::state::{Auth, Need, ROOT};
+
+use super::access::{self, CREDENTIALS};
+use super::kv;
+use crate::auth::new_key;
+use crate::handle::{Handle, View};
+
+type Changed = Result<HeaderResponse, Error>;
+
+async fn change(handle: &Handle, change: AuthChange) -> Changed {
+    let write = Write::from(change);
+    if write.encoded_len() > handle.flags.max_request_bytes as usize {
+        return Err(Error::TooLarge);
+    }
+    if !handle.view().state.auth.is_used() {
+        // A member of `3281029` cannot read such an entry. It is refused once the cluster has a
+        // user or a role, so no entry may come before the one that adds the first.
+        let mut trial = handle.linearizable().await?.state.clone();
+        if !trial.auth.is_used() {
+            trial.apply(write.clone())?;
+            if !trial.auth.is_used() {
+                return Ok(HeaderResponse { header: handle.header() });
+            }
+            until_upgraded(handle).await?;
+        }
+    }
+    kv::write(handle, write).await
+}
+
+/// Waits until every member that has ever started is connected, and speaks the current protocol.
+async fn until_upgraded(handle: &Handle) -> Result<(), Error> {
+    let all = |view: &View, test: &dyn Fn(laconic_raft::Member) -> bool| {
+        view.state.members.current().all(|(rank, member)| member.name.is_empty() || test(rank))
+    };
+    let known = handle.until(|view| all(view, &|rank| view.connected.contains(rank))).await;
+    let view = handle.view();
+    let is_upgraded = known.is_ok() && all(&view, &|rank| !view.not_upgraded.contains(rank));
+    if is_upgraded { Ok(()) } else { Err(Error::NotUpgraded) }
+}
+
+/// The users and roles with every acknowledged change, if the caller has what it needs.
+async fn read(handle: &Handle, need: Need<'_>) -> Result<Arc<Auth>, Error> {
+    let state = &handle.linearizable().await?.state;
+    access::check(handle, state, need).map(|_| state.auth.clone())
+}
+
+pub async fn authenticate(
+    handle: Arc<Handle>,
+    request: AuthenticateRequest,
+) -> Result<AuthenticateResponse, Error> {
+    // A stale state does no harm: a token for an earlier password is useless at other members.
+    access::catch_up(&handle).await?;
+    let auth = handle.view().state.auth.clone();
+    if !auth.is_enabled {
+        return Err(Error::AuthNotEnabled);
+    }
+    let user = auth.users.get(&request.name).ok_or(Error::AuthFailed)?;
+    handle.passwords.check(user, request.password, CREDENTIALS.with(|it| it.address)).await?;
+    if handle.tokens.lacks_key(&handle.view().state.auth) {
+        handle.write(AuthChange::TokenKey(new_key()?).into()).await?;
+    }
+    let token = handle.tokens.issue(&handle.view().state.auth, user)?;
+    Ok(AuthenticateResponse { header: handle.header(), token })
+}
+
+pub async fn status(handle: Arc<Handle>, (): ()) -> Result<AuthStatusResponse, Error> {
+    let auth = read(&handle, Need::Nothing).await?;
+    let (enabled, auth_revision) = (auth.is_enabled, auth.revision());
+    Ok(AuthStatusResponse { header: handle.header(), enabled, auth_revision })
+}
+
+pub async fn enable(handle: Arc<Handle>, (): ()) -> Changed {
+    change(&handle, AuthChange::Enable(true)).await
+}
+
+pub async fn disable(handle: Arc<Handle>, (): ()) -> Changed {
+    change(&handle, AuthChange::Enable(false)).await
+}
+
+pub async fn add_user(handle: Arc<Handle>, request: UserAddRequest) -> Changed {
+    let options = Some(request.options.unwrap_or_default());
+    let mut user = User { name: request.name, options, ..User::default() };
+    if user.has_password() {
+        user.password = handle.passwords.hash(request.password).await?;
+    }
+    change(&handle, AuthChange::AddUser(user)).await
+}
+
+pub async fn change_password(handle: Arc<Handle>, request: ChangePasswordRequest) -> Changed {
+    let ChangePasswordRequest { name, password, hashed_password } = request;
+    // As in etcd, an empty password leaves an empty hash, which no password matches.
+    let password = if hashed_password.is_empty() && !password.is_empty() {
+        handle.passwords.hash(password).await?
+    } else {
+        BASE64_STANDARD.decode(hashed_password).map_err(|_| Error::NoPasswordUser)?.into()
+    };
+    change(&handle, AuthChange::SetPassword(User { name, password, ..User::default() })).await
+}
+
+pub async fn delete_user(handle: Arc<Handle>, request: Name) -> Changed {
+    change(&handle, AuthChange::DeleteUser(request.name)).await
+}
+
+pub async fn grant_role(handle: Arc<Handle>, request: UserRoleRequest) -> Changed {
+    change(&handle, AuthChange::GrantRole(request)).await
+}
+
+pub async fn revoke_role(handle: Arc<Handle>, request: UserRoleRequest) -> Changed {
+    change(&handle, AuthChange::RevokeRole(request)).await
+}
+
+pub async fn add_role(handle: Arc<Handle>, request: Name) -> Changed {
+    change(&handle, AuthChange::AddRole(request.name)).await
+}
+
+pub async fn delete_role(handle: Arc<Handle>, request: Name) -> Changed {
+    change(&handle, AuthChange::DeleteRole(request.name)).await
+}
+
+pub async fn grant_permission(handle: Arc<Handle>, request: GrantPermissionRequest) -> Changed {
+    change(&handle, AuthChange::GrantPermission(request)).await
+}
+
+pub async fn revoke_permission(handle: Arc<Handle>, request: RevokePermissionRequest) -> Changed {
+    change(&handle, AuthChange::RevokePermission(request)).await
+}
+
+pub async fn get_user(handle: Arc<Handle>, request: Name) -> Result<NamesResponse, Error> {
+    let auth = read(&handle, Need::Named(&request.name)).await?;
+    let user = auth.users.get(&request.name).ok_or(Error::UserNotFound)?;
+    Ok(NamesResponse { header: handle.header(), names: user.roles.clone() })
+}
+
+pub async fn get_role(handle: Arc<Handle>, request: Name) -> Result<RoleGetResponse, Error> {
+    let auth = read(&handle, Need::Role(&request.name)).await?;
+    let role = auth.roles.get(&request.name).ok_or(Error::RoleNotFound)?;
+    let (kind, range_end) = (permission::READ_WRITE, Bytes::from_static(&[0]));
+    let everything = Permission { kind, key: Bytes::new(), range_end };
+    let permissions = if role.name == ROOT { vec![everything] } else { role.permissions.clone() };
+    Ok(RoleGetResponse { header: handle.header(), permissions })
+}
+
+pub async fn list_users(handle: Arc<Handle>, (): ()) -> Result<NamesResponse, Error> {
+    let names = read(&handle, Need::Root).await?.users.keys().cloned().collect();
+    Ok(NamesResponse { header: handle.header(), names })
+}
+
+pub async fn list_roles(handle: Arc<Handle>, (): ()) -> Result<NamesResponse, Error> {
+    let names = read(&handle, Need::Root).await?.roles.keys().cloned().collect();
+    Ok(NamesResponse { header: handle.header(), names })
+}

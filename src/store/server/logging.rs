@@ -1,0 +1,92 @@
+//! The member's log: lines of text, or JSON with the keys of etcd's logger.
+
+use std::fmt;
+use std::fs::File;
+use std::io::{self, Write};
+use std::os::fd::AsFd;
+use std::sync::Mutex;
+use std::time::SystemTime;
+
+use serde_json::{Map, Value};
+use tracing::field::Field;
+use tracing::{Event, Level, Subscriber};
+use tracing_subscriber::Layer;
+use tracing_subscriber::layer::Context;
+use tracing_subscriber::prelude::*;
+
+use crate::failure::Failure;
+use crate::flags::Flags;
+
+/// The places in `--log-outputs`. One that fails does not stop the others, or the member.
+struct Outputs(Vec<File>);
+
+impl Outputs {
+    fn open(flags: &Flags) -> Result<Mutex<Outputs>, Failure> {
+        let open = |name: &String| {
+            let file = match name.as_str() {
+                // Under systemd, the journal reads standard error.
+                "default" | "stderr" | "systemd/journal" => {
+                    io::stderr().as_fd().try_clone_to_owned().map(File::from)
+                }
+                "stdout" => io::stdout().as_fd().try_clone_to_owned().map(File::from),
+                path => File::options().create(true).append(true).open(path),
+            };
+            file.map_err(|error| Failure::input(format!("--log-outputs {name}"), error))
+        };
+        Ok(Outputs(flags.log_outputs.iter().map(open).collect::<Result<_, _>>()?).into())
+    }
+}
+
+impl Write for Outputs {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        self.0.iter_mut().for_each(|file| drop(file.write_all(line)));
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+struct JsonLines(Mutex<Outputs>);
+
+impl<S: Subscriber> Layer<S> for JsonLines {
+    fn on_event(&self, event: &Event, _: Context<S>) {
+        let mut line = Map::new();
+        event.record(&mut |field: &Field, value: &dyn fmt::Debug| {
+            let text = format!("{value:?}");
+            match field.name() {
+                "message" => line.insert("msg".into(), text.into()),
+                // Numbers and quoted strings are JSON already.
+                name => line.insert(name.into(), text.parse().unwrap_or(Value::String(text))),
+            };
+        });
+        let now = humantime::format_rfc3339_micros(SystemTime::now());
+        line.insert("ts".into(), now.to_string().into());
+        line.insert("level".into(), event.metadata().level().as_str().to_lowercase().into());
+        if let Ok(mut outputs) = self.0.lock() {
+            let _ = outputs.write(format!("{}\n", Value::Object(line)).as_bytes());
+        }
+    }
+}
+
+pub fn start(flags: &Flags) -> Result<(), Failure> {
+    let level = flags.log_level.parse().unwrap_or(Level::ERROR);
+    let outputs = Outputs::open(flags)?;
+    let is_json = flags.log_format.as_ref().map_or(flags.logger == "zap", |given| given == "json");
+    let lines = if is_json {
+        JsonLines(outputs).boxed()
+    } else {
+        let text = tracing_subscriber::fmt::layer().with_writer(outputs);
+        text.with_ansi(false).with_target(false).log_internal_errors(false).boxed()
+    };
+    let ours = tracing_subscriber::filter::Targets::new().with_target("laconic", level);
+    tracing_subscriber::registry().with(lines).with(ours).init();
+    // A member that has lost a thread would look alive and do nothing.
+    let report = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        report(panic);
+        std::process::abort();
+    }));
+    Ok(())
+}

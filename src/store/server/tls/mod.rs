@@ -1,0 +1,203 @@
+//! TLS settings from certificate files. Renewed files apply to the next connection, as in etcd.
+
+mod algorithms;
+pub mod der;
+mod files;
+mod suites;
+mod verify;
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::SystemTime;
+
+use ring::rand::SystemRandom;
+use ring::signature::{ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair};
+use tokio_rustls::rustls::client::Resumption;
+use tokio_rustls::rustls::crypto::CryptoProvider;
+use tokio_rustls::rustls::pki_types::PrivateKeyDer;
+use tokio_rustls::rustls::server::NoServerSessionStorage;
+use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
+use tokio_rustls::rustls::{ClientConfig, ServerConfig, SignatureScheme};
+use tokio_rustls::{TlsAcceptor, TlsConnector};
+
+use crate::failure::Failure;
+use crate::flags::Flags;
+use algorithms::provider;
+pub use files::signing_key;
+pub use verify::is_valid_for;
+use verify::{Allowed, Trust, Verifier};
+
+/// The files of a certificate and its key.
+type Pair = (PathBuf, PathBuf);
+
+/// The settings for accepting and for opening connections.
+#[derive(Clone)]
+pub struct Loaded {
+    pub acceptor: TlsAcceptor,
+    pub connector: TlsConnector,
+    modified: Vec<Option<SystemTime>>,
+}
+
+struct Sources {
+    /// `None`: the member makes its own certificate.
+    own: Option<Pair>,
+    /// Another certificate for the connections that this member opens.
+    calling: Option<Pair>,
+    authorities: Option<PathBuf>,
+    revoked: Option<PathBuf>,
+    allowed: Allowed,
+    provider: Arc<CryptoProvider>,
+}
+
+/// The certificates for clients, or those for members.
+pub struct Tls {
+    sources: Sources,
+    loaded: Mutex<Loaded>,
+}
+
+impl Tls {
+    pub fn for_clients(flags: &Flags) -> Result<Option<Arc<Tls>>, Failure> {
+        if flags.client_cert_auth && flags.trusted_ca_file.is_none() {
+            return Err(Failure::input("--client-cert-auth", "needs --trusted-ca-file"));
+        }
+        let sources = Sources {
+            own: flags.cert_file.clone().zip(flags.key_file.clone()),
+            calling: None,
+            authorities: flags.trusted_ca_file.clone(),
+            revoked: flags.client_crl_file.clone(),
+            allowed: Allowed {
+                common_names: flags.client_cert_allowed_cn.clone(),
+                hosts: flags.client_cert_allowed_hostname.clone(),
+            },
+            provider: suites::allowed(flags)?.into(),
+        };
+        Tls::new(sources, flags.auto_tls, "--")
+    }
+
+    pub fn for_peers(flags: &Flags) -> Result<Option<Arc<Tls>>, Failure> {
+        if flags.peer_client_cert_auth && flags.peer_cert_file.is_none() {
+            return Err(Failure::input("--peer-client-cert-auth", "needs --peer-cert-file"));
+        }
+        let sources = Sources {
+            own: flags.peer_cert_file.clone().zip(flags.peer_key_file.clone()),
+            calling: flags.peer_client_cert_file.clone().zip(flags.peer_client_key_file.clone()),
+            authorities: flags.peer_trusted_ca_file.clone(),
+            revoked: flags.peer_crl_file.clone(),
+            allowed: Allowed {
+                common_names: flags.peer_cert_allowed_cn.clone(),
+                hosts: flags.peer_cert_allowed_hostname.clone(),
+            },
+            provider: suites::allowed(flags)?.into(),
+        };
+        Tls::new(sources, flags.peer_auto_tls, "--peer-")
+    }
+
+    /// The names of the flags start with `prefix`.
+    fn new(sources: Sources, is_auto: bool, prefix: &str) -> Result<Option<Arc<Tls>>, Failure> {
+        let restricts = sources.revoked.is_some() || !sources.allowed.is_everyone();
+        if restricts && sources.authorities.is_none() {
+            let cause = "must be set, or allowed names and revocation lists would have no effect";
+            return Err(Failure::input(format!("{prefix}trusted-ca-file"), cause));
+        }
+        match (&sources.own, is_auto) {
+            (None, false) => return Ok(None),
+            (None, true) => {
+                tracing::warn!("{prefix}auto-tls encrypts, but proves nobody's identity")
+            }
+            (Some(_), true) => {
+                tracing::warn!("{prefix}auto-tls is ignored: there is a certificate")
+            }
+            (Some(_), false) => {}
+        }
+        Ok(Some(Arc::new(Tls { loaded: Mutex::new(sources.load()?), sources })))
+    }
+
+    /// The current settings. While the files are invalid, the previous ones stay in use.
+    pub fn current(&self) -> Loaded {
+        let modified = self.sources.modified();
+        let mut loaded = self.loaded.lock().unwrap_or_else(PoisonError::into_inner);
+        if loaded.modified != modified {
+            loaded.modified = modified;
+            match self.sources.load() {
+                Ok(new) => *loaded = new,
+                Err(error) => tracing::warn!("{error}; the previous certificate stays in use"),
+            }
+        }
+        loaded.clone()
+    }
+}
+
+/// The settings of a client that trusts `authorities`; `None` if there are no files.
+pub fn connector(
+    authorities: Option<&Path>,
+    identity: Option<&Pair>,
+) -> Result<Option<TlsConnector>, Failure> {
+    let Some(authorities) = authorities else {
+        return identity.map_or(Ok(None), |_| Err(Failure::input("--cert", "needs --cacert")));
+    };
+    let verifier = Verifier::new(Some(Trust::load(authorities, None, Allowed::default())?));
+    let identity = identity.map(|(chain, key)| files::identity(chain, key)).transpose()?;
+    let mut client = client_config(provider().into(), verifier, identity)?;
+    client.alpn_protocols = vec![b"h2".to_vec()];
+    Ok(Some(Arc::new(client).into()))
+}
+
+fn client_config(
+    provider: Arc<CryptoProvider>,
+    verifier: Arc<Verifier>,
+    identity: Option<Arc<CertifiedKey>>,
+) -> Result<ClientConfig, Failure> {
+    let builder =
+        ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+    let builder = builder.map_err(|error| Failure::input("--cipher-suites", error))?;
+    let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
+    let mut client = match identity {
+        Some(own) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own))),
+        None => builder.with_no_client_auth(),
+    };
+    // A resumed session checks no certificate, so an expired one would keep working.
+    client.resumption = Resumption::disabled();
+    Ok(client)
+}
+
+/// A new key, and a certificate that it has signed.
+fn generate() -> Option<Arc<CertifiedKey>> {
+    let key = EcdsaKeyPair::generate_pkcs8(&ECDSA_P256_SHA256_ASN1_SIGNING, &SystemRandom::new());
+    let key = PrivateKeyDer::Pkcs8(key.ok()?.as_ref().to_vec().into());
+    let key = provider().key_provider.load_private_key(key).ok()?;
+    let signer = key.choose_scheme(&[SignatureScheme::ECDSA_NISTP256_SHA256])?;
+    let certificate = der::self_signed(&key.public_key()?, &*signer)?;
+    Some(CertifiedKey::new(vec![certificate], key).into())
+}
+
+impl Sources {
+    fn modified(&self) -> Vec<Option<SystemTime>> {
+        let pairs = self.own.iter().chain(&self.calling).flat_map(|(chain, key)| [chain, key]);
+        let all = pairs.chain(&self.authorities).chain(&self.revoked);
+        all.map(|path| path.metadata().ok()?.modified().ok()).collect()
+    }
+
+    fn load(&self) -> Result<Loaded, Failure> {
+        let (modified, read) = (self.modified(), |(chain, key): &Pair| files::identity(chain, key));
+        let own = match &self.own {
+            Some(pair) => read(pair)?,
+            None => {
+                generate().ok_or_else(|| Failure::environment("--auto-tls", "no random key"))?
+            }
+        };
+        let calling = self.calling.as_ref().map_or(Ok(own.clone()), read)?;
+        let trust = |path| Trust::load(path, self.revoked.as_deref(), self.allowed.clone());
+        let verifier = Verifier::new(self.authorities.as_deref().map(trust).transpose()?);
+        let client = client_config(self.provider.clone(), verifier.clone(), Some(calling))?;
+        let mut server = ServerConfig::builder_with_provider(self.provider.clone())
+            .with_safe_default_protocol_versions()
+            .map_err(|error| Failure::input("--cipher-suites", error))?
+            .with_client_cert_verifier(verifier)
+            .with_cert_resolver(Arc::new(SingleCertAndKey::from(own)));
+        server.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+        (server.session_storage, server.send_tls13_tickets) =
+            (Arc::new(NoServerSessionStorage {}), 0);
+        let (acceptor, connector) = (Arc::new(server).into(), Arc::new(client).into());
+        Ok(Loaded { acceptor, connector, modified })
+    }
+}

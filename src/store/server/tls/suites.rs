@@ -1,0 +1,59 @@
+//! The protocol versions and cipher suites that the flags allow.
+
+use tokio_rustls::rustls::crypto::CryptoProvider;
+
+use super::algorithms::provider;
+use crate::failure::Failure;
+use crate::flags::Flags;
+
+/// Go knows these too, after `TLS_`. None has both forward secrecy and authenticated encryption.
+const WEAK: [&str; 16] = [
+    "RSA_WITH_RC4_128_SHA",
+    "RSA_WITH_3DES_EDE_CBC_SHA",
+    "RSA_WITH_AES_128_CBC_SHA",
+    "RSA_WITH_AES_256_CBC_SHA",
+    "RSA_WITH_AES_128_CBC_SHA256",
+    "RSA_WITH_AES_128_GCM_SHA256",
+    "RSA_WITH_AES_256_GCM_SHA384",
+    "ECDHE_ECDSA_WITH_RC4_128_SHA",
+    "ECDHE_ECDSA_WITH_AES_128_CBC_SHA",
+    "ECDHE_ECDSA_WITH_AES_256_CBC_SHA",
+    "ECDHE_ECDSA_WITH_AES_128_CBC_SHA256",
+    "ECDHE_RSA_WITH_RC4_128_SHA",
+    "ECDHE_RSA_WITH_3DES_EDE_CBC_SHA",
+    "ECDHE_RSA_WITH_AES_128_CBC_SHA",
+    "ECDHE_RSA_WITH_AES_256_CBC_SHA",
+    "ECDHE_RSA_WITH_AES_128_CBC_SHA256",
+];
+
+/// Whether Go calls our suite `name` so. It also knows ChaCha20 without the name of its hash.
+fn is_called(name: Option<&str>, listed: &str) -> bool {
+    let name = name.unwrap_or_default().replace("TLS13_", "TLS_");
+    name == listed || (listed.ends_with("POLY1305") && name.strip_suffix("_SHA256") == Some(listed))
+}
+
+pub fn allowed(flags: &Flags) -> Result<CryptoProvider, Failure> {
+    let (mut provider, listed) = (provider(), &flags.cipher_suites);
+    let is_known = |listed: &&String| {
+        provider.cipher_suites.iter().any(|suite| is_called(suite.suite().as_str(), listed))
+            || listed.strip_prefix("TLS_").is_some_and(|rest| WEAK.contains(&rest))
+    };
+    if let Some(name) = listed.iter().find(|name| !is_known(name)) {
+        return Err(Failure::input("--cipher-suites", format!("there is no suite {name}")));
+    }
+    if flags.tls_min_version > flags.tls_max_version {
+        return Err(Failure::input("--tls-max-version", "is below --tls-min-version"));
+    }
+    provider.cipher_suites.retain(|suite| {
+        if suite.tls13().is_some() {
+            return flags.tls_max_version == "TLS1.3";
+        }
+        let is_listed = listed.iter().any(|listed| is_called(suite.suite().as_str(), listed));
+        flags.tls_min_version == "TLS1.2" && (is_listed || listed.is_empty())
+    });
+    if provider.cipher_suites.is_empty() {
+        let cause = "lists no supported suite: add one with ECDHE, and GCM or CHACHA20";
+        return Err(Failure::input("--cipher-suites", cause));
+    }
+    Ok(provider)
+}
