@@ -4,7 +4,7 @@
 //! - [`api`] has the messages of etcd's v3 API, and [`Error`] its errors.
 //! - [`command`] defines the log entries, and [`state`] applies them. A copy of the state is a
 //!   cheap, immutable view.
-//! - [`watch`] reads events from such views.
+//! - [`watch`] reads events from such views, and [`permissions`] checks requests against them.
 //! - [`node`] is one member. It turns requests and messages into actions for its caller.
 //! - [`control`] tunes it to the operator's goals, and [`measure`] explains its costs and delays.
 //! - [`frame`] encodes the messages between members, and [`snapshot`] the whole state.
@@ -20,6 +20,7 @@ pub mod etcd_file;
 pub mod frame;
 pub mod measure;
 pub mod node;
+pub mod permissions;
 pub mod recovery;
 pub mod snapshot;
 pub mod state;

@@ -58,11 +58,10 @@ pub async fn answer(
         }
         "/livez" | "/healthz" => checks(handle, uri, &LIVE).await,
         "/readyz" => checks(handle, uri, &READY).await,
-        "/version" => page(
-            true,
-            JSON,
-            json!({"etcdserver": ETCD_VERSION, "etcdcluster": format!("{ETCD_MINOR_VERSION}.0"), "storage": ETCD_VERSION}),
-        ),
+        "/version" => {
+            let (own, all) = (ETCD_VERSION, format!("{ETCD_MINOR_VERSION}.0"));
+            page(true, JSON, json!({"etcdserver": own, "etcdcluster": all, "storage": all}))
+        }
         path @ ("/metrics" | "/status") => match handle.ask(Event::Observe).await {
             Ok((status, _)) if path == "/status" => page(true, JSON, status),
             Ok((_, own)) => {

@@ -1,5 +1,5 @@
-//! Users and roles. `Name` is the request to get or delete a user, and to add, get or delete a role.
-//! `User` and `Role` are also what etcd stores in its snapshots.
+//! Users and roles. `Name` is the request to get or delete a user, and to add, get or delete a
+//! role. `User` and `Role` are also what etcd stores in its snapshots.
 
 use prost::Message;
 use prost::bytes::Bytes;

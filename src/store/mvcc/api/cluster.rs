@@ -148,6 +148,8 @@ pub struct SnapshotResponse {
     pub remaining_bytes: u64,
     #[prost(bytes = "bytes", tag = "3")]
     pub blob: Bytes,
+    #[prost(string, tag = "4")]
+    pub version: String,
 }
 
 /// Values of `AlarmRequest::action`.

@@ -4,7 +4,6 @@ mod allowance;
 mod auth;
 mod keys;
 mod members;
-mod permissions;
 mod txn;
 
 use std::sync::Arc;
@@ -15,7 +14,6 @@ use laconic_raft::Index;
 pub use auth::{Auth, ROOT};
 pub use keys::{Change, Keys, Revision, in_range};
 pub use members::{MAX_MEMBERS, Members, RANKS, Slot};
-pub use permissions::Need;
 
 use crate::api::{AlarmMember, AlarmRequest, Request, Response, alarm, alarm_action};
 use crate::command::{Lease, Write};

@@ -72,7 +72,7 @@ pub fn read(arguments: &[String]) -> Result<Invocation, Failure> {
         } else if place.starts_with("--") {
             return Err(Failure::input(place, "unknown flag; `laconic serve --help` lists all"));
         } else {
-            // Container platforms set variables for their own purposes, and etcd skips unknown keys.
+            // Container platforms set variables of their own, and etcd skips unknown keys.
             warnings.push(format!("{place} is ignored: there is no such flag"));
         }
     }

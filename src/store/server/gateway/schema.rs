@@ -1,5 +1,5 @@
-//! Reads `schema.txt`. The API's Rust types cannot serve here: messages with the same encoding share
-//! a type, but not their names in JSON.
+//! Reads `schema.txt`. The API's Rust types cannot serve here: messages with the same encoding
+//! share a type, but not their names in JSON.
 
 use std::collections::HashMap;
 use std::sync::LazyLock;

@@ -1,4 +1,4 @@
-//! Splits the bodies of a call into messages: JSON objects on the way in, gRPC frames on the way out.
+//! Splits bodies into messages: JSON objects on the way in, and gRPC frames on the way out.
 
 use std::io;
 

@@ -9,7 +9,8 @@ use std::sync::{Arc, OnceLock};
 use hyper::HeaderMap;
 use laconic_mvcc::Error;
 use laconic_mvcc::command::{Caller, Write};
-use laconic_mvcc::state::{Need, Outcome, State};
+use laconic_mvcc::permissions::Need;
+use laconic_mvcc::state::{Outcome, State};
 
 use crate::handle::Handle;
 
@@ -20,7 +21,7 @@ tokio::task_local! {
 
 struct Token {
     text: String,
-    /// Set by the first check. A stream outlives its token, but not a change of the password.
+    /// Set by the first check. A stream outlives its token.
     caller: OnceLock<Caller>,
 }
 
@@ -83,6 +84,17 @@ pub fn check(handle: &Handle, state: &State, need: Need) -> Result<Option<Caller
     }
     let caller = CREDENTIALS.try_with(|shown| shown.caller(handle, state)).unwrap_or(Ok(None))?;
     state.permit(caller.as_ref(), need).map(|()| caller)
+}
+
+/// The same for a stream that has passed before. Only its user's permissions count, so a new
+/// password does not end it.
+pub fn check_again(handle: &Handle, state: &State, need: Need) -> Result<(), Error> {
+    if !state.auth.is_enabled {
+        return Ok(());
+    }
+    let caller = CREDENTIALS.try_with(|shown| shown.caller(handle, state)).unwrap_or(Ok(None))?;
+    let named = caller.map(|caller| Caller { user: caller.user, ..Caller::default() });
+    state.permit(named.as_ref(), need)
 }
 
 /// Waits for the latest changes. Without a leader it returns at once: the operator must still be

@@ -6,7 +6,8 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::{AuthChange, Write};
-use laconic_mvcc::state::{Auth, Need, ROOT};
+use laconic_mvcc::permissions::Need;
+use laconic_mvcc::state::{Auth, ROOT};
 
 use super::access::{self, CREDENTIALS};
 use super::kv;

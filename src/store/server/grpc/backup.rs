@@ -6,15 +6,16 @@ use std::sync::Arc;
 use laconic_mvcc::Error;
 use laconic_mvcc::api::{Bytes, SnapshotResponse};
 use laconic_mvcc::etcd_file::{self, Head, Layout};
+use laconic_mvcc::permissions::Need;
 use laconic_mvcc::recovery::with_whole_log;
 use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::{Auth, State};
-use laconic_mvcc::state::Need;
 use ring::digest::{Context, SHA256};
 use tokio::sync::Semaphore;
 
 use super::access;
 use super::call::{Requests, Responses};
+use crate::flags::ETCD_VERSION;
 use crate::handle::{Event, Handle, View};
 
 const BLOB_BYTES: usize = 32 << 10;
@@ -78,6 +79,7 @@ pub async fn snapshot(
             header: header.clone(),
             remaining_bytes: remaining as u64,
             blob: Bytes::copy_from_slice(blob),
+            version: ETCD_VERSION.to_owned(),
         };
         tokio::runtime::Handle::current()
             .block_on(responses.send(response))

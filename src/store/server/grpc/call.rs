@@ -79,7 +79,7 @@ impl AsRef<[u8]> for Chunk {
     }
 }
 
-fn status(error: Error) -> Status {
+pub fn status(error: Error) -> Status {
     let code = match error {
         Error::EmptyKey
         | Error::KeyNotFound

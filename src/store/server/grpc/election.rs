@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
-use laconic_mvcc::state::{Keys, Need, Revision, in_range};
+use laconic_mvcc::permissions::Need;
+use laconic_mvcc::state::{Keys, Revision, in_range};
 
 use super::access::{self, CREDENTIALS, Credentials};
 use super::call::{Requests, Responses};
@@ -180,13 +181,14 @@ pub async fn observe(
 ) -> Result<(), Error> {
     let Some(name) = requests.next().await else { return Ok(()) };
     let queue = Queue::of(&name);
+    access::require(&handle, queue.need()).await?;
     let mut seen = handle.linearizable().await?.state.keys.revision() - 1;
     let (mut views, mut sent) = (handle.views.clone(), None);
     loop {
         let kv = {
             let newer = views.wait_for(|view| view.state.keys.revision() > seen);
             let view = newer.await.map_err(|_| Error::Stopped)?.clone();
-            access::check(&handle, &view.state, queue.need())?;
+            access::check_again(&handle, &view.state, queue.need())?;
             seen = queue.next_change(&view.state.keys, seen);
             queue.first(&view.state.keys, seen)
         };

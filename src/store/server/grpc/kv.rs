@@ -5,7 +5,8 @@ use std::sync::Arc;
 use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::Write;
-use laconic_mvcc::state::{Need, Outcome, State};
+use laconic_mvcc::permissions::Need;
+use laconic_mvcc::state::{Outcome, State};
 
 use super::access;
 use crate::handle::Handle;

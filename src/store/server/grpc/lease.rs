@@ -6,7 +6,7 @@ use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::Write;
 use laconic_mvcc::frame::Query;
-use laconic_mvcc::state::Need;
+use laconic_mvcc::permissions::Need;
 use tokio::sync::{Semaphore, mpsc};
 
 use super::access;

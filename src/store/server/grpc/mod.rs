@@ -15,6 +15,7 @@ mod meter;
 mod range_stream;
 mod retry;
 mod watch;
+mod watch_guard;
 
 use std::sync::Arc;
 

@@ -10,8 +10,9 @@ use tokio::sync::SemaphorePermit;
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
 use super::call::{Requests, Responses};
-use crate::account;
+use super::watch_guard::{Guard, admit};
 use crate::handle::Handle;
+use crate::{account, series};
 
 /// No view is held while this waits, so a client that never reads keeps no old state alive.
 pub async fn watch(
@@ -21,6 +22,7 @@ pub async fn watch(
 ) -> Result<(), Error> {
     let mut watchers = Watchers::new(handle.flags.max_request_bytes as usize);
     let (mut views, mut permits, mut is_sending) = (handle.views.clone(), Vec::new(), true);
+    let (mut guard, _counted) = (Guard::default(), series::WatchStream::open());
     let period = match handle.flags.watch_progress_notify_interval {
         Duration::ZERO => Duration::from_secs(600),
         period => period.clamp(Duration::from_millis(100), Duration::from_secs(1 << 30)),
@@ -29,7 +31,13 @@ pub async fn watch(
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         views.mark_unchanged();
-        let mut ready = watchers.poll(&handle.view().state.keys);
+        let mut ready = {
+            let state = &handle.view().state;
+            let mut ready = guard.revoke(&handle, state, &mut watchers);
+            ready.extend(watchers.poll(&state.keys));
+            ready
+        };
+        ready.iter().filter(|it| it.canceled).for_each(|ended| guard.remove(ended.watch_id));
         permits.truncate(watchers.count());
         tokio::select! {
             biased;
@@ -39,7 +47,8 @@ pub async fn watch(
                 }
                 is_sending = request.is_some();
                 let request = request.unwrap_or_default();
-                ready.extend(on_request(&handle, &mut watchers, &mut permits, request));
+                let answer = on_request(&handle, &mut watchers, &mut guard, &mut permits, request);
+                ready.extend(answer.await);
             }
             _ = ticks.tick() => watchers.tick(),
             () = std::future::ready(()), if !ready.is_empty() => {}
@@ -48,31 +57,44 @@ pub async fn watch(
         for mut response in ready {
             handle.complete(&mut response.header);
             account::note_events(&response.events);
+            series::EVENTS.add(response.events.len() as u64);
             responses.send(response).await?;
         }
     }
 }
 
-fn on_request<'a>(
+async fn on_request<'a>(
     handle: &'a Handle,
     watchers: &mut Watchers,
+    guard: &mut Guard,
     permits: &mut Vec<SemaphorePermit<'a>>,
     request: WatchRequest,
 ) -> Option<WatchResponse> {
-    let keys = &handle.view().state.keys;
     if request.progress.is_some() {
         watchers.request_progress();
     }
     let Some(mut create) = request.create else {
-        return watchers.cancel(keys, request.cancel?.watch_id);
+        let id = request.cancel?.watch_id;
+        guard.remove(id);
+        return watchers.cancel(&handle.view().state.keys, id);
+    };
+    // These are slices that would keep the connection's whole buffer alive.
+    for bound in [&mut create.key, &mut create.range_end] {
+        *bound = Bytes::copy_from_slice(bound);
+    }
+    let admitted = admit(handle, &create).await;
+    let keys = &handle.view().state.keys;
+    let range = match admitted {
+        Ok(range) => range,
+        Err(reason) => return Some(refusal(keys, &reason)),
     };
     let Ok(permit) = handle.watchers.try_acquire() else {
         return Some(refusal(keys, "too many watchers"));
     };
     permits.push(permit);
-    // These are slices that would keep the connection's whole buffer alive.
-    for bound in [&mut create.key, &mut create.range_end] {
-        *bound = Bytes::copy_from_slice(bound);
+    let created = watchers.create(keys, create);
+    if !created.canceled {
+        guard.add(created.watch_id, range);
     }
-    Some(watchers.create(keys, create))
+    Some(created)
 }

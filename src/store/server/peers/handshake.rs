@@ -4,7 +4,7 @@
 //! sends frames. Each message has its length before it, in 4 bytes, big-endian.
 
 use std::io::{self, ErrorKind};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use laconic_mvcc::state::{Members, Slot};
 use prost::Message;
@@ -117,9 +117,16 @@ async fn dial_one(
     });
     stream.write_all(MAGIC).await?;
     write_message(&mut stream, &hello.encode_to_vec()).await?;
+    let sent_at = Instant::now();
     stream.flush().await?;
     let welcome = Welcome::decode(&*read_message(&mut stream).await?)?;
     if welcome.refusal.is_empty() {
+        if hello.slot.is_some() {
+            // A follower has no other exchange that times the link alone.
+            let id = format!("{:x}", hello.to);
+            metrics::histogram!("etcd_network_peer_round_trip_time_seconds", "To" => id)
+                .record(sent_at.elapsed());
+        }
         Ok((stream, welcome))
     } else {
         Err(io::Error::other(welcome.refusal))

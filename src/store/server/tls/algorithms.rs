@@ -115,7 +115,7 @@ pub fn provider() -> CryptoProvider {
         let usual = crypto::ring::default_provider();
         let WebPkiSupportedAlgorithms { all, mapping } = usual.signature_verification_algorithms;
         let added = Vec::from_iter(ADDED.iter().map(|one| one as _)).leak();
-        // TLS 1.3 uses only the first algorithm of a scheme. TLS 1.2 allows any curve with its hash.
+        // TLS 1.3 uses only the first algorithm of a scheme. TLS 1.2 allows any curve.
         let mapping = [mapping, &[(P521_SCHEME, &added[..3])]].concat().leak();
         let all = [all, added].concat().leak();
         let signature_verification_algorithms = WebPkiSupportedAlgorithms { all, mapping };

@@ -5,13 +5,11 @@
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::State;
-use super::auth::{Auth, ROOT};
-use super::keys::in_range;
 use crate::api::permission::{READ, READ_WRITE, WRITE};
 use crate::api::{Permission, Request, User};
 use crate::command::{Caller, Write};
 use crate::error::Error;
+use crate::state::{Auth, ROOT, State, in_range};
 
 /// What a request needs while authentication is on. The role `root` has all of it.
 #[derive(Clone, Copy)]
