@@ -33,7 +33,7 @@ kubernetesVersion: v1.34.3
 @pytest.mark.long
 def test_guides_deploy_upgrade_and_recover(lab: Lab) -> None:
     machines = Machines(lab)
-    assert "None was seen" in machines.shell(blocks("deploy"))
+    assert "m1, m2, m3 served" in machines.shell(blocks("deploy"))
     assert machines.ssh("m1", "systemd-analyze verify /etc/systemd/system/laconic.service") == ""
     machines.ssh("m1", "systemd-analyze security --offline=true --threshold=20 laconic.service")
     clients = [machines.client(name) for name in NAMES]
