@@ -90,6 +90,27 @@ def test_empty_store_moves_out_and_in(lab: Lab) -> None:
     assert restored(lab, "laconic", save(etcd)).client.put(b"a") == etcd.client.put(b"a") == 2
 
 
+def test_users_and_roles_move_in_and_out(lab: Lab) -> None:
+    member = lab.single(store="etcd")
+    for words in (
+        "user add root:secret",
+        "user grant-role root root",
+        "user add ann:word",
+        "role add reader",
+        "role grant-permission reader read /a/ --prefix",
+        "user grant-role ann reader",
+        "put /a/1 visible",
+        "auth enable",
+    ):
+        member.etcdctl(*words.split())
+    for store in "laconic", "etcd":
+        member = restored(lab, store, save(member, "--user=root:secret"))
+        assert "visible" in member.etcdctl("get", "/a/1", "--user=ann:word")
+        assert "denied" in member.etcdctl("put", "/a/1", "x", "--user=ann:word", status=1)
+        assert "failed" in member.etcdctl("get", "/a/1", "--user=ann:wrong", status=None)
+        assert "visible" not in member.etcdctl("get", "/a/1", status=1)
+
+
 def test_bumped_revision_is_compacted_and_moves_back(lab: Lab, store: Store) -> None:
     source = lab.single(store=store)
     fill(source.client, 8)
@@ -99,7 +120,9 @@ def test_bumped_revision_is_compacted_and_moves_back(lab: Lab, store: Store) -> 
         f"--restore={save(source)}", "--bump-revision=1000000000", "--mark-compacted"
     )
     members[1].restart()
-    for member in members[1], restored(lab, "etcd", save(members[0])):
+    file = save(members[0])
+    assert f'"revision":{bumped},' in run("etcdctl", "snapshot", "status", "-w", "json", file)
+    for member in members[1], restored(lab, "etcd", file), restored(lab, "laconic", file):
         after = member.client.call("Range", **ALL)
         assert (after.header.revision, after.kvs) == (bumped, before.kvs)
         watch = Watch(member.client, start_revision=before.header.revision + 1, **ALL)

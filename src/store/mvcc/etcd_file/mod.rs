@@ -8,6 +8,7 @@ mod page;
 mod reader;
 mod writer;
 
+use std::cell::Cell;
 use std::io::{self, Read, Seek};
 
 use prost::Message;
@@ -99,22 +100,28 @@ pub fn write(
     mut out: impl FnMut(&[u8]) -> io::Result<()>,
 ) -> io::Result<Layout> {
     let mut file = Writer::new(layout.0, &mut out)?;
-    let mut last = (0, 0);
+    let last = Cell::new((0, 0));
     let pairs = versions.map(|version| {
         let version = version?;
-        let revision = version.mod_revision;
-        if revision < last.0 {
+        let (revision, (previous, place)) = (version.mod_revision, last.get());
+        if revision < previous {
             return Err(io::Error::other("the versions are out of order"));
         }
-        last = (revision, if revision == last.0 { last.1 + 1 } else { 0 });
-        let mut key = revision_key(revision, last.1);
+        let place = if revision == previous { place + 1 } else { 0 };
+        last.set((revision, place));
+        let mut key = revision_key(revision, place);
         if version.version > 0 {
             return Ok((key, version.encode_to_vec()));
         }
         key.push(b't');
         Ok((key, KeyValue { key: version.key, ..KeyValue::default() }.encode_to_vec()))
     });
-    file.bucket("key", pairs)?;
+    // etcd's tools take the revision from the last key. An empty version carries it if none does.
+    let mark = std::iter::once_with(|| {
+        let is_needed = last.get().0.max(1) < head.compacted;
+        is_needed.then(|| Ok((revision_key(head.compacted, 0), Vec::new())))
+    });
+    file.bucket("key", pairs.chain(mark.flatten()))?;
     for (name, mut pairs) in small_buckets(head) {
         pairs.sort();
         file.bucket(name, pairs.into_iter().map(Ok))?;
