@@ -210,7 +210,7 @@ def test_top_shows_the_busiest_prefix(lab: Lab) -> None:
 
 
 def test_trace_is_fetched_afterwards_with_aligned_clocks_and_spans(lab: Lab) -> None:
-    leader, follower, _ = lab.cluster("--spans=1")
+    leader, follower, _ = lab.cluster("--spans=1", "--log-level=error")
     time.sleep(3)
     for _ in range(20):
         follower.client.put(b"/a/b")
@@ -220,6 +220,8 @@ def test_trace_is_fetched_afterwards_with_aligned_clocks_and_spans(lab: Lab) -> 
     spans = [event["name"] for event in events if event.get("cat") == "span"]
     assert spans.count("a put under /a/ from 127.0.0.1") == 20, summary
     assert "forwarding to the leader" in spans
+    # The handler runs before and after it waits for the commit.
+    assert spans.count("working on a put under /a/ from 127.0.0.1") >= 20 * 2
     received = re.search(r"\((\d+) received", summary)
     assert received, summary
     assert int(received[1]) >= 20 * 4
@@ -246,7 +248,7 @@ def test_trace_keeps_requests_that_overlap(lab: Lab) -> None:
     for answer in [member.client.method("Put").future({"key": b"/a/b"}) for _ in range(30)]:
         answer.result()
     run(LACONIC, "trace", f"--endpoints={member.url}", "-o", file)
-    assert file.read_text().count("a put under /a/ from 127.0.0.1") == 30
+    assert file.read_text().count('"a put under /a/ from 127.0.0.1"') == 30
 
 
 BAD: dict[str, Callable[[Lab], list[object]]] = {

@@ -38,13 +38,25 @@ fn tracks(spans: &[Span]) -> Vec<Vec<&Span>> {
     tracks
 }
 
+/// Each time that a thread has worked on a request. These can cross the end of a stage, so they
+/// get their own tracks.
+fn runs_of(request: &Span) -> impl Iterator<Item = Span> {
+    request.runs.iter().map(|&(began, ended)| Span {
+        name: format!("working on {}", request.name),
+        began,
+        took: ended.since(began),
+        stages: Vec::new(),
+        runs: Vec::new(),
+    })
+}
+
 /// One track of the member with this `rank`, as tracing-chrome writes it. `None` if it is empty.
 fn span_file(rank: u8, spans: &[&Span], at: impl Fn(Micros) -> Option<Micros>) -> Option<SpanFile> {
     let mut text = String::new();
     let mut mark = |phase, name: &str, at: Micros| {
         text += &format!("{}\n", json!({"ph": phase, "name": name, "ts": at.0, "args": {}}))
     };
-    for Span { name, began, took, stages } in spans {
+    for Span { name, began, took, stages, .. } in spans {
         let Some(mut time) = at(*began) else { continue };
         let end = time + *took;
         mark("B", name, time);
@@ -110,7 +122,9 @@ pub fn trace(endpoints: &Endpoints, last: Duration) -> Result<Recent, Failure> {
     records.sort_by_key(|record| (record.at, record.source));
     let spans = all.iter().flat_map(|one| {
         let at = |at| shifted(Member(one.rank), at);
-        tracks(&one.spans).into_iter().filter_map(move |track| span_file(one.rank, &track, at))
+        let runs = Vec::from_iter(one.spans.iter().flat_map(runs_of));
+        let all = tracks(&one.spans).into_iter().chain(tracks(&runs));
+        Vec::from_iter(all.filter_map(|track| span_file(one.rank, &track, at)))
     });
     Ok(Recent {
         records,

@@ -145,6 +145,9 @@ pub struct Span {
     pub took: Micros,
     /// Its stages, with their times.
     pub stages: Vec<(String, Micros)>,
+    /// When a thread entered and left its `tracing` span.
+    #[serde(default)]
+    pub runs: Vec<(Micros, Micros)>,
 }
 
 /// What fills the quota.

@@ -2,6 +2,7 @@
 //! prefix and its operation, and logged if it was slow.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use laconic_mvcc::api::{Event, Request, Response};
@@ -10,8 +11,10 @@ use laconic_raft::{Member, Micros};
 use laconic_records::MonotonicClock;
 use laconic_store_budget::{Happening, Served, Span, Stage, Usage, member_name};
 use prost::Message;
+use tracing::Instrument;
 
 use crate::flags::Flags;
+use crate::spans;
 
 /// The shortest time between two lines about slow requests.
 const LOG_PAUSE: Micros = Micros::from_seconds(1);
@@ -24,7 +27,7 @@ const HUGE_WRITE_BYTES: u64 = 1 << 20;
 
 tokio::task_local! {
     /// The account of the call that this task serves.
-    pub static CURRENT: Arc<Account>;
+    static CURRENT: Arc<Account>;
 }
 
 /// The account of the current call. The member's own requests have none.
@@ -57,6 +60,8 @@ pub struct Profiler {
     pub clock: MonotonicClock,
     slow_after: Micros,
     spans_every: u64,
+    /// How many requests could have been sampled.
+    requests: AtomicU64,
     state: Mutex<State>,
 }
 
@@ -64,7 +69,6 @@ pub struct Profiler {
 struct State {
     usage: Usage,
     members: Arc<Members>,
-    requests: u64,
     /// When the next slow request may be logged, and how many were not.
     log_at: Micros,
     unlogged: u64,
@@ -77,7 +81,8 @@ impl Profiler {
         let slow_after = Micros(flags.warning_unary_request_duration.as_micros() as u64);
         let slow_after =
             if slow_after == Micros(0) { Micros::from_millis(300) } else { slow_after };
-        Profiler { clock, slow_after, spans_every: flags.spans, state: Mutex::default() }
+        let (requests, state) = Default::default();
+        Profiler { clock, slow_after, spans_every: flags.spans, requests, state }
     }
 
     pub fn with_usage<T>(&self, call: impl FnOnce(&mut Usage) -> T) -> T {
@@ -98,13 +103,16 @@ impl Profiler {
         words.map_or(last.clone(), |words| last.replace(words.into()))
     }
 
+    fn samples_next(&self) -> bool {
+        (self.requests.fetch_add(1, Ordering::Relaxed) + 1).is_multiple_of(self.spans_every)
+    }
+
     /// Counts a request. Returns the line to log about it, if any.
-    fn finish(&self, served: &mut Served, is_timed: bool) -> Option<String> {
+    fn finish(&self, served: &mut Served, is_timed: bool, span: &tracing::Span) -> Option<String> {
         let (now, state) = (self.clock.now(), &mut *locked(&self.state));
         let took = now.since(served.began);
         served.tally.busy_us = took.0;
         state.usage.add(served, is_timed);
-        state.requests += 1;
         let (tally, name) = (&served.tally, |rank| name_of(&state.members, rank));
         if served.keys >= HUGE_KEYS
             || tally.bytes_returned >= HUGE_READ_BYTES
@@ -115,10 +123,10 @@ impl Profiler {
         }
         let is_slow = is_timed && took >= self.slow_after;
         let is_logged = is_slow && now >= state.log_at;
-        if is_logged || (is_timed && state.requests.is_multiple_of(self.spans_every)) {
+        if is_logged || !span.is_disabled() {
             let stages = served.stages.iter().map(|(stage, time)| (stage.words(name), *time));
-            let (began, stages) = (served.began, stages.collect());
-            state.usage.keep_span(Span { name: served.words(), began, took, stages });
+            let (began, stages, runs) = (served.began, stages.collect(), spans::take_runs(span));
+            state.usage.keep_span(Span { name: served.words(), began, took, stages, runs });
         }
         state.unlogged += u64::from(is_slow && !is_logged);
         if is_logged {
@@ -149,6 +157,8 @@ pub struct Account {
     is_timed: bool,
     /// When its response was ready.
     answered_at: Mutex<Option<Micros>>,
+    /// It is disabled unless the call is sampled.
+    pub span: tracing::Span,
 }
 
 impl Account {
@@ -161,8 +171,16 @@ impl Account {
         let (client, began) = (client.clone(), profiler.clock.now());
         let mut served = Served { client, operation, began, ..Served::default() };
         served.tally.requests = 1;
+        let is_sampled = is_timed && profiler.samples_next();
+        let span =
+            if is_sampled { spans::open(operation, profiler.clock) } else { tracing::Span::none() };
         let (profiler, served) = (profiler.clone(), served.into());
-        Arc::new(Account { profiler, served, is_timed, answered_at: None.into() })
+        Arc::new(Account { profiler, served, is_timed, answered_at: None.into(), span })
+    }
+
+    /// Runs `work` as the current call.
+    pub fn run<F: Future>(self: &Arc<Self>, work: F) -> impl Future<Output = F::Output> + use<F> {
+        CURRENT.scope(self.clone(), work.instrument(self.span.clone()))
     }
 
     /// An account for one request on this stream.
@@ -187,7 +205,7 @@ impl Drop for Account {
         if let Some(at) = *locked(&self.answered_at) {
             served.spend(Stage::Send, self.profiler.clock.now().since(at));
         }
-        if let Some(line) = self.profiler.finish(&mut served, self.is_timed) {
+        if let Some(line) = self.profiler.finish(&mut served, self.is_timed, &self.span) {
             tracing::warn!("slow request: {line}");
         }
     }

@@ -191,7 +191,9 @@ impl Handle {
         let scan = move || {
             let before =
                 account.as_ref().filter(|_| is_busy).and_then(|it| it.profiler.swap_scan(None));
+            let entered = account.as_ref().map(|it| it.span.enter());
             let result = read(&view.state);
+            drop(entered);
             if let Some(account) = account {
                 let mut served = account.served();
                 served.behind_read = before;

@@ -10,7 +10,8 @@
 //!   They reach the driver through a `handle`, and read from immutable views of the state.
 //! - `tls` and `listen` secure the ports, and `observe` feeds the instruments. `exemplars` adds
 //!   to etcd's histograms.
-//! - Each call has an `account`. `explain` hands out their sums, and `remote` fetches them.
+//! - Each call has an `account`, and some have `spans`. `explain` hands out their sums, and
+//!   `remote` fetches them.
 
 mod account;
 mod auth;
@@ -38,6 +39,7 @@ mod remote;
 mod restore;
 mod series;
 mod serve;
+mod spans;
 mod stop;
 mod tls;
 mod workers;

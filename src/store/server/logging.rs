@@ -16,6 +16,7 @@ use tracing_subscriber::prelude::*;
 
 use crate::failure::Failure;
 use crate::flags::Flags;
+use crate::spans;
 
 /// The places in `--log-outputs`. One that fails does not stop the others, or the member.
 struct Outputs(Vec<File>);
@@ -81,7 +82,7 @@ pub fn start(flags: &Flags) -> Result<(), Failure> {
         text.with_ansi(false).with_target(false).log_internal_errors(false).boxed()
     };
     let ours = tracing_subscriber::filter::Targets::new().with_target("laconic", level);
-    tracing_subscriber::registry().with(lines).with(ours).init();
+    tracing_subscriber::registry().with(lines.with_filter(ours)).with(spans::layer()).init();
     // A member that has lost a thread would look alive and do nothing.
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {

@@ -22,7 +22,7 @@ use super::access::{self, CREDENTIALS, Credentials};
 use super::backlog::{Backlog, Share};
 use super::meter::{Meter, timeout_of};
 use super::retry::learner_code;
-use crate::account::{Account, CURRENT};
+use crate::account::Account;
 use crate::handle::Handle;
 
 /// gRPC accepts this much more than the largest request, as in etcd.
@@ -242,7 +242,7 @@ impl Head {
         });
         tokio::select! {
             biased;
-            result = CURRENT.scope(self.account.clone(), handler) => result,
+            result = self.account.run(handler) => result,
             () = stopped, if OPEN_ENDED.iter().any(|end| path.ends_with(end)) => {
                 Err(Error::Stopped)
             }

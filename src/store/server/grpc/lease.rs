@@ -12,7 +12,7 @@ use tokio::sync::{Semaphore, mpsc};
 use super::access;
 use super::call::{Requests, Responses};
 use super::kv::{check_quota, write};
-use crate::account::{self, CURRENT};
+use crate::account;
 use crate::handle::{Event, Handle, random};
 use crate::series;
 
@@ -60,7 +60,7 @@ pub async fn keep_alive(
                 let (header, _permit) = (handle.header(), permit);
                 Ok(LeaseResponse { header, id, ttl: handle.query(Query::Renew(id)).await? })
             };
-            let renewal = tokio::spawn(CURRENT.scope(account.beside("keep-alive"), renew));
+            let renewal = tokio::spawn(account.beside("keep-alive").run(renew));
             started.send(renewal).await.map_err(|_| Error::Stopped)?;
         }
         Ok(())
