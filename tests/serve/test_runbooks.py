@@ -49,7 +49,7 @@ def restart(members: list[Member], *flags: str) -> list[Member]:
 
 @pytest.mark.long
 def test_remedies_for_a_slow_disk_latency_and_the_budget(lab: Lab) -> None:
-    (lab.folder / "tight.toml").write_text("[budget]\nmessages_per_commit = 3.0")
+    (lab.folder / "tight.toml").write_text("[budget]\nmessages_per_commit = 2.0")
     slow, other, third = members = lab.cluster("--profile=tight.toml", "--failover-goal=9s")
     prometheus = Prometheus(lab, members, WINDOW)
 
@@ -71,13 +71,13 @@ def test_remedies_for_a_slow_disk_latency_and_the_budget(lab: Lab) -> None:
     reach(prometheus, "LaconicSlowDisk", lambda it: it < 0.1, put)
 
     def write() -> None:
-        independent_writes(members[0], 50, 50)
+        independent_writes(members[0], 40, 40)
 
     # The report suggests a setting that ends the alert.
     members = leader_first(members)
     with observed(lab, third, "--verify") as report:
         reach(prometheus, "LaconicBudgetBurn", lambda it: it > 1, write)
-        independent_writes(members[0], 150, 50)
+        independent_writes(members[0], 120, 40)
     assert report["status"] == 3 and "batching" in names(report["findings"])
     members = restart(members, "--batch-wait=50ms")
     reach(prometheus, "LaconicBudgetBurn", lambda it: it < 1, write)
