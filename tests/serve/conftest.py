@@ -20,7 +20,8 @@ def lab(tmp_path: Path) -> Iterator[Lab]:
     with lab.cleanup:
         yield lab
     for log in tmp_path.rglob("*.log"):
-        assert "panicked at" not in log.read_text(), log.read_text()
+        text = log.read_text(errors="replace")
+        assert "panicked at" not in text, text
 
 
 @pytest.fixture(params=COMMANDS)
@@ -51,5 +52,6 @@ def pytest_runtest_makereport(
     report = yield
     if report.failed and isinstance(lab := (item.funcargs or {}).get("lab"), Lab):
         for log in sorted(lab.folder.rglob("*.log")):
-            report.sections.append((log.name, "\n".join(log.read_text().splitlines()[-12:])))
+            lines = log.read_text(errors="replace").splitlines()
+            report.sections.append((log.name, "\n".join(lines[-12:])))
     return report

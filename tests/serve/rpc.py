@@ -1,6 +1,8 @@
 """A thin client for etcd's API. It never retries, so tests see every answer."""
 
 import contextlib
+import copy
+import functools
 import queue
 from collections.abc import Iterator
 from typing import Any
@@ -39,6 +41,8 @@ def fails(code: str, text: str) -> Iterator[None]:
 class Client:
     """One connection to one member. `options` are those of a gRPC channel."""
 
+    token: str | None = None
+
     def __init__(
         self,
         address: str,
@@ -59,18 +63,30 @@ class Client:
         else:
             self.channel = grpc.insecure_channel(address, pairs)
 
+    def using(self, token: str | None) -> "Client":
+        """A client on the same connection that sends this token."""
+        client = copy.copy(self)
+        client.token = token
+        return client
+
     def method(self, name: str) -> Any:
         """A callable that takes requests as dictionaries."""
         method = METHODS[name]
         request = getattr(rpc_pb2, method.input_type.name)
         kind = self.channel.stream_stream if method.server_streaming else self.channel.unary_unary
-        return kind(
+        call: Any = kind(
             f"/{method.containing_service.full_name}/{name}",
             lambda fields: request(**fields).SerializeToString(),
             getattr(rpc_pb2, method.output_type.name).FromString,
         )
+        if self.token is None:
+            return call
+        metadata = [("token", self.token)]
+        with_token: Any = functools.partial(call, metadata=metadata)
+        with_token.future = functools.partial(getattr(call, "future", call), metadata=metadata)
+        return with_token
 
-    def call(self, name: str, timeout: float = PATIENCE, **fields: Any) -> Message:
+    def call(self, name: str, /, timeout: float = PATIENCE, **fields: Any) -> Message:
         return self.method(name)(fields, timeout=timeout)
 
     def put(self, key: bytes, value: bytes = b"", **fields: Any) -> int:
@@ -95,7 +111,8 @@ class Watch:
 
     def __init__(self, client: Client, metadata: Any = None, **fields: Any) -> None:
         self.requests: queue.Queue[Fields | None] = queue.Queue()
-        self.responses = client.method("Watch")(iter(self.requests.get, None), metadata=metadata)
+        options = {"metadata": metadata} if metadata else {}
+        self.responses = client.method("Watch")(iter(self.requests.get, None), **options)
         self.responses.add_done_callback(lambda _: self.requests.put(None))
         self.send(create_request=fields)
         self.created = self.next()

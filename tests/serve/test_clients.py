@@ -47,8 +47,8 @@ ETCDCTL = [
     "role list",
 ]
 TXN = 'value("a") = "3"\n\nput b 1\nget a\n\ndel a\n\n'
-DOCUMENTED = {"endpoint hashkv", "user list", "role list"}
-"""The differences that docs/cluster.md lists."""
+DOCUMENTED = {"endpoint hashkv"}
+"""The differences that docs/differences.md lists."""
 
 VARYING = r'(cluster_id|member_id|raft_term)\W+\d+|127.0.0.1:\d+|took = \S+|\{"level".*'
 

@@ -8,10 +8,38 @@ import grpc
 import pytest
 from google.protobuf.json_format import MessageToDict
 
+from gateway import post, text
 from members import Lab
-from rpc import ALL, Client, Fields, Watch
+from rpc import ALL, METHODS, Client, Fields, Message, Watch
+from users import CHEAP, enable, log_in
 
 KEYS = [b"\0", b"a", b"a\0", b"ab", b"b", b"\xff"]
+SEEDS = range(int(os.environ.get("SEEDS", 2)))
+USERS, ROLES = ["ann", "bob", "eve"], ["one", "two", "three"]
+PATHS = {
+    "Range": "kv/range",
+    "Put": "kv/put",
+    "Txn": "kv/txn",
+    "DeleteRange": "kv/deleterange",
+    "Compact": "kv/compaction",
+    "LeaseGrant": "lease/grant",
+    "LeaseRevoke": "kv/lease/revoke",
+    "LeaseTimeToLive": "lease/timetolive",
+    "LeaseLeases": "lease/leases",
+    "UserAdd": "auth/user/add",
+    "UserGet": "auth/user/get",
+    "UserList": "auth/user/list",
+    "UserDelete": "auth/user/delete",
+    "UserChangePassword": "auth/user/changepw",
+    "UserGrantRole": "auth/user/grant",
+    "UserRevokeRole": "auth/user/revoke",
+    "RoleAdd": "auth/role/add",
+    "RoleGet": "auth/role/get",
+    "RoleList": "auth/role/list",
+    "RoleDelete": "auth/role/delete",
+    "RoleGrantPermission": "auth/role/grant",
+    "RoleRevokePermission": "auth/role/revoke",
+}
 
 
 class Requests(random.Random):
@@ -92,6 +120,50 @@ class Requests(random.Random):
         ]
         return self.choices(weighted, [weight for weight, _, _ in weighted])[0][1:]
 
+    def administration(self) -> tuple[str, Fields]:
+        """No two ranges share their first key: etcd would then keep an outdated permission."""
+        user, role = self.choice(USERS * 9 + [""]), self.choice(ROLES * 9 + [""])
+        ends = b"", b"a\0", b"b", b"", b"\0", b""
+        span = self.choice(
+            [{"key": k, "range_end": end} for k, end in zip(KEYS, ends, strict=True)]
+        )
+        login = {"name": user, "password": user.upper() or "x"}
+        permission = span | {"permType": self.choice([0, 1, 2, 2, 2])}
+        weighted: list[tuple[int, str, Fields]] = [
+            (6, "UserAdd", login),
+            (2, "UserGet", {"name": user}),
+            (1, "UserList", {}),
+            (1, "UserDelete", {"name": user}),
+            (1, "UserChangePassword", login),
+            (12, "UserGrantRole", {"user": user, "role": role}),
+            (2, "UserRevokeRole", {"name": user, "role": role}),
+            (6, "RoleAdd", {"name": role}),
+            (2, "RoleGet", {"role": role}),
+            (1, "RoleList", {}),
+            (1, "RoleDelete", {"role": role}),
+            (25, "RoleGrantPermission", {"name": role, "perm": permission}),
+            (3, "RoleRevokePermission", span | {"role": role}),
+        ]
+        return self.choices(weighted, [weight for weight, _, _ in weighted])[0][1:]
+
+    def as_json(self, message: Message, fields: Fields) -> Fields:
+        """Chooses among the spellings of protobuf's JSON mapping."""
+
+        def spelt(field: Message, value: Any) -> Any:
+            if isinstance(value, list):
+                return [spelt(field, item) for item in value]
+            if field.message_type:
+                return self.as_json(field.message_type, value)
+            if field.enum_type:
+                return self.choice([value, field.enum_type.values_by_number[value].name])
+            if type(value) is int:
+                return self.choice([value, str(value)])
+            return text(value) if isinstance(value, bytes) else value
+
+        known = [(message.fields_by_name[name], value) for name, value in fields.items()]
+        json = {self.choice([it.name, it.json_name]): spelt(it, value) for it, value in known}
+        return json | self.some(unknown=[1, {"key": []}, None])
+
 
 def answer(client: Client, method: str, fields: Fields) -> Fields:
     """The response, without what depends on the member, the time or the order of a hash table."""
@@ -117,7 +189,7 @@ def events(client: Client, fields: Fields, last: int) -> list[Fields]:
     return found
 
 
-@pytest.mark.parametrize("seed", range(int(os.environ.get("SEEDS", 2))))
+@pytest.mark.parametrize("seed", SEEDS)
 def test_random_requests_get_the_answers_of_etcd(lab: Lab, seed: int) -> None:
     etcd = lab.single(store="etcd").client
     ours = lab.cluster("--snapshot-count=100", size=3 if seed % 2 else 1)[-1]
@@ -144,6 +216,73 @@ def test_random_requests_get_the_answers_of_etcd(lab: Lab, seed: int) -> None:
         fields |= requests.some(filters=[["NOPUT"], ["NODELETE"]])
         last = requests.revision - (fields.get("filters") == ["NODELETE"])
         assert events(ours.client, fields, last) == events(etcd, fields, last), fields
+
+
+def json_answer(address: str, method: str, fields: Fields) -> tuple[int, Fields]:
+    status, body = post(address, PATHS[method], fields)
+    for name in "cluster_id", "member_id", "raft_term":
+        assert status != 200 or body["header"].pop(name).isdigit()
+    if method == "LeaseTimeToLive":
+        body["TTL"] = min(int(body["TTL"]), 1)
+        body.get("keys", []).sort()
+    body.get("leases", []).sort(key=str)
+    # Debian builds etcd with an old gateway library. etcd's own builds answer 400 here.
+    return 400 if status == 412 else status, body
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_random_json_requests_get_the_answers_of_etcd(lab: Lab, seed: int) -> None:
+    etcd, ours, requests = lab.single(CHEAP, store="etcd"), lab.single(CHEAP), Requests(seed)
+    for _ in range(600):
+        method, fields = requests.administration() if requests.random() < 0.2 else requests.next()
+        json = requests.as_json(METHODS[method].input_type, fields)
+        expected = json_answer(etcd.address, method, json)
+        assert json_answer(ours.address, method, json) == expected, f"{method} {json}"
+        requests.revision = int(expected[1].get("header", {}).get("revision", requests.revision))
+
+
+def has_known_hole(fields: Fields) -> bool:
+    """etcd 3.4 does not check these parts of a transaction. test_users.py has them."""
+    operations = fields.get("success", []) + fields.get("failure", [])
+    puts = [operation.get("request_put", {}) for operation in operations]
+    return any("request_txn" in one for one in operations) or any(
+        put.keys() & {"prev_kv", "lease"} for put in puts
+    )
+
+
+def has_empty_range(fields: Any) -> bool:
+    """Whether etcd allows such a range depends on the shape of its tree of permissions."""
+    if isinstance(fields, dict):
+        end = fields.get("range_end", b"")
+        is_empty = end not in (b"", b"\0") and end <= fields["key"]
+        return is_empty or has_empty_range(list(fields.values()))
+    return isinstance(fields, list) and any(map(has_empty_range, fields))
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_users_with_random_permissions_get_the_answers_of_etcd(lab: Lab, seed: int) -> None:
+    members = lab.single(CHEAP, store="etcd"), lab.cluster(CHEAP, size=3 if seed % 2 else 1)[-1]
+    clients = {"root": [enable(member.client) for member in members]}
+    requests, outcomes = Requests(seed), []
+    for _ in range(1_200):
+        method, fields = requests.administration() if requests.random() < 0.2 else requests.next()
+        name = requests.choice(list(clients))
+        # etcd 3.4 lets everyone compact, list leases, and list the keys of a lease.
+        is_open = method in ("Compact", "LeaseLeases", "LeaseTimeToLive")
+        if is_open or has_known_hole(fields) or has_empty_range(fields):
+            name = "root"
+        if method.startswith(("User", "Role")) and requests.random() < 0.8:
+            name = "root"
+        expected, ours = (answer(client, method, fields) for client in clients[name])
+        assert ours == expected, f"{name}: {method} {fields}"
+        requests.revision = int(expected.get("header", {}).get("revision", requests.revision))
+        if "header" in expected and method in ("UserAdd", "UserChangePassword"):
+            clients[fields["name"]] = [log_in(one.client, fields["name"]) for one in members]
+        if "header" in expected and method == "UserDelete":
+            del clients[fields["name"]]
+        if name != "root":
+            outcomes.append(expected.get("code"))
+    assert min(outcomes.count(None), outcomes.count(grpc.StatusCode.PERMISSION_DENIED)) > 50
 
 
 def test_watchers_are_created_and_cancelled_as_in_etcd(client: Client) -> None:

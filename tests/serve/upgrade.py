@@ -1,6 +1,7 @@
 """A rolling upgrade from the program $OLD. The script `upgrade` runs this."""
 
 import os
+import shutil
 import signal
 import time
 
@@ -8,6 +9,7 @@ import pytest
 
 from load import Load
 from members import LACONIC, Lab, Member, assert_same_keys, found, leader_first, until
+from rpc import fails
 
 
 def restart(member: Member, load: Load, program: str) -> None:
@@ -52,3 +54,33 @@ def test_rolling_upgrade_under_load_loses_no_write(lab: Lab, first: str, catch_u
     if catch_up == "snapshot":
         assert all("received a snapshot" in member.process.log() for member in members)
     print(f"{len(load.written)} writes were acknowledged, and {len(load.failures)} calls failed")
+
+
+def test_old_member_never_meets_users_or_roles(lab: Lab) -> None:
+    members = [Member(lab) for _ in range(3)]
+    for member in members:
+        member.command[0] = os.environ["OLD"]
+    found(members)
+
+    def change(member: Member, program: str) -> None:
+        member.process.kill()
+        member.command[0] = program
+        member.start()
+
+    *new, last = members
+    for member in new:
+        change(member, LACONIC)
+        member.wait_until_ready()
+    with fails("FAILED_PRECONDITION", "running and upgraded"):
+        new[0].client.call("RoleAdd", name="first")
+    new[0].client.call("AuthDisable")
+    assert_same_keys(members)
+    last.process.kill()
+    shutil.copytree(last.folder, lab.folder / "old")
+    change(last, LACONIC)
+    last.wait_until_ready()
+    until(lambda: new[0].client.call("RoleAdd", name="first"))
+    last.command.append("--data-dir=old")
+    change(last, os.environ["OLD"])
+    for member in new:
+        member.process.wait_for("every member needs a newer Laconic")

@@ -27,7 +27,7 @@ pub fn is_valid_for(certificate: &CertificateDer, host: &str) -> bool {
     parsed.is_ok_and(|parsed| name.is_ok_and(|name| verify_server_name(&parsed, &name).is_ok()))
 }
 
-/// What a caller's certificate must name. An empty list allows all.
+/// What the other side's certificate must name. An empty list allows all.
 #[derive(Clone, Debug, Default)]
 pub struct Allowed {
     pub common_names: Vec<String>,
@@ -163,6 +163,8 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let Some(trust) = &self.trust else { return Ok(ServerCertVerified::assertion()) };
+        // A member that may not call must not get the log by being called.
+        trust.allowed.check(certificate)?;
         match trust.servers.verify_server_cert(certificate, chain, name, stapled, now) {
             Err(error) if trust.is_own(certificate, &error) => {
                 verify_server_name(&ParsedCertificate::try_from(certificate)?, name)?;

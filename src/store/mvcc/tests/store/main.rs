@@ -3,4 +3,5 @@
 mod etcd_file;
 mod faults;
 mod frames;
+mod permissions;
 mod size;
