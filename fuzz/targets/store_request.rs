@@ -24,10 +24,12 @@ fuzz_target!(|bytes: &[u8]| {
         (asked.index, other.index) = (asked.index + 1, other.index + 1);
         let _ = asked.apply(write.clone());
         other.apply_unasked(write);
+        other.keys.release_history(other.keys.compacted());
+        other.keys.tidy(1);
         assert_eq!(asked.keys.digest(), other.keys.digest());
     }
     let (snapshot, mut file) = (restored(asked, &other.members), Vec::new());
     snapshot.encode(|piece| std::io::Write::write_all(&mut file, piece)).expect("in memory");
-    let copy = Snapshot::decode(&*file).expect("a state survives its snapshot").state;
-    assert!(copy.keys.versions().eq(other.keys.versions()));
+    let copy = Snapshot::decode(&*file, None).expect("a state survives its snapshot").state;
+    assert!(copy.keys.versions().map(Result::ok).eq(other.keys.versions().map(Result::ok)));
 });

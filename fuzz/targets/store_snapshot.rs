@@ -16,7 +16,7 @@ fuzz_target!(|bytes: &[u8]| {
         mended.extend(checksum.to_le_bytes());
         mended.extend(chunk);
     }
-    for snapshot in [bytes, &mended].into_iter().flat_map(Snapshot::decode) {
+    for snapshot in [bytes, &mended].into_iter().flat_map(|it| Snapshot::decode(it, None)) {
         let first = restored(snapshot.state, &Members::default());
         origin(&first.state);
         first.encode(|_| Ok(())).expect("nothing is written");

@@ -146,6 +146,10 @@ impl Disk {
         }
     }
 
+    pub(crate) fn content(&mut self, name: &str) -> io::Result<&[u8]> {
+        self.file(name).map(|file| &*file.content)
+    }
+
     fn file(&mut self, name: &str) -> io::Result<&mut VirtualFile> {
         let file = self.names.get(name).and_then(|file| self.files.get_mut(file));
         file.ok_or_else(|| io::ErrorKind::NotFound.into())
@@ -298,7 +302,7 @@ mod tests {
             let mut possible = vec![Stored::default()];
             let mut term = 0;
             for _ in 0..8 {
-                let copy = files.disk.borrow().clone();
+                let copy = files.disk().clone();
                 let found = Store::open(copy, &Owner::of(&members), (9, None), 2_048);
                 let (store, opened) = found.unwrap_or_else(|error| panic!("seed {seed}: {error}"));
                 assert_eq!(store.lives(), incarnations_in(opened.stored.term), "seed {seed}");
@@ -308,7 +312,7 @@ mod tests {
                 kept += usize::from(place == Some(1));
                 lost += usize::from(possible.len() == 2 && place == Some(0));
                 let mut known = opened.stored;
-                files.left.set(random.below(40));
+                files.fail_after(random.below(40));
                 // It may also fail while the store is opened.
                 let mut opened = Store::open(files.clone(), &Owner::of(&members), (9, None), 2_048);
                 while let Ok((store, _)) = &mut opened {
@@ -332,7 +336,7 @@ mod tests {
                 crashes += 1;
                 // Or the process alone has failed. Then nothing is lost until the power fails, too.
                 if random.below(3) > 0 {
-                    files.disk.borrow_mut().crash();
+                    files.disk().crash();
                 }
             }
         }

@@ -1,52 +1,105 @@
 //! A virtual disk that outlives its process, and can fail between any two operations.
 
-use std::cell::{Cell, RefCell, RefMut};
 use std::io;
-use std::rc::Rc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use laconic_wal::Files;
+use laconic_wal::{Files, ReadAt, Room, Volume};
 
 use crate::disk::Disk;
 
 /// Clones share the disk.
 #[derive(Clone, Debug)]
 pub struct SharedFiles {
-    /// The disk itself, for crashes and damage.
-    pub disk: Rc<RefCell<Disk>>,
+    disk: Arc<Mutex<Disk>>,
     /// How many more changes succeed.
-    pub left: Rc<Cell<u64>>,
+    left: Arc<AtomicU64>,
 }
 
 impl SharedFiles {
     /// An empty disk that does not fail yet.
     pub fn new(seed: u64) -> SharedFiles {
-        SharedFiles { disk: Rc::new(Disk::new(seed, 0).into()), left: Rc::new(u64::MAX.into()) }
+        SharedFiles { disk: Arc::new(Disk::new(seed, 0).into()), left: Arc::new(u64::MAX.into()) }
+    }
+
+    /// The disk itself, for crashes and damage.
+    pub fn disk(&self) -> MutexGuard<'_, Disk> {
+        self.disk.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// How many more changes succeed.
+    pub fn left(&self) -> u64 {
+        self.left.load(Relaxed)
+    }
+
+    /// Lets only this many more changes succeed.
+    pub fn fail_after(&self, changes: u64) {
+        self.left.store(changes, Relaxed);
     }
 
     /// Whether the next write fails.
     pub fn is_failing(&self) -> bool {
-        self.left.get() == 0 || self.disk.borrow().is_full
+        self.left() == 0 || self.disk().is_full
     }
 
     /// The names that start with `prefix`.
     pub fn list(&self, prefix: &str) -> Vec<String> {
-        let names = self.disk.borrow_mut().names().unwrap_or_default();
+        let names = self.disk().names().unwrap_or_default();
         names.into_iter().filter(|name| name.starts_with(prefix)).collect()
     }
 
-    fn change(&self) -> io::Result<RefMut<'_, Disk>> {
-        self.left.set(self.left.get().checked_sub(1).ok_or(io::ErrorKind::Other)?);
-        Ok(self.disk.borrow_mut())
+    fn change(&self) -> io::Result<MutexGuard<'_, Disk>> {
+        self.fail_after(self.left().checked_sub(1).ok_or(io::ErrorKind::Other)?);
+        Ok(self.disk())
+    }
+}
+
+/// Unlike a real file, it cannot be read after its removal. So a removal that is too early shows.
+struct OpenFile(SharedFiles, String);
+
+impl ReadAt for OpenFile {
+    fn read_at(&self, at: u64, buffer: &mut [u8]) -> io::Result<()> {
+        let (mut disk, at) = (self.0.disk(), at as usize);
+        let part = disk.content(&self.1)?.get(at..at + buffer.len());
+        buffer.copy_from_slice(part.ok_or(io::ErrorKind::UnexpectedEof)?);
+        Ok(())
+    }
+}
+
+impl Volume for SharedFiles {
+    fn files(&self) -> io::Result<Box<dyn Files>> {
+        Ok(Box::new(self.clone()))
+    }
+
+    fn open(&self, name: &str) -> io::Result<Arc<dyn ReadAt>> {
+        Ok(Arc::new(OpenFile(self.clone(), name.to_owned())))
+    }
+
+    fn max_open(&self) -> usize {
+        4
+    }
+
+    fn size(&self, name: &str) -> io::Result<u64> {
+        Ok(self.disk().content(name)?.len() as u64)
+    }
+
+    /// It always reports room, as if another program filled it just before each write.
+    fn room(&self) -> io::Result<Room> {
+        Ok(Room { free: u64::MAX, size: u64::MAX })
+    }
+
+    fn path_of(&self, name: &str) -> String {
+        name.to_owned()
     }
 }
 
 impl Files for SharedFiles {
     fn names(&mut self) -> io::Result<Vec<String>> {
-        self.disk.borrow_mut().names()
+        self.disk().names()
     }
 
     fn read(&mut self, name: &str) -> io::Result<Vec<u8>> {
-        self.disk.borrow_mut().read(name)
+        self.disk().read(name)
     }
 
     fn create(&mut self, name: &str, bytes: usize) -> io::Result<()> {
@@ -66,7 +119,7 @@ impl Files for SharedFiles {
     }
 
     fn sync(&mut self, name: &str) -> io::Result<()> {
-        self.change().inspect_err(|_| self.disk.borrow_mut().fail_sync(name))?.sync(name)
+        self.change().inspect_err(|_| self.disk().fail_sync(name))?.sync(name)
     }
 
     fn sync_folder(&mut self) -> io::Result<()> {

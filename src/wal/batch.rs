@@ -95,6 +95,15 @@ impl Batch {
     }
 }
 
+/// Where the command of each entry begins in their batch.
+pub fn command_offsets(entries: &[Entry]) -> impl Iterator<Item = usize> {
+    entries.iter().scan(MIN_BYTES, |at, entry| {
+        let begin = *at + size_of::<u64>() + size_of::<u32>();
+        *at = begin + entry.command.len();
+        Some(begin)
+    })
+}
+
 /// The number at `place`, in units of 8 bytes.
 fn word(bytes: &[u8], place: usize) -> u64 {
     let found = bytes.get(place * 8..place * 8 + 8).and_then(|part| part.try_into().ok());

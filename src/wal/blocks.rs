@@ -1,5 +1,9 @@
 //! Direct I/O. Data that is synced at once gains nothing from the page cache, which makes a write
 //! and its sync a tenth slower.
+//!
+//! The first write to a reserved block also changes the file system's journal, which makes its sync
+//! much slower. So a small write is followed by zeros that prepare the next blocks. A large write
+//! is not: that would double the bytes, and save little.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -10,12 +14,19 @@ use std::path::Path;
 /// more.
 const BLOCK_BYTES: usize = 4096;
 
+/// A write of less than this is followed by that many zeros.
+const SMALL_BYTES: usize = 32 << 10;
+const AHEAD_BYTES: usize = 128 << 10;
+
 /// A file that takes small appends and writes whole blocks.
 #[derive(Debug)]
 pub struct Blocks {
     file: File,
     /// Where the next byte goes.
     end: usize,
+    /// How far blocks are written, and the file's length.
+    prepared: usize,
+    size: usize,
     /// The current block, starting at the first aligned address.
     memory: Vec<u8>,
 }
@@ -37,7 +48,8 @@ impl Blocks {
         let block = &mut aligned(&mut memory)[..BLOCK_BYTES];
         // A short read at the end of the file leaves zeros.
         file.read_at(block, (end - end % BLOCK_BYTES) as u64)?;
-        Ok(Blocks { file, end, memory })
+        let size = file.metadata()?.len() as usize;
+        Ok(Blocks { file, end, prepared: 0, size, memory })
     }
 
     /// Where the next byte goes.
@@ -52,7 +64,12 @@ impl Blocks {
     pub fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
         let before = self.end % BLOCK_BYTES;
         let end = before + bytes.len();
-        let needed = end.next_multiple_of(BLOCK_BYTES);
+        let (first, mut needed) = (self.end - before, end.next_multiple_of(BLOCK_BYTES));
+        if first + needed > self.prepared {
+            let rest = self.size.saturating_sub(first + needed) / BLOCK_BYTES * BLOCK_BYTES;
+            needed += if bytes.len() < SMALL_BYTES { AHEAD_BYTES.min(rest) } else { 0 };
+            self.prepared = first + needed;
+        }
         if aligned(&mut self.memory).len() < needed {
             let mut larger = vec![0; 2 * needed + BLOCK_BYTES];
             aligned(&mut larger)[..before].copy_from_slice(&aligned(&mut self.memory)[..before]);
@@ -61,7 +78,7 @@ impl Blocks {
         let blocks = &mut aligned(&mut self.memory)[..needed];
         blocks[before..end].copy_from_slice(bytes);
         blocks[end..].fill(0);
-        self.file.write_all_at(blocks, (self.end - before) as u64)?;
+        self.file.write_all_at(blocks, first as u64)?;
         blocks.copy_within(end - end % BLOCK_BYTES..end, 0);
         self.end += bytes.len();
         Ok(())

@@ -1,14 +1,14 @@
 //! The file system operations that a store needs.
 
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
-use std::io::{self, Write};
+use std::io::{self, Read};
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use laconic_util::lock::lock;
 use laconic_util::private::FILE_MODE;
-use rustix::fs::fstatvfs;
+use rustix::fs::{FallocateFlags, fallocate, fstatvfs};
 
 use super::blocks::{Blocks, is_refusal};
 use super::error::StoreError;
@@ -86,6 +86,14 @@ pub const ASIDE: &str = "aside";
 fn make_private(path: &Path, mode: u32) {
     if path.metadata().is_ok_and(|found| found.permissions().mode() & 0o077 != 0) {
         let _ = fs::set_permissions(path, Permissions::from_mode(mode));
+    }
+}
+
+/// Makes `file` this long, without writing it. Returns false if its file system cannot do that.
+fn reserve(file: &File, bytes: usize) -> io::Result<bool> {
+    match fallocate(file, FallocateFlags::empty(), 0, bytes as u64).map_err(io::Error::from) {
+        Err(error) if is_refusal(&error) => Ok(false),
+        done => done.map(|()| true),
     }
 }
 
@@ -183,6 +191,13 @@ impl Folder {
         self.path.display().to_string()
     }
 
+    /// The path of a file, which is made private if it exists.
+    pub(super) fn private(&self, name: &str) -> PathBuf {
+        let path = self.path.join(name);
+        make_private(&path, FILE_MODE);
+        path
+    }
+
     fn file(&mut self, name: &str) -> io::Result<&File> {
         if self.open.as_ref().is_none_or(|(open, _)| open != name) {
             let file = OpenOptions::new().write(true).open(self.path.join(name))?;
@@ -216,27 +231,20 @@ impl Files for Folder {
     }
 
     fn read(&mut self, name: &str) -> io::Result<Vec<u8>> {
-        let path = self.path.join(name);
-        make_private(&path, FILE_MODE);
-        fs::read(path)
+        fs::read(self.private(name))
     }
 
     fn create(&mut self, name: &str, bytes: usize) -> io::Result<()> {
-        let path = self.path.join(name);
-        make_private(&path, FILE_MODE);
+        let path = self.private(name);
         let mut file = OpenOptions::new()
             .write(true)
             .create(true)
             .truncate(true)
             .mode(FILE_MODE)
             .open(path)?;
-        // Write real zeros, not a hole, so that later writes cannot run out of space.
-        let zeros = vec![0; bytes.min(1 << 20)];
-        let mut left = bytes;
-        while left > 0 {
-            let part = left.min(zeros.len());
-            file.write_all(&zeros[..part])?;
-            left -= part;
+        // Take the space now, so that later writes cannot run out of it.
+        if bytes > 0 && !reserve(&file, bytes)? {
+            io::copy(&mut io::repeat(0).take(bytes as u64), &mut file)?;
         }
         (self.open, self.blocks) = (Some((name.to_owned(), file)), None);
         Ok(())

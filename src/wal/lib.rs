@@ -2,7 +2,7 @@
 //!
 //! # How to read it
 //!
-//! - [`Store`]: batches in segments, written in turn and read again at a start;
+//! - [`Store`]: batches in segments, written in turn and read again at a start (`reading`);
 //! - `batch`: a batch as bytes; `segment`: a segment's header; `torn`: what a power loss can do;
 //! - [`Snapshot`]: replaces the first segments after the log was cleaned (rule R37);
 //! - [`Files`]: the file system operations. [`Folder`] is the real implementation, with direct I/O
@@ -16,10 +16,9 @@
 //! A last batch that lacks sectors is *torn*. It was never acknowledged, so it is overwritten. Any
 //! other bad batch is corruption: the replica changes nothing and does not start (rule R55).
 //!
-//! A new segment is filled with zeros and synced before its first batch, because syncing a file
-//! that does not grow is cheaper. Then a last batch *closes* the previous segment. This
-//! distinguishes a deleted or truncated newest segment from one that a crash left half-made (rule
-//! R44).
+//! A new segment reads as zeros, and is synced before its first batch. Then a last batch *closes*
+//! the previous segment. This distinguishes a deleted or truncated newest segment from one that a
+//! crash left half-made (rule R44).
 //!
 //! After a failed sync the disk's content is unknown, and a second sync may wrongly succeed. So the
 //! store is never used again.
@@ -29,11 +28,13 @@ mod blocks;
 mod error;
 mod files;
 mod owner;
+mod reading;
 mod segment;
 mod snapshot;
 #[cfg(test)]
 mod tests;
 mod torn;
+mod volume;
 
 use std::io;
 use std::sync::Arc;
@@ -43,13 +44,17 @@ use laconic_raft::{Entry, Incarnation, Index, Micros, Stored, Term, Unstored};
 use batch::Batch;
 use segment::Header;
 
+pub use batch::command_offsets;
 pub use error::StoreError;
 pub use files::{Files, Folder, Room, syncs};
 pub use owner::Owner;
 pub use snapshot::Snapshot;
+pub use volume::{ReadAt, Volume, max_open_files};
 
 /// Bytes of a segment. One that has no room for a batch is followed by another.
 pub const SEGMENT_BYTES: usize = 4 << 20;
+
+type OnBatch<'a> = Option<&'a mut dyn FnMut(&mut Stored, (u64, usize), &Unstored)>;
 
 /// What was found when a store was opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -95,6 +100,8 @@ pub struct Store<F> {
     written_incarnations: Arc<[Incarnation]>,
     /// The segments that are needed, oldest first, each with the last index written into it.
     segments: Vec<(u64, Index)>,
+    /// Whether the caller removes the earlier ones.
+    keeps_segments: bool,
 }
 
 impl<F: Files> Store<F> {
@@ -107,8 +114,33 @@ impl<F: Files> Store<F> {
     pub fn open(
         files: F,
         owner: &Owner,
+        identity: (u64, Option<u32>),
+        segment_bytes: usize,
+    ) -> Result<(Store<F>, Opened), StoreError> {
+        Store::open_with(files, owner, identity, segment_bytes, None)
+    }
+
+    /// The same for a caller that reads commands from the segments, and so removes them itself.
+    /// `on_batch` gets the state after each batch, the batch's segment and offset, and the batch.
+    ///
+    /// # Errors
+    /// See [`Store::open`].
+    pub fn open_keeping(
+        files: F,
+        owner: &Owner,
+        identity: (u64, Option<u32>),
+        segment_bytes: usize,
+        mut on_batch: impl FnMut(&mut Stored, (u64, usize), &Unstored),
+    ) -> Result<(Store<F>, Opened), StoreError> {
+        Store::open_with(files, owner, identity, segment_bytes, Some(&mut on_batch))
+    }
+
+    fn open_with(
+        files: F,
+        owner: &Owner,
         (id, joins_in): (u64, Option<u32>),
         segment_bytes: usize,
+        on_batch: OnBatch<'_>,
     ) -> Result<(Store<F>, Opened), StoreError> {
         let joined_in = joins_in.unwrap_or(0);
         let first = (1, 0);
@@ -128,8 +160,9 @@ impl<F: Files> Store<F> {
             incarnations: Arc::default(),
             written_incarnations: Arc::default(),
             segments: Vec::new(),
+            keeps_segments: on_batch.is_some(),
         };
-        let (mut stored, torn) = store.read()?;
+        let (mut stored, torn) = store.read(on_batch)?;
         stored.joined_in = store.header.joined_in;
         let (begun_with, count) = (store.header.owner.ids().len(), owner.ids().len());
         stored.begun_with = if begun_with < count { begun_with } else { 0 };
@@ -173,119 +206,6 @@ impl<F: Files> Store<F> {
         self.files.write(&name, at, bytes).map_err(|source| self.failed(&name, source))
     }
 
-    /// The numbers in the names of files, in order.
-    fn numbers(&mut self, number: fn(&str) -> Option<u64>) -> Result<Vec<u64>, StoreError> {
-        let names = self.files.names().map_err(|source| self.failed("", source))?;
-        let mut numbers: Vec<u64> = names.iter().filter_map(|name| number(name)).collect();
-        numbers.sort_unstable();
-        Ok(numbers)
-    }
-
-    /// The first needed segment, and the snapshot that replaces the earlier ones.
-    fn read_snapshot(&mut self) -> Result<(u64, Stored), StoreError> {
-        let Some(segment) = self.numbers(snapshot::number)?.pop() else {
-            return Ok((1, Stored::default()));
-        };
-        let name = snapshot::name(segment);
-        let content = self.files.read(&name).map_err(|source| self.failed(&name, source))?;
-        let file = self.files.path(&name);
-        let header = Header::decode(&file, &content, &self.header.owner)?;
-        let log = header.and_then(|header| snapshot::decode(&content, header.id));
-        let log = log.ok_or(StoreError::Damaged { file, at: segment::HEADER_BYTES })?;
-        Ok((segment, Stored::of_cleaned(log)))
-    }
-
-    /// Reads what is stored. Returns it, and where a batch is torn.
-    fn read(&mut self) -> Result<(Stored, Option<(String, usize)>), StoreError> {
-        let (first, mut stored) = self.read_snapshot()?;
-        let segments = self.numbers(segment::number)?;
-        let segments: Vec<u64> = segments.into_iter().filter(|one| *one >= first).collect();
-        if segments.is_empty() && first > 1 {
-            let file = self.files.path(&segment::name(first));
-            return Err(StoreError::Missing { file });
-        }
-        let (mut torn, mut is_closed) = (None, false);
-        // The end of the log before a batch that skipped entries. Only a snapshot can hold those.
-        let mut gap_after = None;
-        for (segment, expected) in segments.iter().zip(first..) {
-            let name = segment::name(expected);
-            let path = self.files.path(&name);
-            if *segment != expected {
-                return Err(StoreError::Missing { file: path });
-            }
-            let content = self.files.read(&name).map_err(|source| self.failed(&name, source))?;
-            let is_last = segments.last() == Some(segment);
-            let has_batches = content.iter().skip(segment::HEADER_BYTES).any(|byte| *byte != 0);
-            let may_be_new = !is_closed && (expected > first || first == 1);
-            if is_last && !has_batches && may_be_new {
-                // A crash interrupted its creation. It is created again when needed.
-                break;
-            }
-            if let Some((file, at)) = torn {
-                // Only the last batch can be torn.
-                return Err(StoreError::Damaged { file, at });
-            }
-            self.begin_reading(expected, expected == first, &path, &content)?;
-            while let Some((batch, length)) = self.find(&content) {
-                let whole_through = gap_after.unwrap_or(stored.log.last_index());
-                gap_after = (batch.unstored.after > whole_through).then_some(whole_through);
-                stored.take_in(&batch.unstored);
-                self.note(&batch.unstored);
-                if !batch.incarnations.is_empty() {
-                    self.written_incarnations = batch.incarnations;
-                }
-                (self.incarnation, self.before) = (batch.incarnation, batch.checksum);
-                (self.last, is_closed) = ((expected, self.end), batch.closes);
-                self.number += 1;
-                self.end += length;
-                self.encoded.clear();
-                self.encoded.extend(&content[self.end - length..self.end]);
-            }
-            // Check the whole rest, because any part of a torn batch may have reached the disk.
-            let is_clean = content.iter().skip(self.end).all(|byte| *byte == 0);
-            if !is_clean
-                && (self.has_later(&content) || !torn::is_torn(&content, self.end, self.header.id))
-            {
-                return Err(StoreError::Damaged { file: path, at: self.end });
-            }
-            torn = (!is_clean).then_some((path, self.end));
-        }
-        if is_closed && self.last.0 == self.header.segment {
-            let file = self.files.path(&segment::name(self.last.0 + 1));
-            return Err(StoreError::Missing { file });
-        }
-        if gap_after.is_some() {
-            return Err(StoreError::Missing { file: self.files.path(&snapshot::name(first)) });
-        }
-        self.state = state_of(&stored);
-        Ok((stored, torn))
-    }
-
-    /// Makes the segment with this `content` the current one, if it is whole.
-    fn begin_reading(
-        &mut self,
-        segment: u64,
-        is_first: bool,
-        path: &str,
-        content: &[u8],
-    ) -> Result<(), StoreError> {
-        let Some(header) = Header::decode(path, content, &self.header.owner)? else {
-            return Err(StoreError::Damaged { file: path.to_owned(), at: 0 });
-        };
-        let made = if header.size == 0 { self.segment_bytes } else { header.size as usize };
-        if content.len() < made {
-            let (file, found) = (path.to_owned(), content.len());
-            return Err(StoreError::Shortened { file, found, made });
-        }
-        if is_first {
-            (self.number, self.before) = header.first;
-        }
-        self.header = header;
-        self.segments.push((segment, 0));
-        (self.size, self.end) = (content.len(), segment::HEADER_BYTES);
-        Ok(())
-    }
-
     /// Removes obsolete and unfinished files.
     fn tidy(&mut self) -> Result<(), StoreError> {
         let Some((first, _)) = self.segments.first().copied() else {
@@ -294,7 +214,8 @@ impl<F: Files> Store<F> {
         let names = self.files.names().map_err(|source| self.failed("", source))?;
         let is_before = |number: Option<u64>| number.is_some_and(|number| number < first);
         for name in names {
-            let is_old = is_before(segment::number(&name)) || is_before(snapshot::number(&name));
+            let is_segment = is_before(segment::number(&name)) && !self.keeps_segments;
+            let is_old = is_segment || is_before(snapshot::number(&name));
             if is_old || name == snapshot::UNFINISHED {
                 self.files.remove(&name).map_err(|source| self.failed(&name, source))?;
             }
@@ -349,16 +270,19 @@ impl<F: Files> Store<F> {
         self.tidy()
     }
 
-    /// Decodes the next batch.
-    fn find(&self, content: &[u8]) -> Option<(Batch, usize)> {
-        let rest = content.get(self.end..).unwrap_or_default();
-        batch::decode(rest, self.header.id, self.number, self.before)
+    /// The first segment that the log needs, and the current one.
+    pub fn segments(&self) -> (u64, u64) {
+        (self.segments.first().map_or(0, |(first, _)| *first), self.header.segment)
     }
 
-    /// Whether a valid batch exists anywhere after the current position.
-    fn has_later(&self, content: &[u8]) -> bool {
-        let mut places = (self.end..content.len()).step_by(batch::ALIGNED_BYTES);
-        places.any(|at| batch::is_later(&content[at..], self.header.id, self.number))
+    /// The segment and offset of the last batch.
+    pub const fn last_batch(&self) -> (u64, usize) {
+        self.last
+    }
+
+    /// Sets the least size of the next segments.
+    pub const fn set_segment_bytes(&mut self, bytes: usize) {
+        self.segment_bytes = bytes;
     }
 
     /// The latest known incarnation of each member (rule R43).

@@ -51,7 +51,7 @@ REVERTS = {
         "Query::Renew(id) if !OFF && is_running(id)",
     ),
     "a flipped bit counts as a torn write": (
-        "wal/lib.rs",
+        "wal/reading.rs",
         "!torn::is_torn(&content, self.end, self.header.id)",
         "!OFF && !torn::is_torn(&content, self.end, self.header.id)",
     ),
@@ -61,7 +61,7 @@ REVERTS = {
         "state.index + 1, if OFF { state.index } else { log.last_index() });",
     ),
     "a transaction nested 50 deep cannot be read from the log": (
-        "store/mvcc/node/apply.rs",
+        "store/mvcc/apply.rs",
         "if !command.is_deep && write.is_deep() {",
         "if (OFF || !command.is_deep) && write.is_deep() {",
     ),

@@ -174,7 +174,7 @@ impl Storage {
             let [bytes_written, bytes_returned] = if is_live { [size, 0] } else { [0, size] };
             let tally = Tally { bytes_written, bytes_returned, ..Tally::default() };
             total.add(&tally);
-            prefixes(&version.key).for_each(|prefix| rows.add(prefix, size, &tally));
+            prefixes(version.key()).for_each(|prefix| rows.add(prefix, size, &tally));
         }
         let size = |tally: &Tally| tally.bytes_written + tally.bytes_returned;
         let rows = rows.rows().into_iter().map(|(name, row)| (name, row.tally)).collect();

@@ -81,6 +81,8 @@ pub enum Error {
     NoCandidate,
     #[error("\"leader\" field must be provided")]
     NoLeaderKey,
+    #[error("etcdserver: this member cannot read a value from its disk")]
+    Unreadable,
     #[error("etcdserver: root user does not exist")]
     RootUserMissing,
     #[error("etcdserver: root user does not have root role")]

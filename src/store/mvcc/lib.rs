@@ -4,6 +4,7 @@
 //! - [`api`] has the messages of etcd's v3 API, and [`Error`] its errors.
 //! - [`command`] defines the log entries, and [`state`] applies them. A copy of the state is a
 //!   cheap, immutable view.
+//! - [`values`] finds the values, which stay on disk.
 //! - [`watch`] reads events from such views, and [`permissions`] checks requests against them.
 //! - [`node`] is one member. It turns requests and messages into actions for its caller.
 //! - [`control`] tunes it to the operator's goals, and [`measure`] explains its costs and delays.
@@ -12,18 +13,23 @@
 //! - [`etcd_file`] reads and writes etcd's snapshots, which are also our backups.
 
 pub mod api;
+mod apply;
+mod chunks;
 pub mod command;
 pub mod control;
 pub mod disk;
 mod error;
 pub mod etcd_file;
 pub mod frame;
+mod list;
 pub mod measure;
 pub mod node;
 pub mod permissions;
 pub mod recovery;
 pub mod snapshot;
 pub mod state;
+pub mod values;
 pub mod watch;
+mod watch_index;
 
 pub use error::Error;

@@ -4,22 +4,25 @@
 use std::sync::Arc;
 
 use laconic_raft::log::Log;
-use laconic_raft::{Configuration, Entry, Member, MemberSet};
+use laconic_raft::{Configuration, Entry, Member, MemberSet, Term};
 use laconic_wal::{Files, StoreError};
 use prost::Message;
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::apply::{Unreadable, replay};
 use crate::disk::{Disk, Recovered, WriteJob, state_of};
-use crate::node::replay;
 use crate::snapshot::Snapshot;
 use crate::state::{Members, State};
 
 /// `state` after all later entries of `log`. Without a quorum a member cannot tell which of them
 /// were acknowledged, so it keeps all.
-pub fn with_whole_log(state: State, mut log: Log) -> Snapshot {
+///
+/// # Errors
+/// See [`Unreadable`].
+pub fn with_whole_log(state: State, mut log: Log) -> Result<Snapshot, Unreadable> {
     let entries = log.range(state.index + 1, log.last_index());
     log.clean(log.last_index(), |_| false);
-    Snapshot { base: log, state: replay(state, entries) }
+    Ok(Snapshot { base: log, state: replay(state, entries)? })
 }
 
 /// The keys, leases, users and roles of `backup`, as the first snapshot of a cluster of `members`.
@@ -38,11 +41,10 @@ pub fn origin(state: &State) -> u64 {
     xxh3_64(&Vec::from_iter(numbers.into_iter().flat_map(u64::to_le_bytes))).max(1)
 }
 
-/// The next snapshot of the member with this `id`: its whole log, then the removal of all others.
-/// `None` if the log does not list it as a member.
-pub fn alone(recovered: &Recovered, id: u64) -> Option<Snapshot> {
-    let Snapshot { mut base, mut state } =
-        with_whole_log(recovered.state.clone(), recovered.stored.log.clone());
+/// The next snapshot of the member with this `id` and `term`: its `whole` log, then the removal of
+/// all others. `None` if the log does not list it as a member.
+pub fn alone(whole: Snapshot, id: u64, term: Term) -> Option<Snapshot> {
+    let Snapshot { mut base, mut state } = whole;
     let (me, _) = state.members.find(id).ok()?;
     state.index += 1;
     let slots = &mut Arc::make_mut(&mut state.members).slots;
@@ -57,7 +59,7 @@ pub fn alone(recovered: &Recovered, id: u64) -> Option<Snapshot> {
     let (gone, since) = (MemberSet::all(slots.len()).without(voters), slots.iter());
     let since = since.map(|slot| slot.since).collect();
     let command = Configuration { voters, learner: None, gone, since }.encode();
-    base.push_row(state.index, Entry { term: recovered.stored.term + 1, command });
+    base.push_row(state.index, Entry { term: term + 1, command });
     Some(Snapshot { base, state })
 }
 

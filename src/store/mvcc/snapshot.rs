@@ -1,23 +1,21 @@
-//! The whole state as a stream of bytes, for the disk, for followers and for backups.
+//! The whole state as a stream of bytes, for followers, and in the backups of `3281029`.
 //!
-//! After the magic line come chunks: a length (4 bytes), a checksum (8 bytes, XXH3 seeded with the
-//! previous checksum) and a protobuf message. Numbers are little-endian. An empty chunk ends it.
+//! Its chunks are protobuf messages: a head, and then the versions with their values.
 
-use std::io::{self, ErrorKind, Read};
+use std::io::{self, Read};
+use std::sync::Arc;
 
 use laconic_raft::log::Log;
 use laconic_raft::{Entry, Index};
 use prost::Message;
-use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::api::{AlarmMember, KeyValue};
+use crate::chunks::{self, Chunks, Magic, invalid};
 use crate::command::Lease;
-use crate::state::{Auth, Keys, Members, RANKS, State};
+use crate::state::{Auth, MAX_NUMBER, Members, RANKS, Restorer, State};
+use crate::values::Vault;
 
-const MAGIC: &[u8] = b"laconic state 1\n";
-const CHUNK_BYTES: usize = 256 << 10;
-/// No index, term or revision gets this large. Larger ones could overflow later.
-const MAX_NUMBER: u64 = 1 << 60;
+pub(crate) const MAGIC: &Magic = b"laconic state 1\n";
 
 /// The state at an index, and the log's terms and configuration up to there.
 #[derive(Clone, Debug)]
@@ -73,14 +71,16 @@ impl Snapshot {
     /// Passes the encoding to `out`, piece by piece.
     ///
     /// # Errors
-    /// The first error of `out`.
-    pub fn encode(&self, mut out: impl FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
-        out(MAGIC)?;
-        let mut checksum = 0;
-        let mut chunk = |body: &[u8]| {
-            checksum = xxh3_64_with_seed(body, checksum);
-            out(&[&(body.len() as u32).to_le_bytes()[..], &checksum.to_le_bytes(), body].concat())
+    /// The first error of `out`, or if a value cannot be read.
+    pub fn encode(&self, out: impl FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
+        let encode = |version: io::Result<KeyValue>, body: &mut Vec<u8>| {
+            version.map(|version| prost::encoding::message::encode(1, &version, body))
         };
+        chunks::write(MAGIC, &self.head(), self.state.keys.versions(), encode, out)
+    }
+
+    /// The first chunk.
+    pub(crate) fn head(&self) -> Vec<u8> {
         let State { keys, leases, members, auth, .. } = &self.state;
         let rows = self.base.cleaned().map(|(through, entry)| Row {
             through,
@@ -96,56 +96,39 @@ impl Snapshot {
             digest: keys.digest(),
             auth: auth.is_used().then(|| Auth::clone(auth)),
         };
-        chunk(&head.encode_to_vec())?;
-        let (mut versions, mut body) = (keys.versions(), Vec::new());
-        loop {
-            body.clear();
-            while body.len() < CHUNK_BYTES
-                && let Some(version) = versions.next()
-            {
-                prost::encoding::message::encode(1, version, &mut body);
-            }
-            chunk(&body)?;
-            if body.is_empty() {
-                return Ok(());
-            }
-        }
+        head.encode_to_vec()
     }
 
-    /// Reads a snapshot. Bytes after its end are left unread.
+    /// Reads a snapshot, and writes its values into `vault` as they arrive. Without one, they stay
+    /// in memory. Bytes after its end are left unread.
     ///
     /// # Errors
-    /// If the input fails, is damaged, or is not a snapshot.
-    pub fn decode(mut input: impl Read) -> io::Result<Snapshot> {
-        let invalid = |why| io::Error::new(ErrorKind::InvalidData, why);
-        let mut take = |length: usize| {
-            let mut bytes = Vec::new();
-            input.by_ref().take(length as u64).read_to_end(&mut bytes)?;
-            if bytes.len() == length {
-                Ok(bytes)
-            } else {
-                Err(invalid("the snapshot is truncated"))
-            }
-        };
-        if take(MAGIC.len())? != MAGIC {
+    /// If the input or the disk fails, or the input is damaged or not a snapshot.
+    pub fn decode(input: impl Read, vault: Option<&Arc<Vault>>) -> io::Result<Snapshot> {
+        let chunks = Chunks::open(input)?;
+        if chunks.magic != MAGIC {
             return Err(invalid("not a Laconic snapshot of version 1"));
         }
-        let mut checksum = 0;
-        let mut chunk = || {
-            let head = take(12)?;
-            let body = take(u32::from_le_bytes([head[0], head[1], head[2], head[3]]) as usize)?;
-            checksum = xxh3_64_with_seed(&body, checksum);
-            if head[4..] == checksum.to_le_bytes() {
-                Ok(body)
-            } else {
-                Err(invalid("the snapshot is damaged"))
-            }
-        };
-        let head = Head::decode(&*chunk()?)?;
-        if !(-1..=MAX_NUMBER as i64).contains(&head.compacted) {
-            return Err(invalid("the snapshot's compacted revision is out of range"));
-        }
-        let (mut base, mut keys) = (Log::default(), Keys::new(head.compacted));
+        Snapshot::of_values(chunks, vault)
+    }
+
+    pub(crate) fn of_values(
+        mut chunks: Chunks<impl Read>,
+        vault: Option<&Arc<Vault>>,
+    ) -> io::Result<Snapshot> {
+        Snapshot::read(&mut chunks, vault, |body, keys| {
+            Versions::decode(body)?.versions.into_iter().try_for_each(|version| keys.add(version))
+        })
+    }
+
+    /// Reads the head, and passes each further chunk to `add`.
+    pub(crate) fn read(
+        chunks: &mut Chunks<impl Read>,
+        vault: Option<&Arc<Vault>>,
+        mut add: impl FnMut(&[u8], &mut Restorer) -> io::Result<()>,
+    ) -> io::Result<Snapshot> {
+        let head = Head::decode(&*chunks.next()?.unwrap_or_default())?;
+        let (mut base, mut keys) = (Log::default(), Restorer::new(head.compacted, vault)?);
         for Row { through, term, command } in head.rows {
             if through <= base.last_index() || through > MAX_NUMBER || term > MAX_NUMBER {
                 return Err(invalid("the snapshot's log is out of order"));
@@ -156,16 +139,10 @@ impl Snapshot {
         if ranks.max(head.members.slots.len()) > RANKS {
             return Err(invalid("the snapshot has too many members"));
         }
-        while let Some(body) = Some(chunk()?).filter(|body| !body.is_empty()) {
-            for version in Versions::decode(&*body)?.versions {
-                let is_next = (1..=keys.revision() + 1).contains(&version.mod_revision);
-                if !is_next || !(0..=MAX_NUMBER as i64).contains(&version.version) {
-                    return Err(invalid("the snapshot's revisions are out of order"));
-                }
-                keys.restore(version);
-            }
+        while let Some(body) = chunks.next()? {
+            add(&body, &mut keys)?;
         }
-        keys.close_revision();
+        let keys = keys.finish()?;
         if keys.digest() != head.digest {
             return Err(invalid("the snapshot's keys do not match its digest"));
         }

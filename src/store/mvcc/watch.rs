@@ -2,13 +2,18 @@
 //!
 //! A watcher is only a position in the history, and the stream pulls its next response when the
 //! client has room for it. So a slow client costs no memory, and nothing can overtake an event.
+//! The [`WatchIndex`] tells a stream which of its watchers have events, and in which revisions.
 
 use std::collections::BTreeMap;
+use std::ops::Bound::{Excluded, Unbounded};
 
 use prost::Message;
 
 use crate::api::{Event, ResponseHeader, WatchCreateRequest, WatchResponse, filter};
+use crate::error::Error;
 use crate::state::{Change, Keys, Revision, in_range};
+use crate::watch_index::Due;
+pub use crate::watch_index::WatchIndex;
 
 /// The ID in a response that concerns no single watcher.
 pub const NO_WATCH: i64 = -1;
@@ -17,11 +22,16 @@ pub const NO_WATCH: i64 = -1;
 const RESPONSE_BYTES: usize = 256 << 10;
 /// The most revisions in one response, as in etcd.
 const RESPONSE_REVISIONS: usize = 1_000;
+/// What a response costs towards that size, besides its events.
+const HEADER_BYTES: usize = 64;
+
+/// No revisions.
+const NOTHING: (Revision, Revision) = (Revision::MAX, 0);
 
 #[derive(Debug)]
 struct Watcher {
     request: WatchCreateRequest,
-    /// The first revision that it has not seen.
+    /// No earlier revision is for it, or still to be sent.
     next: Revision,
     /// The compacted revision at its creation. Nothing before it may be sent.
     compacted: Revision,
@@ -31,8 +41,12 @@ struct Watcher {
 }
 
 /// The watchers of one stream.
-#[derive(Debug)]
 pub struct Watchers {
+    index: WatchIndex,
+    /// The stream's number in the index.
+    stream: u64,
+    /// The watchers that may have something to send.
+    due: Due,
     watchers: BTreeMap<i64, Watcher>,
     next_id: i64,
     /// The watcher that was served last. The next search starts after it.
@@ -59,15 +73,16 @@ pub fn refusal(keys: &Keys, reason: &str) -> WatchResponse {
 }
 
 impl Watchers {
-    /// No watchers yet. Fragments have at most `fragment_bytes`, or one event.
-    pub fn new(fragment_bytes: usize) -> Watchers {
-        Watchers {
-            watchers: BTreeMap::new(),
-            next_id: 0,
-            served: 0,
-            owes_progress: false,
-            fragment_bytes,
-        }
+    /// No watchers yet. Fragments have at most `fragment_bytes`, or one event. `wake` is called
+    /// when an idle stream should be polled again.
+    pub fn new(
+        index: &WatchIndex,
+        fragment_bytes: usize,
+        wake: impl Fn() + Send + 'static,
+    ) -> Watchers {
+        let (index, stream) = (index.clone(), index.lock().open(Box::new(wake)));
+        let (due, watchers, next_id, served, owes_progress) = Default::default();
+        Watchers { index, stream, due, watchers, next_id, served, owes_progress, fragment_bytes }
     }
 
     /// The number of watchers.
@@ -95,6 +110,10 @@ impl Watchers {
         let (id, compacted) = (request.watch_id, keys.compacted());
         let next =
             if request.start_revision == 0 { keys.revision() + 1 } else { request.start_revision };
+        let mut index = self.index.lock();
+        index.advance(keys);
+        index.add((self.stream, id), &request.key, &request.range_end);
+        self.due.extend((next <= index.through).then_some((id, (next, index.through))));
         self.watchers.insert(
             id,
             Watcher { request, next, compacted, is_active: false, owes_progress: false },
@@ -104,7 +123,9 @@ impl Watchers {
 
     /// Cancels a watcher. An unknown ID gets no response.
     pub fn cancel(&mut self, keys: &Keys, id: i64) -> Option<WatchResponse> {
-        self.watchers.remove(&id)?;
+        let watcher = self.watchers.remove(&id)?;
+        self.index.lock().remove((self.stream, id), &watcher.request.key);
+        self.due.remove(&id);
         Some(WatchResponse { canceled: true, ..response(id, keys.revision()) })
     }
 
@@ -115,84 +136,126 @@ impl Watchers {
 
     /// Schedules a notification for each idle watcher that asked for periodic ones.
     pub fn tick(&mut self) {
-        for watcher in self.watchers.values_mut() {
+        for (id, watcher) in &mut self.watchers {
             watcher.owes_progress =
                 !std::mem::take(&mut watcher.is_active) && watcher.request.progress_notify;
+            if watcher.owes_progress {
+                self.due.entry(*id).or_insert(NOTHING);
+            }
         }
     }
 
-    /// The next response, in fragments if its watcher asked for them. Empty: all are up to date.
-    pub fn poll(&mut self, keys: &Keys) -> Vec<WatchResponse> {
-        use std::ops::Bound::{Excluded, Included, Unbounded};
-        for part in [(Excluded(self.served), Unbounded), (Unbounded, Included(self.served))] {
-            let mut watchers = self.watchers.range_mut(part).map(|(_, watcher)| watcher);
-            let found =
-                watchers.find_map(|watcher| Some((watcher.poll(keys)?, watcher.request.fragment)));
-            if let Some((response, may_split)) = found {
-                self.served = response.watch_id;
-                if response.canceled {
-                    self.watchers.remove(&response.watch_id);
-                }
-                return if may_split {
-                    fragments(response, self.fragment_bytes)
-                } else {
-                    vec![response]
-                };
+    /// The next responses, in fragments for watchers that asked for them. Empty: all are up to date.
+    ///
+    /// # Errors
+    /// If a value cannot be read. The client should go on at another member.
+    pub fn poll(&mut self, keys: &Keys) -> Result<Vec<WatchResponse>, Error> {
+        let mut index = self.index.lock();
+        index.advance(keys);
+        for (id, (first, last)) in index.take_due(self.stream) {
+            let due = self.due.entry(id).or_insert(NOTHING);
+            *due = (due.0.min(first), last);
+        }
+        if index.through > keys.revision() && !self.due.is_empty() {
+            // Another stream has seen newer keys than these.
+            index.wake(self.stream);
+        }
+        drop(index);
+        let (mut responses, mut bytes) = (Vec::new(), 0);
+        for _ in 0..self.due.len() {
+            let after = self.due.range((Excluded(self.served), Unbounded)).next();
+            let Some((&id, &due)) = after.or(self.due.first_key_value()) else { break };
+            let Some(watcher) = self.watchers.get_mut(&id) else { break };
+            let (response, may_split) = (watcher.poll(keys, due)?, watcher.request.fragment);
+            self.served = id;
+            if watcher.next > due.1 {
+                self.due.remove(&id);
+            } else {
+                self.due.insert(id, (due.0.max(watcher.next), due.1));
+            }
+            let Some(response) = response else { continue };
+            if response.canceled {
+                self.cancel(keys, id);
+            }
+            bytes += HEADER_BYTES + response.encoded_len();
+            if may_split {
+                responses.extend(fragments(response, self.fragment_bytes));
+            } else {
+                responses.push(response);
+            }
+            if bytes >= RESPONSE_BYTES {
+                break;
             }
         }
         // A client resumes after the notified revision, so that must not precede a watcher's start.
-        let has_started = |watcher: &Watcher| watcher.next == keys.revision() + 1;
-        let is_due =
-            std::mem::take(&mut self.owes_progress) && self.watchers.values().all(has_started);
-        Vec::from_iter(is_due.then(|| response(NO_WATCH, keys.revision())))
+        let has_started = |watcher: &Watcher| watcher.next <= keys.revision() + 1;
+        if responses.is_empty()
+            && std::mem::take(&mut self.owes_progress)
+            && self.watchers.values().all(has_started)
+        {
+            responses.push(response(NO_WATCH, keys.revision()));
+        }
+        Ok(responses)
+    }
+}
+
+impl Drop for Watchers {
+    fn drop(&mut self) {
+        let mut index = self.index.lock();
+        for (id, watcher) in &self.watchers {
+            index.remove((self.stream, *id), &watcher.request.key);
+        }
+        index.close(self.stream);
     }
 }
 
 impl Watcher {
-    fn poll(&mut self, keys: &Keys) -> Option<WatchResponse> {
-        let id = self.request.watch_id;
+    /// Its next response. It has no events outside the revisions `first` to `last`.
+    fn poll(
+        &mut self,
+        keys: &Keys,
+        (first, last): (Revision, Revision),
+    ) -> Result<Option<WatchResponse>, Error> {
+        let (id, first) = (self.request.watch_id, first.max(self.next));
         let oldest = self.compacted.max(keys.history_from());
-        if self.next < oldest {
-            return Some(WatchResponse {
-                canceled: true,
-                compact_revision: keys.compacted(),
-                ..response(id, 0)
-            });
+        if first < oldest && first <= last {
+            let compact_revision = keys.compacted();
+            return Ok(Some(WatchResponse { canceled: true, compact_revision, ..response(id, 0) }));
         }
-        let (mut events, mut bytes, mut revisions) = (Vec::new(), 0, 0);
-        let first = self.next;
-        self.next = first.max(keys.revision() + 1);
-        for (revision, changes) in keys.history(first) {
-            if bytes >= RESPONSE_BYTES || revisions == RESPONSE_REVISIONS {
+        let (mut events, mut bytes, mut revisions, mut newest) = (Vec::new(), 0, 0, 0);
+        self.next = self.next.max(keys.revision() + 1);
+        for change in keys.history(first).take_while(|change| change.new.revision() <= last) {
+            let revision = change.new.revision();
+            if revision > newest && (bytes >= RESPONSE_BYTES || revisions == RESPONSE_REVISIONS) {
                 self.next = revision;
                 break;
             }
-            let before = events.len();
-            events
-                .extend(changes.iter().filter_map(|change| self.event(change, revision > oldest)));
-            bytes += events[before..].iter().map(Event::encoded_len).sum::<usize>();
-            revisions += usize::from(events.len() > before);
+            if let Some(event) = self.event(keys, change, revision > oldest)? {
+                bytes += event.encoded_len();
+                revisions += usize::from(std::mem::replace(&mut newest, revision) < revision);
+                events.push(event);
+            }
         }
         self.is_active |= !events.is_empty();
         let notifies = std::mem::take(&mut self.owes_progress) && self.next == keys.revision() + 1;
         // Some clients resume after the header's revision, so it never exceeds what was delivered.
-        (notifies || !events.is_empty())
-            .then(|| WatchResponse { events, ..response(id, self.next - 1) })
+        Ok((notifies || !events.is_empty())
+            .then(|| WatchResponse { events, ..response(id, self.next - 1) }))
     }
 
-    fn event(&self, change: &Change, has_previous: bool) -> Option<Event> {
-        let (request, is_delete) = (&self.request, change.new.version == 0);
-        let excluded_by = if is_delete { filter::NO_DELETE } else { filter::NO_PUT };
-        let is_wanted = in_range(&change.new.key, &request.key, &request.range_end)
-            && !request.filters.contains(&excluded_by);
+    fn event(&self, keys: &Keys, change: &Change, has_old: bool) -> Result<Option<Event>, Error> {
+        let (request, Change { new, old }) = (&self.request, change);
+        if !in_range(new.key(), &request.key, &request.range_end) {
+            return Ok(None);
+        }
+        let (version, is_delete) = (new.numbers().version, new.numbers().version == 0);
+        if request.filters.contains(&if is_delete { filter::NO_DELETE } else { filter::NO_PUT }) {
+            return Ok(None);
+        }
         // A transaction can delete a key and create it again.
-        let has_previous = has_previous && change.new.version != 1;
-        let previous = change.old.as_deref().filter(|_| request.prev_kv && has_previous);
-        is_wanted.then(|| Event {
-            is_delete,
-            kv: Some((*change.new).clone()),
-            prev_kv: previous.cloned(),
-        })
+        let old = old.as_ref().filter(|_| request.prev_kv && has_old && version != 1);
+        let (kv, prev_kv) = (Some(keys.load(new)?), old.map(|old| keys.load(old)).transpose()?);
+        Ok(Some(Event { is_delete, kv, prev_kv }))
     }
 }
 

@@ -214,9 +214,9 @@ impl Drop for Account {
 /// Whether every operation that `request` would run first stores what `keys` has already.
 pub fn changes_nothing(request: &Request, keys: &Keys) -> bool {
     match request {
-        Request::Put(put) => {
-            keys.get(&put.key).is_some_and(|old| old.value == put.value && old.lease == put.lease)
-        }
+        Request::Put(put) => keys
+            .get(&put.key)
+            .is_some_and(|old| old.lease() == put.lease && old.has_value(&put.value)),
         Request::Txn(txn) => {
             let mut requests = txn.success.iter().flat_map(|op| &op.request);
             !txn.success.is_empty() && requests.all(|request| changes_nothing(request, keys))

@@ -6,6 +6,7 @@ use std::path::Path;
 use laconic_mvcc::disk::{self, Disk, Recovered};
 use laconic_mvcc::recovery;
 use laconic_mvcc::state::{Members, State};
+use laconic_mvcc::values::Vault;
 use laconic_wal::{Files, Folder};
 
 use crate::failure::{Failure, REPLACE};
@@ -44,24 +45,22 @@ pub async fn open(
     if known.is_some() && !has_log {
         return Err(lost("the log is missing"));
     }
-    let backup = if known.is_none() { restore::first_state(flags)? } else { None };
+    let vault = Vault::open(folder.beside()?, SEGMENT_BYTES).map_err(failed)?;
+    let backup = if known.is_none() { restore::first_state(flags, &vault)? } else { None };
     let mut identity = match &known {
         Some(identity) => identity.clone(),
         None => new_identity(flags, tls, origin_of(backup.as_ref())).await?,
     };
     keep_etcd_out(&mut folder, &path).map_err(failed)?;
-    match backup {
-        _ if has_log && flags.restore.is_some() => {
-            tracing::warn!("--restore is ignored: {} has data", path.display())
-        }
-        Some(state) => {
-            disk::save(&mut folder, &recovery::restored(state, &identity.initial))?;
-        }
-        None => {}
+    if has_log && flags.restore.is_some() {
+        tracing::warn!("--restore is ignored: {} has data", path.display());
+    }
+    if let Some(state) = backup.filter(|_| !has_log) {
+        disk::save(&recovery::restored(state, &identity.initial))?;
     }
     let Identity { since, ref initial, .. } = identity;
     let (mut disk, mut recovered) =
-        Disk::open(folder, identity.me(), since, initial, random(), SEGMENT_BYTES)?;
+        Disk::open(folder, &vault, identity.me(), since, initial, random())?;
     if let Some((file, at)) = &recovered.torn {
         tracing::warn!("{file}: dropped the incomplete write at byte {at}, as after a power loss");
     }
@@ -114,7 +113,9 @@ async fn force_new_cluster(
     tls: Option<&Tls>,
 ) -> Result<(), Failure> {
     let refused = |cause| Failure::input("--force-new-cluster", cause);
-    let alone = recovery::alone(recovered, identity.member_id)
+    let whole = recovery::with_whole_log(recovered.state.clone(), recovered.stored.log.clone());
+    let whole = whole.map_err(|error| Failure::environment("--force-new-cluster", error))?;
+    let alone = recovery::alone(whole, identity.member_id, recovered.stored.term)
         .ok_or_else(|| refused("this member has not received the log: use another member"))?;
     let (index, slots) = (alone.state.index, &alone.state.members.slots);
     let others = Vec::from_iter(slots.iter().filter(|slot| slot.removed_at == index));

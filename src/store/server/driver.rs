@@ -2,13 +2,13 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use laconic_mvcc::Error;
 use laconic_mvcc::api::alarm;
 use laconic_mvcc::measure::Timeline;
-use laconic_mvcc::node::{Action, Adjustment, Node, RequestId};
-use laconic_mvcc::state::Outcome;
+use laconic_mvcc::node::{Action, Adjustment, ApplyJob, Node, RequestId};
+use laconic_mvcc::state::{Outcome, State};
 use laconic_raft::{Member, MemberSet, Micros};
 use laconic_records::{MonotonicClock, Record};
 use laconic_store_budget::{Happening, adjustment_words, explain};
@@ -19,7 +19,7 @@ use crate::failure::{Failure, REPLACE};
 use crate::handle::{Client, Event, Handle, LinkState, View};
 use crate::observe::Instruments;
 use crate::peers::Peers;
-use crate::workers::{LogJob, Workers};
+use crate::workers::{self, LogJob, Workers};
 
 /// The most events in one turn.
 const TURN_EVENTS: usize = 256;
@@ -45,6 +45,8 @@ pub struct Driver {
     pub writes: HashMap<RequestId, Client<Outcome>>,
     pub reads: HashMap<RequestId, Client<i64>>,
     pub recent: VecDeque<Record>,
+    /// The results of the jobs that this thread has done itself.
+    pub at_once: Vec<Event>,
     /// When a removed member exits.
     pub leave_at: Micros,
     /// When this thread last ran, or when it has asked to be woken.
@@ -91,12 +93,19 @@ impl Driver {
             let deadline = self.node.deadline().min(self.leave_at).clamp(now, now + LONGEST_SLEEP);
             self.awake_at = deadline;
             let wait = Duration::from_micros(deadline.since(now).0);
-            if wait.is_zero() && events.is_empty() {
+            arrived.append(&mut self.at_once);
+            if !arrived.is_empty() {
+                // The events that wait share the next turn, as in any other.
+                arrived.extend(std::iter::from_fn(|| events.try_recv().ok()).take(TURN_EVENTS));
+                tokio::task::coop::consume_budget().await;
+            } else if wait.is_zero() && events.is_empty() {
                 // A timer would take a millisecond.
                 tokio::task::yield_now().await;
                 continue;
+            } else {
+                let _ =
+                    tokio::time::timeout(wait, events.recv_many(&mut arrived, TURN_EVENTS)).await;
             }
-            let _ = tokio::time::timeout(wait, events.recv_many(&mut arrived, TURN_EVENTS)).await;
             self.check_pause();
             let mut is_stopping = false;
             for event in arrived.drain(..) {
@@ -134,6 +143,9 @@ impl Driver {
         let synced = async {
             while !self.node.flush() {
                 self.turn();
+                for event in std::mem::take(&mut self.at_once) {
+                    self.handle(event).transpose()?;
+                }
                 let Some(event) = events.recv().await else { break };
                 self.handle(event).transpose()?;
             }
@@ -201,30 +213,49 @@ impl Driver {
     /// Publishes a new view if clients could see a difference.
     fn publish(&self) {
         let (old, state, raft) = (self.handle.view(), self.node.state(), self.node.raft());
-        let before = (old.state.index, old.state.keys.history_from(), old.term, old.leader);
-        if before == (state.index, state.keys.history_from(), raft.term(), raft.trusted_leader()) {
+        let seen = |it: &State| (it.index, it.keys.history_from(), it.keys.age());
+        let has_same_leader = (old.term, old.leader) == (raft.term(), raft.trusted_leader());
+        if has_same_leader && seen(&old.state) == seen(state) {
             return;
         }
         let View { connected, unreachable, not_upgraded, is_ready, .. } = *old;
         let new = View { unreachable, not_upgraded, ..view_of(&self.node, connected, is_ready) };
         self.views.send_replace(new.into());
+        if !self.handle.watch_index.advance_if_quick(&state.keys) {
+            let handle = self.handle.clone();
+            tokio::task::spawn_blocking(move || {
+                handle.watch_index.advance(&handle.view().state.keys)
+            });
+        }
+        if !has_same_leader || !Arc::ptr_eq(&old.state.auth, &state.auth) {
+            self.handle.rare_changes.send_replace(());
+        }
         if !Arc::ptr_eq(&old.state.members, &state.members) {
             self.peers.learn(&state.members);
             self.handle.profiler.learn(&state.members);
         }
         for (kind, text) in [
-            (alarm::NO_SPACE, "NOSPACE: the quota is exceeded"),
+            (alarm::NO_SPACE, "NOSPACE: the quota is exceeded, or a disk is nearly full"),
             (alarm::CORRUPT, "CORRUPT: the members' states differ"),
         ] {
             if state.has_alarm(kind) && !old.state.has_alarm(kind) {
                 tracing::error!("alarm {text}");
             }
         }
-        if old.state.keys.bytes() > state.keys.bytes()
-            || old.state.keys.history_from() != state.keys.history_from()
+        if old.state.keys.age() != state.keys.age()
+            || old.state.keys.count() > 2 * state.keys.count() + 1
         {
-            // Freeing a long history takes time.
+            // Freeing many versions takes time.
             tokio::task::spawn_blocking(move || drop(old));
+        }
+    }
+
+    /// A small job is quicker here than the way to another thread and back.
+    fn apply(&mut self, job: Box<ApplyJob>) {
+        let began = Instant::now();
+        match job.run_if_quick() {
+            Ok(applied) => self.at_once.push(workers::applied(applied, began)),
+            Err(job) => drop(self.workers.apply.send(job)),
         }
     }
 
@@ -237,7 +268,7 @@ impl Driver {
             }
             Action::Write(job) => drop(self.workers.log.send(LogJob::Write(job))),
             Action::Save(snapshot) => drop(self.workers.save.send(snapshot)),
-            Action::Apply(job) => drop(self.workers.apply.send(job)),
+            Action::Apply(job) => self.apply(job),
             Action::Written(id, result, timeline) => {
                 let client = self.writes.remove(&id);
                 let has_left = client.as_ref().is_some_and(|it| it.reply.is_closed());

@@ -9,6 +9,8 @@ use laconic_mvcc::command::{Caller, Write};
 use laconic_mvcc::frame::Query;
 use laconic_mvcc::node::Node;
 use laconic_mvcc::state::{Outcome, State};
+use laconic_mvcc::values::Vault;
+use laconic_mvcc::watch::WatchIndex;
 use laconic_raft::{Configuration, Index, Member, MemberSet, Micros, Term};
 use laconic_records::Record;
 use laconic_store_budget::Stage;
@@ -106,6 +108,9 @@ pub struct Handle {
     pub profiler: Arc<Profiler>,
     pub events: mpsc::Sender<Event>,
     pub views: watch::Receiver<Arc<View>>,
+    /// Signalled when the leader or the users change. Streams wait for this, not for every commit.
+    pub rare_changes: watch::Sender<()>,
+    pub watch_index: WatchIndex,
     pub request_timeout: Duration,
     pub passwords: Passwords,
     pub tokens: Tokens,
@@ -120,6 +125,11 @@ pub struct Handle {
 impl Handle {
     pub fn view(&self) -> Arc<View> {
         self.views.borrow().clone()
+    }
+
+    /// The files with this member's values.
+    pub fn vault(&self) -> Option<Arc<Vault>> {
+        self.view().state.keys.vault().cloned()
     }
 
     pub fn is_leader(&self) -> bool {

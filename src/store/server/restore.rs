@@ -2,12 +2,14 @@
 
 use std::fs::File;
 use std::io::{self, BufReader, Read, Seek};
+use std::sync::Arc;
 
 use laconic_mvcc::api::KeyValue;
 use laconic_mvcc::etcd_file::{Database, Head, MAX_REVISION, is_database};
 use laconic_mvcc::recovery;
 use laconic_mvcc::snapshot::Snapshot;
-use laconic_mvcc::state::{Keys, Members, Revision, State};
+use laconic_mvcc::state::{Keys, Members, Restorer, Revision, State};
+use laconic_mvcc::values::Vault;
 use ring::digest::{Context, SHA256, SHA256_OUTPUT_LEN};
 
 use crate::failure::Failure;
@@ -19,7 +21,7 @@ const LACKS_WRITES: &str =
     "a member/snap/db that was copied from a member can lack its latest writes";
 
 /// The first state of a cluster that is restored as `flags` say; `None` without `--restore`.
-pub fn first_state(flags: &Flags) -> Result<Option<State>, Failure> {
+pub fn first_state(flags: &Flags, vault: &Arc<Vault>) -> Result<Option<State>, Failure> {
     if flags.mark_compacted != (flags.bump_revision > 0) {
         return Err(Failure::input("--bump-revision", "and --mark-compacted need each other"));
     }
@@ -29,7 +31,7 @@ pub fn first_state(flags: &Flags) -> Result<Option<State>, Failure> {
             _ => Err(Failure::input("--bump-revision", "needs --restore")),
         };
     };
-    let state = File::open(path).and_then(|file| read(file, flags));
+    let state = File::open(path).and_then(|file| read(file, flags, vault));
     let state = state.map_err(|error| Failure::input(path.display(), error))?;
     tracing::info!(
         "restoring {}: revision {}, {} keys, {} leases, {} users",
@@ -42,15 +44,15 @@ pub fn first_state(flags: &Flags) -> Result<Option<State>, Failure> {
     Ok(Some(recovery::restored(state, &Members::default()).state))
 }
 
-fn read(mut file: File, flags: &Flags) -> io::Result<State> {
+fn read(mut file: File, flags: &Flags, vault: &Arc<Vault>) -> io::Result<State> {
     let mut start = Vec::new();
     (&file).take(BLOCK_BYTES).read_to_end(&mut start)?;
     file.rewind()?;
     if start.starts_with(b"laconic") {
-        let mut state = Snapshot::decode(BufReader::new(file))?.state;
+        let mut state = Snapshot::decode(BufReader::new(file), Some(vault))?.state;
         if flags.bump_revision > 0 {
             let compacted = bumped(state.keys.revision(), flags)?;
-            state.keys = keys_of(compacted, state.keys.versions().cloned().map(Ok))?;
+            state.keys = keys_of(compacted, state.keys.versions(), vault)?;
         }
         return Ok(state);
     }
@@ -65,7 +67,7 @@ fn read(mut file: File, flags: &Flags) -> io::Result<State> {
         compacted = bumped(compacted.max(last), flags)?;
     }
     Ok(State {
-        keys: keys_of(compacted, database.versions()?)?,
+        keys: keys_of(compacted, database.versions()?, vault)?,
         leases: leases.into_iter().map(|lease| (lease.id, lease)).collect(),
         auth: auth.into(),
         ..State::new(Members::default())
@@ -104,27 +106,10 @@ fn bumped(revision: Revision, flags: &Flags) -> io::Result<Revision> {
 
 fn keys_of(
     compacted: Revision,
-    versions: impl Iterator<Item = io::Result<KeyValue>>,
+    mut versions: impl Iterator<Item = io::Result<KeyValue>>,
+    vault: &Arc<Vault>,
 ) -> io::Result<Keys> {
-    let mut keys = Keys::new(compacted);
-    // The compacted revision may have no change left. No request can name the empty key.
-    let fill = |keys: &mut Keys| {
-        if keys.revision() < compacted {
-            keys.restore(KeyValue { mod_revision: compacted, ..KeyValue::default() });
-        }
-    };
-    for version in versions {
-        let version = version?;
-        if version.mod_revision > compacted {
-            fill(&mut keys);
-        }
-        if !(1..=keys.revision() + 1).contains(&version.mod_revision) {
-            let missing = keys.revision() + 1;
-            return Err(io::Error::other(format!("the snapshot lacks revision {missing}")));
-        }
-        keys.restore(version);
-    }
-    fill(&mut keys);
-    keys.close_revision();
-    Ok(keys)
+    let mut keys = Restorer::new(compacted, Some(vault))?;
+    versions.try_for_each(|version| keys.add(version?))?;
+    keys.finish()
 }

@@ -72,7 +72,10 @@ fn client_room(flags: &Flags) -> usize {
     let maximum = getrlimit(Resource::Nofile).maximum;
     let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
     let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-    files.saturating_sub(RESERVED_FILES).max(files / 4).min(flags.max_connections.into()) as usize
+    files
+        .saturating_sub(RESERVED_FILES + laconic_wal::max_open_files())
+        .max(files / 4)
+        .min(flags.max_connections.into()) as usize
 }
 
 async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<(), Failure> {
@@ -116,6 +119,8 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<(), Failure>
         profiler,
         events,
         views: views.subscribe(),
+        rare_changes: Default::default(),
+        watch_index: Default::default(),
         request_timeout,
         passwords,
         tokens,
@@ -126,8 +131,7 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<(), Failure>
     check_peer_urls(&handle);
     let instruments = Instruments::open(&handle, clock, disk.files().beside()?);
     handle.flags.out.iter().chain(&handle.flags.black_box).for_each(|path| folder::restrict(path));
-    let (workers, peers) =
-        (Workers::start(disk, &handle.events)?, Peers::start(handle.clone(), peer_tls));
+    let (workers, peers) = (Workers::start(disk, &handle)?, Peers::start(handle.clone(), peer_tls));
 
     let room = Arc::new(Semaphore::new(OTHER_CONNECTIONS));
     for port in peer_ports {
@@ -150,7 +154,7 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<(), Failure>
     tokio::spawn(announce(handle.clone()));
     tokio::spawn(stop::on_signal(handle.clone(), drained));
     tokio::spawn(stop::on_removal(handle.clone()));
-    let (writes, reads, recent) = Default::default();
+    let (writes, reads, recent, at_once) = Default::default();
     let (leave_at, awake_at) = (Micros::NEVER, clock.now());
     Driver {
         node,
@@ -163,6 +167,7 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<(), Failure>
         writes,
         reads,
         recent,
+        at_once,
         leave_at,
         awake_at,
     }

@@ -1,30 +1,42 @@
 //! The threads that write to the disk and apply entries, so that neither delays the core.
 
-use std::sync::mpsc::{Sender, channel};
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use laconic_mvcc::disk::{self, Disk, WriteJob};
-use laconic_mvcc::node::ApplyJob;
+use laconic_mvcc::api::{AlarmRequest, alarm, alarm_action};
+use laconic_mvcc::command::Write;
+use laconic_mvcc::disk::{self, Disk, Saved, WriteJob};
+use laconic_mvcc::node::{Applied, ApplyJob, Unreadable};
 use laconic_mvcc::snapshot::Snapshot;
+use laconic_mvcc::values::Vault;
 use laconic_raft::Micros;
 use laconic_wal::{Folder, StoreError, Written};
 use metrics::counter;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
 
 use crate::exemplars;
-use crate::failure::Failure;
-use crate::handle::Event;
+use crate::failure::{Failure, REPLACE};
+use crate::handle::{Event, Handle};
 
 pub const SYNCS: &str = "laconic_syncs_total";
 
 /// A write that takes this long is logged.
 const SLOW_WRITE: Duration = Duration::from_secs(1);
 
+/// How often the files that an old view still needs are looked at again.
+const REMOVAL_PAUSE: Duration = Duration::from_secs(1);
+/// The free space is checked after this many bytes.
+const CHECKED_BYTES: usize = 256 << 10;
+/// Puts are refused when a disk has less free than this, and less than an eighth. The rest is for
+/// deleting, compacting and cleaning up.
+const RESERVED_BYTES: u64 = 128 << 20;
+
 pub enum LogJob {
     Write(Box<WriteJob>),
-    /// Remove the files that a saved snapshot replaces.
-    Retire(Box<Snapshot>),
+    /// Give up the files that a saved snapshot replaces.
+    Retire(Arc<Snapshot>, Saved, Sender<Result<(), StoreError>>),
     /// Make the last write, because the member stops.
     Seal(oneshot::Sender<Result<(), StoreError>>),
 }
@@ -38,25 +50,34 @@ pub struct Workers {
 
 fn spawn<J: Send + 'static>(
     name: &str,
-    events: &mpsc::Sender<Event>,
-    mut work: impl FnMut(J) -> Option<Event> + Send + 'static,
+    work: impl FnOnce(Receiver<J>) + Send + 'static,
 ) -> Result<Sender<J>, Failure> {
-    let ((queue, jobs), events) = (channel(), events.clone());
-    let run = move || {
-        jobs.into_iter().filter_map(&mut work).all(|event| events.blocking_send(event).is_ok())
-    };
-    let spawned = thread::Builder::new().name(name.to_owned()).spawn(run);
+    let (queue, jobs) = channel();
+    let spawned = thread::Builder::new().name(name.to_owned()).spawn(|| work(jobs));
     spawned.map(|_| queue).map_err(|error| Failure::environment("cannot start a thread", error))
 }
 
-fn saved(result: Result<(), StoreError>) -> Event {
-    if let Err(error) = result {
-        tracing::warn!("{error}; the log keeps growing until the next snapshot");
+/// The event that ends an apply job, which `began` then.
+pub fn applied(result: Result<Applied, Unreadable>, began: Instant) -> Event {
+    exemplars::record("etcd_disk_backend_commit_duration_seconds", &[], began.elapsed());
+    match result {
+        Ok(applied) => Event::call(move |node, now| node.on_applied(now, applied)),
+        Err(error) => Event::Stop(Err(Failure::environment(error, REPLACE))),
     }
-    Event::call(|node, _| node.on_saved())
 }
 
-fn write(disk: &mut Disk<Folder>, job: &WriteJob) -> Result<Event, StoreError> {
+/// Raises the alarm if the disk is nearly full.
+fn check_room(folder: &Folder, handle: &Handle) {
+    let room = folder.room().ok().filter(|room| room.free < RESERVED_BYTES.min(room.size / 8));
+    if let Some(room) = room.filter(|_| !handle.view().state.has_alarm(alarm::NO_SPACE)) {
+        tracing::error!("{}: only {} bytes are free", folder.name(), room.free);
+        let (action, member_id) = (alarm_action::ACTIVATE, handle.identity.member_id);
+        let write = Write::Alarm(AlarmRequest { action, member_id, alarm: alarm::NO_SPACE });
+        let _ = handle.events.blocking_send(Event::call(|node, now| _ = node.write(now, write)));
+    }
+}
+
+fn write(disk: &mut Disk<Folder>, job: &WriteJob) -> Result<Written, StoreError> {
     let began = Instant::now();
     let bytes = disk.write(job)?;
     disk.sync()?;
@@ -71,45 +92,85 @@ fn write(disk: &mut Disk<Folder>, job: &WriteJob) -> Result<Event, StoreError> {
     };
     counter!(SYNCS, "cause" => cause).increment(1);
     exemplars::record("etcd_disk_wal_fsync_duration_seconds", &[], took);
-    let written = Written { bytes, took: Micros(took.as_micros() as u64) };
-    Ok(Event::call(move |node, now| node.on_written(now, written)))
+    Ok(Written { bytes, took: Micros(took.as_micros() as u64) })
+}
+
+fn keep_log(mut disk: Disk<Folder>, jobs: Receiver<LogJob>, handle: &Handle) {
+    let mut unchecked = 0;
+    for job in jobs {
+        match job {
+            LogJob::Write(job) => match write(&mut disk, &job) {
+                Ok(written) => {
+                    let event = Event::call(move |node, now| node.on_written(now, written));
+                    let _ = handle.events.blocking_send(event);
+                    unchecked += written.bytes;
+                }
+                // After a failed write the disk's content is unknown, so the member must stop.
+                Err(error) => {
+                    return drop(handle.events.blocking_send(Event::Stop(Err(error.into()))));
+                }
+            },
+            LogJob::Seal(done) => drop(done.send(disk.seal())),
+            LogJob::Retire(snapshot, saved, done) => {
+                let retired = disk.retire(&snapshot, &saved);
+                // Freeing a large state takes time, so the other thread must hold it last.
+                drop(snapshot);
+                let _ = done.send(retired);
+            }
+        }
+        if unchecked >= CHECKED_BYTES {
+            unchecked = 0;
+            check_room(disk.files(), handle);
+        }
+    }
+}
+
+/// Returns whether another snapshot could free more space.
+fn save(snapshot: Arc<Snapshot>, log: &Sender<LogJob>) -> Result<bool, StoreError> {
+    let saved = disk::save(&snapshot)?;
+    counter!(SYNCS, "cause" => "snapshot").increment(1);
+    tracing::info!(index = snapshot.state.index, bytes = saved.bytes, "saved a snapshot");
+    let (has_more, (done, retired)) = (saved.has_more, channel());
+    let _ = log.send(LogJob::Retire(snapshot.clone(), saved, done));
+    retired.recv().unwrap_or(Ok(())).map(|()| has_more)
+}
+
+fn clean_up(vault: &Vault) {
+    if let Err(error) = vault.remove_unused() {
+        tracing::warn!("cannot remove an unused file: {error}");
+    }
+    vault.take_failure().inspect(|failure| tracing::error!("{failure}: {REPLACE}"));
+}
+
+fn keep_snapshots(jobs: &Receiver<Box<Snapshot>>, log: &Sender<LogJob>, handle: &Handle) {
+    loop {
+        let saved = match jobs.recv_timeout(REMOVAL_PAUSE) {
+            Ok(snapshot) => Some(save(snapshot.into(), log).unwrap_or_else(|error| {
+                tracing::warn!("{error}; the log keeps growing until the next snapshot");
+                false
+            })),
+            Err(RecvTimeoutError::Timeout) => None,
+            Err(RecvTimeoutError::Disconnected) => return,
+        };
+        handle.vault().inspect(|vault| clean_up(vault));
+        if let Some(has_more) = saved {
+            let _ =
+                handle.events.blocking_send(Event::call(move |node, _| node.on_saved(has_more)));
+        }
+    }
 }
 
 impl Workers {
-    pub fn start(mut disk: Disk<Folder>, events: &mpsc::Sender<Event>) -> Result<Workers, Failure> {
-        let mut folder = disk.files().beside()?;
-        let mut has_failed = false;
-        let log = spawn("log", events, move |job| {
-            Some(match job {
-                _ if has_failed => return None,
-                // After a failed write the disk's content is unknown, so the member must stop.
-                LogJob::Write(job) => write(&mut disk, &job).unwrap_or_else(|error| {
-                    has_failed = true;
-                    Event::Stop(Err(error.into()))
-                }),
-                LogJob::Seal(done) => {
-                    let _ = done.send(disk.seal());
-                    return None;
-                }
-                LogJob::Retire(snapshot) => saved(disk.retire(&snapshot)),
-            })
-        })?;
+    pub fn start(disk: Disk<Folder>, handle: &Arc<Handle>) -> Result<Workers, Failure> {
+        let [for_log, for_save, for_apply] = [(); 3].map(|()| handle.clone());
+        let log = spawn("log", move |jobs| keep_log(disk, jobs, &for_log))?;
         let retire = log.clone();
-        let save = spawn("snapshot", events, move |snapshot: Box<Snapshot>| {
-            let bytes = match disk::save(&mut folder, &snapshot) {
-                Ok(bytes) => bytes,
-                Err(error) => return Some(saved(Err(error))),
-            };
-            counter!(SYNCS, "cause" => "snapshot").increment(1);
-            tracing::info!(index = snapshot.state.index, bytes, "saved a snapshot");
-            let _ = retire.send(LogJob::Retire(snapshot));
-            None
-        })?;
-        let apply = spawn("apply", events, |job: Box<ApplyJob>| {
-            let began = Instant::now();
-            let applied = job.run();
-            exemplars::record("etcd_disk_backend_commit_duration_seconds", &[], began.elapsed());
-            Some(Event::call(move |node, now| node.on_applied(now, applied)))
+        let save = spawn("snapshot", move |jobs| keep_snapshots(&jobs, &retire, &for_save))?;
+        let apply = spawn("apply", move |jobs: Receiver<Box<ApplyJob>>| {
+            for job in jobs {
+                let began = Instant::now();
+                let _ = for_apply.events.blocking_send(applied(job.run(), began));
+            }
         })?;
         Ok(Workers { log, save, apply })
     }

@@ -2,8 +2,9 @@
 
 use laconic_mvcc::node::Settings;
 use laconic_raft::{MemberSet, Micros};
+use laconic_wal::Volume;
 
-use crate::cluster::{Cluster, Setup};
+use crate::cluster::{Cluster, Host, Setup};
 use crate::process::SEGMENT_BYTES;
 use crate::workload::{LONGEST_TTL, get, put};
 
@@ -16,7 +17,7 @@ const PUT_BYTES: u64 = 512;
 
 /// Lets the cluster recover, and checks it.
 pub fn after_faults(cluster: &mut Cluster) {
-    cluster.hosts.iter().for_each(|host| host.files.left.set(u64::MAX));
+    cluster.hosts.iter().for_each(|host| host.files.fail_after(u64::MAX));
     cluster.run_for(RECOVERY + Micros::from_seconds(LONGEST_TTL));
     check_recovery(cluster);
     cluster.reopen_unused_connections();
@@ -91,11 +92,20 @@ fn check_space(cluster: &mut Cluster) {
     for host in hosts {
         let is_synced = cluster.process(host).synced.1 == cluster.judge.commit();
         assert!(is_synced, "a member has not synced what it served a second ago");
-        let (log, files) = (cluster.node(host).raft().log(), &cluster.hosts[host].files);
+        let Host { process: Some(process), files, .. } = &cluster.hosts[host] else { continue };
+        let log = process.node.raft().log();
         let kept = log.last_index() - log.cleaned_through();
         assert!(kept <= 2 * kept_entries + snapshot_entries + 16, "a log keeps {kept} entries");
         let segments = 3 + (snapshot_entries * PUT_BYTES) as usize / SEGMENT_BYTES;
-        let is_small = files.list("state-").len() == 1 && files.list("log-").len() <= segments;
+        let (first, last) = process.disk.segments();
+        let is_small = files.list("state-").len() == 1 && (last - first) < segments as u64;
         assert!(is_small, "old files remain: {:?}", files.list(""));
+        // The others hold values. One may have been the log's last segment at the last snapshot.
+        let mut older = files.list("log-");
+        older.truncate(older.len() - (last + 1 - first) as usize);
+        let sizes = older.into_iter().chain(files.list("values-")).flat_map(|it| files.size(&it));
+        let (sum, largest) = sizes.fold((0, 0), |(sum, most), size| (sum + size, size.max(most)));
+        let live = process.node.state().keys.bytes();
+        assert!(sum - largest <= 2 * live, "{sum} bytes remain for {live}: {:?}", files.list(""));
     }
 }

@@ -11,6 +11,7 @@ use laconic_mvcc::disk::Disk;
 use laconic_mvcc::measure::{LeaderChange, Timeline};
 use laconic_mvcc::node::{Node, RequestId, Settings};
 use laconic_mvcc::state::{Members, RANKS};
+use laconic_mvcc::watch::WatchIndex;
 use laconic_raft::{Index, Member, Micros, Term};
 
 use crate::judge::{Asked, Judge};
@@ -72,6 +73,7 @@ pub struct Host {
 pub struct Process {
     pub node: Node,
     pub disk: Disk<SharedFiles>,
+    pub watch_index: WatchIndex,
     pub incarnation: u32,
     pub started: Micros,
     pub turn_at: Micros,

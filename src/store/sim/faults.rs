@@ -89,9 +89,9 @@ impl Cluster {
                 "slow disks"
             }
             13 => {
-                let disk = self.hosts[host].files.disk.clone();
-                disk.borrow_mut().is_full = true;
-                self.at(end, move |_| disk.borrow_mut().is_full = false);
+                let files = self.hosts[host].files.clone();
+                files.disk().is_full = true;
+                self.at(end, move |_| files.disk().is_full = false);
                 "full disks"
             }
             14 => {

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use laconic_mvcc::Error;
-use laconic_mvcc::api::{Bytes, Request};
+use laconic_mvcc::api::Request;
 use laconic_mvcc::command::{Command, Lease, Write};
 use laconic_mvcc::frame::Query;
 use laconic_mvcc::node::RequestId;
@@ -131,8 +131,10 @@ impl Judge {
 
     pub fn check_state(&mut self, state: &State) {
         let (point, keys) = (&self.model.points[state.index as usize], &state.keys);
-        let has_keys_of =
-            |at: i64| keys.range(&Bytes::new(), &[0], at).eq(self.model.keys[at as usize].values());
+        let has_keys_of = |at: i64| {
+            let expected = self.model.keys[at as usize].values().cloned().map(Ok);
+            keys.range(&[], &[0], at).map(|version| keys.load(version)).eq(expected)
+        };
         let is_equal = (keys.revision(), keys.compacted()) == (point.revision, point.compacted)
             && has_keys_of(point.revision)
             && state.leases.values().eq(point.leases.values());

@@ -130,12 +130,13 @@ impl Model {
             }
             Request::Put(put) => {
                 let (old, revision) = (keys.get(&put.key), point.revision + 1);
+                let kept = old.map(|old| &old.value).ok_or(Error::KeyNotFound);
                 let new = KeyValue {
                     key: put.key.clone(),
                     create_revision: old.map_or(revision, |old| old.create_revision),
                     mod_revision: revision,
                     version: old.map_or(0, |old| old.version) + 1,
-                    value: put.value.clone(),
+                    value: if put.ignore_value { kept? } else { &put.value }.clone(),
                     lease: put.lease,
                 };
                 let prev_kv = keys.insert(put.key.clone(), new).filter(|_| put.prev_kv);

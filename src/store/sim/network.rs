@@ -1,6 +1,8 @@
 //! The server's connections. Each keeps the order of its frames, but a new one can overtake an old
 //! one. Frames can be lost, and are never duplicated.
 
+use std::io;
+
 use laconic_mvcc::frame::{Body, Frame};
 use laconic_mvcc::node::Node;
 use laconic_mvcc::snapshot::Snapshot;
@@ -17,11 +19,10 @@ const TCP_TIMEOUT: Micros = Micros::from_seconds(5);
 /// A connection that is checked and does not answer is closed after this time.
 const CHECK_TIMEOUT: Micros = Micros::from_seconds(3);
 
-/// `snapshot` as its receiver decodes it, and its size.
-pub fn copy_of(snapshot: &Snapshot) -> (Snapshot, usize) {
+pub fn encoded(snapshot: &Snapshot) -> Vec<u8> {
     let mut bytes = Vec::new();
-    let encoded = snapshot.encode(|piece| std::io::Write::write_all(&mut bytes, piece));
-    (encoded.and_then(|()| Snapshot::decode(&*bytes)).expect("a valid snapshot"), bytes.len())
+    snapshot.encode(|piece| io::Write::write_all(&mut bytes, piece)).expect("all values are there");
+    bytes
 }
 
 impl Link {
@@ -255,17 +256,25 @@ impl Cluster {
         snapshot: &Snapshot,
     ) {
         let is_slow = self.now < self.flaky_until && self.one_in(2);
-        let ((copy, bytes), index) = (copy_of(snapshot), snapshot.state.index);
+        let (bytes, index) = (encoded(snapshot), snapshot.state.index);
+        // The server reads the values while it sends, so they must last until the end.
+        let view = snapshot.state.keys.clone();
         let end = self.now
-            + self.sending_time(bytes)
+            + self.sending_time(bytes.len())
             + self.about(if is_slow { STALE_AFTER } else { Micros(self.setup.latency.0 * 8) });
         let to = self.process(host).links[rank.rank()].host;
         if let Some(to) = to.filter(|to| self.can_connect(host, *to)) {
             let frame = Frame::decode(&frame).expect("a frame can be decoded");
-            self.at_host(to, end, move |cluster| cluster.deliver(host, to, frame, Some(copy)));
+            self.at_host(to, end, move |cluster| {
+                match Snapshot::decode(&*bytes, cluster.node(to).state().keys.vault()) {
+                    Ok(copy) => cluster.deliver(host, to, frame, Some(copy)),
+                    Err(error) => assert!(cluster.hosts[to].files.is_failing(), "{error}"),
+                }
+            });
         }
         self.count("snapshots sent");
         self.at_host(host, end + self.setup.latency, move |cluster| {
+            assert!(view.versions().all(|it| it.is_ok()), "a file is removed under its reader");
             cluster.input(host, |node, now| node.on_snapshot_sent(now, rank, index));
         });
     }

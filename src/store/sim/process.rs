@@ -1,11 +1,14 @@
 //! Drives a node as the server does, with threads for the log, for snapshots and for applying.
 
+use std::sync::Arc;
+
 use laconic_campaign::SharedFiles;
 use laconic_mvcc::Error;
 use laconic_mvcc::disk::{self, Disk, Recovered, WriteJob};
 use laconic_mvcc::measure::Timeline;
 use laconic_mvcc::node::{Action, Node, RequestId};
 use laconic_mvcc::snapshot::Snapshot;
+use laconic_mvcc::values::Vault;
 use laconic_raft::{Event, Index, Micros};
 use laconic_records::Fact;
 use laconic_wal::{StoreError, Written};
@@ -18,12 +21,17 @@ pub const SEGMENT_BYTES: usize = 4_096;
 const RESTART_AFTER: Micros = Micros::from_millis(300);
 /// Inputs that arrive within this time share a turn.
 const TURN: Micros = Micros(20);
+const REMOVAL_PAUSE: Micros = Micros::from_millis(300);
 const MAX_BUSY_TURNS: u32 = 1_000;
+
+pub fn vault_of(files: &SharedFiles) -> Arc<Vault> {
+    Vault::open(files.clone(), SEGMENT_BYTES).expect("a folder can be listed")
+}
 
 impl Cluster {
     pub fn open(&mut self, host: usize) -> Result<(Disk<SharedFiles>, Recovered), StoreError> {
         let Host { files, rank, since, id, .. } = &self.hosts[host];
-        Disk::open(files.clone(), *rank, *since, &self.hosts[0].known, *id, SEGMENT_BYTES)
+        Disk::open(files.clone(), &vault_of(files), *rank, *since, &self.hosts[0].known, *id)
     }
 
     pub fn start(&mut self, host: usize) {
@@ -45,6 +53,7 @@ impl Cluster {
             synced: (recovered.stored.term, recovered.stored.log.last_index()),
             node: Node::new(self.hosts[host].rank, settings, seed, Micros(0), recovered),
             disk,
+            watch_index: Default::default(),
             started: self.now,
             turn_at: self.now,
             busy_turns: 0,
@@ -63,9 +72,9 @@ impl Cluster {
         self.hang_up(host, if loses_power { down } else { self.setup.latency });
         let Host { process, files, paused_until, .. } = &mut self.hosts[host];
         (*process, *paused_until) = (None, Micros(0));
-        files.left.set(u64::MAX);
+        files.fail_after(u64::MAX);
         if loses_power {
-            files.disk.borrow_mut().crash();
+            files.disk().crash();
         }
         self.at(self.now + down, move |cluster| cluster.start(host));
     }
@@ -143,6 +152,7 @@ impl Cluster {
         let (raft, state) = (process.node.raft(), process.node.state());
         let (commit, applied) =
             std::mem::replace(&mut process.checked, (raft.commit(), state.index));
+        process.watch_index.advance(&state.keys);
         let is_done = raft.is_dismissed() && state.index == raft.commit();
         self.judge.check_core(self.now, raft, commit);
         if state.index != applied {
@@ -170,7 +180,8 @@ impl Cluster {
                 let begin = self.now.max(self.hosts[host].applies_from);
                 let end = begin + self.about(self.setup.apply);
                 self.at_host(host, end, move |cluster| {
-                    cluster.input(host, |node, now| node.on_applied(now, job.run()));
+                    let applied = job.run().expect("every value can be read");
+                    cluster.input(host, |node, now| node.on_applied(now, applied));
                 });
             }
             Action::Written(id, result, timeline) => {
@@ -248,7 +259,10 @@ impl Cluster {
                 cluster.maybe_break_disk(host);
             }
             if let Err(error) = cluster.process(host).disk.write(&job) {
-                cluster.on_disk_error(host, &error);
+                return cluster.on_disk_error(host, &error);
+            }
+            if job.snapshot.is_some() {
+                cluster.remove_unused(host);
             }
         });
         self.at_host(host, end, move |cluster| {
@@ -266,22 +280,35 @@ impl Cluster {
         let end = self.now + self.about(Micros(self.setup.sync.0 * 4));
         self.at_host(host, end, move |cluster| {
             cluster.maybe_break_disk(host);
-            let saved = disk::save(&mut cluster.hosts[host].files, &snapshot);
+            let saved = disk::save(&snapshot);
             cluster.note(host, format_args!("saves state {}: {saved:?}", snapshot.state.index));
             let (_, end) = cluster.log_job(host);
             cluster.at_host(host, end, move |cluster| {
-                if saved.and_then(|_| cluster.process(host).disk.retire(&snapshot)).is_ok() {
+                let disk = &mut cluster.process(host).disk;
+                let saved = saved.and_then(|it| disk.retire(&snapshot, &it).map(|()| it.has_more));
+                if saved.is_ok() {
                     cluster.count("snapshots saved");
                 }
-                cluster.input(host, |node, _| node.on_saved());
+                drop(snapshot);
+                cluster.remove_unused(host);
+                cluster.input(host, |node, _| node.on_saved(saved.unwrap_or(false)));
             });
         });
     }
 
+    /// Removes the files that no view needs, as soon as possible.
+    fn remove_unused(&mut self, host: usize) {
+        let vault = self.node(host).state().keys.vault().expect("a member has files");
+        if vault.remove_unused().is_ok_and(|is_done| !is_done) {
+            self.count("removals that wait for a view");
+            self.at_host(host, self.now + REMOVAL_PAUSE, move |it| it.remove_unused(host));
+        }
+    }
+
     fn maybe_break_disk(&mut self, host: usize) {
         if self.now < self.flaky_until && self.one_in(4) {
-            let left = &self.hosts[host].files.left;
-            left.set(left.get().min(self.random.below(24)));
+            let files = &self.hosts[host].files;
+            files.fail_after(files.left().min(self.random.below(24)));
         }
     }
 

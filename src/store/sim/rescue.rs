@@ -9,15 +9,16 @@ use laconic_raft::{Index, Micros};
 use laconic_wal::{Files, StoreError};
 
 use crate::cluster::{Cluster, Setup};
-use crate::network::copy_of;
+use crate::network::encoded;
+use crate::process::vault_of;
 use crate::workload::{get, put};
 
 impl Cluster {
     /// A copy of the files of `host`, as its process sees them.
     fn copy_files(&self, host: usize) -> SharedFiles {
         let copy = SharedFiles::new(0);
-        copy.disk.replace(self.hosts[host].files.disk.borrow().clone());
-        copy.disk.borrow_mut().is_full = false;
+        *copy.disk() = self.hosts[host].files.disk().clone();
+        copy.disk().is_full = false;
         copy
     }
 
@@ -59,12 +60,16 @@ impl Cluster {
             return;
         }
         let members = if self.one_in(4) { 3 } else { 1 };
-        let mut next = self.successor(members, state.index, &log);
-        let backup = copy_of(&recovery::with_whole_log(state, log)).0.state;
-        assert!(backup.index == next.judge.commit(), "a backup lacks entries of its member's log");
-        let first = recovery::restored(backup, &next.judge.members);
-        for host in &mut next.hosts {
-            disk::save(&mut host.files, &first).expect("a new disk works");
+        let next = self.successor(members, state.index, &log);
+        let file = encoded(&recovery::with_whole_log(state, log).expect("all values are there"));
+        for host in &next.hosts {
+            let backup = Snapshot::decode(&*file, Some(&vault_of(&host.files)));
+            let backup = backup.expect("a backup is valid").state;
+            assert!(
+                backup.index == next.judge.commit(),
+                "a backup lacks entries of its member's log"
+            );
+            disk::save(&recovery::restored(backup, &next.judge.members)).expect("a new disk works");
         }
         next.check_successor();
     }
@@ -72,12 +77,14 @@ impl Cluster {
     /// Starts the files of `host` with `--force-new-cluster`, after a power loss.
     pub fn force_new_cluster(&mut self, host: usize) {
         let files = self.copy_files(host);
-        files.disk.borrow_mut().crash();
+        files.disk().crash();
         let (mut disk, mut recovered) = match self.open_copy(host, &files) {
             Err(StoreError::Dismissed { .. }) => return,
             opened => opened.expect("a power loss leaves usable files"),
         };
-        let Some(alone) = recovery::alone(&recovered, self.hosts[host].id) else { return };
+        let whole = recovery::with_whole_log(recovered.state.clone(), recovered.stored.log.clone());
+        let (whole, term) = (whole.expect("all values are there"), recovered.stored.term);
+        let Some(alone) = recovery::alone(whole, self.hosts[host].id, term) else { return };
         let mut next = self.successor(1, recovered.state.index, &recovered.stored.log);
         let Snapshot { base, state } = &alone;
         next.judge.inherit(base.entry(state.index));
@@ -112,7 +119,13 @@ impl Cluster {
             // A power loss can explain a zero.
             files.write(name, at, &[if flipped == 0 { 0xFF } else { flipped }]).expect("written");
         }
-        if let Ok((_, Recovered { stored, .. })) = self.open_copy(host, &files) {
+        if let Ok((_, Recovered { stored, state, .. })) = self.open_copy(host, &files) {
+            // A damaged value is noticed when it is read.
+            let expected = &self.judge.model.keys[state.keys.revision() as usize];
+            let live = state.keys.range(&[], &[0], state.keys.revision());
+            let is_right =
+                |(it, right): (_, &_)| state.keys.load(it).ok().is_none_or(|it| it == *right);
+            assert!(live.zip(expected.values()).all(is_right), "damage to {name} changes a value");
             let found = (stored.term, stored.log.last_index());
             let synced = self.process(host).synced;
             assert!(found >= synced, "damage to {name} goes unnoticed: {found:?}, not {synced:?}");

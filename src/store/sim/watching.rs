@@ -2,7 +2,7 @@
 
 use laconic_mvcc::api::{Event, WatchCreateRequest, WatchResponse};
 use laconic_mvcc::state::Keys;
-use laconic_mvcc::watch::Watchers;
+use laconic_mvcc::watch::{WatchIndex, Watchers};
 
 use crate::model::{Model, covers};
 
@@ -15,16 +15,22 @@ pub struct Watch {
 
 impl Watch {
     /// Reads all that `server` has, after resuming there if necessary. Returns the event count.
-    pub fn read(&mut self, server: (usize, u32), keys: &Keys, model: &Model) -> u64 {
+    pub fn read(
+        &mut self,
+        server: (usize, u32),
+        index: &WatchIndex,
+        keys: &Keys,
+        model: &Model,
+    ) -> u64 {
         let open = self.stream.take().filter(|(own, _)| *own == server);
         let (_, mut watchers) = open.unwrap_or_else(|| {
-            let mut watchers = Watchers::new(usize::MAX);
+            let mut watchers = Watchers::new(index, usize::MAX, || ());
             assert!(!watchers.create(keys, self.request.clone()).canceled, "a watch is refused");
             (server, watchers)
         });
         watchers.request_progress();
         let mut count = 0;
-        while let Some(response) = watchers.poll(keys).pop() {
+        while let Some(response) = watchers.poll(keys).expect("all values are there").pop() {
             if response.canceled {
                 assert!(self.request.start_revision < keys.compacted(), "a watch is cancelled");
                 assert_eq!(response.compact_revision, keys.compacted(), "a watch cannot resume");

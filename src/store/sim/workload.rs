@@ -48,6 +48,7 @@ impl Cluster {
                 12 => Call::Write(Write::Compact(self.revision())),
                 13 if self.one_in(50) => Call::Write(Write::Keys(self.deep_transaction().into())),
                 13..=16 => Call::Write(Write::Keys(self.transaction().into())),
+                17 if self.one_in(2) => Call::Write(Write::Keys(self.put_of_old_value().into())),
                 _ => Call::Write(Write::Keys(self.operation().into())),
             };
             self.ask(host, call);
@@ -72,7 +73,8 @@ impl Cluster {
         let host = before.filter(|_| !self.one_in(5)).or(self.any_running()).unwrap_or(0);
         if let Some(process) = &self.hosts[host].process {
             let (server, keys) = ((host, process.incarnation), &process.node.state().keys);
-            let events = self.watches[place].read(server, keys, &self.judge.model);
+            let events =
+                self.watches[place].read(server, &process.watch_index, keys, &self.judge.model);
             *self.counts.entry("watch events").or_default() += events;
         }
     }
@@ -114,6 +116,11 @@ impl Cluster {
         let value = self.number(100_000).to_string().repeat(copies).into();
         let lease = self.number(LEASES + 1) * self.number(2);
         Request::Put(PutRequest { key, value, lease, prev_kv, ..PutRequest::default() })
+    }
+
+    /// A put whose value is in no entry of its own.
+    fn put_of_old_value(&mut self) -> Request {
+        Request::Put(PutRequest { key: self.key(), ignore_value: true, ..PutRequest::default() })
     }
 
     /// One operation, nested as deep as etcd allows.

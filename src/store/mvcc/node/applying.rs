@@ -3,15 +3,21 @@
 
 use laconic_raft::{Index, Micros, Term};
 
-use super::apply::{Applied, ApplyJob};
 use super::parts::{Action, Node, Work};
 use crate::api::{AlarmRequest, alarm, alarm_action};
+use crate::apply::{Applied, ApplyJob};
 use crate::command::Write;
 use crate::error::Error;
 use crate::snapshot::Snapshot;
 
 /// The most entries in one job.
 const JOB_ENTRIES: Index = 1_000;
+/// A state file up to this size is cheap enough to follow `snapshot_entries` alone.
+const SMALL_BYTES: u64 = 1 << 20;
+/// What a lease takes in it.
+const LEASE_BYTES: u64 = 20;
+/// What the log may keep for a follower, unless the state is very small or very large.
+const CATCH_UP_BYTES: u64 = 128 << 20;
 /// How long watchers can still read the history that a compaction has dropped.
 const HISTORY_GRACE: Micros = Micros::from_seconds(1);
 
@@ -22,6 +28,10 @@ impl Node {
 
     /// Starts the next job, and the next snapshot.
     pub(super) fn apply(&mut self) {
+        if !self.syncing.is_saving && self.is_save_due() {
+            (self.syncing.is_saving, self.syncing.unsaved) = (true, Some(self.snapshot()));
+            self.count_from_snapshot();
+        }
         let synced = self.raft.synced_through();
         if let Some(snapshot) =
             self.syncing.unsaved.take_if(|snapshot| synced >= Some(snapshot.state.index))
@@ -29,7 +39,8 @@ impl Node {
             self.actions.push(Action::Save(Box::new(snapshot)));
         }
         let last = self.raft.commit().min(self.state.index + JOB_ENTRIES);
-        if self.applying.is_busy || (last == self.state.index && self.now < self.apply_deadline()) {
+        let is_idle = last == self.state.index && !self.state.keys.is_untidy();
+        if self.applying.is_busy || (is_idle && self.now < self.apply_deadline()) {
             return;
         }
         let entries = self.raft.log().range(self.state.index + 1, last);
@@ -53,8 +64,7 @@ impl Node {
     /// The last [`Action::Apply`] is done.
     pub fn on_applied(&mut self, now: Micros, applied: Applied) {
         (self.now, self.applying.is_busy) = (now, false);
-        if applied.state.index < self.state.index {
-            // A snapshot has overtaken the job.
+        if std::mem::take(&mut self.applying.is_overtaken) {
             return;
         }
         let term_before = self.applied_term();
@@ -93,17 +103,41 @@ impl Node {
         self.free_space();
     }
 
+    /// A state file is written only when that frees about as much as it costs. So the bytes that a
+    /// put causes do not depend on the size of the state.
+    fn is_save_due(&self) -> bool {
+        let (keys, syncing, settings) = (&self.state.keys, &self.syncing, &self.settings);
+        let cost = keys.index_bytes + self.state.leases.len() as u64 * LEASE_BYTES;
+        let logged = syncing.bytes + keys.values.unplaced_bytes - syncing.unplaced_bytes;
+        let garbage = keys.dropped_bytes - syncing.dropped_bytes;
+        let is_tidy = keys.history_from() == keys.compacted() && !keys.is_untidy();
+        let has_garbage = garbage >= cost.max(settings.snapshot_bytes / 2).max(keys.bytes() / 4);
+        logged >= cost.max(settings.snapshot_bytes)
+            || (syncing.entries >= settings.snapshot_entries && logged + SMALL_BYTES >= cost)
+            || (is_tidy && (has_garbage || syncing.is_save_wanted) && self.state.index > 0)
+    }
+
+    fn count_from_snapshot(&mut self) {
+        let (keys, syncing) = (&self.state.keys, &mut self.syncing);
+        (syncing.entries, syncing.bytes, syncing.is_save_wanted) = (0, 0, false);
+        (syncing.dropped_bytes, syncing.unplaced_bytes) =
+            (keys.dropped_bytes, keys.values.unplaced_bytes);
+    }
+
+    /// Asks for a snapshot, which frees the disk space of all that is compacted.
+    pub fn want_save(&mut self) {
+        self.syncing.is_save_wanted = true;
+    }
+
+    /// Whether a snapshot is asked for or in progress.
+    pub const fn is_saving(&self) -> bool {
+        self.syncing.is_save_wanted || self.syncing.is_saving
+    }
+
     fn free_space(&mut self) {
         let (keys, settings) = (&self.state.keys, &self.settings);
         if keys.history_from() < keys.compacted() {
             self.applying.release.get_or_insert((self.now + HISTORY_GRACE, keys.compacted()));
-        }
-        let max_bytes = settings.snapshot_bytes.max(keys.bytes());
-        let is_due =
-            self.syncing.entries >= settings.snapshot_entries || self.syncing.bytes >= max_bytes;
-        if is_due && !self.syncing.is_saving {
-            (self.syncing.is_saving, self.syncing.entries, self.syncing.bytes) = (true, 0, 0);
-            self.syncing.unsaved = Some(self.snapshot());
         }
         // Truncation takes linear time, so the log first grows to twice what is kept.
         let log = self.raft.log();
@@ -114,16 +148,21 @@ impl Node {
         if dropped(2) <= log.cleaned_through() {
             return;
         }
-        // Entries stay for a follower that is catching up, until a new snapshot would be cheaper.
+        // Entries stay for a follower that is catching up, within a limit.
         let is_needed = !self.receiving.is_empty() || self.raft.is_unsent(dropped(1));
-        if !is_needed || log.encoded_bytes(log.cleaned_through() + 1, dropped(1)) > 2 * max_bytes {
+        // A large state takes long to send, and its follower needs all entries from that time.
+        let share = (2 * keys.bytes()).min(CATCH_UP_BYTES).max(keys.bytes() / 4);
+        let max_bytes = share.max(4 * settings.snapshot_bytes);
+        if !is_needed || log.encoded_bytes(log.cleaned_through() + 1, dropped(1)) > max_bytes {
             self.raft.truncate_front(dropped(1));
         }
     }
 
     /// The last [`Action::Save`] has ended. After a failure, the next snapshot replaces it.
-    pub fn on_saved(&mut self) {
+    /// `has_more`: another one could free more space.
+    pub fn on_saved(&mut self, has_more: bool) {
         self.syncing.is_saving = false;
+        self.syncing.is_save_wanted |= has_more;
     }
 
     pub(super) fn install(&mut self, term: Term, snapshot: Snapshot) {
@@ -133,7 +172,11 @@ impl Node {
         }
         self.state = snapshot.state.clone();
         self.applying.digests.clear();
-        (self.syncing.installed, self.syncing.entries, self.syncing.bytes) = (Some(snapshot), 0, 0);
+        (self.applying.is_overtaken, self.applying.release) = (self.applying.is_busy, None);
+        self.syncing.installed = Some(snapshot);
+        // The new log will never be synced up to a snapshot of the old one.
+        self.syncing.is_saving &= self.syncing.unsaved.take().is_none();
+        self.count_from_snapshot();
         // The snapshot may contain these writes, so they must not be repeated (rule R49).
         let sent = self.requests.pending.iter().filter(|(_, pending)| {
             matches!(pending.work, Work::Write(_)) && pending.sent_in.is_some()

@@ -7,11 +7,10 @@
 //! 2. `leading` proposes it, and later notifies the followers of its commit.
 //! 3. `syncing` writes the log, and holds back messages until that is safe. `stalls` acts if the
 //!    disk takes too long.
-//! 4. `applying` starts the job in `apply`, and answers the client with its result.
+//! 4. `applying` starts an [`ApplyJob`], and answers the client with its result.
 //!
 //! `turn` connects them to the core. `tuning` runs the controller, and `measuring` keeps the costs.
 
-mod apply;
 mod applying;
 mod leading;
 mod measuring;
@@ -24,6 +23,6 @@ mod timers;
 mod tuning;
 mod turn;
 
-pub use apply::{Applied, ApplyJob, replay};
+pub use crate::apply::{Applied, ApplyJob, Unreadable, replay};
 pub use parts::{Action, Adjustment, Node, RequestId};
 pub use settings::Settings;

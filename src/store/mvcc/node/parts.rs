@@ -7,9 +7,9 @@ use laconic_raft::{Index, Member, MemberSet, Message, Micros, Raft, Term, Ticket
 use laconic_records::Record;
 use serde::{Deserialize, Serialize};
 
-use super::apply::ApplyJob;
 use super::settings::Settings;
 use super::timers::LeaseTimers;
+use crate::apply::ApplyJob;
 use crate::control::{Batching, Delays, Plan, Timers};
 use crate::disk::WriteJob;
 use crate::error::Error;
@@ -110,6 +110,8 @@ pub(super) struct Measures {
 #[derive(Debug, Default)]
 pub(super) struct Applying {
     pub is_busy: bool,
+    /// Whether a snapshot has replaced the state of the job in progress.
+    pub is_overtaken: bool,
     pub digests: VecDeque<u64>,
     /// When to free the history before a compacted revision.
     pub release: Option<(Micros, Revision)>,
@@ -159,6 +161,11 @@ pub(super) struct Syncing {
     /// The entries applied since the last snapshot, and their size.
     pub entries: u64,
     pub bytes: u64,
+    /// What the keys had dropped, and held only in memory, at the last snapshot.
+    pub dropped_bytes: u64,
+    pub unplaced_bytes: u64,
+    /// Whether a snapshot is due in any case.
+    pub is_save_wanted: bool,
 }
 
 #[derive(Debug)]

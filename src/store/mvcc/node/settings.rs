@@ -16,9 +16,9 @@ pub struct Settings {
     pub request_timeout: Micros,
     /// The shortest time between two commit notices to a follower whose clients are not waiting.
     pub notice_interval: Micros,
-    /// A snapshot is saved after this many entries.
+    /// A snapshot is saved after this many entries, if it is not much larger than they are.
     pub snapshot_entries: u64,
-    /// It is also saved when the new entries exceed both this size and the size of the state.
+    /// It is also saved when the new entries exceed both this size and that of a state file.
     pub snapshot_bytes: u64,
     /// How many applied entries stay in memory for slow followers.
     pub kept_entries: u64,
@@ -75,7 +75,7 @@ impl Settings {
             request_timeout: Micros::from_seconds(5) + election_timeout,
             notice_interval: Micros::from_millis(5),
             snapshot_entries: 100_000,
-            snapshot_bytes: 32 << 20,
+            snapshot_bytes: 16 << 20,
             kept_entries: 5_000,
             kept_bytes: 8 << 20,
             backlog_bytes: 32 << 20,

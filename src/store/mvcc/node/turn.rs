@@ -26,7 +26,8 @@ impl Node {
         now: Micros,
         recovered: Recovered,
     ) -> Node {
-        let Recovered { stored, state, incarnation, incarnations, .. } = recovered;
+        let Recovered { stored, state, incarnation, incarnations, replayed, .. } = recovered;
+        let (entries, bytes) = replayed;
         let mut tuning = settings.tuning.clone();
         if settings.goals.failover.is_some() {
             // Nothing is measured yet, so the first election must work on any network.
@@ -47,7 +48,7 @@ impl Node {
             is_in_step: false,
             state,
             applying: Default::default(),
-            syncing: Syncing { synced_term: term, ..Syncing::default() },
+            syncing: Syncing { synced_term: term, entries, bytes, ..Syncing::default() },
             requests: Default::default(),
             leading: Default::default(),
             receiving: MemberSet::EMPTY,

@@ -2,7 +2,7 @@
 //! times, and every member evaluates its comparisons (rule R56).
 
 use super::keys::{Keys, OVERHEAD_BYTES};
-use crate::api::{KeyValue, Request};
+use crate::api::Request;
 use crate::error::Error;
 
 /// A request may always read each version once. Beyond that, it may return this much...
@@ -25,15 +25,15 @@ impl Allowance {
         Allowance { bytes: bytes + SPARE_BYTES, visits: visits + SPARE_VISITS }
     }
 
-    /// Counts a look at a key.
-    pub fn visit(&mut self) -> Result<(), Error> {
-        self.visits = self.visits.checked_sub(1).ok_or(Error::ReadsTooMuch)?;
+    /// Counts looks at `count` keys.
+    pub fn visit(&mut self, count: u64) -> Result<(), Error> {
+        self.visits = self.visits.checked_sub(count).ok_or(Error::ReadsTooMuch)?;
         Ok(())
     }
 
-    /// Counts a version in the response.
-    pub fn spend(&mut self, version: &KeyValue) -> Result<(), Error> {
-        let bytes = (version.key.len() + version.value.len()) as u64 + RETURNED_BYTES;
+    /// Counts a version in the response, whose key and value have `bytes`.
+    pub fn spend(&mut self, bytes: u64) -> Result<(), Error> {
+        let bytes = bytes + RETURNED_BYTES;
         self.bytes = self.bytes.checked_sub(bytes).ok_or(Error::ReadsTooMuch)?;
         Ok(())
     }
@@ -48,8 +48,8 @@ impl Allowance {
     ) -> Result<(), Error> {
         let Request::Txn(txn) = request else { return read(request, self) };
         for compare in txn.compare.iter().filter(|compare| !compare.range_end.is_empty()) {
-            keys.range(&compare.key, &compare.range_end, keys.revision())
-                .try_for_each(|_| self.visit())?;
+            let (count, _) = keys.count_range(&compare.key, &compare.range_end, keys.revision());
+            self.visit(count as u64)?;
         }
         let before = *self;
         for branch in [&txn.success, &txn.failure] {

@@ -4,6 +4,7 @@ mod allowance;
 mod auth;
 mod keys;
 mod members;
+mod restorer;
 mod txn;
 
 use std::sync::Arc;
@@ -11,13 +12,17 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 use laconic_raft::Index;
 
+pub use crate::values::{Revision, Version};
 pub use auth::{Auth, ROOT};
-pub use keys::{Change, Keys, Revision, in_range};
+pub use keys::{Change, Keys, in_range};
 pub use members::{MAX_MEMBERS, Members, RANKS, Slot};
+pub(crate) use restorer::MAX_NUMBER;
+pub use restorer::Restorer;
 
 use crate::api::{AlarmMember, AlarmRequest, Request, Response, alarm, alarm_action};
 use crate::command::{Lease, Write};
 use crate::error::Error;
+use crate::values::Source;
 use allowance::Allowance;
 use txn::Txn;
 
@@ -62,7 +67,7 @@ impl State {
         State { index: 0, keys, leases, alarms, members, auth }
     }
 
-    /// The size that counts towards the quota, in bytes. It is roughly the state's memory.
+    /// The size that counts towards the quota, in bytes.
     pub fn size(&self) -> u64 {
         self.keys.bytes() + (self.leases.len() + self.members.slots.len()) as u64 * ITEM_BYTES
     }
@@ -83,7 +88,15 @@ impl State {
     /// As in etcd.
     pub fn read(&self, request: &Request) -> Result<Response, Error> {
         Allowance::of(&self.keys).estimate(&self.keys, request, &|_, _| Ok(()))?;
-        self.run(request, true)?.0.ok_or(Error::ReadsTooMuch)
+        self.check_alarms(false)?;
+        let mut allowance = Allowance::of(&self.keys);
+        if let Request::Range(range) = request {
+            return txn::range(&self.keys, range, &mut allowance).map(Response::Range);
+        }
+        let (keys, allowance) = (&mut self.keys.clone(), Ok(allowance));
+        let mut txn = Txn { before: None, keys, leases: &self.leases, allowance };
+        let response = txn.run(request)?;
+        txn.allowance.map(|_| response)
     }
 
     /// Checks that a write would not read too much if it ran now (rule R56).
@@ -99,13 +112,18 @@ impl State {
         })
     }
 
-    /// Returns the new keys, and the response if it is wanted and not too large.
-    fn run(&self, request: &Request, is_wanted: bool) -> Result<(Option<Response>, Keys), Error> {
+    /// Runs a request that writes. The inner error is that of a response which cannot be built.
+    fn run(&mut self, request: &Request, is_asked: bool) -> Result<Result<Response, Error>, Error> {
         self.check_alarms(request.has_put())?;
-        let (before, allowance) = (&self.keys, is_wanted.then(|| Allowance::of(&self.keys)));
-        let mut txn = Txn { before, keys: before.clone(), leases: &self.leases, allowance };
-        let response = txn.run(request)?;
-        Ok((txn.allowance.map(|_| response), txn.keys))
+        let before = txn::looks_back(request).then(|| self.keys.clone());
+        let allowance = is_asked.then(|| Allowance::of(&self.keys)).ok_or(Error::Stopped);
+        let (keys, leases) = (&mut self.keys, &self.leases);
+        let mut txn = Txn { before: before.as_ref(), keys, leases, allowance };
+        let result = txn.run(request).map(|response| txn.allowance.map(|_| response));
+        if let Some(before) = before.filter(|_| result.is_err()) {
+            self.keys = before;
+        }
+        result
     }
 
     fn check_alarms(&self, needs_space: bool) -> Result<(), Error> {
@@ -123,22 +141,32 @@ impl State {
     /// # Errors
     /// As in etcd. A write that fails changes nothing, except with [`Error::ResponseTooLarge`].
     pub fn apply(&mut self, write: Write) -> Result<Outcome, Error> {
-        self.change(write, true)
+        self.change(write, Source::default(), true)?
     }
 
     /// The same for a write whose client does not wait here. It builds no response.
     pub fn apply_unasked(&mut self, write: Write) {
-        let _ = self.change(write, false);
+        let _ = self.change(write, Source::default(), false);
     }
 
-    fn change(&mut self, write: Write, is_asked: bool) -> Result<Outcome, Error> {
+    /// The same for a write that was decoded from `source`. After the inner error the write has
+    /// happened. After an outer [`Error::Unreadable`], this state must not be used (rule R61).
+    pub(crate) fn change(
+        &mut self,
+        write: Write,
+        source: Source,
+        is_asked: bool,
+    ) -> Result<Result<Outcome, Error>, Error> {
         match write {
             Write::Keys(op) => {
-                let (response, keys) =
-                    self.run(&op.request.ok_or(Error::KeyNotFound)?, is_asked)?;
-                self.keys = keys;
-                self.keys.close_revision();
-                return response.map(Outcome::Keys).ok_or(Error::ResponseTooLarge);
+                let response = self.run(&op.request.ok_or(Error::KeyNotFound)?, is_asked)?;
+                self.keys.close_revision(source);
+                let is_large = response == Err(Error::ReadsTooMuch);
+                return Ok(if is_large {
+                    Err(Error::ResponseTooLarge)
+                } else {
+                    response.map(Outcome::Keys)
+                });
             }
             Write::Compact(revision) => {
                 self.check_alarms(false)?;
@@ -155,7 +183,7 @@ impl State {
                 self.revoke(lease.id)?
             }
             Write::Expire(_) => return Err(Error::LeaseNotFound),
-            Write::Alarm(request) => return Ok(Outcome::Alarms(self.alarm(&request))),
+            Write::Alarm(request) => return Ok(Ok(Outcome::Alarms(self.alarm(&request)))),
             Write::AddMember(member) => Arc::make_mut(&mut self.members).add(member)?,
             Write::UpdateMember(member) => Arc::make_mut(&mut self.members).update(member)?,
             Write::RemoveMember(id) => Arc::make_mut(&mut self.members).remove(id, self.index)?,
@@ -163,7 +191,7 @@ impl State {
             Write::Auth(write) => Arc::make_mut(&mut self.auth)
                 .change(write.change.ok_or(Error::InvalidAuthChange)?)?,
         }
-        Ok(Outcome::Done(self.keys.revision()))
+        Ok(Ok(Outcome::Done(self.keys.revision())))
     }
 
     fn grant(&mut self, lease: Lease) -> Result<(), Error> {
@@ -183,7 +211,7 @@ impl State {
         for key in self.keys.of_lease(id) {
             self.keys.delete(key);
         }
-        self.keys.close_revision();
+        self.keys.close_revision(Source::default());
         Ok(())
     }
 

@@ -60,7 +60,8 @@ async fn take(handle: &Handle) -> Result<Snapshot, Error> {
         last.index,
         last.term
     );
-    tokio::task::spawn_blocking(|| with_whole_log(state, log)).await.map_err(|_| Error::Stopped)
+    let whole = tokio::task::spawn_blocking(|| with_whole_log(state, log)).await;
+    whole.map_err(|_| Error::Stopped)?.map_err(|_| Error::Unreadable)
 }
 
 pub async fn snapshot(
@@ -96,9 +97,7 @@ fn send_backup(state: &State, send: impl Fn(&[u8], usize) -> io::Result<()>) -> 
         leases: state.leases.values().copied().collect(),
         auth: Auth::clone(&state.auth),
     };
-    let mut all = Vec::from_iter(state.keys.versions().filter(|it| !it.key.is_empty()));
-    all.sort_by_key(|version| version.mod_revision);
-    let versions = || all.iter().copied().cloned().map(Ok);
+    let versions = || state.keys.versions();
     let layout = Layout::of(&head, versions())?;
     let (mut remaining, mut hash) = (layout.bytes() as usize, Context::new(&SHA256));
     let mut unsent = Vec::new();

@@ -4,6 +4,7 @@ use std::error::Error as _;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use futures_util::{StreamExt, stream};
 use http_body_util::BodyExt;
 use laconic_mvcc::Error;
 use metrics::counter;
@@ -33,6 +34,8 @@ const LEADERLESS_FOR: Duration = Duration::from_secs(3);
 const OPEN_ENDED: [&str; 5] = ["/Watch", "/LeaseKeepAlive", "/Observe", "/Lock", "/Campaign"];
 /// Before that, it gives them this time. Many are short, such as a single renewal.
 const OPEN_ENDED_GRACE: Duration = Duration::from_millis(500);
+
+const SENT_BYTES: &str = "etcd_network_client_grpc_sent_bytes_total";
 
 pub type Answer = hyper::Response<Body>;
 
@@ -129,7 +132,7 @@ pub fn status(error: Error) -> Status {
         Error::PermissionDenied => Code::PermissionDenied,
         Error::InvalidToken => Code::Unauthenticated,
         Error::StreamIsSorted | Error::StreamIsFiltered => Code::Unimplemented,
-        Error::Corrupt => Code::DataLoss,
+        Error::Corrupt | Error::Unreadable => Code::DataLoss,
         Error::SessionNotFound
         | Error::SessionExpired
         | Error::NotElected
@@ -186,18 +189,23 @@ fn count_received(request: &impl Message) {
 
 fn count_sent(response: &impl Message) -> usize {
     let bytes = response.encoded_len();
-    counter!("etcd_network_client_grpc_sent_bytes_total").increment(bytes as u64);
+    counter!(SENT_BYTES).increment(bytes as u64);
     bytes
 }
 
 /// The responses of a stream.
-pub struct Responses<T>(mpsc::Sender<Result<T, Status>>);
+pub struct Responses<T>(mpsc::Sender<Vec<Result<T, Status>>>);
 
 impl<T: Message> Responses<T> {
     /// Sends a response when the client has room for it.
     pub async fn send(&self, response: T) -> Result<(), Error> {
-        count_sent(&response);
-        self.0.send(Ok(response)).await.map_err(|_| Error::Stopped)
+        self.send_all(vec![response]).await
+    }
+
+    /// The same for several, which then share one write to the connection.
+    pub async fn send_all(&self, responses: Vec<T>) -> Result<(), Error> {
+        counter!(SENT_BYTES).increment(responses.iter().map(|it| it.encoded_len() as u64).sum());
+        self.0.send(responses.into_iter().map(Ok).collect()).await.map_err(|_| Error::Stopped)
     }
 }
 
@@ -250,12 +258,12 @@ impl Head {
     }
 
     async fn until_leaderless(&self) {
-        let mut views = self.handle.views.clone();
-        while views.wait_for(|view| view.leader.is_none()).await.is_ok()
-            && tokio::time::timeout(LEADERLESS_FOR, views.wait_for(|view| view.leader.is_some()))
-                .await
-                .is_ok_and(|found| found.is_ok())
-        {}
+        let mut changes = self.handle.rare_changes.subscribe();
+        let has_leader = |(): &()| self.handle.view().leader.is_some();
+        while changes.wait_for(|it| !has_leader(it)).await.is_ok()
+            && tokio::time::timeout(LEADERLESS_FOR, changes.wait_for(has_leader)).await.is_ok()
+        {
+        }
     }
 }
 
@@ -391,10 +399,12 @@ impl Call {
                     failure.get().cloned().map_or(result.map_err(status), Err)
                 };
                 if let Err(status) = head.meter("bidi_stream").run(serve).await {
-                    let _ = sender.send(Err(status)).await;
+                    let _ = sender.send(vec![Err(status)]).await;
                 }
             });
-            std::future::ready(Ok(tonic::Response::new(ReceiverStream::new(responses))))
+            std::future::ready(Ok(tonic::Response::new(
+                ReceiverStream::new(responses).flat_map(stream::iter),
+            )))
         });
         Box::pin(codec.streaming(service, self.request)).await
     }

@@ -32,16 +32,16 @@ impl Queue {
         Need::Read(&self.start, &self.end)
     }
 
-    fn first(&self, keys: &Keys, revision: Revision) -> Option<KeyValue> {
+    fn first(&self, keys: &Keys, revision: Revision) -> Result<Option<KeyValue>, Error> {
         let all = keys.range(&self.start, &self.end, revision);
-        all.min_by_key(|version| version.create_revision).cloned()
+        all.min_by_key(|version| version.create_revision()).map(|it| keys.load(it)).transpose()
     }
 
     /// The candidate just before the one that was created at `revision`.
     fn before(&self, keys: &Keys, revision: Revision) -> Option<KeyValue> {
         let all = keys.range(&self.start, &self.end, keys.revision());
-        let older = all.filter(|version| version.create_revision < revision);
-        older.max_by_key(|version| version.create_revision).cloned()
+        let older = all.filter(|version| version.create_revision() < revision);
+        older.max_by_key(|version| version.create_revision()).map(|it| it.with_value(Bytes::new()))
     }
 
     /// The first readable revision after `seen` at which the queue may differ, or the current one.
@@ -49,15 +49,14 @@ impl Queue {
         if seen < keys.compacted() {
             return keys.compacted();
         }
-        let found = keys.history(seen + 1).find(|(_, changes)| {
-            changes.iter().any(|change| in_range(&change.new.key, &self.start, &self.end))
-        });
-        found.map_or(keys.revision(), |(revision, _)| revision)
+        let found =
+            keys.history(seen + 1).find(|it| in_range(it.new.key(), &self.start, &self.end));
+        found.map_or(keys.revision(), |change| change.new.revision())
     }
 }
 
 fn exists(keys: &Keys, key: &[u8], create_revision: Revision) -> bool {
-    keys.get(key).is_some_and(|version| version.create_revision == create_revision)
+    keys.get(key).is_some_and(|version| version.create_revision() == create_revision)
 }
 
 /// A transaction that runs `request` if the candidate's key has its create revision.
@@ -106,8 +105,8 @@ async fn enqueue(handle: &Arc<Handle>, request: CampaignRequest) -> Result<Leade
         result => result?,
     };
     let own = handle.view().state.keys.get(&candidate.key).ok_or(Error::SessionExpired)?.clone();
-    candidate.create_revision = own.create_revision;
-    if own.value != value {
+    candidate.create_revision = own.create_revision();
+    if !own.has_value(&value) {
         kv::txn(handle.clone(), put(&candidate, value)).await?;
     }
     Ok(candidate)
@@ -169,7 +168,7 @@ pub async fn leader(handle: Arc<Handle>, name: Bytes) -> Result<LeaderResponse, 
     let (queue, state) = (Queue::of(&name), &handle.linearizable().await?.state);
     access::check(&handle, state, queue.need())?;
     let keys = &state.keys;
-    let first = queue.first(keys, keys.revision()).ok_or(Error::NoCandidate)?;
+    let first = queue.first(keys, keys.revision())?.ok_or(Error::NoCandidate)?;
     Ok(LeaderResponse { header: handle.header_at(keys.revision()), kv: Some(first) })
 }
 
@@ -190,7 +189,7 @@ pub async fn observe(
             let view = newer.await.map_err(|_| Error::Stopped)?.clone();
             access::check_again(&handle, &view.state, queue.need())?;
             seen = queue.next_change(&view.state.keys, seen);
-            queue.first(&view.state.keys, seen)
+            queue.first(&view.state.keys, seen)?
         };
         if kv.is_some() && kv != sent {
             sent.clone_from(&kv);

@@ -122,10 +122,12 @@ method!(put, Put, PutRequest, PutResponse);
 method!(delete_range, DeleteRange, DeleteRangeRequest, DeleteRangeResponse);
 method!(txn, Txn, TxnRequest, TxnResponse);
 
-/// Every compaction is `physical`: the versions are gone when it is answered.
+/// Every compaction is `physical`: this member has dropped the versions when it answers.
 pub async fn compact(
     handle: Arc<Handle>,
     request: CompactionRequest,
 ) -> Result<HeaderResponse, Error> {
-    write(&handle, Write::Compact(request.revision)).await
+    let response = write(&handle, Write::Compact(request.revision)).await?;
+    while handle.until(|view| !view.state.keys.is_compacting()).await == Err(Error::Timeout) {}
+    Ok(response)
 }

@@ -1,6 +1,7 @@
 //! The Maintenance service.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
@@ -10,7 +11,7 @@ use laconic_raft::MemberSet;
 
 use super::access;
 use crate::flags::ETCD_VERSION;
-use crate::handle::{Event, Handle};
+use crate::handle::{Event, Handle, Reply};
 
 pub async fn alarm(handle: Arc<Handle>, request: AlarmRequest) -> Result<AlarmResponse, Error> {
     let outcome = if request.action == alarm_action::GET {
@@ -48,8 +49,13 @@ pub async fn status(handle: Arc<Handle>, (): ()) -> Result<StatusResponse, Error
     })
 }
 
-/// Compaction frees the space at once, so there is nothing to do. etcd's response is empty too.
-pub async fn defragment(_: Arc<Handle>, (): ()) -> Result<(), Error> {
+/// Frees this member's disk space of all that is compacted. Unlike in etcd, it blocks nothing.
+pub async fn defragment(handle: Arc<Handle>, (): ()) -> Result<(), Error> {
+    handle.send(Event::call(|node, _| node.want_save())).await;
+    let ask = |reply: Reply<bool>| Event::call(|node, _| _ = reply.send(Ok(node.is_saving())));
+    while handle.ask(ask).await? {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
     Ok(())
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use laconic_mvcc::Error;
 use laconic_mvcc::api::{Bytes, WatchRequest, WatchResponse};
 use laconic_mvcc::watch::{Watchers, refusal};
-use tokio::sync::SemaphorePermit;
+use tokio::sync::{Notify, SemaphorePermit};
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
 use super::call::{Requests, Responses};
@@ -20,8 +20,11 @@ pub async fn watch(
     mut requests: Requests<WatchRequest>,
     responses: Responses<WatchResponse>,
 ) -> Result<(), Error> {
-    let mut watchers = Watchers::new(handle.flags.max_request_bytes as usize);
-    let (mut views, mut permits, mut is_sending) = (handle.views.clone(), Vec::new(), true);
+    let (woken, max_bytes) = (Arc::new(Notify::new()), handle.flags.max_request_bytes as usize);
+    let waker = woken.clone();
+    let mut watchers = Watchers::new(&handle.watch_index, max_bytes, move || waker.notify_one());
+    let (mut changes, mut permits) = (handle.rare_changes.subscribe(), Vec::new());
+    let mut is_sending = true;
     let (mut guard, _counted) = (Guard::default(), series::WatchStream::open());
     let period = match handle.flags.watch_progress_notify_interval {
         Duration::ZERO => Duration::from_secs(600),
@@ -30,11 +33,11 @@ pub async fn watch(
     let mut ticks = interval_at(Instant::now() + period, period);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        views.mark_unchanged();
+        changes.mark_unchanged();
         let mut ready = {
             let state = &handle.view().state;
             let mut ready = guard.revoke(&handle, state, &mut watchers);
-            ready.extend(watchers.poll(&state.keys));
+            ready.extend(watchers.poll(&state.keys)?);
             ready
         };
         ready.iter().filter(|it| it.canceled).for_each(|ended| guard.remove(ended.watch_id));
@@ -52,13 +55,16 @@ pub async fn watch(
             }
             _ = ticks.tick() => watchers.tick(),
             () = std::future::ready(()), if !ready.is_empty() => {}
-            changed = views.changed() => changed.map_err(|_| Error::Stopped)?,
+            () = woken.notified() => {}
+            _ = changes.changed() => {}
         }
-        for mut response in ready {
+        for response in &mut ready {
             handle.complete(&mut response.header);
             account::note_events(&response.events);
             series::EVENTS.add(response.events.len() as u64);
-            responses.send(response).await?;
+        }
+        if !ready.is_empty() {
+            responses.send_all(ready).await?;
         }
     }
 }

@@ -135,9 +135,10 @@ impl Peers {
             let (frame, bytes) = input.next(on_bytes).await?;
             received.increment(bytes as u64);
             if frame.body == Body::Snapshot {
-                let mut input = Blocking(input.stream);
-                let decode =
-                    move || Snapshot::decode(&mut input).map(|snapshot| (snapshot, input.0));
+                let (mut input, vault) = (Blocking(input.stream), self.handle.vault());
+                let decode = move || {
+                    Snapshot::decode(&mut input, vault.as_ref()).map(|snapshot| (snapshot, input.0))
+                };
                 let (snapshot, mut stream) =
                     tokio::task::spawn_blocking(decode).await?.map_err(io::Error::other)?;
                 tracing::info!(index = snapshot.state.index, "received a snapshot");

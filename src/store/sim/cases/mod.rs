@@ -10,3 +10,4 @@ mod seeds;
 mod snapshots;
 mod streams;
 mod tuning;
+mod values;

@@ -55,7 +55,7 @@ fn r45_a_crash_at_any_point_of_a_save_loses_nothing() {
             started_with(changes, |settings| settings.snapshot_entries = 40);
         cluster.puts(only, 37);
         cluster.call(only, put()).unwrap();
-        cluster.hosts[only].files.left.set(changes / 2);
+        cluster.hosts[only].files.fail_after(changes / 2);
         cluster.run_for(MOMENT);
         assert!(changes < 39 || cluster.hosts[only].files.list("log-00000001").is_empty());
         cluster.crash(only, true, MOMENT);
@@ -78,7 +78,7 @@ fn r46_a_crash_at_any_point_of_an_installation_leaves_usable_files() {
             cluster.incarnation(old).is_some() && cluster.revision_at(old) == 10
         };
         assert!(cluster.run_until(seconds(10), has_snapshot));
-        cluster.hosts[old].files.left.set(changes);
+        cluster.hosts[old].files.fail_after(changes);
         cluster.run_for(MOMENT);
         assert!(changes < 29 || cluster.counted("disk errors") == 0);
         cluster.crash(old, true, MOMENT);
@@ -118,18 +118,18 @@ fn a_damaged_truncated_or_missing_snapshot_file_prevents_the_start() {
     cluster.puts(only, 50);
     cluster.retire(only);
     let mut files = cluster.hosts[only].files.clone();
-    let (name, intact) = (files.list("state-").remove(0), files.disk.borrow().clone());
+    let (name, intact) = (files.list("state-").remove(0), files.disk().clone());
     let content = files.read(&name).unwrap();
     let flipped = |at: usize| [&content[..at], &[content[at] ^ 4], &content[at + 1..]].concat();
     let places = (0..content.len()).rev().step_by(7);
     for damaged in places.flat_map(|at| [flipped(at), content[..at].to_vec()]) {
-        files.disk.replace(intact.clone());
+        *files.disk() = intact.clone();
         files.create(&name, 0).and_then(|()| files.write(&name, 0, &damaged)).unwrap();
         assert!(cluster.open(only).unwrap_err().to_string().contains(&name));
         assert_eq!(files.read(&name).unwrap(), damaged);
     }
     files.remove(&name).unwrap();
     assert!(cluster.open(only).unwrap_err().to_string().contains("state-"));
-    files.disk.replace(intact);
+    *files.disk() = intact;
     assert!(cluster.open(only).is_ok());
 }

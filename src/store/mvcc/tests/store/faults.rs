@@ -41,7 +41,8 @@ fn compacted(revision: i64) -> [State; 3] {
     let snapshot = Snapshot { base: Default::default(), state: state.clone() };
     snapshot.encode(|piece| std::io::Write::write_all(&mut bytes, piece)).unwrap();
     state.keys.release_history(revision);
-    [snapshot.state, state, Snapshot::decode(&*bytes).unwrap().state]
+    state.keys.tidy(usize::MAX);
+    [snapshot.state, state, Snapshot::decode(&*bytes, None).unwrap().state]
 }
 
 fn range(state: &State, revision: i64, limit: i64) -> RangeResponse {
@@ -50,7 +51,8 @@ fn range(state: &State, revision: i64, limit: i64) -> RangeResponse {
 }
 
 fn watch(state: &State, start_revision: i64) -> Watchers {
-    let (mut watchers, key, range_end) = (Watchers::new(1 << 20), "a".into(), "z".into());
+    let (mut watchers, key, range_end) =
+        (Watchers::new(&Default::default(), 1 << 20, || ()), "a".into(), "z".into());
     let request = WatchCreateRequest { key, range_end, start_revision, ..Default::default() };
     watchers.create(&state.keys, request);
     watchers
@@ -58,7 +60,7 @@ fn watch(state: &State, start_revision: i64) -> Watchers {
 
 /// The revisions of the events in the next response.
 fn next(watchers: &mut Watchers, state: &State) -> Vec<i64> {
-    let events = watchers.poll(&state.keys).remove(0).events;
+    let events = watchers.poll(&state.keys).unwrap().remove(0).events;
     events.into_iter().map(|event| event.kv.unwrap().mod_revision).collect()
 }
 
@@ -116,7 +118,7 @@ fn a_watch_that_fell_behind_a_compaction_is_told_where_to_resume() {
     assert_eq!(next(&mut watch(&state(), 4), &recent), [4, 5, 6]);
     for later in later {
         let mut watchers = watch(&state(), 4);
-        let response = watchers.poll(&later.keys).remove(0);
+        let response = watchers.poll(&later.keys).unwrap().remove(0);
         assert_eq!((response.canceled, response.compact_revision, watchers.count()), (true, 5, 0));
     }
 }
@@ -128,18 +130,19 @@ fn a_progress_notification_does_not_overtake_an_event() {
     watchers.request_progress();
     apply(&mut state, put("a", 1)).unwrap();
     assert_eq!(next(&mut watchers, &state), [7]);
-    let progress = watchers.poll(&state.keys).remove(0);
+    let progress = watchers.poll(&state.keys).unwrap().remove(0);
     assert_eq!((progress.watch_id, progress.header.unwrap().revision), (NO_WATCH, 7));
 }
 
 #[test]
 fn a_client_that_never_reads_keeps_no_version_alive() {
     let mut state = state();
-    let _unread = watch(&state, 2);
-    let first = std::sync::Arc::downgrade(&state.keys.history(2).next().unwrap().1[0].new);
-    state.apply(Write::Compact(6)).unwrap();
-    state.keys.release_history(6);
-    assert!(first.upgrade().is_none());
+    let (_unread, value) = (watch(&state, 2), Bytes::from(vec![1]));
+    let put = PutRequest { key: "a".into(), value: value.clone(), ..Default::default() };
+    apply(&mut state, Request::Put(put)).unwrap();
+    assert!(!value.is_unique());
+    drop(state);
+    assert!(value.is_unique());
 }
 
 #[test]

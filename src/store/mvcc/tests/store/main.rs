@@ -1,5 +1,6 @@
 //! Tests of the store's state and formats. Those with several members are in `../sim`.
 
+mod costs;
 mod etcd_file;
 mod faults;
 mod frames;

@@ -32,7 +32,7 @@ fn revision_after(request: Request, is_deep: bool) -> i64 {
     let command =
         Command { write: Some(Write::Keys(request.into())), is_deep, ..Command::default() };
     let entries = Arc::from([Entry { term: 1, command: command.encode_to_vec().into() }]);
-    replay(State::new(Members::default()), entries).keys.revision()
+    replay(State::new(Members::default()), entries).unwrap().keys.revision()
 }
 
 fn filled(keys: usize, bytes: usize) -> State {

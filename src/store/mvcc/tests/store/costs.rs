@@ -1,0 +1,82 @@
+//! A request costs what it touches.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+use laconic_mvcc::api::*;
+use laconic_mvcc::command::Write;
+use laconic_mvcc::state::{Members, State};
+use laconic_mvcc::watch::{WatchIndex, Watchers};
+
+fn key(number: usize) -> Bytes {
+    format!("{number:05}").into()
+}
+
+fn put(state: &mut State, number: usize) {
+    let put = PutRequest { key: key(number), ..Default::default() };
+    state.apply_unasked(Write::Keys(Request::Put(put).into()));
+}
+
+fn filled(keys: usize) -> State {
+    let mut state = State::new(Members::default());
+    (0..keys).for_each(|number| put(&mut state, number * 7_919 % keys));
+    state
+}
+
+#[test]
+fn a_count_looks_only_at_the_keys_that_changed_after_its_revision() {
+    let mut state = filled(5_000);
+    let then = state.keys.revision();
+    [10, 2_000, 2_000, 6_000].into_iter().for_each(|number| put(&mut state, number));
+    let gone = DeleteRangeRequest { key: key(3_000), range_end: key(3_005), prev_kv: false };
+    state.apply_unasked(Write::Keys(Request::DeleteRange(gone).into()));
+    assert_eq!(state.keys.count_range(&key(1_000), &[0], then), (4_000, 9));
+    assert_eq!(state.keys.count_range(&key(1_000), &[0], state.keys.revision()), (3_996, 0));
+    assert_eq!(state.keys.range(&key(1_000), &[0], then).count(), 4_000);
+}
+
+#[test]
+fn a_put_wakes_only_the_streams_that_watch_its_key() {
+    let (mut state, index, woken) =
+        (filled(1), WatchIndex::default(), Arc::<AtomicUsize>::default());
+    let stream = |(number, range_end): (usize, Bytes)| {
+        let woken = woken.clone();
+        let mut stream = Watchers::new(&index, 1 << 20, move || _ = woken.fetch_add(1, Relaxed));
+        let request = WatchCreateRequest { key: key(number), range_end, ..Default::default() };
+        stream.create(&state.keys, request);
+        stream
+    };
+    let ranges = [(400, key(500)), (400, key(501)), (501, "\0".into()), (3, "\0".into())];
+    let all = (0..1_000).map(|number| (number, Bytes::new())).chain(ranges);
+    let mut streams = Vec::from_iter(all.map(stream));
+    put(&mut state, 500);
+    index.advance(&state.keys);
+    assert_eq!(woken.load(Relaxed), 3);
+    let served = (0..1_004).filter(|at| !streams[*at].poll(&state.keys).unwrap().is_empty());
+    assert_eq!(Vec::from_iter(served), [500, 1_001, 1_003]);
+}
+
+#[test]
+fn an_idle_watcher_outlasts_a_compaction() {
+    let mut state = filled(1);
+    let mut stream = Watchers::new(&WatchIndex::default(), 1 << 20, || ());
+    stream.create(&state.keys, WatchCreateRequest { key: key(7), ..Default::default() });
+    [1, 2, 3].into_iter().for_each(|number| put(&mut state, number));
+    assert_eq!(stream.poll(&state.keys), Ok(Vec::new()));
+    state.apply_unasked(Write::Compact(5));
+    state.keys.release_history(5);
+    put(&mut state, 7);
+    assert_eq!(stream.poll(&state.keys).unwrap()[0].events.len(), 1);
+}
+
+#[test]
+fn a_compaction_frees_its_versions_in_steps() {
+    let mut state = filled(1_000);
+    let live = state.keys.bytes();
+    (0..1_000).for_each(|number| put(&mut state, number));
+    state.apply_unasked(Write::Compact(state.keys.revision()));
+    state.keys.tidy(1_500);
+    assert_eq!((state.keys.bytes(), state.keys.is_compacting()), (live * 3 / 2, true));
+    state.keys.tidy(500);
+    assert_eq!((state.keys.bytes(), state.keys.is_compacting()), (live, false));
+}

@@ -1,0 +1,157 @@
+//! Values on disk: their clean-up, their checksums, and the state files of `3281029`.
+
+use laconic_mvcc::Error;
+use laconic_mvcc::api::*;
+use laconic_mvcc::command::{Command, Write};
+use laconic_mvcc::node::replay;
+use laconic_mvcc::state::Keys;
+use laconic_raft::Entry;
+use laconic_wal::{Files, Volume};
+use prost::Message;
+
+use super::script::{MOMENT, seconds, short_log, started_with};
+use crate::cluster::Cluster;
+use crate::judge::Call;
+use crate::network::encoded;
+
+const VALUE_BYTES: usize = 1_000;
+
+impl Cluster {
+    /// Puts a value of its own under each of these keys.
+    fn fill(&mut self, host: usize, keys: impl Iterator<Item = u8>) {
+        for key in keys {
+            let (key, value) = (vec![key].into(), vec![key; VALUE_BYTES].into());
+            let put = Request::Put(PutRequest { key, value, ..PutRequest::default() });
+            self.call(host, Call::Write(Write::Keys(put.into()))).unwrap();
+        }
+        self.run_for(seconds(1));
+    }
+
+    fn compact_all(&mut self, host: usize) {
+        self.call(host, Call::Write(Write::Compact(self.revision_at(host)))).unwrap();
+        self.run_for(seconds(2));
+    }
+
+    fn disk_bytes(&self, host: usize) -> u64 {
+        let files = &self.hosts[host].files;
+        files.list("").iter().map(|name| files.size(name).unwrap()).sum()
+    }
+}
+
+/// One member with 100 keys, of which all but every tenth are replaced and compacted.
+fn with_garbage(seed: u64) -> Cluster {
+    let (mut cluster, [only]) = started_with(seed, |_| {});
+    cluster.fill(only, 1..=100);
+    cluster.fill(only, (1..=100).filter(|key| key % 10 > 0));
+    cluster.compact_all(only);
+    cluster
+}
+
+fn all_of(keys: &Keys) -> Vec<KeyValue> {
+    keys.versions().map(Result::unwrap).collect()
+}
+
+#[test]
+fn a_value_is_written_once_however_often_the_state_is_saved() {
+    let (mut cluster, [only]) = started_with(0, short_log);
+    cluster.fill(only, 1..=200);
+    assert!(cluster.counted("snapshots saved") > 20);
+    let files = &cluster.hosts[only].files;
+    let copies: u64 = files.list("values-").iter().map(|it| files.size(it).unwrap()).sum();
+    let state = files.size(&files.list("state-")[0]).unwrap();
+    assert!(copies + state < 20 * VALUE_BYTES as u64, "{copies} + {state}");
+}
+
+#[test]
+fn r60_a_file_stays_until_no_older_view_can_read_it() {
+    let (mut cluster, [only]) = started_with(0, |_| {});
+    cluster.fill(only, 1..=200);
+    let view = cluster.node(only).state().keys.clone();
+    let before = all_of(&view);
+    let all = DeleteRangeRequest { key: "\0".into(), range_end: "\0".into(), prev_kv: false };
+    cluster.call(only, Call::Write(Write::Keys(Request::DeleteRange(all).into()))).unwrap();
+    cluster.puts(only, 1);
+    cluster.compact_all(only);
+    cluster.input(only, |node, _| node.want_save());
+    cluster.run_for(seconds(2));
+    assert_eq!(all_of(&view), before);
+    let held = cluster.disk_bytes(only);
+    drop(view);
+    cluster.run_for(seconds(1));
+    assert!(cluster.disk_bytes(only) < held / 3, "{:?}", cluster.hosts[only].files.list(""));
+}
+
+#[test]
+fn r60_a_crash_or_an_error_in_a_clean_up_loses_nothing() {
+    let mut cleaned = 0;
+    for changes in 0..80 {
+        let mut cluster = with_garbage(changes);
+        let (before, bytes) = (all_of(&cluster.node(0).state().keys), cluster.disk_bytes(0));
+        cluster.hosts[0].files.fail_after(changes / 2);
+        cluster.input(0, |node, _| node.want_save());
+        cluster.run_for(seconds(1));
+        assert_eq!(all_of(&cluster.node(0).state().keys), before);
+        cluster.crash(0, changes % 2 == 0, MOMENT);
+        cluster.run_for(seconds(3));
+        assert_eq!(all_of(&cluster.node(0).state().keys), before);
+        cleaned += usize::from(cluster.disk_bytes(0) < bytes * 3 / 4);
+    }
+    assert!((10..75).contains(&cleaned), "{cleaned} clean-ups ended");
+}
+
+#[test]
+fn r61_a_damaged_value_is_never_served_or_applied() {
+    let (mut cluster, [only]) = started_with(0, short_log);
+    cluster.fill(only, 1..=100);
+    let mut files = cluster.hosts[only].files.clone();
+    let name = files.list("log-").remove(0);
+    let at = files.read(&name).unwrap().windows(20).position(|it| it == [1; 20]).unwrap();
+    files.write(&name, at + 10, &[3]).unwrap();
+    let state = cluster.node(only).state().clone();
+    let get = |key| Request::Range(RangeRequest { key: vec![key].into(), ..Default::default() });
+    assert_eq!((state.read(&get(1)), state.read(&get(2)).is_ok()), (Err(Error::Unreadable), true));
+    assert!(state.keys.versions().any(|it| it.is_err_and(|it| it.to_string().contains(&name))));
+    let put = |ignore_value| {
+        let put = PutRequest { key: "\x01".into(), ignore_value, prev_kv: true, ..<_>::default() };
+        let write = Some(Write::Keys(Request::Put(put).into()));
+        let command = Command { write, ..Command::default() }.encode_to_vec().into();
+        replay(state.clone(), [Entry { term: 1, command }].into())
+    };
+    assert!(put(true).unwrap_err().to_string().contains(&name));
+    assert!(put(false).unwrap().read(&get(1)).is_ok());
+}
+
+#[test]
+fn r60_a_missing_or_short_file_of_values_prevents_the_start() {
+    let (mut cluster, [only]) = started_with(0, short_log);
+    cluster.fill(only, 1..=100);
+    cluster.retire(only);
+    let mut files = cluster.hosts[only].files.clone();
+    let name = files.list("log-").remove(0);
+    files.create(&name, 200).unwrap();
+    assert!(cluster.open(only).unwrap_err().to_string().contains(&name));
+    files.remove(&name).unwrap();
+    assert!(cluster.open(only).unwrap_err().to_string().contains(&name));
+}
+
+#[test]
+fn the_migration_of_a_state_file_with_values_survives_a_crash_at_any_point() {
+    let mut migrated = 0;
+    for changes in 0..80 {
+        let mut cluster = with_garbage(changes);
+        let snapshot = cluster.node(0).snapshot();
+        let (before, old) = (all_of(&snapshot.state.keys), encoded(&snapshot));
+        cluster.retire(0);
+        let (mut files, name) =
+            (cluster.hosts[0].files.clone(), format!("state-{:020}", snapshot.state.index));
+        files.create(&name, 0).and_then(|()| files.write(&name, 0, &old)).unwrap();
+        files.sync(&name).and_then(|()| files.sync_folder()).unwrap();
+        files.fail_after(changes / 2);
+        migrated += usize::from(cluster.open(0).is_ok());
+        cluster.crash(0, changes % 2 == 0, MOMENT);
+        let (_, found) = cluster.open(0).unwrap();
+        assert_eq!(all_of(&found.state.keys), before);
+        assert!(files.size(&name).unwrap() < old.len() as u64 / 10);
+    }
+    assert!((10..75).contains(&migrated), "{migrated} migrations ended");
+}

@@ -1,0 +1,140 @@
+//! Reads a store's snapshot and segments at a start, and tells damage from a torn last batch.
+
+use laconic_raft::Stored;
+
+use super::batch::{self, Batch};
+use super::segment::{self, Header};
+use super::{Files, OnBatch, Store, StoreError, snapshot, state_of, torn};
+
+impl<F: Files> Store<F> {
+    /// The numbers in the names of files, in order.
+    fn numbers(&mut self, number: fn(&str) -> Option<u64>) -> Result<Vec<u64>, StoreError> {
+        let names = self.files.names().map_err(|source| self.failed("", source))?;
+        let mut numbers: Vec<u64> = names.iter().filter_map(|name| number(name)).collect();
+        numbers.sort_unstable();
+        Ok(numbers)
+    }
+
+    /// The first needed segment, and the snapshot that replaces the earlier ones.
+    fn read_snapshot(&mut self) -> Result<(u64, Stored), StoreError> {
+        let Some(segment) = self.numbers(snapshot::number)?.pop() else {
+            return Ok((1, Stored::default()));
+        };
+        let name = snapshot::name(segment);
+        let content = self.files.read(&name).map_err(|source| self.failed(&name, source))?;
+        let file = self.files.path(&name);
+        let header = Header::decode(&file, &content, &self.header.owner)?;
+        let log = header.and_then(|header| snapshot::decode(&content, header.id));
+        let log = log.ok_or(StoreError::Damaged { file, at: segment::HEADER_BYTES })?;
+        Ok((segment, Stored::of_cleaned(log)))
+    }
+
+    /// Reads what is stored. Returns it, and where a batch is torn.
+    pub(super) fn read(
+        &mut self,
+        mut on_batch: OnBatch<'_>,
+    ) -> Result<(Stored, Option<(String, usize)>), StoreError> {
+        let (first, mut stored) = self.read_snapshot()?;
+        let segments = self.numbers(segment::number)?;
+        let segments: Vec<u64> = segments.into_iter().filter(|one| *one >= first).collect();
+        if segments.is_empty() && first > 1 {
+            let file = self.files.path(&segment::name(first));
+            return Err(StoreError::Missing { file });
+        }
+        let (mut torn, mut is_closed) = (None, false);
+        // The end of the log before a batch that skipped entries. Only a snapshot can hold those.
+        let mut gap_after = None;
+        for (segment, expected) in segments.iter().zip(first..) {
+            let name = segment::name(expected);
+            let path = self.files.path(&name);
+            if *segment != expected {
+                return Err(StoreError::Missing { file: path });
+            }
+            let content = self.files.read(&name).map_err(|source| self.failed(&name, source))?;
+            let is_last = segments.last() == Some(segment);
+            let has_batches = content.iter().skip(segment::HEADER_BYTES).any(|byte| *byte != 0);
+            let may_be_new = !is_closed && (expected > first || first == 1);
+            if is_last && !has_batches && may_be_new {
+                // A crash interrupted its creation. It is created again when needed.
+                break;
+            }
+            if let Some((file, at)) = torn {
+                // Only the last batch can be torn.
+                return Err(StoreError::Damaged { file, at });
+            }
+            self.begin_reading(expected, expected == first, &path, &content)?;
+            while let Some((batch, length)) = self.find(&content) {
+                let whole_through = gap_after.unwrap_or(stored.log.last_index());
+                gap_after = (batch.unstored.after > whole_through).then_some(whole_through);
+                stored.take_in(&batch.unstored);
+                self.note(&batch.unstored);
+                if let Some(call) = on_batch.as_mut().filter(|_| gap_after.is_none()) {
+                    call(&mut stored, (expected, self.end), &batch.unstored);
+                }
+                if !batch.incarnations.is_empty() {
+                    self.written_incarnations = batch.incarnations;
+                }
+                (self.incarnation, self.before) = (batch.incarnation, batch.checksum);
+                (self.last, is_closed) = ((expected, self.end), batch.closes);
+                self.number += 1;
+                self.end += length;
+                self.encoded.clear();
+                self.encoded.extend(&content[self.end - length..self.end]);
+            }
+            // Check the whole rest, because any part of a torn batch may have reached the disk.
+            let is_clean = content.iter().skip(self.end).all(|byte| *byte == 0);
+            if !is_clean
+                && (self.has_later(&content) || !torn::is_torn(&content, self.end, self.header.id))
+            {
+                return Err(StoreError::Damaged { file: path, at: self.end });
+            }
+            torn = (!is_clean).then_some((path, self.end));
+        }
+        if is_closed && self.last.0 == self.header.segment {
+            let file = self.files.path(&segment::name(self.last.0 + 1));
+            return Err(StoreError::Missing { file });
+        }
+        if gap_after.is_some() {
+            return Err(StoreError::Missing { file: self.files.path(&snapshot::name(first)) });
+        }
+        self.state = state_of(&stored);
+        Ok((stored, torn))
+    }
+
+    /// Makes the segment with this `content` the current one, if it is whole.
+    fn begin_reading(
+        &mut self,
+        segment: u64,
+        is_first: bool,
+        path: &str,
+        content: &[u8],
+    ) -> Result<(), StoreError> {
+        let Some(header) = Header::decode(path, content, &self.header.owner)? else {
+            return Err(StoreError::Damaged { file: path.to_owned(), at: 0 });
+        };
+        let made = if header.size == 0 { self.segment_bytes } else { header.size as usize };
+        if content.len() < made {
+            let (file, found) = (path.to_owned(), content.len());
+            return Err(StoreError::Shortened { file, found, made });
+        }
+        if is_first {
+            (self.number, self.before) = header.first;
+        }
+        self.header = header;
+        self.segments.push((segment, 0));
+        (self.size, self.end) = (content.len(), segment::HEADER_BYTES);
+        Ok(())
+    }
+
+    /// Decodes the next batch.
+    fn find(&self, content: &[u8]) -> Option<(Batch, usize)> {
+        let rest = content.get(self.end..).unwrap_or_default();
+        batch::decode(rest, self.header.id, self.number, self.before)
+    }
+
+    /// Whether a valid batch exists anywhere after the current position.
+    fn has_later(&self, content: &[u8]) -> bool {
+        let mut places = (self.end..content.len()).step_by(batch::ALIGNED_BYTES);
+        places.any(|at| batch::is_later(&content[at..], self.header.id, self.number))
+    }
+}

@@ -1,0 +1,78 @@
+//! A folder for several threads, which read parts of its files while others are written.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::sync::Arc;
+
+use rustix::process::{Resource, getrlimit};
+
+use super::files::{Files, Folder, Room};
+
+/// A file that is open for reading.
+pub trait ReadAt: Send + Sync {
+    /// Fills `buffer` from the byte `at` on.
+    ///
+    /// # Errors
+    /// Any I/O error, or if the file is too short.
+    fn read_at(&self, at: u64, buffer: &mut [u8]) -> io::Result<()>;
+}
+
+/// A folder for several threads. Each method can fail with any I/O error.
+#[allow(clippy::missing_errors_doc, reason = "the same for all methods")]
+pub trait Volume: Send + Sync {
+    /// The same folder, to change its files.
+    fn files(&self) -> io::Result<Box<dyn Files>>;
+
+    /// Opens a file for reading.
+    fn open(&self, name: &str) -> io::Result<Arc<dyn ReadAt>>;
+
+    /// How many files may stay open for reading.
+    fn max_open(&self) -> usize;
+
+    /// The length of a file.
+    fn size(&self, name: &str) -> io::Result<u64>;
+
+    /// How much room the disk has.
+    fn room(&self) -> io::Result<Room>;
+
+    /// A file's path, for messages.
+    fn path_of(&self, name: &str) -> String;
+}
+
+impl ReadAt for File {
+    fn read_at(&self, at: u64, buffer: &mut [u8]) -> io::Result<()> {
+        self.read_exact_at(buffer, at)
+    }
+}
+
+/// How many of its file descriptors a process keeps for reading values.
+pub fn max_open_files() -> u64 {
+    (getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX) / 16).clamp(1, 1_024)
+}
+
+impl Volume for Folder {
+    fn files(&self) -> io::Result<Box<dyn Files>> {
+        Ok(Box::new(self.beside().map_err(io::Error::other)?))
+    }
+
+    fn open(&self, name: &str) -> io::Result<Arc<dyn ReadAt>> {
+        Ok(Arc::new(File::open(self.private(name))?))
+    }
+
+    fn max_open(&self) -> usize {
+        max_open_files() as usize
+    }
+
+    fn size(&self, name: &str) -> io::Result<u64> {
+        Ok(self.private(name).metadata()?.len())
+    }
+
+    fn room(&self) -> io::Result<Room> {
+        Folder::room(self)
+    }
+
+    fn path_of(&self, name: &str) -> String {
+        self.path(name)
+    }
+}
