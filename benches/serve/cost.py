@@ -6,18 +6,15 @@ docs/research/cluster.md describes the method.
 import contextlib
 import json
 import math
-import os
 import signal
 import statistics
 import sys
-import tempfile
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from members import HERE, LACONIC, Lab, Member, Store, isolate, run
-
-Figures = dict[str, float]
+from driving import Figures, cpu_seconds, new_lab, written
+from members import HERE, LACONIC, Member, Store, isolate, run
 
 IDLE_SECONDS = 26
 SAMPLES = 1_000
@@ -41,12 +38,7 @@ def counters(store: Store, members: list[Member]) -> Figures:
 
 
 def usage(members: list[Member]) -> Figures:
-    stats = [Path(f"/proc/{one.process.child.pid}/stat").read_text().split() for one in members]
-    return {
-        "seconds": time.monotonic(),
-        "cpu": sum(int(stat[13]) + int(stat[14]) for stat in stats) / os.sysconf("SC_CLK_TCK"),
-        "bytes": sum(member.process.figure("io", "write_bytes") for member in members),
-    }
+    return {"seconds": time.monotonic(), "cpu": cpu_seconds(members), "bytes": written(members)}
 
 
 @contextlib.contextmanager
@@ -93,7 +85,7 @@ def latencies(members: list[Member]) -> Figures:
 
 
 def one_round(store: Store) -> Figures:
-    with tempfile.TemporaryDirectory() as folder, (lab := Lab(Path(folder))).cleanup:
+    with new_lab() as lab:
         members = lab.cluster(store=store)
         term = members[0].client.call("Status").raftTerm
         endpoints = ",".join(member.url for member in members)

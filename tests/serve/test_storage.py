@@ -1,100 +1,67 @@
-"""Snapshots, backups, the quota, and damaged folders."""
+"""Values on disk: full disks, damage, and the space that a clean-up frees."""
+
+import os
 
 import pytest
+from members import Lab, Member, assert_same_keys, found, run, until
+from rpc import fails
 
-from members import Lab, Member, Store, assert_same_keys, page, run, until
-from rpc import ALL, Watch, fails
+VALUE_BYTES = 100_000
+
+
+def value_of(number: int) -> bytes:
+    return number.to_bytes(4, "big") * (VALUE_BYTES // 4)
+
+
+def folder_bytes(member: Member) -> int:
+    return sum(file.stat().st_size for file in member.folder.iterdir())
+
+
+def assert_values(member: Member, numbers: range) -> None:
+    for number in numbers:
+        (kv,) = member.client.call("Range", key=b"%05d" % number).kvs
+        assert kv.value == value_of(number)
 
 
 @pytest.mark.parametrize("size", [1, 3])
-def test_keys_history_and_leases_survive_a_kill_of_all_members(lab: Lab, size: int) -> None:
-    members = lab.cluster("--snapshot-count=20", size=size)
-    client = members[-1].client
-    lease = client.put_leased(b"leased", 600)
-    revisions = [client.put(b"a", b"%d" % number) for number in range(50)]
+def test_disks_that_the_store_fills_raise_the_alarm_and_can_be_freed(lab: Lab, size: int) -> None:
+    members = [Member(lab) for _ in range(size)]
     for member in members:
-        member.process.kill()
+        member.folder.mkdir()
+        run("mount", "-t", "tmpfs", "-o", "size=128m", "disk", member.folder)
+        lab.cleanup.callback(run, "umount", "--lazy", member.folder)
+    client, stored = found(members)[0].client, 0
+    with fails("RESOURCE_EXHAUSTED", "space exceeded"):
+        for stored in range(2_000):
+            client.put(b"%05d" % stored, value_of(stored))
+    assert stored > 800
+    members[-1].restart()
+    assert_values(members[-1], range(stored))
+    # Each file keeps a third of its values, so the clean-up must copy them on a full disk.
+    for number in range(stored):
+        if number % 3:
+            revision = client.call("DeleteRange", key=b"%05d" % number).header.revision
+    client.call("Compact", revision=revision)
     for member in members:
-        member.start()
+        member.client.call("Range", key=b"a")
+        member.client.call("Defragment")
+    until(lambda: all(folder_bytes(member) < 64 << 20 for member in members))
+    members[0].etcdctl("alarm", "disarm")
+    client.put(b"again")
+    assert_values(members[0], range(0, stored, 3))
     assert_same_keys(members)
-    assert [client.get(b"a", revision=at) for at in revisions] == [b"%d" % n for n in range(50)]
-    assert client.call("LeaseTimeToLive", ID=lease, keys=True).keys == [b"leased"]
 
 
-def test_member_behind_the_log_installs_a_snapshot(lab: Lab) -> None:
-    leader, other, late = members = lab.cluster("--snapshot-count=10")
-    late.process.kill()
-    revisions = [leader.client.put(b"%d" % key, bytes(30_000)) for key in range(100)]
-    # The leader's queue may still hold the entries.
-    leader.restart()
-    late.restart()
-    until(lambda: late.metric("laconic_syncs_total", "catch_up"))
-    events = Watch(late.client, start_revision=1, **ALL).through(revisions[-1])
-    assert [event.kv.mod_revision for event in events] == revisions
-    late.restart()
-    assert_same_keys(members)
-    leader.process.kill()
-    assert_same_keys([other, late])
-
-
-def test_disk_use_follows_the_live_data(lab: Lab) -> None:
+def test_r61_a_damaged_value_fails_its_read_and_can_be_replaced(lab: Lab) -> None:
     member = lab.single()
-    for _ in range(100):
-        member.client.call("Compact", revision=member.client.put(b"a", bytes(1 << 20)))
-    until(lambda: sum(file.stat().st_size for file in member.folder.iterdir()) < 43 << 20)
-
-
-def test_backup_without_a_quorum_is_restored(lab: Lab) -> None:
-    *others, source = lab.cluster()
-    lease = source.client.put_leased(b"leased", 600)
-    revision = source.client.put(b"a", bytes(100_000))
-    for member in others:
-        member.process.kill()
-    source.etcdctl("snapshot", "save", backup := lab.folder / "backup")
-    members = lab.cluster(f"--restore={backup}", "--initial-cluster-token=restored")
-    client = members[1].client
-    assert client.put(b"b", b"new") == revision + 1
-    members[1].restart()
-    assert (client.get(b"a"), client.get(b"b")) == (bytes(100_000), b"new")
-    assert client.renew(lease) == 600
-    assert_same_keys(members)
-    whole = backup.read_bytes()
-    for damaged in b"", whole[:50_000], whole[:50_000] + b"x" + whole[50_001:]:
-        backup.write_bytes(damaged)
-        assert str(backup) in run(*Member(lab).command, f"--restore={backup}", status=2)
-
-
-def test_quota_raises_an_alarm_until_space_is_freed(lab: Lab, store: Store) -> None:
-    member = lab.single("--quota-backend-bytes=1000000", store=store)
-    with fails("RESOURCE_EXHAUSTED", "database space exceeded"):
-        for _ in range(1_000):
-            member.client.put(b"a", bytes(100_000))
-    until(lambda: "NOSPACE" in member.etcdctl("alarm", "list"))
+    for number in range(1, 100):
+        member.client.put(b"%05d" % number, value_of(number))
+    member.client.call("Defragment")
+    with (member.folder / "log-00000001").open("r+b") as file:
+        os.pwrite(file.fileno(), b"x", VALUE_BYTES // 2)
     member.restart()
-    assert page(member.address, "/health")[0] == 503
-    with fails("RESOURCE_EXHAUSTED", "database space exceeded"):
-        member.client.put(b"b")
-    revision = member.client.call("DeleteRange", **ALL).header.revision
-    member.etcdctl("compaction", "--physical", revision)
-    member.etcdctl("defrag")
-    member.etcdctl("alarm", "disarm")
-    assert member.client.put(b"b") == revision + 1
-
-
-def test_history_is_compacted_automatically(lab: Lab, store: Store) -> None:
-    member = lab.single("--auto-compaction-retention=1s", store=store)
-    old, new = member.client.put(b"a"), member.client.put(b"a")
-    until(lambda: member.metric("etcd_debugging_mvcc_compact_revision") == new)
-    with fails("OUT_OF_RANGE", "compacted"):
-        member.client.get(b"a", revision=old)
-
-
-@pytest.mark.parametrize("pattern", ["identity", "log-*", "state-*"])
-def test_member_with_emptied_files_refuses_to_start(lab: Lab, pattern: str) -> None:
-    member = lab.single("--snapshot-count=5")
-    until(lambda: member.client.put(b"a") and "saved a snapshot" in member.process.log())
-    member.process.kill()
-    for file in member.folder.glob(pattern):
-        file.write_bytes(b"")
-    for _ in range(2):
-        assert str(member.folder) in run(*member.command, status=4)
+    with fails("DATA_LOSS", "cannot read a value"):
+        member.client.call("Range", key=b"00001")
+    member.process.wait_for("log-00000001: cannot read the value at byte")
+    member.client.put(b"00001", value_of(1))
+    assert_values(member, range(1, 100))

@@ -66,10 +66,18 @@ pub fn applied(result: Result<Applied, Unreadable>, began: Instant) -> Event {
     }
 }
 
-/// Raises the alarm if the disk is nearly full.
+/// Raises the alarm if the disk is nearly full. That stops all puts, so a member does not raise it
+/// if other files have filled its disk and the cluster can do without it.
 fn check_room(folder: &Folder, handle: &Handle) {
     let room = folder.room().ok().filter(|room| room.free < RESERVED_BYTES.min(room.size / 8));
-    if let Some(room) = room.filter(|_| !handle.view().state.has_alarm(alarm::NO_SPACE)) {
+    let view = handle.view();
+    let voters = view.configured.voters;
+    let others =
+        voters.iter().filter(|it| view.connected.contains(*it) && *it != handle.identity.me());
+    let is_needed = 2 * others.count() <= voters.len();
+    if let Some(room) = room.filter(|room| is_needed || view.state.size() > room.size / 4)
+        && !view.state.has_alarm(alarm::NO_SPACE)
+    {
         tracing::error!("{}: only {} bytes are free", folder.name(), room.free);
         let (action, member_id) = (alarm_action::ACTIVATE, handle.identity.member_id);
         let write = Write::Alarm(AlarmRequest { action, member_id, alarm: alarm::NO_SPACE });
