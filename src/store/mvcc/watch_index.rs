@@ -1,4 +1,4 @@
-//! Finds the watchers that a change concerns, so that the others cost nothing.
+//! Finds the watchers that a change concerns, so that the others cost nothing (rule R62).
 //!
 //! It notes only the first and the last such revision of each watcher. The stream reads the events
 //! from the history when its client has room for them.

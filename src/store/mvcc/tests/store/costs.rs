@@ -36,7 +36,7 @@ fn a_count_looks_only_at_the_keys_that_changed_after_its_revision() {
 }
 
 #[test]
-fn a_put_wakes_only_the_streams_that_watch_its_key() {
+fn r62_a_put_wakes_only_the_streams_that_watch_its_key() {
     let (mut state, index, woken) =
         (filled(1), WatchIndex::default(), Arc::<AtomicUsize>::default());
     let stream = |(number, range_end): (usize, Bytes)| {
@@ -57,7 +57,7 @@ fn a_put_wakes_only_the_streams_that_watch_its_key() {
 }
 
 #[test]
-fn an_idle_watcher_outlasts_a_compaction() {
+fn r62_an_idle_watcher_outlasts_a_compaction() {
     let mut state = filled(1);
     let mut stream = Watchers::new(&WatchIndex::default(), 1 << 20, || ());
     stream.create(&state.keys, WatchCreateRequest { key: key(7), ..Default::default() });
