@@ -73,8 +73,8 @@ fn place_values(vault: &Arc<Vault>, keys: &Keys) -> io::Result<Saved> {
     let needed = bytes + keys.index_bytes + SPARE_SEGMENTS * unit;
     let room = vault.volume.room()?.free.checked_sub(needed).ok_or(ErrorKind::StorageFull)?;
     let (used, mut candidates) = (usage(keys), Vec::new());
-    // The log still writes to its last segment.
-    let current = vault.files()?.into_iter().rfind(|file| file.is_segment());
+    // The rest of the last segment has entries that follow this state.
+    let current = used.keys().copied().rfind(|file| file.is_segment());
     for (&file, &used) in used.iter().filter(|(file, _)| Some(**file) != current) {
         // Very small files count as sparse, or there would be more and more of them.
         let size = vault.volume.size(&file.name())?.max(unit / 4);

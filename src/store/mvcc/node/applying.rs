@@ -28,7 +28,7 @@ impl Node {
 
     /// Starts the next job, and the next snapshot.
     pub(super) fn apply(&mut self) {
-        if !self.syncing.is_saving && self.is_save_due() {
+        if !self.syncing.is_saving && !self.applying.is_busy && self.is_save_due() {
             (self.syncing.is_saving, self.syncing.unsaved) = (true, Some(self.snapshot()));
             self.count_from_snapshot();
         }
