@@ -1,7 +1,8 @@
 //! The one check of permissions. It denies whatever no role allows.
 //!
 //! A read is checked against the state that answers it, and a write against the state in which it
-//! applies. So no request can slip past a revocation that was acknowledged before it began.
+//! applies. So no request can slip past a revocation that was acknowledged before it began
+//! (rule R63).
 
 use xxhash_rust::xxh3::xxh3_64;
 

@@ -37,7 +37,7 @@ fn allowing(ranges: &[(&'static str, &'static str)]) -> State {
 }
 
 #[test]
-fn a_write_is_checked_in_the_state_in_which_it_applies() {
+fn r63_a_write_is_checked_in_the_state_in_which_it_applies() {
     let put = Write::Keys(Request::Put(PutRequest { key: "a".into(), ..<_>::default() }).into());
     let takes_effect =
         |state: &State, user| apply(state.clone(), user, put.clone()).keys.count() == 1;
