@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from driving import Figures, cpu_seconds, new_lab, written
+
 from members import HERE, LACONIC, Member, Store, isolate, run
 
 IDLE_SECONDS = 26

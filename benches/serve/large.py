@@ -10,6 +10,7 @@ import sys
 import time
 
 from driving import QUOTA, Figures, disk_megabytes, new_lab, own_megabytes, result, start
+
 from members import Member, initial_cluster, isolate
 
 VALUE_BYTES = 4_096
@@ -27,7 +28,7 @@ def medians(member: Member, keys: int) -> Figures:
 
 def main() -> None:
     isolate()
-    size = int(sys.argv[1] if sys.argv[1:] else 8_192) << 20
+    size = int(sys.argv[1] if sys.argv[1:] else "8192") << 20
     keys, limit = size // VALUE_BYTES // 1_000 * 1_000, max(size // 16, 192 << 20)
     began = time.monotonic()
 
@@ -40,8 +41,8 @@ def main() -> None:
         print(f"{took:4.0f} s: {step}; own memory {memory:.0f} MB, disk {disk:.0f} MB", flush=True)
 
     def content(member: Member) -> tuple[int, int]:
-        all_keys = {"key": b"/", "range_end": b"0", "count_only": True, "serializable": True}
-        return member.client.call("Range", **all_keys).count, member.client.call("HashKV").hash
+        keys = member.client.call("Range", 60, key=b"/", range_end=b"0", count_only=True)
+        return keys.count, member.client.call("HashKV", 60).hash
 
     with new_lab() as lab:
         first, second = Member(lab), Member(lab)
@@ -53,7 +54,9 @@ def main() -> None:
         done(f"stored {keys:,} values within {limit >> 20} MiB", first)
         for kind, time_ms in medians(first, keys).items():
             ratio = time_ms / small[kind]
-            print(f"        {kind}: {time_ms:.3f} ms, {ratio:.2f} times that at a tenth of the size")
+            print(
+                f"        {kind}: {time_ms:.3f} ms, {ratio:.2f} times that at a tenth"
+            )
         first.client.call("Compact", revision=first.client.put(b"last"))
         first.client.call("Defragment")
         done("compacted", first)

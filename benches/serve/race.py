@@ -9,6 +9,7 @@ import sys
 import time
 
 from driving import QUOTA, Figures, cpu_seconds, new_lab, own_megabytes, result, start, written
+
 from members import Member, Store, isolate
 
 SECONDS = 4

@@ -9,6 +9,7 @@ import sys
 import time
 
 from driving import QUOTA, disk_megabytes, new_lab, own_megabytes, result, start
+
 from members import isolate
 
 COMPACTION_SECONDS = 5
@@ -17,7 +18,7 @@ RESTART_SECONDS = 20
 
 def main() -> None:
     isolate()
-    seconds, samples = int(sys.argv[1] if sys.argv[1:] else 600), []
+    seconds, samples = int(sys.argv[1] if sys.argv[1:] else "600"), []
     with new_lab() as lab:
         *others, steady = lab.cluster(QUOTA)
         clients = [start("watchers", 16, seconds, 1_000, [steady])]

@@ -3,6 +3,7 @@
 import os
 
 import pytest
+
 from members import Lab, Member, assert_same_keys, found, run, until
 from rpc import fails
 

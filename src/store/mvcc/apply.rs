@@ -22,7 +22,8 @@ const HEAVY_KEYS: u64 = 1_000;
 
 /// A job frees this many compacted versions, and two more for each version that it adds.
 const TIDY_STEPS: usize = 1_000;
-/// The entries of a quick job are at most this large.
+/// A quick job has at most this many entries, of this size together.
+const QUICK_ENTRIES: usize = 128;
 const QUICK_BYTES: usize = 256 << 10;
 
 /// Entries to apply.
@@ -92,7 +93,8 @@ impl ApplyJob {
     /// Otherwise the job itself.
     pub fn run_if_quick(self: Box<Self>) -> Result<Result<Applied, Unreadable>, Box<ApplyJob>> {
         let bytes: usize = self.entries.iter().map(|entry| entry.command.len()).sum();
-        if bytes > QUICK_BYTES || self.state.keys.is_untidy() || self.release > 0 {
+        let is_large = self.entries.len() > QUICK_ENTRIES || bytes > QUICK_BYTES;
+        if is_large || self.state.keys.is_untidy() || self.release > 0 {
             return Err(self);
         }
         let decoded = Vec::from_iter(self.entries.iter().map(decode));

@@ -145,7 +145,7 @@ impl Watchers {
         }
     }
 
-    /// The next responses, in fragments for watchers that asked for them. Empty: all are up to date.
+    /// The next responses, in fragments where a watcher asked for them. Empty: all are up to date.
     ///
     /// # Errors
     /// If a value cannot be read. The client should go on at another member.

@@ -187,7 +187,7 @@ impl Session {
         if grpc::needs_no_quorum(path) {
             self.has_backup.fetch_or(path.ends_with("/Snapshot"), Ordering::Relaxed);
         } else if !self.is_admitted.get_or_init(|| handle.view().is_ready) {
-            return self.send_elsewhere(&request).await;
+            return Box::pin(self.send_elsewhere(&request)).await;
         }
         let request = request.map(Body::new);
         grpc::route(handle.clone(), &self.client, &self.credentials, &self.backlog, request).await

@@ -1,5 +1,6 @@
 //! Exemplars for etcd's latency histograms. The library that keeps those writes none.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::{Duration, SystemTime};
@@ -27,12 +28,27 @@ pub fn start(clock: MonotonicClock) {
 /// Adds a time that has just ended to the histogram `name`.
 pub fn record(name: &'static str, labels: &[(&'static str, String)], took: Duration) {
     histogram!(name, labels).record(took);
+    note(name, labels, took);
+}
+
+/// Keeps the exemplar for a sample that its histogram has already.
+pub fn note(name: &'static str, labels: &[(&'static str, String)], took: Duration) {
+    thread_local! {
+        /// When this thread last kept one, and its sample.
+        static LAST: Cell<(u64, Duration)> = const { Cell::new((0, Duration::ZERO)) };
+    }
     let Some(clock) = CLOCK.get().filter(|_| took >= NOTABLE) else { return };
+    // Under load, a whole batch of requests ends at once. One of them is enough.
+    let (at, (last_at, last)) = (clock.now().0, LAST.get());
+    if at < last_at + 1_000 && (last / 2..last * 2).contains(&took) {
+        return;
+    }
+    LAST.set((at, took));
     let seconds = took.as_secs_f64();
     let bound = buckets().find(|it| seconds <= *it).map_or("+Inf".into(), |it| it.to_string());
     let labels: String = labels.iter().map(|(key, value)| format!("{key}=\"{value}\",")).collect();
     let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs_f64();
-    let exemplar = format!("{{at_us=\"{}\"}} {seconds} {now:.3}", clock.now().0);
+    let exemplar = format!("{{at_us=\"{at}\"}} {seconds} {now:.3}");
     let series = format!("{name}_bucket{{{labels}le=\"{bound}\"}}");
     LATEST.lock().unwrap_or_else(PoisonError::into_inner).insert(series, exemplar);
 }

@@ -231,7 +231,7 @@ impl<F: Files> Disk<F> {
         self.store.sync()
     }
 
-    /// Gives up the files that the `saved` snapshot replaces. [`Vault::remove_unused`] removes them.
+    /// Gives up the files that the `saved` snapshot replaces, for [`Vault::remove_unused`].
     /// No write or save may be in progress.
     ///
     /// # Errors

@@ -113,7 +113,7 @@ impl Node {
         let is_tidy = keys.history_from() == keys.compacted() && !keys.is_untidy();
         let has_garbage = garbage >= cost.max(settings.snapshot_bytes / 2).max(keys.bytes() / 4);
         logged >= cost.max(settings.snapshot_bytes)
-            || (syncing.entries >= settings.snapshot_entries && logged + SMALL_BYTES >= cost)
+            || (syncing.entries >= settings.snapshot_entries.max(1) && logged + SMALL_BYTES >= cost)
             || (is_tidy && (has_garbage || syncing.is_save_wanted) && self.state.index > 0)
     }
 

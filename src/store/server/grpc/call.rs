@@ -1,13 +1,13 @@
 //! One gRPC call: decoding, admission and errors.
 
 use std::error::Error as _;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
 use http_body_util::BodyExt;
 use laconic_mvcc::Error;
-use metrics::counter;
+use metrics::{Counter, counter};
 use prost::Message;
 use prost::bytes::Bytes;
 use tokio::sync::mpsc;
@@ -35,7 +35,10 @@ const OPEN_ENDED: [&str; 5] = ["/Watch", "/LeaseKeepAlive", "/Observe", "/Lock",
 /// Before that, it gives them this time. Many are short, such as a single renewal.
 const OPEN_ENDED_GRACE: Duration = Duration::from_millis(500);
 
-const SENT_BYTES: &str = "etcd_network_client_grpc_sent_bytes_total";
+static SENT_BYTES: LazyLock<Counter> =
+    LazyLock::new(|| counter!("etcd_network_client_grpc_sent_bytes_total"));
+static RECEIVED_BYTES: LazyLock<Counter> =
+    LazyLock::new(|| counter!("etcd_network_client_grpc_received_bytes_total"));
 
 pub type Answer = hyper::Response<Body>;
 
@@ -183,13 +186,12 @@ impl<T: Message> Requests<T> {
 }
 
 fn count_received(request: &impl Message) {
-    counter!("etcd_network_client_grpc_received_bytes_total")
-        .increment(request.encoded_len() as u64);
+    RECEIVED_BYTES.increment(request.encoded_len() as u64);
 }
 
 fn count_sent(response: &impl Message) -> usize {
     let bytes = response.encoded_len();
-    counter!(SENT_BYTES).increment(bytes as u64);
+    SENT_BYTES.increment(bytes as u64);
     bytes
 }
 
@@ -204,7 +206,7 @@ impl<T: Message> Responses<T> {
 
     /// The same for several, which then share one write to the connection.
     pub async fn send_all(&self, responses: Vec<T>) -> Result<(), Error> {
-        counter!(SENT_BYTES).increment(responses.iter().map(|it| it.encoded_len() as u64).sum());
+        SENT_BYTES.increment(responses.iter().map(|it| it.encoded_len() as u64).sum());
         self.0.send(responses.into_iter().map(Ok).collect()).await.map_err(|_| Error::Stopped)
     }
 }
@@ -244,9 +246,10 @@ impl Head {
         };
         let handler = CREDENTIALS.scope(self.credentials.clone(), async {
             if handle.views.borrow().state.auth.is_enabled {
-                access::require(handle, access::need_of(path)).await?;
+                Box::pin(access::require(handle, access::need_of(path))).await?;
             }
-            handler().await
+            // Each layer above would copy a large future.
+            Box::pin(handler()).await
         });
         tokio::select! {
             biased;
@@ -354,7 +357,7 @@ impl Call {
                     _ => status(error),
                 })
             };
-            let (response, share) = meter.run(answer).await?;
+            let (response, share) = meter.run(std::pin::pin!(answer)).await?;
             head.account.on_answered(count_sent(&response));
             let mut response = tonic::Response::new(response);
             response.extensions_mut().insert(share);

@@ -1,9 +1,11 @@
 //! The deadline of a call, and its metrics.
 
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use hyper::HeaderMap;
-use metrics::counter;
+use metrics::{Counter, Histogram, counter, histogram};
 use tokio::time::{Instant, timeout_at};
 use tonic::{Code, Status};
 
@@ -25,22 +27,51 @@ pub fn timeout_of(headers: &HeaderMap) -> Option<Duration> {
     unit.checked_mul(count.parse().ok()?)
 }
 
+const HANDLING: &str = "grpc_server_handling_seconds";
+
+/// The series of one method. Finding them by their labels would slow every call down.
+struct Series {
+    labels: Vec<(&'static str, String)>,
+    started: Counter,
+    succeeded: OnceLock<Counter>,
+    seconds: OnceLock<Histogram>,
+}
+
+impl Series {
+    /// `path` is `/SERVICE/METHOD`, of a method that exists.
+    fn of(kind: &str, path: &str) -> Arc<Series> {
+        static ALL: Mutex<BTreeMap<String, Arc<Series>>> = Mutex::new(BTreeMap::new());
+        let mut all = ALL.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(series) = all.get(path) {
+            return series.clone();
+        }
+        let (service, method) = path.trim_start_matches('/').split_once('/').unwrap_or_default();
+        let labels = [("grpc_type", kind), ("grpc_service", service), ("grpc_method", method)];
+        let labels = Vec::from(labels.map(|(name, value)| (name, value.to_owned())));
+        let started = counter!("grpc_server_started_total", &labels);
+        let (succeeded, seconds) = Default::default();
+        let series = Arc::new(Series { labels, started, succeeded, seconds });
+        all.entry(path.to_owned()).or_insert(series).clone()
+    }
+
+    fn handled(&self, code: String) -> Counter {
+        counter!("grpc_server_handled_total", &[&self.labels[..], &[("grpc_code", code)]].concat())
+    }
+}
+
 /// Counts a call when it starts, and when it ends or is dropped.
 pub struct Meter {
-    labels: Vec<(&'static str, String)>,
+    series: Arc<Series>,
     began: Instant,
     timeout: Option<Duration>,
     code: Option<Code>,
 }
 
 impl Meter {
-    /// `path` is `/SERVICE/METHOD`.
     pub fn start(kind: &str, path: &str, timeout: Option<Duration>) -> Meter {
-        let (service, method) = path.trim_start_matches('/').split_once('/').unwrap_or_default();
-        let labels = [("grpc_type", kind), ("grpc_service", service), ("grpc_method", method)];
-        let labels = Vec::from(labels.map(|(name, value)| (name, value.to_owned())));
-        counter!("grpc_server_started_total", &labels).increment(1);
-        Meter { labels, began: Instant::now(), timeout, code: None }
+        let series = Series::of(kind, path);
+        series.started.increment(1);
+        Meter { series, began: Instant::now(), timeout, code: None }
     }
 
     /// Runs `call`, and drops it at the deadline.
@@ -61,17 +92,19 @@ impl Meter {
 
 impl Drop for Meter {
     fn drop(&mut self) {
-        let elapsed = self.began.elapsed();
-        exemplars::record("grpc_server_handling_seconds", &self.labels, elapsed);
+        let (series, elapsed) = (&self.series, self.began.elapsed());
+        series.seconds.get_or_init(|| histogram!(HANDLING, &series.labels)).record(elapsed);
+        exemplars::note(HANDLING, &series.labels, elapsed);
         // The client's timer started before ours, so it usually cancels the call first.
         let has_timed_out = self.timeout.is_some_and(|timeout| elapsed >= timeout / 10 * 9);
         let code = match self.code {
-            Some(Code::Ok) => "OK".to_owned(),
+            Some(Code::Ok) => {
+                return series.succeeded.get_or_init(|| series.handled("OK".into())).increment(1);
+            }
             None | Some(Code::Cancelled) if has_timed_out => "DeadlineExceeded".to_owned(),
             None | Some(Code::Cancelled) => "Canceled".to_owned(),
             Some(code) => format!("{code:?}"),
         };
-        self.labels.push(("grpc_code", code));
-        counter!("grpc_server_handled_total", &self.labels).increment(1);
+        series.handled(code).increment(1);
     }
 }
