@@ -15,7 +15,7 @@ fn caller(user: &str) -> Option<Caller> {
 fn apply(state: State, user: Option<Caller>, write: impl Into<Write>) -> State {
     let (write, caller) = (Some(write.into()), user.map(Box::new));
     let command = Command { write, caller, ..Command::default() }.encode_to_vec().into();
-    replay(state, [Entry { term: 1, command }].into())
+    replay(state, [Entry { term: 1, command }].into()).unwrap()
 }
 
 /// Authentication is on, and the user `app` may read and write these ranges.
