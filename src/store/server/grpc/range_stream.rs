@@ -1,4 +1,4 @@
-//! `KV/RangeStream`: a range in chunks, all at one revision. Only one chunk's values are in memory.
+//! `KV/RangeStream`: a range in chunks, all at one revision. Only one chunk is in memory.
 
 use std::sync::Arc;
 
@@ -33,34 +33,25 @@ pub async fn range_stream(
 ) -> Result<(), Error> {
     let Some(request) = requests.next().await else { return Ok(()) };
     check(&request)?;
-    // Each range counts all its keys, so pages with only a lower bound would take quadratic time.
-    let all = RangeRequest { keys_only: true, ..request.clone() };
-    let mut last = kv::range(handle.clone(), all).await?;
-    let keys = Vec::from_iter(std::mem::take(&mut last.kvs).into_iter().map(|found| found.key));
-    let current = last.header.as_ref().map_or(0, |header| header.revision);
-    let revision = if request.revision > 0 { request.revision } else { current };
-    let (mut rest, mut count) = (&keys[..], FIRST_KEYS);
-    while !rest.is_empty() {
-        let chunk;
-        (chunk, rest) = rest.split_at(count.min(rest.len()));
-        let (key, range_end) = (chunk[0].clone(), [&chunk[chunk.len() - 1], &[0][..]].concat());
-        let part = RangeRequest {
-            key,
-            range_end: range_end.into(),
-            revision,
-            serializable: true,
-            keys_only: request.keys_only,
-            ..RangeRequest::default()
+    let mut left = if request.limit > 0 { request.limit as usize } else { usize::MAX };
+    let (mut part, mut keys, mut first) = (request, FIRST_KEYS, None);
+    loop {
+        part.limit = keys.min(left) as i64;
+        let RangeResponse { header, kvs, more, count } =
+            kv::range(handle.clone(), part.clone()).await?;
+        let (header, count) = first.get_or_insert((header, count)).clone();
+        left -= kvs.len();
+        let Some(last) = kvs.last().filter(|_| more && left > 0) else {
+            let range_response = RangeResponse { header, kvs, more, count };
+            return responses.send(RangeStreamResponse { range_response }).await;
         };
-        let kvs = kv::range(handle.clone(), part).await?.kvs;
-        if rest.is_empty() {
-            last.kvs = kvs;
-            break;
+        (part.key, part.serializable) = ([&last.key, &[0][..]].concat().into(), true);
+        if part.revision <= 0 {
+            part.revision = header.map_or(0, |header| header.revision);
         }
         let range_response = RangeResponse { kvs, ..RangeResponse::default() };
-        let fitting = count * handle.flags.max_request_bytes as usize;
-        count = (fitting / range_response.encoded_len().max(1)).clamp(1, 2 * count);
+        let fitting = keys * handle.flags.max_request_bytes as usize;
+        keys = (fitting / range_response.encoded_len().max(1)).clamp(1, 2 * keys);
         responses.send(RangeStreamResponse { range_response }).await?;
     }
-    responses.send(RangeStreamResponse { range_response: last }).await
 }
