@@ -26,12 +26,16 @@ impl Node {
         self.raft.log().position(self.state.index).term
     }
 
-    /// Starts the next job, and the next snapshot.
-    pub(super) fn apply(&mut self) {
+    /// Takes a snapshot if one is due. It is saved when the log is synced up to it.
+    pub(super) fn plan_save(&mut self) {
         if !self.syncing.is_saving && !self.applying.is_busy && self.is_save_due() {
             (self.syncing.is_saving, self.syncing.unsaved) = (true, Some(self.snapshot()));
             self.count_from_snapshot();
         }
+    }
+
+    /// Starts the next job, and the next save.
+    pub(super) fn apply(&mut self) {
         let synced = self.raft.synced_through();
         if let Some(snapshot) =
             self.syncing.unsaved.take_if(|snapshot| synced >= Some(snapshot.state.index))

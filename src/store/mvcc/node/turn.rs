@@ -92,6 +92,7 @@ impl Node {
             }
         }
         self.send_notices();
+        self.plan_save();
         self.sync();
         self.apply();
         self.finish_reads();
