@@ -2,8 +2,8 @@
 //!
 //! - [`Version`]: one version of a key, without its value.
 //! - [`Vault`]: the files with values. It removes those that no state needs (rule R60).
-//! - [`Values`]: what one state needs to read its values, including those that are not written yet.
-//! - [`Copier`]: writes the values that are not in the log, or must leave a sparse file.
+//! - `Values`: what one state needs to read its values, including those that are not written yet.
+//! - `Copier`: writes the values that are not in the log, or must leave a sparse file.
 
 mod copier;
 mod recent;
