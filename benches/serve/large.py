@@ -4,8 +4,8 @@ Its own memory is limited to a sixteenth of that, but at least to 192 MB. It ser
 compacts, restarts, saves a backup and brings up a new member. Any failure ends the run.
 """
 
+import contextlib
 import resource
-import shutil
 import sys
 import time
 
@@ -18,9 +18,10 @@ VALUE_BYTES = 4_096
 
 def medians(member: Member, keys: int) -> Figures:
     for file in member.folder.iterdir():
-        # The log is written past the page cache.
-        with file.open("rb") as source, open("/dev/null", "wb") as nowhere:
-            shutil.copyfileobj(source, nowhere)
+        # The log is written past the page cache. A snapshot may remove a file meanwhile.
+        with contextlib.suppress(FileNotFoundError), file.open("rb") as source:
+            while source.read(1 << 20):
+                pass
     rows = {kind: result(start(kind, 1, 2, keys, [member])) for kind in ("read", "page", "write")}
     assert not any(row["errors"] for row in rows.values()), rows
     return {kind: row["p50"] for kind, row in rows.items()}
