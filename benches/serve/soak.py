@@ -22,7 +22,7 @@ def main() -> None:
     with new_lab() as lab:
         *others, steady = lab.cluster(QUOTA)
         clients = [start("watchers", 16, seconds, 1_000, [steady])]
-        clients.append(start("update", 32, seconds, 2_048, [steady]))
+        clients.append(start("write", 32, seconds, 5_000, [steady]))
         began, revision = time.monotonic(), 1
         for second in range(1, seconds):
             time.sleep(max(0, began + second - time.monotonic()))
