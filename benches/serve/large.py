@@ -55,9 +55,7 @@ def main() -> None:
         done(f"stored {keys:,} values within {limit >> 20} MiB", first)
         for kind, time_ms in medians(first, keys).items():
             ratio = time_ms / small[kind]
-            print(
-                f"        {kind}: {time_ms:.3f} ms, {ratio:.2f} times that at a tenth"
-            )
+            print(f"        {kind}: {time_ms:.3f} ms, {ratio:.2f} times that at a tenth")
         first.client.call("Compact", revision=first.client.put(b"last"))
         first.client.call("Defragment")
         done("compacted", first)
