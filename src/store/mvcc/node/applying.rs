@@ -114,11 +114,12 @@ impl Node {
         let cost = keys.index_bytes + self.state.leases.len() as u64 * LEASE_BYTES;
         let logged = syncing.bytes + keys.values.unplaced_bytes - syncing.unplaced_bytes;
         let garbage = keys.dropped_bytes - syncing.dropped_bytes;
-        let is_tidy = keys.history_from() == keys.compacted() && !keys.is_untidy();
+        let is_freed = |revision| keys.history_from() >= revision && !keys.is_untidy();
         let has_garbage = garbage >= cost.max(settings.snapshot_bytes / 2).max(keys.bytes() / 4);
         logged >= cost.max(settings.snapshot_bytes)
             || (syncing.entries >= settings.snapshot_entries.max(1) && logged + SMALL_BYTES >= cost)
-            || (is_tidy && (has_garbage || syncing.is_save_wanted) && self.state.index > 0)
+            || (has_garbage && is_freed(keys.compacted()) && self.state.index > 0)
+            || (syncing.is_save_wanted && is_freed(syncing.wanted_from) && self.state.index > 0)
     }
 
     fn count_from_snapshot(&mut self) {
@@ -131,6 +132,7 @@ impl Node {
     /// Asks for a snapshot, which frees the disk space of all that is compacted.
     pub fn want_save(&mut self) {
         self.syncing.is_save_wanted = true;
+        self.syncing.wanted_from = self.state.keys.compacted();
     }
 
     /// Whether a snapshot is asked for or in progress.

@@ -166,6 +166,8 @@ pub(super) struct Syncing {
     pub unplaced_bytes: u64,
     /// Whether a snapshot is due in any case.
     pub is_save_wanted: bool,
+    /// It waits until the history before this revision is freed.
+    pub wanted_from: Revision,
 }
 
 #[derive(Debug)]

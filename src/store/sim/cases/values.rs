@@ -155,3 +155,16 @@ fn the_migration_of_a_state_file_with_values_survives_a_crash_at_any_point() {
     }
     assert!((10..75).contains(&migrated), "{migrated} migrations ended");
 }
+
+#[test]
+fn later_compactions_do_not_delay_a_requested_snapshot() {
+    let (mut cluster, [only]) = started_with(0, |_| {});
+    for round in 0..50 {
+        cluster.puts(only, 1);
+        cluster.call(only, Call::Write(Write::Compact(cluster.revision_at(only)))).unwrap();
+        if round == 1 {
+            cluster.input(only, |node, _| node.want_save());
+        }
+    }
+    assert_eq!(cluster.counted("snapshots saved"), 1);
+}
