@@ -64,6 +64,25 @@ fn the_first_finding_names_the_disease() {
     }
 }
 
+fn first_finding(datagrams: &[Datagram]) -> Disease {
+    learn(datagrams, &suggest(datagrams, REPLICAS).lexicon).symptoms[0].disease
+}
+
+#[test]
+fn two_candidates_whose_requests_alternate_are_no_storm() {
+    assert_eq!(first_finding(&datagrams_of("mapped-two-candidates")), Disease::CommitAlone);
+}
+
+#[test]
+fn resends_to_a_dead_follower_are_not_the_whole_log() {
+    let mut datagrams = datagrams_of("hasty");
+    let is_long = |sent: &&Datagram| sent.body["es"].as_array().is_some_and(|it| it.len() >= 5);
+    let mut resend = datagrams.iter().rfind(is_long).unwrap().clone();
+    resend.at = datagrams.last().unwrap().at;
+    datagrams.extend(vec![resend; 10 * datagrams.len()]);
+    assert!(suggest(&datagrams, REPLICAS).lexicon.message.iter().all(|form| !form.whole_log));
+}
+
 /// A saving counts only messages that were sent and would disappear: no replies that were never
 /// sent, and no appends that only get shorter.
 #[test]

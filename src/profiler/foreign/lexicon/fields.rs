@@ -237,6 +237,7 @@ fn grows(group: &Group<'_>, path: &str) -> bool {
     let path = Path(path.to_owned());
     let mut first: BTreeMap<Option<Member>, (String, u32)> = BTreeMap::new();
     let (mut same, mut other, mut longest) = (0, 0, 0);
+    let mut last_sent = BTreeMap::new();
     for datagram in &group.datagrams {
         let Some((to, _)) = datagram.to.first() else {
             continue;
@@ -254,6 +255,11 @@ fn grows(group: &Group<'_>, path: &str) -> bool {
         let length = entries(&found);
         longest = longest.max(length);
         let head = text_of(head);
+        // Resends to a dead follower begin the same too, and can outnumber all other appends.
+        let sent = (head.clone(), length);
+        if last_sent.insert((datagram.from, *to), sent.clone()) == Some(sent) {
+            continue;
+        }
         if let Some((known, before)) = first.get(&datagram.from) {
             if *known == head && length >= *before { same += 1 } else { other += 1 }
         }

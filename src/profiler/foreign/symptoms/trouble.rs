@@ -13,6 +13,8 @@ use crate::pace::Pace;
 
 /// Two candidacies within this time belong to the same election.
 const SAME_ELECTION: Micros = Micros::from_seconds(1);
+/// A candidate sends its requests to all others within this time.
+const ONE_ROUND: Micros = Micros::from_millis(50);
 /// An ordinary election is shorter than this.
 const LONG: Micros = Micros::from_seconds(3);
 
@@ -28,6 +30,8 @@ pub(super) struct Trouble {
     elections: u64,
     candidacies: u64,
     stood: Option<(Micros, Member, Term)>,
+    /// When each replica last began to ask for votes, and in which term.
+    asked: Vec<Option<(Micros, Term)>>,
     /// Candidacies soon after a failed one.
     in_vain: Seen,
     /// Elections though the leader lived.
@@ -51,6 +55,7 @@ impl Trouble {
     pub fn new(replicas: usize) -> Trouble {
         Trouble {
             living: MemberSet::all(replicas),
+            asked: vec![None; replicas],
             sent_on: vec![None; replicas],
             ..Trouble::default()
         }
@@ -73,9 +78,13 @@ impl Trouble {
             return;
         }
         let term = message.term.unwrap_or_default();
-        if self.stood.is_some_and(|(_, who, of)| (who, of) == (from, term)) {
+        // The requests of two candidates can alternate.
+        let asked = &mut self.asked[from.rank()];
+        let goes_on = asked.is_some_and(|(since, of)| of == term && at.since(since) <= ONE_ROUND);
+        if goes_on || self.stood.is_some_and(|(_, who, of)| (who, of) == (from, term)) {
             return;
         }
+        *asked = Some((at, term));
         self.candidacies += 1;
         self.have_stood.insert(from);
         if let Some((before, who, _)) = self.stood
