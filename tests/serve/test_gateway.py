@@ -2,6 +2,7 @@
 
 import json
 import socket
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import etcd3gw
@@ -58,6 +59,33 @@ def test_watch_ends_when_its_client_leaves(lab: Lab) -> None:
         assert json.loads(response.readline())["result"]["created"]
         assert member.metric("etcd_debugging_mvcc_watcher_total") == 1
     until(lambda: member.metric("etcd_debugging_mvcc_watcher_total") == 0)
+
+
+def test_observer_sees_each_proclamation_and_each_leader(lab: Lab, store: Store) -> None:
+    member, name = lab.single(store=store), text(b"n")
+
+    def campaign(value: bytes) -> Any:
+        lease = member.client.call("LeaseGrant", TTL=600).ID
+        fields = {"name": name, "lease": lease, "value": text(value)}
+        return post(member.address, "election/campaign", fields)[1]["leader"]
+
+    first = campaign(b"1")
+    observer = request(member.address, "/v3/election/observe", {"name": name})
+    with observer as response, ThreadPoolExecutor() as pool:
+
+        def observed() -> Any:
+            return json.loads(response.readline())["result"]["kv"]["value"]
+
+        assert observed() == text(b"1")
+        second = pool.submit(campaign, b"4")
+        until(lambda: member.client.call("Range", key=b"n/", range_end=b"n0").count == 2)
+        for value in b"2", b"3":
+            member.client.put(b"other")
+            post(member.address, "election/proclaim", {"leader": first, "value": text(value)})
+        assert not second.done()
+        post(member.address, "election/resign", {"leader": first})
+        assert [observed() for _ in range(3)] == [text(b"2"), text(b"3"), text(b"4")]
+        assert second.result()["rev"] != first["rev"]
 
 
 def test_every_other_service_has_the_fields_of_etcd(lab: Lab) -> None:

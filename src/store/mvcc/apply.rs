@@ -7,7 +7,7 @@ use std::sync::Arc;
 use laconic_raft::{Configuration, Entry, Index, Member};
 use prost::Message;
 
-use crate::api::{Bytes, Request};
+use crate::api::Bytes;
 use crate::command::{Command, Write};
 use crate::error::Error;
 use crate::measure::Heavy;
@@ -61,15 +61,14 @@ pub struct Unreadable(String);
 
 /// Whether a write of a few bytes can concern many keys.
 fn is_wide(write: &Write) -> bool {
-    let deletes = |it: &Request| matches!(it, Request::DeleteRange(it) if !it.range_end.is_empty());
     match write {
-        Write::Keys(op) => op.request.iter().any(|it| it.has_wide_read() || it.any(deletes)),
+        Write::Keys(op) => op.request.iter().any(|it| it.has_wide_read() || it.has_wide_delete()),
         _ => true,
     }
 }
 
 /// An entry with its command, if it has one. That has no write if it cannot be read.
-fn decode(entry: &Entry) -> (Source, Option<Command>) {
+pub(crate) fn decode(entry: &Entry) -> (Source, Option<Command>) {
     // The values are slices of the entry. So they cost no copy, and show where the log has them.
     let command = Bytes::from_owner(entry.command.clone());
     let is_command = !command.is_empty() && Configuration::decode(&command).is_none();

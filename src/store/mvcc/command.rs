@@ -209,7 +209,7 @@ impl Request {
     }
 
     /// Whether this request, or any in its branches, satisfies `test`.
-    pub fn any(&self, test: fn(&Request) -> bool) -> bool {
+    pub fn any(&self, test: impl Fn(&Request) -> bool + Copy) -> bool {
         let Request::Txn(txn) = self else { return test(self) };
         txn.success.iter().chain(&txn.failure).flat_map(|op| &op.request).any(|op| op.any(test))
     }
@@ -226,6 +226,11 @@ impl Request {
             }
             Request::Put(_) | Request::DeleteRange(_) => false,
         }
+    }
+
+    /// Whether it may delete many keys.
+    pub fn has_wide_delete(&self) -> bool {
+        self.any(|it| matches!(it, Request::DeleteRange(delete) if !delete.range_end.is_empty()))
     }
 
     /// Whether it may add data.

@@ -25,6 +25,7 @@ mod list;
 pub mod measure;
 pub mod node;
 pub mod permissions;
+mod preview;
 pub mod recovery;
 pub mod snapshot;
 pub mod state;

@@ -154,7 +154,7 @@ impl<'a> Rights<'a> {
     }
 
     fn covers_lease(&self, kind: i32, id: i64) -> bool {
-        self.state.keys.of_lease(id).iter().all(|key| self.covers(kind, key, &[]))
+        self.state.keys.of_lease(id, &[]).all(|key| self.covers(kind, key, &[]))
     }
 
     /// Whether the permissions of this kind together leave no gap in the range.

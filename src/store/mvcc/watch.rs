@@ -13,7 +13,7 @@ use crate::api::{Event, ResponseHeader, WatchCreateRequest, WatchResponse, filte
 use crate::error::Error;
 use crate::state::{Change, Keys, Revision, in_range};
 use crate::watch_index::Due;
-pub use crate::watch_index::WatchIndex;
+pub use crate::watch_index::{Subscription, WatchIndex};
 
 /// The ID in a response that concerns no single watcher.
 pub const NO_WATCH: i64 = -1;

@@ -4,11 +4,12 @@
 //! from the history when its client has room for them.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use crate::api::Bytes;
 use crate::list::{List, Marked};
 use crate::state::{Keys, Revision};
+use crate::values::locked;
 
 const QUICK_CHANGES: usize = 1_000;
 
@@ -77,8 +78,43 @@ impl WatchIndex {
         self.0.try_lock().ok().filter(is_quick).map(|mut index| index.advance(keys)).is_some()
     }
 
+    /// Calls `wake` when a key in the range changes. [`Subscription::take`] lets it do so again.
+    pub fn subscribe(
+        &self,
+        start: &Bytes,
+        end: &Bytes,
+        wake: impl Fn() + Send + 'static,
+    ) -> Subscription {
+        let mut index = self.lock();
+        let stream = index.open(Box::new(wake));
+        index.add((stream, 0), start, end);
+        Subscription { index: self.clone(), stream, start: start.clone() }
+    }
+
     pub(crate) fn lock(&self) -> MutexGuard<'_, Index> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0)
+    }
+}
+
+/// A watcher that needs no events.
+pub struct Subscription {
+    index: WatchIndex,
+    stream: u64,
+    start: Bytes,
+}
+
+impl Subscription {
+    /// The first revision that may have changed its range since the last call.
+    pub fn take(&self) -> Option<Revision> {
+        self.index.lock().take_due(self.stream).pop_first().map(|(_, (first, _))| first)
+    }
+}
+
+impl Drop for Subscription {
+    fn drop(&mut self) {
+        let mut index = self.index.lock();
+        index.remove((self.stream, 0), &self.start);
+        index.close(self.stream);
     }
 }
 

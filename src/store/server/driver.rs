@@ -28,6 +28,8 @@ const LONGEST_SLEEP: Micros = Micros::from_millis(250);
 const SHORTEST_PAUSE: Micros = Micros::from_millis(200);
 /// How many records stay in memory for `laconic trace`.
 const RECENT_RECORDS: usize = 1 << 15;
+/// Freeing this many keys takes longer than handing them to another thread.
+const MANY_KEYS: usize = 1_000;
 /// A removed member may still have to answer the request that removed it.
 const LEAVE_AFTER: Micros = Micros::from_seconds(1);
 /// How long a member that stops waits for each of its last two syncs.
@@ -44,6 +46,7 @@ pub struct Driver {
     pub views: watch::Sender<Arc<View>>,
     pub writes: HashMap<RequestId, Client<Outcome>>,
     pub reads: HashMap<RequestId, Client<i64>>,
+    pub key_reads: HashMap<RequestId, Client<Option<Box<State>>>>,
     pub recent: VecDeque<Record>,
     /// The results of the jobs that this thread has done itself.
     pub at_once: Vec<Event>,
@@ -168,6 +171,9 @@ impl Driver {
                 drop(self.writes.insert(node.write_as(now, write, caller), reply))
             }
             Event::Read(query, reply) => drop(self.reads.insert(node.read(now, query), reply)),
+            Event::ReadKeys(request, reply) => {
+                drop(self.key_reads.insert(node.read_keys(now, request), reply))
+            }
             Event::Call(call) => call(node, now),
             Event::Link(member, state) => self.on_link(now, member, &state),
             Event::Ready => self.views.send_modify(|view| Arc::make_mut(view).is_ready = true),
@@ -243,9 +249,8 @@ impl Driver {
             }
         }
         if old.state.keys.age() != state.keys.age()
-            || old.state.keys.count() > 2 * state.keys.count() + 1
+            || old.state.keys.count() > state.keys.count() + MANY_KEYS
         {
-            // Freeing many versions takes time.
             tokio::task::spawn_blocking(move || drop(old));
         }
     }
@@ -277,8 +282,12 @@ impl Driver {
                 }
                 answer(client, result, true, timeline);
             }
-            Action::Read(id, result, timeline) => {
-                answer(self.reads.remove(&id), result, false, timeline)
+            Action::Read(id, result, timeline) => match self.key_reads.remove(&id) {
+                None => answer(self.reads.remove(&id), result, false, timeline),
+                client => answer(client, result.map(|_| None), false, timeline),
+            },
+            Action::ReadAhead(id, state, timeline) => {
+                answer(self.key_reads.remove(&id), Ok(Some(state)), false, timeline)
             }
             Action::Record(record) => {
                 if self.recent.len() == RECENT_RECORDS {

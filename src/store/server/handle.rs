@@ -1,10 +1,11 @@
 //! How other threads reach the driver.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use laconic_mvcc::Error;
-use laconic_mvcc::api::ResponseHeader;
+use laconic_mvcc::api::{Request, ResponseHeader};
 use laconic_mvcc::command::{Caller, Write};
 use laconic_mvcc::frame::Query;
 use laconic_mvcc::node::Node;
@@ -83,6 +84,8 @@ type Call = Box<dyn FnOnce(&mut Node, Micros) + Send>;
 pub enum Event {
     Write(Write, Option<Caller>, Client<Outcome>),
     Read(Option<Query>, Client<i64>),
+    /// The reply is the state that answers it, unless the view does.
+    ReadKeys(Arc<Request>, Client<Option<Box<State>>>),
     Call(Call),
     Link(Member, LinkState),
     Ready,
@@ -111,6 +114,8 @@ pub struct Handle {
     /// Signalled when the leader or the users change. Streams wait for this, not for every commit.
     pub rare_changes: watch::Sender<()>,
     pub watch_index: WatchIndex,
+    /// The highest revision that a read has seen before the view had it (rule R64).
+    pub shown_ahead: AtomicI64,
     pub request_timeout: Duration,
     pub passwords: Passwords,
     pub tokens: Tokens,
@@ -171,6 +176,21 @@ impl Handle {
     pub async fn linearizable(&self) -> Result<Arc<View>, Error> {
         self.ask(|reply| Event::Read(None, Client::current(reply))).await?;
         Ok(self.view())
+    }
+
+    /// The same for `request` alone. It returns a state only if the view is not recent enough.
+    pub async fn state_for(&self, request: Arc<Request>) -> Result<Option<Box<State>>, Error> {
+        let ahead = self.ask(|reply| Event::ReadKeys(request, Client::current(reply))).await?;
+        if let Some(state) = &ahead {
+            self.shown_ahead.fetch_max(state.keys.revision(), Ordering::SeqCst);
+        }
+        Ok(ahead)
+    }
+
+    /// Whether a client may have learnt of `revision` here, although the view lacks it.
+    pub fn is_ahead(&self, revision: i64) -> bool {
+        (1..=self.shown_ahead.load(Ordering::SeqCst)).contains(&revision)
+            && revision > self.views.borrow().state.keys.revision()
     }
 
     /// Whether a write to this member's disk is taking very long.

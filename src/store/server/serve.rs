@@ -121,6 +121,7 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<(), Failure>
         views: views.subscribe(),
         rare_changes: Default::default(),
         watch_index: Default::default(),
+        shown_ahead: Default::default(),
         request_timeout,
         passwords,
         tokens,
@@ -154,7 +155,7 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<(), Failure>
     tokio::spawn(announce(handle.clone()));
     tokio::spawn(stop::on_signal(handle.clone(), drained));
     tokio::spawn(stop::on_removal(handle.clone()));
-    let (writes, reads, recent, at_once) = Default::default();
+    let (writes, reads, key_reads, recent, at_once) = Default::default();
     let (leave_at, awake_at) = (Micros::NEVER, clock.now());
     Driver {
         node,
@@ -166,6 +167,7 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<(), Failure>
         views,
         writes,
         reads,
+        key_reads,
         recent,
         at_once,
         leave_at,

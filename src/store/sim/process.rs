@@ -124,7 +124,7 @@ impl Cluster {
         self.at_host(host, self.now, move |cluster| {
             let id = cluster.input(host, |node, now| match &call {
                 Call::Write(write) => node.write(now, write.clone()),
-                Call::Read(_) => node.read(now, None),
+                Call::Read(request) => node.read_keys(now, request.clone().into()),
                 Call::Query(query) => node.read(now, Some(*query)),
             });
             cluster.note(host, format_args!("request {id}: {call:?}"));
@@ -194,6 +194,12 @@ impl Cluster {
                 if let Some(asked) = self.answered(host, id, result, timeline) {
                     let state = self.node(host).state().clone();
                     self.judge.check_read(&asked, &state, result.expect("a read only times out"));
+                }
+            }
+            Action::ReadAhead(id, state, timeline) => {
+                self.count("reads that passed a deletion");
+                if let Some(asked) = self.answered(host, id, Ok(0), timeline) {
+                    self.judge.check_read(&asked, &state, 0);
                 }
             }
             Action::Record(record) => {

@@ -51,7 +51,7 @@ impl Node {
         self.syncing.entries += entries.len() as u64;
         self.syncing.bytes += entries.iter().map(|entry| entry.command.len() as u64).sum::<u64>();
         let release = self.applying.release.take_if(|(at, _)| self.now >= *at);
-        self.applying.is_busy = true;
+        (self.applying.is_busy, self.applying.since) = (true, self.now);
         self.actions.push(Action::Apply(Box::new(ApplyJob {
             state: self.state.clone(),
             entries,
@@ -67,7 +67,7 @@ impl Node {
 
     /// The last [`Action::Apply`] is done.
     pub fn on_applied(&mut self, now: Micros, applied: Applied) {
-        (self.now, self.applying.is_busy) = (now, false);
+        (self.now, self.applying.is_busy, self.applying.preview) = (now, false, None);
         if std::mem::take(&mut self.applying.is_overtaken) {
             return;
         }
@@ -178,6 +178,7 @@ impl Node {
         }
         self.state = snapshot.state.clone();
         self.applying.digests.clear();
+        self.applying.preview = None;
         (self.applying.is_overtaken, self.applying.release) = (self.applying.is_busy, None);
         self.syncing.installed = Some(snapshot);
         // The new log will never be synced up to a snapshot of the old one.

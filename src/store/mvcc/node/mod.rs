@@ -7,7 +7,8 @@
 //! 2. `leading` proposes it, and later notifies the followers of its commit.
 //! 3. `syncing` writes the log, and holds back messages until that is safe. `stalls` acts if the
 //!    disk takes too long.
-//! 4. `applying` starts an [`ApplyJob`], and answers the client with its result.
+//! 4. `applying` starts an [`ApplyJob`], and answers the client with its result. If that is
+//!    slow, `previewing` lets reads pass it.
 //!
 //! `turn` connects them to the core. `tuning` runs the controller, and `measuring` keeps the costs.
 
@@ -15,6 +16,7 @@ mod applying;
 mod leading;
 mod measuring;
 mod parts;
+mod previewing;
 mod requests;
 mod settings;
 mod stalls;

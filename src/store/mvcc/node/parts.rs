@@ -9,12 +9,14 @@ use serde::{Deserialize, Serialize};
 
 use super::settings::Settings;
 use super::timers::LeaseTimers;
+use crate::api::Request;
 use crate::apply::ApplyJob;
 use crate::control::{Batching, Delays, Plan, Timers};
 use crate::disk::WriteJob;
 use crate::error::Error;
 use crate::frame::{Ask, Query};
 use crate::measure::{Agreement, Awaited, Costs, Heavy, LeaderChange, Rounds, Timeline, Witness};
+use crate::preview::Preview;
 use crate::snapshot::Snapshot;
 use crate::state::{Outcome, RANKS, Revision, State};
 
@@ -40,6 +42,9 @@ pub enum Action {
     Written(RequestId, Result<Outcome, Error>, Timeline),
     /// A read or a query has finished. [`Node::state`] is now recent enough to answer it.
     Read(RequestId, Result<i64, Error>, Timeline),
+    /// A read of keys has finished before [`Node::state`] is recent enough. This state answers it,
+    /// but no other request (rule R64).
+    ReadAhead(RequestId, Box<State>, Timeline),
     /// Record a fact.
     Record(Record),
     /// Tell the operator what the controller has changed.
@@ -110,6 +115,10 @@ pub(super) struct Measures {
 #[derive(Debug, Default)]
 pub(super) struct Applying {
     pub is_busy: bool,
+    /// When the job in progress began.
+    pub since: Micros,
+    /// Set if that job keeps reads waiting.
+    pub preview: Option<Preview>,
     /// Whether a snapshot has replaced the state of the job in progress.
     pub is_overtaken: bool,
     pub digests: VecDeque<u64>,
@@ -186,6 +195,8 @@ pub(super) struct Pending {
     pub left_at: Option<Micros>,
     /// Set when the leader has answered this read.
     pub answered: Option<Agreement>,
+    /// What this read asks for, if a preview may answer it.
+    pub keys: Option<Arc<Request>>,
 }
 
 #[derive(Debug, Default)]

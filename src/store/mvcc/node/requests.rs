@@ -65,9 +65,9 @@ impl Node {
         let id = self.requests.last_id;
         let (client, request) = names(self.raft.member().0.into(), self.incarnation, id);
         self.record(Fact::Asked { client, request, operation });
-        self.requests
-            .pending
-            .insert(id, Pending { work, since: now, sent_in: None, left_at: None, answered: None });
+        let (sent_in, left_at, answered, keys) = Default::default();
+        let pending = Pending { work, since: now, sent_in, left_at, answered, keys };
+        self.requests.pending.insert(id, pending);
         if self.requests.pending.len() > MAX_PENDING || self.requests.bytes > MAX_PENDING_BYTES {
             self.fail(id, Error::TooManyRequests);
         } else {
@@ -190,7 +190,7 @@ impl Node {
         });
     }
 
-    fn finish(
+    pub(super) fn finish(
         &mut self,
         id: RequestId,
         outcome: AnswerKind,

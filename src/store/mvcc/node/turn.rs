@@ -96,6 +96,7 @@ impl Node {
         self.sync();
         self.apply();
         self.finish_reads();
+        self.finish_reads_ahead();
         self.is_in_step = false;
         std::mem::take(&mut self.actions)
     }
@@ -108,6 +109,7 @@ impl Node {
             self.sync_deadline(),
             self.stall_deadline(),
             self.apply_deadline(),
+            self.preview_deadline(),
         ];
         own.into_iter().fold(self.raft.deadline(), Micros::min)
     }

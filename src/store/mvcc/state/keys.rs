@@ -173,11 +173,11 @@ impl Keys {
         Ok(version.with_value(self.value(version)?))
     }
 
-    /// The keys attached to `lease`, in order.
-    pub fn of_lease(&self, lease: i64) -> Vec<Bytes> {
-        let (first, _) = self.leased.search(|version| version.lease() < lease);
-        let own = self.leased.iter(first..usize::MAX).take_while(|it| it.lease() == lease);
-        own.map(|version| Bytes::copy_from_slice(version.key())).collect()
+    /// The keys attached to `lease`, in order, from `start` on.
+    pub fn of_lease(&self, lease: i64, start: &[u8]) -> impl Iterator<Item = &[u8]> + use<'_> {
+        let (first, _) = self.leased.search(|it| (it.lease(), it.key()) < (lease, start));
+        let own = self.leased.iter(first..usize::MAX).take_while(move |it| it.lease() == lease);
+        own.map(Version::key)
     }
 
     /// The revision that a request for `asked` reads. Zero or less means the current one.

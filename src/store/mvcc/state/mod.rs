@@ -18,8 +18,9 @@ pub use keys::{Change, Keys, in_range};
 pub use members::{MAX_MEMBERS, Members, RANKS, Slot};
 pub(crate) use restorer::MAX_NUMBER;
 pub use restorer::Restorer;
+pub(crate) use txn::looks_back;
 
-use crate::api::{AlarmMember, AlarmRequest, Request, Response, alarm, alarm_action};
+use crate::api::{AlarmMember, AlarmRequest, Bytes, Request, Response, alarm, alarm_action};
 use crate::command::{Lease, Write};
 use crate::error::Error;
 use crate::values::Source;
@@ -115,7 +116,7 @@ impl State {
     /// Runs a request that writes. The inner error is that of a response which cannot be built.
     fn run(&mut self, request: &Request, is_asked: bool) -> Result<Result<Response, Error>, Error> {
         self.check_alarms(request.has_put())?;
-        let before = txn::looks_back(request).then(|| self.keys.clone());
+        let before = looks_back(request).then(|| self.keys.clone());
         let allowance = is_asked.then(|| Allowance::of(&self.keys)).ok_or(Error::Stopped);
         let (keys, leases) = (&mut self.keys, &self.leases);
         let mut txn = Txn { before: before.as_ref(), keys, leases, allowance };
@@ -175,14 +176,7 @@ impl State {
             Write::Grant(request) => {
                 self.grant(Lease { id: request.id, ttl: request.ttl, granted: self.index })?
             }
-            Write::Revoke(id) => {
-                self.check_alarms(false)?;
-                self.revoke(id)?;
-            }
-            Write::Expire(lease) if self.leases.get(&lease.id) == Some(&lease) => {
-                self.revoke(lease.id)?
-            }
-            Write::Expire(_) => return Err(Error::LeaseNotFound),
+            Write::Revoke(_) | Write::Expire(_) => self.revoke(&write, usize::MAX)?,
             Write::Alarm(request) => return Ok(Ok(Outcome::Alarms(self.alarm(&request)))),
             Write::AddMember(member) => Arc::make_mut(&mut self.members).add(member)?,
             Write::UpdateMember(member) => Arc::make_mut(&mut self.members).update(member)?,
@@ -206,9 +200,16 @@ impl State {
         Ok(())
     }
 
-    fn revoke(&mut self, id: i64) -> Result<(), Error> {
+    /// Applies a revocation or an expiry. It deletes at most `max_keys` of the lease's keys.
+    pub(crate) fn revoke(&mut self, write: &Write, max_keys: usize) -> Result<(), Error> {
+        let id = match write {
+            Write::Revoke(id) => self.check_alarms(false).map(|()| *id)?,
+            Write::Expire(lease) if self.leases.get(&lease.id) == Some(lease) => lease.id,
+            _ => return Err(Error::LeaseNotFound),
+        };
         self.leases.remove(&id).ok_or(Error::LeaseNotFound)?;
-        for key in self.keys.of_lease(id) {
+        let keys = self.keys.of_lease(id, &[]).take(max_keys).map(Bytes::copy_from_slice);
+        for key in Vec::from_iter(keys) {
             self.keys.delete(key);
         }
         self.keys.close_revision(Source::default());

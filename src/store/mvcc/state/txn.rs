@@ -25,7 +25,7 @@ pub(super) struct Txn<'a> {
 
 /// Whether `request` may need the earlier state after a write: to compare, or to fail and undo it.
 /// Other requests change the keys in place, without copying their nodes.
-pub(super) fn looks_back(request: &Request) -> bool {
+pub fn looks_back(request: &Request) -> bool {
     let Request::Txn(txn) = request else { return false };
     txn.success.iter().chain(&txn.failure).flat_map(|op| &op.request).any(|op| match op {
         Request::Range(range) => range.revision > 0,

@@ -13,5 +13,6 @@ mod version;
 pub(crate) use copier::Copier;
 pub(crate) use recent::{Home, Positions, Source, Values};
 pub use vault::Vault;
+pub(crate) use vault::locked;
 pub(crate) use version::{FileId, Numbers, Place};
 pub use version::{Revision, Version};

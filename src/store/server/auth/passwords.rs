@@ -2,13 +2,15 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use laconic_mvcc::Error;
 use laconic_mvcc::api::{Bytes, User};
 use laconic_store_budget::printable;
 use tokio::sync::Semaphore;
+
+use crate::account::locked;
 
 /// etcd's default.
 const DEFAULT_COST: u32 = 10;
@@ -26,10 +28,6 @@ pub struct Passwords {
     /// Half of the processors, so that logins never starve the log or other clients.
     threads: Arc<Semaphore>,
     failures: Arc<Mutex<Failures>>,
-}
-
-fn locked(failures: &Mutex<Failures>) -> MutexGuard<'_, Failures> {
-    failures.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Passwords {

@@ -7,6 +7,8 @@ use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
 use laconic_mvcc::permissions::Need;
 use laconic_mvcc::state::{Keys, Revision, in_range};
+use laconic_mvcc::watch::Subscription;
+use tokio::sync::Notify;
 
 use super::access::{self, CREDENTIALS, Credentials};
 use super::call::{Requests, Responses};
@@ -52,6 +54,27 @@ impl Queue {
         let found =
             keys.history(seen + 1).find(|it| in_range(it.new.key(), &self.start, &self.end));
         found.map_or(keys.revision(), |change| change.new.revision())
+    }
+}
+
+/// Waits for changes of a range. Other commits do not wake it (rule R62).
+struct Changes(Subscription, Arc<Notify>);
+
+impl Changes {
+    fn of(handle: &Handle, start: &Bytes, end: &Bytes) -> Changes {
+        let woken = Arc::new(Notify::new());
+        let waker = woken.clone();
+        Changes(handle.watch_index.subscribe(start, end, move || waker.notify_one()), woken)
+    }
+
+    /// The first revision that may have changed the range since the last call.
+    async fn next(&self) -> Revision {
+        loop {
+            match self.0.take() {
+                Some(first) => return first,
+                None => self.1.notified().await,
+            }
+        }
     }
 }
 
@@ -116,7 +139,7 @@ pub async fn campaign(
     handle: Arc<Handle>,
     request: CampaignRequest,
 ) -> Result<CampaignResponse, Error> {
-    let (queue, mut views) = (Queue::of(&request.name), handle.views.clone());
+    let queue = Queue::of(&request.name);
     access::require(&handle, queue.need()).await?;
     let own = enqueue(&handle, request).await?;
     let mut withdrawal = Withdrawal(Some((handle.clone(), CREDENTIALS.get(), delete(&own))));
@@ -124,9 +147,10 @@ pub async fn campaign(
         let Some(other) = queue.before(&handle.view().state.keys, own.create_revision) else {
             break;
         };
-        let left =
-            views.wait_for(|view| !exists(&view.state.keys, &other.key, other.create_revision));
-        left.await.map_err(|_| Error::Stopped)?;
+        let changes = Changes::of(&handle, &other.key, &Bytes::new());
+        while exists(&handle.view().state.keys, &other.key, other.create_revision) {
+            changes.next().await;
+        }
     }
     let keys = &handle.linearizable().await?.state.keys;
     withdrawal.0 = None;
@@ -181,12 +205,18 @@ pub async fn observe(
     let Some(name) = requests.next().await else { return Ok(()) };
     let queue = Queue::of(&name);
     access::require(&handle, queue.need()).await?;
+    let mut rare_changes = handle.rare_changes.subscribe();
+    let (changes, mut sent) = (Changes::of(&handle, &queue.start, &queue.end), None);
     let mut seen = handle.linearizable().await?.state.keys.revision() - 1;
-    let (mut views, mut sent) = (handle.views.clone(), None);
     loop {
+        while seen == handle.view().state.keys.revision() {
+            tokio::select! {
+                first = changes.next() => seen = seen.max(first - 1),
+                _ = rare_changes.changed() => break,
+            }
+        }
         let kv = {
-            let newer = views.wait_for(|view| view.state.keys.revision() > seen);
-            let view = newer.await.map_err(|_| Error::Stopped)?.clone();
+            let view = handle.view();
             access::check_again(&handle, &view.state, queue.need())?;
             seen = queue.next_change(&view.state.keys, seen);
             queue.first(&view.state.keys, seen)?

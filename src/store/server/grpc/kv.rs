@@ -83,18 +83,19 @@ async fn execute(handle: &Handle, request: Request) -> Result<Response, Error> {
         return Ok(response);
     }
     // A transaction with only comparisons is linearizable too.
+    let is_local = |range: &RangeRequest| range.serializable && !handle.is_ahead(range.revision);
     let is_serializable = request.any(|_| true)
-        && !request.any(|part| matches!(part, Request::Range(range) if !range.serializable));
-    if !is_serializable {
-        if handle.view().is_learner(handle.identity.member_id) {
-            return Err(Error::NotForLearner);
-        }
-        handle.linearizable().await?;
+        && !request.any(|part| matches!(part, Request::Range(range) if !is_local(range)));
+    if !is_serializable && handle.view().is_learner(handle.identity.member_id) {
+        return Err(Error::NotForLearner);
     }
+    let request = Arc::new(request);
+    let ahead = if is_serializable { None } else { handle.state_for(request.clone()).await? };
     let caller = access::require(handle, Need::Keys(&request)).await?;
-    let is_one_key = matches!(&request, Request::Range(range) if range.range_end.is_empty());
+    let is_one_key = matches!(&*request, Request::Range(range) if range.range_end.is_empty());
     let account = account::current();
     let read = move |state: &State| {
+        let state = ahead.as_deref().unwrap_or(state);
         state.permit(caller.as_ref(), Need::Keys(&request))?;
         let response = state.read(&request)?;
         account.inspect(|it| account::note_read(&mut it.served(), &request, &response));

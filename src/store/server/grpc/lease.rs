@@ -85,7 +85,8 @@ pub async fn time_to_live(
     let Some(lease) = state.leases.get(&id).filter(|_| ttl >= 0) else {
         return Ok(LeaseTimeToLiveResponse { header, id, ttl: -1, ..Default::default() });
     };
-    let keys = if request.keys { state.keys.of_lease(id) } else { Vec::new() };
+    let keys = state.keys.of_lease(id, &[]).take_while(|_| request.keys);
+    let keys = keys.map(Bytes::copy_from_slice).collect();
     Ok(LeaseTimeToLiveResponse { header, id, ttl, granted_ttl: lease.ttl, keys })
 }
 

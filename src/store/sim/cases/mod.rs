@@ -3,6 +3,7 @@
 mod costs;
 mod explaining;
 mod leases;
+mod previews;
 mod recovery;
 mod requests;
 mod script;

@@ -6,8 +6,8 @@ use crate::case::Case;
 fn random_clusters_survive_random_faults() {
     let run = |seed| Case::draw(seed).run().unwrap_or_else(|one| panic!("seed {seed}: {one:?}"));
     let runs: Vec<_> = (1..=20).map(run).collect();
-    for name in ["snapshots installed", "leases expired", "ranks reused", "watch events", "strains"]
-    {
+    let of_faults = ["snapshots installed", "leases expired", "ranks reused", "strains"];
+    for name in of_faults.into_iter().chain(["watch events", "reads that passed a deletion"]) {
         assert!(runs.iter().any(|counts| counts.get(name) > Some(&0)), "no {name}");
     }
 }

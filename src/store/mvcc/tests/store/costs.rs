@@ -57,6 +57,25 @@ fn r62_a_put_wakes_only_the_streams_that_watch_its_key() {
 }
 
 #[test]
+fn r62_a_lock_is_woken_only_by_the_key_that_it_waits_for() {
+    let (mut state, index, woken) =
+        (filled(1), WatchIndex::default(), Arc::<AtomicUsize>::default());
+    let counter = woken.clone();
+    let waiter = index.subscribe(&key(7), &Bytes::new(), move || _ = counter.fetch_add(1, Relaxed));
+    let mut woken_after = |number| {
+        put(&mut state, number);
+        index.advance(&state.keys);
+        woken.load(Relaxed)
+    };
+    assert_eq!([6, 7, 7].map(&mut woken_after), [0, 1, 1]);
+    assert_eq!([waiter.take(), waiter.take()], [Some(4), None]);
+    assert_eq!([8, 7].map(&mut woken_after), [1, 2]);
+    waiter.take();
+    drop(waiter);
+    assert_eq!(woken_after(7), 2);
+}
+
+#[test]
 fn r62_an_idle_watcher_outlasts_a_compaction() {
     let mut state = filled(1);
     let mut stream = Watchers::new(&WatchIndex::default(), 1 << 20, || ());
