@@ -56,3 +56,8 @@ def disk_megabytes(member: Member) -> float:
         with contextlib.suppress(FileNotFoundError):
             total += file.stat().st_size
     return total / 1e6
+
+
+def cell(etcd: float, ours: float) -> str:
+    shown = [f"{figure:,.0f}" if figure >= 100 else f"{figure:.3g}" for figure in (etcd, ours)]
+    return f"{shown[0]} / {shown[1]} ({ours / etcd:.2f})" if etcd else ""

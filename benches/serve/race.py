@@ -8,7 +8,17 @@ import statistics
 import sys
 import time
 
-from driving import QUOTA, Figures, cpu_seconds, new_lab, own_megabytes, result, start, written
+from driving import (
+    QUOTA,
+    Figures,
+    cell,
+    cpu_seconds,
+    new_lab,
+    own_megabytes,
+    result,
+    start,
+    written,
+)
 
 from members import Member, Store, isolate
 
@@ -80,11 +90,6 @@ def bare_sync() -> float:
             os.fdatasync(file.fileno())
             times.append(time.perf_counter() - began)
         return statistics.median(times) * 1e3
-
-
-def cell(etcd: float, ours: float) -> str:
-    shown = [f"{figure:,.0f}" if figure >= 100 else f"{figure:.3g}" for figure in (etcd, ours)]
-    return f"{shown[0]} / {shown[1]} ({ours / etcd:.2f})" if etcd else ""
 
 
 def main() -> None:
