@@ -36,6 +36,7 @@ def main() -> None:
                 others[0].restart()
         for row in map(result, clients):
             print(f"{row['rate']:.0f} writes a second, {row['errors']:.0f} failed")
+            assert row["errors"] < row["done"] / 1_000, "the load was not served"
     third = len(samples) // 3
     for place, name in enumerate(["own memory, MB", "open files", "disk, MB"]):
         parts = samples[:third], samples[third : 2 * third], samples[2 * third :]
