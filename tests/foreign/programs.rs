@@ -76,11 +76,14 @@ fn two_candidates_whose_requests_alternate_are_no_storm() {
 #[test]
 fn resends_to_a_dead_follower_are_not_the_whole_log() {
     let mut datagrams = datagrams_of("hasty");
-    let is_long = |sent: &&Datagram| sent.body["es"].as_array().is_some_and(|it| it.len() >= 5);
-    let mut resend = datagrams.iter().rfind(is_long).unwrap().clone();
-    resend.at = datagrams.last().unwrap().at;
-    datagrams.extend(vec![resend; 10 * datagrams.len()]);
-    assert!(suggest(&datagrams, REPLICAS).lexicon.message.iter().all(|form| !form.whole_log));
+    let is_long = |sent: &&Datagram| sent.body["es"].as_array().is_some_and(|it| it.len() == 5);
+    let mut resend = datagrams.iter().find(is_long).unwrap().clone();
+    datagrams.truncate(300);
+    resend.at = datagrams[299].at;
+    datagrams.extend(vec![resend; 3_000]);
+    let forms = suggest(&datagrams, REPLICAS).lexicon.message;
+    let append = forms.iter().find(|form| form.entries.is_some()).unwrap();
+    assert!(!append.whole_log && append.index.is_some(), "{append:?}");
 }
 
 /// A saving counts only messages that were sent and would disappear: no replies that were never
