@@ -219,7 +219,7 @@ fn a_second_leader_where_logs_are_truncated_and_snapshots_installed() {
 }
 
 #[test]
-#[ignore = "slow; run by .ci/run"]
+#[ignore = "slow: tests/model/README.md"]
 fn medium_bounds_with_snapshots() {
     let all = [
         Bounds { snapshots: 2, proposals: 2, ..with_a_snapshot() },
@@ -271,13 +271,13 @@ fn check_two_puts(fan_out: FanOut) {
 
 /// Apart from the others, since it has half of all their states.
 #[test]
-#[ignore = "takes minutes; run by .ci/run"]
+#[ignore = "takes minutes: tests/model/README.md"]
 fn medium_bounds_where_appends_are_broadcast() {
     check_two_puts(Broadcast);
 }
 
 #[test]
-#[ignore = "takes minutes; run by .ci/run"]
+#[ignore = "takes minutes: tests/model/README.md"]
 fn medium_bounds() {
     [Star, Thrifty, Chain].into_iter().for_each(check_two_puts);
     for fan_out in [Star, Thrifty, Chain] {
@@ -293,7 +293,7 @@ fn medium_bounds() {
 }
 
 #[test]
-#[ignore = "takes minutes; run by .ci/run"]
+#[ignore = "takes minutes: tests/model/README.md"]
 fn medium_bounds_where_replicas_die_and_come_back() {
     let one = check(&Bounds { restarts: 1, ..from_a_leader(Thrifty) });
     must_have_happened(&one, &[Seen::LeaderRestarted, Seen::TwoLeaders], &ANOTHER_LEADER_MARKS);
