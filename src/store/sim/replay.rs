@@ -60,7 +60,13 @@ impl Replay {
     /// # Errors
     /// What went wrong, such as a cluster without a leader.
     pub fn run(&self, settings: Settings) -> Result<Replayed, String> {
-        catch(|| self.run_on(&mut self.cluster(0, settings)))
+        catch(|| {
+            let mut cluster = self.cluster(0, settings);
+            // Writes wait for company only after two have overlapped. The first pass teaches the
+            // controller that, as the load before the observed period would have.
+            self.run_on(&mut cluster);
+            self.run_on(&mut cluster)
+        })
     }
 
     /// A cluster that is ready for the requests.
