@@ -84,7 +84,7 @@ type Call = Box<dyn FnOnce(&mut Node, Micros) + Send>;
 pub enum Event {
     Write(Write, Option<Caller>, Client<Outcome>),
     Read(Option<Query>, Client<i64>),
-    /// The reply is the state that answers it, unless the view does.
+    /// A linearizable read. The reply is a state to read from, or `None` to read from the view.
     ReadKeys(Arc<Request>, Client<Option<Box<State>>>),
     Call(Call),
     Link(Member, LinkState),
@@ -187,7 +187,7 @@ impl Handle {
         Ok(ahead)
     }
 
-    /// Whether a client may have learnt of `revision` here, although the view lacks it.
+    /// Whether a preview has reached `revision`, but the view has not yet.
     pub fn is_ahead(&self, revision: i64) -> bool {
         (1..=self.shown_ahead.load(Ordering::SeqCst)).contains(&revision)
             && revision > self.views.borrow().state.keys.revision()
