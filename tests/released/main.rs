@@ -10,12 +10,24 @@
 #[path = "3281029/api.rs"]
 #[rustfmt::skip]
 mod api_3281029;
+#[cfg(all(feature = "lab", feature = "serve", feature = "top"))]
+#[path = "9fc8b99/api.rs"]
+#[rustfmt::skip]
+mod api_9fc8b99;
+#[cfg(feature = "serve")]
+#[path = "../program/cluster/client.rs"]
+mod client;
 mod durable;
 mod examples;
 mod library;
 mod library_c8273dd;
 #[cfg(feature = "serve")]
+#[path = "../program/cluster/member.rs"]
+mod member;
+#[cfg(feature = "serve")]
 mod served;
+#[cfg(feature = "serve")]
+mod served_9fc8b99;
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -60,6 +72,15 @@ fn unpacked(path: &Path) -> Vec<u8> {
     let mut bytes = Vec::new();
     GzDecoder::new(fs::File::open(path).unwrap()).read_to_end(&mut bytes).unwrap();
     bytes
+}
+
+/// Creates the folder `to` with the unpacked files of `from`.
+#[cfg(feature = "serve")]
+fn unpack(from: &Path, to: &Path) {
+    fs::create_dir(to).unwrap();
+    for file in fs::read_dir(from).unwrap().map(|entry| entry.unwrap().path()) {
+        fs::write(to.join(file.file_stem().unwrap()), unpacked(&file)).unwrap();
+    }
 }
 
 fn laconic(arguments: &[&str]) -> Output {

@@ -3,33 +3,20 @@
 //! Each cluster got puts, a lease, a transaction, a deletion and a compaction. `expected.json` has
 //! what that program answered before it stopped.
 
-#[path = "../program/cluster/client.rs"]
-mod client;
-#[path = "../program/cluster/member.rs"]
-mod member;
-
 use std::fs::{self, File};
-use std::path::Path;
 
 use laconic_mvcc::api::{LeaseLeasesResponse, MembersResponse};
 use rustix::fs::{FlockOperation, flock};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::{of, read_json, unpacked};
-use client::Client;
-use member::{Member, free_address};
+use crate::client::Client;
+use crate::member::{Member, free_address};
+use crate::{of, read_json, unpack, unpacked};
 
 const COMMIT: &str = "3281029";
 /// The revision to which each cluster was compacted.
 const COMPACTED: i64 = 10;
-
-fn unpack(from: &Path, to: &Path) {
-    fs::create_dir(to).unwrap();
-    for file in fs::read_dir(from).unwrap().map(|entry| entry.unwrap().path()) {
-        fs::write(to.join(file.file_stem().unwrap()), unpacked(&file)).unwrap();
-    }
-}
 
 fn keys_at(client: &Client, revision: i64) -> Vec<String> {
     let lines = client.all(revision).kvs.into_iter().map(|kv| {

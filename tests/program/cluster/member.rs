@@ -54,13 +54,18 @@ impl Member {
 
     /// Connects once the member is ready.
     pub fn client(&mut self) -> Client {
+        Client::connect(self.address_when_ready())
+    }
+
+    /// Waits until the member is ready, and returns the address for its clients.
+    pub fn address_when_ready(&mut self) -> &str {
         let began = Instant::now();
         while !fs::read_to_string(&self.log).unwrap().contains("ready to serve") {
             let status = self.child.as_mut().unwrap().try_wait().unwrap();
             assert!(status.is_none() && began.elapsed() < PATIENCE, "not ready: {status:?}");
             std::thread::sleep(Duration::from_millis(20));
         }
-        Client::connect(&self.address)
+        &self.address
     }
 
     /// Returns the exit status.

@@ -1,0 +1,145 @@
+//! The data folders, the backup and the live budget that `9fc8b99` wrote.
+//!
+//! Each store got users and roles, values of up to 1 MB, leases and a compaction. `answers.json`
+//! has requests to the JSON gateway, and what that program answered before it stopped. A password
+//! is its user's name in capitals.
+
+use std::fs;
+use std::io::{Read, Write};
+use std::net::TcpStream;
+
+use flate2::Crc;
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use crate::member::{Member, PATIENCE, free_address};
+use crate::{assert_agrees, of, read_json, told, unpack, unpacked};
+
+const COMMIT: &str = "9fc8b99";
+/// `answers.json` has only the length and the checksum of a longer text.
+const MAX_TEXT_BYTES: usize = 100;
+
+/// Sends a request to the gateway. Returns the HTTP status and the answer.
+fn post(address: &str, path: &str, token: Option<&str>, request: &Value) -> (u64, Value) {
+    let body = request.to_string();
+    let mut head = format!("POST /v3/{path} HTTP/1.0\r\nContent-Length: {}\r\n", body.len());
+    if let Some(token) = token {
+        head += &format!("Authorization: {token}\r\n");
+    }
+    let mut stream = TcpStream::connect(address).unwrap();
+    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.write_all(format!("{head}\r\n{body}").as_bytes()).unwrap();
+
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    let (head, body) = response.split_once("\r\n\r\n").unwrap();
+    let status = head.split(' ').nth(1).unwrap().parse().unwrap();
+    (status, serde_json::from_str(body).unwrap())
+}
+
+fn post_as(user: &str, address: &str, path: &str, request: &Value) -> (u64, Value) {
+    let login = json!({"name": user, "password": user.to_uppercase()});
+    let (status, answer) = post(address, "auth/authenticate", None, &login);
+    assert_eq!(status, 200, "{user}: {answer}");
+    post(address, path, answer["token"].as_str(), request)
+}
+
+/// Shortens long texts, and removes what depends on the member or on the time.
+fn normalise(answer: &mut Value) {
+    match answer {
+        Value::Object(fields) => {
+            fields.remove("TTL");
+            if let Some(header) = fields.get_mut("header") {
+                *header = json!({"revision": header["revision"]});
+            }
+            fields.values_mut().for_each(normalise);
+        }
+        Value::Array(items) => items.iter_mut().for_each(normalise),
+        Value::String(text) if text.len() > MAX_TEXT_BYTES => {
+            let mut crc = Crc::new();
+            crc.update(text.as_bytes());
+            *text = format!("{} bytes, CRC {:08x}", text.len(), crc.sum());
+        }
+        _ => {}
+    }
+}
+
+fn assert_same_answers(member: &mut Member, case: &str) {
+    let address = member.address_when_ready();
+    let rows = read_json(COMMIT, &format!("served/{case}/answers.json"));
+    let rows = rows.as_array().unwrap();
+    assert!(!rows.is_empty());
+    for row in rows {
+        let (user, path) = (row["user"].as_str().unwrap(), row["path"].as_str().unwrap());
+        let (status, mut answer) = post_as(user, address, path, &row["request"]);
+        normalise(&mut answer);
+        assert_eq!(row["status"], status, "{row}: {answer}");
+        assert_eq!(row["answer"], answer, "{user}: {path} {}", row["request"]);
+    }
+}
+
+/// Checks the data. Then today's program rewrites the files and crashes, and the data is checked
+/// again. Last, the store must accept a write.
+fn check_and_continue(member: &mut Member, case: &str) {
+    assert_same_answers(member, case);
+    let cleaned =
+        post_as("root", member.address_when_ready(), "maintenance/defragment", &json!({}));
+    assert_eq!(cleaned.0, 200, "{cleaned:?}");
+    member.stop(Signal::KILL);
+    member.start_again();
+    assert_same_answers(member, case);
+
+    // The key is `late/`, which the last change of roles has allowed.
+    let put = json!({"key": "bGF0ZS8="});
+    let (_, answer) = post_as("app", member.address_when_ready(), "kv/put", &put);
+    assert_eq!(answer["header"]["revision"], "22", "{answer}");
+}
+
+fn open(case: &str, name: &str) {
+    let folder = tempfile::tempdir().unwrap();
+    unpack(&of(COMMIT, &format!("served/{case}/data")), &folder.path().join(name));
+    check_and_continue(&mut Member::start(folder.path(), name, &free_address(), &[]), case);
+}
+
+#[test]
+fn the_folder_of_a_killed_member_with_only_a_log_opens() {
+    open("log", "m1");
+}
+
+/// Its values are in the log, and in a file that a clean-up wrote. Entries follow its snapshot.
+#[test]
+fn the_folder_of_a_killed_member_with_a_snapshot_opens() {
+    open("cleaned", "m1");
+}
+
+#[test]
+fn a_folder_that_was_restored_from_a_backup_opens() {
+    open("restored", "m1");
+}
+
+/// `m2` joined, got a snapshot, and stayed when the founder was removed.
+#[test]
+fn a_folder_after_a_membership_change_opens() {
+    open("joined", "m2");
+}
+
+#[test]
+fn a_backup_restores() {
+    let folder = tempfile::tempdir().unwrap();
+    let backup = folder.path().join("backup");
+    fs::write(&backup, unpacked(&of(COMMIT, "served/backup/backup.gz"))).unwrap();
+    let flags = ["--restore", backup.to_str().unwrap()];
+    check_and_continue(&mut Member::start(folder.path(), "m1", &free_address(), &flags), "backup");
+}
+
+/// `laconic budget --endpoints URL --out run` saved it from three members.
+#[test]
+fn a_saved_live_budget_has_the_same_figures() {
+    let run = of(COMMIT, "budget/run").display().to_string();
+    let report = serde_json::from_str(&told(&["budget", &run, "--format", "json"])).unwrap();
+    assert_agrees(&read_json(COMMIT, "budget/report.json"), &report, "live");
+    for format in ["text", "markdown", "html"] {
+        assert!(told(&["budget", &run, "--format", format]).contains("/config/"), "{format}");
+    }
+    assert!(told(&["budget", "diff", &run, &run]).contains("syncs"));
+}
