@@ -1,6 +1,6 @@
 # Alerts for production. They wait for minutes, so that brief problems do not page anyone. For
 # simulator runs, which last half a minute, load laconic.alerts-fast.yml instead, but never
-# both. A test checks that only the times differ. Both need laconic.rules.yml.
+# both. That file is generated from this one. Both need laconic.rules.yml.
 #
 # runbook_url is relative to this repository, wherever you serve it. __dashboardUid__ and
 # __panelId__ let Grafana link an alert to its panel.

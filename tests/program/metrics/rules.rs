@@ -85,15 +85,44 @@ fn every_rule_keeps_the_clusters_of_every_job_apart() {
     }
 }
 
+/// The text of the alerts for simulator runs. They differ from those for operations only in times.
+fn fast_alerts() -> String {
+    let head = "\
+# Generated from laconic.alerts.yml by `UPDATE=1 cargo test --test program fast_alerts`.
+# Alerts for simulator runs, which last half a minute. They fire within seconds. In production load
+# laconic.alerts.yml instead, never both. That file also explains the annotations.
+
+";
+    let slow = read(ALERTS);
+    let mut fast = head.to_owned();
+    let mut alert = "";
+    for line in slow[slow.find("groups:").unwrap()..].lines() {
+        if let Some(name) = line.trim().strip_prefix("- alert: ") {
+            alert = name;
+        }
+        fast += &match line.split_once("for: ") {
+            Some((indent, wait)) if indent.trim().is_empty() => {
+                // A follower that restarts in a run gets time to catch up.
+                let is_long = wait == "15m" || alert == "LaconicLag";
+                format!("{indent}for: {}", if is_long { "10s" } else { "5s" })
+            }
+            _ => line.replace("15m", "1m"),
+        };
+        fast.push('\n');
+    }
+    fast
+}
+
 #[test]
-fn the_fast_alerts_are_those_for_operations_but_for_their_times() {
-    let without_times = |file: &str| -> String {
-        let text = read(file);
-        let rules = &text[text.find("groups:").unwrap()..];
-        let lines = rules.lines().filter(|line| !line.trim().starts_with("for: "));
-        lines.map(|line| line.replace("15m", "1m") + "\n").collect()
-    };
-    assert_eq!(without_times(ALERTS), without_times(FAST_ALERTS));
+fn the_fast_alerts_are_generated_from_those_for_operations() {
+    if std::env::var_os("UPDATE").is_some() {
+        fs::write(folder().join(FAST_ALERTS), fast_alerts()).unwrap();
+    }
+    assert_eq!(read(FAST_ALERTS), fast_alerts(), "UPDATE=1 rewrites {FAST_ALERTS}");
+}
+
+#[test]
+fn alerts_for_operations_wait_for_minutes_and_the_others_for_seconds() {
     let seconds = |rule: &Rule| {
         let text = rule.keys.get("for").map_or("0s", String::as_str);
         let (number, unit) = text.split_at(text.len() - 1);
