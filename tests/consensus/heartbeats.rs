@@ -15,6 +15,8 @@ use crate::cluster::{Cluster, Fate, Flight, course, ms};
 
 /// A death is to be noticed within this time.
 const TARGET: Micros = Micros(1_300_000);
+/// Under loss, the controller sends at most this share of the messages of Chen's procedure.
+const MAX_SHARE_OF_CHEN: f64 = 0.4;
 /// The static profile is wrong often enough that this many hours suffice.
 const MAX_STATIC_HOURS: u64 = 12;
 
@@ -119,7 +121,7 @@ fn dynatune(count: u8, loss: f64) -> Behaviour {
 
 #[test]
 #[ignore = "takes minutes in a release build"]
-fn heartbeats_of_the_controller_and_its_rivals() {
+fn the_controller_meets_the_target_with_fewer_heartbeats_than_its_rivals() {
     let adaptive = Tuning { control: Control::Adaptive, message_price_us: 500, ..course() };
     println!("messages a second / detection in s / wrong elections a day");
     println!("  n  loss  round trip   controller, course, Chen, Dynatune");
@@ -144,8 +146,12 @@ fn heartbeats_of_the_controller_and_its_rivals() {
         });
         let (percent, trip) = (loss * 100.0, one_way.0 as f64 / 500.0);
         println!("  {count}  {percent:3.0} %  {trip:7.1} ms   {}", text.join("  "));
-        behaviours[0].messages_per_second / behaviours[2].messages_per_second
+        let [controller, _, chen, _] = behaviours;
+        assert!(controller.detection <= TARGET.as_seconds(), "{count}, {loss}, {one_way:?}");
+        // Without loss, Chen's procedure is close to the minimum.
+        if loss > 0.0 { controller.messages_per_second / chen.messages_per_second } else { 0.0 }
     };
     let worst = cells.into_par_iter().map(row).reduce(|| 0.0, f64::max);
-    println!("at most {:.0} % of Chen's messages", worst * 100.0);
+    println!("under loss, at most {:.0} % of Chen's messages", worst * 100.0);
+    assert!(worst <= MAX_SHARE_OF_CHEN);
 }

@@ -305,7 +305,6 @@ fn times_from_1970_and_clocks_that_jump_cost_nothing() {
     ] {
         let output = import(text.as_bytes(), &run);
         assert!(output.status.success(), "{name}: {}", String::from_utf8_lossy(&output.stderr));
-        let began = std::time::Instant::now();
         let report = budget(&run);
         let counts = (&report["run"]["messages"], &report["run"]["puts"]);
         assert_eq!(counts, (&161.into(), &40.into()), "{name}");
@@ -321,17 +320,18 @@ fn times_from_1970_and_clocks_that_jump_cost_nothing() {
             &["records", "--as", "message-log"],
             &["postmortem"],
         ] {
-            // An allocation beyond this limit fails.
-            let limited = format!("ulimit -v 2000000; exec \"$0\" {} {}", words[0], run.display());
+            // A table of the time in between exceeds the memory, and a loop over it the CPU time.
+            let limits = "ulimit -v 2000000; ulimit -t 60";
+            let limited = format!("{limits}; exec \"$0\" {} {}", words[0], run.display());
             let mut command = Command::new("sh");
             command.args(["-c", &(limited + " \"$@\""), env!("CARGO_BIN_EXE_laconic")]);
             let output = command.args(&words[1..]).output().unwrap();
-            let is_done = output.status.success() || words[0] == "postmortem";
             let errors = String::from_utf8_lossy(&output.stderr);
-            assert!(is_done && !errors.contains("panicked"), "{name}: {words:?}: {errors}");
+            let finds_nothing = words[0] == "postmortem";
+            let status = if finds_nothing { 2 } else { 0 };
+            assert_eq!(output.status.code(), Some(status), "{name}: {words:?}: {errors}");
+            assert_eq!(errors.contains("no failure found"), finds_nothing, "{name}: {errors}");
             assert!(output.stdout.len() < 100_000_000, "{name}: {words:?}");
         }
-        // None of these loops over the time in between.
-        assert!(began.elapsed().as_secs() < 60, "{name}");
     }
 }

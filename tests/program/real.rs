@@ -13,6 +13,8 @@ use laconic::sim::real::{RealError, RealOptions, RealRun, run};
 use laconic::sim::scenario::{Event, EventKind, Scenario};
 use tempfile::TempDir;
 
+use crate::workdir::PATIENCE;
+
 /// A folder with the program in it, under the course's name.
 struct Bench(TempDir);
 
@@ -179,7 +181,7 @@ fn is_soon_gone(pid: &str) -> bool {
         state.is_empty() || state.contains(") Z ")
     };
     let start = Instant::now();
-    while !is_gone() && start.elapsed() < Duration::from_secs(20) {
+    while !is_gone() && start.elapsed() < PATIENCE {
         std::thread::sleep(Duration::from_millis(10));
     }
     is_gone()

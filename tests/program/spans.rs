@@ -12,8 +12,10 @@ use laconic::archive::read_records;
 use laconic::raft::Event;
 use laconic::record::{Fact, Record, request_id};
 use rustix::process::{Pid, Signal, kill_process};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tempfile::TempDir;
+
+use crate::workdir::PATIENCE;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_laconic");
 const NAMES: [&str; 7] = ["receive", "decode", "step", "apply", "answer", "encode", "send"];
@@ -261,7 +263,7 @@ fn a_file_that_is_torn_is_drawn_up_to_there_and_a_foreign_one_is_named() {
 /// SIGTERM ends it.
 fn serve(environment: &[(&str, &Path)], meanwhile: impl FnOnce(&UdpSocket)) -> (Output, Duration) {
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-    socket.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
+    socket.set_read_timeout(Some(PATIENCE)).unwrap();
     let port = socket.local_addr().unwrap().port().to_string();
     let mut command = Command::new(PROGRAM);
     command.args(["replica", &port, "0001", "0000", "0002"]).env_remove("LACONIC_LOG");
@@ -291,7 +293,17 @@ fn sigterm_leaves_a_whole_file() {
         for _ in 0..200 {
             socket.send(b"{\"type\": \"nothing\"}").unwrap();
         }
-        std::thread::sleep(Duration::from_millis(300));
+        // The answer to a later request shows that the replica has read them all.
+        let get = json!({"src": "0100", "dst": "0001", "leader": "FFFF", "type": "get",
+            "MID": "last", "key": "k"});
+        socket.send(get.to_string().as_bytes()).unwrap();
+        let mut bytes = [0; 1_000];
+        loop {
+            let length = socket.recv(&mut bytes).unwrap();
+            if serde_json::from_slice::<Value>(&bytes[..length]).unwrap()["MID"] == "last" {
+                break;
+            }
+        }
     });
     println!("exited after {took:?}");
     assert!(output.status.success(), "{output:?}");
@@ -311,7 +323,7 @@ fn spans_are_written_while_the_replica_runs() {
         let start = Instant::now();
         let written = || fs::read_to_string(&file).unwrap_or_default();
         while !written().contains("\"kind\":\"garbage\"") {
-            assert!(start.elapsed() < Duration::from_secs(20), "no span was written");
+            assert!(start.elapsed() < PATIENCE, "no span was written");
             std::thread::sleep(Duration::from_millis(20));
         }
         // A buffer that is only written when it is full would have written twice as much.

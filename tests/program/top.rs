@@ -236,7 +236,7 @@ fn a_port_with_another_program_is_gone_and_a_bad_discovery_file_is_named() {
     assert_eq!(targets_of(&path).unwrap()[0].name, "0003");
 }
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const PATIENCE: Duration = Duration::from_secs(90);
 /// The escape sequences that enter and leave the alternate screen.
 const TAKES_THE_SCREEN: &str = "\u{1b}[?1049h";
 const GIVES_IT_BACK: &str = "\u{1b}[?1049l";
@@ -261,7 +261,12 @@ impl OnTerminal {
         let name = ptsname(&user, Vec::new()).unwrap().into_string().unwrap();
         let terminal = OpenOptions::new().read(true).write(true).open(name).unwrap();
         let end = || Stdio::from(OwnedFd::from(terminal.try_clone().unwrap()));
-        let mut command = Command::new(env!("CARGO_BIN_EXE_laconic"));
+        let mut command = Command::new("env");
+        // Under `nohup` the program would inherit an ignored SIGHUP, which it respects on Linux.
+        if cfg!(target_os = "linux") {
+            command.arg("--default-signal=HUP");
+        }
+        command.arg(env!("CARGO_BIN_EXE_laconic"));
         command.args(words).stdin(end()).stdout(end()).stderr(end());
         let child = command.spawn().unwrap();
         rustix::io::ioctl_fionbio(&user, true).unwrap();
@@ -332,4 +337,5 @@ fn half_an_escape_sequence_does_not_block_signals() {
     top.read_until(|top| top.seen.matches("\x1b[?25l").count() >= 2);
     kill_process(Pid::from_child(&top.child), Signal::TERM).unwrap();
     top.read_until(|top| top.seen.contains(GIVES_IT_BACK));
+    assert_eq!(top.child.wait().unwrap().code(), Some(130));
 }

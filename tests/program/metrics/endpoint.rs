@@ -16,6 +16,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use super::{ask, assert_as_registered, family_of, get, get_with};
+use crate::workdir::PATIENCE;
 
 /// Replica `0001`, which has said hello.
 struct Running {
@@ -41,7 +42,7 @@ impl Running {
     /// Starts it as one of `members`, with a disk if there is a folder for its `data`.
     fn start_of(members: u16, data: Option<&Path>, address: &str, out: &Path) -> Running {
         let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-        socket.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
+        socket.set_read_timeout(Some(PATIENCE)).unwrap();
         let port = socket.local_addr().unwrap().port().to_string();
         let mut command = Command::new(env!("CARGO_BIN_EXE_laconic"));
         let others = (0..members).rev().filter(|member| *member != 1);
@@ -223,7 +224,7 @@ fn a_request_that_trickles_in_is_not_waited_for() {
     let out = TempDir::new().unwrap();
     let replica = Running::start("0", out.path());
     let mut stream = TcpStream::connect(announced(out.path())).unwrap();
-    stream.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
+    stream.set_read_timeout(Some(PATIENCE)).unwrap();
     for piece in "GET /healthz HTTP/1.1|\r\n|Host: |x\r\n|A: |b\r\n|C: |d\r\n|\r\n".split('|') {
         std::thread::sleep(Duration::from_millis(500));
         // It may be closed by now.
@@ -239,6 +240,7 @@ fn a_request_that_trickles_in_is_not_waited_for() {
 #[test]
 fn a_scrape_sees_the_replica_as_it_is_now() {
     let out = TempDir::new().unwrap();
+    let launched = SystemTime::now();
     let replica = Running::start("0", out.path());
     let figure = |name: &str| {
         let text = get(&announced(out.path()), "/metrics").unwrap();
@@ -251,7 +253,9 @@ fn a_scrape_sees_the_replica_as_it_is_now() {
     std::thread::sleep(Duration::from_millis(100));
     assert!(leaderless() >= first + 0.1);
     let started = UNIX_EPOCH + Duration::from_secs_f64(figure("process_start_time_seconds"));
-    assert!(SystemTime::now().duration_since(started).unwrap() < Duration::from_secs(60));
+    // The kernel gives its boot time in whole seconds.
+    let slack = Duration::from_secs(2);
+    assert!((launched - slack..SystemTime::now() + slack).contains(&started), "{started:?}");
     replica.stop();
 }
 
@@ -275,7 +279,7 @@ fn datagrams_that_cannot_be_used_are_counted_by_reason() {
         if counted.iter().map(|(_, count)| count).sum::<f64>() >= 4.0 {
             break counted;
         }
-        assert!(start.elapsed() < Duration::from_secs(20), "{counted:?}");
+        assert!(start.elapsed() < PATIENCE, "{counted:?}");
     };
     assert_eq!(counted.len(), 2, "{counted:?}");
     assert!(
@@ -299,7 +303,7 @@ fn a_replica_whose_socket_the_simulator_has_closed_steps_no_more() {
     let start = Instant::now();
     // The replica notices the closed socket when it first campaigns.
     while sent() == 0.0 {
-        assert!(start.elapsed() < Duration::from_secs(20));
+        assert!(start.elapsed() < PATIENCE);
         std::thread::sleep(Duration::from_millis(50));
     }
     // On a busy machine it may notice only when it asks for votes again. That is still before its

@@ -14,13 +14,14 @@ mod virtual_time;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::time::Duration;
 
 use laconic::metrics::exposition::{Series, by_series};
 use laconic::metrics::family::{FAMILIES, FORMER, Family, FamilyKind, Occurs, REPLICA_LABEL};
 use laconic::raft::{Member, To, Why};
 use laconic::record::{Fact, Record};
 use laconic::sim::scenario::Scenario;
+
+use crate::workdir::PATIENCE;
 
 /// Direction, kind, form, cause and peer of messages, as the labels name them.
 type Place = (&'static str, String, String, String, String);
@@ -126,7 +127,7 @@ fn ask(address: &str, request: &[u8]) -> Option<String> {
 
 fn ask_bytes(address: &str, request: &[u8]) -> Option<Vec<u8>> {
     let mut stream = TcpStream::connect(address).ok()?;
-    stream.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
+    stream.set_read_timeout(Some(PATIENCE)).unwrap();
     // The server may refuse the request before it has read all of it.
     let _ = stream.write_all(request);
     let mut answer = Vec::new();

@@ -68,10 +68,12 @@ fn with_old_copy() -> Cluster {
         cluster.end(1, Signal::TERM);
         let aside = cluster.data.path().join("copy");
         copy(&cluster.folder(1), &aside);
-        cluster.restart(1, 3, "");
-        // All have heard that it lives again.
+        // Replica 2 must learn of the new start. It has, once the two have served without a third.
         cluster.serves();
-        cluster.carry_for(1_000);
+        cluster.end(0, Signal::TERM);
+        cluster.restart(1, 3, "");
+        cluster.serves();
+        cluster.restart(0, 3, "");
     });
     let (folder, aside) = (cluster.folder(1), cluster.data.path().join("copy"));
     fs::remove_dir_all(&folder).unwrap();

@@ -97,16 +97,20 @@ fn a_missing_permission_is_reported() {
     fs::set_permissions(&folder, Permissions::from_mode(0o700)).unwrap();
     fs::set_permissions(data.path(), Permissions::from_mode(0o755)).unwrap();
     let mut command = Command::new(PROGRAM);
-    command.arg("members").arg(&folder);
     if geteuid().is_root() {
+        // Root may open everything, so another user runs a copy that it can reach. If this process
+        // wrote the copy, a child of another test could inherit the open file and keep it busy.
+        let copy = data.path().join("laconic");
+        let copied = Command::new("install").args(["-m", "755", PROGRAM]).arg(&copy).status();
+        assert!(copied.unwrap().success());
+        command = Command::new(copy);
         command.uid(65_534);
     } else {
         fs::set_permissions(&folder, Permissions::from_mode(0o0)).unwrap();
     }
-    // Where this program lies may be closed to others as well.
-    let Ok(told) = command.output() else {
-        return;
-    };
+    let told = command.arg("members").arg(&folder).output().unwrap();
+    // Otherwise the folder could not be removed.
+    fs::set_permissions(&folder, Permissions::from_mode(0o700)).unwrap();
     let words = String::from_utf8(told.stderr).unwrap();
     assert!(words.contains("closed: Permission denied"), "{words}");
     assert_eq!(told.status.code(), Some(4));

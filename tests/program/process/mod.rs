@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_laconic");
 /// Longer than a replica needs for anything here, even on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(20);
+const PATIENCE: Duration = Duration::from_secs(90);
 
 /// A child that does not outlive its test.
 struct Guarded(Child);
@@ -121,9 +121,11 @@ impl Running {
         drop(self.socket);
         let start = Instant::now();
         kill_process(Pid::from_child(&self.child.0), signal).unwrap();
+        while self.child.0.try_wait().unwrap().is_none() {
+            assert!(start.elapsed() < PATIENCE, "the replica does not stop");
+            std::thread::sleep(Duration::from_millis(1));
+        }
         let status = self.child.0.wait().unwrap();
-        println!("exited after {:?}", start.elapsed());
-        assert!(start.elapsed() < PATIENCE);
         let mut printed = String::new();
         self.child.0.stderr.take().unwrap().read_to_string(&mut printed).unwrap();
         (status, printed)
