@@ -5,7 +5,7 @@
 use laconic_mvcc::command::{Command, Write};
 use laconic_mvcc::recovery::restored;
 use laconic_mvcc::snapshot::Snapshot;
-use laconic_mvcc::state::{Members, State};
+use laconic_mvcc::state::{Client, Members, Source, State};
 use libfuzzer_sys::fuzz_target;
 use prost::Message;
 
@@ -23,9 +23,9 @@ fuzz_target!(|bytes: &[u8]| {
         assert_eq!(Command::decode(&*command.encode_to_vec()).as_ref(), Ok(&command));
         (asked.index, other.index) = (asked.index + 1, other.index + 1);
         let _ = asked.apply(write.clone());
-        other.apply_unasked(write);
+        let _ = other.apply_entry(write, Source::default(), Client::Elsewhere);
         other.keys.release_history(other.keys.compacted());
-        other.keys.tidy(1);
+        other.keys.sweep(1);
         assert_eq!(asked.keys.digest(), other.keys.digest());
     }
     let (snapshot, mut file) = (restored(asked, &other.members), Vec::new());

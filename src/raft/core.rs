@@ -8,6 +8,7 @@ use super::incarnation::Incarnations;
 use super::log::Log;
 use super::mark::{Mark, Marks};
 use super::message::{AppendReply, Message, PreVote, Repeated};
+use super::policy::Policies;
 use super::random::Random;
 use super::storing::Storing;
 use super::tuning::{NOT_WATCHING, ResendFrom, Tuning};
@@ -100,9 +101,9 @@ pub(super) struct Core {
     /// The last non-member that asked for a vote. A new leader notifies it of its removal (rule
     /// R41).
     pub outsider: Option<Member>,
-    /// Whether the caller provides snapshots and decides who the members are (`managed`).
-    pub is_managed: bool,
-    /// The learner, with its first incarnation, that such a caller allows to become a voter.
+    /// How messages travel, how followers catch up, and who decides about members.
+    pub policies: Policies,
+    /// The learner, with its first incarnation, that the caller allows to become a voter.
     pub promotes: Option<(Member, u32)>,
     /// Coverage marks of the rare branches taken so far.
     pub marks: Incidental<Marks>,
@@ -173,22 +174,24 @@ impl Core {
 
     /// Whether this member is the only voter.
     pub fn is_alone(&self) -> bool {
-        self.is_managed && self.voters() == MemberSet::only(self.me)
+        self.policies.caller_decides_members() && self.voters() == MemberSet::only(self.me)
     }
 
     /// The last index that only a snapshot can bring to a follower; 0: none (rule R45).
     pub fn snapshot_through(&self) -> Index {
-        if self.is_managed { self.log.cleaned_through() } else { 0 }
+        if self.policies.has_snapshots() { self.log.cleaned_through() } else { 0 }
     }
 
     /// Whether `members` has enough voters to work.
     pub fn is_viable(&self, members: &Configuration) -> bool {
-        members.voters.len() > usize::from(!self.is_managed)
+        let min_voters = if self.policies.caller_decides_members() { 1 } else { 2 };
+        members.voters.len() >= min_voters
     }
 
     /// Whether the learner `member` may become a voter.
     pub fn may_promote(&self, member: Member, members: &Configuration) -> bool {
-        !self.is_managed || self.promotes == Some((member, members.since(member)))
+        let is_allowed = self.promotes == Some((member, members.since(member)));
+        is_allowed || !self.policies.caller_decides_members()
     }
 
     /// The other voters.
@@ -396,7 +399,7 @@ impl Context<'_> {
         if through <= self.core.commit {
             return false;
         }
-        let was_joining = self.core.is_managed && !self.core.may_vote();
+        let was_joining = self.core.policies.caller_decides_members() && !self.core.may_vote();
         self.core.commit = through;
         if was_joining && self.core.may_vote() {
             // Its reply lets the leader promote it. A voter that forgot its admission in a restart

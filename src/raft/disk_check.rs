@@ -32,7 +32,8 @@ impl Core {
 pub(super) fn ask(context: &mut Context<'_>) {
     let Context { core, now, out } = context;
     let Incarnations { silent, asked, asked_at, .. } = &mut core.incarnations;
-    (*asked, *asked_at) = (*asked + 1, *now);
+    *asked = *asked + 1;
+    *asked_at = *now;
     let silent = *silent;
     let question = question(core);
     if silent == core.peers() {
@@ -44,7 +45,9 @@ pub(super) fn ask(context: &mut Context<'_>) {
 }
 
 fn question(core: &Core) -> Message {
-    let (term, last, cause) = (core.term + 1, core.log.last(), Cause::Inquiry);
+    let term = core.term + 1;
+    let last = core.log.last();
+    let cause = Cause::Inquiry;
     Message::PreVote(PreVote {
         term,
         last,

@@ -225,8 +225,10 @@ pub(super) fn on_pre_vote(
     let seems_not_to_know = request.takes_in().is_none() && context.core.is_outside(from);
     // Two removed members would otherwise report each other without end.
     let is_report = request.takes_out().is_some_and(|member| member != from);
-    if seems_not_to_know && !is_report && context.core.leader.is_some() && !context.core.is_managed
-    {
+    // A caller that decides about members also tells the removed ones.
+    let can_ask_leader =
+        context.core.leader.is_some() && !context.core.policies.caller_decides_members();
+    if seems_not_to_know && !is_report && can_ask_leader {
         // Only the leader can notify a removed member, which may never ask the leader itself (rule
         // R41).
         ask_leader(context, Question::Remove(from));
@@ -414,7 +416,7 @@ pub(super) fn on_pre_vote_reply(
         let mut asked = candidacy.granted;
         asked.remove(context.core.me);
         // A vote needs a sync, and a member with a stalled disk still grants pre-votes (rule R54).
-        if !context.core.tuning.fan_out.is_to_a_quorum() || context.core.is_managed {
+        if !context.core.tuning.fan_out.is_to_a_quorum() || context.core.policies.has_streams() {
             asked = context.core.others();
         }
         become_candidate(role, context, asked);

@@ -18,7 +18,7 @@ pub(super) fn ask(context: &mut Context<'_>) {
         return;
     }
     core.asks_at = *now + Micros(core.tuning.election_timeout_min_us / ASKS_A_TIMEOUT);
-    if core.is_managed && core.may_vote() {
+    if core.policies.caller_decides_members() && core.may_vote() {
         // It may stay a learner for good, so it asks again only after an election timeout.
         core.asks_at = Micros::NEVER;
     }
@@ -29,7 +29,9 @@ pub(super) fn ask(context: &mut Context<'_>) {
 /// Asks the leader, or everyone if none is known, for a change of members.
 pub(super) fn ask_leader(context: &mut Context<'_>, question: Question) {
     let Context { core, now, out } = context;
-    let (term, last, cause) = (core.term + 1, core.log.last(), Cause::Inquiry);
+    let term = core.term + 1;
+    let last = core.log.last();
+    let cause = Cause::Inquiry;
     let message = Message::PreVote(PreVote { term, last, cause, question: question.encode() });
     let is_heard = *now < core.heard_at + core.believed_for();
     let to = core.leader.filter(|_| is_heard).map_or(To::Everyone, To::Member);

@@ -24,6 +24,7 @@ mod mark;
 mod membership;
 pub mod message;
 mod plausible;
+mod policy;
 mod progress;
 mod question;
 mod random;
@@ -40,6 +41,8 @@ mod types;
 pub use configuration::Configuration;
 pub use event::{Deposed, Disposition, Event, Handled, Input, Output, Ticket, To};
 pub use incarnation::Incarnation;
+#[doc(hidden)]
+pub use leader::Successor;
 pub use limits::{choices_of, limits_of};
 pub use lingering::{LingerRule, Lingering};
 pub use mark::{Mark, Marks};

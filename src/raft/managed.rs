@@ -1,14 +1,15 @@
-//! A member whose caller has a state machine with snapshots, and decides who the members are (rules
-//! R45 to R48, and R52 to R54).
+//! The calls of a *managed* member. Its caller has streams and snapshots, and decides who the
+//! members are (see `policy`, and rules R45 to R48 and R52 to R54).
 //!
 //! Such a member never sends a cleaned entry. A follower that needs one gets the caller's snapshot.
 //! Its cluster may have a single voter, and ranks that no member uses.
 
 use super::core::Context;
 use super::event::{Event, Output};
-use super::leader::Leader;
+use super::leader::{Leader, Successor};
 use super::log::Log;
 use super::message::Cause;
+use super::policy::Policies;
 use super::role::Role;
 use super::step::{Raft, become_follower};
 use super::types::{Index, Member, MemberSet, Micros, Term};
@@ -19,7 +20,8 @@ impl Raft {
     /// after [`Raft::check_disk`].
     pub fn manage(&mut self) {
         let core = &mut self.core;
-        core.is_managed = true;
+        core.policies = Policies::MANAGED;
+        // Only the ranks that members use can answer the check of the disk.
         core.incarnations.silent = MemberSet(core.incarnations.silent.0 & core.others().0);
         // The first election may start early: pre-votes keep it from disturbing a leader.
         let earliest = core.silent_until.max(core.promise_until);
@@ -45,12 +47,13 @@ impl Raft {
     /// Whether this leader still has to send the entry at `index` to a connected member. The member
     /// may be silent, because it is storing a snapshot or receiving a large entry.
     pub fn is_unsent(&self, index: Index) -> bool {
+        let Some(leader) = self.leadership() else { return false };
         let learner = self.core.log.members().and_then(|members| members.learner);
-        self.leadership().is_some_and(|leader| {
-            let members = self.core.others().iter().chain(learner);
-            let mut all = members.map(|member| &leader.progress[member.rank()]);
-            let kept = self.core.snapshot_through() + 1..=index;
-            all.any(|one| one.answered && !one.stream.is_closed && kept.contains(&one.next))
+        let kept = self.core.snapshot_through() + 1..=index;
+        self.core.others().iter().chain(learner).any(|member| {
+            let progress = &leader.progress[member.rank()];
+            let is_connected = progress.answered && !progress.stream.is_closed;
+            is_connected && kept.contains(&progress.next)
         })
     }
 
@@ -72,10 +75,9 @@ impl Raft {
             become_follower(role, context, term);
         }
         let last = base.last();
-        if term < context.core.term
-            || last.index <= context.core.commit
-            || matches!(role, Role::Leader(_))
-        {
+        let is_from_old_leader = term < context.core.term || matches!(role, Role::Leader(_));
+        let has_nothing_new = last.index <= context.core.commit;
+        if is_from_old_leader || has_nothing_new {
             return false;
         }
         *role = Role::Follower;
@@ -84,8 +86,11 @@ impl Raft {
         if replaces {
             let core = &mut context.core;
             core.log = base.clone();
-            core.storing.iter_mut().for_each(|storing| storing.replace(core.commit, last.index));
-            let (first, members) = (core.commit + 1, core.configuration(last.index).1);
+            if let Some(storing) = &mut core.storing {
+                storing.replace(core.commit, last.index);
+            }
+            let first = core.commit + 1;
+            let (_, members) = core.configuration(last.index);
             context.emit(Event::Appended { first, last: last.index, term: last.term });
             context.emit(members.event());
         }
@@ -137,16 +142,16 @@ impl Raft {
         });
     }
 
-    /// Brings `candidates` up to date for [`Raft::hand_over_to`]. Returns whether one of them is,
-    /// or `None` if none is reachable. The caller must stop proposing, and repeat the call.
+    /// Brings `candidates` up to date for [`Raft::hand_over_to`]. The caller must stop proposing,
+    /// and repeat the call until one of them is ready.
     #[doc(hidden)]
     pub fn prepare_successor(
         &mut self,
         now: Micros,
         candidates: MemberSet,
         out: &mut Vec<Output>,
-    ) -> Option<bool> {
-        let Raft { core, role: Role::Leader(leader) } = self else { return None };
+    ) -> Successor {
+        let Raft { core, role: Role::Leader(leader) } = self else { return Successor::Unreachable };
         leader.prepare_successor(&mut Context { core, now, out }, candidates)
     }
 
@@ -183,14 +188,15 @@ impl Raft {
 
     /// The healthy voters that were not sent all that this leader has committed.
     pub fn lacks_commit(&self) -> MemberSet {
-        let (Some(leader), core) = (self.leadership(), &self.core) else {
-            return MemberSet::EMPTY;
-        };
+        let Some(leader) = self.leadership() else { return MemberSet::EMPTY };
+        let core = &self.core;
         let lacks = |member: &Member| {
             let progress = &leader.progress[member.rank()];
             // A follower that lags is catching up, and its appends carry the commit index.
             let is_near = !leader.lags(core, *member) && leader.has_room(core, *member);
-            progress.told_commit.min(progress.next - 1) < core.commit && is_near
+            // A follower commits no further than the entries that it was sent.
+            let known_commit = progress.told_commit.min(progress.next - 1);
+            is_near && known_commit < core.commit
         };
         leader.healthy(core).iter().filter(lacks).collect()
     }

@@ -22,14 +22,15 @@ impl Raft {
         asked: PreVote,
         out: &mut Vec<Output>,
     ) {
+        let decides_members = !self.core.policies.caller_decides_members();
         match (asked.asks(), &mut self.role) {
             (Some(Question::Started(incarnation)), _) => {
                 self.check_disk_of(now, member, incarnation, asked.last.index, out);
             }
-            (Some(Question::Remove(other)), _) if !self.core.is_managed => {
+            (Some(Question::Remove(other)), _) if decides_members => {
                 self.remove_member(now, other, asked.last, out)
             }
-            (Some(Question::Join(incarnation)), Role::Leader(leader)) if !self.core.is_managed => {
+            (Some(Question::Join(incarnation)), Role::Leader(leader)) if decides_members => {
                 leader.add_learner(
                     &mut Context { core: &mut self.core, now, out },
                     member,

@@ -28,7 +28,7 @@ pub(super) fn is_plausible(core: &Core, from: Member, message: &Message) -> bool
         return answer && message.term() == 0;
     }
     // With snapshots, a new member can be any distance behind.
-    let ahead = if core.is_managed { Index::MAX / 4 } else { MAX_ENTRIES_AHEAD };
+    let ahead = if core.policies.has_snapshots() { Index::MAX / 4 } else { MAX_ENTRIES_AHEAD };
     let reachable = core.log.last_index() + ahead;
     match message {
         Message::Append(append) => is_plausible_append(core, from, append, reachable),

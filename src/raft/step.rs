@@ -11,6 +11,7 @@ use super::log::Log;
 use super::mark::{Mark, Marks};
 use super::message::{Append, Cause, Message};
 use super::plausible::is_plausible;
+use super::policy::Policies;
 use super::random::Random;
 use super::role::Role;
 use super::status::{FollowerStatus, RoleName, Status};
@@ -74,7 +75,7 @@ impl Raft {
             asks_at: Micros::NEVER,
             incarnations: Incarnations::default(),
             outsider: None,
-            is_managed: false,
+            policies: Policies::SELF_CONTAINED,
             promotes: None,
             marks: Incidental::default(),
             tuning: Incidental { value: tuning },

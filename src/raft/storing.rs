@@ -35,7 +35,9 @@ impl Stored {
     /// Applies the next write.
     pub fn take_in(&mut self, next: &Unstored) {
         let Unstored { term, voted_for, longest_promise, commit, after, entries } = next;
-        (self.term, self.voted_for, self.longest_promise) = (*term, *voted_for, *longest_promise);
+        self.term = *term;
+        self.voted_for = *voted_for;
+        self.longest_promise = *longest_promise;
         // Cleaned entries are committed, so no write can replace them.
         let cleaned = self.log.cleaned_through();
         self.commit = (*commit).max(cleaned);
@@ -104,7 +106,8 @@ impl Storing {
     pub const fn of(stored: &Stored, last: Index) -> Storing {
         let Stored { term, voted_for, longest_promise, .. } = *stored;
         let taken = (term, voted_for, longest_promise);
-        let (next, through) = (last + 1, last);
+        let next = last + 1;
+        let through = last;
         Storing {
             longest_promise,
             taken,
@@ -134,14 +137,16 @@ impl Storing {
     /// A snapshot up to `last` replaced the log after `commit`. The next write stores it.
     pub fn replace(&mut self, commit: Index, last: Index) {
         self.truncate_from(commit + 1);
-        (self.next, self.has_news) = (last + 1, true);
+        self.next = last + 1;
+        self.has_news = true;
     }
 
     /// Starts a write of this state. Returns its first entry and the longest promise.
     pub fn take(&mut self, term: Term, voted_for: Option<Member>, last: Index) -> (Index, Micros) {
         *self.writes_state = !self.has_state(term, voted_for);
         self.taken = (term, voted_for, self.longest_promise);
-        (self.under_way, self.has_news) = (Some(last), false);
+        self.under_way = Some(last);
+        self.has_news = false;
         (std::mem::replace(&mut self.next, last + 1), self.longest_promise)
     }
 

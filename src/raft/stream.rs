@@ -1,7 +1,7 @@
-//! What a managed leader knows about its connection to one follower (rule R52).
+//! What a leader knows about its stream to one follower (rule R52).
 //!
-//! Such members talk over TCP, which delivers in order and repairs losses. So an entry is sent
-//! once, and a window limits how much may be unacknowledged.
+//! The members of the store talk over TCP, which delivers in order and repairs losses. So an entry
+//! is sent once, and a window limits how much may be unacknowledged.
 
 use std::collections::VecDeque;
 
@@ -67,8 +67,10 @@ impl Stream {
             && last <= matched
         {
             self.appends.pop_front();
-            (self.bytes, self.is_stalled) = (self.bytes - bytes, false);
+            self.bytes = self.bytes - bytes;
+            self.is_stalled = false;
         }
+        // An answer that stops short of what was asked is only a sign of life (rule R47).
         if is_last {
             self.is_stalled = matched < self.asked_through;
         }
@@ -79,8 +81,9 @@ impl Stream {
         *self = Stream { heard_at: self.heard_at, is_closed: self.is_closed, ..Stream::default() };
     }
 
-    /// Notes a sign of incarnation.
+    /// Notes a sign of life.
     pub const fn on_heard(&mut self, now: Micros) {
-        (self.heard_at, self.is_closed) = (now, false);
+        self.heard_at = now;
+        self.is_closed = false;
     }
 }

@@ -24,7 +24,7 @@ impl Leader {
         reply: &AppendReply,
     ) -> Disposition {
         // A distant follower may be thousands of rounds behind, and no resend replaces its answers.
-        let is_stream = context.core.is_managed && reply.members.len() <= 1;
+        let is_stream = context.core.policies.has_streams() && reply.members.len() <= 1;
         let forgotten = || self.rounds.forgotten(reply.round, from).filter(|_| is_stream);
         let Some(round) = self.rounds.get(reply.round).copied().or_else(forgotten) else {
             return Disposition::Stale;
@@ -98,9 +98,10 @@ impl Leader {
                     expected += 1;
                 }
             }
-            let (sent, was_asked) = (progress.next, progress.awaiting.is_some());
+            let sent = progress.next;
+            let was_asked = progress.awaiting.is_some();
             moved |= progress.accept(round, through, context.now);
-            if context.core.is_managed {
+            if context.core.policies.has_streams() {
                 // What is not acknowledged yet is still on its way, or waits for a sync.
                 progress.next = progress.next.max(sent);
                 let is_last = was_asked && progress.awaiting.is_none();
@@ -148,7 +149,8 @@ impl Leader {
     fn held_by_quorum(&self, core: &Core) -> Index {
         let needed = core.others_needed();
         let held_by = |others| core.kth_largest(others, |m| self.progress[m.rank()].matched);
-        let (matched, own) = (held_by(needed), core.own_copy_through());
+        let matched = held_by(needed);
+        let own = core.own_copy_through();
         if core.is_alone() {
             own
         } else if own >= matched {

@@ -230,7 +230,7 @@ impl Leader {
         // of that term at `last.index` or before, the member holds it too.
         let row = Hint { term: last.term, first: 1, last: last.index };
         // On a stream, the rest may still be on its way.
-        let may_repeat = !is_healthy && !context.core.is_managed;
+        let may_repeat = !is_healthy && !context.core.policies.has_streams();
         let is_news = |index: &Index| may_repeat && progress.matched <= *index;
         let agreement = context.core.log.agreement(row).filter(is_news);
         if let Some(index) = agreement {

@@ -94,7 +94,7 @@ impl Leader {
 
     /// Sends that non-voter its missing entries. Promotes a learner that has nearly caught up.
     pub fn update_non_voter(&mut self, context: &mut Context<'_>) {
-        if context.core.is_managed {
+        if context.core.policies.has_streams() {
             self.stream_to_learner(context);
         }
         let Some((_, member)) =
@@ -105,7 +105,8 @@ impl Leader {
         let Some((index, found)) = context.core.log.configuration(Index::MAX) else {
             return;
         };
-        let (index, is_learner) = (*index, found.learner == Some(member));
+        let index = *index;
+        let is_learner = found.learner == Some(member);
         let progress = &mut self.progress[member.rank()];
         if let Some(awaiting) = &mut progress.awaiting {
             awaiting.attempts = awaiting.attempts.saturating_add(1);
@@ -128,7 +129,8 @@ impl Leader {
         // A voter must be able to vote, which requires knowing that its readmission is committed.
         let lag = context.core.tuning.lag_most_entries;
         let is_ready = progress.knows(index) && progress.matched + lag >= self.batched_through;
-        let is_admitted = !context.core.is_managed || progress.stream.known_commit >= index;
+        let is_admitted =
+            !context.core.policies.has_streams() || progress.stream.known_commit >= index;
         if is_ready && is_admitted && context.core.may_promote(member, found) {
             self.promote(context, &found.taken_in());
         } else {
@@ -203,7 +205,8 @@ impl Leader {
             return false;
         };
         // The successor gets its append last, when the others are free to vote.
-        let (last, lacks_from) = (context.core.log.last_index(), matched(&successor) + 1);
+        let last = context.core.log.last_index();
+        let lacks_from = matched(&successor) + 1;
         for member in context.core.others().without(MemberSet::only(successor)).iter() {
             self.send_last(context, member, last + 1, Transfer::Release);
         }
@@ -219,8 +222,10 @@ impl Leader {
         first: Index,
         transfer: Transfer,
     ) {
-        let (route, last) = (Route::direct(member), context.core.log.last_index());
-        let (cause, wants_answer) = (Cause::Campaign, transfer == Transfer::StartElection);
+        let route = Route::direct(member);
+        let last = context.core.log.last_index();
+        let cause = Cause::Campaign;
+        let wants_answer = transfer == Transfer::StartElection;
         let what = AppendPlan { route, first, last, cause, wants_answer, question: 0 };
         self.send_append(context, what);
     }

@@ -14,6 +14,8 @@ mod replication;
 mod retries;
 mod streaming;
 
+pub use streaming::Successor;
+
 use std::collections::VecDeque;
 use std::sync::Arc;
 

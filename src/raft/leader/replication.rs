@@ -62,7 +62,7 @@ impl Leader {
         let round = self.rounds.newest + 1;
         let prompt = self.prompt(core);
         let mut quorum = self.choose_quorum(core, prompt, end);
-        if core.is_managed && quorum.len() < self.batch_receivers(core) {
+        if core.policies.has_streams() && quorum.len() < self.batch_receivers(core) {
             // On a stream the batch can follow the backlog at once.
             self.make_room(context, &quorum);
             quorum = self.choose_quorum(context.core, prompt, end);
@@ -162,8 +162,9 @@ impl Leader {
         let Context { core, now, out } = context;
         // A member with its own uncommitted removal cannot lead, and refuses shorter logs. If the
         // leader then lost that entry in a crash, two members could never elect another.
-        let is_outside = core.is_managed && route.first().is_some_and(|to| core.is_outside(to));
-        let last = if is_outside { last.min(core.commit) } else { last };
+        let is_outside = route.first().is_some_and(|to| core.is_outside(to));
+        let gets_only_committed = is_outside && core.policies.caller_decides_members();
+        let last = if gets_only_committed { last.min(core.commit) } else { last };
         // Dropped entries are never sent (rule R45). A follower that lacks them refuses this.
         let first = first.max(core.snapshot_through() + 1);
         let last = if first <= last {
@@ -196,7 +197,7 @@ impl Leader {
             progress.sent(Leg { round, hops, place }, first, awaited, *now);
             progress.told_commit = core.commit;
             progress.tell_timeout(round, timeout_by);
-            if core.is_managed {
+            if core.policies.has_streams() {
                 let bytes = if first <= last { core.log.encoded_bytes(first, last) } else { 0 };
                 progress.stream.on_sent(last, bytes, awaited);
                 progress.stream.told.get_or_insert((round, core.commit));
@@ -276,7 +277,8 @@ impl Leader {
         wants_answer: bool,
     ) {
         let first = self.progress[member.rank()].next;
-        let (route, last) = (Route::direct(member), self.batched_through);
+        let route = Route::direct(member);
+        let last = self.batched_through;
         self.send_append(
             context,
             AppendPlan { route, first, last, cause, wants_answer, question: 0 },
@@ -287,7 +289,8 @@ impl Leader {
     /// is alive and how much has arrived (rule R19).
     pub fn probe(&mut self, context: &mut Context<'_>, member: Member, cause: Cause) {
         let first = self.progress[member.rank()].next;
-        let (route, last) = (Route::direct(member), first - 1);
+        let route = Route::direct(member);
+        let last = first - 1;
         self.send_append(
             context,
             AppendPlan { route, first, last, cause, wants_answer: true, question: 0 },
@@ -300,7 +303,7 @@ impl Leader {
         let healthy = self.healthy(context.core);
         for member in healthy.iter().filter(|member| !fitting.contains(member)) {
             let progress = &self.progress[member.rank()];
-            let may_send = if context.core.is_managed {
+            let may_send = if context.core.policies.has_streams() {
                 self.has_room(context.core, member)
             } else {
                 progress.awaiting.is_none()
@@ -315,12 +318,11 @@ impl Leader {
     /// Sends entries to those outside the quorums that lag too far: one append at a time, or as
     /// many as a stream's window takes.
     pub fn maybe_catch_up(&mut self, context: &mut Context<'_>) {
-        if context.core.is_managed {
-            return context
-                .core
-                .others()
-                .iter()
-                .for_each(|member| self.fill_window(context, member));
+        if context.core.policies.has_streams() {
+            for member in context.core.others().iter() {
+                self.fill_window(context, member);
+            }
+            return;
         }
         for member in self.healthy(context.core).iter() {
             let progress = &self.progress[member.rank()];
@@ -344,8 +346,10 @@ impl Leader {
     /// Sends `member` the commit index and the committed entries it lacks.
     pub fn send_commit(&mut self, context: &mut Context<'_>, member: Member) {
         let progress = &self.progress[member.rank()];
-        let (first, last) = (progress.next, context.core.commit);
-        let (route, cause) = (Route::direct(member), Cause::Commit);
+        let first = progress.next;
+        let last = context.core.commit;
+        let route = Route::direct(member);
+        let cause = Cause::Commit;
         let wants_answer =
             progress.awaiting.is_none() && progress.stream.is_filling(&context.core.tuning);
         self.send_append(

@@ -1,25 +1,38 @@
-//! What a managed leader does differently, because its connections are streams (rules R52 to R54).
+//! What a leader does differently if its connections are streams (rules R52 to R54).
 
 use super::{AppendPlan, Leader};
 use crate::core::{Context, Core};
 use crate::message::{Cause, Route};
 use crate::types::{Index, Member, MemberSet, Micros};
 
+/// How far the candidates for a leadership transfer are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Successor {
+    /// None is connected.
+    Unreachable,
+    /// One is connected, but has not acknowledged the whole log.
+    CatchingUp,
+    /// One has acknowledged the whole log.
+    Ready,
+}
+
 impl Leader {
     /// Whether `member` may be sent more entries. Without streams there is no window.
     pub fn has_room(&self, core: &Core, member: Member) -> bool {
-        !core.is_managed || self.progress[member.rank()].stream.has_room(&core.tuning)
+        !core.policies.has_streams() || self.progress[member.rank()].stream.has_room(&core.tuning)
     }
 
     /// Limits an append to the entries that its receiver was not sent yet, and to none if its
     /// window is full. If an earlier append was lost, the receiver refuses this one and says where
     /// its log ends.
     pub fn without_repeats(&self, core: &Core, mut what: AppendPlan) -> AppendPlan {
-        let is_stream = core.is_managed && what.route.len() == 1;
+        let is_stream = core.policies.has_streams() && what.route.len() == 1;
         let Some(member) = what.route.first().filter(|_| is_stream) else { return what };
         let progress = &self.progress[member.rank()];
         // An empty append may name an acknowledged entry: see `confirm_with`.
-        if what.first <= what.last || what.last != progress.matched {
+        let is_empty = what.first > what.last;
+        let names_acknowledged_entry = is_empty && what.last == progress.matched;
+        if !names_acknowledged_entry {
             what.first = progress.next;
         }
         if !self.has_room(core, member) {
@@ -43,7 +56,9 @@ impl Leader {
         }
         let progress = &self.progress[member.rank()];
         let owes_answer = progress.awaiting.is_some() || progress.stream.is_stalled;
-        if !owes_answer && !progress.suspect && !self.has_room(context.core, member) {
+        let is_full = !self.has_room(context.core, member);
+        // Only an acknowledgement opens the window, so one must be on its way.
+        if is_full && !owes_answer && !progress.suspect {
             self.probe(context, member, Cause::Probe);
         }
     }
@@ -51,13 +66,18 @@ impl Leader {
     /// Asks `member` to confirm this leader for a read. An idle follower is asked only about the
     /// entries that it has acknowledged, so that its answer needs no sync.
     pub fn confirm_with(&mut self, context: &mut Context<'_>, member: Member) {
-        let (core, progress) = (&context.core, &self.progress[member.rank()]);
-        let (last, told_commit) = (progress.matched, progress.told_commit);
+        let core = &context.core;
+        let progress = &self.progress[member.rank()];
+        let last = progress.matched;
+        let told_commit = progress.told_commit;
         let is_idle = progress.awaiting.is_none() && !progress.stream.is_stalled;
-        if !core.is_managed || !is_idle || last < core.snapshot_through() {
+        let knows_last = last >= core.snapshot_through();
+        if !(core.policies.has_streams() && is_idle && knows_last) {
             return self.send_append_to(context, member, Cause::Confirm, true);
         }
-        let (route, cause, first) = (Route::direct(member), Cause::Confirm, last + 1);
+        let route = Route::direct(member);
+        let cause = Cause::Confirm;
+        let first = last + 1;
         self.send_append(
             context,
             AppendPlan { route, first, last, cause, wants_answer: true, question: 0 },
@@ -75,44 +95,51 @@ impl Leader {
     pub fn will_acknowledge(&self, core: &Core, member: Member, index: Index) -> bool {
         let progress = &self.progress[member.rank()];
         let is_asked = progress.awaiting.is_some() && !progress.stream.is_stalled;
-        progress.is_healthy() && progress.next > index && (is_asked || !core.is_managed)
+        let was_sent = progress.next > index;
+        // On a stream, a commit notice carries entries without asking for an answer.
+        let owes_answer = is_asked || !core.policies.has_streams();
+        progress.is_healthy() && was_sent && owes_answer
     }
 
     /// Whether another append to `member` could help to commit the entry at `index`.
     pub fn is_worth_asking(&self, core: &Core, member: Member, index: Index) -> bool {
         let progress = &self.progress[member.rank()];
         let can_send = progress.next <= index && self.has_room(core, member);
-        !core.is_managed || can_send || progress.awaiting.is_none()
+        let can_ask = progress.awaiting.is_none();
+        // Without streams, any append may have been lost.
+        !core.policies.has_streams() || can_send || can_ask
     }
 
     /// When a quorum last showed that it hears this leader. On a slow stream an answered round may
     /// have begun long ago, so the arrival of the answer counts too (rule R53).
     pub fn quorum_heard_at(&self, core: &Core) -> Micros {
+        if !core.policies.has_streams() {
+            return self.lease.renewed_at();
+        }
         let heard_at = |member: Member| self.progress[member.rank()].stream.heard_at.0;
-        let heard = core.is_managed.then(|| core.reached_by_quorum(heard_at));
-        self.lease.renewed_at().max(Micros(heard.unwrap_or(0)))
+        self.lease.renewed_at().max(Micros(core.reached_by_quorum(heard_at)))
     }
 
-    /// Brings `candidates` up to date for a leadership transfer. Returns whether one of them is, or
-    /// `None` if none is reachable.
+    /// Brings `candidates` up to date for a leadership transfer. Returns how far the best is.
     pub fn prepare_successor(
         &mut self,
         context: &mut Context<'_>,
         candidates: MemberSet,
-    ) -> Option<bool> {
-        let (last, mut is_ready) = (context.core.log.last_index(), None);
+    ) -> Successor {
+        let last = context.core.log.last_index();
+        let mut best = Successor::Unreachable;
         for member in context.core.others().iter().filter(|member| candidates.contains(*member)) {
             let progress = &self.progress[member.rank()];
             if progress.stream.is_closed {
                 continue;
             }
             let has_all = progress.is_healthy() && progress.matched == last;
-            is_ready = is_ready.max(Some(has_all));
+            best = best.max(if has_all { Successor::Ready } else { Successor::CatchingUp });
             let can_ask = progress.is_healthy() && progress.awaiting.is_none();
             if can_ask && progress.matched < self.batched_through {
                 self.send_append_to(context, member, Cause::CatchUp, true);
             }
         }
-        is_ready
+        best
     }
 }

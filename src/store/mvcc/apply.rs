@@ -8,165 +8,263 @@ use laconic_raft::{Configuration, Entry, Index, Member};
 use prost::Message;
 
 use crate::api::Bytes;
-use crate::command::{Command, Write};
-use crate::error::Error;
+use crate::command::{Command, Origin, RequestId, Write};
+use crate::error::{ApplyError, Error, Fatal};
 use crate::measure::Heavy;
-use crate::state::{Outcome, Revision, State};
+use crate::state::{Client, Outcome, Revision, State};
 use crate::values::Source;
 
 /// How many recent digests are kept to compare with those of other members.
-const DIGESTS: usize = 4_096;
+const MAX_DIGESTS: usize = 4_096;
 /// A write is heavy if it is this large, or changes this many keys. A compaction always is.
 const HEAVY_BYTES: u64 = 256 << 10;
 const HEAVY_KEYS: u64 = 1_000;
-
-/// A job frees this many compacted versions, and two more for each version that it adds.
-const TIDY_STEPS: usize = 1_000;
+/// How many compacted versions a job frees at least.
+const MIN_SWEEP_STEPS: usize = 1_000;
 /// A quick job has at most this many entries, of this size together.
 const QUICK_ENTRIES: usize = 128;
 const QUICK_BYTES: usize = 256 << 10;
 
+/// The digests of the latest states, to compare with the one in each command (rule R51).
+#[derive(Debug, Default)]
+pub(crate) struct Digests {
+    /// Of consecutive indices, newest first.
+    latest: VecDeque<u64>,
+    newest_index: Index,
+}
+
+impl Digests {
+    fn push(&mut self, state: &State) {
+        let follows = self.latest.is_empty() || state.index == self.newest_index + 1;
+        assert!(follows, "the digests skip an index");
+        self.latest.truncate(MAX_DIGESTS - 1);
+        self.latest.push_front(state.keys.digest());
+        self.newest_index = state.index;
+    }
+
+    /// Whether the origin of `command` had other keys than this member at the same index. That is
+    /// unknown, and so false, if the index is too old.
+    fn contradict(&self, command: &Command) -> bool {
+        let Some(age) = self.newest_index.checked_sub(command.seen_index) else { return false };
+        self.latest.get(age as usize).is_some_and(|own| *own != command.seen_digest)
+    }
+}
+
+/// A decoded log entry.
+#[derive(Debug)]
+pub(crate) enum Decoded {
+    /// An entry of the core: a leader's first, or a configuration. It only takes an index.
+    Internal,
+    /// A command that this version cannot read. Other members may apply it.
+    Unknown,
+    /// A write, the command that had it, and the entry of which its values are slices.
+    Write(Write, Command, Source),
+}
+
+impl Decoded {
+    /// Decodes the `entry` at `index`.
+    pub fn of(index: Index, entry: &Entry) -> Decoded {
+        if entry.command.is_empty() || Configuration::decode(&entry.command).is_some() {
+            return Decoded::Internal;
+        }
+        // The values become slices of the entry. So they cost no copy, and show where the log has
+        // them.
+        let bytes = Bytes::from_owner(entry.command.clone());
+        let Ok(mut command) = Command::decode(bytes.clone()) else { return Decoded::Unknown };
+        let Some(write) = command.write.take() else { return Decoded::Unknown };
+        Decoded::Write(write, command, Source { index, term: entry.term, command: bytes })
+    }
+
+    /// Whether it can concern many keys, although it has few bytes.
+    fn is_wide(&self) -> bool {
+        match self {
+            Decoded::Write(Write::Keys(op), ..) => op
+                .request
+                .as_ref()
+                .is_some_and(|request| request.has_wide_read() || request.has_wide_delete()),
+            Decoded::Write(..) => true,
+            Decoded::Internal | Decoded::Unknown => false,
+        }
+    }
+}
+
+/// Decodes `entries`, which follow the index `after`, one at a time.
+fn decode(after: Index, entries: &[Entry]) -> impl Iterator<Item = Decoded> {
+    (after + 1..).zip(entries).map(|(index, entry)| Decoded::of(index, entry))
+}
+
 /// Entries to apply.
 #[derive(Debug)]
 pub struct ApplyJob {
-    pub(crate) state: State,
-    pub(crate) entries: Arc<[Entry]>,
-    /// The digests of the states before `state`, newest first.
-    pub(crate) digests: VecDeque<u64>,
-    /// The history before this revision can be freed.
-    pub(crate) release: Revision,
-    /// This member's rank and incarnation. Only its own clients need results.
-    pub(crate) origin: Option<(u32, u32)>,
+    /// The result so far. Its state is the one before the entries.
+    applied: Applied,
+    entries: Arc<[Entry]>,
+    /// The decoded entries, if [`ApplyJob::is_quick`] has needed them.
+    decoded: Option<Vec<Decoded>>,
+    /// The history before this revision may be freed.
+    release: Option<Revision>,
+}
+
+/// The result of one of this member's own writes.
+#[derive(Debug)]
+pub(crate) struct OwnResult {
+    pub index: Index,
+    pub request: RequestId,
+    pub result: Result<Outcome, Error>,
 }
 
 /// The result of an [`ApplyJob`].
 #[derive(Debug)]
 pub struct Applied {
     pub(crate) state: State,
-    pub(crate) digests: VecDeque<u64>,
-    /// The index, request number and result of each of this member's own commands.
-    pub(crate) results: Vec<(Index, u64, Result<Outcome, Error>)>,
-    /// The leases that were granted or deleted.
+    pub(crate) digests: Digests,
+    /// This member, if it has clients. Only they need results.
+    me: Option<Origin>,
+    pub(crate) results: Vec<OwnResult>,
+    /// The IDs of the leases that may have been granted or deleted.
     pub(crate) leases: Vec<i64>,
-    /// Whether this member's state differs from another's, or an entry could not be read.
+    /// Whether this member's state differs from another's, or an entry could not be decoded.
     pub(crate) has_diverged: bool,
     /// The last heavy write.
     pub(crate) heavy: Option<Heavy>,
 }
 
-/// Why a member cannot go on: an entry depends on a value that it cannot read (rule R61).
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct Unreadable(String);
-
-/// Whether a write of a few bytes can concern many keys.
-fn is_wide(write: &Write) -> bool {
-    match write {
-        Write::Keys(op) => op.request.iter().any(|it| it.has_wide_read() || it.has_wide_delete()),
-        _ => true,
-    }
-}
-
-/// An entry with its command, if it has one. That has no write if it cannot be read.
-pub(crate) fn decode(entry: &Entry) -> (Source, Option<Command>) {
-    // The values are slices of the entry. So they cost no copy, and show where the log has them.
-    let command = Bytes::from_owner(entry.command.clone());
-    let is_command = !command.is_empty() && Configuration::decode(&command).is_none();
-    let decoded = is_command.then(|| Command::decode(command.clone()).unwrap_or_default());
-    (Source { index: 0, term: entry.term, command }, decoded)
-}
-
 impl ApplyJob {
+    /// A job for a member without clients, as at its start. `entries` follow `state`.
+    pub(crate) fn new(state: State, entries: Arc<[Entry]>, release: Option<Revision>) -> ApplyJob {
+        ApplyJob { applied: Applied::new(state), entries, decoded: None, release }
+    }
+
+    /// Makes the job build results for the clients of `me`, and go on with these `digests`.
+    pub(crate) fn for_clients(mut self, me: Origin, digests: Digests) -> ApplyJob {
+        self.applied.me = Some(me);
+        self.applied.digests = digests;
+        self
+    }
+
+    /// Whether running the job is surely quicker than passing it to another thread. This may decode
+    /// the entries, and keeps the result for [`ApplyJob::run`].
+    pub fn is_quick(&mut self) -> bool {
+        let state = &self.applied.state;
+        let bytes: usize = self.entries.iter().map(|entry| entry.command.len()).sum();
+        let is_large = self.entries.len() > QUICK_ENTRIES || bytes > QUICK_BYTES;
+        let sweeps = state.keys.needs_sweep() || self.release.is_some();
+        if is_large || sweeps {
+            return false;
+        }
+        let decoded = self.decoded.insert(decode(state.index, &self.entries).collect());
+        !decoded.iter().any(Decoded::is_wide)
+    }
+
     /// Applies the entries, and frees some of what is compacted.
     ///
     /// # Errors
-    /// See [`Unreadable`].
-    pub fn run(self) -> Result<Applied, Unreadable> {
-        let entries = self.entries.clone();
-        self.finish(entries.iter().map(decode))
-    }
-
-    /// The same if that is surely quicker than passing the job to another thread.
-    ///
-    /// # Errors
-    /// Otherwise the job itself.
-    pub fn run_if_quick(self: Box<Self>) -> Result<Result<Applied, Unreadable>, Box<ApplyJob>> {
-        let bytes: usize = self.entries.iter().map(|entry| entry.command.len()).sum();
-        let is_large = self.entries.len() > QUICK_ENTRIES || bytes > QUICK_BYTES;
-        if is_large || self.state.keys.is_untidy() || self.release > 0 {
-            return Err(self);
+    /// If the member cannot go on.
+    pub fn run(self) -> Result<Applied, Fatal> {
+        let ApplyJob { mut applied, entries, decoded, release } = self;
+        let first_index = applied.state.index;
+        let changes_before = applied.state.keys.changes();
+        match decoded {
+            Some(decoded) => applied.apply_all(decoded)?,
+            None => applied.apply_all(decode(first_index, &entries))?,
         }
-        let decoded = Vec::from_iter(self.entries.iter().map(decode));
-        if decoded.iter().flat_map(|(_, command)| command).flat_map(|it| &it.write).any(is_wide) {
-            return Err(self);
-        }
-        Ok(self.finish(decoded.into_iter()))
-    }
 
-    fn finish(
-        self,
-        entries: impl Iterator<Item = (Source, Option<Command>)>,
-    ) -> Result<Applied, Unreadable> {
-        let (release, changes) = (self.release, self.state.keys.changes());
-        let mut applied = self.apply(entries)?;
         let State { keys, index, .. } = &mut applied.state;
-        keys.release_history(release);
-        keys.tidy(TIDY_STEPS + 2 * (keys.changes() - changes));
-        keys.values.settle(*index);
+        if let Some(revision) = release {
+            keys.release_history(revision);
+        }
+        // A change takes two steps to sweep. At this pace, no load can outrun the sweep.
+        let new_changes = keys.changes() - changes_before;
+        keys.sweep(MIN_SWEEP_STEPS + 2 * new_changes);
+        keys.values_mut().settle(*index);
+        keys.assert_consistent();
         Ok(applied)
     }
+}
 
-    fn apply(
-        self,
-        entries: impl Iterator<Item = (Source, Option<Command>)>,
-    ) -> Result<Applied, Unreadable> {
-        let ApplyJob { mut state, mut digests, origin, .. } = self;
-        let (mut results, mut leases, mut has_diverged) = (Vec::new(), Vec::new(), false);
-        let mut heavy = None;
-        for (source, command) in entries {
-            digests.truncate(DIGESTS - 1);
-            digests.push_front(state.keys.digest());
-            state.index += 1;
-            let Some(mut command) = command else { continue };
-            let Some(write) = command.write.take() else {
-                has_diverged = true;
-                continue;
-            };
-            if !command.is_deep && write.is_deep() {
-                continue;
-            }
-            let age = (state.index - 1).checked_sub(command.seen_index);
-            let own = age.and_then(|age| digests.get(age as usize));
-            has_diverged |= own.is_some_and(|own| *own != command.seen_digest);
-            let is_own = origin == Some((command.origin, command.incarnation));
-            if let Err(denial) = state.permit(command.caller.as_deref(), write.need()) {
-                results.extend(is_own.then_some((state.index, command.request, Err(denial))));
-                continue;
-            }
-            leases.extend(match &write {
-                Write::Grant(request) => Some(request.id),
-                Write::Expire(lease) => Some(lease.id),
-                Write::Revoke(id) => Some(*id),
-                _ => None,
-            });
-            let ((operation, key), count) = (write.summary(), state.keys.count());
-            let is_compaction = matches!(write, Write::Compact(_));
-            let bytes = source.command.len() as u64;
-            let result = state.change(write, Source { index: state.index, ..source }, is_own);
-            if result == Err(Error::Unreadable) {
-                let failure = state.keys.vault().and_then(|vault| vault.take_failure());
-                return Err(Unreadable(failure.unwrap_or_else(|| Error::Unreadable.to_string())));
-            }
-            results
-                .extend(is_own.then(|| (state.index, command.request, result.and_then(|it| it))));
-            let keys = count.abs_diff(state.keys.count()) as u64;
-            if is_compaction || keys >= HEAVY_KEYS || bytes >= HEAVY_BYTES {
-                let (index, origin) = (state.index, Member(command.origin as u8));
-                let key = Bytes::copy_from_slice(&key);
-                heavy = Some(Heavy { index, origin, operation, key, keys, bytes });
+impl Applied {
+    fn new(state: State) -> Applied {
+        Applied {
+            state,
+            digests: Digests::default(),
+            me: None,
+            results: Vec::new(),
+            leases: Vec::new(),
+            has_diverged: false,
+            heavy: None,
+        }
+    }
+
+    fn apply_all(&mut self, entries: impl IntoIterator<Item = Decoded>) -> Result<(), Fatal> {
+        for entry in entries {
+            self.digests.push(&self.state);
+            self.state.index += 1;
+            match entry {
+                Decoded::Internal => {}
+                Decoded::Unknown => self.has_diverged = true,
+                Decoded::Write(write, command, source) => self.apply(write, &command, source)?,
             }
         }
-        Ok(Applied { state, digests, results, leases, has_diverged, heavy })
+        Ok(())
+    }
+
+    fn apply(&mut self, write: Write, command: &Command, source: Source) -> Result<(), Fatal> {
+        assert_eq!(source.index, self.state.index, "an entry is applied at the wrong index");
+        // Members of `3281029` skipped such an entry, so its replay must skip it too.
+        if !command.is_deep && write.is_deep() {
+            return Ok(());
+        }
+        if self.digests.contradict(command) {
+            self.has_diverged = true;
+        }
+        let is_own = self.me.is_some_and(|me| command.is_from(me));
+        let client = if is_own { Client::Here } else { Client::Elsewhere };
+        let result = match self.state.permit(command.caller.as_deref(), write.need()) {
+            Ok(()) => self.apply_permitted(write, command, source, client)?,
+            Err(denial) => Err(denial),
+        };
+        if is_own {
+            let index = self.state.index;
+            self.results.push(OwnResult { index, request: command.request, result });
+        }
+        Ok(())
+    }
+
+    /// Applies a write, and notes what the member must know about it. Returns the client's result.
+    fn apply_permitted(
+        &mut self,
+        write: Write,
+        command: &Command,
+        source: Source,
+        client: Client,
+    ) -> Result<Result<Outcome, Error>, Fatal> {
+        if let Some(id) = write.lease_id() {
+            self.leases.push(id);
+        }
+        let (operation, key) = write.summary();
+        let is_compaction = matches!(write, Write::Compact(_));
+        let bytes = source.command.len() as u64;
+        let keys_before = self.state.keys.count();
+
+        let result = match self.state.apply_entry(write, source, client) {
+            Ok(outcome) => Ok(outcome),
+            Err(ApplyError::Client(error)) => Err(error),
+            Err(ApplyError::Fatal(fatal)) => return Err(fatal),
+        };
+
+        let keys = keys_before.abs_diff(self.state.keys.count()) as u64;
+        if is_compaction || keys >= HEAVY_KEYS || bytes >= HEAVY_BYTES {
+            self.heavy = Some(Heavy {
+                index: self.state.index,
+                origin: Member(command.origin as u8),
+                operation,
+                // A slice would keep the whole entry in memory.
+                key: Bytes::copy_from_slice(&key),
+                keys,
+                bytes,
+            });
+        }
+        Ok(result)
     }
 }
 
@@ -174,9 +272,10 @@ impl ApplyJob {
 /// go on beside it.
 ///
 /// # Errors
-/// See [`Unreadable`].
-pub fn replay(state: State, entries: Arc<[Entry]>) -> Result<State, Unreadable> {
-    let (digests, decoded) = (VecDeque::new(), entries.iter().map(decode));
-    let job = ApplyJob { state, entries: Arc::default(), digests, release: -1, origin: None };
-    job.apply(decoded).map(|applied| applied.state)
+/// If an entry depends on a value that cannot be read.
+pub fn replay(state: State, entries: Arc<[Entry]>) -> Result<State, Fatal> {
+    let decoded = decode(state.index, &entries);
+    let mut applied = Applied::new(state);
+    applied.apply_all(decoded)?;
+    Ok(applied.state)
 }

@@ -25,12 +25,14 @@ pub fn write<T>(
     mut out: impl FnMut(&[u8]) -> io::Result<()>,
 ) -> io::Result<()> {
     out(magic)?;
-    let (mut checksum, mut body) = (0, Vec::new());
+    let mut checksum = 0;
     let mut chunk = |body: &[u8]| {
         checksum = xxh3_64_with_seed(body, checksum);
-        out(&[&(body.len() as u32).to_le_bytes()[..], &checksum.to_le_bytes(), body].concat())
+        let length = body.len() as u32;
+        out(&[&length.to_le_bytes()[..], &checksum.to_le_bytes(), body].concat())
     };
     chunk(head)?;
+    let mut body = Vec::new();
     loop {
         body.clear();
         while body.len() < CHUNK_BYTES
@@ -60,6 +62,7 @@ impl<R: Read> Chunks<R> {
     }
 
     fn take(&mut self, length: usize) -> io::Result<Vec<u8>> {
+        // The length may be damaged, so memory is taken only as the bytes arrive.
         let mut bytes = Vec::with_capacity(length.min(2 * CHUNK_BYTES));
         self.input.by_ref().take(length as u64).read_to_end(&mut bytes)?;
         if bytes.len() == length { Ok(bytes) } else { Err(invalid("the snapshot is truncated")) }
@@ -67,13 +70,13 @@ impl<R: Read> Chunks<R> {
 
     /// The next body; `None` at the end.
     pub fn next(&mut self) -> io::Result<Option<Vec<u8>>> {
-        let head = self.take(12)?;
-        let body = self.take(u32::from_le_bytes([head[0], head[1], head[2], head[3]]) as usize)?;
+        let frame = self.take(size_of::<u32>() + size_of::<u64>())?;
+        let (length, checksum) = frame.split_first_chunk().expect("twelve bytes were read");
+        let body = self.take(u32::from_le_bytes(*length) as usize)?;
         self.checksum = xxh3_64_with_seed(&body, self.checksum);
-        if head[4..] == self.checksum.to_le_bytes() {
-            Ok(Some(body).filter(|body| !body.is_empty()))
-        } else {
-            Err(invalid("the snapshot is damaged"))
+        if checksum != self.checksum.to_le_bytes() {
+            return Err(invalid("the snapshot is damaged"));
         }
+        Ok(if body.is_empty() { None } else { Some(body) })
     }
 }

@@ -1,11 +1,25 @@
-//! The entries of the store's log, and the checks that a request must pass to become one.
+//! The entries of the store's log.
 
-use std::collections::BTreeSet;
-
+use laconic_raft::Member as Rank;
 use prost::{Message, Oneof};
 
 use crate::api::*;
-use crate::error::Error;
+
+/// The number of a client's request at one member. The first is 1.
+pub type RequestId = u64;
+
+/// The number in a command that no client waits for.
+pub const NO_REQUEST: RequestId = 0;
+
+/// The process at which a write's client waits. A member's next start has other clients, and
+/// numbers their requests from 1 again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Origin {
+    /// The member's rank.
+    pub member: Rank,
+    /// The number of its start.
+    pub incarnation: u32,
+}
 
 /// A log entry. It is stored on disk, so field numbers must never change.
 #[derive(Clone, PartialEq, Message)]
@@ -16,7 +30,7 @@ pub struct Command {
     /// That member's incarnation.
     #[prost(uint32, tag = "2")]
     pub incarnation: u32,
-    /// The request's number in that incarnation.
+    /// The request's number in that incarnation, or [`NO_REQUEST`].
     #[prost(uint64, tag = "3")]
     pub request: u64,
     /// An index that the origin had applied.
@@ -34,6 +48,29 @@ pub struct Command {
     /// Who asked for it; `None` while authentication is off at the origin.
     #[prost(message, optional, boxed, tag = "19")]
     pub caller: Option<Box<Caller>>,
+}
+
+impl Command {
+    /// Whether its client waits at `origin`.
+    pub fn is_from(&self, origin: Origin) -> bool {
+        self.origin == u32::from(origin.member.0) && self.incarnation == origin.incarnation
+    }
+}
+
+/// The fields of a [`Command`] that a leader needs before it is applied. Decoding only these skips
+/// the keys and values, which would take time on the core's thread. A test keeps the numbers equal.
+#[derive(Message)]
+pub(crate) struct CommandSummary {
+    #[prost(uint32, tag = "2")]
+    pub incarnation: u32,
+    #[prost(uint64, tag = "3")]
+    pub request: u64,
+    /// The lease of a [`Write::Revoke`].
+    #[prost(int64, optional, tag = "9")]
+    pub revokes: Option<i64>,
+    /// Present for a [`Write::UpdateMember`].
+    #[prost(message, optional, tag = "13")]
+    pub updates_member: Option<()>,
 }
 
 /// Who makes a request. The member that received it has checked the token or the certificate.
@@ -120,7 +157,7 @@ pub enum Write {
     /// Deletes a lease and its keys.
     #[prost(int64, tag = "9")]
     Revoke(i64),
-    /// The same, because the leader saw the lease run out (rule R50).
+    /// Deletes a lease and its keys, because the leader saw it run out (rule R50).
     #[prost(message, tag = "10")]
     Expire(Lease),
     /// Lists, raises or clears alarms.
@@ -172,160 +209,42 @@ impl Write {
         (operation, Bytes::new())
     }
 
-    /// See [`Request::is_deep`].
+    /// The ID of the lease that it grants or deletes.
+    pub const fn lease_id(&self) -> Option<i64> {
+        match self {
+            Write::Grant(LeaseGrantRequest { id, .. })
+            | Write::Expire(Lease { id, .. })
+            | Write::Revoke(id) => Some(*id),
+            _ => None,
+        }
+    }
+
+    /// Whether it is a transaction that members of `3281029` cannot decode.
     pub fn is_deep(&self) -> bool {
         matches!(self, Write::Keys(RequestOp { request: Some(request) }) if request.is_deep())
     }
 }
 
-impl From<Request> for RequestOp {
-    fn from(request: Request) -> RequestOp {
-        RequestOp { request: Some(request) }
-    }
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-impl Request {
-    /// Its operation in a word.
-    pub const fn operation(&self) -> &'static str {
-        match self {
-            Request::Range(_) => "range",
-            Request::Put(_) => "put",
-            Request::DeleteRange(_) => "delete",
-            Request::Txn(_) => "txn",
-        }
+    fn summary_of(write: Write) -> CommandSummary {
+        let command =
+            Command { incarnation: 7, request: 8, write: Some(write), ..Command::default() };
+        CommandSummary::decode(&*command.encode_to_vec()).unwrap()
     }
 
-    /// The first key of its operations, or else of its comparisons.
-    pub fn first_key(&self) -> Option<&Bytes> {
-        match self {
-            Request::Range(RangeRequest { key, .. })
-            | Request::Put(PutRequest { key, .. })
-            | Request::DeleteRange(DeleteRangeRequest { key, .. }) => Some(key),
-            Request::Txn(txn) => {
-                let mut all = txn.success.iter().chain(&txn.failure).flat_map(|op| &op.request);
-                all.find_map(Request::first_key).or(txn.compare.first().map(|one| &one.key))
-            }
-        }
-    }
+    #[test]
+    fn a_summary_has_the_fields_of_its_command() {
+        let revocation = summary_of(Write::Revoke(9));
+        assert_eq!((revocation.incarnation, revocation.request), (7, 8));
+        assert_eq!((revocation.revokes, revocation.updates_member), (Some(9), None));
 
-    /// Whether this request, or any in its branches, satisfies `test`.
-    pub fn any(&self, test: impl Fn(&Request) -> bool + Copy) -> bool {
-        let Request::Txn(txn) = self else { return test(self) };
-        txn.success.iter().chain(&txn.failure).flat_map(|op| &op.request).any(|op| op.any(test))
-    }
+        let update = summary_of(Write::UpdateMember(Member { id: 1, ..Member::default() }));
+        assert_eq!((update.revokes, update.updates_member), (None, Some(())));
 
-    /// Whether it may look at many keys.
-    pub fn has_wide_read(&self) -> bool {
-        match self {
-            Request::Range(range) => !range.range_end.is_empty(),
-            Request::Txn(txn) => {
-                let mut requests =
-                    txn.success.iter().chain(&txn.failure).flat_map(|op| &op.request);
-                txn.compare.iter().any(|compare| !compare.range_end.is_empty())
-                    || requests.any(Request::has_wide_read)
-            }
-            Request::Put(_) | Request::DeleteRange(_) => false,
-        }
-    }
-
-    /// Whether it may delete many keys.
-    pub fn has_wide_delete(&self) -> bool {
-        self.any(|it| matches!(it, Request::DeleteRange(delete) if !delete.range_end.is_empty()))
-    }
-
-    /// Whether it may add data.
-    pub fn has_put(&self) -> bool {
-        self.any(|request| matches!(request, Request::Put(_)))
-    }
-
-    /// Makes the checks that do not depend on the state.
-    ///
-    /// # Errors
-    /// The first error, in etcd's order.
-    pub fn check(&self, max_ops: usize) -> Result<(), Error> {
-        self.check_fields(max_ops, MAX_TXN_DEPTH)?;
-        self.written().map(drop)
-    }
-
-    fn check_fields(&self, max_ops: usize, max_depth: usize) -> Result<(), Error> {
-        let fail_if = |is_wrong, error| if is_wrong { Err(error) } else { Ok(()) };
-        match self {
-            Request::Range(range) => {
-                fail_if(range.key.is_empty(), Error::EmptyKey)?;
-                let is_known = (0..=sort_order::DESCEND).contains(&range.sort_order)
-                    && (0..=sort_target::VALUE).contains(&range.sort_target);
-                fail_if(!is_known, Error::InvalidSort)
-            }
-            Request::Put(put) => {
-                fail_if(put.key.is_empty(), Error::EmptyKey)?;
-                fail_if(put.ignore_value && !put.value.is_empty(), Error::ValueProvided)?;
-                fail_if(put.ignore_lease && put.lease != 0, Error::LeaseProvided)
-            }
-            Request::DeleteRange(delete) => fail_if(delete.key.is_empty(), Error::EmptyKey),
-            Request::Txn(txn) => {
-                let ops = txn.compare.len().max(txn.success.len()).max(txn.failure.len());
-                let left = max_ops.checked_sub(ops).ok_or(Error::TooManyOps)?;
-                let deeper = max_depth.checked_sub(1).ok_or(Error::TooManyOps)?;
-                fail_if(txn.compare.iter().any(|compare| compare.key.is_empty()), Error::EmptyKey)?;
-                let mut all = txn.success.iter().chain(&txn.failure);
-                all.try_for_each(|op| {
-                    op.request.as_ref().ok_or(Error::KeyNotFound)?.check_fields(left, deeper)
-                })
-            }
-        }
-    }
-
-    /// The keys that the request may write. Fails if one branch could write a key twice.
-    fn written(&self) -> Result<Written<'_>, Error> {
-        let mut written = Written::default();
-        match self {
-            Request::Range(_) => {}
-            Request::Put(put) => drop(written.puts.insert(&put.key)),
-            Request::DeleteRange(delete) => written.deletes.push(delete),
-            Request::Txn(txn) => {
-                for ops in [&txn.success, &txn.failure] {
-                    // Like etcd, compare puts only with the deletions before them in this order.
-                    let mut ops: Vec<&Request> = ops.iter().flat_map(|op| &op.request).collect();
-                    ops.sort_by_key(|op| {
-                        (matches!(op, Request::Put(_)), matches!(op, Request::Txn(_)))
-                    });
-                    let mut branch = Written::default();
-                    for op in ops {
-                        let next = op.written()?;
-                        if next.puts.iter().any(|key| branch.contains(key)) {
-                            return Err(Error::DuplicateKey);
-                        }
-                        branch.extend(next);
-                    }
-                    written.extend(branch);
-                }
-            }
-        }
-        Ok(written)
-    }
-}
-
-#[derive(Default)]
-struct Written<'a> {
-    puts: BTreeSet<&'a Bytes>,
-    deletes: Vec<&'a DeleteRangeRequest>,
-}
-
-impl Written<'_> {
-    /// As in etcd, a deletion without an upper end conflicts with no put.
-    fn contains(&self, key: &Bytes) -> bool {
-        let covers = |delete: &&DeleteRangeRequest| {
-            if delete.range_end.is_empty() {
-                delete.key == key
-            } else {
-                (&delete.key..&delete.range_end).contains(&key)
-            }
-        };
-        self.puts.contains(key) || self.deletes.iter().any(covers)
-    }
-
-    fn extend(&mut self, other: Self) {
-        self.puts.extend(other.puts);
-        self.deletes.extend(other.deletes);
+        let other = summary_of(Write::Compact(9));
+        assert_eq!((other.revokes, other.updates_member), (None, None));
     }
 }

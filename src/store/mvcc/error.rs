@@ -1,7 +1,41 @@
-//! The errors of a request. Clients recognise them by their text, so it is exactly etcd's
-//! wherever etcd has the same error.
+//! The two kinds of error. An [`Error`] goes to one client, and the member goes on. After a
+//! [`Fatal`] one, the member must stop.
 
-/// Why a request failed. After `Timeout` or `Stopped` a write may still take effect.
+/// Why a member must stop: it cannot apply an entry that the others can. Going on would give it a
+/// different state.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Fatal {
+    /// The effect of an entry depends on a value that is damaged, or whose disk fails (rule R61).
+    /// The text names the file and the cause.
+    #[error("{0}")]
+    UnreadableValue(String),
+}
+
+/// Why a write has no outcome.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ApplyError {
+    /// The write's client gets this error.
+    #[error(transparent)]
+    Client(#[from] Error),
+    /// The member must stop.
+    #[error(transparent)]
+    Fatal(#[from] Fatal),
+}
+
+impl ApplyError {
+    /// The error of a request that ran on a view. No other member runs it, so only its client
+    /// suffers from a value that cannot be read.
+    pub(crate) fn on_a_view(self) -> Error {
+        match self {
+            ApplyError::Client(error) => error,
+            ApplyError::Fatal(Fatal::UnreadableValue(_)) => Error::Unreadable,
+        }
+    }
+}
+
+/// Why a client's request failed. After `Timeout` or `Stopped` a write may still take effect.
+///
+/// Clients recognise an error by its text, so that is exactly etcd's wherever etcd has the error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[allow(missing_docs, reason = "the text describes each error")]
 pub enum Error {

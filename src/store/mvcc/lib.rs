@@ -1,7 +1,9 @@
 //! A multi-version key-value store with etcd's semantics, replicated by the Raft core. Like the
-//! core, it reads no clock and opens no socket, so the server and the simulator run the same code.
+//! core, it reads no clock, opens no socket and starts no thread. It reaches files only through the
+//! traits of [`laconic_wal`]. So the server and the simulator run the same code.
 //!
-//! - [`api`] has the messages of etcd's v3 API, and [`Error`] its errors.
+//! - [`api`] has the messages of etcd's v3 API, and [`Error`] its errors. A member's own
+//!   errors are [`Fatal`].
 //! - [`command`] defines the log entries, and [`state`] applies them. A copy of the state is a
 //!   cheap, immutable view.
 //! - [`values`] finds the values, which stay on disk.
@@ -22,15 +24,17 @@ mod error;
 pub mod etcd_file;
 pub mod frame;
 mod list;
+mod lock;
 pub mod measure;
 pub mod node;
 pub mod permissions;
 mod preview;
 pub mod recovery;
+mod request;
 pub mod snapshot;
 pub mod state;
 pub mod values;
 pub mod watch;
 mod watch_index;
 
-pub use error::Error;
+pub use error::{ApplyError, Error, Fatal};

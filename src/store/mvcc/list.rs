@@ -9,9 +9,12 @@ use std::sync::Arc;
 
 /// The most items of a leaf, and the most children of a branch.
 const WIDTH: usize = 32;
+/// How many items a full node makes room for at a time.
+const GROWTH: usize = 8;
 
 /// An item of a [`List`].
 pub trait Marked: Clone {
+    /// What [`List::marked`] searches by. A list that is never searched like that uses `()`.
     type Mark: Clone + Ord + Default + std::fmt::Debug;
 
     fn mark(&self) -> Self::Mark;
@@ -23,6 +26,7 @@ enum Content<T: Marked> {
     Branch(Vec<List<T>>),
 }
 
+/// A list, or one node of its tree. A change copies only the shared nodes on its path.
 #[derive(Clone, Debug)]
 pub struct List<T: Marked> {
     len: usize,
@@ -50,9 +54,11 @@ fn child_at<T: Marked>(children: &[List<T>], mut at: usize) -> (usize, usize) {
 
 /// Inserts `item`. Returns the upper part if `items` had to be split.
 fn insert_into<I>(items: &mut Vec<I>, at: usize, item: I) -> Option<Vec<I>> {
+    assert!(items.len() <= WIDTH, "a node is too wide");
     if items.len() < WIDTH {
         if items.len() == items.capacity() {
-            items.reserve_exact((WIDTH - items.len()).min(8));
+            // Doubling would leave much of a large store's memory unused.
+            items.reserve_exact((WIDTH - items.len()).min(GROWTH));
         }
         items.insert(at, item);
         return None;
@@ -74,15 +80,19 @@ impl<T: Marked> List<T> {
         list
     }
 
+    /// Computes the length and the mark from the items or the children.
     fn summarise(&mut self) {
-        let (len, mark) = match &*self.content {
-            Content::Leaf(items) => (items.len(), items.iter().map(T::mark).max()),
-            Content::Branch(children) => (
-                children.iter().map(|child| child.len).sum(),
-                children.iter().map(|child| &child.mark).max().cloned(),
-            ),
-        };
-        (self.len, self.mark) = (len, mark.unwrap_or_default());
+        match &*self.content {
+            Content::Leaf(items) => {
+                self.len = items.len();
+                self.mark = items.iter().map(T::mark).max().unwrap_or_default();
+            }
+            Content::Branch(children) => {
+                self.len = children.iter().map(|child| child.len).sum();
+                let highest = children.iter().map(|child| &child.mark).max();
+                self.mark = highest.cloned().unwrap_or_default();
+            }
+        }
     }
 
     fn width(&self) -> usize {
@@ -96,6 +106,10 @@ impl<T: Marked> List<T> {
         self.len
     }
 
+    pub const fn is_empty(&self) -> bool {
+        self.len == 0
+    }
+
     pub fn get(&self, at: usize) -> Option<&T> {
         match &*self.content {
             Content::Leaf(items) => items.get(at),
@@ -104,6 +118,10 @@ impl<T: Marked> List<T> {
                 children[place].get(at)
             }
         }
+    }
+
+    pub fn first(&self) -> Option<&T> {
+        self.get(0)
     }
 
     pub fn last(&self) -> Option<&T> {
@@ -115,10 +133,12 @@ impl<T: Marked> List<T> {
 
     /// How many items at the front satisfy `is_before`, and the item after them.
     pub fn search(&self, is_before: impl Fn(&T) -> bool) -> (usize, Option<&T>) {
+        // Many lists grow at their end, so that is tried first.
         if self.last().is_none_or(&is_before) {
             return (self.len, None);
         }
-        let (mut list, mut skipped) = (self, 0);
+        let mut list = self;
+        let mut skipped = 0;
         loop {
             match &*list.content {
                 Content::Leaf(items) => {
@@ -140,18 +160,23 @@ impl<T: Marked> List<T> {
     }
 
     pub fn insert(&mut self, at: usize, item: T) {
+        assert!(at <= self.len, "an item is inserted behind the end");
         if let Some(upper) = self.insert_below(at, &item.mark(), item) {
-            *self = List::of(Content::Branch(vec![std::mem::take(self), upper]));
+            let lower = std::mem::take(self);
+            *self = List::of(Content::Branch(vec![lower, upper]));
         }
     }
 
+    /// Inserts `item`, which has this `mark`. Returns the upper part if this node had to be split.
     fn insert_below(&mut self, at: usize, mark: &T::Mark, item: T) -> Option<List<T>> {
         let upper = match Arc::make_mut(&mut self.content) {
             Content::Leaf(items) => insert_into(items, at, item).map(Content::Leaf),
             Content::Branch(children) => {
                 let (place, at) = child_at(children, at);
-                let upper = children[place].insert_below(at, mark, item);
-                upper.and_then(|upper| insert_into(children, place + 1, upper)).map(Content::Branch)
+                match children[place].insert_below(at, mark, item) {
+                    Some(split) => insert_into(children, place + 1, split).map(Content::Branch),
+                    None => None,
+                }
             }
         };
         self.len += 1;
@@ -165,7 +190,11 @@ impl<T: Marked> List<T> {
 
     /// Returns the item that `item` replaces.
     pub fn replace(&mut self, at: usize, item: T) -> T {
-        self.mark = item.mark().max(std::mem::take(&mut self.mark));
+        // A mark that is too high only costs a search some time, so it is not lowered here.
+        let mark = item.mark();
+        if self.mark < mark {
+            self.mark = mark;
+        }
         match Arc::make_mut(&mut self.content) {
             Content::Leaf(items) => std::mem::replace(&mut items[at], item),
             Content::Branch(children) => {
@@ -177,6 +206,7 @@ impl<T: Marked> List<T> {
 
     pub fn remove(&mut self, at: usize) -> T {
         let item = self.remove_below(at);
+        // A root with one child is replaced by it, so the tree gets lower again.
         while let Content::Branch(children) = &*self.content
             && children.len() < 2
         {
@@ -196,31 +226,46 @@ impl<T: Marked> List<T> {
             }
         };
         self.len -= 1;
-        if item.mark() == self.mark && size_of::<T::Mark>() > 0 {
+        let has_marks = size_of::<T::Mark>() > 0;
+        if has_marks && item.mark() == self.mark {
             self.summarise();
         }
         item
     }
 
+    /// All items.
+    pub fn iter(&self) -> impl Iterator<Item = &T> + use<'_, T> {
+        self.iter_from(0)
+    }
+
+    /// The items from the position `first` on.
+    pub fn iter_from(&self, first: usize) -> impl Iterator<Item = &T> + use<'_, T> {
+        self.range(first..self.len)
+    }
+
     /// The items at `positions`.
-    pub fn iter(&self, positions: Range<usize>) -> impl Iterator<Item = &T> + use<'_, T> {
+    pub fn range(&self, positions: Range<usize>) -> impl Iterator<Item = &T> + use<'_, T> {
         self.marked(positions, |_| true)
     }
 
-    /// The same, but without most of the items whose marks are not high enough.
+    /// The items at `positions` that may have a high mark. It skips whole leaves, so it returns
+    /// some items with low marks too.
     pub fn marked<F: Fn(&T::Mark) -> bool>(
         &self,
         positions: Range<usize>,
         is_high: F,
     ) -> impl Iterator<Item = &T> + use<'_, T, F> {
-        let (mut at, end) = (positions.start, positions.end.min(self.len));
+        let mut at = positions.start;
+        let end = positions.end.min(self.len);
         let leaves = std::iter::from_fn(move || {
             while at < end {
-                let (items, passed) = self.leaf_from(at, &is_high);
-                let wanted = items.len().min(end - at);
-                at += passed;
-                if wanted > 0 {
-                    return Some(&items[..wanted]);
+                match self.step_from(at, &is_high) {
+                    Step::Skip(count) => at += count,
+                    Step::Visit(items) => {
+                        let wanted = &items[..items.len().min(end - at)];
+                        at += items.len();
+                        return Some(wanted);
+                    }
                 }
             }
             None
@@ -228,21 +273,31 @@ impl<T: Marked> List<T> {
         leaves.flatten()
     }
 
-    /// The rest of the leaf at `at`, or nothing if its mark is low. Also how far that leads.
-    fn leaf_from(&self, at: usize, is_high: &impl Fn(&T::Mark) -> bool) -> (&[T], usize) {
+    /// What [`List::marked`] does at the position `at`.
+    fn step_from(&self, at: usize, is_high: &impl Fn(&T::Mark) -> bool) -> Step<'_, T> {
+        if !is_high(&self.mark) {
+            return Step::Skip(self.len - at);
+        }
         match &*self.content {
-            _ if !is_high(&self.mark) => (&[], self.len - at),
-            Content::Leaf(items) => (&items[at..], self.len - at),
+            Content::Leaf(items) => Step::Visit(&items[at..]),
             Content::Branch(children) => {
                 let (place, at) = child_at(children, at);
                 let low = children[place..].iter().take_while(|child| !is_high(&child.mark));
                 match low.map(|child| child.len).sum::<usize>() {
-                    0 => children[place].leaf_from(at, is_high),
-                    low => (&[], low - at),
+                    0 => children[place].step_from(at, is_high),
+                    low_items => Step::Skip(low_items - at),
                 }
             }
         }
     }
+}
+
+/// One step of a search by marks.
+enum Step<'a, T> {
+    /// The rest of a leaf with a high mark.
+    Visit(&'a [T]),
+    /// This many items have low marks.
+    Skip(usize),
 }
 
 /// Removes the child at `place` if it is empty, or joins it with a neighbour if both are small.
@@ -251,6 +306,7 @@ fn join_small<T: Marked>(children: &mut Vec<List<T>>, place: usize) {
         children.remove(place);
         return;
     }
+    // A joined node keeps some room, or the next insertion would split it again.
     let is_small = |pair: &[List<T>]| pair[0].width() + pair[1].width() <= WIDTH * 2 / 3;
     let mut pairs = place.saturating_sub(1)..=place;
     let Some(first) = pairs.find(|at| children.get(*at..at + 2).is_some_and(is_small)) else {
@@ -279,7 +335,9 @@ mod tests {
 
     #[test]
     fn a_list_and_its_clones_behave_like_vectors() {
-        let (mut list, mut model, mut clones) = (List::default(), Vec::<u64>::new(), Vec::new());
+        let mut list = List::default();
+        let mut model = Vec::<u64>::new();
+        let mut clones = Vec::new();
         for step in 0..30_000_u64 {
             let drawn = xxhash_rust::xxh3::xxh3_64(&step.to_le_bytes()) >> 8;
             let (at, next) = list.search(|item| *item < drawn);
@@ -299,8 +357,9 @@ mod tests {
             }
         }
         for (list, model) in clones {
-            let (middle, is_high) = (model.len() / 3..model.len() / 2, |it: &&u64| it.mark() > 995);
-            assert!(list.iter(0..usize::MAX).eq(&model));
+            let middle = model.len() / 3..model.len() / 2;
+            let is_high = |item: &&u64| item.mark() > 995;
+            assert!(list.iter().eq(&model));
             let marked = Vec::from_iter(list.marked(middle.clone(), |mark| *mark > 995));
             assert!(marked.len() <= 100 + middle.len() / 2, "low marks are not skipped");
             assert!(marked.into_iter().filter(is_high).eq(model[middle].iter().filter(is_high)));

@@ -82,10 +82,14 @@ impl State {
         }
         let caller = caller.filter(|caller| !caller.user.is_empty()).ok_or(Error::UserEmpty)?;
         let user = self.auth.users.get(&caller.user);
-        if caller.password_id != 0 && user.map(User::password_id) != Some(caller.password_id) {
+        // A simple token ends with the password that it was given for.
+        let is_tied_to_password = caller.password_id != 0;
+        if is_tied_to_password && user.map(User::password_id) != Some(caller.password_id) {
             return Err(Error::InvalidToken);
         }
-        if (1..self.auth.revision()).contains(&caller.revision) {
+        // As in etcd, a JWT ends with any change of users or roles.
+        let is_tied_to_revision = caller.revision != 0;
+        if is_tied_to_revision && caller.revision < self.auth.revision() {
             return Err(Error::OldAuthRevision);
         }
         match (user, need) {
@@ -120,37 +124,45 @@ impl<'a> Rights<'a> {
             Need::Root => false,
             Need::Named(name) => self.user.name == name,
             Need::Role(role) => self.user.has_role(role),
-            Need::Keys(request) => self.allows(request, &mut vec![0]),
+            Need::Keys(request) => self.allows(request, &mut Vec::new()),
             Need::Read(key, end) => self.covers(READ, key, end),
             Need::ReadLease(id) => self.covers_lease(READ, id),
             Need::WriteLease(id) => self.covers_lease(WRITE, id),
-            Need::ReadLeases => self.state.leases.keys().all(|id| self.covers_lease(READ, *id)),
+            Need::ReadLeases => {
+                self.state.leases.iter().all(|lease| self.covers_lease(READ, lease.id))
+            }
         }
     }
 
-    /// `leases` are those that need no further check. One may have many keys.
-    fn allows(&self, request: &Request, leases: &mut Vec<i64>) -> bool {
+    /// Whether every branch of `request` is allowed. `checked_leases` grows on the way.
+    fn allows(&self, request: &Request, checked_leases: &mut Vec<i64>) -> bool {
         let may_write = |key, end, returns_old: bool| {
             self.covers(WRITE, key, end) && (!returns_old || self.covers(READ, key, end))
         };
         match request {
             Request::Range(range) => self.covers(READ, &range.key, &range.range_end),
             Request::Put(put) => {
-                let is_checked = leases.contains(&put.lease);
-                leases.extend((!is_checked).then_some(put.lease));
-                // A key on another user's lease would keep that user from revoking it.
-                may_write(&put.key, &[], put.prev_kv)
-                    && (is_checked || self.covers_lease(WRITE, put.lease))
+                may_write(&put.key, &[], put.prev_kv) && self.may_attach(put.lease, checked_leases)
             }
             Request::DeleteRange(delete) => {
                 may_write(&delete.key, &delete.range_end, delete.prev_kv)
             }
             Request::Txn(txn) => {
-                let mut all = txn.success.iter().chain(&txn.failure).flat_map(|op| &op.request);
                 txn.compare.iter().all(|one| self.covers(READ, &one.key, &one.range_end))
-                    && all.all(|request| self.allows(request, leases))
+                    && txn.operations().all(|request| self.allows(request, checked_leases))
             }
         }
+    }
+
+    /// Whether the user may attach a key to the lease `id`. A key on another user's lease would
+    /// keep that user from revoking it. A lease may have many keys, so it is checked only once.
+    fn may_attach(&self, id: i64, checked_leases: &mut Vec<i64>) -> bool {
+        let has_no_lease = id == 0;
+        if has_no_lease || checked_leases.contains(&id) {
+            return true;
+        }
+        checked_leases.push(id);
+        self.covers_lease(WRITE, id)
     }
 
     fn covers_lease(&self, kind: i32, id: i64) -> bool {
@@ -159,17 +171,18 @@ impl<'a> Rights<'a> {
 
     /// Whether the permissions of this kind together leave no gap in the range.
     fn covers(&self, kind: i32, key: &[u8], end: &[u8]) -> bool {
+        // All keys of the range before this one are covered.
         let mut next = key.to_vec();
-        for Permission { key: from, range_end: to, .. } in
-            self.permissions.iter().filter(|given| [kind, READ_WRITE].contains(&given.kind))
-        {
-            if !in_range(&next, from, to) {
+        let is_of_kind = |given: &&&Permission| given.kind == kind || given.kind == READ_WRITE;
+        for given in self.permissions.iter().filter(is_of_kind) {
+            if !in_range(&next, &given.key, &given.range_end) {
                 continue;
             }
-            next = match &to[..] {
+            next = match &given.range_end[..] {
                 [0] => return true,
-                [] => [from, &[0][..]].concat(),
-                _ => to.to_vec(),
+                // The key that follows a single key has one more zero byte.
+                [] => [&given.key, &[0][..]].concat(),
+                range_end => range_end.to_vec(),
             };
             if !in_range(&next, key, end) {
                 return true;

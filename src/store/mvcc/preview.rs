@@ -7,35 +7,47 @@
 use laconic_raft::{Entry, Index};
 
 use crate::api::{Bytes, DeleteRangeRequest, Request, RequestOp};
-use crate::apply::decode;
-use crate::command::{Lease, Write};
-use crate::error::Error;
-use crate::state::{State, in_range, looks_back};
+use crate::apply::Decoded;
+use crate::command::Write;
+use crate::error::{ApplyError, Error};
+use crate::state::{Client, State, in_range, looks_back};
 
 /// Keys that are deleted, but still in the preview.
 #[derive(Debug)]
 enum Leftover {
-    Range(Bytes, Bytes),
+    Range { start: Bytes, end: Bytes },
     Lease(i64),
 }
 
+/// The preview cannot tell cheaply what an entry does, so the entry must wait for the real state.
+struct Uncertain;
+
+/// A state that is ahead of the member's, and right about most keys.
 #[derive(Debug)]
 pub struct Preview {
     state: State,
     leftovers: Vec<Leftover>,
-    /// Whether the next entry must wait for the real state.
+    /// Whether it takes no further entries.
     is_stuck: bool,
+}
+
+fn may_delete_many_keys(entry: &Decoded) -> bool {
+    match entry {
+        Decoded::Write(Write::Keys(op), ..) => {
+            op.request.as_ref().is_some_and(Request::has_wide_delete)
+        }
+        Decoded::Write(Write::Revoke(_) | Write::Expire(_), ..) => true,
+        _ => false,
+    }
 }
 
 impl Preview {
     /// Begins at `state`. It advances only if the `unapplied` entries may delete many keys.
+    /// Otherwise it would be no quicker than the real state.
     pub fn new(state: State, unapplied: &[Entry]) -> Preview {
-        let mut writes = unapplied.iter().filter_map(|entry| decode(entry).1?.write);
-        let is_stuck = !writes.any(|write| match write {
-            Write::Keys(op) => op.request.is_some_and(|request| request.has_wide_delete()),
-            write => matches!(write, Write::Revoke(_) | Write::Expire(_)),
-        });
-        Preview { state, leftovers: Vec::new(), is_stuck }
+        let mut entries = (state.index + 1..).zip(unapplied);
+        let helps = entries.any(|(index, entry)| may_delete_many_keys(&Decoded::of(index, entry)));
+        Preview { state, leftovers: Vec::new(), is_stuck: !helps }
     }
 
     /// The last entry that it contains.
@@ -43,83 +55,107 @@ impl Preview {
         self.state.index
     }
 
-    /// The entry after which it can go on, if it can.
-    pub fn goes_on_after(&self) -> Option<Index> {
-        (!self.is_stuck).then_some(self.state.index)
+    /// Whether it may take further entries.
+    pub const fn can_advance(&self) -> bool {
+        !self.is_stuck
     }
 
     /// A state that gives the right answer to `request`.
     pub fn state_for(&self, request: &Request) -> Option<&State> {
-        (!self.touches(request)).then_some(&self.state)
+        if self.touches(request) { None } else { Some(&self.state) }
     }
 
     /// Adds the next entries, as far as their effects are certain.
     pub fn advance(&mut self, entries: &[Entry]) {
+        assert!(!self.is_stuck, "a preview skips an entry");
         for entry in entries {
             let before = self.state.clone();
-            if self.apply(entry).is_none() {
-                (self.state, self.is_stuck) = (before, true);
+            if let Err(Uncertain) = self.apply(entry) {
+                self.state = before;
+                self.is_stuck = true;
                 return;
             }
         }
     }
 
-    fn apply(&mut self, entry: &Entry) -> Option<()> {
+    fn apply(&mut self, entry: &Entry) -> Result<(), Uncertain> {
         self.state.index += 1;
-        let (source, Some(command)) = decode(entry) else { return Some(()) };
-        let mut write = command.write.filter(|write| !write.is_deep())?;
+        let (mut write, command, source) = match Decoded::of(self.state.index, entry) {
+            Decoded::Internal => return Ok(()),
+            Decoded::Write(write, command, source) if !write.is_deep() => (write, command, source),
+            _ => return Err(Uncertain),
+        };
         // Leftovers on a lease could cause a denial, but never a permission.
-        self.state.permit(command.caller.as_deref(), write.need()).ok()?;
+        if self.state.permit(command.caller.as_deref(), write.need()).is_err() {
+            return Err(Uncertain);
+        }
         match &mut write {
             Write::Keys(RequestOp { request: Some(request) }) => self.narrow(request)?,
-            Write::Revoke(id) | Write::Expire(Lease { id, .. }) => return self.revoke(*id, &write),
             Write::Grant(_) | Write::Compact(_) => {}
-            _ => return None,
+            Write::Revoke(id) => return self.end_lease(*id, |state| state.revoke(*id, 1)),
+            Write::Expire(lease) => {
+                return self.end_lease(lease.id, |state| state.expire(*lease, 1));
+            }
+            _ => return Err(Uncertain),
         }
-        let result = self.state.change(write, source, false);
-        (result != Err(Error::Unreadable)).then_some(())
+        match self.state.apply_entry(write, source, Client::Elsewhere) {
+            // The real state refuses the write for the same reason.
+            Ok(_) | Err(ApplyError::Client(_)) => Ok(()),
+            // The real state meets this error too, and stops the member.
+            Err(ApplyError::Fatal(_)) => Err(Uncertain),
+        }
     }
 
     /// Makes each deletion in `request` delete only its first key.
-    fn narrow(&mut self, request: &mut Request) -> Option<()> {
+    fn narrow(&mut self, request: &mut Request) -> Result<(), Uncertain> {
         // An operation that looks back could fail only because its key is gone.
-        let is_uncertain = request.has_wide_delete() && looks_back(request);
-        if is_uncertain || request.has_wide_read() || self.touches(request) {
-            return None;
+        let may_fail = request.has_wide_delete() && looks_back(request);
+        if may_fail || request.has_wide_read() || self.touches(request) {
+            return Err(Uncertain);
         }
-        let operations = match request {
+        match request {
+            Request::DeleteRange(deletion) => self.narrow_deletion(deletion),
+            // A nested transaction looks back, so all wide deletions are at this level.
             Request::Txn(txn) => {
-                let all = txn.success.iter_mut().chain(&mut txn.failure);
-                all.flat_map(|op| &mut op.request).collect()
+                for op in txn.success.iter_mut().chain(&mut txn.failure) {
+                    if let Some(Request::DeleteRange(deletion)) = &mut op.request {
+                        self.narrow_deletion(deletion);
+                    }
+                }
             }
-            request => vec![request],
-        };
-        let keys = &self.state.keys;
-        for operation in operations {
-            let Request::DeleteRange(DeleteRangeRequest { key, range_end, .. }) = operation else {
-                continue;
-            };
-            let first = keys.range(key, range_end, keys.revision()).next();
-            if let Some(first) = first.map(|first| Bytes::copy_from_slice(first.key()))
-                && !range_end.is_empty()
-            {
-                let start = std::mem::replace(key, first);
-                self.leftovers.push(Leftover::Range(start, std::mem::take(range_end)));
-            }
+            Request::Range(_) | Request::Put(_) => {}
         }
-        Some(())
+        Ok(())
     }
 
-    /// Revokes a lease, but deletes only its first key. `write` is the revocation.
-    fn revoke(&mut self, id: i64, write: &Write) -> Option<()> {
+    fn narrow_deletion(&mut self, deletion: &mut DeleteRangeRequest) {
+        if deletion.range_end.is_empty() {
+            return;
+        }
+        let keys = &self.state.keys;
+        let start = deletion.key.clone();
+        let end = deletion.range_end.clone();
+        let Some(first) = keys.range(&start, &end, keys.revision()).next() else { return };
+        deletion.key = Bytes::copy_from_slice(first.key());
+        deletion.range_end = Bytes::new();
+        self.leftovers.push(Leftover::Range { start, end });
+    }
+
+    /// Calls `end`, which revokes the lease `id` but deletes only its first key.
+    fn end_lease(
+        &mut self,
+        id: i64,
+        end: impl FnOnce(&mut State) -> Result<(), Error>,
+    ) -> Result<(), Uncertain> {
+        // If that key is really gone, the lease may have no keys, and its end makes no revision.
         let first = self.state.keys.of_lease(id, &[]).next();
         if first.is_some_and(|key| self.has_leftover(key, &[])) {
-            return None;
+            return Err(Uncertain);
         }
-        if self.state.revoke(write, 1).is_ok() {
+        if end(&mut self.state).is_ok() {
             self.leftovers.push(Leftover::Lease(id));
         }
-        Some(())
+        Ok(())
     }
 
     /// Whether `request` names a key that may be a leftover.
@@ -129,16 +165,18 @@ impl Preview {
             Request::Put(put) => self.has_leftover(&put.key, &[]),
             Request::DeleteRange(delete) => self.has_leftover(&delete.key, &delete.range_end),
             Request::Txn(txn) => {
-                let mut all = txn.success.iter().chain(&txn.failure).flat_map(|op| &op.request);
                 txn.compare.iter().any(|one| self.has_leftover(&one.key, &one.range_end))
-                    || all.any(|request| self.touches(request))
+                    || txn.operations().any(|request| self.touches(request))
             }
         }
     }
 
     fn has_leftover(&self, start: &[u8], end: &[u8]) -> bool {
         self.leftovers.iter().any(|leftover| match leftover {
-            Leftover::Range(from, to) => in_range(from, start, end) || in_range(start, from, to),
+            // Two ranges overlap if one begins within the other.
+            Leftover::Range { start: from, end: to } => {
+                in_range(from, start, end) || in_range(start, from, to)
+            }
             Leftover::Lease(id) => {
                 let mut leased = self.state.keys.of_lease(*id, start);
                 leased.next().is_some_and(|key| in_range(key, start, end))

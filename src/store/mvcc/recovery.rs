@@ -9,8 +9,9 @@ use laconic_wal::{Files, StoreError};
 use prost::Message;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::apply::{Unreadable, replay};
-use crate::disk::{Disk, Recovered, WriteJob, state_of};
+use crate::apply::replay;
+use crate::disk::{Disk, Recovered, WriteJob, empty_write};
+use crate::error::Fatal;
 use crate::snapshot::Snapshot;
 use crate::state::{Members, State};
 
@@ -18,8 +19,8 @@ use crate::state::{Members, State};
 /// were acknowledged, so it keeps all.
 ///
 /// # Errors
-/// See [`Unreadable`].
-pub fn with_whole_log(state: State, mut log: Log) -> Result<Snapshot, Unreadable> {
+/// If an entry depends on a value that cannot be read.
+pub fn with_whole_log(state: State, mut log: Log) -> Result<Snapshot, Fatal> {
     let entries = log.range(state.index + 1, log.last_index());
     log.clean(log.last_index(), |_| false);
     Ok(Snapshot { base: log, state: replay(state, entries)? })
@@ -28,7 +29,9 @@ pub fn with_whole_log(state: State, mut log: Log) -> Result<Snapshot, Unreadable
 /// The keys, leases, users and roles of `backup`, as the first snapshot of a cluster of `members`.
 pub fn restored(backup: State, members: &Members) -> Snapshot {
     let State { index, keys, leases, auth, .. } = backup;
-    let (index, mut base) = (index.max(1), Log::default());
+    // The index goes on, because leases are told apart by the index of their grant.
+    let index = index.max(1);
+    let mut base = Log::default();
     base.push_row(index, Entry { term: 1, command: Arc::default() });
     Snapshot { base, state: State { index, keys, leases, auth, ..State::new(members.clone()) } }
 }
@@ -36,9 +39,16 @@ pub fn restored(backup: State, members: &Members) -> Snapshot {
 /// Identifies the state from which a cluster starts. It is never 0.
 pub fn origin(state: &State) -> u64 {
     let mut numbers = vec![state.index, state.keys.digest(), state.keys.compacted() as u64];
-    numbers.extend(state.leases.values().flat_map(|lease| [lease.id as u64, lease.ttl as u64]));
-    numbers.extend(state.auth.is_used().then(|| xxh3_64(&state.auth.encode_to_vec())));
-    xxh3_64(&Vec::from_iter(numbers.into_iter().flat_map(u64::to_le_bytes))).max(1)
+    for lease in state.leases.iter() {
+        numbers.push(lease.id as u64);
+        numbers.push(lease.ttl as u64);
+    }
+    // Without users, the number must be the one that members of `3281029` compute.
+    if state.auth.is_used() {
+        numbers.push(xxh3_64(&state.auth.encode_to_vec()));
+    }
+    let bytes = Vec::from_iter(numbers.into_iter().flat_map(u64::to_le_bytes));
+    xxh3_64(&bytes).max(1)
 }
 
 /// The next snapshot of the member with this `id` and `term`: its `whole` log, then the removal of
@@ -51,13 +61,13 @@ pub fn alone(whole: Snapshot, id: u64, term: Term) -> Option<Snapshot> {
     for (rank, slot) in (0..).map(Member).zip(slots.iter_mut()) {
         if rank == me {
             slot.member.is_learner = false;
-        } else if slot.removed_at == 0 {
+        } else if !slot.is_removed() {
             slot.removed_at = state.index;
         }
     }
     let voters = MemberSet::only(me);
-    let (gone, since) = (MemberSet::all(slots.len()).without(voters), slots.iter());
-    let since = since.map(|slot| slot.since).collect();
+    let gone = MemberSet::all(slots.len()).without(voters);
+    let since = slots.iter().map(|slot| slot.since).collect();
     let command = Configuration { voters, learner: None, gone, since }.encode();
     base.push_row(state.index, Entry { term: term + 1, command });
     Some(Snapshot { base, state })
@@ -72,13 +82,16 @@ pub fn start_from<F: Files>(
     disk: &mut Disk<F>,
     recovered: &mut Recovered,
 ) -> Result<(), StoreError> {
-    let (last, stored) = (snapshot.base.last(), &mut recovered.stored);
-    (stored.term, stored.voted_for, stored.commit) = (last.term, None, last.index);
-    (stored.log, recovered.state) = (snapshot.base.clone(), snapshot.state.clone());
-    let unstored = state_of(stored);
+    let last = snapshot.base.last();
+    recovered.state = snapshot.state.clone();
+    let stored = &mut recovered.stored;
+    stored.term = last.term;
+    stored.voted_for = None;
+    stored.commit = last.index;
+    stored.log = snapshot.base.clone();
     disk.write(&WriteJob {
         snapshot: Some(snapshot),
-        unstored,
+        unstored: empty_write(stored),
         incarnations: recovered.incarnations.clone(),
     })?;
     disk.sync()

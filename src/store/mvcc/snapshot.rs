@@ -13,7 +13,7 @@ use crate::api::{AlarmMember, KeyValue};
 use crate::chunks::{self, Chunks, Magic, invalid};
 use crate::command::Lease;
 use crate::state::{Auth, MAX_NUMBER, Members, RANKS, Restorer, State};
-use crate::values::Vault;
+use crate::values::ValueFiles;
 
 pub(crate) const MAGIC: &Magic = b"laconic state 1\n";
 
@@ -26,6 +26,7 @@ pub struct Snapshot {
     pub state: State,
 }
 
+/// What the log keeps of the dropped entries up to an index: their term, and a configuration.
 #[derive(Clone, PartialEq, Message)]
 struct Row {
     #[prost(uint64, tag = "1")]
@@ -36,7 +37,7 @@ struct Row {
     command: Vec<u8>,
 }
 
-/// The first chunk.
+/// The first chunk: all but the versions.
 #[derive(Clone, PartialEq, Message)]
 struct Head {
     #[prost(message, repeated, tag = "1")]
@@ -74,7 +75,9 @@ impl Snapshot {
     /// The first error of `out`, or if a value cannot be read.
     pub fn encode(&self, out: impl FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
         let encode = |version: io::Result<KeyValue>, body: &mut Vec<u8>| {
-            version.map(|version| prost::encoding::message::encode(1, &version, body))
+            // This appends to the repeated field of `Versions`, without collecting them first.
+            prost::encoding::message::encode(1, &version?, body);
+            Ok(())
         };
         chunks::write(MAGIC, &self.head(), self.state.keys.versions(), encode, out)
     }
@@ -90,33 +93,35 @@ impl Snapshot {
         let head = Head {
             rows: rows.collect(),
             members: Members::clone(members),
-            leases: leases.values().copied().collect(),
+            leases: leases.iter().collect(),
             alarms: self.state.list_alarms(),
             compacted: keys.compacted(),
             digest: keys.digest(),
+            // Members of `3281029` must be able to read the snapshot of a cluster without users.
             auth: auth.is_used().then(|| Auth::clone(auth)),
         };
         head.encode_to_vec()
     }
 
-    /// Reads a snapshot, and writes its values into `vault` as they arrive. Without one, they stay
-    /// in memory. Bytes after its end are left unread.
+    /// Reads a snapshot, and writes its values into `files` as they arrive. Without files, they
+    /// stay in memory. Bytes after its end are left unread.
     ///
     /// # Errors
     /// If the input or the disk fails, or the input is damaged or not a snapshot.
-    pub fn decode(input: impl Read, vault: Option<&Arc<Vault>>) -> io::Result<Snapshot> {
+    pub fn decode(input: impl Read, files: Option<&Arc<ValueFiles>>) -> io::Result<Snapshot> {
         let chunks = Chunks::open(input)?;
         if chunks.magic != MAGIC {
             return Err(invalid("not a Laconic snapshot of version 1"));
         }
-        Snapshot::of_values(chunks, vault)
+        Snapshot::of_values(chunks, files)
     }
 
+    /// Reads the chunks that follow the magic line.
     pub(crate) fn of_values(
         mut chunks: Chunks<impl Read>,
-        vault: Option<&Arc<Vault>>,
+        files: Option<&Arc<ValueFiles>>,
     ) -> io::Result<Snapshot> {
-        Snapshot::read(&mut chunks, vault, |body, keys| {
+        Snapshot::read(&mut chunks, files, |body, keys| {
             Versions::decode(body)?.versions.into_iter().try_for_each(|version| keys.add(version))
         })
     }
@@ -124,13 +129,15 @@ impl Snapshot {
     /// Reads the head, and passes each further chunk to `add`.
     pub(crate) fn read(
         chunks: &mut Chunks<impl Read>,
-        vault: Option<&Arc<Vault>>,
+        files: Option<&Arc<ValueFiles>>,
         mut add: impl FnMut(&[u8], &mut Restorer) -> io::Result<()>,
     ) -> io::Result<Snapshot> {
         let head = Head::decode(&*chunks.next()?.unwrap_or_default())?;
-        let (mut base, mut keys) = (Log::default(), Restorer::new(head.compacted, vault)?);
+        let mut keys = Restorer::new(head.compacted, files)?;
+        let mut base = Log::default();
         for Row { through, term, command } in head.rows {
-            if through <= base.last_index() || through > MAX_NUMBER || term > MAX_NUMBER {
+            let is_in_range = through <= MAX_NUMBER && term <= MAX_NUMBER;
+            if !is_in_range || through <= base.last_index() {
                 return Err(invalid("the snapshot's log is out of order"));
             }
             base.push_row(through, Entry { term, command: command.into() });
@@ -149,8 +156,8 @@ impl Snapshot {
         let state = State {
             index: base.last_index(),
             keys,
-            leases: head.leases.into_iter().map(|lease| (lease.id, lease)).collect(),
-            alarms: head.alarms.iter().map(|active| (active.alarm, active.member_id)).collect(),
+            leases: head.leases.into_iter().collect(),
+            alarms: head.alarms.into_iter().collect(),
             members: head.members.into(),
             auth: head.auth.unwrap_or_default().into(),
         };

@@ -8,25 +8,85 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use crate::api::Bytes;
 use crate::list::{List, Marked};
+use crate::lock::locked;
 use crate::state::{Keys, Revision};
-use crate::values::locked;
 
+/// The most changes that the core's thread notes by itself.
 const QUICK_CHANGES: usize = 1_000;
+/// The ID of a subscription, which is the only watcher of its stream.
+const SUBSCRIBER: i64 = 0;
 
-/// The revisions in which each of a stream's watchers may have events, from first to last.
-pub(crate) type Due = BTreeMap<i64, (Revision, Revision)>;
+/// The revisions in which a watcher may have events.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Span {
+    pub first: Revision,
+    pub last: Revision,
+}
 
-/// Where a range ends, exclusively: whether it is open, and otherwise its bound.
-type End = (bool, Bytes);
+impl Span {
+    /// No revisions. A watcher with this span is polled only for its progress notification.
+    pub const EMPTY: Span = Span { first: Revision::MAX, last: 0 };
 
+    /// Adds the revisions of a span that was noted afterwards.
+    pub fn extend(&mut self, later: Span) {
+        self.first = self.first.min(later.first);
+        self.last = later.last;
+    }
+}
+
+/// The watchers of one stream that may have something to send, by ID.
+pub(crate) type Due = BTreeMap<i64, Span>;
+
+/// Names a watcher.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Owner {
+    pub stream: u64,
+    /// Its ID in that stream.
+    pub id: i64,
+}
+
+/// Where a range ends. A range that reaches further sorts later.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum End {
+    Before(Bytes),
+    Unbounded,
+}
+
+impl Default for End {
+    /// The lowest end, as the mark of an empty list.
+    fn default() -> End {
+        End::Before(Bytes::new())
+    }
+}
+
+impl End {
+    /// The end of a range as etcd writes it.
+    fn of(start: &Bytes, end: &Bytes) -> End {
+        match &**end {
+            // The key that follows a single key has one more zero byte.
+            [] => End::Before([&**start, &[0]].concat().into()),
+            [0] => End::Unbounded,
+            _ => End::Before(end.clone()),
+        }
+    }
+
+    fn is_after(&self, key: &[u8]) -> bool {
+        match self {
+            End::Before(end) => key < &**end,
+            End::Unbounded => true,
+        }
+    }
+}
+
+/// The range of one watcher.
 #[derive(Clone, Debug)]
 struct Interval {
     start: Bytes,
     end: End,
-    /// The stream, and the watcher's ID in it.
-    owner: (u64, i64),
+    owner: Owner,
 }
 
+/// A search for a key skips the intervals that end before it.
 impl Marked for Interval {
     type Mark = End;
 
@@ -41,11 +101,12 @@ struct Stream {
 }
 
 impl Stream {
-    fn note(&mut self, id: i64, first: Revision, last: Revision) {
+    fn note(&mut self, id: i64, span: Span) {
+        // One call is enough until the stream has taken what is due.
         if self.due.is_empty() {
             (self.wake)();
         }
-        self.due.entry(id).or_insert((first, last)).1 = last;
+        self.due.entry(id).or_insert(Span::EMPTY).extend(span);
     }
 }
 
@@ -56,7 +117,7 @@ pub(crate) struct Index {
     streams: BTreeMap<u64, Stream>,
     last_stream: u64,
     /// All changes up to this revision are noted.
-    pub through: Revision,
+    through: Revision,
 }
 
 /// The watchers of all streams of one member. Clones share them.
@@ -69,13 +130,16 @@ impl WatchIndex {
         self.lock().advance(keys);
     }
 
-    /// The same if that takes little time. Otherwise it returns false.
+    /// Does what [`WatchIndex::advance`] does, if that needs no wait and takes little time. Returns
+    /// whether it did.
     pub fn advance_if_quick(&self, keys: &Keys) -> bool {
-        let is_quick = |index: &MutexGuard<'_, Index>| {
-            index.intervals.len() == 0
-                || keys.history(index.through + 1).nth(QUICK_CHANGES).is_none()
-        };
-        self.0.try_lock().ok().filter(is_quick).map(|mut index| index.advance(keys)).is_some()
+        let Ok(mut index) = self.0.try_lock() else { return false };
+        let has_watchers = !index.intervals.is_empty();
+        if has_watchers && keys.history(index.through + 1).nth(QUICK_CHANGES).is_some() {
+            return false;
+        }
+        index.advance(keys);
+        true
     }
 
     /// Calls `wake` when a key in the range changes. [`Subscription::take`] lets it do so again.
@@ -86,9 +150,9 @@ impl WatchIndex {
         wake: impl Fn() + Send + 'static,
     ) -> Subscription {
         let mut index = self.lock();
-        let stream = index.open(Box::new(wake));
-        index.add((stream, 0), start, end);
-        Subscription { index: self.clone(), stream, start: start.clone() }
+        let owner = Owner { stream: index.open(Box::new(wake)), id: SUBSCRIBER };
+        index.add(owner, start, end);
+        Subscription { index: self.clone(), owner, start: start.clone() }
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, Index> {
@@ -99,45 +163,63 @@ impl WatchIndex {
 /// A watcher that needs no events.
 pub struct Subscription {
     index: WatchIndex,
-    stream: u64,
+    owner: Owner,
     start: Bytes,
 }
 
 impl Subscription {
     /// The first revision that may have changed its range since the last call.
     pub fn take(&self) -> Option<Revision> {
-        self.index.lock().take_due(self.stream).pop_first().map(|(_, (first, _))| first)
+        let due = self.index.lock().take_due(self.owner.stream);
+        due.get(&SUBSCRIBER).map(|span| span.first)
     }
 }
 
 impl Drop for Subscription {
     fn drop(&mut self) {
         let mut index = self.index.lock();
-        index.remove((self.stream, 0), &self.start);
-        index.close(self.stream);
+        index.remove(self.owner, &self.start);
+        index.close(self.owner.stream);
     }
 }
 
 impl Index {
+    /// The last revision whose changes are noted.
+    pub const fn through(&self) -> Revision {
+        self.through
+    }
+
+    /// Notes the changes that `keys` has after that revision. An older view changes nothing.
     pub fn advance(&mut self, keys: &Keys) {
-        let (first, last) = (self.through + 1, keys.revision());
-        self.through = self.through.max(last);
-        if first > last || self.intervals.len() == 0 {
+        let new = Span { first: self.through + 1, last: keys.revision() };
+        if new.first > new.last {
             return;
         }
-        let mut note = |(stream, id), first, last| {
-            self.streams.get_mut(&stream).into_iter().for_each(|it| it.note(id, first, last))
-        };
-        if first < keys.history_from() {
-            // A snapshot has skipped changes, and any watcher may have missed one.
-            return self.intervals.iter(0..usize::MAX).for_each(|it| note(it.owner, first, last));
+        self.through = new.last;
+        if self.intervals.is_empty() {
+            return;
         }
-        for change in keys.history(first) {
-            let (key, revision) = (change.new.key(), change.new.revision());
+        let mut note = |owner: Owner, span| {
+            let stream = self.streams.get_mut(&owner.stream).expect("a watcher's stream is open");
+            stream.note(owner.id, span);
+        };
+        if new.first < keys.history_from() {
+            // A snapshot has skipped changes, and any watcher may have missed one.
+            for interval in self.intervals.iter() {
+                note(interval.owner, new);
+            }
+            return;
+        }
+        for change in keys.history(new.first) {
+            let key = change.new.key();
             let (begun, _) = self.intervals.search(|interval| *interval.start <= *key);
-            let reaches = |(is_open, end): &End| *is_open || **end > *key;
-            for interval in self.intervals.marked(0..begun, reaches).filter(|it| reaches(&it.end)) {
-                note(interval.owner, revision, revision);
+            for interval in self.intervals.marked(0..begun, |end| end.is_after(key)) {
+                if interval.end.is_after(key) {
+                    note(
+                        interval.owner,
+                        Span { first: change.revision(), last: change.revision() },
+                    );
+                }
             }
         }
     }
@@ -149,35 +231,43 @@ impl Index {
         self.last_stream
     }
 
-    /// Removes a stream. Its watchers must be removed too.
+    /// Removes a stream. Its watchers must be removed first.
     pub fn close(&mut self, stream: u64) {
         self.streams.remove(&stream);
     }
 
     pub fn wake(&self, stream: u64) {
-        self.streams.get(&stream).inspect(|stream| (stream.wake)());
+        if let Some(stream) = self.streams.get(&stream) {
+            (stream.wake)();
+        }
     }
 
+    /// Takes what was noted for a stream since the last call.
     pub fn take_due(&mut self, stream: u64) -> Due {
-        self.streams.get_mut(&stream).map(|it| std::mem::take(&mut it.due)).unwrap_or_default()
+        match self.streams.get_mut(&stream) {
+            Some(stream) => std::mem::take(&mut stream.due),
+            None => Due::new(),
+        }
     }
 
-    fn position(&self, start: &Bytes, owner: (u64, i64)) -> usize {
-        self.intervals.search(|other| (&other.start, other.owner) < (start, owner)).0
+    fn position(&self, start: &Bytes, owner: Owner) -> usize {
+        let is_before = |other: &Interval| (&other.start, other.owner) < (start, owner);
+        let (position, _) = self.intervals.search(is_before);
+        position
     }
 
     /// Adds a watcher for a range as etcd writes it.
-    pub fn add(&mut self, owner: (u64, i64), start: &Bytes, end: &Bytes) {
-        let end = match &**end {
-            [] => (false, [&**start, &[0]].concat().into()),
-            _ => (**end == [0], end.clone()),
-        };
-        let interval = Interval { start: start.clone(), end, owner };
+    pub fn add(&mut self, owner: Owner, start: &Bytes, end: &Bytes) {
+        let interval = Interval { start: start.clone(), end: End::of(start, end), owner };
         self.intervals.insert(self.position(start, owner), interval);
     }
 
-    pub fn remove(&mut self, owner: (u64, i64), start: &Bytes) {
-        self.intervals.remove(self.position(start, owner));
-        self.streams.get_mut(&owner.0).map(|stream| stream.due.remove(&owner.1));
+    /// Removes the watcher whose range begins at `start`.
+    pub fn remove(&mut self, owner: Owner, start: &Bytes) {
+        let removed = self.intervals.remove(self.position(start, owner));
+        assert_eq!(removed.owner, owner, "another watcher is removed");
+        if let Some(stream) = self.streams.get_mut(&owner.stream) {
+            stream.due.remove(&owner.id);
+        }
     }
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 use laconic_mvcc::disk::{self, Disk, Recovered};
 use laconic_mvcc::recovery;
 use laconic_mvcc::state::{Members, State};
-use laconic_mvcc::values::Vault;
+use laconic_mvcc::values::ValueFiles;
 use laconic_wal::{Files, Folder};
 
 use crate::failure::{Failure, REPLACE};
@@ -45,8 +45,8 @@ pub async fn open(
     if known.is_some() && !has_log {
         return Err(lost("the log is missing"));
     }
-    let vault = Vault::open(folder.beside()?, SEGMENT_BYTES).map_err(failed)?;
-    let backup = if known.is_none() { restore::first_state(flags, &vault)? } else { None };
+    let values = ValueFiles::open(folder.beside()?, SEGMENT_BYTES).map_err(failed)?;
+    let backup = if known.is_none() { restore::first_state(flags, &values)? } else { None };
     let mut identity = match &known {
         Some(identity) => identity.clone(),
         None => new_identity(flags, tls, origin_of(backup.as_ref())).await?,
@@ -60,7 +60,7 @@ pub async fn open(
     }
     let Identity { since, ref initial, .. } = identity;
     let (mut disk, mut recovered) =
-        Disk::open(folder, &vault, identity.me(), since, initial, random())?;
+        Disk::open(folder, &values, identity.me(), since, initial, random())?;
     if let Some((file, at)) = &recovered.torn {
         tracing::warn!("{file}: dropped the incomplete write at byte {at}, as after a power loss");
     }

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use laconic_mvcc::Error;
 use laconic_mvcc::api::alarm;
+use laconic_mvcc::frame::ReadResult;
 use laconic_mvcc::measure::Timeline;
 use laconic_mvcc::node::{Action, Adjustment, ApplyJob, Node, RequestId};
 use laconic_mvcc::state::{Outcome, State};
@@ -45,7 +46,7 @@ pub struct Driver {
     pub instruments: Instruments,
     pub views: watch::Sender<Arc<View>>,
     pub writes: HashMap<RequestId, Client<Outcome>>,
-    pub reads: HashMap<RequestId, Client<i64>>,
+    pub reads: HashMap<RequestId, Client<ReadResult>>,
     pub key_reads: HashMap<RequestId, Client<Option<Box<State>>>>,
     pub recent: VecDeque<Record>,
     /// The results of the jobs that this thread has done itself.
@@ -170,7 +171,13 @@ impl Driver {
             Event::Write(write, caller, reply) => {
                 drop(self.writes.insert(node.write_as(now, write, caller), reply))
             }
-            Event::Read(query, reply) => drop(self.reads.insert(node.read(now, query), reply)),
+            Event::Read(query, reply) => {
+                let id = match query {
+                    Some(query) => node.query(now, query),
+                    None => node.read(now),
+                };
+                self.reads.insert(id, reply);
+            }
             Event::ReadKeys(request, reply) => {
                 drop(self.key_reads.insert(node.read_keys(now, request), reply))
             }
@@ -219,7 +226,7 @@ impl Driver {
     /// Publishes a new view if clients could see a difference.
     fn publish(&self) {
         let (old, state, raft) = (self.handle.view(), self.node.state(), self.node.raft());
-        let seen = |it: &State| (it.index, it.keys.history_from(), it.keys.age());
+        let seen = |it: &State| (it.index, it.keys.history_from(), it.keys.generation());
         let has_same_leader = (old.term, old.leader) == (raft.term(), raft.trusted_leader());
         if has_same_leader && seen(&old.state) == seen(state) {
             return;
@@ -248,7 +255,7 @@ impl Driver {
                 tracing::error!("alarm {text}");
             }
         }
-        if old.state.keys.age() != state.keys.age()
+        if old.state.keys.generation() != state.keys.generation()
             || old.state.keys.count() > state.keys.count() + MANY_KEYS
         {
             tokio::task::spawn_blocking(move || drop(old));
@@ -256,11 +263,12 @@ impl Driver {
     }
 
     /// A small job is quicker here than the way to another thread and back.
-    fn apply(&mut self, job: Box<ApplyJob>) {
+    fn apply(&mut self, mut job: Box<ApplyJob>) {
         let began = Instant::now();
-        match job.run_if_quick() {
-            Ok(applied) => self.at_once.push(workers::applied(applied, began)),
-            Err(job) => drop(self.workers.apply.send(job)),
+        if job.is_quick() {
+            self.at_once.push(workers::applied(job.run(), began));
+        } else {
+            let _ = self.workers.apply.send(job);
         }
     }
 

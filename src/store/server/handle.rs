@@ -7,10 +7,10 @@ use std::time::Duration;
 use laconic_mvcc::Error;
 use laconic_mvcc::api::{Request, ResponseHeader};
 use laconic_mvcc::command::{Caller, Write};
-use laconic_mvcc::frame::Query;
+use laconic_mvcc::frame::{Query, ReadResult};
 use laconic_mvcc::node::Node;
 use laconic_mvcc::state::{Outcome, State};
-use laconic_mvcc::values::Vault;
+use laconic_mvcc::values::ValueFiles;
 use laconic_mvcc::watch::WatchIndex;
 use laconic_raft::{Configuration, Index, Member, MemberSet, Micros, Term};
 use laconic_records::Record;
@@ -83,7 +83,7 @@ type Call = Box<dyn FnOnce(&mut Node, Micros) + Send>;
 /// Something for the driver to handle.
 pub enum Event {
     Write(Write, Option<Caller>, Client<Outcome>),
-    Read(Option<Query>, Client<i64>),
+    Read(Option<Query>, Client<ReadResult>),
     /// A linearizable read. The reply is a state to read from, or `None` to read from the view.
     ReadKeys(Arc<Request>, Client<Option<Box<State>>>),
     Call(Call),
@@ -133,8 +133,8 @@ impl Handle {
     }
 
     /// The files with this member's values.
-    pub fn vault(&self) -> Option<Arc<Vault>> {
-        self.view().state.keys.vault().cloned()
+    pub fn vault(&self) -> Option<Arc<ValueFiles>> {
+        self.view().state.keys.files().cloned()
     }
 
     pub fn is_leader(&self) -> bool {
@@ -168,7 +168,7 @@ impl Handle {
         self.ask(|reply| Event::Write(write, caller, Client::current(reply))).await
     }
 
-    pub async fn query(&self, query: Query) -> Result<i64, Error> {
+    pub async fn query(&self, query: Query) -> Result<ReadResult, Error> {
         self.ask(|reply| Event::Read(Some(query), Client::current(reply))).await
     }
 

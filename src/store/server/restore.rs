@@ -9,7 +9,7 @@ use laconic_mvcc::etcd_file::{Database, Head, MAX_REVISION, is_database};
 use laconic_mvcc::recovery;
 use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::{Keys, Members, Restorer, Revision, State};
-use laconic_mvcc::values::Vault;
+use laconic_mvcc::values::ValueFiles;
 use ring::digest::{Context, SHA256, SHA256_OUTPUT_LEN};
 
 use crate::failure::Failure;
@@ -21,7 +21,7 @@ const LACKS_WRITES: &str =
     "a member/snap/db that was copied from a member can lack its latest writes";
 
 /// The first state of a cluster that is restored as `flags` say; `None` without `--restore`.
-pub fn first_state(flags: &Flags, vault: &Arc<Vault>) -> Result<Option<State>, Failure> {
+pub fn first_state(flags: &Flags, values: &Arc<ValueFiles>) -> Result<Option<State>, Failure> {
     if flags.mark_compacted != (flags.bump_revision > 0) {
         return Err(Failure::input("--bump-revision", "and --mark-compacted need each other"));
     }
@@ -31,7 +31,7 @@ pub fn first_state(flags: &Flags, vault: &Arc<Vault>) -> Result<Option<State>, F
             _ => Err(Failure::input("--bump-revision", "needs --restore")),
         };
     };
-    let state = File::open(path).and_then(|file| read(file, flags, vault));
+    let state = File::open(path).and_then(|file| read(file, flags, values));
     let state = state.map_err(|error| Failure::input(path.display(), error))?;
     tracing::info!(
         "restoring {}: revision {}, {} keys, {} leases, {} users",
@@ -44,15 +44,15 @@ pub fn first_state(flags: &Flags, vault: &Arc<Vault>) -> Result<Option<State>, F
     Ok(Some(recovery::restored(state, &Members::default()).state))
 }
 
-fn read(mut file: File, flags: &Flags, vault: &Arc<Vault>) -> io::Result<State> {
+fn read(mut file: File, flags: &Flags, values: &Arc<ValueFiles>) -> io::Result<State> {
     let mut start = Vec::new();
     (&file).take(BLOCK_BYTES).read_to_end(&mut start)?;
     file.rewind()?;
     if start.starts_with(b"laconic") {
-        let mut state = Snapshot::decode(BufReader::new(file), Some(vault))?.state;
+        let mut state = Snapshot::decode(BufReader::new(file), Some(values))?.state;
         if flags.bump_revision > 0 {
             let compacted = bumped(state.keys.revision(), flags)?;
-            state.keys = keys_of(compacted, state.keys.versions(), vault)?;
+            state.keys = keys_of(compacted, state.keys.versions(), values)?;
         }
         return Ok(state);
     }
@@ -67,8 +67,8 @@ fn read(mut file: File, flags: &Flags, vault: &Arc<Vault>) -> io::Result<State> 
         compacted = bumped(compacted.max(last), flags)?;
     }
     Ok(State {
-        keys: keys_of(compacted, database.versions()?, vault)?,
-        leases: leases.into_iter().map(|lease| (lease.id, lease)).collect(),
+        keys: keys_of(compacted, database.versions()?, values)?,
+        leases: leases.into_iter().collect(),
         auth: auth.into(),
         ..State::new(Members::default())
     })
@@ -107,9 +107,9 @@ fn bumped(revision: Revision, flags: &Flags) -> io::Result<Revision> {
 fn keys_of(
     compacted: Revision,
     mut versions: impl Iterator<Item = io::Result<KeyValue>>,
-    vault: &Arc<Vault>,
+    values: &Arc<ValueFiles>,
 ) -> io::Result<Keys> {
-    let mut keys = Restorer::new(compacted, Some(vault))?;
+    let mut keys = Restorer::new(compacted, Some(values))?;
     versions.try_for_each(|version| keys.add(version?))?;
     keys.finish()
 }

@@ -5,12 +5,13 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use laconic_mvcc::Fatal;
 use laconic_mvcc::api::{AlarmRequest, alarm, alarm_action};
 use laconic_mvcc::command::Write;
-use laconic_mvcc::disk::{self, Disk, Saved, WriteJob};
-use laconic_mvcc::node::{Applied, ApplyJob, Unreadable};
+use laconic_mvcc::disk::{self, Disk, SaveResult, Saved, WriteJob};
+use laconic_mvcc::node::{Applied, ApplyJob};
 use laconic_mvcc::snapshot::Snapshot;
-use laconic_mvcc::values::Vault;
+use laconic_mvcc::values::ValueFiles;
 use laconic_raft::Micros;
 use laconic_wal::{Folder, StoreError, Written};
 use metrics::counter;
@@ -58,7 +59,7 @@ fn spawn<J: Send + 'static>(
 }
 
 /// The event that ends an apply job, which `began` then.
-pub fn applied(result: Result<Applied, Unreadable>, began: Instant) -> Event {
+pub fn applied(result: Result<Applied, Fatal>, began: Instant) -> Event {
     exemplars::record("etcd_disk_backend_commit_duration_seconds", &[], began.elapsed());
     match result {
         Ok(applied) => Event::call(move |node, now| node.on_applied(now, applied)),
@@ -133,21 +134,20 @@ fn keep_log(mut disk: Disk<Folder>, jobs: Receiver<LogJob>, handle: &Handle) {
     }
 }
 
-/// Returns whether another snapshot could free more space.
-fn save(snapshot: Arc<Snapshot>, log: &Sender<LogJob>) -> Result<bool, StoreError> {
+fn save(snapshot: Arc<Snapshot>, log: &Sender<LogJob>) -> Result<SaveResult, StoreError> {
     let saved = disk::save(&snapshot)?;
     counter!(SYNCS, "cause" => "snapshot").increment(1);
     tracing::info!(index = snapshot.state.index, bytes = saved.bytes, "saved a snapshot");
-    let (has_more, (done, retired)) = (saved.has_more, channel());
+    let (result, (done, retired)) = (saved.result, channel());
     let _ = log.send(LogJob::Retire(snapshot.clone(), saved, done));
-    retired.recv().unwrap_or(Ok(())).map(|()| has_more)
+    retired.recv().unwrap_or(Ok(())).map(|()| result)
 }
 
-fn clean_up(vault: &Vault) {
-    if let Err(error) = vault.remove_unused() {
+fn clean_up(values: &ValueFiles) {
+    if let Err(error) = values.remove_unused() {
         tracing::warn!("cannot remove an unused file: {error}");
     }
-    vault.take_failure().inspect(|failure| tracing::error!("{failure}: {REPLACE}"));
+    values.take_failure().inspect(|failure| tracing::error!("{failure}: {REPLACE}"));
 }
 
 fn keep_snapshots(jobs: &Receiver<Box<Snapshot>>, log: &Sender<LogJob>, handle: &Handle) {
@@ -155,15 +155,14 @@ fn keep_snapshots(jobs: &Receiver<Box<Snapshot>>, log: &Sender<LogJob>, handle: 
         let saved = match jobs.recv_timeout(REMOVAL_PAUSE) {
             Ok(snapshot) => Some(save(snapshot.into(), log).unwrap_or_else(|error| {
                 tracing::warn!("{error}; the log keeps growing until the next snapshot");
-                false
+                SaveResult::Failed
             })),
             Err(RecvTimeoutError::Timeout) => None,
             Err(RecvTimeoutError::Disconnected) => return,
         };
-        handle.vault().inspect(|vault| clean_up(vault));
-        if let Some(has_more) = saved {
-            let _ =
-                handle.events.blocking_send(Event::call(move |node, _| node.on_saved(has_more)));
+        handle.vault().inspect(|values| clean_up(values));
+        if let Some(result) = saved {
+            let _ = handle.events.blocking_send(Event::call(move |node, _| node.on_saved(result)));
         }
     }
 }

@@ -14,7 +14,7 @@ use laconic_mvcc::state::{Members, RANKS};
 use laconic_mvcc::watch::WatchIndex;
 use laconic_raft::{Index, Member, Micros, Term};
 
-use crate::judge::{Asked, Judge};
+use crate::judge::{Asked, Judge, Reply};
 use crate::watching::Watch;
 
 /// How often each kind of event happened in a run.
@@ -143,8 +143,8 @@ pub struct Cluster {
     pub highest_written: Index,
     pub watches: Vec<Watch>,
     pub judge: Judge,
-    /// The latest answer: the value of a query, or else 0.
-    pub answer: Option<Result<i64, Error>>,
+    /// The latest answer to any client.
+    pub answer: Option<Result<Reply, Error>>,
     /// The longest time that an answer may take.
     pub patience: Micros,
     pub waited: Waited,

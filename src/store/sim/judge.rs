@@ -9,7 +9,7 @@ use std::sync::Arc;
 use laconic_mvcc::Error;
 use laconic_mvcc::api::Request;
 use laconic_mvcc::command::{Command, Lease, Write};
-use laconic_mvcc::frame::Query;
+use laconic_mvcc::frame::{Query, ReadResult};
 use laconic_mvcc::node::RequestId;
 use laconic_mvcc::state::{Members, Outcome, State};
 use laconic_raft::{Configuration, Entry, Index, Member, Micros, Raft, Term};
@@ -23,6 +23,13 @@ pub enum Call {
     Write(Write),
     Read(Request),
     Query(Query),
+}
+
+/// What a client gets if its call succeeds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reply {
+    Written,
+    Read(ReadResult),
 }
 
 /// A call that waits for its answer.
@@ -137,7 +144,7 @@ impl Judge {
         };
         let is_equal = (keys.revision(), keys.compacted()) == (point.revision, point.compacted)
             && has_keys_of(point.revision)
-            && state.leases.values().eq(point.leases.values());
+            && state.leases.iter().eq(point.leases.values().copied());
         assert!(is_equal || self.expects_divergence, "the state at {} is wrong", state.index);
         if self.members_at.last_key_value().is_none_or(|(last, _)| *last < state.index) {
             self.members = state.members.clone();
@@ -155,32 +162,34 @@ impl Judge {
         }
     }
 
-    /// Checks a read that is answered from `state`, or a query that is answered with `value`.
-    pub fn check_read(&mut self, asked: &Asked, state: &State, value: i64) {
-        // A renewal does not wait until its member has applied the log.
-        let is_renewed = matches!(asked.call, Call::Query(Query::Renew(_))) && value > 0;
-        let last = if is_renewed { self.commit() } else { state.index };
-        let (first, last) = (asked.commit as usize, last as usize);
+    /// Checks a read that is answered from `state`, or a query that is answered with `result`.
+    pub fn check_read(&mut self, asked: &Asked, state: &State, result: ReadResult) {
+        let first = asked.commit as usize;
+        let last = match result {
+            // A renewal does not wait until its member has applied the log.
+            ReadResult::Renewed { .. } => self.commit() as usize,
+            _ => state.index as usize,
+        };
         assert!(first <= last, "a read is stale: it sees index {last}, not {first}");
         // Everything that a lease was during the call, newest first.
         let points = self.model.points[first..=last].iter().rev();
         let during = |id| points.map(move |point| point.leases.get(&id).copied());
-        match (&asked.call, value) {
-            (Call::Read(request), _) => {
+        match (&asked.call, result) {
+            (Call::Read(request), ReadResult::Confirmed) => {
                 let expected = self.model.read(state.index, request);
                 assert_eq!(state.read(request), expected, "the answer to {request:?} is wrong");
             }
-            (&Call::Query(Query::Renew(id)), 0) | (&Call::Query(Query::Remaining(id)), -1) => {
+            (&Call::Query(Query::Renew(id) | Query::Remaining(id)), ReadResult::LeaseNotFound) => {
                 assert!(during(id).any(|lease| lease.is_none()), "lease {id} is reported missing");
             }
-            (&Call::Query(Query::Renew(id)), ttl) => {
+            (&Call::Query(Query::Renew(id)), ReadResult::Renewed { ttl }) => {
                 let lease = during(id).flatten().find(|lease| lease.ttl == ttl);
                 self.promise(lease.expect("a renewed lease exists"), asked.at);
             }
-            (&Call::Query(Query::Remaining(id)), _) => {
+            (&Call::Query(Query::Remaining(id)), ReadResult::Remaining { .. }) => {
                 assert!(during(id).any(|lease| lease.is_some()), "lease {id} is reported alive");
             }
-            _ => {}
+            (call, result) => panic!("a call gets the result of another: {result:?} for {call:?}"),
         }
     }
 }

@@ -266,7 +266,7 @@ impl Cluster {
         if let Some(to) = to.filter(|to| self.can_connect(host, *to)) {
             let frame = Frame::decode(&frame).expect("a frame can be decoded");
             self.at_host(to, end, move |cluster| {
-                match Snapshot::decode(&*bytes, cluster.node(to).state().keys.vault()) {
+                match Snapshot::decode(&*bytes, cluster.node(to).state().keys.files()) {
                     Ok(copy) => cluster.deliver(host, to, frame, Some(copy)),
                     Err(error) => assert!(cluster.hosts[to].files.is_failing(), "{error}"),
                 }

@@ -4,17 +4,18 @@ use std::sync::Arc;
 
 use laconic_campaign::SharedFiles;
 use laconic_mvcc::Error;
-use laconic_mvcc::disk::{self, Disk, Recovered, WriteJob};
+use laconic_mvcc::disk::{self, Disk, Recovered, SaveResult, WriteJob};
+use laconic_mvcc::frame::ReadResult;
 use laconic_mvcc::measure::Timeline;
 use laconic_mvcc::node::{Action, Node, RequestId};
 use laconic_mvcc::snapshot::Snapshot;
-use laconic_mvcc::values::Vault;
+use laconic_mvcc::values::{Removal, ValueFiles};
 use laconic_raft::{Event, Index, Micros};
 use laconic_records::Fact;
 use laconic_wal::{StoreError, Written};
 
 use crate::cluster::{Cluster, Host, Process};
-use crate::judge::{Asked, Call};
+use crate::judge::{Asked, Call, Reply};
 
 /// Small, so that snapshots free segments.
 pub const SEGMENT_BYTES: usize = 4_096;
@@ -24,14 +25,14 @@ const TURN: Micros = Micros(20);
 const REMOVAL_PAUSE: Micros = Micros::from_millis(300);
 const MAX_BUSY_TURNS: u32 = 1_000;
 
-pub fn vault_of(files: &SharedFiles) -> Arc<Vault> {
-    Vault::open(files.clone(), SEGMENT_BYTES).expect("a folder can be listed")
+pub fn value_files(files: &SharedFiles) -> Arc<ValueFiles> {
+    ValueFiles::open(files.clone(), SEGMENT_BYTES).expect("a folder can be listed")
 }
 
 impl Cluster {
     pub fn open(&mut self, host: usize) -> Result<(Disk<SharedFiles>, Recovered), StoreError> {
         let Host { files, rank, since, id, .. } = &self.hosts[host];
-        Disk::open(files.clone(), &vault_of(files), *rank, *since, &self.hosts[0].known, *id)
+        Disk::open(files.clone(), &value_files(files), *rank, *since, &self.hosts[0].known, *id)
     }
 
     pub fn start(&mut self, host: usize) {
@@ -125,7 +126,7 @@ impl Cluster {
             let id = cluster.input(host, |node, now| match &call {
                 Call::Write(write) => node.write(now, write.clone()),
                 Call::Read(request) => node.read_keys(now, request.clone().into()),
-                Call::Query(query) => node.read(now, Some(*query)),
+                Call::Query(query) => node.query(now, *query),
             });
             cluster.note(host, format_args!("request {id}: {call:?}"));
             let asked = Asked { call, at: cluster.now, commit: cluster.judge.commit() };
@@ -134,7 +135,7 @@ impl Cluster {
     }
 
     /// Sends a request and waits for its answer. No other request may be waiting.
-    pub fn call(&mut self, host: usize, call: Call) -> Result<i64, Error> {
+    pub fn call(&mut self, host: usize, call: Call) -> Result<Reply, Error> {
         self.answer = None;
         self.ask(host, call);
         self.run_until(Micros::from_seconds(60), |cluster| cluster.answer.is_some());
@@ -185,21 +186,24 @@ impl Cluster {
                 });
             }
             Action::Written(id, result, timeline) => {
-                if let Some(asked) = self.answered(host, id, result.clone().map(|_| 0), timeline) {
+                if let Some(asked) =
+                    self.answered(host, id, result.clone().map(|_| Reply::Written), timeline)
+                {
                     let name = (self.hosts[host].rank.0.into(), self.process(host).incarnation, id);
                     self.judge.check_write(name, &asked, &result);
                 }
             }
             Action::Read(id, result, timeline) => {
-                if let Some(asked) = self.answered(host, id, result, timeline) {
+                if let Some(asked) = self.answered(host, id, result.map(Reply::Read), timeline) {
                     let state = self.node(host).state().clone();
                     self.judge.check_read(&asked, &state, result.expect("a read only times out"));
                 }
             }
             Action::ReadAhead(id, state, timeline) => {
                 self.count("reads that passed a deletion");
-                if let Some(asked) = self.answered(host, id, Ok(0), timeline) {
-                    self.judge.check_read(&asked, &state, 0);
+                let result = ReadResult::Confirmed;
+                if let Some(asked) = self.answered(host, id, Ok(Reply::Read(result)), timeline) {
+                    self.judge.check_read(&asked, &state, result);
                 }
             }
             Action::Record(record) => {
@@ -223,7 +227,7 @@ impl Cluster {
         &mut self,
         host: usize,
         id: RequestId,
-        answer: Result<i64, Error>,
+        answer: Result<Reply, Error>,
         timeline: Timeline,
     ) -> Option<Asked> {
         let asked = self.process(host).asked.remove(&id)?;
@@ -291,21 +295,24 @@ impl Cluster {
             let (_, end) = cluster.log_job(host);
             cluster.at_host(host, end, move |cluster| {
                 let disk = &mut cluster.process(host).disk;
-                let saved = saved.and_then(|it| disk.retire(&snapshot, &it).map(|()| it.has_more));
-                if saved.is_ok() {
+                let result = match saved {
+                    Ok(saved) if disk.retire(&snapshot, &saved).is_ok() => saved.result,
+                    _ => SaveResult::Failed,
+                };
+                if result != SaveResult::Failed {
                     cluster.count("snapshots saved");
                 }
                 drop(snapshot);
                 cluster.remove_unused(host);
-                cluster.input(host, |node, _| node.on_saved(saved.unwrap_or(false)));
+                cluster.input(host, |node, _| node.on_saved(result));
             });
         });
     }
 
     /// Removes the files that no view needs, as soon as possible.
     fn remove_unused(&mut self, host: usize) {
-        let vault = self.node(host).state().keys.vault().expect("a member has files");
-        if vault.remove_unused().is_ok_and(|is_done| !is_done) {
+        let files = self.node(host).state().keys.files().expect("a member has files");
+        if matches!(files.remove_unused(), Ok(Removal::HeldBack)) {
             self.count("removals that wait for a view");
             self.at_host(host, self.now + REMOVAL_PAUSE, move |it| it.remove_unused(host));
         }

@@ -10,7 +10,7 @@ use laconic_wal::{Files, StoreError};
 
 use crate::cluster::{Cluster, Setup};
 use crate::network::encoded;
-use crate::process::vault_of;
+use crate::process::value_files;
 use crate::workload::{get, put};
 
 impl Cluster {
@@ -63,7 +63,7 @@ impl Cluster {
         let next = self.successor(members, state.index, &log);
         let file = encoded(&recovery::with_whole_log(state, log).expect("all values are there"));
         for host in &next.hosts {
-            let backup = Snapshot::decode(&*file, Some(&vault_of(&host.files)));
+            let backup = Snapshot::decode(&*file, Some(&value_files(&host.files)));
             let backup = backup.expect("a backup is valid").state;
             assert!(
                 backup.index == next.judge.commit(),

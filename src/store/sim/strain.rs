@@ -6,11 +6,11 @@
 
 use laconic_mvcc::api::LeaseGrantRequest;
 use laconic_mvcc::command::Write;
-use laconic_mvcc::frame::Query;
+use laconic_mvcc::frame::{Query, ReadResult};
 use laconic_raft::{MemberSet, Micros};
 
 use crate::cluster::{Cluster, Setup};
-use crate::judge::Call;
+use crate::judge::{Call, Reply};
 use crate::workload::{get, put, put_of};
 
 const SECOND: Micros = Micros::from_seconds(1);
@@ -173,7 +173,8 @@ fn slow_apply(cluster: &mut Cluster, [leader, follower, _]: Hosts) {
     let host = if cluster.one_in(2) { leader } else { follower };
     for _ in 0..4 {
         let answer = cluster.call(host, Call::Query(Query::Renew(id)));
-        assert!(answer == Ok(2), "a renewal that arrived in time loses its lease");
+        let renewed = Reply::Read(ReadResult::Renewed { ttl: 2 });
+        assert!(answer == Ok(renewed), "a renewal that arrived in time loses its lease");
         cluster.run_for(SECOND);
     }
 }

@@ -215,7 +215,6 @@ pub struct HeaderResponse {
 /// Values of `RangeRequest::sort_order`.
 pub mod sort_order {
     pub const NONE: i32 = 0;
-    pub const ASCEND: i32 = 1;
     pub const DESCEND: i32 = 2;
 }
 

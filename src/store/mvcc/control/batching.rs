@@ -36,7 +36,8 @@ pub struct Batching {
 struct Batch {
     latest_end: Micros,
     newest_at: Micros,
-    has_company: bool,
+    /// Whether a second write has joined it, so that the wait has paid.
+    was_joined: bool,
 }
 
 impl Batching {
@@ -50,21 +51,26 @@ impl Batching {
         }
         if overlaps {
             if self.credit == 0 {
-                (self.joined, self.gap) = (0, allowed);
+                // Nothing is known about this load yet, so the first batch may wait in full.
+                self.joined = 0;
+                self.gap = allowed;
             }
-            (self.credit, self.overlapped_at) = (MAX_CREDIT.min(self.credit + CREDIT), now);
+            self.credit = MAX_CREDIT.min(self.credit + CREDIT);
+            self.overlapped_at = now;
         }
         if let Some(batch) = &mut self.open {
+            // A moving average, in which the newest gap counts for an eighth.
             self.gap = Micros((7 * self.gap.0 + now.since(batch.newest_at).0) / 8);
-            (batch.newest_at, batch.has_company) = (now, true);
+            batch.newest_at = now;
+            batch.was_joined = true;
             self.joined = self.joined.saturating_add(1);
         } else if self.credit > 0 {
             self.open =
-                Some(Batch { latest_end: now + allowed, newest_at: now, has_company: false });
+                Some(Batch { latest_end: now + allowed, newest_at: now, was_joined: false });
         }
     }
 
-    /// When the waiting writes must be proposed; `None` if none waits for company.
+    /// When the waiting writes must be proposed; `None` if none waits for others.
     pub fn due_at(&self) -> Option<Micros> {
         let pause = Micros(GAPS * self.gap.0).max(SHORTEST_PAUSE);
         self.open.map(|batch| batch.latest_end.min(batch.newest_at + pause))
@@ -72,7 +78,8 @@ impl Batching {
 
     /// The waiting writes are proposed now.
     pub fn close(&mut self, now: Micros) {
-        if self.open.take().is_some_and(|batch| !batch.has_company) {
+        let Some(batch) = self.open.take() else { return };
+        if !batch.was_joined {
             // The pause may have been too short for the present load.
             self.gap = Micros(4 * self.gap.0).max(SHORTEST_PAUSE).min(CREDIT_LASTS);
             self.credit = self.credit.saturating_sub(1);
@@ -82,7 +89,7 @@ impl Batching {
         }
     }
 
-    /// Whether writes wait for company.
+    /// Whether writes wait for others.
     pub const fn is_on(&self) -> bool {
         self.credit > 0
     }

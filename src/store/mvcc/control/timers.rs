@@ -21,20 +21,22 @@ const PAUSE_LASTS: Micros = Micros::from_seconds(600);
 /// The usual value of a delay: the smallest sample in the last two windows that had any.
 #[derive(Clone, Copy, Debug, Default)]
 struct Usual {
-    least: [Option<Micros>; 2],
+    least_now: Option<Micros>,
+    least_before: Option<Micros>,
     window_ends: Micros,
 }
 
 impl Usual {
     fn add(&mut self, now: Micros, sample: Micros) {
         if now >= self.window_ends {
-            (self.least, self.window_ends) = ([None, self.least[0]], now + WINDOW);
+            self.least_before = self.least_now.take();
+            self.window_ends = now + WINDOW;
         }
-        self.least[0] = Some(self.least[0].map_or(sample, |least| least.min(sample)));
+        self.least_now = Some(self.least_now.map_or(sample, |least| least.min(sample)));
     }
 
     fn get(&self) -> Option<Micros> {
-        self.least.into_iter().flatten().min()
+        self.least_now.into_iter().chain(self.least_before).min()
     }
 }
 
@@ -65,16 +67,18 @@ pub struct Plan {
 impl Plan {
     /// The timers that meet `goal`, or else the shortest that cause no needless elections.
     pub fn new(goal: Micros, pinned: Option<Micros>, delays: Delays, tuning: &Tuning) -> Plan {
-        let [trip, sync] = [delays.round_trip, delays.sync]
-            .map(|delay| delay.clamp(SHORTEST_DELAY, LONGEST_DELAY).0);
+        let trip = delays.round_trip.clamp(SHORTEST_DELAY, LONGEST_DELAY).0;
+        let sync = delays.sync.clamp(SHORTEST_DELAY, LONGEST_DELAY).0;
+        // A round trip that was measured under load includes a sync already.
+        let trip_with_sync = if delays.is_loaded { trip } else { trip + sync };
         // Two followers ask the old leader, one after the other (rule R28). Then come the pre-vote,
         // the vote with two syncs, and the first append with its sync. Delays vary, so half a round
         // trip and half a sync are added.
         let inquiry = tuning.resend_timeout_us.max(trip * 3 / 2) * 5 / 4;
-        let election = 2 * inquiry + 7 * (trip + if delays.is_loaded { 0 } else { sync }) / 2;
-        let shortest = (4 * (trip + sync))
-            .max(tuning.promise_us)
-            .max(pinned.map_or(0, |interval| (interval.0 * 100).div_ceil(HEARTBEAT)));
+        let election = 2 * inquiry + 7 * trip_with_sync / 2;
+        let for_pinned_heartbeat =
+            pinned.map_or(0, |interval| (interval.0 * 100).div_ceil(HEARTBEAT));
+        let shortest = (4 * (trip + sync)).max(tuning.promise_us).max(for_pinned_heartbeat);
         let timeout = (goal.0.saturating_sub(election) * 100 / SPREAD).max(shortest);
         // A pause just before a heartbeat must not cause an election, if that can be helped.
         let before_pause = timeout.checked_sub(delays.pause.0 * 3 / 2).unwrap_or(timeout);
@@ -95,8 +99,9 @@ pub struct Timers {
     timed: [Option<(Round, Micros)>; RANKS],
     sync: Usual,
     synced_at: Micros,
-    /// The longest recent pause, and when it is forgotten.
-    pause: (Micros, Micros),
+    longest_pause: Micros,
+    pause_forgotten_at: Micros,
+    /// When the controller decides next.
     next_at: Micros,
 }
 
@@ -114,7 +119,9 @@ impl Timers {
 
     /// Forgets the rounds that `members` may never answer.
     pub fn forget_rounds(&mut self, members: MemberSet) {
-        members.iter().for_each(|member| self.timed[member.rank()] = None);
+        for member in members.iter() {
+            self.timed[member.rank()] = None;
+        }
     }
 
     /// An append that wants an answer has left.
@@ -131,7 +138,8 @@ impl Timers {
 
     /// Whether `member` has not been timed for two windows.
     pub fn is_stale(&self, now: Micros, member: Member) -> bool {
-        self.timed[member.rank()].is_none() && now > self.trips[member.rank()].window_ends + WINDOW
+        let is_being_timed = self.timed[member.rank()].is_some();
+        !is_being_timed && now > self.trips[member.rank()].window_ends + WINDOW
     }
 
     /// A sync has ended.
@@ -142,8 +150,9 @@ impl Timers {
 
     /// This process has not run for `length`.
     pub fn on_pause(&mut self, now: Micros, length: Micros) {
-        if length >= self.pause.0 || now >= self.pause.1 {
-            self.pause = (length, now + PAUSE_LASTS);
+        if length >= self.longest_pause || now >= self.pause_forgotten_at {
+            self.longest_pause = length;
+            self.pause_forgotten_at = now + PAUSE_LASTS;
         }
     }
 
@@ -156,8 +165,9 @@ impl Timers {
     pub fn delays(&self, now: Micros, followers: MemberSet) -> Option<Delays> {
         let mut trips = Vec::from_iter(followers.iter().flat_map(|one| self.round_trip(one)));
         trips.sort();
+        // Without this leader, an election needs a majority of all voters among the followers.
         let round_trip = *trips.get(followers.len().div_ceil(2)).or(trips.last())?;
-        let pause = if now < self.pause.1 { self.pause.0 } else { Micros(0) };
+        let pause = if now < self.pause_forgotten_at { self.longest_pause } else { Micros(0) };
         let is_loaded = now < self.synced_at + WINDOW + WINDOW;
         Some(Delays { round_trip, is_loaded, sync: self.sync.get().unwrap_or_default(), pause })
     }
@@ -175,7 +185,8 @@ impl Timers {
         tuning: &Tuning,
         goals: &Goals,
     ) -> Option<Tuning> {
-        let (timeout, heartbeat) = (tuning.election_timeout_min_us, tuning.heartbeat_interval_us);
+        let timeout = tuning.election_timeout_min_us;
+        let heartbeat = tuning.heartbeat_interval_us;
         self.next_at = now + Micros(WINDOW.0 / 4);
         // The leader steps down if it hears nothing for a timeout. So the timeout must stay above
         // the heartbeat interval that the followers still know.
@@ -184,11 +195,13 @@ impl Timers {
         if wanted == plan.timeout {
             next.heartbeat_interval_us = next.heartbeat_interval_us.min(plan.heartbeat.0);
         }
+        // A timer that is up to 4 % too short meets the goal, and is not worth a change.
         let is_near = |present: u64, wanted: u64| (present..=present * 26 / 25).contains(&wanted);
         if is_near(timeout, wanted.0) && is_near(heartbeat, next.heartbeat_interval_us) {
             return None;
         }
+        // The followers must hear of this step before the next.
         self.next_at = now + Micros(heartbeat);
-        Some(next).filter(|next| next.check().is_ok())
+        next.check().is_ok().then_some(next)
     }
 }

@@ -1,34 +1,34 @@
-//! A member's files: the replica's write-ahead log, one `state-INDEX` file, and copied values.
+//! A member's files: the segments of its log, one `state-INDEX` file, and files of copied values.
 //!
 //! A state file is synced before the log gives up any entry that it covers (rule R45). A segment
-//! that the log has given up stays as long as it holds values.
+//! that the log has given up stays as long as it holds values: see [`crate::values`].
+//!
+//! `opening` reads the files at a start, and `saving` writes a snapshot. `state_file` has its
+//! format. This file writes the log, and finds the files that a snapshot has replaced.
 
+mod opening;
 mod saving;
 mod state_file;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
-use laconic_raft::{Incarnation, Index, Member, Stored, Unstored};
-use laconic_records::Membership;
-use laconic_wal::{Files, Owner, Store, StoreError, command_offsets};
+use laconic_raft::{Incarnation, Index, Stored, Unstored};
+use laconic_wal::{Files, Store, StoreError, command_offsets};
 
-pub use saving::{Saved, save};
+pub use opening::{LogGrowth, Recovered};
+pub use saving::{SaveResult, Saved, save};
 
-use crate::apply::{ApplyJob, Unreadable};
 use crate::snapshot::Snapshot;
-use crate::state::{Keys, Members, RANKS, State};
-use crate::values::{FileId, Place, Positions, Vault};
-use saving::home;
-use state_file::{PREFIX, UNFINISHED, index_of, name};
+use crate::values::{FileId, LogPositions, Place, ValueFiles};
+use saving::storage;
+use state_file::{PREFIX, UNFINISHED};
 
-/// A segment has up to this many times the least size. It grows by one for each so many files, so
-/// that a large store has few.
+/// A segment has up to this many times the least size.
 const MAX_GROWTH: usize = 16;
+/// Segments grow by the least size for each so many files, so that a large store has few.
 const FILES_PER_GROWTH: usize = 4;
-/// A start keeps as much of the applied log in memory as this many of the smallest segments.
-const KEPT_SEGMENTS: u64 = 4;
 
 /// One write and its sync.
 #[derive(Clone, Debug)]
@@ -41,176 +41,86 @@ pub struct WriteJob {
     pub incarnations: Arc<[Incarnation]>,
 }
 
-/// What a member reads from its disk when it starts.
-#[derive(Clone, Debug)]
-pub struct Recovered {
-    /// The core's state.
-    pub stored: Stored,
-    /// The state machine after the entries that are known to be committed.
-    pub state: State,
-    /// How many of those follow the state file, and their size.
-    pub replayed: (u64, u64),
-    /// The incarnation that starts now.
-    pub incarnation: u32,
-    /// The latest known incarnation of each member.
-    pub incarnations: Arc<[Incarnation]>,
-    /// The file and offset of an incomplete last write, which was dropped.
-    pub torn: Option<(String, usize)>,
+/// Estimates the number of files, without listing the folder for each write.
+#[derive(Clone, Copy, Debug)]
+struct FileCount {
+    /// How many files had values at the last snapshot.
+    files: usize,
+    /// The log's last segment at that time.
+    segment: u64,
+}
+
+impl FileCount {
+    fn new<F: Files>(files: usize, log: &Store<F>) -> FileCount {
+        let (_, segment) = log.segments();
+        FileCount { files, segment }
+    }
+
+    fn now<F: Files>(self, log: &Store<F>) -> usize {
+        let (_, segment) = log.segments();
+        self.files + (segment - self.segment) as usize
+    }
 }
 
 /// A member's files.
 #[derive(Debug)]
 pub struct Disk<F> {
-    store: Store<F>,
-    vault: Arc<Vault>,
+    log: Store<F>,
+    values: Arc<ValueFiles>,
     /// Where the current state learns the places of its values.
-    positions: Arc<Positions>,
-    /// How many files had values at the last snapshot, and the segment at that time.
-    counted: (usize, u64),
-    /// The index of the newest complete state file.
-    saved: Index,
-    /// The state after the last write, without entries.
-    last: Unstored,
+    positions: Arc<LogPositions>,
+    count: FileCount,
+    /// The index of the newest complete state file; 0 if there is none.
+    saved_index: Index,
+    /// A write that would change nothing after the last one.
+    last_write: Unstored,
 }
 
 /// A write that changes nothing in `stored`.
-pub(crate) fn state_of(stored: &Stored) -> Unstored {
+pub(crate) fn empty_write(stored: &Stored) -> Unstored {
     let Stored { term, voted_for, longest_promise, commit, .. } = *stored;
-    let (after, entries) = (stored.log.last_index(), Arc::default());
-    Unstored { term, voted_for, longest_promise, commit, after, entries }
+    let after = stored.log.last_index();
+    Unstored { term, voted_for, longest_promise, commit, after, entries: Arc::default() }
 }
 
-fn failed(files: &impl Files, name: &str, source: io::Error) -> StoreError {
-    StoreError::System { file: files.path(name), source }
+fn failed(folder: &impl Files, name: &str, source: io::Error) -> StoreError {
+    StoreError::System { file: folder.path(name), source }
 }
 
 /// Notes where a batch that begins at the byte `at` of `segment` has its commands.
-fn note(positions: &Positions, (segment, at): (u64, usize), batch: &Unstored) {
+fn note_positions(positions: &LogPositions, (segment, at): (u64, usize), batch: &Unstored) {
     let place = |offset| Place::new(FileId::segment(segment), at + offset);
     positions.note(batch.after, &batch.entries, command_offsets(&batch.entries).map(place));
 }
 
-/// Applies what `stored` knows to be committed, and forgets most of it. So a start needs no memory
-/// for the whole log. Returns the size of those entries.
-fn catch_up(state: &mut State, stored: &mut Stored, kept_bytes: u64) -> Result<u64, Unreadable> {
-    let (log, last) = (&mut stored.log, stored.commit);
-    if last <= state.index || last > log.last_index() || state.index < log.cleaned_through() {
-        return Ok(0);
-    }
-    let entries = log.range(state.index + 1, last);
-    let bytes = entries.iter().map(|entry| entry.command.len() as u64).sum();
-    let own = std::mem::replace(state, State::new(Members::default()));
-    let (digests, release) = (VecDeque::new(), own.keys.compacted());
-    *state = ApplyJob { state: own, entries, digests, release, origin: None }.run()?.state;
-    if log.encoded_bytes(log.cleaned_through() + 1, last) > 2 * kept_bytes {
-        log.clean(log.back_from(last, u64::MAX, kept_bytes) - 1, |_| false);
-    }
-    Ok(bytes)
-}
-
-/// Checks that each file has the length in `ends`.
-fn check_lengths(vault: &Vault, ends: &BTreeMap<FileId, u64>) -> Result<(), StoreError> {
-    ends.iter().try_for_each(|(file, end)| {
-        let (size, file) = (vault.volume.size(&file.name()), vault.volume.path_of(&file.name()));
-        match size.map(|size| (size as usize, *end as usize)) {
-            Ok((found, made)) if found < made => Err(StoreError::Shortened { file, found, made }),
-            Ok(_) => Ok(()),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                Err(StoreError::Missing { file })
-            }
-            Err(source) => Err(StoreError::System { file, source }),
-        }
-    })
-}
-
 impl<F: Files> Disk<F> {
-    /// Opens or creates the files of the member with rank `me` and first incarnation `since`.
-    /// `initial` are the members that founded the cluster, and `id` is a random number. `vault` is
-    /// the same folder as `files`.
-    ///
-    /// # Errors
-    /// If the files are damaged, belong to another member, or cannot be used.
-    pub fn open(
-        mut files: F,
-        vault: &Arc<Vault>,
-        me: Member,
-        since: u32,
-        initial: &Members,
-        id: u64,
-    ) -> Result<(Disk<F>, Recovered), StoreError> {
-        // After a process crash, a state file's name may not be synced yet.
-        let names = files.sync_folder().and_then(|()| files.names());
-        let names = names.map_err(|source| failed(&files, "", source))?;
-        let saved = names.iter().filter_map(|name| index_of(name)).max().unwrap_or(0);
-        let (mut snapshot, ends) = if saved > 0 {
-            state_file::read(vault, saved).map_err(|source| failed(&files, &name(saved), source))?
-        } else {
-            let state = State { keys: Keys::in_vault(vault), ..State::new(initial.clone()) };
-            (Snapshot { base: Default::default(), state }, BTreeMap::new())
-        };
-        check_lengths(vault, &ends)?;
-        let (positions, last) = (home(&snapshot).positions.clone(), snapshot.base.last());
-        let (mut replayed, kept_bytes) = (Ok(0), KEPT_SEGMENTS * vault.segment_bytes as u64);
-        let on_batch = |stored: &mut Stored, at, batch: &Unstored| {
-            note(&positions, at, batch);
-            if let Ok(bytes) = replayed
-                && stored.log.holds(last)
-            {
-                replayed = catch_up(&mut snapshot.state, stored, kept_bytes).map(|it| it + bytes);
-            }
-        };
-        let (owner, joined) =
-            (Owner::of(&Membership::of_ranks(me, RANKS)), (since > 0).then_some(since));
-        let (mut store, opened) =
-            Store::open_keeping(files, &owner, (id, joined), vault.segment_bytes, on_batch)?;
-        let bytes = replayed.map_err(|error| failed(store.files(), "", io::Error::other(error)))?;
-        let mut stored = Stored { begun_with: initial.slots.len(), ..opened.stored };
-        if snapshot.state.index < stored.log.cleaned_through() {
-            let file = store.files().path(&name(stored.log.cleaned_through()));
-            return Err(StoreError::Missing { file });
-        }
-        if !stored.log.holds(last) {
-            // A crash interrupted the installation of this snapshot.
-            store.replace_log(last.term, snapshot.rows())?;
-            positions.clear();
-            stored.log = snapshot.base;
-            if last.term > stored.term {
-                (stored.term, stored.voted_for) = (last.term, None);
-            }
-        }
-        let (state, incarnation, incarnations) = (snapshot.state, opened.life, store.lives());
-        stored.commit = stored.commit.max(state.index);
-        let (vault, last, counted) =
-            (vault.clone(), state_of(&stored), (ends.len(), store.segments().1));
-        let mut disk = Disk { store, vault, positions, counted, saved, last };
-        disk.remove(|name| name.starts_with(PREFIX) && index_of(name) != Some(saved))?;
-        let unused = disk.unused(&ends.into_keys().collect())?;
-        disk.remove(|name| FileId::of(name).is_some_and(|file| unused.contains(&file)))?;
-        let (replayed, torn) = ((state.index - saved, bytes), opened.torn);
-        Ok((disk, Recovered { stored, state, replayed, incarnation, incarnations, torn }))
-    }
-
     /// Writes a job, and returns its size. It is durable after [`Disk::sync`].
     ///
     /// # Errors
     /// Any I/O error. The member must then stop.
     pub fn write(&mut self, job: &WriteJob) -> Result<usize, StoreError> {
-        let mut size = 0;
-        if let Some(snapshot) = &job.snapshot {
-            let saved = save(snapshot)?;
-            self.store.replace_log(snapshot.base.last().term, snapshot.rows())?;
-            self.drop_before(snapshot, &saved)?;
-            (size, self.positions) = (saved.bytes, home(snapshot).positions.clone());
-        }
-        let files = self.counted.0 + (self.store.segments().1 - self.counted.1) as usize;
-        let growth = (files / FILES_PER_GROWTH).clamp(1, MAX_GROWTH);
-        self.store.set_segment_bytes(growth * self.vault.segment_bytes);
-        self.store.set_lives(&job.incarnations);
+        let snapshot_bytes = match &job.snapshot {
+            Some(snapshot) => self.install(snapshot)?,
+            None => 0,
+        };
+        let growth = (self.count.now(&self.log) / FILES_PER_GROWTH).clamp(1, MAX_GROWTH);
+        self.log.set_segment_bytes(growth * self.values.segment_bytes());
+        self.log.set_lives(&job.incarnations);
         let after = job.unstored.after + job.unstored.entries.len() as Index;
-        self.last = Unstored { after, entries: Arc::default(), ..job.unstored };
-        size += self.store.write(&job.unstored)?;
-        note(&self.positions, self.store.last_batch(), &job.unstored);
-        Ok(size)
+        self.last_write = Unstored { after, entries: Arc::default(), ..job.unstored };
+        let log_bytes = self.log.write(&job.unstored)?;
+        note_positions(&self.positions, self.log.last_batch(), &job.unstored);
+        Ok(snapshot_bytes + log_bytes)
+    }
+
+    /// Saves a snapshot, and then replaces the whole log with it (rule R46). Returns its size.
+    fn install(&mut self, snapshot: &Snapshot) -> Result<usize, StoreError> {
+        let saved = save(snapshot)?;
+        self.log.replace_log(snapshot.base.last().term, snapshot.rows())?;
+        self.give_up_replaced_files(snapshot, &saved)?;
+        // The entries that follow will be applied to the snapshot's state.
+        self.positions = storage(snapshot).positions().clone();
+        Ok(saved.bytes)
     }
 
     /// Syncs the last write.
@@ -218,7 +128,7 @@ impl<F: Files> Disk<F> {
     /// # Errors
     /// Any I/O error. The member must then stop.
     pub fn sync(&mut self) -> Result<(), StoreError> {
-        self.store.sync()
+        self.log.sync()
     }
 
     /// Adds an empty write before a member stops. No damage to the write before it can then look
@@ -227,61 +137,70 @@ impl<F: Files> Disk<F> {
     /// # Errors
     /// Any I/O error.
     pub fn seal(&mut self) -> Result<(), StoreError> {
-        self.store.write(&self.last)?;
-        self.store.sync()
+        self.log.write(&self.last_write)?;
+        self.log.sync()
     }
 
-    /// Gives up the files that the `saved` snapshot replaces, for [`Vault::remove_unused`].
-    /// No write or save may be in progress.
+    /// Gives up the files that the `saved` snapshot replaces. [`ValueFiles::remove_unused`] then
+    /// deletes them. No write or save may be in progress.
     ///
     /// # Errors
     /// Any I/O error. The files remain valid.
     pub fn retire(&mut self, snapshot: &Snapshot, saved: &Saved) -> Result<(), StoreError> {
         // An earlier save may have failed to remove its file.
         self.remove(|name| name.starts_with(PREFIX) && name.ends_with(UNFINISHED))?;
-        self.drop_before(snapshot, saved)
+        self.give_up_replaced_files(snapshot, saved)
     }
 
-    fn drop_before(&mut self, snapshot: &Snapshot, saved: &Saved) -> Result<(), StoreError> {
-        self.saved = self.saved.max(snapshot.state.index);
-        let newest = self.saved;
-        if snapshot.state.index == newest {
-            // The last list may name files of this snapshot, if that was on its way then.
-            self.vault.set_unused(*home(snapshot).pin, Vec::new());
-            if let Some(front) = self.store.snapshot(snapshot.rows()) {
-                front.write(self.store.files())?;
-                self.store.retire(&front)?;
+    fn give_up_replaced_files(
+        &mut self,
+        snapshot: &Snapshot,
+        saved: &Saved,
+    ) -> Result<(), StoreError> {
+        // A leader's snapshot may have been installed while this one was being saved.
+        let is_newest = snapshot.state.index >= self.saved_index;
+        if is_newest {
+            self.saved_index = snapshot.state.index;
+            let generation = storage(snapshot).generation();
+            // The last list may name files of this snapshot, if it was arriving when that was made.
+            // So the list must go now, even if a step below fails.
+            self.values.set_unused(generation, Vec::new());
+            if let Some(front) = self.log.snapshot(snapshot.rows()) {
+                front.write(self.log.files())?;
+                self.log.retire(&front)?;
             }
-            let unused = self.unused(&saved.used)?;
-            self.vault.set_unused(*home(snapshot).pin, unused);
-            self.counted = (saved.used.len(), self.store.segments().1);
+            let unused = self.unused_files(&saved.used)?;
+            self.values.set_unused(generation, unused);
+            self.count = FileCount::new(saved.used.len(), &self.log);
         }
-        self.remove(|name| index_of(name).is_some_and(|index| index < newest))
+        let newest = self.saved_index;
+        self.remove(|name| state_file::index_of(name).is_some_and(|index| index < newest))
     }
 
     /// The files that neither the log needs, nor a state whose values are in `used`.
-    fn unused(&mut self, used: &BTreeSet<FileId>) -> Result<Vec<FileId>, StoreError> {
-        let all = self.vault.files().map_err(|source| failed(self.store.files(), "", source))?;
-        let is_in_log =
-            |file: &FileId| file.is_segment() && file.number() >= self.store.segments().0;
+    fn unused_files(&mut self, used: &BTreeSet<FileId>) -> Result<Vec<FileId>, StoreError> {
+        let all = self.values.list().map_err(|source| failed(self.log.files(), "", source))?;
+        let (first_segment, _) = self.log.segments();
+        let is_in_log = |file: &FileId| file.is_segment() && file.number() >= first_segment;
         Ok(all.difference(used).copied().filter(|file| !is_in_log(file)).collect())
     }
 
     fn remove(&mut self, is_obsolete: impl Fn(&str) -> bool) -> Result<(), StoreError> {
-        let files = self.store.files();
-        let removed = files.names().and_then(|names| {
-            names.iter().filter(|name| is_obsolete(name)).try_for_each(|name| files.remove(name))
-        });
-        removed.map_err(|source| failed(files, "", source))
+        let folder = self.log.files();
+        let names = folder.names().map_err(|source| failed(folder, "", source))?;
+        for name in names.iter().filter(|name| is_obsolete(name)) {
+            folder.remove(name).map_err(|source| failed(folder, "", source))?;
+        }
+        Ok(())
     }
 
     /// The first segment that the log needs, and the current one.
     pub fn segments(&self) -> (u64, u64) {
-        self.store.segments()
+        self.log.segments()
     }
 
     /// The folder.
     pub const fn files(&mut self) -> &mut F {
-        self.store.files()
+        self.log.files()
     }
 }

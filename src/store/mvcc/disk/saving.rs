@@ -1,37 +1,55 @@
 //! Saves a state, and empties the files that are mostly garbage on the way.
 //!
-//! A file is emptied when less than half of it is in use. So each copied byte frees at least two,
-//! and the bytes that are written do not depend on the size of the state.
+//! A file is *sparse* when less than half of it is in use, and only then is it emptied. So each
+//! copied byte frees at least two, and the bytes written do not depend on the size of the state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
-use std::sync::Arc;
 
 use laconic_wal::StoreError;
 
 use super::state_file;
 use crate::snapshot::Snapshot;
 use crate::state::Keys;
-use crate::values::{Copier, FileId, Home, Vault, Version};
+use crate::values::{Copier, FileId, Place, Storage, ValueFiles, Version};
 
 /// One save copies as much as this many of the smallest segments, or four times the state file.
 const COPIED_SEGMENTS: u64 = 256;
-/// It leaves the log room for this many.
+/// A save leaves the log room for this many of the smallest segments.
 const SPARE_SEGMENTS: u64 = 2;
 
-/// The result of [`save`].
+/// How a save has ended, for the member that asked for it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SaveResult {
+    /// The snapshot is saved, and another would free no more space.
+    Done,
+    /// The snapshot is saved, but it had time or room to empty only some of the sparse files.
+    MoreToFree,
+    /// The earlier snapshot and the log remain in use.
+    Failed,
+}
+
+/// What [`save`] has written.
 #[derive(Clone, Debug)]
 pub struct Saved {
-    /// How much was written.
+    /// The size of the state file and the copies.
     pub bytes: usize,
-    /// Whether another save could free more.
-    pub has_more: bool,
+    /// What to tell the member, once the older files are retired.
+    pub result: SaveResult,
     /// The files that the state needs.
     pub(super) used: BTreeSet<FileId>,
 }
 
-pub(super) fn home(snapshot: &Snapshot) -> &Home {
-    snapshot.state.keys.values.home.as_ref().expect("a member's state has files")
+/// A file that is mostly garbage. The emptiest sorts first, because it frees most for its cost.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Sparse {
+    used_per_mille: u64,
+    used_bytes: u64,
+    file: FileId,
+}
+
+pub(super) fn storage(snapshot: &Snapshot) -> &Storage {
+    snapshot.state.keys.values().storage().expect("a member's state has files")
 }
 
 /// Writes and syncs a state file. This may run beside the log's writes, which must have reached the
@@ -40,19 +58,67 @@ pub(super) fn home(snapshot: &Snapshot) -> &Home {
 /// # Errors
 /// Any I/O error, or too little space. The other files remain valid.
 pub fn save(snapshot: &Snapshot) -> Result<Saved, StoreError> {
-    let (vault, name) = (&home(snapshot).vault, state_file::name(snapshot.state.index));
-    let saved = place_values(vault, &snapshot.state.keys).and_then(|mut saved| {
-        saved.bytes += state_file::write(vault, snapshot)?;
-        // Removing a large file takes time, which the log's thread does not have.
-        let mut files = vault.volume.files()?;
-        for other in files.names()? {
-            if state_file::index_of(&other).is_some_and(|index| index < snapshot.state.index) {
-                let _ = files.remove(&other);
-            }
+    write_files(snapshot).map_err(|source| {
+        let name = state_file::name(snapshot.state.index);
+        StoreError::System { file: storage(snapshot).files().volume().path_of(&name), source }
+    })
+}
+
+fn write_files(snapshot: &Snapshot) -> io::Result<Saved> {
+    let storage = storage(snapshot);
+    let files = storage.files();
+    let mut saved = copy_values(storage, &snapshot.state.keys)?;
+    saved.bytes += state_file::write(files, snapshot)?;
+    // Retiring would remove the older state files too. But that takes time, which the log's thread
+    // does not have.
+    let mut folder = files.volume().files()?;
+    for name in folder.names()? {
+        if state_file::index_of(&name).is_some_and(|index| index < snapshot.state.index) {
+            let _ = folder.remove(&name);
         }
-        Ok(saved)
-    });
-    saved.map_err(|source| StoreError::System { file: vault.volume.path_of(&name), source })
+    }
+    Ok(saved)
+}
+
+/// Copies the values that are only in memory, and those in sparse files.
+fn copy_values(storage: &Storage, keys: &Keys) -> io::Result<Saved> {
+    let files = storage.files();
+    let segment_bytes = files.segment_bytes() as u64;
+    let unplaced = keys.values().locate_all();
+    let unplaced_bytes: u64 = unplaced.iter().map(|version| version.numbers().value_bytes).sum();
+
+    let needed = unplaced_bytes + keys.state_file_bytes() + SPARE_SEGMENTS * segment_bytes;
+    let room = files.volume().room()?.free.checked_sub(needed).ok_or(ErrorKind::StorageFull)?;
+    // The limit keeps one save short. It grows with the state file, which each save writes anew.
+    let max_copied = (COPIED_SEGMENTS * segment_bytes).max(4 * keys.state_file_bytes());
+    let usage = usage(keys);
+    let sparse = sparse_files(files, &usage)?;
+    let emptied = first_that_fit(&sparse, room.min(max_copied));
+    // If not even one file fits, another save would do no better.
+    let has_more = !emptied.is_empty() && emptied.len() < sparse.len();
+
+    let moved = versions_in(keys, &emptied);
+    let mut copier = Copier::new(files)?;
+    for version in &unplaced {
+        copier.add(version, &keys.values().read(version)?)?;
+    }
+    let mut moved_bytes = 0;
+    let mut value = Vec::new();
+    for (place, version) in moved {
+        // A damaged value is copied too. It keeps its checksum, and must not stop all clean-ups.
+        value.resize(version.numbers().value_bytes as usize, 0);
+        files.read(place, &mut value).map_err(|error| files.note_failure(place, &error))?;
+        copier.add(version, &value)?;
+        moved_bytes += value.len();
+    }
+    copier.finish_file()?;
+
+    let kept = usage.into_keys().filter(|file| !emptied.contains(file));
+    Ok(Saved {
+        bytes: unplaced_bytes as usize + moved_bytes,
+        result: if has_more { SaveResult::MoreToFree } else { SaveResult::Done },
+        used: kept.chain(copier.finished().iter().copied()).collect(),
+    })
 }
 
 /// How many bytes of each file the versions need.
@@ -66,46 +132,54 @@ fn usage(keys: &Keys) -> BTreeMap<FileId, u64> {
     used
 }
 
-/// Writes the values that are only in memory, and those in sparse files.
-fn place_values(vault: &Arc<Vault>, keys: &Keys) -> io::Result<Saved> {
-    let (unit, unplaced) = (vault.segment_bytes as u64, keys.values.locate_all());
-    let mut bytes: u64 = unplaced.iter().map(|version| version.numbers().value_bytes).sum();
-    let needed = bytes + keys.index_bytes + SPARE_SEGMENTS * unit;
-    let room = vault.volume.room()?.free.checked_sub(needed).ok_or(ErrorKind::StorageFull)?;
-    let (used, mut candidates) = (usage(keys), Vec::new());
-    // The rest of the last segment has entries that follow this state.
-    let current = used.keys().copied().rfind(|file| file.is_segment());
-    for (&file, &used) in used.iter().filter(|(file, _)| Some(**file) != current) {
-        // Very small files count as sparse, or there would be more and more of them.
-        let size = vault.volume.size(&file.name())?.max(unit / 4);
-        candidates.extend((2 * used < size).then_some((used * 1_000 / size, used, file)));
+/// The sparse files, the emptiest first.
+fn sparse_files(files: &ValueFiles, usage: &BTreeMap<FileId, u64>) -> io::Result<Vec<Sparse>> {
+    // The rest of the last segment is no garbage: it has entries that follow this state.
+    let last_segment = usage.keys().copied().rfind(|file| file.is_segment());
+    // Very small files count as sparse, or there would be more and more of them.
+    let min_size = files.segment_bytes() as u64 / 4;
+    let mut sparse = Vec::new();
+    for (&file, &used_bytes) in usage {
+        if Some(file) == last_segment {
+            continue;
+        }
+        let size = files.volume().size(&file.name())?.max(min_size);
+        if 2 * used_bytes < size {
+            sparse.push(Sparse { used_per_mille: used_bytes * 1_000 / size, used_bytes, file });
+        }
     }
-    candidates.sort_unstable();
-    let mut left = room.min((COPIED_SEGMENTS * unit).max(4 * keys.index_bytes));
-    let fits = |(_, used, _): &&(u64, u64, FileId)| {
-        left.checked_sub(*used).map(|rest| left = rest).is_some()
-    };
-    let sparse = BTreeSet::from_iter(candidates.iter().take_while(fits).map(|(.., file)| *file));
-    let has_more = (1..candidates.len()).contains(&sparse.len());
+    sparse.sort_unstable();
+    Ok(sparse)
+}
 
-    let is_moved = |it: &&Version| it.place().is_some_and(|place| sparse.contains(&place.file()));
-    let all = (!sparse.is_empty()).then(|| keys.readable());
-    let mut moved = Vec::from_iter(all.into_iter().flatten().filter(is_moved));
-    moved.sort_unstable_by_key(|version| version.place());
-    moved.dedup_by_key(|version| version.place());
-    let (mut copier, mut value) = (Copier::new(vault)?, Vec::new());
-    for version in &unplaced {
-        copier.add(version, &keys.values.read(version)?)?;
+/// The first of the `sparse` files, as long as their values fit into `room`.
+fn first_that_fit(sparse: &[Sparse], mut room: u64) -> BTreeSet<FileId> {
+    let mut chosen = BTreeSet::new();
+    for candidate in sparse {
+        if candidate.used_bytes > room {
+            break;
+        }
+        room -= candidate.used_bytes;
+        chosen.insert(candidate.file);
     }
-    for (version, place) in moved.into_iter().filter_map(|it| Some((it, it.place()?))) {
-        // A damaged value is copied too. It keeps its checksum, and must not stop all clean-ups.
-        value.resize(version.numbers().value_bytes as usize, 0);
-        vault.read(place, &mut value).map_err(|error| vault.fail(place, &error))?;
-        copier.add(version, &value)?;
-        bytes += value.len() as u64;
+    chosen
+}
+
+/// The versions whose values are in `files`, in the order in which a disk reads them fastest.
+fn versions_in<'a>(keys: &'a Keys, files: &BTreeSet<FileId>) -> Vec<(Place, &'a Version)> {
+    let mut found = Vec::new();
+    if files.is_empty() {
+        return found;
     }
-    copier.finish_file()?;
-    let kept = used.into_keys().filter(|file| !sparse.contains(file));
-    let used = kept.chain(copier.finished.iter().copied()).collect();
-    Ok(Saved { bytes: bytes as usize, has_more, used })
+    for version in keys.readable() {
+        if let Some(place) = version.place()
+            && files.contains(&place.file())
+        {
+            found.push((place, version));
+        }
+    }
+    found.sort_unstable_by_key(|(place, _)| *place);
+    // The keys can list a version twice.
+    found.dedup_by_key(|(place, _)| *place);
+    found
 }

@@ -10,18 +10,18 @@ use std::io::{self, Read};
 use std::sync::Arc;
 
 use laconic_raft::Index;
-use laconic_wal::ReadAt;
+use laconic_wal::{Files, ReadAt};
 use prost::encoding::{decode_varint, encode_varint};
 
 use crate::chunks::{self, Chunks, Magic, invalid};
 use crate::snapshot::Snapshot;
 use crate::state::Restorer;
-use crate::values::{FileId, Numbers, Place, Vault, Version};
+use crate::values::{FileId, Numbers, Place, ValueFiles, Version};
 
 const MAGIC: &Magic = b"laconic index 1\n";
 pub const PREFIX: &str = "state-";
 pub const UNFINISHED: &str = ".new";
-/// A large sync would delay those of the log.
+/// The file is synced after each so many bytes, because one large sync would delay the log.
 const SYNC_BYTES: usize = 8 << 20;
 
 pub fn name(index: Index) -> String {
@@ -51,9 +51,14 @@ const fn unzigzag(number: u64) -> i64 {
 
 impl Last {
     fn encode(&mut self, version: &Version, out: &mut Vec<u8>) -> io::Result<()> {
-        let (key, revision, numbers) = (version.key(), version.revision(), version.numbers());
-        let place = version.place().or((numbers.value_bytes == 0).then_some(Place(0)));
-        let place = place.ok_or_else(|| io::Error::other("a value is not written"))?.0 as i64;
+        let key = version.key();
+        let revision = version.revision();
+        let numbers = version.numbers();
+        let place = version.place();
+        if place.is_none() && numbers.value_bytes > 0 {
+            return Err(io::Error::other("a value is not written"));
+        }
+        let place = Place::pack(place) as i64;
         let shared = key.iter().zip(&self.key).take_while(|(one, other)| one == other).count();
         for number in [
             shared as u64,
@@ -71,10 +76,13 @@ impl Last {
         out.extend(&key[shared..]);
         self.key.truncate(shared);
         self.key.extend(&key[shared..]);
-        (self.revision, self.place) = (revision, place);
+        self.revision = revision;
+        self.place = place;
         Ok(())
     }
 
+    /// Takes the next version from `input`; `None` if it is cut off. The numbers wrap, so that a
+    /// damaged one leads to an error later, and not to a panic here.
     fn decode(&mut self, input: &mut &[u8]) -> Option<Version> {
         let mut all = [0; 8];
         for number in &mut all {
@@ -88,36 +96,60 @@ impl Last {
         self.key.extend(ending);
         self.revision = self.revision.wrapping_add(unzigzag(revision));
         self.place = self.place.wrapping_add(unzigzag(place));
-        let (version, lease) = (version as i64, lease as i64);
-        let create_revision = self.revision.wrapping_sub(age as i64);
-        let numbers = Numbers { create_revision, version, lease, value_bytes };
-        let (digest, place) = (u64::from_le_bytes(*digest), Place(self.place as u64));
-        Some(Version::new(&self.key, self.revision, numbers, digest, place))
+        let numbers = Numbers {
+            create_revision: self.revision.wrapping_sub(age as i64),
+            version: version as i64,
+            lease: lease as i64,
+            value_bytes,
+        };
+        let place = Place::unpack(self.place as u64);
+        Some(Version::new(&self.key, self.revision, numbers, u64::from_le_bytes(*digest), place))
     }
 }
 
 /// Writes and syncs the file, and returns its size. All values must have their places.
-pub fn write(vault: &Vault, snapshot: &Snapshot) -> io::Result<usize> {
-    let (name, keys) = (name(snapshot.state.index), &snapshot.state.keys);
-    let (unfinished, mut size, mut last) = (format!("{name}{UNFINISHED}"), 0, Last::default());
-    let mut files = vault.volume.files()?;
-    let written = files.create(&unfinished, 0).and_then(|()| {
-        let versions = keys.base().chain(keys.uncompacted());
-        let encode = |version, out: &mut _| last.encode(version, out);
-        chunks::write(MAGIC, &snapshot.head(), versions, encode, |piece| {
-            let at = size;
-            size += piece.len();
-            files.write(&unfinished, at, piece)?;
-            if at / SYNC_BYTES < size / SYNC_BYTES { files.sync(&unfinished) } else { Ok(()) }
-        })?;
-        files.sync(&unfinished)?;
-        files.rename(&unfinished, &name)?;
-        files.sync_folder()
-    });
-    // After a failure, the log may need the space.
-    written.map(|()| size).inspect_err(|_| drop(files.remove(&unfinished)))
+pub fn write(values: &ValueFiles, snapshot: &Snapshot) -> io::Result<usize> {
+    let name = name(snapshot.state.index);
+    let unfinished = format!("{name}{UNFINISHED}");
+    let mut folder = values.volume().files()?;
+    let written = write_and_rename(&mut *folder, snapshot, &unfinished, &name);
+    if written.is_err() {
+        // The log may need the space.
+        let _ = folder.remove(&unfinished);
+    }
+    written
 }
 
+/// Gives the file its `name` only when it is complete, so that a start never finds a part of one.
+fn write_and_rename(
+    folder: &mut dyn Files,
+    snapshot: &Snapshot,
+    unfinished: &str,
+    name: &str,
+) -> io::Result<usize> {
+    folder.create(unfinished, 0)?;
+    let keys = &snapshot.state.keys;
+    let versions = keys.base().chain(keys.uncompacted());
+    let mut last = Last::default();
+    let encode = |version, out: &mut _| last.encode(version, out);
+    let mut size = 0;
+    let append = |piece: &[u8]| {
+        let at = size;
+        size += piece.len();
+        folder.write(unfinished, at, piece)?;
+        if at / SYNC_BYTES < size / SYNC_BYTES {
+            folder.sync(unfinished)?;
+        }
+        Ok(())
+    };
+    chunks::write(MAGIC, &snapshot.head(), versions, encode, append)?;
+    folder.sync(unfinished)?;
+    folder.rename(unfinished, name)?;
+    folder.sync_folder()?;
+    Ok(size)
+}
+
+/// Reads a file from front to back.
 struct Reader {
     file: Arc<dyn ReadAt>,
     at: u64,
@@ -134,32 +166,49 @@ impl Read for Reader {
 }
 
 /// Reads the state at `index`. Also returns how long each file with its values must be.
-///
-/// The state files of `3281029` have the values. Those are copied to files of their own, and the
-/// state file is replaced last. So a crash leaves the old file or the new one.
-pub fn read(vault: &Arc<Vault>, index: Index) -> io::Result<(Snapshot, BTreeMap<FileId, u64>)> {
+pub fn read(
+    values: &Arc<ValueFiles>,
+    index: Index,
+) -> io::Result<(Snapshot, BTreeMap<FileId, u64>)> {
     let name = name(index);
-    let (file, size) = (vault.volume.open(&name)?, vault.volume.size(&name)?);
+    let file = values.volume().open(&name)?;
+    let size = values.volume().size(&name)?;
     let mut chunks = Chunks::open(Reader { file, at: 0, size })?;
-    let (mut last, mut ends) = (Last::default(), BTreeMap::new());
     if chunks.magic == crate::snapshot::MAGIC {
-        let mut leftovers = vault.files()?.into_iter().filter(|file| !file.is_segment());
-        leftovers.try_for_each(|file| vault.remove(file))?;
-        write(vault, &Snapshot::of_values(chunks, Some(vault))?)?;
-        return read(vault, index);
-    } else if chunks.magic != MAGIC {
+        migrate(values, chunks)?;
+        return read(values, index);
+    }
+    if chunks.magic != MAGIC {
         return Err(invalid("not a state file of this version"));
     }
+    let mut last = Last::default();
+    let mut lengths = BTreeMap::new();
     let add = |mut body: &[u8], keys: &mut Restorer| {
         while !body.is_empty() {
             let version = last.decode(&mut body).ok_or_else(|| invalid("a version is cut off"))?;
             if let Some(place) = version.place() {
-                let end = ends.entry(place.file()).or_default();
-                *end = place.at().saturating_add(version.numbers().value_bytes).max(*end);
+                let end = place.offset().saturating_add(version.numbers().value_bytes);
+                let length = lengths.entry(place.file()).or_default();
+                *length = end.max(*length);
             }
-            keys.link(version)?;
+            keys.add_placed(version)?;
         }
         Ok(())
     };
-    Ok((Snapshot::read(&mut chunks, Some(vault), add)?, ends))
+    let snapshot = Snapshot::read(&mut chunks, Some(values), add)?;
+    Ok((snapshot, lengths))
+}
+
+/// Converts a state file of `3281029`, which has the values themselves. Those are copied to files
+/// of their own, and the state file is replaced last. So a crash leaves the old file or the new.
+fn migrate(values: &Arc<ValueFiles>, chunks: Chunks<Reader>) -> io::Result<()> {
+    // That version had no files of copies, so any are from an interrupted conversion.
+    for file in values.list()? {
+        if !file.is_segment() {
+            values.remove(file)?;
+        }
+    }
+    let snapshot = Snapshot::of_values(chunks, Some(values))?;
+    write(values, &snapshot)?;
+    Ok(())
 }

@@ -15,7 +15,7 @@ use prost::Message;
 
 use crate::api::{KeyValue, Role, User};
 use crate::command::Lease;
-use crate::state::{Auth, Revision};
+use crate::state::{Auth, NEVER_COMPACTED, Revision};
 use page::{HEADER_BYTES, MAGIC, Meta, damaged};
 use reader::Reader;
 use writer::{Pair, Writer};
@@ -30,7 +30,7 @@ const COMPACTIONS: [&str; 2] = ["finishedCompactRev", "scheduledCompactRev"];
 /// All of a database but the versions.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Head {
-    /// The oldest revision that can be read; -1 before the first compaction.
+    /// The oldest revision that can be read, or [`NEVER_COMPACTED`].
     pub compacted: Revision,
     /// The leases.
     pub leases: Vec<Lease>,
@@ -74,7 +74,7 @@ impl Layout {
     /// Measures the file for [`write()`], without writing it.
     ///
     /// # Errors
-    /// As there.
+    /// The first error of `versions`, or if they are out of order.
     pub fn of(
         head: &Head,
         versions: impl Iterator<Item = io::Result<KeyValue>>,
@@ -100,10 +100,12 @@ pub fn write(
     mut out: impl FnMut(&[u8]) -> io::Result<()>,
 ) -> io::Result<Layout> {
     let mut file = Writer::new(layout.0, &mut out)?;
+    // The revision of the last version, and its place in that revision.
     let last = Cell::new((0, 0));
     let pairs = versions.map(|version| {
         let version = version?;
-        let (revision, (previous, place)) = (version.mod_revision, last.get());
+        let revision = version.mod_revision;
+        let (previous, place) = last.get();
         if revision < previous {
             return Err(io::Error::other("the versions are out of order"));
         }
@@ -138,7 +140,7 @@ fn small_buckets(Head { compacted, leases, auth }: &Head) -> [(&'static str, Vec
         pair("consistent_index", &1_u64.to_be_bytes()),
         pair("term", &1_u64.to_be_bytes()),
     ];
-    if *compacted >= 0 {
+    if *compacted != NEVER_COMPACTED {
         meta.extend(COMPACTIONS.map(|name| pair(name, &revision_key(*compacted, 0))));
     }
     let leases = leases.iter().map(|&Lease { id, ttl, .. }| {
@@ -165,10 +167,10 @@ fn small_buckets(Head { compacted, leases, auth }: &Head) -> [(&'static str, Vec
 pub struct Database<R>(Reader<R>);
 
 impl<R: Read + Seek> Database<R> {
-    /// Bytes behind the last page are ignored.
+    /// Opens a database. Bytes behind its last page are ignored.
     ///
     /// # Errors
-    /// Here and below: if the input fails or is damaged.
+    /// If the input fails or is damaged.
     pub fn open(input: R) -> io::Result<Database<R>> {
         Reader::open(input).map(Database)
     }
@@ -180,9 +182,9 @@ impl<R: Read + Seek> Database<R> {
     /// Reads all but the versions. Each lease gets its whole time again.
     ///
     /// # Errors
-    /// As for [`Database::open`].
+    /// If the input fails or is damaged.
     pub fn head(&mut self) -> io::Result<Head> {
-        let mut head = Head { compacted: -1, ..Head::default() };
+        let mut head = Head { compacted: NEVER_COMPACTED, ..Head::default() };
         for (key, value) in self.all("meta")? {
             if COMPACTIONS.iter().any(|name| name.as_bytes() == key) {
                 head.compacted = head.compacted.max(revision_of(&value)?);
@@ -216,11 +218,12 @@ impl<R: Read + Seek> Database<R> {
     /// revision, they can include versions that an unfinished compaction has left.
     ///
     /// # Errors
-    /// As for [`Database::open`].
+    /// If the input fails or is damaged.
     pub fn versions(&mut self) -> io::Result<impl Iterator<Item = io::Result<KeyValue>>> {
         let pairs = self.0.bucket("key")?.ok_or_else(|| damaged("it has no bucket of keys"))?;
         let version = |(key, value): Pair| {
-            let (mod_revision, stored) = (revision_of(&key)?, decode::<KeyValue>(value)?);
+            let mod_revision = revision_of(&key)?;
+            let stored = decode::<KeyValue>(value)?;
             let is_valid =
                 stored.mod_revision == mod_revision && (1..=MAX_REVISION).contains(&stored.version);
             match &key[REVISION_BYTES..] {

@@ -24,7 +24,7 @@ pub struct Pairs<'a, R> {
     reader: &'a mut Reader<R>,
     path: Vec<Node>,
     /// How many more pages may be read. This ends a cycle.
-    allowance: u64,
+    pages_left: u64,
     last_key: Option<Vec<u8>>,
 }
 
@@ -67,8 +67,8 @@ impl<R: Read + Seek> Reader<R> {
 
     /// The tree at the page `root`, or in `inline` if that is 0.
     fn tree(&mut self, root: u64, inline: &[u8]) -> io::Result<Pairs<'_, R>> {
-        let allowance = self.meta.pages;
-        let mut pairs = Pairs { reader: self, path: Vec::new(), allowance, last_key: None };
+        let pages_left = self.meta.pages;
+        let mut pairs = Pairs { reader: self, path: Vec::new(), pages_left, last_key: None };
         if root == 0 {
             pairs.path.push(Node { bytes: inline.into(), next: 0, read_to: 0 });
         } else {
@@ -86,10 +86,10 @@ impl<R: Read + Seek> Pairs<'_, R> {
         let mut bytes = vec![0; *page_bytes as usize];
         read_at(input, page * *page_bytes, &mut bytes)?;
         let taken = 1 + number(&bytes, 12, 4)?;
-        if number(&bytes, 0, 8)? != page || taken > room.min(self.allowance) {
+        if number(&bytes, 0, 8)? != page || taken > room.min(self.pages_left) {
             return Err(wrong());
         }
-        self.allowance -= taken;
+        self.pages_left -= taken;
         bytes.resize((taken * *page_bytes) as usize, 0);
         input.read_exact(&mut bytes[*page_bytes as usize..])?;
         self.path.push(Node { bytes, next: 0, read_to: 0 });
@@ -98,7 +98,8 @@ impl<R: Read + Seek> Pairs<'_, R> {
 
     fn advance(&mut self) -> io::Result<Option<(Vec<u8>, Vec<u8>)>> {
         while let Some(node) = self.path.last_mut() {
-            let (kind, count) = (number(&node.bytes, 8, 2)? as u16, number(&node.bytes, 10, 2)?);
+            let kind = number(&node.bytes, 8, 2)? as u16;
+            let count = number(&node.bytes, 10, 2)?;
             if kind != BRANCH && kind != LEAF {
                 return Err(damaged("a tree has a page of another kind"));
             }
@@ -114,15 +115,18 @@ impl<R: Read + Seek> Pairs<'_, R> {
                 self.descend(child)?;
                 continue;
             }
-            let (start, key_bytes) = (element + field(4, 4)? as usize, field(8, 4)? as usize);
+            let start = element + field(4, 4)? as usize;
+            let key_bytes = field(8, 4)? as usize;
             let end = start + key_bytes + field(12, 4)? as usize;
+            // Elements that overlap could make a small file yield any amount of data.
             let pair = node.bytes.get(start..end).filter(|_| start >= node.read_to);
             let (key, value) =
                 pair.ok_or_else(|| damaged("a leaf is invalid"))?.split_at(key_bytes);
             node.read_to = end;
-            if self.last_key.replace(key.into()).is_some_and(|last| *last >= *key) {
+            if self.last_key.as_deref().is_some_and(|last| last >= key) {
                 return Err(damaged("its keys are out of order"));
             }
+            self.last_key = Some(key.into());
             return Ok(Some((key.into(), value.into())));
         }
         Ok(None)
@@ -133,6 +137,11 @@ impl<R: Read + Seek> Iterator for Pairs<'_, R> {
     type Item = io::Result<(Vec<u8>, Vec<u8>)>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        self.advance().inspect_err(|_| self.path.clear()).transpose()
+        let next = self.advance();
+        if next.is_err() {
+            // Nothing behind the damage can be trusted, so the iteration ends.
+            self.path.clear();
+        }
+        next.transpose()
     }
 }

@@ -50,7 +50,9 @@ impl<'a> Writer<'a> {
         name: &str,
         pairs: impl IntoIterator<Item = io::Result<Pair>>,
     ) -> io::Result<()> {
-        pairs.into_iter().try_for_each(|pair| self.push(0, pair?))?;
+        for pair in pairs {
+            self.push(0, pair?)?;
+        }
         let root = self.close_tree()?;
         self.buckets.push((name.into(), [root.to_le_bytes(), [0; 8]].concat()));
         Ok(())
@@ -61,8 +63,11 @@ impl<'a> Writer<'a> {
         let mut buckets = std::mem::take(&mut self.buckets);
         buckets.sort();
         self.flags = BUCKET;
-        buckets.into_iter().try_for_each(|pair| self.push(0, pair))?;
-        let (root, page_bytes) = (self.close_tree()?, PAGE_BYTES as u64);
+        for pair in buckets {
+            self.push(0, pair)?;
+        }
+        let root = self.close_tree()?;
+        let page_bytes = PAGE_BYTES as u64;
         Ok(Meta { page_bytes, root, free_list: 2, pages: self.pages, transaction: 0 })
     }
 
@@ -73,7 +78,9 @@ impl<'a> Writer<'a> {
         let level = &mut self.levels[height];
         level.bytes += size_of(&pair);
         level.pairs.push(pair);
-        if level.pairs.len() < 2 * MIN_ELEMENTS || HEADER_BYTES + level.bytes <= PAGE_BYTES {
+        let fits_a_page = HEADER_BYTES + level.bytes <= PAGE_BYTES;
+        let can_split = level.pairs.len() >= 2 * MIN_ELEMENTS;
+        if fits_a_page || !can_split {
             return Ok(());
         }
         // Some pairs stay, because they may be all that the level's last node gets.
@@ -100,7 +107,8 @@ impl<'a> Writer<'a> {
     }
 
     fn node(&mut self, height: usize, pairs: &[Pair]) -> io::Result<u64> {
-        let (mut table, mut data) = (Vec::new(), Vec::new());
+        let mut table = Vec::new();
+        let mut data = Vec::new();
         for (place, (key, value)) in pairs.iter().enumerate() {
             let offset = ((pairs.len() - place) * ELEMENT_BYTES + data.len()) as u32;
             data.extend_from_slice(key);
@@ -119,12 +127,15 @@ impl<'a> Writer<'a> {
 
     /// Returns the number of the first page.
     fn write(&mut self, kind: u16, count: u16, body: &[u8]) -> io::Result<u64> {
-        let (first, pages) = (self.pages, (HEADER_BYTES + body.len()).div_ceil(PAGE_BYTES));
-        let (counts, further) = ([kind, count].map(u16::to_le_bytes), pages as u32 - 1);
+        let first = self.pages;
+        let pages = (HEADER_BYTES + body.len()).div_ceil(PAGE_BYTES);
+        let counts = [kind, count].map(u16::to_le_bytes);
+        let further = pages as u32 - 1;
         let mut bytes =
             [&first.to_le_bytes(), counts.as_flattened(), &further.to_le_bytes(), body].concat();
         bytes.resize(pages * PAGE_BYTES, 0);
         self.pages += pages as u64;
-        (self.out)(&bytes).map(|()| first)
+        (self.out)(&bytes)?;
+        Ok(first)
     }
 }

@@ -9,15 +9,38 @@ use prost::{Message, Oneof};
 /// A question for the leader. It is answered only after the leader has confirmed its role.
 #[derive(Clone, Copy, PartialEq, Eq, Oneof)]
 pub enum Query {
-    /// Gives a lease its full time again. The answer is its TTL, or 0 if it does not exist.
+    /// Gives the lease with this ID its full time again.
     #[prost(int64, tag = "3")]
     Renew(i64),
-    /// The seconds that a lease has left, or -1 if it does not exist.
+    /// How long the lease with this ID has left.
     #[prost(int64, tag = "4")]
     Remaining(i64),
-    /// 1 if the member with this ID has caught up, otherwise 0.
+    /// Whether the member with this ID has caught up.
     #[prost(uint64, tag = "5")]
     CaughtUp(u64),
+}
+
+/// What the leader has found for a read or a [`Query`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReadResult {
+    /// A plain read may be answered from the state.
+    Confirmed,
+    /// The lease is renewed.
+    Renewed {
+        /// The seconds that it has now.
+        ttl: i64,
+    },
+    /// The lease is running.
+    Remaining {
+        /// The whole seconds that it has left.
+        seconds: i64,
+    },
+    /// The lease does not exist.
+    LeaseNotFound,
+    /// The member has nearly all of the log.
+    CaughtUp,
+    /// The member is silent, lags, or does not exist.
+    Behind,
 }
 
 /// A follower's request for the commit index, perhaps with a query.
@@ -43,9 +66,38 @@ pub struct Answer {
     /// The index that the asker must apply first.
     #[prost(uint64, tag = "2")]
     pub index: u64,
-    /// The result of the query.
+    /// The [`ReadResult`] as a number, whose meaning depends on the query.
     #[prost(int64, tag = "3")]
-    pub value: i64,
+    value: i64,
+}
+
+impl Answer {
+    /// The answer to `ask`. The numbers are those of etcd's API, and are part of the peer protocol.
+    pub fn new(ask: Ask, index: u64, result: ReadResult) -> Answer {
+        let value = match (ask.query, result) {
+            (None, ReadResult::Confirmed) => 0,
+            (Some(Query::Renew(_)), ReadResult::Renewed { ttl }) => ttl,
+            (Some(Query::Renew(_)), ReadResult::LeaseNotFound) => 0,
+            (Some(Query::Remaining(_)), ReadResult::Remaining { seconds }) => seconds,
+            (Some(Query::Remaining(_)), ReadResult::LeaseNotFound) => -1,
+            (Some(Query::CaughtUp(_)), ReadResult::CaughtUp) => 1,
+            (Some(Query::CaughtUp(_)), ReadResult::Behind) => 0,
+            (query, result) => unreachable!("{result:?} does not answer {query:?}"),
+        };
+        Answer { ask, index, value }
+    }
+
+    /// What the leader has found.
+    pub const fn result(&self) -> ReadResult {
+        match (self.ask.query, self.value) {
+            (None, _) => ReadResult::Confirmed,
+            (Some(Query::Renew(_)), ttl @ 1..) => ReadResult::Renewed { ttl },
+            (Some(Query::Remaining(_)), seconds @ 0..) => ReadResult::Remaining { seconds },
+            (Some(Query::Renew(_) | Query::Remaining(_)), _) => ReadResult::LeaseNotFound,
+            (Some(Query::CaughtUp(_)), 1) => ReadResult::CaughtUp,
+            (Some(Query::CaughtUp(_)), _) => ReadResult::Behind,
+        }
+    }
 }
 
 /// The content of a frame.

@@ -92,7 +92,8 @@ impl Fields {
         let head = Fields { number: frame.number, term: frame.term, ..Fields::default() };
         match &frame.body {
             Body::Raft(message) => {
-                let (kind, cause) = (message.kind() as u32, message.why().cause() as u32);
+                let kind = message.kind() as u32;
+                let cause = message.why().cause() as u32;
                 Fields { kind, cause, ..head }.with(message)
             }
             Body::Forward(commands) => {
@@ -175,7 +176,8 @@ impl Fields {
 
     fn message(&self, entries: Arc<[Entry]>) -> Option<RaftMessage> {
         let Fields { term, round, question, flag, .. } = *self;
-        let (cause, accepted) = (*Cause::ALL.get(self.cause as usize)?, self.accepted.into());
+        let cause = *Cause::ALL.get(self.cause as usize)?;
+        let accepted = self.accepted.into();
         let last = Position { term: self.other_term, index: self.index };
         Some(match Kind::ALL.get(self.kind as usize)? {
             Kind::Append => {

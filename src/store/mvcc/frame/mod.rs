@@ -5,7 +5,7 @@ mod body;
 mod encoding;
 pub mod version_1;
 
-pub use body::{Answer, Ask, Body, Frame, Query};
+pub use body::{Answer, Ask, Body, Frame, Query, ReadResult};
 
 /// The version of the peer protocol. Two members use the lower of their versions.
 pub const VERSION: u32 = 2;

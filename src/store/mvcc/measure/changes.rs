@@ -46,34 +46,46 @@ pub struct LeaderChange {
     pub longest_wait: Micros,
 }
 
+/// A time in which this process did not run.
+#[derive(Clone, Copy, Debug)]
+struct Pause {
+    ended_at: Micros,
+    length: Micros,
+}
+
 /// Collects the evidence for the next [`LeaderChange`].
 #[derive(Debug, Default)]
-pub struct Witness {
+pub struct LeaderEvidence {
     leader: Option<(Member, Term)>,
     heard_at: Micros,
     has_given_up: bool,
     has_closed: bool,
     was_announced: bool,
     own_cause: Option<OwnCause>,
-    /// The end and the length of the last pause.
-    pause: (Micros, Micros),
+    last_pause: Option<Pause>,
     /// When a new leader was last found.
     found_at: Micros,
 }
 
-impl Witness {
+impl LeaderEvidence {
     /// `from` has sent an append of `term`, which may announce a transfer.
     pub fn on_append(&mut self, now: Micros, from: Member, term: Term, is_transfer: bool) {
         if self.leader == Some((from, term)) {
-            (self.heard_at, self.was_announced) = (now, is_transfer);
-            (self.has_closed, self.has_given_up) = (false, false);
+            self.heard_at = now;
+            self.was_announced = is_transfer;
+            // The leader is alive, so whatever went wrong before has not ended its leadership.
+            self.has_closed = false;
+            self.has_given_up = false;
         }
     }
 
     /// The connection to `member` has closed.
     pub fn on_closed(&mut self, member: Member) {
         let is_leader = self.leader.is_some_and(|(leader, _)| leader == member);
-        self.has_closed |= is_leader && !self.has_given_up;
+        // A connection that closes after the leader was given up is an effect, not the cause.
+        if is_leader && !self.has_given_up {
+            self.has_closed = true;
+        }
     }
 
     /// The leader has not answered an inquiry.
@@ -84,49 +96,54 @@ impl Witness {
     /// This process has not run for `length`.
     pub fn on_pause(&mut self, now: Micros, length: Micros) {
         if length >= SHORTEST_PAUSE {
-            self.pause = (now, length);
+            self.last_pause = Some(Pause { ended_at: now, length });
         }
     }
 
     /// This member has stopped leading.
     pub fn on_stepped_down(&mut self, now: Micros, reason: Deposed, is_stalled: bool) {
-        let (resumed_at, pause) = self.pause;
-        let was_paused = pause > Micros(0) && now <= resumed_at + AFTER_PAUSE;
-        self.heard_at = if was_paused { resumed_at.since(pause) } else { now };
-        self.own_cause = Some(match reason {
-            Deposed::HandedOver if is_stalled => OwnCause::StalledDisk,
-            Deposed::HandedOver => OwnCause::Transfer,
-            _ if was_paused => OwnCause::Paused(pause),
-            Deposed::NoQuorum => OwnCause::CutOff,
-            _ => OwnCause::Outvoted,
+        let pause = self.last_pause.filter(|pause| now <= pause.ended_at + AFTER_PAUSE);
+        // After a pause, the others have been without a leader since it began.
+        self.heard_at = pause.map_or(now, |pause| pause.ended_at.since(pause.length));
+        self.own_cause = Some(match (reason, pause) {
+            (Deposed::HandedOver, _) if is_stalled => OwnCause::StalledDisk,
+            (Deposed::HandedOver, _) => OwnCause::Transfer,
+            (_, Some(pause)) => OwnCause::Paused(pause.length),
+            (Deposed::NoQuorum, None) => OwnCause::CutOff,
+            (_, None) => OwnCause::Outvoted,
         });
     }
 
-    /// `to` leads `term`. Returns the change, unless this is the first leader since the start.
+    /// `leader` leads `term`. Returns the change, unless this is the first leader since the start.
     pub fn on_leader(
         &mut self,
         now: Micros,
-        (to, term): (Member, Term),
+        leader: Member,
+        term: Term,
         longest_wait: Micros,
     ) -> Option<LeaderChange> {
-        if self.leader == Some((to, term)) {
+        if self.leader == Some((leader, term)) {
             return None;
         }
-        let (leader, pause) = (Some((to, term)), self.pause);
-        let next = Witness { leader, pause, heard_at: now, found_at: now, ..Witness::default() };
-        let Witness { leader, heard_at, has_closed, was_announced, own_cause, .. } =
-            std::mem::replace(self, next);
-        Some(LeaderChange {
+        let change = self.leader.map(|(former, _)| LeaderChange {
             term,
-            from: leader?.0.0,
-            to: to.0,
+            from: former.0,
+            to: leader.0,
             at: now,
-            silence: now.since(heard_at),
-            has_closed,
-            was_announced,
-            own_cause,
+            silence: now.since(self.heard_at),
+            has_closed: self.has_closed,
+            was_announced: self.was_announced,
+            own_cause: self.own_cause,
             longest_wait,
-        })
+        });
+        *self = LeaderEvidence {
+            leader: Some((leader, term)),
+            heard_at: now,
+            found_at: now,
+            last_pause: self.last_pause,
+            ..LeaderEvidence::default()
+        };
+        change
     }
 
     /// When a new leader was last found.

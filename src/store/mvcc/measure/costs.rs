@@ -65,13 +65,13 @@ pub struct Costs {
     pub sent: BTreeMap<(Purpose, Kind, Why), Traffic>,
     /// The syncs of its log.
     pub syncs: u64,
-    /// Their time together.
+    /// The time of those syncs together.
     pub sync_time: Micros,
     /// The bytes that it has written to its log.
     pub written: u64,
     /// The writes that it has committed as the leader.
     pub commits: u64,
-    /// How many of them arrived while another was not committed yet.
+    /// How many writes arrived at it as the leader while another was not committed yet.
     pub overlaps: u64,
     /// Its part of the cluster's minimum.
     pub minimum: Minimum,
@@ -111,9 +111,9 @@ pub struct Rounds {
 }
 
 impl Rounds {
-    /// A request that arrived at `since` ends now. Returns whether it is in the set. Taking those
-    /// that end first is optimal.
-    pub fn is_new(&mut self, since: Micros, now: Micros) -> bool {
+    /// A request that arrived at `since` ends now. Adds it if it overlaps no request in the set,
+    /// and returns whether it did. Taking those that end first is optimal.
+    pub fn add(&mut self, since: Micros, now: Micros) -> bool {
         let is_new = since > self.ended_at;
         if is_new {
             self.ended_at = now;

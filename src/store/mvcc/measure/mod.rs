@@ -5,6 +5,8 @@ mod changes;
 mod costs;
 mod timeline;
 
-pub use changes::{LeaderChange, OwnCause, Witness};
+pub(crate) use changes::LeaderEvidence;
+pub use changes::{LeaderChange, OwnCause};
 pub use costs::{Costs, Minimum, Purpose, Rounds, Traffic};
-pub use timeline::{Agreement, Awaited, Heavy, Timeline};
+pub(crate) use timeline::{Agreement, LeaderWrite, Progress};
+pub use timeline::{Awaited, Heavy, Timeline};

@@ -31,6 +31,35 @@ pub struct Agreement {
     pub requests: u32,
 }
 
+/// How far a waiting request has come.
+#[derive(Clone, Copy, Debug)]
+pub struct Progress {
+    /// When it arrived.
+    pub since: Micros,
+    /// When it was last proposed, or passed to the leader.
+    pub left_at: Option<Micros>,
+    /// Set when the leader has answered this read.
+    pub confirmed: Option<Agreement>,
+}
+
+impl Progress {
+    /// A request that arrives now.
+    pub const fn new(now: Micros) -> Progress {
+        Progress { since: now, left_at: None, confirmed: None }
+    }
+}
+
+/// A write as its leader sees it.
+#[derive(Clone, Copy, Debug)]
+pub struct LeaderWrite {
+    /// The member at which its client waits.
+    pub origin: Member,
+    /// When it arrived at the leader.
+    pub since: Micros,
+    /// The size of its command.
+    pub bytes: u64,
+}
+
 /// A write that took much work to apply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Heavy {
@@ -53,11 +82,11 @@ pub struct Heavy {
 pub struct Timeline {
     /// Until it was proposed, or passed to the leader.
     pub queue: Micros,
-    /// From then until the cluster had agreed.
+    /// From leaving the queue until the cluster had agreed.
     pub agreement: Micros,
-    /// What that time was spent on.
+    /// What the agreement waited for.
     pub awaited: Awaited,
-    /// From then until the state was recent enough to answer.
+    /// From the agreement until the state was recent enough to answer.
     pub apply: Micros,
     /// Whether the cluster has agreed. Otherwise the request has failed.
     pub is_agreed: bool,

@@ -1,30 +1,190 @@
-//! One member of the store, without I/O.
+//! One member of the store. It does no I/O but this: a preview may read a value from its file.
 //!
 //! The caller passes in everything that has arrived, calls [`Node::turn`], and performs the
-//! returned actions. A write passes through these files:
+//! returned actions. It reports back when a write, a save or an apply job has ended.
 //!
-//! 1. `requests` keeps it until it is answered, and passes it to the leader.
-//! 2. `leading` proposes it, and later notifies the followers of its commit.
-//! 3. `syncing` writes the log, and holds back messages until that is safe. `stalls` acts if the
-//!    disk takes too long.
-//! 4. `applying` starts an [`ApplyJob`], and answers the client with its result. If that is
-//!    slow, `previewing` lets reads pass it.
+//! A [`Node`] is made of the types in `parts`. Each of them owns its state, and knows neither the
+//! node nor the other parts. The files here connect them to each other and to the Raft core. A
+//! write passes through these:
 //!
-//! `turn` connects them to the core. `tuning` runs the controller, and `measuring` keeps the costs.
+//! 1. `clients` keeps it until it is answered, and passes it to the leader.
+//! 2. `proposing` appends it to the leader's log, and later tells the followers of its commit.
+//! 3. `storing` writes the log, and holds back messages until that is safe.
+//! 4. `applying` starts an [`ApplyJob`], and answers the client with its result.
+//!
+//! Beside that path:
+//!
+//! - `messages` receives and sends frames, and calls the core.
+//! - `leading` has a leader's other duties: reads, leases, membership and handing over.
+//! - `snapshots` takes, sends and installs snapshots, and drops old entries.
+//! - `tuning` runs the controller.
 
+mod action;
 mod applying;
+mod clients;
 mod leading;
-mod measuring;
+mod messages;
+mod names;
 mod parts;
-mod previewing;
-mod requests;
+mod proposing;
 mod settings;
-mod stalls;
-mod syncing;
-mod timers;
+mod snapshots;
+mod storing;
 mod tuning;
-mod turn;
 
-pub use crate::apply::{Applied, ApplyJob, Unreadable, replay};
-pub use parts::{Action, Adjustment, Node, RequestId};
+use laconic_raft::{Input, Member, Micros, Raft, Term};
+use laconic_records::Fact;
+
+pub use crate::apply::{Applied, ApplyJob, replay};
+pub use crate::command::RequestId;
+pub use action::{Action, Adjustment};
+pub use names::member_of_client;
 pub use settings::Settings;
+
+use crate::command::Origin;
+use crate::control::Timers;
+use crate::disk::Recovered;
+use crate::measure::Costs;
+use crate::state::{RANKS, State};
+use parts::{Applier, Leadership, LogWriter, Measures, Outbox, Requests, Saver, Transfers};
+
+/// One member of the store.
+#[derive(Debug)]
+pub struct Node {
+    origin: Origin,
+    settings: Settings,
+    /// The time of the latest input.
+    now: Micros,
+    raft: Raft,
+    /// The applied state. Only a finished apply job or a leader's snapshot replaces it.
+    state: State,
+
+    outbox: Outbox,
+    requests: Requests,
+    writer: LogWriter,
+    applier: Applier,
+    saver: Saver,
+    transfers: Transfers,
+    /// It is empty unless this member leads, and begins anew with each term.
+    leadership: Leadership,
+    timers: Timers,
+    measures: Measures,
+}
+
+impl Node {
+    /// Starts the member with rank `me`. `seed` must differ between starts.
+    pub fn new(
+        me: Member,
+        settings: Settings,
+        seed: u64,
+        now: Micros,
+        recovered: Recovered,
+    ) -> Node {
+        let Recovered { stored, state, incarnation, incarnations, replayed, .. } = recovered;
+        let origin = Origin { member: me, incarnation };
+        let mut raft = Raft::restore(me, RANKS, settings.first_tuning(), seed, now, stored);
+        raft.check_disk(incarnation, seed, incarnations);
+        raft.manage();
+        let mut outbox = Outbox::new(origin);
+        let term = raft.term();
+        outbox.record(now, Fact::Began { life: incarnation, term, last: raft.log().last_index() });
+        Node {
+            origin,
+            settings,
+            now,
+            raft,
+            state,
+            outbox,
+            requests: Requests::default(),
+            writer: LogWriter::new(term),
+            applier: Applier::default(),
+            saver: Saver::new(replayed),
+            transfers: Transfers::new(now),
+            leadership: Leadership::default(),
+            timers: Timers::default(),
+            measures: Measures::default(),
+        }
+    }
+
+    /// The core.
+    pub const fn raft(&self) -> &Raft {
+        &self.raft
+    }
+
+    /// The applied state.
+    pub const fn state(&self) -> &State {
+        &self.state
+    }
+
+    /// The number of this start of the member.
+    pub const fn incarnation(&self) -> u32 {
+        self.origin.incarnation
+    }
+
+    /// What this member has spent since its start.
+    pub const fn costs(&self) -> &Costs {
+        self.measures.costs()
+    }
+
+    /// Does all work that is due, and returns the actions since the last turn.
+    pub fn turn(&mut self, now: Micros) -> Vec<Action> {
+        self.now = now;
+        self.expire_requests();
+        self.check_own_write();
+        self.tune();
+        self.measures.count_idle_time(now, &self.raft, &self.settings);
+        // A wake can make this member the leader, and new proposals need another wake.
+        for _ in 0..2 {
+            self.dispatch_requests();
+            self.lead();
+            if now >= self.raft.deadline() {
+                self.step(Input::Wake);
+            }
+        }
+        self.send_notices();
+        // A snapshot is taken before the next job starts, and before the decision to sync.
+        self.take_snapshot_if_due();
+        self.sync();
+        self.save_snapshot_if_synced();
+        self.start_apply_job();
+        self.finish_reads();
+        self.finish_reads_ahead();
+        self.assert_invariants();
+        self.outbox.take_actions()
+    }
+
+    /// When to call [`Node::turn`] if nothing arrives.
+    pub fn deadline(&self) -> Micros {
+        let deadlines = [
+            self.requests.deadline(&self.settings),
+            self.leader_deadline(),
+            self.writer.deadline(),
+            self.stall_deadline(),
+            self.applier.deadline(),
+            self.preview_deadline(),
+        ];
+        deadlines.into_iter().fold(self.raft.deadline(), Micros::min)
+    }
+
+    /// Checks what ties the parts together. Each check takes constant time.
+    fn assert_invariants(&self) {
+        let applied = self.state.index;
+        assert!(applied <= self.raft.commit(), "an uncommitted entry is applied");
+        let dropped = self.raft.log().cleaned_through();
+        assert!(dropped <= applied, "an entry is dropped before it is applied (rule R45)");
+        let may_have_work = self.raft.is_leader();
+        assert!(may_have_work || self.leadership.is_idle(), "a follower has a leader's work");
+        let has_unapplied = applied < self.raft.commit();
+        assert!(!has_unapplied || self.applier.is_busy(), "nothing applies the committed entries");
+        self.requests.assert_consistent();
+    }
+
+    /// The term of the last applied entry.
+    fn applied_term(&self) -> Term {
+        self.raft.log().position(self.state.index).term
+    }
+
+    fn record(&mut self, fact: Fact) {
+        self.outbox.record(self.now, fact);
+    }
+}

@@ -3,7 +3,7 @@
 use laconic_raft::tuning::{FanOut, HeartbeatTo};
 use laconic_raft::{Micros, Tuning};
 
-use crate::control::Goals;
+use crate::control::{Goals, Timers};
 
 /// A member's timers and limits.
 #[derive(Clone, Debug)]
@@ -16,13 +16,13 @@ pub struct Settings {
     pub request_timeout: Micros,
     /// The shortest time between two commit notices to a follower whose clients are not waiting.
     pub notice_interval: Micros,
-    /// A snapshot is saved after this many entries, if it is not much larger than they are.
+    /// After this many entries a snapshot is saved, unless it would be much larger than they are.
     pub snapshot_entries: u64,
-    /// It is also saved when the new entries exceed both this size and that of a state file.
+    /// When the new entries have this size a snapshot is saved, unless it would be larger.
     pub snapshot_bytes: u64,
     /// How many applied entries stay in memory for slow followers.
     pub kept_entries: u64,
-    /// How large they may be together.
+    /// How large the applied entries in memory may be together.
     pub kept_bytes: u64,
     /// The size of the unsynced or unapplied entries at which a member stops taking more.
     pub backlog_bytes: u64,
@@ -80,5 +80,32 @@ impl Settings {
             kept_bytes: 8 << 20,
             backlog_bytes: 32 << 20,
         }
+    }
+
+    /// The core's knobs at a start.
+    pub(super) fn first_tuning(&self) -> Tuning {
+        if self.goals.failover.is_none() {
+            return self.tuning.clone();
+        }
+        // Nothing is measured yet, so the first election must work on any network.
+        let timeout = self.tuning.election_timeout_min().max(Settings::ELECTION_TIMEOUT);
+        Timers::with_timeout(&self.tuning, timeout, &self.goals)
+    }
+
+    /// How long a request waits before its member checks on the leader. A client needs about as
+    /// long to find a new one.
+    pub(super) const fn patience(&self) -> Micros {
+        Micros(self.tuning.election_timeout_min_us / 2)
+    }
+
+    /// How long a write may take before its disk counts as stalled.
+    pub(super) const fn stall_time(&self) -> Micros {
+        Micros(self.tuning.election_timeout_min_us / 2)
+    }
+
+    /// How long a member that owes an answer stays silent. Then it gives some other sign of life,
+    /// long before an election timeout has passed.
+    pub(super) const fn longest_silence(&self) -> Micros {
+        Micros(self.tuning.election_timeout_min_us / 10)
     }
 }

@@ -3,7 +3,8 @@
 use laconic_raft::{Input, Member, MemberSet, Message, Micros, Tuning};
 use laconic_records::{Decision, Fact, Knob, Reason};
 
-use super::parts::{Action, Adjustment, Node};
+use super::Node;
+use super::action::{Action, Adjustment};
 use crate::control::{Delays, Goals, Plan, Timers};
 
 impl Node {
@@ -12,37 +13,48 @@ impl Node {
         self.settings.goals
     }
 
-    /// The other voters.
-    fn voters_but_me(&self) -> MemberSet {
-        self.raft.configuration().voters.without(MemberSet::only(self.raft.member()))
-    }
-
     /// The usual round trip to `member`, as this member measured it when it led.
     pub fn round_trip(&self, member: Member) -> Option<Micros> {
         self.timers.round_trip(member)
     }
 
+    /// This process has not run for `length`. Call this before passing in what arrived meanwhile.
+    pub fn on_pause(&mut self, now: Micros, length: Micros) {
+        self.timers.on_pause(now, length);
+        self.measures.evidence_mut().on_pause(now, length);
+    }
+
     /// What a leader with a failover goal has measured, and the timers that it aims at.
     pub fn plan(&self) -> Option<(Delays, Plan)> {
-        let (goals, tuning) = (self.settings.goals, &self.settings.tuning);
-        let delays = self.timers.delays(self.now, self.voters_but_me());
-        let (goal, delays) = goals.failover.zip(delays).filter(|_| self.raft.is_leader())?;
-        Some((delays, Plan::new(goal, goals.heartbeat, delays, tuning)))
+        if !self.raft.is_leader() {
+            return None;
+        }
+        let goals = self.settings.goals;
+        let failover = goals.failover?;
+        let followers =
+            self.raft.configuration().voters.without(MemberSet::only(self.origin.member));
+        let delays = self.timers.delays(self.now, followers)?;
+        Some((delays, Plan::new(failover, goals.heartbeat, delays, &self.settings.tuning)))
     }
 
     /// Lets a leader's controller decide. It needs no timer, because heartbeats wake the leader.
     pub(super) fn tune(&mut self) {
-        let (now, goals) = (self.now, self.settings.goals);
-        if !self.timers.is_due(now) {
+        if !self.timers.is_due(self.now) {
             return;
         }
         let Some((delays, plan)) = self.plan() else { return };
-        if let Some(next) = self.timers.step(now, plan, self.raft.tuning(), &goals) {
-            let (timeout, heartbeat) = (next.election_timeout_min(), next.heartbeat_interval());
-            self.retune(next, delays.round_trip);
-            let plan = Plan { timeout, heartbeat, ..plan };
-            self.actions.push(Action::Adjusted(Adjustment::Timers(delays, plan)));
-        }
+        let goals = self.settings.goals;
+        let Some(next) = self.timers.step(self.now, plan, self.raft.tuning(), &goals) else {
+            return;
+        };
+        // The operator hears of this step, which may be only a part of the way.
+        let step = Plan {
+            timeout: next.election_timeout_min(),
+            heartbeat: next.heartbeat_interval(),
+            failover: plan.failover,
+        };
+        self.retune(next, delays.round_trip);
+        self.outbox.push(Action::Adjusted(Adjustment::Timers(delays, step)));
     }
 
     /// A follower that is left out of the quorums gets only commit notices. Without a question, the
@@ -54,62 +66,62 @@ impl Node {
         }
     }
 
-    /// Takes what a message says about the timers. A follower keeps its leader's timeout, so that
-    /// the next election runs at the pace of this network.
+    /// Takes what a message from `from` says about the timers.
     pub(super) fn learn_timers(&mut self, from: Member, message: &Message) {
         match message {
             Message::AppendReply(reply) if reply.term == self.raft.term() => {
                 self.timers.on_answer(self.now, from, reply.round);
             }
-            Message::Append(append)
-                if self.settings.goals.failover.is_some()
-                    && append.term >= self.raft.term()
-                    && append.election_timeout <= Goals::MAX_FAILOVER
-                    && append.election_timeout != self.raft.tuning().election_timeout_min() =>
-            {
-                let (tuning, goals) = (self.raft.tuning(), &self.settings.goals);
-                let next = Timers::with_timeout(tuning, append.election_timeout, goals);
-                if next.check().is_ok() {
-                    self.step(Input::Retune(next));
-                }
+            Message::Append(append) if append.term >= self.raft.term() => {
+                self.adopt_timeout(append.election_timeout);
             }
             _ => {}
         }
     }
 
+    /// A follower keeps its leader's timeout, so that the next election runs at the pace of this
+    /// network.
+    fn adopt_timeout(&mut self, timeout: Micros) {
+        let is_pinned = self.settings.goals.failover.is_none();
+        let is_new = timeout != self.raft.tuning().election_timeout_min();
+        if is_pinned || !is_new || timeout > Goals::MAX_FAILOVER {
+            return;
+        }
+        let next = Timers::with_timeout(self.raft.tuning(), timeout, &self.settings.goals);
+        // The leader may have other goals, and its timeout may not fit this member's other knobs.
+        if next.check().is_ok() {
+            self.step(Input::Retune(next));
+        }
+    }
+
     fn retune(&mut self, next: Tuning, round_trip: Micros) {
-        let of = |tuning: &Tuning| [tuning.election_timeout_min_us, tuning.heartbeat_interval_us];
-        let changes = of(self.raft.tuning()).into_iter().zip(of(&next));
-        let knobs = [Knob::ElectionTimeoutMinUs, Knob::HeartbeatIntervalUs];
-        for (knob, (before, after)) in knobs.into_iter().zip(changes) {
-            let (reason, measured) = (Reason::RoundTrip, round_trip.0);
+        let present = self.raft.tuning();
+        let changes = [
+            (
+                Knob::ElectionTimeoutMinUs,
+                present.election_timeout_min_us,
+                next.election_timeout_min_us,
+            ),
+            (Knob::HeartbeatIntervalUs, present.heartbeat_interval_us, next.heartbeat_interval_us),
+        ];
+        for (knob, before, after) in changes {
             if before != after {
-                self.record(Fact::Decided(Decision { knob, before, after, reason, measured }));
+                let reason = Reason::RoundTrip;
+                let decision = Decision { knob, before, after, reason, measured: round_trip.0 };
+                self.record(Fact::Decided(decision));
             }
         }
         self.step(Input::Retune(next));
     }
 
-    /// Whether the queued writes should wait for more. A full batch does not.
-    pub(super) fn waits_for_company(&mut self) -> bool {
-        let (leading, tuning) = (&mut self.leading, &self.settings.tuning);
-        let is_full = || {
-            let bytes: usize = leading.queue.iter().map(|queued| queued.command.len()).sum();
-            leading.queue.len() as u64 >= tuning.batch_most_entries
-                || bytes as u64 >= tuning.batch_most_bytes
-        };
-        if leading.batching.due_at().is_some_and(|at| self.now < at && !is_full()) {
-            return true;
-        }
-        leading.batching.close(self.now);
-        let is_on = leading.batching.is_on();
-        if std::mem::replace(&mut leading.is_batching, is_on) != is_on {
-            let wait = |is_on| if is_on { self.settings.goals.batch_wait.0 } else { 0 };
-            let (knob, before, after) = (Knob::LingerUs, wait(!is_on), wait(is_on));
-            let reason = Reason::Arrivals;
-            self.record(Fact::Decided(Decision { knob, before, after, reason, measured: 0 }));
-            self.actions.push(Action::Adjusted(Adjustment::BatchWait(Micros(after))));
-        }
-        false
+    /// Reports that writes have begun, or have stopped, to wait for others.
+    pub(super) fn on_batching_changed(&mut self, is_on: bool) {
+        let wait = self.settings.goals.batch_wait.0;
+        let before = if is_on { 0 } else { wait };
+        let after = if is_on { wait } else { 0 };
+        let decision =
+            Decision { knob: Knob::LingerUs, before, after, reason: Reason::Arrivals, measured: 0 };
+        self.record(Fact::Decided(decision));
+        self.outbox.push(Action::Adjusted(Adjustment::BatchWait(Micros(after))));
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use prost::Message;
 
 use super::keys::in_range;
-use crate::api::{Bytes, GrantPermissionRequest, Role, User, UserRoleRequest};
+use crate::api::{Bytes, GrantPermissionRequest, Permission, Role, User, UserRoleRequest};
 use crate::command::AuthChange;
 use crate::error::Error;
 
@@ -44,15 +44,21 @@ impl User {
     }
 }
 
+impl Permission {
+    fn has_range(&self, key: &Bytes, range_end: &Bytes) -> bool {
+        self.key == key && self.range_end == range_end
+    }
+}
+
 fn require(is_met: bool, error: Error) -> Result<(), Error> {
     if is_met { Ok(()) } else { Err(error) }
 }
 
-/// Removes the items that satisfy `test`, and says whether there were any.
-fn remove<T>(items: &mut Vec<T>, test: impl Fn(&T) -> bool) -> bool {
-    let before = items.len();
+/// Removes the items that satisfy `test`. Fails with `error` if there are none.
+fn remove<T>(items: &mut Vec<T>, test: impl Fn(&T) -> bool, error: Error) -> Result<(), Error> {
+    require(items.iter().any(&test), error)?;
     items.retain(|item| !test(item));
-    items.len() < before
+    Ok(())
 }
 
 impl Auth {
@@ -74,12 +80,10 @@ impl Auth {
         self.roles.get_mut(name).ok_or(Error::RoleNotFound)
     }
 
-    /// While authentication is on, the user `root` must keep its role.
-    fn keep_root(&self, names: &[&str]) -> Result<(), Error> {
-        require(
-            !self.is_enabled || names.iter().any(|name| *name != ROOT),
-            Error::InvalidAuthChange,
-        )
+    /// Refuses a change that `takes_root_away` while authentication is on. Nobody could manage the
+    /// cluster afterwards.
+    fn protect_root(&self, takes_root_away: bool) -> Result<(), Error> {
+        require(!(self.is_enabled && takes_root_away), Error::InvalidAuthChange)
     }
 
     /// Makes a change. One that fails changes nothing.
@@ -88,28 +92,28 @@ impl Auth {
             // As in etcd, these leave the revision as it is.
             AuthChange::Enable(true) => return self.enable(),
             AuthChange::Enable(false) if !self.is_enabled => return Ok(()),
-            AuthChange::TokenKey(key) => {
-                require(self.is_enabled, Error::AuthNotEnabled)?;
-                if self.token_key.is_empty() {
-                    self.token_key = key;
-                }
-                return Ok(());
-            }
+            AuthChange::TokenKey(key) => return self.set_token_key(key),
             AuthChange::GrantRole(UserRoleRequest { user, role }) => {
                 let exists = role == ROOT || self.roles.contains_key(&role);
                 let roles = &mut self.user(&user)?.roles;
                 require(exists, Error::RoleNotFound)?;
-                let Err(place) = roles.binary_search(&role) else { return Ok(()) };
-                roles.insert(place, role);
+                match roles.binary_search(&role) {
+                    Ok(_) => return Ok(()),
+                    Err(position) => roles.insert(position, role),
+                }
             }
-            AuthChange::Enable(false) => (self.is_enabled, self.token_key) = (false, Bytes::new()),
+            AuthChange::Enable(false) => {
+                self.is_enabled = false;
+                // Tokens from before must not become valid again with authentication.
+                self.token_key = Bytes::new();
+            }
             AuthChange::AddUser(user) => {
                 require(!user.name.is_empty(), Error::UserEmpty)?;
                 require(!self.users.contains_key(&user.name), Error::UserExists)?;
                 self.users.insert(user.name.clone(), user);
             }
             AuthChange::DeleteUser(name) => {
-                self.keep_root(&[&name])?;
+                self.protect_root(name == ROOT)?;
                 self.users.remove(&name).ok_or(Error::UserNotFound)?;
             }
             AuthChange::SetPassword(User { name, password, .. }) => {
@@ -119,9 +123,8 @@ impl Auth {
                 }
             }
             AuthChange::RevokeRole(UserRoleRequest { user, role }) => {
-                self.keep_root(&[&user, &role])?;
-                let had = remove(&mut self.user(&user)?.roles, |own| *own == role);
-                require(had, Error::RoleNotGranted)?;
+                self.protect_root(user == ROOT && role == ROOT)?;
+                remove(&mut self.user(&user)?.roles, |own| *own == role, Error::RoleNotGranted)?;
             }
             AuthChange::AddRole(name) => {
                 require(!name.is_empty(), Error::RoleEmpty)?;
@@ -129,19 +132,29 @@ impl Auth {
                 self.roles.insert(name.clone(), Role { name, permissions: Vec::new() });
             }
             AuthChange::DeleteRole(name) => {
-                self.keep_root(&[&name])?;
+                self.protect_root(name == ROOT)?;
                 self.roles.remove(&name).ok_or(Error::RoleNotFound)?;
-                self.users.values_mut().for_each(|user| user.roles.retain(|own| *own != name));
+                for user in self.users.values_mut() {
+                    user.roles.retain(|own| *own != name);
+                }
             }
             AuthChange::GrantPermission(request) => self.grant(request)?,
             AuthChange::RevokePermission(request) => {
-                let had = remove(&mut self.role(&request.role)?.permissions, |old| {
-                    (&old.key, &old.range_end) == (&request.key, &request.range_end)
-                });
-                require(had, Error::PermissionNotGranted)?;
+                let permissions = &mut self.role(&request.role)?.permissions;
+                let is_named = |old: &Permission| old.has_range(&request.key, &request.range_end);
+                remove(permissions, is_named, Error::PermissionNotGranted)?;
             }
         }
         self.changes = self.changes.saturating_add(1);
+        Ok(())
+    }
+
+    fn set_token_key(&mut self, key: Bytes) -> Result<(), Error> {
+        require(self.is_enabled, Error::AuthNotEnabled)?;
+        // Several members may each propose a key for their first login. The first one counts.
+        if self.token_key.is_empty() {
+            self.token_key = key;
+        }
         Ok(())
     }
 
@@ -157,9 +170,12 @@ impl Auth {
         let is_range = !new.key.is_empty() && in_range(&new.key, &new.key, &new.range_end);
         require(is_range, Error::InvalidAuthChange)?;
         let all = &mut self.role(&request.role)?.permissions;
-        match all.iter_mut().find(|old| (&old.key, &old.range_end) == (&new.key, &new.range_end)) {
-            Some(old) => old.kind = new.kind,
-            None => all.insert(all.partition_point(|old| old.key <= new.key), new),
+        if let Some(old) = all.iter_mut().find(|old| old.has_range(&new.key, &new.range_end)) {
+            old.kind = new.kind;
+        } else {
+            // etcd lists a role's permissions by key.
+            let position = all.partition_point(|old| old.key <= new.key);
+            all.insert(position, new);
         }
         Ok(())
     }

@@ -23,9 +23,23 @@ pub struct Slot {
     /// Its first incarnation; 0 for an initial member (rule R39).
     #[prost(uint32, tag = "2")]
     pub since: u32,
-    /// The index of its removal; 0 while it is a member.
+    /// The index of its removal. Protobuf has 0 for an absent number, so a member has 0.
     #[prost(uint64, tag = "3")]
     pub removed_at: u64,
+}
+
+impl Slot {
+    /// Whether its member was removed.
+    pub const fn is_removed(&self) -> bool {
+        self.removed_at > 0
+    }
+}
+
+impl Member {
+    /// Whether it has ever started. As in etcd, a member announces its name when it does.
+    pub fn has_started(&self) -> bool {
+        !self.name.is_empty()
+    }
 }
 
 /// The members of a cluster.
@@ -39,9 +53,8 @@ pub struct Members {
 impl Members {
     /// The members of a new cluster, in the order of their ranks.
     pub fn initial(members: impl IntoIterator<Item = Member>) -> Members {
-        Members {
-            slots: members.into_iter().map(|member| Slot { member, ..Slot::default() }).collect(),
-        }
+        let slots = members.into_iter().map(|member| Slot { member, ..Slot::default() });
+        Members { slots: slots.collect() }
     }
 
     /// All slots, including those of removed members.
@@ -52,7 +65,7 @@ impl Members {
     /// The current members.
     pub fn current(&self) -> impl Iterator<Item = (Rank, &Member)> {
         self.ranked()
-            .filter(|(_, slot)| slot.removed_at == 0)
+            .filter(|(_, slot)| !slot.is_removed())
             .map(|(rank, slot)| (rank, &slot.member))
     }
 
@@ -81,7 +94,7 @@ impl Members {
         if self.current().any(|(_, other)| other.is_learner) {
             return Err(Error::TooManyLearners);
         }
-        if self.current().any(|(_, other)| other.name.is_empty()) {
+        if self.current().any(|(_, other)| !other.has_started()) {
             return Err(Error::NotEnoughStarted);
         }
         if self.current().count() == MAX_MEMBERS {
@@ -91,7 +104,9 @@ impl Members {
             self.slots.push(Slot { member, since: INCARNATIONS_PER_SLOT, removed_at: 0 });
             return Ok(());
         }
-        let free = self.slots.iter_mut().filter(|slot| slot.removed_at > 0);
+        // The rank that has been free the longest is the least likely to be in any log. The new
+        // member's incarnations follow all of the old one's, so no member confuses them (rule R39).
+        let free = self.slots.iter_mut().filter(|slot| slot.is_removed());
         let slot = free.min_by_key(|slot| slot.removed_at).ok_or(Error::TooManyMembers)?;
         let since = slot.since.checked_add(INCARNATIONS_PER_SLOT).ok_or(Error::TooManyMembers)?;
         *slot = Slot { member, since, removed_at: 0 };
@@ -103,7 +118,9 @@ impl Members {
         self.check_urls(&new)?;
         let member = &mut self.slot(new.id)?.member;
         if new.peer_urls.is_empty() {
-            (member.name, member.client_urls) = (new.name, new.client_urls);
+            // The member announces itself after a start.
+            member.name = new.name;
+            member.client_urls = new.client_urls;
         } else {
             member.peer_urls = new.peer_urls;
         }
@@ -111,9 +128,9 @@ impl Members {
     }
 
     pub(super) fn remove(&mut self, id: u64, index: u64) -> Result<(), Error> {
-        let remains =
-            |other: &Member| other.id != id && !other.is_learner && !other.name.is_empty();
-        if !self.current().any(|(_, other)| remains(other)) {
+        // Without a voter that runs, the cluster could never commit again.
+        let is_running_voter = |member: &Member| !member.is_learner && member.has_started();
+        if !self.current().any(|(_, other)| other.id != id && is_running_voter(other)) {
             return Err(Error::NotEnoughStarted);
         }
         self.slot(id)?.removed_at = index;
@@ -121,7 +138,11 @@ impl Members {
     }
 
     pub(super) fn promote(&mut self, id: u64) -> Result<(), Error> {
-        let was_learner = std::mem::take(&mut self.slot(id)?.member.is_learner);
-        if was_learner { Ok(()) } else { Err(Error::NotLearner) }
+        let member = &mut self.slot(id)?.member;
+        if !member.is_learner {
+            return Err(Error::NotLearner);
+        }
+        member.is_learner = false;
+        Ok(())
     }
 }

@@ -1,31 +1,44 @@
-//! The state machine. It is deterministic: time enters only through log entries.
+//! The state machine. It is deterministic: time enters only through log entries, so all members
+//! have the same state at the same index.
+//!
+//! A [`State`] is never shared while it changes. An apply job changes a clone, which then replaces
+//! the member's state. Reads, watchers and snapshots keep their own clones, called *views*.
+//!
+//! - `keys` has the versions of the keys, and drops them after a compaction.
+//! - `txn` runs puts, deletions and transactions, `range` runs reads, and `read_limit` bounds both.
+//! - `leases`, `alarms`, `members` and `auth` are the small parts.
+//! - `restorer` builds the keys from a snapshot.
 
-mod allowance;
+mod alarms;
 mod auth;
 mod keys;
+mod leases;
 mod members;
+mod range;
+mod read_limit;
 mod restorer;
 mod txn;
 
 use std::sync::Arc;
 
-use imbl::{OrdMap, OrdSet};
 use laconic_raft::Index;
 
-pub use crate::values::{Revision, Version};
+pub use crate::values::{Revision, Source, Version};
+pub use alarms::Alarms;
 pub use auth::{Auth, ROOT};
-pub use keys::{Change, Keys, in_range};
+pub use keys::{Change, Keys, NEVER_COMPACTED, in_range};
+pub use leases::Leases;
 pub use members::{MAX_MEMBERS, Members, RANKS, Slot};
 pub(crate) use restorer::MAX_NUMBER;
 pub use restorer::Restorer;
+pub use txn::Client;
 pub(crate) use txn::looks_back;
 
-use crate::api::{AlarmMember, AlarmRequest, Bytes, Request, Response, alarm, alarm_action};
+use crate::api::{AlarmMember, Bytes, Request, Response, alarm};
 use crate::command::{Lease, Write};
-use crate::error::Error;
-use crate::values::Source;
-use allowance::Allowance;
-use txn::Txn;
+use crate::error::{ApplyError, Error};
+use read_limit::ReadLimit;
+use txn::{Answer, Txn};
 
 /// What a lease or a member costs towards the quota.
 const ITEM_BYTES: u64 = 128;
@@ -39,10 +52,10 @@ pub struct State {
     pub index: Index,
     /// The keys and their history.
     pub keys: Keys,
-    /// The leases by ID. Only the leader knows how much time they have left.
-    pub leases: OrdMap<i64, Lease>,
-    /// The active alarms, as type and member ID.
-    pub alarms: OrdSet<(i32, u64)>,
+    /// The leases.
+    pub leases: Leases,
+    /// The active alarms.
+    pub alarms: Alarms,
     /// The members.
     pub members: Arc<Members>,
     /// The users and roles.
@@ -52,7 +65,7 @@ pub struct State {
 /// The result of a write.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Outcome {
-    /// The answer to [`Write::Keys`].
+    /// The response to a [`Write::Keys`] whose client waits at this member.
     Keys(Response),
     /// The alarms that [`Write::Alarm`] listed or changed.
     Alarms(Vec<AlarmMember>),
@@ -61,26 +74,32 @@ pub enum Outcome {
 }
 
 impl State {
-    /// The state of a new cluster.
+    /// The state of a new cluster. Its values stay in memory.
     pub fn new(members: Members) -> State {
-        let (keys, members) = (Keys::new(-1), Arc::new(members));
-        let (leases, alarms, auth) = Default::default();
-        State { index: 0, keys, leases, alarms, members, auth }
+        State {
+            index: 0,
+            keys: Keys::new(NEVER_COMPACTED, None),
+            leases: Leases::default(),
+            alarms: Alarms::default(),
+            members: Arc::new(members),
+            auth: Arc::default(),
+        }
     }
 
     /// The size that counts towards the quota, in bytes.
     pub fn size(&self) -> u64 {
-        self.keys.bytes() + (self.leases.len() + self.members.slots.len()) as u64 * ITEM_BYTES
+        let items = self.leases.len() + self.members.slots.len();
+        self.keys.bytes() + items as u64 * ITEM_BYTES
     }
 
     /// Whether any member has raised an alarm of this type.
     pub fn has_alarm(&self, kind: i32) -> bool {
-        self.alarms.iter().any(|(active, _)| *active == kind)
+        self.alarms.has(kind)
     }
 
-    /// The active alarms.
+    /// All active alarms.
     pub fn list_alarms(&self) -> Vec<AlarmMember> {
-        self.alarms.iter().map(|&(alarm, member_id)| AlarmMember { member_id, alarm }).collect()
+        self.alarms.list(alarm::NONE)
     }
 
     /// Answers a request that writes nothing.
@@ -88,16 +107,20 @@ impl State {
     /// # Errors
     /// As in etcd.
     pub fn read(&self, request: &Request) -> Result<Response, Error> {
-        Allowance::of(&self.keys).estimate(&self.keys, request, &|_, _| Ok(()))?;
-        self.check_alarms(false)?;
-        let mut allowance = Allowance::of(&self.keys);
-        if let Request::Range(range) = request {
-            return txn::range(&self.keys, range, &mut allowance).map(Response::Range);
+        // The ranges are counted while they run. The comparisons must be counted before.
+        ReadLimit::of(&self.keys).estimate(&self.keys, request, &|_, _| Ok(()))?;
+        self.alarms.check_corruption()?;
+        if let Request::Range(request) = request {
+            let mut limit = ReadLimit::of(&self.keys);
+            return range::read(&self.keys, request, &mut limit).map(Response::Range);
         }
-        let (keys, allowance) = (&mut self.keys.clone(), Ok(allowance));
-        let mut txn = Txn { before: None, keys, leases: &self.leases, allowance };
-        let response = txn.run(request)?;
-        txn.allowance.map(|_| response)
+        let mut keys = self.keys.clone();
+        let txn = Txn::new(&mut keys, None, &self.leases, Client::Here);
+        match txn.run(request).map_err(ApplyError::on_a_view)? {
+            Answer::Built(response) => Ok(response),
+            Answer::Failed(error) => Err(error),
+            Answer::Unwanted => unreachable!("the client of a read is here"),
+        }
     }
 
     /// Checks that a write would not read too much if it ran now (rule R56).
@@ -105,131 +128,130 @@ impl State {
     /// # Errors
     /// If it would.
     pub fn check_cost(&self, request: &Request) -> Result<(), Error> {
-        Allowance::of(&self.keys).estimate(&self.keys, request, &|request, allowance| {
-            let Request::Range(range) = request else { return Ok(()) };
-            let error = txn::range(&self.keys, range, allowance).err();
-            // Other errors depend on the state in which the write will run.
-            error.filter(|error| *error == Error::ReadsTooMuch).map_or(Ok(()), Err)
-        })
+        let try_range = |request: &Request, limit: &mut ReadLimit| {
+            let Request::Range(request) = request else { return Ok(()) };
+            match range::read(&self.keys, request, limit) {
+                Err(Error::ReadsTooMuch) => Err(Error::ReadsTooMuch),
+                // Other errors depend on the state in which the write will run.
+                _ => Ok(()),
+            }
+        };
+        ReadLimit::of(&self.keys).estimate(&self.keys, request, &try_range)
     }
 
-    /// Runs a request that writes. The inner error is that of a response which cannot be built.
-    fn run(&mut self, request: &Request, is_asked: bool) -> Result<Result<Response, Error>, Error> {
-        self.check_alarms(request.has_put())?;
-        let before = looks_back(request).then(|| self.keys.clone());
-        let allowance = is_asked.then(|| Allowance::of(&self.keys)).ok_or(Error::Stopped);
-        let (keys, leases) = (&mut self.keys, &self.leases);
-        let mut txn = Txn { before: before.as_ref(), keys, leases, allowance };
-        let result = txn.run(request).map(|response| txn.allowance.map(|_| response));
-        if let Some(before) = before.filter(|_| result.is_err()) {
-            self.keys = before;
-        }
-        result
-    }
-
-    fn check_alarms(&self, needs_space: bool) -> Result<(), Error> {
-        if self.has_alarm(alarm::CORRUPT) {
-            Err(Error::Corrupt)
-        } else if needs_space && self.has_alarm(alarm::NO_SPACE) {
-            Err(Error::NoSpace)
-        } else {
-            Ok(())
-        }
-    }
-
-    /// Applies the write of the entry at `self.index`.
+    /// Applies a write that is in no log, to see on a view what it would do.
     ///
     /// # Errors
-    /// As in etcd. A write that fails changes nothing, except with [`Error::ResponseTooLarge`].
+    /// As in etcd. A view is not the member's state, so no error is fatal.
     pub fn apply(&mut self, write: Write) -> Result<Outcome, Error> {
-        self.change(write, Source::default(), true)?
+        self.apply_entry(write, Source::default(), Client::Here).map_err(ApplyError::on_a_view)
     }
 
-    /// The same for a write whose client does not wait here. It builds no response.
-    pub fn apply_unasked(&mut self, write: Write) {
-        let _ = self.change(write, Source::default(), false);
-    }
-
-    /// The same for a write that was decoded from `source`. After the inner error the write has
-    /// happened. After an outer [`Error::Unreadable`], this state must not be used (rule R61).
-    pub(crate) fn change(
+    /// Applies the write of the entry at `self.index`. It was decoded from `source`.
+    ///
+    /// # Errors
+    /// A client's error is as in etcd, and the write has changed nothing. The exceptions are
+    /// [`Error::ResponseTooLarge`] and [`Error::Unreadable`]: the write has happened, and only its
+    /// response has failed. After a fatal error, this state must not be used.
+    pub fn apply_entry(
         &mut self,
         write: Write,
         source: Source,
-        is_asked: bool,
-    ) -> Result<Result<Outcome, Error>, Error> {
+        client: Client,
+    ) -> Result<Outcome, ApplyError> {
         match write {
             Write::Keys(op) => {
-                let response = self.run(&op.request.ok_or(Error::KeyNotFound)?, is_asked)?;
-                self.keys.close_revision(source);
-                let is_large = response == Err(Error::ReadsTooMuch);
-                return Ok(if is_large {
-                    Err(Error::ResponseTooLarge)
-                } else {
-                    response.map(Outcome::Keys)
-                });
+                let request = op.request.ok_or(Error::KeyNotFound)?;
+                return self.write_keys(&request, source, client);
             }
+            Write::Alarm(request) => return Ok(Outcome::Alarms(self.alarms.apply(&request))),
             Write::Compact(revision) => {
-                self.check_alarms(false)?;
+                self.alarms.check_corruption()?;
                 self.keys.compact(revision)?;
             }
             Write::Grant(request) => {
-                self.grant(Lease { id: request.id, ttl: request.ttl, granted: self.index })?
+                self.grant(Lease { id: request.id, ttl: request.ttl, granted: self.index })?;
             }
-            Write::Revoke(_) | Write::Expire(_) => self.revoke(&write, usize::MAX)?,
-            Write::Alarm(request) => return Ok(Ok(Outcome::Alarms(self.alarm(&request)))),
+            Write::Revoke(id) => self.revoke(id, usize::MAX)?,
+            Write::Expire(lease) => self.expire(lease, usize::MAX)?,
             Write::AddMember(member) => Arc::make_mut(&mut self.members).add(member)?,
             Write::UpdateMember(member) => Arc::make_mut(&mut self.members).update(member)?,
             Write::RemoveMember(id) => Arc::make_mut(&mut self.members).remove(id, self.index)?,
             Write::PromoteMember(id) => Arc::make_mut(&mut self.members).promote(id)?,
-            Write::Auth(write) => Arc::make_mut(&mut self.auth)
-                .change(write.change.ok_or(Error::InvalidAuthChange)?)?,
+            Write::Auth(write) => {
+                let change = write.change.ok_or(Error::InvalidAuthChange)?;
+                Arc::make_mut(&mut self.auth).change(change)?;
+            }
         }
-        Ok(Ok(Outcome::Done(self.keys.revision())))
+        Ok(Outcome::Done(self.keys.revision()))
+    }
+
+    fn write_keys(
+        &mut self,
+        request: &Request,
+        source: Source,
+        client: Client,
+    ) -> Result<Outcome, ApplyError> {
+        self.alarms.check_corruption()?;
+        if request.has_put() {
+            self.alarms.check_space()?;
+        }
+        // While a clone exists, each change copies its nodes. So most requests do without one.
+        let before = looks_back(request).then(|| self.keys.clone());
+        let result = Txn::new(&mut self.keys, before.as_ref(), &self.leases, client).run(request);
+        if result.is_err() {
+            if let Some(before) = before {
+                self.keys = before;
+            }
+            assert!(!self.keys.has_open_revision(), "a failed request has changed a key");
+        }
+        let answer = result?;
+        self.keys.close_revision(source);
+        match answer {
+            Answer::Built(response) => Ok(Outcome::Keys(response)),
+            Answer::Unwanted => Ok(Outcome::Done(self.keys.revision())),
+            // The client must not take this for a refusal, and repeat the write.
+            Answer::Failed(Error::ReadsTooMuch) => Err(Error::ResponseTooLarge.into()),
+            Answer::Failed(error) => Err(error.into()),
+        }
     }
 
     fn grant(&mut self, lease: Lease) -> Result<(), Error> {
-        self.check_alarms(true)?;
+        self.alarms.check_corruption()?;
+        self.alarms.check_space()?;
         if lease.ttl > MAX_TTL {
             return Err(Error::TtlTooLarge);
         }
-        if self.leases.contains_key(&lease.id) {
+        if self.leases.get(lease.id).is_some() {
             return Err(Error::LeaseExists);
         }
-        self.leases.insert(lease.id, lease);
+        self.leases.insert(lease);
         Ok(())
     }
 
-    /// Applies a revocation or an expiry. It deletes at most `max_keys` of the lease's keys.
-    pub(crate) fn revoke(&mut self, write: &Write, max_keys: usize) -> Result<(), Error> {
-        let id = match write {
-            Write::Revoke(id) => self.check_alarms(false).map(|()| *id)?,
-            Write::Expire(lease) if self.leases.get(&lease.id) == Some(lease) => lease.id,
-            _ => return Err(Error::LeaseNotFound),
-        };
-        self.leases.remove(&id).ok_or(Error::LeaseNotFound)?;
-        let keys = self.keys.of_lease(id, &[]).take(max_keys).map(Bytes::copy_from_slice);
-        for key in Vec::from_iter(keys) {
+    /// Revokes a lease for a client. It deletes at most `max_keys` of the lease's keys.
+    pub(crate) fn revoke(&mut self, id: i64, max_keys: usize) -> Result<(), Error> {
+        self.alarms.check_corruption()?;
+        self.delete_lease(id, max_keys)
+    }
+
+    /// Revokes a lease that the leader saw run out. It deletes at most `max_keys` of its keys.
+    pub(crate) fn expire(&mut self, lease: Lease, max_keys: usize) -> Result<(), Error> {
+        // A client may have revoked it meanwhile, and granted another with that ID (rule R50).
+        if self.leases.get(lease.id) != Some(lease) {
+            return Err(Error::LeaseNotFound);
+        }
+        self.delete_lease(lease.id, max_keys)
+    }
+
+    fn delete_lease(&mut self, id: i64, max_keys: usize) -> Result<(), Error> {
+        self.leases.remove(id).ok_or(Error::LeaseNotFound)?;
+        let keys = self.keys.of_lease(id, &[]).take(max_keys);
+        for key in Vec::from_iter(keys.map(Bytes::copy_from_slice)) {
             self.keys.delete(key);
         }
+        // Deletions have no values that the log could hold.
         self.keys.close_revision(Source::default());
         Ok(())
-    }
-
-    fn alarm(&mut self, request: &AlarmRequest) -> Vec<AlarmMember> {
-        let AlarmRequest { action, member_id, alarm } = *request;
-        let is_changed = match action {
-            alarm_action::GET => {
-                let is_asked = |active: &AlarmMember| [alarm::NONE, active.alarm].contains(&alarm);
-                return self.list_alarms().into_iter().filter(is_asked).collect();
-            }
-            alarm_action::ACTIVATE if alarm != alarm::NONE => {
-                self.alarms.insert((alarm, member_id));
-                true
-            }
-            alarm_action::DEACTIVATE => self.alarms.remove(&(alarm, member_id)).is_some(),
-            _ => false,
-        };
-        Vec::from_iter(is_changed.then_some(AlarmMember { member_id, alarm }))
     }
 }

@@ -1,71 +1,78 @@
-//! Builds the keys from a stream of versions, and writes their values to files as they arrive.
+//! Builds the keys from a stream of versions, and writes their values to files as they arrive. So
+//! a snapshot need not fit into memory.
+//!
+//! The stream comes from a disk or from another member. Whatever is wrong with it is an error.
 
 use std::io;
 use std::sync::Arc;
 
-use super::keys::Keys;
+use super::keys::{Keys, NEVER_COMPACTED};
 use crate::api::KeyValue;
 use crate::chunks::invalid;
-use crate::values::{Copier, Revision, Source, Values, Vault, Version};
+use crate::values::{Copier, Revision, ValueFiles, Version};
 
 /// No index, term or revision gets this large. Larger ones could overflow later.
 pub(crate) const MAX_NUMBER: u64 = 1 << 60;
 
-/// Keys under construction. If it is dropped, so are its files.
+/// Keys under construction. If it is dropped, its files are deleted.
 pub struct Restorer {
     keys: Keys,
+    /// `None` if the values stay in memory, and after the last one is synced.
     copier: Option<Copier>,
 }
 
 impl Restorer {
-    /// Starts keys whose history before `compacted` is dropped; -1: none is. Without a vault, the
-    /// values stay in memory.
+    /// Starts keys whose history before `compacted` is dropped. Without `files`, the values stay in
+    /// memory.
     ///
     /// # Errors
     /// Any I/O error, or if `compacted` is out of range.
-    pub fn new(compacted: Revision, vault: Option<&Arc<Vault>>) -> io::Result<Restorer> {
-        if !(-1..=MAX_NUMBER as i64).contains(&compacted) {
+    pub fn new(compacted: Revision, files: Option<&Arc<ValueFiles>>) -> io::Result<Restorer> {
+        if !(NEVER_COMPACTED..=MAX_NUMBER as i64).contains(&compacted) {
             return Err(invalid("the snapshot's compacted revision is out of range"));
         }
-        let mut keys = Keys::new(compacted);
-        keys.values = vault.map(Values::in_vault).unwrap_or_default();
-        Ok(Restorer { keys, copier: vault.map(Copier::new).transpose()? })
+        let keys = Keys::new(compacted, files);
+        let copier = files.map(Copier::new).transpose()?;
+        Ok(Restorer { keys, copier })
     }
 
-    /// Adds the next version. Those before the compacted revision come first, and the others by
-    /// revision. A deletion has version 0.
+    /// Adds the next version with its value. Those before the compacted revision come first, and
+    /// the others by revision. A deletion has version 0.
     ///
     /// # Errors
     /// Any I/O error, or if the version is out of order.
     pub fn add(&mut self, whole: KeyValue) -> io::Result<()> {
         let version = Version::of(&whole);
-        self.link(version.clone())?;
+        self.add_placed(version.clone())?;
+        if whole.value.is_empty() {
+            return Ok(());
+        }
         match &mut self.copier {
-            _ if whole.value.is_empty() => {}
             Some(copier) => copier.add(&version, &whole.value)?,
-            None => self.keys.values.keep(&version, whole.value),
+            None => self.keys.values_mut().keep_unplaced(&version, whole.value),
         }
         Ok(())
     }
 
-    /// The same for a version whose value has its place.
-    pub(crate) fn link(&mut self, version: Version) -> io::Result<()> {
-        let (keys, revision) = (&mut self.keys, version.revision());
+    /// Adds the next version, whose value is in a file already.
+    pub(crate) fn add_placed(&mut self, version: Version) -> io::Result<()> {
+        let keys = &mut self.keys;
+        let revision = version.revision();
         if revision > keys.next_revision() {
-            keys.close_revision(Source::default());
-            // The compacted revision may have no changes left.
-            keys.closed = keys.closed.max(keys.compacted());
+            keys.close_restored_revision();
         }
         if revision > keys.next_revision() {
             return Err(invalid(&format!("the snapshot lacks revision {}", keys.next_revision())));
         }
-        let is_base = (1..keys.compacted().max(2)).contains(&revision);
-        let is_next =
-            revision == keys.next_revision() || (is_base && keys.revision() == keys.closed);
-        if !is_next || !(0..=MAX_NUMBER as i64).contains(&version.numbers().version) {
+        // Revision 1 is that of the empty store, so it is before every history.
+        let is_before_history = (1..keys.compacted().max(2)).contains(&revision);
+        let is_in_base = is_before_history && !keys.has_open_revision();
+        let is_in_order = is_in_base || revision == keys.next_revision();
+        let has_valid_version = (0..=MAX_NUMBER as i64).contains(&version.numbers().version);
+        if !is_in_order || !has_valid_version {
             return Err(invalid("the snapshot's revisions are out of order"));
         }
-        keys.link(version);
+        keys.insert(version);
         Ok(())
     }
 
@@ -74,18 +81,22 @@ impl Restorer {
     /// # Errors
     /// Any I/O error.
     pub fn finish(mut self) -> io::Result<Keys> {
-        self.copier.iter_mut().try_for_each(Copier::finish_file)?;
+        if let Some(copier) = &mut self.copier {
+            copier.finish_file()?;
+        }
+        // The files are complete, so dropping `self` must not delete them.
         self.copier = None;
-        let mut keys = std::mem::take(&mut self.keys);
-        keys.close_revision(Source::default());
-        keys.closed = keys.closed.max(keys.compacted());
-        keys.tidy(usize::MAX);
+        let mut keys = std::mem::replace(&mut self.keys, Keys::new(NEVER_COMPACTED, None));
+        keys.close_restored_revision();
+        keys.sweep(usize::MAX);
         Ok(keys)
     }
 }
 
 impl Drop for Restorer {
     fn drop(&mut self) {
-        self.copier.iter_mut().for_each(Copier::discard);
+        if let Some(copier) = self.copier.take() {
+            copier.discard();
+        }
     }
 }

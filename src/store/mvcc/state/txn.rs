@@ -1,45 +1,103 @@
-//! Ranges, puts, deletions and transactions.
+//! Runs puts, deletions and transactions.
+//!
+//! Every member runs a write, and all must change the same keys. But only one builds the response,
+//! and that may fail there alone. So the response never decides what is written.
 
 use std::cmp::Ordering;
 
-use imbl::OrdMap;
-
-use super::allowance::Allowance;
 use super::keys::Keys;
+use super::leases::Leases;
+use super::range::{self, header};
+use super::read_limit::ReadLimit;
 use crate::api::*;
-use crate::command::Lease;
-use crate::error::Error;
+use crate::error::{ApplyError, Error, Fatal};
 use crate::values::Version;
+
+/// Where the client of a write waits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Client {
+    /// At this member, which must build a response.
+    Here,
+    /// At another member, or nowhere, as in a replay. No response is built (rule R56).
+    Elsewhere,
+}
+
+/// What became of the response to a request that has taken effect.
+pub(super) enum Answer {
+    Built(Response),
+    /// The client is elsewhere.
+    Unwanted,
+    /// It is too large, or has a value that this member cannot read.
+    Failed(Error),
+}
+
+/// How far the response has come.
+enum Responding {
+    Within(ReadLimit),
+    Unwanted,
+    Failed(Error),
+}
 
 /// One request in progress. As in etcd, all comparisons and checks see the state before it, also
 /// those of nested transactions. Operations see the writes before them.
 pub(super) struct Txn<'a> {
-    /// The keys before the request, if it needs them after a write ([`looks_back`]).
-    pub before: Option<&'a Keys>,
-    pub keys: &'a mut Keys,
-    pub leases: &'a OrdMap<i64, Lease>,
-    /// The error: why the response stays empty. That differs between members, so it must not decide
-    /// about the writes.
-    pub allowance: Result<Allowance, Error>,
+    keys: &'a mut Keys,
+    /// The keys before the request, if it needs them after a write.
+    before: Option<&'a Keys>,
+    leases: &'a Leases,
+    responding: Responding,
 }
 
 /// Whether `request` may need the earlier state after a write: to compare, or to fail and undo it.
-/// Other requests change the keys in place, without copying their nodes.
+/// Other requests can only fail before their first write.
 pub fn looks_back(request: &Request) -> bool {
     let Request::Txn(txn) = request else { return false };
-    txn.success.iter().chain(&txn.failure).flat_map(|op| &op.request).any(|op| match op {
+    txn.operations().any(|operation| match operation {
+        // The revision may be compacted, or in the future.
         Request::Range(range) => range.revision > 0,
+        // An earlier operation may have deleted the key.
         Request::Put(put) => put.ignore_value || put.ignore_lease,
         Request::DeleteRange(_) => false,
         Request::Txn(_) => true,
     })
 }
 
-fn header(keys: &Keys) -> Option<ResponseHeader> {
-    Some(ResponseHeader { revision: keys.revision(), ..ResponseHeader::default() })
+/// The operations of the branch that runs if the comparisons have `succeeded`, or have not.
+fn branch(txn: &TxnRequest, succeeded: bool) -> impl Iterator<Item = &Request> {
+    let operations = if succeeded { &txn.success } else { &txn.failure };
+    operations.iter().flat_map(|op| &op.request)
 }
 
-impl Txn<'_> {
+impl<'a> Txn<'a> {
+    /// A request that writes and [`looks_back`] needs a clone of `keys` as `before`.
+    pub fn new(
+        keys: &'a mut Keys,
+        before: Option<&'a Keys>,
+        leases: &'a Leases,
+        client: Client,
+    ) -> Txn<'a> {
+        let responding = match client {
+            Client::Here => Responding::Within(ReadLimit::of(keys)),
+            Client::Elsewhere => Responding::Unwanted,
+        };
+        Txn { keys, before, leases, responding }
+    }
+
+    /// Runs a request. After an error, the caller must go back to `before`, if that is set.
+    pub fn run(mut self, request: &Request) -> Result<Answer, ApplyError> {
+        // For a put outside a transaction, etcd reports a missing lease before a missing key.
+        if let Request::Put(put) = request {
+            self.check_lease(put)?;
+        }
+        self.check_puts(request)?;
+        let response = self.execute(request)?;
+        Ok(match self.responding {
+            Responding::Within(_) => Answer::Built(response),
+            Responding::Unwanted => Answer::Unwanted,
+            Responding::Failed(error) => Answer::Failed(error),
+        })
+    }
+
     fn before(&self) -> &Keys {
         self.before.unwrap_or(self.keys)
     }
@@ -47,208 +105,163 @@ impl Txn<'_> {
     /// Builds a part of the response, unless that is unwanted or has failed.
     fn respond<T>(
         &mut self,
-        build: impl FnOnce(&Keys, &mut Allowance) -> Result<T, Error>,
+        build: impl FnOnce(&Keys, &mut ReadLimit) -> Result<T, Error>,
     ) -> Option<T> {
-        let part = build(self.keys, self.allowance.as_mut().ok()?);
-        part.map_err(|error| self.allowance = Err(error)).ok()
-    }
-
-    /// Runs a request. After an error, the caller must go back to `before`, if that is set.
-    pub fn run(&mut self, request: &Request) -> Result<Response, Error> {
-        // This is the order in which etcd reports errors.
-        if let Request::Put(put) = request {
-            self.check_lease(put)?;
-        }
-        self.check_puts(request)?;
-        self.execute(request, false)
-    }
-
-    /// Whether the comparisons hold, and the operations that follow from that.
-    fn branch<'r>(
-        &self,
-        txn: &'r TxnRequest,
-    ) -> Result<(bool, impl Iterator<Item = &'r Request> + use<'r>), Error> {
-        let mut results = txn.compare.iter().map(|compare| holds(self.before(), compare));
-        let succeeded = results.find(|result| *result != Ok(true)).unwrap_or(Ok(true))?;
-        let ops = if succeeded { &txn.success } else { &txn.failure };
-        Ok((succeeded, ops.iter().flat_map(|op| &op.request)))
-    }
-
-    fn check_puts(&self, request: &Request) -> Result<(), Error> {
-        match request {
-            Request::Put(put)
-                if (put.ignore_value || put.ignore_lease)
-                    && self.before().get(&put.key).is_none() =>
-            {
-                Err(Error::KeyNotFound)
+        let Responding::Within(limit) = &mut self.responding else { return None };
+        match build(self.keys, limit) {
+            Ok(part) => Some(part),
+            Err(error) => {
+                self.responding = Responding::Failed(error);
+                None
             }
-            Request::Put(put) => self.check_lease(put),
-            Request::Txn(txn) => self.branch(txn)?.1.try_for_each(|op| self.check_puts(op)),
-            _ => Ok(()),
         }
+    }
+
+    /// Whether all comparisons of `txn` hold.
+    fn succeeds(&self, txn: &TxnRequest) -> Result<bool, Fatal> {
+        for compare in &txn.compare {
+            if !holds(self.before(), compare)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Checks all puts that will run, before anything is written.
+    fn check_puts(&self, request: &Request) -> Result<(), ApplyError> {
+        match request {
+            Request::Put(put) => {
+                let needs_old_version = put.ignore_value || put.ignore_lease;
+                if needs_old_version && self.before().get(&put.key).is_none() {
+                    return Err(Error::KeyNotFound.into());
+                }
+                self.check_lease(put)?;
+            }
+            Request::Txn(txn) => {
+                for operation in branch(txn, self.succeeds(txn)?) {
+                    self.check_puts(operation)?;
+                }
+            }
+            Request::Range(_) | Request::DeleteRange(_) => {}
+        }
+        Ok(())
     }
 
     fn check_lease(&self, put: &PutRequest) -> Result<(), Error> {
-        let exists = put.lease == 0 || self.leases.contains_key(&put.lease);
-        if exists { Ok(()) } else { Err(Error::LeaseNotFound) }
+        let is_missing = put.lease != 0 && self.leases.get(put.lease).is_none();
+        if is_missing { Err(Error::LeaseNotFound) } else { Ok(()) }
     }
 
-    fn execute(&mut self, request: &Request, is_nested: bool) -> Result<Response, Error> {
+    fn execute(&mut self, request: &Request) -> Result<Response, ApplyError> {
         Ok(match request {
-            Request::Range(request) => {
-                self.before().resolve(request.revision)?;
-                let response = self.respond(|keys, left| range(keys, request, left));
-                Response::Range(response.unwrap_or_default())
-            }
+            Request::Range(request) => Response::Range(self.range(request)?),
             Request::Put(request) => Response::Put(self.put(request)?),
             Request::DeleteRange(request) => Response::DeleteRange(self.delete(request)),
-            Request::Txn(txn) => {
-                let (succeeded, ops) = self.branch(txn)?;
-                let responses =
-                    ops.map(|op| Ok(ResponseOp { response: Some(self.execute(op, true)?) }));
-                let responses = responses.collect::<Result<_, Error>>()?;
-                let header =
-                    if is_nested { Some(ResponseHeader::default()) } else { header(self.keys) };
-                Response::Txn(TxnResponse { header, succeeded, responses })
-            }
+            Request::Txn(request) => Response::Txn(self.transaction(request)?),
         })
     }
 
-    fn put(&mut self, put: &PutRequest) -> Result<PutResponse, Error> {
-        let (old, revision) = (self.keys.get(&put.key), self.keys.next_revision());
-        let (existing, numbers) = (old.ok_or(Error::KeyNotFound), old.map(Version::numbers));
-        let new = KeyValue {
+    fn transaction(&mut self, txn: &TxnRequest) -> Result<TxnResponse, ApplyError> {
+        let succeeded = self.succeeds(txn)?;
+        let mut responses = Vec::new();
+        for operation in branch(txn, succeeded) {
+            let mut response = self.execute(operation)?;
+            if let Response::Txn(nested) = &mut response {
+                // etcd leaves the header of a nested transaction empty.
+                nested.header = Some(ResponseHeader::default());
+            }
+            responses.push(ResponseOp { response: Some(response) });
+        }
+        Ok(TxnResponse { header: header(self.keys), succeeded, responses })
+    }
+
+    fn range(&mut self, request: &RangeRequest) -> Result<RangeResponse, Error> {
+        // A bad revision fails the whole transaction, so every member must check it.
+        self.before().resolve(request.revision)?;
+        let response = self.respond(|keys, limit| range::read(keys, request, limit));
+        Ok(response.unwrap_or_default())
+    }
+
+    fn put(&mut self, put: &PutRequest) -> Result<PutResponse, ApplyError> {
+        let revision = self.keys.next_revision();
+        let mut new = KeyValue {
             key: put.key.clone(),
-            create_revision: numbers.map_or(revision, |old| old.create_revision),
+            create_revision: revision,
             mod_revision: revision,
-            version: numbers.map_or(1, |old| old.version + 1),
-            value: if put.ignore_value { self.keys.value(existing?)? } else { put.value.clone() },
-            lease: if put.ignore_lease { existing?.lease() } else { put.lease },
+            version: 1,
+            value: put.value.clone(),
+            lease: put.lease,
         };
-        let old = self.keys.set(new).filter(|_| put.prev_kv);
-        let prev_kv = old.and_then(|old| self.respond(|keys, left| load(keys, &old, left)));
+        if let Some(old) = self.keys.get(&put.key) {
+            let numbers = old.numbers();
+            new.create_revision = numbers.create_revision;
+            new.version = numbers.version + 1;
+            if put.ignore_value {
+                new.value = self.keys.required_value(old)?;
+            }
+            if put.ignore_lease {
+                new.lease = numbers.lease;
+            }
+        } else if put.ignore_value || put.ignore_lease {
+            return Err(Error::KeyNotFound.into());
+        }
+        let prev_kv = match self.keys.set(new) {
+            Some(old) if put.prev_kv => self.respond(|keys, limit| limit.load(keys, &old)),
+            _ => None,
+        };
         Ok(PutResponse { header: header(self.keys), prev_kv })
     }
 
     fn delete(&mut self, request: &DeleteRangeRequest) -> DeleteRangeResponse {
-        let mut response = DeleteRangeResponse::default();
-        let view = self.keys.range(&request.key, &request.range_end, self.keys.revision());
-        for old in Vec::from_iter(view.cloned()) {
+        let found = self.keys.range(&request.key, &request.range_end, self.keys.revision());
+        let found = Vec::from_iter(found.cloned());
+        let mut prev_kvs = Vec::new();
+        for old in &found {
             self.keys.delete(Bytes::copy_from_slice(old.key()));
-            response.deleted += 1;
-            if request.prev_kv {
-                response.prev_kvs.extend(self.respond(|keys, left| load(keys, &old, left)));
+            if request.prev_kv
+                && let Some(previous) = self.respond(|keys, limit| limit.load(keys, old))
+            {
+                prev_kvs.push(previous);
             }
         }
-        DeleteRangeResponse { header: header(self.keys), ..response }
+        DeleteRangeResponse { header: header(self.keys), deleted: found.len() as i64, prev_kvs }
     }
 }
 
-fn load(keys: &Keys, version: &Version, allowance: &mut Allowance) -> Result<KeyValue, Error> {
-    allowance.spend(version.key().len() as u64 + version.numbers().value_bytes)?;
-    keys.load(version)
-}
-
-/// Whether `compare` holds for every key in its range. A missing key has zeros and no value.
-fn holds(keys: &Keys, compare: &Compare) -> Result<bool, Error> {
-    let holds_for = |found: Option<&Version>| {
-        let numbers = found.map(Version::numbers).unwrap_or_default();
-        let order = match (compare.target, found) {
-            (compare_target::VERSION, _) => numbers.version.cmp(&compare.version),
-            (compare_target::CREATE, _) => numbers.create_revision.cmp(&compare.create_revision),
-            (compare_target::MOD, _) => {
-                found.map_or(0, Version::revision).cmp(&compare.mod_revision)
-            }
-            (compare_target::VALUE, Some(version)) => keys.value(version)?.cmp(&compare.value),
-            (compare_target::VALUE, None) => return Ok(false),
-            (compare_target::LEASE, _) => numbers.lease.cmp(&compare.lease),
-            _ => Ordering::Equal,
-        };
-        Ok(match compare.result {
-            compare_result::EQUAL => order.is_eq(),
-            compare_result::GREATER => order.is_gt(),
-            compare_result::LESS => order.is_lt(),
-            compare_result::NOT_EQUAL => order.is_ne(),
-            _ => true,
-        })
-    };
-    let mut found = keys.range(&compare.key, &compare.range_end, keys.revision());
-    let all = [found.next()].into_iter().chain(found.map(Some));
-    all.map(holds_for).find(|result| *result != Ok(true)).unwrap_or(Ok(true))
-}
-
-pub(super) fn range(
-    keys: &Keys,
-    request: &RangeRequest,
-    allowance: &mut Allowance,
-) -> Result<RangeResponse, Error> {
-    let revision = keys.resolve(request.revision)?;
-    let limit = if request.limit > 0 { request.limit as usize } else { usize::MAX };
-    let within = |value, least, most| value >= least && (most == 0 || value <= most);
-    let is_wanted = |version: &Version| {
-        let (least, most) = (request.min_create_revision, request.max_create_revision);
-        within(version.revision(), request.min_mod_revision, request.max_mod_revision)
-            && within(version.create_revision(), least, most)
-    };
-    let descends = request.sort_order == sort_order::DESCEND;
-    let is_sorted = request.sort_target == sort_target::KEY && !descends;
-    // Without an order and without filters, etcd sorts only the first `limit + 1` keys.
-    let filters = [
-        request.min_mod_revision,
-        request.max_mod_revision,
-        request.min_create_revision,
-        request.max_create_revision,
-    ];
-    let needs_all = !is_sorted && (request.sort_order != sort_order::NONE || filters != [0; 4]);
-    let (mut seen, mut is_whole, mut found) = (0, true, Vec::new());
-    for version in keys.range(&request.key, &request.range_end, revision) {
-        if request.count_only || (!needs_all && found.len() > limit) {
-            is_whole = false;
-            break;
+/// Whether `compare` holds for every key in its range. An empty range counts as one missing key.
+fn holds(keys: &Keys, compare: &Compare) -> Result<bool, Fatal> {
+    let mut found = keys.range(&compare.key, &compare.range_end, keys.revision()).peekable();
+    if found.peek().is_none() {
+        return holds_for(keys, compare, None);
+    }
+    for version in found {
+        if !holds_for(keys, compare, Some(version))? {
+            return Ok(false);
         }
-        allowance.visit(1)?;
-        seen += 1;
-        found.extend(Some(version).filter(|version| is_wanted(version)));
     }
-    // `count` covers the whole range, whatever the limit and the filters.
-    let counted = (!is_whole).then(|| keys.count_range(&request.key, &request.range_end, revision));
-    let (count, visits) = counted.unwrap_or((seen, 0));
-    allowance.visit(visits as u64)?;
-    if !is_sorted {
-        found = sorted(keys, found, request, allowance)?;
-    }
-    let more = found.len() > limit;
-    let returned = found.into_iter().take(limit).map(|version| {
-        if request.keys_only {
-            allowance.spend(version.key().len() as u64).map(|()| version.with_value(Bytes::new()))
-        } else {
-            load(keys, version, allowance)
-        }
-    });
-    let kvs = returned.collect::<Result<_, _>>()?;
-    Ok(RangeResponse { header: header(keys), kvs, more, count: count as i64 })
+    Ok(true)
 }
 
-fn sorted<'a>(
-    keys: &Keys,
-    found: Vec<&'a Version>,
-    request: &RangeRequest,
-    allowance: &Allowance,
-) -> Result<Vec<&'a Version>, Error> {
-    // These values are freed before the response is built.
-    let mut left = *allowance;
-    let with_order = |(place, version): (usize, &'a Version)| {
-        let order = match request.sort_target {
-            sort_target::VERSION => (version.numbers().version, Bytes::new()),
-            sort_target::CREATE => (version.create_revision(), Bytes::new()),
-            sort_target::MOD => (version.revision(), Bytes::new()),
-            sort_target::VALUE => (0, load(keys, version, &mut left)?.value),
-            _ => (place as i64, Bytes::new()),
-        };
-        Ok((order, version))
+/// Whether `compare` holds for one key. As in etcd, a missing key has zeros, and fails every
+/// comparison of its value. An unknown target counts as equal, and an unknown operator holds.
+fn holds_for(keys: &Keys, compare: &Compare, found: Option<&Version>) -> Result<bool, Fatal> {
+    let numbers = found.map(Version::numbers).unwrap_or_default();
+    let order = match compare.target {
+        compare_target::VERSION => numbers.version.cmp(&compare.version),
+        compare_target::CREATE => numbers.create_revision.cmp(&compare.create_revision),
+        compare_target::MOD => found.map_or(0, Version::revision).cmp(&compare.mod_revision),
+        compare_target::LEASE => numbers.lease.cmp(&compare.lease),
+        compare_target::VALUE => match found {
+            Some(version) => keys.required_value(version)?.cmp(&compare.value),
+            None => return Ok(false),
+        },
+        _ => Ordering::Equal,
     };
-    let mut all = found.into_iter().enumerate().map(with_order).collect::<Result<Vec<_>, _>>()?;
-    let descends = request.sort_order == sort_order::DESCEND;
-    all.sort_by(|(one, _), (other, _)| if descends { other.cmp(one) } else { one.cmp(other) });
-    Ok(all.into_iter().map(|(_, version)| version).collect())
+    Ok(match compare.result {
+        compare_result::EQUAL => order.is_eq(),
+        compare_result::GREATER => order.is_gt(),
+        compare_result::LESS => order.is_lt(),
+        compare_result::NOT_EQUAL => order.is_ne(),
+        _ => true,
+    })
 }

@@ -1,82 +1,117 @@
-//! Writes values into new files, one after another and without framing.
+//! Writes files of copies: values one after another, without framing. The versions have their
+//! lengths and checksums.
+//!
+//! A save copies the values that no entry has, and those in files that are mostly garbage. A
+//! snapshot from the leader and a restored backup arrive as copies too.
 
 use std::io;
 use std::sync::Arc;
 
 use laconic_wal::Files;
 
-use super::vault::Vault;
-use super::version::{FileId, Place, Version};
+use super::files::ValueFiles;
+use super::place::{FileId, Place};
+use super::version::Version;
 
 /// A file of copies is as large as this many of the smallest segments.
 const FILE_SEGMENTS: usize = 16;
+/// Values are collected into writes of this size.
 const WRITE_BYTES: usize = 256 << 10;
 
-pub struct Copier {
-    vault: Arc<Vault>,
-    files: Box<dyn Files>,
-    /// The file in progress, how much of it is written, and what follows.
-    file: Option<FileId>,
+/// A file of copies that is not synced yet.
+struct Unfinished {
+    id: FileId,
+    /// How many bytes the file has.
     written: usize,
+    /// The bytes that follow those.
     buffer: Vec<u8>,
-    /// The versions that move when that file is synced.
+    /// The versions that will point into this file once it is synced.
     moves: Vec<(Version, Place)>,
-    /// The finished files.
-    pub finished: Vec<FileId>,
+}
+
+impl Unfinished {
+    const fn new(id: FileId) -> Unfinished {
+        Unfinished { id, written: 0, buffer: Vec::new(), moves: Vec::new() }
+    }
+
+    const fn bytes(&self) -> usize {
+        self.written + self.buffer.len()
+    }
+
+    fn write_buffer(&mut self, folder: &mut dyn Files) -> io::Result<()> {
+        let name = self.id.name();
+        if self.written == 0 {
+            folder.create(&name, 0)?;
+        }
+        folder.write(&name, self.written, &self.buffer)?;
+        self.written += self.buffer.len();
+        self.buffer.clear();
+        Ok(())
+    }
+}
+
+/// Copies values into new files. If it is dropped, it deletes the file that it has not finished.
+pub struct Copier {
+    files: Arc<ValueFiles>,
+    folder: Box<dyn Files>,
+    unfinished: Option<Unfinished>,
+    finished: Vec<FileId>,
 }
 
 impl Copier {
-    pub fn new(vault: &Arc<Vault>) -> io::Result<Copier> {
-        let (files, (file, written, buffer, moves, finished)) =
-            (vault.volume.files()?, Default::default());
-        Ok(Copier { vault: vault.clone(), files, file, written, buffer, moves, finished })
+    pub fn new(files: &Arc<ValueFiles>) -> io::Result<Copier> {
+        let folder = files.volume().files()?;
+        Ok(Copier { files: files.clone(), folder, unfinished: None, finished: Vec::new() })
     }
 
+    /// Adds the value of `version`. The version points to the copy when its file is finished.
     pub fn add(&mut self, version: &Version, value: &[u8]) -> io::Result<()> {
-        let file = *self.file.get_or_insert_with(|| self.vault.next_copies());
-        let at = self.written + self.buffer.len();
-        self.moves.push((version.clone(), Place::new(file, at)));
-        self.buffer.extend(value);
-        if at + value.len() >= FILE_SEGMENTS * self.vault.segment_bytes {
+        let file = self.unfinished.get_or_insert_with(|| Unfinished::new(self.files.next_copies()));
+        file.moves.push((version.clone(), Place::new(file.id, file.bytes())));
+        file.buffer.extend(value);
+        if file.bytes() >= FILE_SEGMENTS * self.files.segment_bytes() {
             self.finish_file()
-        } else if self.buffer.len() >= WRITE_BYTES {
-            self.write(&file.name())
+        } else if file.buffer.len() >= WRITE_BYTES {
+            file.write_buffer(&mut *self.folder)
         } else {
             Ok(())
         }
     }
 
-    fn write(&mut self, name: &str) -> io::Result<()> {
-        if self.written == 0 {
-            self.files.create(name, 0)?;
-        }
-        self.files.write(name, self.written, &self.buffer)?;
-        self.written += self.buffer.len();
-        self.buffer.clear();
-        Ok(())
-    }
-
-    /// Syncs the file in progress. Only then do its versions point to it (rule R60).
+    /// Syncs the file in progress. Only then do its versions point to it, so that no state file
+    /// can name a copy that a power loss would destroy (rule R60).
     pub fn finish_file(&mut self) -> io::Result<()> {
-        let Some(file) = self.file else { return Ok(()) };
-        self.write(&file.name())?;
-        self.files.sync(&file.name())?;
-        self.files.sync_folder()?;
-        self.moves.drain(..).for_each(|(version, place)| version.move_to(place));
-        self.finished.push(file);
-        (self.file, self.written) = (None, 0);
+        let Some(file) = &mut self.unfinished else { return Ok(()) };
+        file.write_buffer(&mut *self.folder)?;
+        self.folder.sync(&file.id.name())?;
+        self.folder.sync_folder()?;
+        for (version, place) in &file.moves {
+            version.move_to(*place);
+        }
+        self.finished.push(file.id);
+        self.unfinished = None;
         Ok(())
     }
 
-    /// Removes the finished files too, because nothing will use them.
-    pub fn discard(&mut self) {
-        self.finished.drain(..).for_each(|file| drop(self.vault.remove(file)));
+    /// The files that are synced.
+    pub fn finished(&self) -> &[FileId] {
+        &self.finished
+    }
+
+    /// Deletes the finished files too. The versions that point to them must not be used any more.
+    pub fn discard(self) {
+        for file in &self.finished {
+            // After a failure the file is unused, so the next snapshot or start deletes it.
+            let _ = self.files.remove(*file);
+        }
     }
 }
 
 impl Drop for Copier {
     fn drop(&mut self) {
-        // The log may need the space.
-        let _ = self.file.map(|file| self.vault.remove(file));
+        // The copying may have failed for lack of space, which the log needs too.
+        if let Some(file) = &self.unfinished {
+            let _ = self.files.remove(file.id);
+        }
     }
 }

@@ -1,18 +1,54 @@
-//! Where the values are. Each stays where the log wrote it, and memory has only its place.
+//! Where the values are. A value is written once, as a part of its log entry, and is read from
+//! there later. Memory has only its key and its *place*: a file and an offset.
 //!
-//! - [`Version`]: one version of a key, without its value.
-//! - [`Vault`]: the files with values. It removes those that no state needs (rule R60).
-//! - `Values`: what one state needs to read its values, including those that are not written yet.
-//! - `Copier`: writes the values that are not in the log, or must leave a sparse file.
+//! # The life of a value
+//!
+//! 1. A put makes a [`Version`]. The value stays in memory, because a member may apply an entry
+//!    before its own log has it.
+//! 2. The log writes the entry into a *segment* (`log-N`), and notes where in `LogPositions`.
+//!    After the next apply job the version has its place, and the value may leave memory.
+//! 3. A newer version replaces it, and a compaction drops it. Its bytes are now garbage, but they
+//!    stay in their file. Files are only ever deleted whole.
+//! 4. A snapshot is saved. If less than half of a file is still in use, the save first copies the
+//!    values that are left into a *file of copies* (`values-N`). So the old file becomes unused.
+//!
+//! # When a file is deleted
+//!
+//! Only a saved snapshot makes files unused. A compaction alone frees no disk space. A file is
+//! deleted when all of this is true (rule R60):
+//!
+//! - The newest saved snapshot has no value in it.
+//! - The log does not need it: it is a file of copies, or that snapshot covers all its entries.
+//! - No older *view* is in use. A view is a clone of the state, as a long read or a backup holds
+//!   it. It may still read versions that the snapshot has dropped.
+//!
+//! [`Disk::retire`](crate::disk::Disk::retire) finds the files that meet the first two conditions,
+//! and [`ValueFiles::remove_unused`] waits for the third. A start deletes them at once, because it
+//! has no views yet. Apart from that, only files of copies that were never used are deleted: those
+//! of a save or a transfer that has failed.
+//!
+//! # The files of this module
+//!
+//! - `place` and `version` have the small types that memory is full of.
+//! - `access` reads the values of one state, from memory or from a file.
+//! - `positions` passes the places of new entries from the log's thread to the state.
+//! - `files` opens, reads and deletes the files, and `retention` decides when they may go.
+//! - `copier` writes the files of copies.
 
+mod access;
 mod copier;
-mod recent;
-mod vault;
+mod files;
+mod place;
+mod positions;
+mod retention;
 mod version;
 
+pub use access::Source;
+pub(crate) use access::{Storage, Values};
 pub(crate) use copier::Copier;
-pub(crate) use recent::{Home, Positions, Source, Values};
-pub use vault::Vault;
-pub(crate) use vault::locked;
-pub(crate) use version::{FileId, Numbers, Place};
+pub use files::{Removal, ValueFiles};
+pub(crate) use place::{FileId, Place};
+pub(crate) use positions::LogPositions;
+pub use retention::Generation;
+pub(crate) use version::Numbers;
 pub use version::{Revision, Version};

@@ -94,7 +94,7 @@ pub async fn snapshot(
 fn send_backup(state: &State, send: impl Fn(&[u8], usize) -> io::Result<()>) -> io::Result<()> {
     let head = Head {
         compacted: state.keys.compacted(),
-        leases: state.leases.values().copied().collect(),
+        leases: state.leases.iter().collect(),
         auth: Auth::clone(&state.auth),
     };
     let versions = || state.keys.versions();

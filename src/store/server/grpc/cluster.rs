@@ -5,7 +5,7 @@ use std::sync::Arc;
 use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::Write;
-use laconic_mvcc::frame::Query;
+use laconic_mvcc::frame::{Query, ReadResult};
 use laconic_raft::MemberSet;
 
 use super::access;
@@ -82,7 +82,7 @@ pub async fn list(
 }
 
 pub async fn promote(handle: Arc<Handle>, request: MemberId) -> Result<MembersResponse, Error> {
-    let is_caught_up = handle.query(Query::CaughtUp(request.id)).await? == 1;
+    let is_caught_up = handle.query(Query::CaughtUp(request.id)).await? == ReadResult::CaughtUp;
     let (rank, _) = handle.view().state.members.find(request.id)?;
     if handle.view().is_learner(request.id) && !is_caught_up {
         return Err(Error::LearnerNotReady);

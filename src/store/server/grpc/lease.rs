@@ -5,7 +5,7 @@ use std::sync::Arc;
 use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::Write;
-use laconic_mvcc::frame::Query;
+use laconic_mvcc::frame::{Query, ReadResult};
 use laconic_mvcc::permissions::Need;
 use tokio::sync::{Semaphore, mpsc};
 
@@ -58,7 +58,12 @@ pub async fn keep_alive(
             let renew = async move {
                 // Taken first, so that the lease was not revoked at or before this revision.
                 let (header, _permit) = (handle.header(), permit);
-                Ok(LeaseResponse { header, id, ttl: handle.query(Query::Renew(id)).await? })
+                let ttl = match handle.query(Query::Renew(id)).await? {
+                    ReadResult::Renewed { ttl } => ttl,
+                    // This is how etcd reports a missing lease.
+                    _ => 0,
+                };
+                Ok(LeaseResponse { header, id, ttl })
             };
             let renewal = tokio::spawn(account.beside("keep-alive").run(renew));
             started.send(renewal).await.map_err(|_| Error::Stopped)?;
@@ -78,11 +83,13 @@ pub async fn time_to_live(
     handle: Arc<Handle>,
     request: LeaseTimeToLiveRequest,
 ) -> Result<LeaseTimeToLiveResponse, Error> {
-    let (id, ttl) = (request.id, handle.query(Query::Remaining(request.id)).await?);
+    let id = request.id;
+    let result = handle.query(Query::Remaining(id)).await?;
     let state = &handle.view().state;
     access::check(&handle, state, if request.keys { Need::ReadLease(id) } else { Need::User })?;
     let header = handle.header_at(state.keys.revision());
-    let Some(lease) = state.leases.get(&id).filter(|_| ttl >= 0) else {
+    let (Some(lease), ReadResult::Remaining { seconds: ttl }) = (state.leases.get(id), result)
+    else {
         return Ok(LeaseTimeToLiveResponse { header, id, ttl: -1, ..Default::default() });
     };
     let keys = state.keys.of_lease(id, &[]).take_while(|_| request.keys);
@@ -98,7 +105,7 @@ pub async fn list(handle: Arc<Handle>, (): ()) -> Result<LeaseLeasesResponse, Er
     let leases = state.leases.clone();
     let timed = handle.ask(|reply| {
         Event::call(move |node, _| {
-            let timed = leases.values().map(|lease| (node.lease_deadline(lease.id), *lease));
+            let timed = leases.iter().map(|lease| (node.lease_deadline(lease.id), lease));
             drop(reply.send(Ok(Vec::from_iter(timed))));
         })
     });

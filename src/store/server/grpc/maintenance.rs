@@ -14,13 +14,15 @@ use crate::flags::ETCD_VERSION;
 use crate::handle::{Event, Handle, Reply};
 
 pub async fn alarm(handle: Arc<Handle>, request: AlarmRequest) -> Result<AlarmResponse, Error> {
-    let outcome = if request.action == alarm_action::GET {
+    let alarms = if request.action == alarm_action::GET {
         // Health checks list the alarms all the time, so this must not cost a log entry.
-        handle.linearizable().await?.state.clone().apply(Write::Alarm(request))
+        handle.linearizable().await?.state.alarms.list(request.alarm)
     } else {
-        access::write(&handle, Write::Alarm(request)).await
+        match access::write(&handle, Write::Alarm(request)).await? {
+            Outcome::Alarms(alarms) => alarms,
+            _ => unreachable!("an alarm request returns alarms"),
+        }
     };
-    let Outcome::Alarms(alarms) = outcome? else { unreachable!("an alarm request returns alarms") };
     Ok(AlarmResponse { header: handle.header(), alarms })
 }
 
@@ -51,8 +53,9 @@ pub async fn status(handle: Arc<Handle>, (): ()) -> Result<StatusResponse, Error
 
 /// Frees this member's disk space of all that is compacted. Unlike in etcd, it blocks nothing.
 pub async fn defragment(handle: Arc<Handle>, (): ()) -> Result<(), Error> {
-    handle.send(Event::call(|node, _| node.want_save())).await;
-    let ask = |reply: Reply<bool>| Event::call(|node, _| _ = reply.send(Ok(node.is_saving())));
+    handle.send(Event::call(|node, _| node.request_save())).await;
+    let ask =
+        |reply: Reply<bool>| Event::call(|node, _| _ = reply.send(Ok(node.is_save_pending())));
     while handle.ask(ask).await? {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }

@@ -3,13 +3,15 @@
 use laconic_mvcc::Error;
 use laconic_mvcc::api::LeaseGrantRequest;
 use laconic_mvcc::command::Write;
-use laconic_mvcc::frame::Query;
+use laconic_mvcc::frame::{Query, ReadResult};
 
 use super::script::{MOMENT, seconds, started};
 use crate::cluster::Cluster;
-use crate::judge::Call;
+use crate::judge::{Call, Reply};
 
 const RENEW: Call = Call::Query(Query::Renew(1));
+const RENEWED: Reply = Reply::Read(ReadResult::Renewed { ttl: 5 });
+const NOT_FOUND: Reply = Reply::Read(ReadResult::LeaseNotFound);
 
 /// A cluster with a new lease of 5 s.
 fn leased() -> (Cluster, [usize; 3]) {
@@ -22,12 +24,12 @@ fn leased() -> (Cluster, [usize; 3]) {
 fn r50_a_lease_does_not_expire_early_after_a_leader_change() {
     let (mut cluster, [leader, follower, _]) = leased();
     cluster.run_for(seconds(4));
-    assert_eq!(cluster.call(follower, RENEW), Ok(5));
+    assert_eq!(cluster.call(follower, RENEW), Ok(RENEWED));
     cluster.retire(leader);
     cluster.run_for(seconds(5));
     assert!(cluster.judge.expired.is_empty());
     cluster.run_for(seconds(3));
-    assert_eq!(cluster.call(follower, RENEW), Ok(0));
+    assert_eq!(cluster.call(follower, RENEW), Ok(NOT_FOUND));
 }
 
 #[test]
@@ -35,10 +37,10 @@ fn r50_a_paused_leader_does_not_revoke_a_lease_that_the_new_leader_renewed() {
     let (mut cluster, [leader, follower, _]) = leased();
     cluster.hosts[leader].paused_until = cluster.now + seconds(8);
     for _ in 0..15 {
-        assert_eq!(cluster.call(follower, RENEW), Ok(5));
+        assert_eq!(cluster.call(follower, RENEW), Ok(RENEWED));
         cluster.run_for(seconds(1));
     }
-    assert_eq!((cluster.call(leader, RENEW), cluster.judge.leaders.len()), (Ok(5), 2));
+    assert_eq!((cluster.call(leader, RENEW), cluster.judge.leaders.len()), (Ok(RENEWED), 2));
 }
 
 #[test]
@@ -52,7 +54,7 @@ fn r50_a_lease_neither_expires_nor_is_renewed_without_a_quorum() {
     cluster.run_for(seconds(1) - MOMENT - MOMENT);
     assert_eq!(cluster.call(leader, RENEW), Err(Error::Timeout));
     cluster.run_for(seconds(12));
-    assert_eq!(cluster.call(leader, RENEW), Ok(5));
+    assert_eq!(cluster.call(leader, RENEW), Ok(RENEWED));
 }
 
 #[test]
@@ -62,5 +64,5 @@ fn r50_a_keep_alive_fails_once_the_expiry_is_proposed() {
     let is_proposed =
         |cluster: &Cluster| cluster.node(leader).raft().log().last_index() > cluster.judge.commit();
     assert!(cluster.run_until(seconds(6), is_proposed));
-    assert_eq!(cluster.call(leader, RENEW), Ok(0));
+    assert_eq!(cluster.call(leader, RENEW), Ok(NOT_FOUND));
 }

@@ -3,12 +3,13 @@
 use laconic_mvcc::Error;
 use laconic_mvcc::api::{KeyValue, Member, alarm};
 use laconic_mvcc::command::Write;
-use laconic_mvcc::frame::{Body, Frame};
+use laconic_mvcc::frame::{Body, Frame, ReadResult};
+use laconic_mvcc::state::{Keys, Restorer};
 use laconic_raft::message::PreVote;
 use laconic_raft::{Cause, Input, Message, Micros};
 
 use super::script::{MOMENT, seconds, short_log, started, started_with};
-use crate::judge::Call;
+use crate::judge::{Call, Reply};
 use crate::workload::{get, put};
 
 #[test]
@@ -20,9 +21,13 @@ fn r47_slow_disks_cause_no_election_unless_only_the_leaders_is_slow() {
         }
         let has_successor = slow == (0..1);
         for host in [hosts[usize::from(has_successor)], hosts[2]] {
-            let expected = if slow.len() == 1 { Ok(0) } else { Err(Error::Timeout) };
+            let expected = if slow.len() == 1 { Ok(Reply::Written) } else { Err(Error::Timeout) };
             assert_eq!(cluster.call(host, put()), expected, "{slow:?}");
-            assert_eq!(cluster.call(host, get()), Ok(0), "{slow:?}");
+            assert_eq!(
+                cluster.call(host, get()),
+                Ok(Reply::Read(ReadResult::Confirmed)),
+                "{slow:?}"
+            );
         }
         cluster.run_for(seconds(20));
         cluster.puts(hosts[0], 1);
@@ -67,7 +72,7 @@ fn r48_a_follower_of_a_deposed_leader_serves_no_read() {
 #[test]
 fn r49_a_put_with_an_unknown_outcome_is_not_repeated() {
     // With more puts, a snapshot hides the outcome from the follower.
-    for (more, answer) in [(0, Ok(0)), (10, Err(Error::Timeout))] {
+    for (more, answer) in [(0, Ok(Reply::Written)), (10, Err(Error::Timeout))] {
         let (mut cluster, [leader, follower, _]) = started_with(0, short_log);
         cluster.block(leader, follower, seconds(20));
         cluster.ask(follower, put());
@@ -131,6 +136,18 @@ fn two_members_elect_a_leader_after_a_crash_has_lost_a_removal() {
     assert!(cluster.hosts[removed].is_retired);
 }
 
+/// A copy of `keys` at the same revision, with one more key.
+fn with_stray_key(keys: &Keys) -> Keys {
+    let mut copy = Restorer::new(keys.compacted(), keys.files()).unwrap();
+    let stray =
+        KeyValue { key: "stray".into(), mod_revision: 1, version: 1, ..KeyValue::default() };
+    copy.add(stray).unwrap();
+    for version in keys.versions() {
+        copy.add(version.unwrap()).unwrap();
+    }
+    copy.finish().unwrap()
+}
+
 #[test]
 fn r51_a_member_whose_state_differs_is_noticed() {
     for writer in 0..3 {
@@ -138,11 +155,7 @@ fn r51_a_member_whose_state_differs_is_noticed() {
         cluster.puts(leader, 6);
         cluster.crash(odd, false, seconds(1));
         let (disk, mut recovered) = cluster.open(odd).unwrap();
-        recovered.state.keys.set(KeyValue {
-            key: "stray".into(),
-            version: 1,
-            ..KeyValue::default()
-        });
+        recovered.state.keys = with_stray_key(&recovered.state.keys);
         cluster.judge.expects_divergence = true;
         cluster.start_from(odd, disk, recovered);
         cluster.run_for(seconds(2));

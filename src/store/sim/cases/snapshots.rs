@@ -83,7 +83,7 @@ fn r46_a_crash_at_any_point_of_an_installation_leaves_usable_files() {
         assert!(changes < 29 || cluster.counted("disk errors") == 0);
         cluster.crash(old, true, MOMENT);
         let (_, found) = cluster.open(old).unwrap();
-        let saved = found.state.index - found.replayed.0;
+        let saved = found.state.index - found.replayed.entries;
         assert!(saved == 0 || saved == found.stored.log.last_index());
         // The leader pauses for an election timeout before it sends another snapshot.
         cluster.run_for(seconds(2));

@@ -1,12 +1,14 @@
 //! Slow links, stalled disks and slow applies.
 
 use laconic_mvcc::Error;
+use laconic_mvcc::frame::ReadResult;
 use laconic_mvcc::node::Settings;
 use laconic_raft::tuning::Reads;
 use laconic_raft::{MemberSet, Micros};
 
 use super::script::{MOMENT, seconds, short_log, started, started_with};
 use crate::case::scaled;
+use crate::judge::Reply;
 use crate::strain::Strain;
 use crate::workload::{get, put, put_of};
 
@@ -72,7 +74,9 @@ fn r52_a_follower_that_cannot_apply_is_not_sent_more_and_more() {
     let (mut cluster, [leader, slow, _]) = started_with(0, small);
     cluster.hosts[slow].applies_from = cluster.now + seconds(100);
     let limit = cluster.setup.settings.backlog_bytes;
-    (0..100).for_each(|_| assert_eq!(cluster.call(leader, put_of(limit / 25)).unwrap(), 0));
+    for _ in 0..100 {
+        assert_eq!(cluster.call(leader, put_of(limit / 25)), Ok(Reply::Written));
+    }
     let log = cluster.node(slow).raft().log();
     assert!(log.encoded_bytes(1, log.last_index()) < limit * 3 / 2);
 }
@@ -115,7 +119,9 @@ fn confirming_a_read_costs_no_sync() {
     cluster.counts.clear();
     for _ in 0..10 {
         cluster.puts(leader, 1);
-        (0..2).for_each(|_| assert_eq!(cluster.call(leader, get()).unwrap(), 0));
+        for _ in 0..2 {
+            assert_eq!(cluster.call(leader, get()), Ok(Reply::Read(ReadResult::Confirmed)));
+        }
     }
     assert_eq!(cluster.counted("syncs"), 20);
 }

@@ -72,7 +72,7 @@ fn r60_a_file_stays_until_no_older_view_can_read_it() {
     cluster.call(only, Call::Write(Write::Keys(Request::DeleteRange(all).into()))).unwrap();
     cluster.puts(only, 1);
     cluster.compact_all(only);
-    cluster.input(only, |node, _| node.want_save());
+    cluster.input(only, |node, _| node.request_save());
     cluster.run_for(seconds(2));
     assert_eq!(all_of(&view), before);
     let held = cluster.disk_bytes(only);
@@ -88,7 +88,7 @@ fn r60_a_crash_or_an_error_in_a_clean_up_loses_nothing() {
         let mut cluster = with_garbage(changes);
         let (before, bytes) = (all_of(&cluster.node(0).state().keys), cluster.disk_bytes(0));
         cluster.hosts[0].files.fail_after(changes / 2);
-        cluster.input(0, |node, _| node.want_save());
+        cluster.input(0, |node, _| node.request_save());
         cluster.run_for(seconds(1));
         assert_eq!(all_of(&cluster.node(0).state().keys), before);
         cluster.crash(0, changes % 2 == 0, MOMENT);
@@ -163,7 +163,7 @@ fn later_compactions_do_not_delay_a_requested_snapshot() {
         cluster.puts(only, 1);
         cluster.call(only, Call::Write(Write::Compact(cluster.revision_at(only)))).unwrap();
         if round == 1 {
-            cluster.input(only, |node, _| node.want_save());
+            cluster.input(only, |node, _| node.request_save());
         }
     }
     assert_eq!(cluster.counted("snapshots saved"), 1);

@@ -14,7 +14,7 @@ fn key(number: usize) -> Bytes {
 
 fn put(state: &mut State, number: usize) {
     let put = PutRequest { key: key(number), ..Default::default() };
-    state.apply_unasked(Write::Keys(Request::Put(put).into()));
+    state.apply(Write::Keys(Request::Put(put).into())).unwrap();
 }
 
 fn filled(keys: usize) -> State {
@@ -29,7 +29,7 @@ fn a_count_looks_only_at_the_keys_that_changed_after_its_revision() {
     let then = state.keys.revision();
     [10, 2_000, 2_000, 6_000].into_iter().for_each(|number| put(&mut state, number));
     let gone = DeleteRangeRequest { key: key(3_000), range_end: key(3_005), prev_kv: false };
-    state.apply_unasked(Write::Keys(Request::DeleteRange(gone).into()));
+    state.apply(Write::Keys(Request::DeleteRange(gone).into())).unwrap();
     assert_eq!(state.keys.count_range(&key(1_000), &[0], then), (4_000, 9));
     assert_eq!(state.keys.count_range(&key(1_000), &[0], state.keys.revision()), (3_996, 0));
     assert_eq!(state.keys.range(&key(1_000), &[0], then).count(), 4_000);
@@ -82,7 +82,7 @@ fn r62_an_idle_watcher_outlasts_a_compaction() {
     stream.create(&state.keys, WatchCreateRequest { key: key(7), ..Default::default() });
     [1, 2, 3].into_iter().for_each(|number| put(&mut state, number));
     assert_eq!(stream.poll(&state.keys), Ok(Vec::new()));
-    state.apply_unasked(Write::Compact(5));
+    state.apply(Write::Compact(5)).unwrap();
     state.keys.release_history(5);
     put(&mut state, 7);
     assert_eq!(stream.poll(&state.keys).unwrap()[0].events.len(), 1);
@@ -93,9 +93,9 @@ fn a_compaction_frees_its_versions_in_steps() {
     let mut state = filled(1_000);
     let live = state.keys.bytes();
     (0..1_000).for_each(|number| put(&mut state, number));
-    state.apply_unasked(Write::Compact(state.keys.revision()));
-    state.keys.tidy(1_500);
+    state.apply(Write::Compact(state.keys.revision())).unwrap();
+    state.keys.sweep(1_500);
     assert_eq!((state.keys.bytes(), state.keys.is_compacting()), (live * 3 / 2, true));
-    state.keys.tidy(500);
+    state.keys.sweep(500);
     assert_eq!((state.keys.bytes(), state.keys.is_compacting()), (live, false));
 }

@@ -41,7 +41,7 @@ fn compacted(revision: i64) -> [State; 3] {
     let snapshot = Snapshot { base: Default::default(), state: state.clone() };
     snapshot.encode(|piece| std::io::Write::write_all(&mut bytes, piece)).unwrap();
     state.keys.release_history(revision);
-    state.keys.tidy(usize::MAX);
+    state.keys.sweep(usize::MAX);
     [snapshot.state, state, Snapshot::decode(&*bytes, None).unwrap().state]
 }
 

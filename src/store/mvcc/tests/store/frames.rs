@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use laconic_mvcc::frame::{Answer, Ask, Body, Frame, Query, version_1};
+use laconic_mvcc::frame::{Answer, Ask, Body, Frame, Query, ReadResult, version_1};
 use laconic_raft::message::*;
 use laconic_raft::{Entry, Member, MemberSet, Micros};
 
@@ -47,7 +47,7 @@ fn frames() -> Vec<Frame> {
     let others = [
         Body::Forward(vec![Arc::from(*b"put")]),
         Body::Ask(ask),
-        Body::Answer(Answer { ask, index: 58, value: 5 }),
+        Body::Answer(Answer::new(ask, 58, ReadResult::Renewed { ttl: 5 })),
         Body::Snapshot,
         Body::Alive,
     ];

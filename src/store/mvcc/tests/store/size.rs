@@ -6,7 +6,7 @@ use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::{Command, Write};
 use laconic_mvcc::node::replay;
-use laconic_mvcc::state::{Members, State};
+use laconic_mvcc::state::{Client, Members, Source, State};
 use laconic_raft::Entry;
 use prost::Message;
 
@@ -38,7 +38,7 @@ fn revision_after(request: Request, is_deep: bool) -> i64 {
 fn filled(keys: usize, bytes: usize) -> State {
     let mut state = State::new(Members::default());
     let puts = (0..keys).map(|key| put(key.to_string(), bytes));
-    state.apply_unasked(Write::Keys(txn(puts).into()));
+    state.apply(Write::Keys(txn(puts).into())).unwrap();
     state
 }
 
@@ -84,7 +84,7 @@ fn r56_a_transaction_that_returns_the_store_many_times_is_refused() {
     // The store may grow between that check and the write's turn.
     let (mut asked, mut other) = (state.clone(), state);
     assert_eq!(asked.apply(Write::Keys(write.clone().into())), Err(Error::ResponseTooLarge));
-    other.apply_unasked(Write::Keys(write.into()));
+    other.apply_entry(Write::Keys(write.into()), Source::default(), Client::Elsewhere).unwrap();
     assert_eq!((asked.keys.revision(), asked.keys.digest()), (3, other.keys.digest()));
 }
 

@@ -1,0 +1,69 @@
+//! The three choices in which the core's callers differ. The course's replica makes the first of
+//! each, and the store the second ([`Raft::manage`](crate::Raft::manage)). No other combination is
+//! tested, so there are only two constructors.
+
+/// How messages travel between members.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Transport {
+    /// They can be lost or reordered one by one. A follower has one append at a time, and the
+    /// leader sends it again after a timeout (rules R16 and R28).
+    Datagrams,
+    /// A connection delivers them in order, or breaks. Each entry is sent once, within a window
+    /// (rules R52 to R54).
+    Streams,
+}
+
+/// How a follower gets what the leader has dropped from its log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum CatchUp {
+    /// The log keeps the entries that still matter, and those are sent as usual (rule R37).
+    CleanedLog,
+    /// The log keeps none, and the caller sends a snapshot (rules R45 and R46).
+    Snapshots,
+}
+
+/// Who decides which members the cluster has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Membership {
+    /// The members ask the leader's core to join or to remove another, and it agrees (rules R40 and
+    /// R41). A cluster has at least two voters.
+    ByCore,
+    /// The caller tells the leader's core whom to admit, promote and remove. One voter is enough.
+    ByCaller,
+}
+
+/// A caller's choices.
+#[derive(Clone, Copy, Debug, Hash)]
+pub struct Policies {
+    transport: Transport,
+    catch_up: CatchUp,
+    membership: Membership,
+}
+
+impl Policies {
+    /// For a caller that only passes datagrams and commands.
+    pub const SELF_CONTAINED: Policies = Policies {
+        transport: Transport::Datagrams,
+        catch_up: CatchUp::CleanedLog,
+        membership: Membership::ByCore,
+    };
+
+    /// For a caller with connections, snapshots and its own list of members.
+    pub const MANAGED: Policies = Policies {
+        transport: Transport::Streams,
+        catch_up: CatchUp::Snapshots,
+        membership: Membership::ByCaller,
+    };
+
+    pub const fn has_streams(self) -> bool {
+        matches!(self.transport, Transport::Streams)
+    }
+
+    pub const fn has_snapshots(self) -> bool {
+        matches!(self.catch_up, CatchUp::Snapshots)
+    }
+
+    pub const fn caller_decides_members(self) -> bool {
+        matches!(self.membership, Membership::ByCaller)
+    }
+}

@@ -1,0 +1,206 @@
+//! Reads a member's files at its start: the newest state file, and then the log.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+
+use laconic_raft::log::Log;
+use laconic_raft::{Entry, Incarnation, Index, Member, Stored, Unstored};
+use laconic_records::Membership;
+use laconic_wal::{Files, Owner, Store, StoreError};
+
+use super::saving::storage;
+use super::state_file::{self, PREFIX};
+use super::{Disk, FileCount, empty_write, failed, note_positions};
+use crate::apply::ApplyJob;
+use crate::error::Fatal;
+use crate::snapshot::Snapshot;
+use crate::state::{Keys, Members, NEVER_COMPACTED, RANKS, State};
+use crate::values::{FileId, ValueFiles};
+
+/// A start keeps as much of the applied log in memory as this many of the smallest segments.
+const KEPT_SEGMENTS: u64 = 4;
+
+/// Some entries that follow a snapshot.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct LogGrowth {
+    /// Their number.
+    pub entries: u64,
+    /// The size of their commands.
+    pub bytes: u64,
+}
+
+impl LogGrowth {
+    pub(crate) fn add(&mut self, entries: &[Entry]) {
+        self.entries += entries.len() as u64;
+        self.bytes += entries.iter().map(|entry| entry.command.len() as u64).sum::<u64>();
+    }
+}
+
+/// What a member reads from its disk when it starts.
+#[derive(Clone, Debug)]
+pub struct Recovered {
+    /// The core's state.
+    pub stored: Stored,
+    /// The state machine after the entries that are known to be committed.
+    pub state: State,
+    /// The entries that were applied on top of the state file.
+    pub replayed: LogGrowth,
+    /// The incarnation that starts now.
+    pub incarnation: u32,
+    /// The latest known incarnation of each member.
+    pub incarnations: Arc<[Incarnation]>,
+    /// The file and offset of an incomplete last write, which was dropped.
+    pub torn: Option<(String, usize)>,
+}
+
+/// Applies the log while it is read. So a start needs no memory for the whole log.
+struct Replay {
+    /// The error ends the replay. The log is still read to its end.
+    state: Result<State, Fatal>,
+    replayed: LogGrowth,
+    kept_bytes: u64,
+}
+
+impl Replay {
+    /// Applies what `stored` knows to be committed, and drops most of that from its log.
+    fn catch_up(&mut self, stored: &mut Stored) {
+        let Ok(state) = &mut self.state else { return };
+        let log = &mut stored.log;
+        let has_news = state.index < stored.commit;
+        let has_entries = log.cleaned_through() <= state.index && stored.commit <= log.last_index();
+        if !has_news || !has_entries {
+            return;
+        }
+        let entries = log.range(state.index + 1, stored.commit);
+        self.replayed.add(&entries);
+        // A clone would make each change copy its nodes, so the job gets the state itself.
+        let state = std::mem::replace(state, State::new(Members::default()));
+        // No watcher exists yet, so the compacted history need not stay.
+        let release = Some(state.keys.compacted());
+        self.state = ApplyJob::new(state, entries, release).run().map(|applied| applied.state);
+        if log.encoded_bytes(log.cleaned_through() + 1, stored.commit) > 2 * self.kept_bytes {
+            let first_kept = log.back_from(stored.commit, u64::MAX, self.kept_bytes);
+            log.clean(first_kept - 1, |_| false);
+        }
+    }
+}
+
+/// Reads the newest state file. Also returns how long each file with its values must be. A member
+/// without a state file begins with the `initial` members and no keys.
+fn read_state(
+    folder: &mut impl Files,
+    values: &Arc<ValueFiles>,
+    initial: &Members,
+) -> Result<(Snapshot, BTreeMap<FileId, u64>), StoreError> {
+    // After a process crash, a state file's name may not be synced yet.
+    folder.sync_folder().map_err(|source| failed(folder, "", source))?;
+    let names = folder.names().map_err(|source| failed(folder, "", source))?;
+    let newest = names.iter().filter_map(|name| state_file::index_of(name)).max();
+    if let Some(index @ 1..) = newest {
+        let read = state_file::read(values, index);
+        return read.map_err(|source| failed(folder, &state_file::name(index), source));
+    }
+    let keys = Keys::new(NEVER_COMPACTED, Some(values));
+    let state = State { keys, ..State::new(initial.clone()) };
+    Ok((Snapshot { base: Log::default(), state }, BTreeMap::new()))
+}
+
+/// Checks that each file has at least the length in `needed` (rule R60).
+fn check_lengths(values: &ValueFiles, needed: &BTreeMap<FileId, u64>) -> Result<(), StoreError> {
+    for (id, &length) in needed {
+        let file = values.volume().path_of(&id.name());
+        match values.volume().size(&id.name()) {
+            Ok(size) if size >= length => {}
+            Ok(size) => {
+                let found = size as usize;
+                return Err(StoreError::Shortened { file, found, made: length as usize });
+            }
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                return Err(StoreError::Missing { file });
+            }
+            Err(source) => return Err(StoreError::System { file, source }),
+        }
+    }
+    Ok(())
+}
+
+impl<F: Files> Disk<F> {
+    /// Opens or creates the files of the member with rank `me` and first incarnation `since`.
+    /// `initial` are the members that founded the cluster, and `id` is a random number. `values`
+    /// are in the same folder.
+    ///
+    /// # Errors
+    /// If the files are damaged, belong to another member, or cannot be used.
+    pub fn open(
+        mut folder: F,
+        values: &Arc<ValueFiles>,
+        me: Member,
+        since: u32,
+        initial: &Members,
+        id: u64,
+    ) -> Result<(Disk<F>, Recovered), StoreError> {
+        let (snapshot, lengths) = read_state(&mut folder, values, initial)?;
+        check_lengths(values, &lengths)?;
+        let positions = storage(&snapshot).positions().clone();
+        let rows = snapshot.rows();
+        let Snapshot { base, state } = snapshot;
+        let saved_index: Index = state.index;
+        let last = base.last();
+
+        let kept_bytes = KEPT_SEGMENTS * values.segment_bytes() as u64;
+        let mut replay = Replay { state: Ok(state), replayed: LogGrowth::default(), kept_bytes };
+        let on_batch = |stored: &mut Stored, at, batch: &Unstored| {
+            note_positions(&positions, at, batch);
+            // Otherwise this is a log that the snapshot was about to replace.
+            if stored.log.holds(last) {
+                replay.catch_up(stored);
+            }
+        };
+        let owner = Owner::of(&Membership::of_ranks(me, RANKS));
+        let joined_in = (since > 0).then_some(since);
+        let (mut log, opened) =
+            Store::open_keeping(folder, &owner, (id, joined_in), values.segment_bytes(), on_batch)?;
+        let state =
+            replay.state.map_err(|fatal| failed(log.files(), "", io::Error::other(fatal)))?;
+
+        let mut stored = Stored { begun_with: initial.slots.len(), ..opened.stored };
+        if state.index < stored.log.cleaned_through() {
+            let file = log.files().path(&state_file::name(stored.log.cleaned_through()));
+            return Err(StoreError::Missing { file });
+        }
+        if !stored.log.holds(last) {
+            // A crash has interrupted the installation of this snapshot (rule R46).
+            log.replace_log(last.term, rows)?;
+            positions.clear();
+            stored.log = base;
+            if last.term > stored.term {
+                stored.term = last.term;
+                stored.voted_for = None;
+            }
+        }
+        stored.commit = stored.commit.max(state.index);
+
+        let incarnations = log.lives();
+        let count = FileCount::new(lengths.len(), &log);
+        let last_write = empty_write(&stored);
+        let mut disk =
+            Disk { log, values: values.clone(), positions, count, saved_index, last_write };
+        // A crash may have left files that the last snapshot had replaced. No view needs them.
+        disk.remove(|name| {
+            name.starts_with(PREFIX) && state_file::index_of(name) != Some(saved_index)
+        })?;
+        let unused = disk.unused_files(&lengths.into_keys().collect())?;
+        disk.remove(|name| FileId::of(name).is_some_and(|file| unused.contains(&file)))?;
+
+        let recovered = Recovered {
+            stored,
+            state,
+            replayed: replay.replayed,
+            incarnation: opened.life,
+            incarnations,
+            torn: opened.torn,
+        };
+        Ok((disk, recovered))
+    }
+}

@@ -1,0 +1,62 @@
+//! What a member asks its caller to do.
+
+use laconic_raft::{Member, Micros};
+use laconic_records::Record;
+use serde::{Deserialize, Serialize};
+
+use crate::apply::ApplyJob;
+use crate::command::RequestId;
+use crate::control::{Delays, Plan};
+use crate::disk::WriteJob;
+use crate::error::Error;
+use crate::frame::ReadResult;
+use crate::measure::{LeaderChange, Timeline};
+use crate::snapshot::Snapshot;
+use crate::state::{Outcome, State};
+
+/// Something that the caller of a [`Node`](super::Node) must do.
+///
+/// At most one write, one save and one apply job are in progress at a time. The three may run
+/// beside each other, and beside the node.
+#[derive(Debug)]
+pub enum Action {
+    /// Send an encoded frame.
+    Send(Member, Vec<u8>),
+    /// Check that the connection to a member still delivers, and open a new one if it does not.
+    CheckConnection(Member),
+    /// Send an encoded frame and a snapshot. Then call
+    /// [`on_snapshot_sent`](super::Node::on_snapshot_sent), even on failure.
+    SendSnapshot(Member, Vec<u8>, Box<Snapshot>),
+    /// Write and sync, then call [`on_written`](super::Node::on_written).
+    Write(Box<WriteJob>),
+    /// Save a snapshot, and delete the files that it replaces. That takes three calls:
+    /// [`save`](crate::disk::save), [`Disk::retire`](crate::disk::Disk::retire) and
+    /// [`ValueFiles::remove_unused`](crate::values::ValueFiles::remove_unused). Then call
+    /// [`on_saved`](super::Node::on_saved), even on failure.
+    Save(Box<Snapshot>),
+    /// Run the job, then call [`on_applied`](super::Node::on_applied).
+    Apply(Box<ApplyJob>),
+    /// Answer the client of a write.
+    Written(RequestId, Result<Outcome, Error>, Timeline),
+    /// Answer the client of a read or a query. The node's state is now recent enough for it.
+    Read(RequestId, Result<ReadResult, Error>, Timeline),
+    /// Answer a read of keys from this state, before the node's own is recent enough. It answers no
+    /// other request (rule R64).
+    ReadAhead(RequestId, Box<State>, Timeline),
+    /// Record a fact.
+    Record(Record),
+    /// Tell the operator what the controller has changed.
+    Adjusted(Adjustment),
+    /// Tell the operator about a change of leader.
+    LeaderChanged(LeaderChange),
+}
+
+/// A decision of the controller.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Adjustment {
+    /// These delays have led to new timers.
+    Timers(Delays, Plan),
+    /// Writes now wait for others for this long.
+    BatchWait(Micros),
+}

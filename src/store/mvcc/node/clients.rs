@@ -1,0 +1,209 @@
+//! Takes the requests of this member's clients, passes them to the leader, and ends them.
+
+use std::sync::Arc;
+
+use laconic_raft::{Index, Input, Micros};
+use laconic_records::{AnswerKind, Fact, OperationKind};
+use prost::Message;
+
+use super::Node;
+use super::action::Action;
+use super::names::{client_address, request_number};
+use super::parts::{Dispatch, Ended, Work};
+use crate::api::Request;
+use crate::command::{Caller, Command, RequestId, Write};
+use crate::error::Error;
+use crate::frame::{Answer, Body, Query};
+use crate::measure::Timeline;
+
+/// How a request ends.
+#[derive(Clone, Copy)]
+pub(super) enum Ending {
+    /// It is a write, and its entry at this index was applied. Its result may still be an error.
+    Applied(Index),
+    /// It is a read, and a state is recent enough for it.
+    Read,
+    /// It was refused, or has timed out.
+    Failed,
+}
+
+impl Node {
+    /// Starts a write of this member, which needs no permission. It ends with an
+    /// [`Action::Written`].
+    pub fn write(&mut self, now: Micros, write: Write) -> RequestId {
+        self.write_as(now, write, self.state.auth.member())
+    }
+
+    /// Starts a client's write. The permissions of `caller` are checked when it is applied. It ends
+    /// with an [`Action::Written`].
+    pub fn write_as(&mut self, now: Micros, write: Write, caller: Option<Caller>) -> RequestId {
+        let command = self.encode_command(self.requests.next_id(), write, caller);
+        self.start(now, Work::Write(command))
+    }
+
+    /// Starts a linearizable read of any part of the state. It ends with an [`Action::Read`].
+    pub fn read(&mut self, now: Micros) -> RequestId {
+        self.start(now, Work::Read(None))
+    }
+
+    /// Starts a linearizable read for `request` alone. It ends with an [`Action::Read`] or an
+    /// [`Action::ReadAhead`].
+    pub fn read_keys(&mut self, now: Micros, request: Arc<Request>) -> RequestId {
+        self.start(now, Work::Read(Some(request)))
+    }
+
+    /// Starts a question to the leader. It ends with an [`Action::Read`].
+    pub fn query(&mut self, now: Micros, query: Query) -> RequestId {
+        self.start(now, Work::Query(query))
+    }
+
+    /// Fails the writes whose clients have left, unless they are in a log or on their way to one.
+    pub fn withdraw(&mut self, has_left: impl Fn(RequestId) -> bool) {
+        let mut withdrawn = Vec::from_iter(self.requests.unsent().filter(|id| has_left(*id)));
+        withdrawn.extend(self.leadership.proposals.withdraw(self.origin, has_left));
+        for id in withdrawn {
+            self.fail(id, Error::Timeout);
+        }
+    }
+
+    /// The log entry for this member's `request`.
+    pub(super) fn encode_command(
+        &self,
+        request: RequestId,
+        write: Write,
+        caller: Option<Caller>,
+    ) -> Arc<[u8]> {
+        let command = Command {
+            origin: self.origin.member.0.into(),
+            incarnation: self.origin.incarnation,
+            request,
+            seen_index: self.state.index,
+            seen_digest: self.state.keys.digest(),
+            is_deep: write.is_deep(),
+            write: Some(write),
+            caller: caller.map(Box::new),
+        };
+        command.encode_to_vec().into()
+    }
+
+    fn start(&mut self, now: Micros, work: Work) -> RequestId {
+        self.now = now;
+        let operation = if work.is_write() { OperationKind::Put } else { OperationKind::Get };
+        let id = self.requests.add(now, work);
+        self.record(Fact::Asked {
+            client: client_address(self.origin.member),
+            request: request_number(self.origin, id),
+            operation,
+        });
+        if self.requests.is_overloaded() {
+            self.fail(id, Error::TooManyRequests);
+        }
+        id
+    }
+
+    /// Passes the new requests to the leader. Plain reads share one message, and so do writes.
+    pub(super) fn dispatch_requests(&mut self) {
+        // A new member must not announce itself before the core has admitted it. The operator would
+        // count on it and make the next change.
+        let Some(leader) = self.raft.trusted_leader().filter(|_| self.raft.may_vote()) else {
+            self.requests.prune_unsent();
+            return;
+        };
+        let dispatch = Dispatch {
+            now: self.now,
+            term: self.raft.term(),
+            is_local: self.raft.is_leader(),
+            holds_reads: self.should_hold_reads(),
+            incarnation: self.origin.incarnation,
+        };
+        let outgoing = self.requests.dispatch(&dispatch);
+        if dispatch.is_local {
+            self.enqueue(leader, outgoing.commands);
+            for ask in outgoing.asks {
+                self.on_ask(leader, dispatch.term, ask);
+            }
+            return;
+        }
+        if !outgoing.commands.is_empty() {
+            self.send(leader, Body::Forward(outgoing.commands));
+        }
+        for ask in outgoing.asks {
+            self.send(leader, Body::Ask(ask));
+        }
+    }
+
+    /// Whether new plain reads should wait for the previous one, and then share one confirmation.
+    fn should_hold_reads(&self) -> bool {
+        let Some(sent_at) = self.requests.awaits_confirmation_since() else { return false };
+        let may_be_lost = self.now >= sent_at + self.settings.tuning.resend_timeout();
+        let costs_messages = self.raft.configuration().voters.len() > 1;
+        costs_messages && !may_be_lost
+    }
+
+    /// The leader has answered a read or a query.
+    pub(super) fn on_answer(&mut self, answer: Answer) {
+        // An earlier start of this member had other requests with the same numbers.
+        if answer.ask.incarnation == self.origin.incarnation {
+            self.requests.on_answer(self.now, &answer, self.measures.input());
+        }
+    }
+
+    /// Ends the reads for which the state is recent enough.
+    pub(super) fn finish_reads(&mut self) {
+        while let Some((id, result)) = self.requests.pop_ready_read(self.state.index) {
+            if let Some((_, timeline)) = self.finish(id, Ending::Read) {
+                self.outbox.push(Action::Read(id, Ok(result), timeline));
+            }
+        }
+    }
+
+    pub(super) fn fail(&mut self, id: RequestId, error: Error) {
+        let Some((work, timeline)) = self.finish(id, Ending::Failed) else { return };
+        self.outbox.push(match work {
+            Work::Write(_) => Action::Written(id, Err(error), timeline),
+            Work::Read(_) | Work::Query(_) => Action::Read(id, Err(error), timeline),
+        });
+    }
+
+    /// Ends a request, and measures and records it. The caller must answer its client. Returns
+    /// `None` if it has ended before.
+    pub(super) fn finish(&mut self, id: RequestId, ending: Ending) -> Option<(Work, Timeline)> {
+        let (work, progress) = self.requests.remove(id)?;
+        let (outcome, index) = match ending {
+            Ending::Applied(index) => (AnswerKind::Ok, Some(index)),
+            Ending::Read => (AnswerKind::Ok, None),
+            Ending::Failed => (AnswerKind::Fail, None),
+        };
+        assert!(index.is_none() || work.is_write(), "an entry answers the read {id}");
+
+        let writing_since = self.writer.in_progress().map(|write| write.since);
+        let ended = Ended { is_read: !work.is_write(), progress, index, writing_since };
+        let reads = self.settings.tuning.reads;
+        let timeline = self.measures.on_request_ended(self.now, &self.raft, reads, &ended);
+
+        // In a record, index 0 means that the request has no entry.
+        let entry = self.raft.log().position(index.unwrap_or(0));
+        self.record(Fact::Answered {
+            client: client_address(self.origin.member),
+            request: request_number(self.origin, id),
+            outcome,
+            index: entry.index,
+            term: entry.term,
+        });
+        Some((work, timeline))
+    }
+
+    /// Fails the requests that have timed out. If others are slow, checks on the leader.
+    pub(super) fn expire_requests(&mut self) {
+        while let Some((id, since)) = self.requests.oldest()
+            && self.now >= since + self.settings.request_timeout
+        {
+            self.fail(id, Error::Timeout);
+        }
+        if self.now >= self.requests.deadline(&self.settings) {
+            self.requests.prune_confirmed();
+            self.requests.repeat_reads(self.now);
+            self.step(Input::LeaderWanted);
+        }
+    }
+}

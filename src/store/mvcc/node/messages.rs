@@ -1,0 +1,234 @@
+//! Receives and sends frames, and passes inputs and outputs between the node and its core.
+
+use laconic_raft::{
+    Disposition, Event, Handled, Input, Member, MemberSet, Message, Micros, Output, Raft, Term, To,
+};
+use laconic_records::{Fact, incarnation_of};
+
+use super::Node;
+use super::action::Action;
+use super::parts::Leadership;
+use crate::frame::{Body, Frame};
+use crate::snapshot::Snapshot;
+use crate::state::RANKS;
+
+impl Node {
+    /// How often to call [`Node::on_bytes`].
+    pub const BYTES_NOTICE: Micros = Micros::from_millis(50);
+
+    /// Handles a frame from another member. `snapshot` is the one that the frame announces.
+    pub fn receive(&mut self, now: Micros, from: Member, frame: Frame, snapshot: Option<Snapshot>) {
+        self.now = now;
+        if self.writer.is_flushing() {
+            // More entries would keep a member that stops from ever having synced all.
+            return;
+        }
+        let Frame { number, term, body } = frame;
+        let (kind, why) = body.kind_and_why();
+        let slot = self.outbox.reserve_receipt();
+        self.measures.on_frame(&self.raft, from);
+        // The sender may be a removed member whose rank another one has now (rule R39).
+        let is_current_member = incarnation_of(number) >= self.raft.counts_since(from);
+        let disposition = if is_current_member {
+            self.handle_body(from, term, body, snapshot)
+        } else {
+            Disposition::Stale
+        };
+        let fact = Fact::Received { from, number, kind, why, term, disposition };
+        self.outbox.record_receipt(slot, now, fact);
+    }
+
+    /// Handles what `from` has sent in `term`.
+    fn handle_body(
+        &mut self,
+        from: Member,
+        term: Term,
+        body: Body,
+        snapshot: Option<Snapshot>,
+    ) -> Disposition {
+        let now = self.now;
+        let is_leader = self.raft.is_leader();
+        let is_same_term = term == self.raft.term();
+        match (body, snapshot) {
+            (Body::Raft(message), _) => return self.on_raft_message(from, term, message),
+            // The origin repeats a write after this term, so no other may accept it (rule R49).
+            (Body::Forward(commands), _) if is_leader && is_same_term => {
+                self.enqueue(from, commands);
+            }
+            (Body::Ask(ask), _) if is_leader => self.on_ask(from, term, ask),
+            (Body::Answer(answer), _) => self.on_answer(answer),
+            (Body::Snapshot, Some(snapshot)) => self.install(term, snapshot),
+            (Body::Alive, _) if is_same_term => {
+                self.drive(|raft, out| raft.on_alive(now, from, out));
+            }
+            _ => return Disposition::Stale,
+        }
+        Disposition::Accepted
+    }
+
+    fn on_raft_message(&mut self, from: Member, term: Term, message: Message) -> Disposition {
+        let now = self.now;
+        self.learn_timers(from, &message);
+        match &message {
+            Message::Append(append) => {
+                let is_transfer = append.transfer().is_some();
+                self.measures.evidence_mut().on_append(now, from, term, is_transfer);
+            }
+            // A pre-vote can carry a question about the sender's membership or its disk.
+            Message::PreVote(asked) => {
+                self.drive(|raft, out| raft.change_members(now, from, *asked, out));
+            }
+            _ => {}
+        }
+        match self.step(Input::Message { from, message }) {
+            Some(Handled::Message(disposition)) => disposition,
+            _ => Disposition::Accepted,
+        }
+    }
+
+    /// The connection to `member` is open again. Frames may have been lost.
+    pub fn on_connected(&mut self, now: Micros, member: Member) {
+        self.now = now;
+        self.timers.forget_rounds(MemberSet::only(member));
+        self.drive(|raft, out| raft.probe(now, member, out));
+    }
+
+    /// The connection to `member` has closed. If it leads, this starts an inquiry at once.
+    pub fn on_disconnected(&mut self, now: Micros, member: Member) {
+        self.now = now;
+        self.measures.evidence_mut().on_closed(member);
+        self.drive(|raft, out| raft.on_unreachable(now, member, out));
+    }
+
+    /// A large frame from `member` is still arriving. Call this every [`Node::BYTES_NOTICE`] while
+    /// bytes come in, because all other frames wait behind it (rule R53).
+    pub fn on_bytes(&mut self, now: Micros, member: Member) {
+        self.now = now;
+        self.drive(|raft, out| raft.on_alive(now, member, out));
+        // Only a leader and its followers wait for each other's answers.
+        if self.raft.is_leader() || self.raft.leader() == Some(member) {
+            self.report_alive(member);
+        }
+    }
+
+    /// Tells a leader or its follower that this member hears it, but cannot answer yet.
+    pub(super) fn report_alive(&mut self, to: Member) {
+        if self.now >= self.outbox.alive_sent_at(to) + self.settings.longest_silence() {
+            self.outbox.on_alive_sent(self.now, to);
+            self.send(to, Body::Alive);
+        }
+    }
+
+    /// Passes one input to the core, and performs its outputs.
+    pub(super) fn step(&mut self, input: Input) -> Option<Handled> {
+        let now = self.now;
+        self.drive(|raft, out| raft.step(now, input, out))
+    }
+
+    /// Calls the core, and performs its outputs. Any such call can end this member's leadership.
+    pub(super) fn drive<T>(&mut self, call: impl FnOnce(&mut Raft, &mut Vec<Output>) -> T) -> T {
+        let mut outputs = Vec::new();
+        let result = call(&mut self.raft, &mut outputs);
+        for output in outputs {
+            self.perform(output);
+        }
+        result
+    }
+
+    fn perform(&mut self, output: Output) {
+        match output {
+            Output::Send { to, message, .. } => {
+                for member in to.receivers(self.origin.member, self.ranks_in_use()).iter() {
+                    self.send_when_safe(member, message.clone());
+                }
+            }
+            Output::ReadReady(ticket) => {
+                self.leadership.confirmations.confirm(ticket, self.raft.commit());
+            }
+            Output::Event(event) => self.on_event(event),
+            // Each turn applies what is committed, and origins repeat their refused reads.
+            Output::Commit { .. } | Output::Refused(..) => {}
+        }
+    }
+
+    /// How many ranks a broadcast covers. Either the state or the log may know of more members.
+    fn ranks_in_use(&self) -> usize {
+        let in_log = self.raft.log().members().map_or(0, |members| members.ranks());
+        self.state.members.slots.len().max(in_log)
+    }
+
+    fn on_event(&mut self, event: Event) {
+        let now = self.now;
+        self.record(Fact::State(event));
+        match event {
+            Event::Committed { through } => {
+                self.measures.on_commit(now, &self.raft, through, self.state.index);
+            }
+            Event::BecameLeader { term, .. } => {
+                self.leadership = Leadership::default();
+                self.on_new_leader(self.origin.member, term);
+            }
+            Event::SteppedDown { reason, .. } => {
+                self.leadership = Leadership::default();
+                self.measures.on_stepped_down(now, reason, self.is_stalled(now));
+            }
+            Event::LeaderHeard { leader, term } => self.on_new_leader(leader, term),
+            Event::LeaderGivenUp { .. } => self.measures.evidence_mut().on_given_up(),
+            _ => {}
+        }
+    }
+
+    fn on_new_leader(&mut self, leader: Member, term: Term) {
+        let now = self.now;
+        self.timers.forget_rounds(MemberSet::all(RANKS));
+        let longest_wait = self.requests.oldest().map_or(Micros(0), |(_, since)| now.since(since));
+        if let Some(change) = self.measures.on_leader(now, leader, term, longest_wait) {
+            self.outbox.push(Action::LeaderChanged(change));
+        }
+        // Writes are repeated later, when they are known to be lost (rule R49).
+        self.requests.repeat_reads(now);
+    }
+
+    /// Sends a frame at once. A message of the core must be safe: see `send_when_safe`.
+    pub(super) fn send(&mut self, to: Member, body: Body) {
+        if body.shows_trouble() {
+            self.outbox.push(Action::CheckConnection(to));
+        }
+        let bytes = self.encode_frame(to, body);
+        self.outbox.push(Action::Send(to, bytes));
+    }
+
+    /// Numbers, encodes, counts and records a frame that is about to be sent.
+    pub(super) fn encode_frame(&mut self, to: Member, body: Body) -> Vec<u8> {
+        // A held message keeps the term in which the core made it.
+        let term = match &body {
+            Body::Raft(message) => message.term(),
+            _ => self.raft.term(),
+        };
+        let frame = Frame { number: self.outbox.next_number(), term, body };
+        let encoded = frame.encode();
+
+        if let Body::Raft(Message::Append(append)) = &frame.body
+            && append.wants_answer
+        {
+            self.timers.on_asked(self.now, to, append.round);
+        }
+        self.measures.on_sent(&frame.body, encoded.len());
+        let (kind, why) = frame.body.kind_and_why();
+        let (first, entries) = match &frame.body {
+            Body::Raft(message) => message.first_and_entries(),
+            _ => (0, 0),
+        };
+        self.record(Fact::Sent {
+            to: To::Member(to),
+            number: frame.number,
+            kind,
+            why,
+            term,
+            first,
+            entries: entries as u32,
+            bytes: encoded.len() as u32,
+        });
+        encoded
+    }
+}

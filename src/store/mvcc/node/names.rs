@@ -1,0 +1,27 @@
+//! How records name a client and its request. Records were made for the course's protocol, in which
+//! each client has an address. Here, all clients of one member share one.
+
+use laconic_raft::Member;
+use laconic_records::Address;
+
+use crate::command::{Origin, RequestId};
+
+/// The address of the clients of the member with rank 0.
+const FIRST_CLIENT: u16 = 0xC000;
+
+/// The address of the clients of `member`.
+pub(super) fn client_address(member: Member) -> Address {
+    Address(FIRST_CLIENT + u16::from(member.0))
+}
+
+/// The member whose clients have this address in the store's records.
+pub fn member_of_client(client: Address) -> Member {
+    Member(client.0.wrapping_sub(FIRST_CLIENT) as u8)
+}
+
+/// A number for a request that differs between members, and between the starts of one member.
+pub(super) fn request_number(origin: Origin, request: RequestId) -> u64 {
+    let member = u64::from(origin.member.0) << 56;
+    let incarnation = u64::from(origin.incarnation as u16) << 40;
+    member ^ incarnation ^ request
+}

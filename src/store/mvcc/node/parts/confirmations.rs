@@ -1,0 +1,62 @@
+//! Work that a leader may do only after it has confirmed its role. A deposed leader would answer a
+//! read with an old index, or expire a lease that its successor has renewed (rules R48 and R50).
+
+use std::collections::BTreeMap;
+
+use laconic_raft::{Index, Member, Micros, Ticket};
+
+use crate::frame::Ask;
+
+/// Something that only the current leader may do.
+#[derive(Clone, Copy, Debug)]
+pub enum LeaderWork {
+    /// Answer a member's read or query. The member may be the leader itself.
+    Answer(Member, Ask),
+    /// Propose the expiry of the leases that had run out at this time.
+    Expire(Micros),
+}
+
+/// Work for which the role is confirmed.
+#[derive(Clone, Copy, Debug)]
+pub struct Confirmed {
+    pub work: LeaderWork,
+    /// The commit index at the confirmation. It covers every write that had ended before.
+    pub commit: Index,
+}
+
+/// The work that waits for a confirmation, and the work that has one.
+#[derive(Debug, Default)]
+pub struct Confirmations {
+    last_ticket: Ticket,
+    waiting: BTreeMap<Ticket, LeaderWork>,
+    confirmed: Vec<Confirmed>,
+}
+
+impl Confirmations {
+    /// Keeps `work` until the core confirms the returned ticket.
+    pub fn add(&mut self, work: LeaderWork) -> Ticket {
+        self.last_ticket += 1;
+        self.waiting.insert(self.last_ticket, work);
+        self.last_ticket
+    }
+
+    /// The core has confirmed `ticket`, with this commit index.
+    pub fn confirm(&mut self, ticket: Ticket, commit: Index) {
+        if let Some(work) = self.waiting.remove(&ticket) {
+            self.add_confirmed(Confirmed { work, commit });
+        }
+    }
+
+    /// Adds work that needs no further confirmation.
+    pub fn add_confirmed(&mut self, confirmed: Confirmed) {
+        self.confirmed.push(confirmed);
+    }
+
+    pub fn take_confirmed(&mut self) -> Vec<Confirmed> {
+        std::mem::take(&mut self.confirmed)
+    }
+
+    pub fn is_idle(&self) -> bool {
+        self.waiting.is_empty() && self.confirmed.is_empty()
+    }
+}

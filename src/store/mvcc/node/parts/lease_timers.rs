@@ -1,0 +1,126 @@
+//! The leader's timers for the leases of clients (rule R50). They are not replicated: a new leader
+//! gives every lease its full time again.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use laconic_raft::{Index, Micros};
+
+use crate::command::Lease;
+use crate::state::{Leases, State};
+
+/// The timer of one lease.
+#[derive(Clone, Copy, Debug)]
+pub enum Timer {
+    /// The lease runs out at this time, unless it is renewed.
+    Running(Micros),
+    /// Its expiry is being committed, so it can no longer be renewed.
+    Expired,
+}
+
+/// When each lease runs out.
+#[derive(Debug, Default)]
+pub struct LeaseTimers {
+    /// False until the term's first entry is applied. Before that, the state may lack leases.
+    is_started: bool,
+    timers: BTreeMap<i64, (Lease, Timer)>,
+    /// The running timers, the earliest first.
+    deadlines: BTreeSet<(Micros, i64)>,
+    /// Whether some have run out, and their expiry waits for the leader to confirm its role.
+    is_expiry_waiting: bool,
+    /// The index of each lease's latest revocation, until that is applied.
+    revocations: BTreeMap<i64, Index>,
+}
+
+impl LeaseTimers {
+    pub const fn is_started(&self) -> bool {
+        self.is_started
+    }
+
+    /// Gives all `leases` their full time, counted from `start`.
+    pub fn start(&mut self, leases: &Leases, start: Micros) {
+        assert!(!self.is_started, "the timers of the leases start twice in a term");
+        self.is_started = true;
+        for lease in leases.iter() {
+            self.restart(lease, start);
+        }
+    }
+
+    /// Gives `lease` its full time, counted from `start`.
+    pub fn restart(&mut self, lease: Lease, start: Micros) {
+        let deadline = start + Micros::from_seconds(lease.ttl.max(0) as u64);
+        self.remove(lease.id);
+        self.timers.insert(lease.id, (lease, Timer::Running(deadline)));
+        self.deadlines.insert((deadline, lease.id));
+    }
+
+    fn remove(&mut self, id: i64) {
+        if let Some((_, Timer::Running(deadline))) = self.timers.remove(&id) {
+            let was_listed = self.deadlines.remove(&(deadline, id));
+            assert!(was_listed, "a running timer has no deadline");
+        }
+    }
+
+    /// A lease and its timer.
+    pub fn get(&self, id: i64) -> Option<(Lease, Timer)> {
+        self.timers.get(&id).copied()
+    }
+
+    /// A client's revocation of the lease `id` is in the log at `index`.
+    pub fn on_revocation_proposed(&mut self, id: i64, index: Index) {
+        self.revocations.insert(id, index);
+    }
+
+    /// Whether an entry that is not applied yet revokes the lease `id`.
+    pub fn has_unapplied_revocation(&self, id: i64) -> bool {
+        self.revocations.contains_key(&id)
+    }
+
+    /// Follows an apply job, which has led to `state` and may have `changed` these leases.
+    pub fn on_applied(&mut self, now: Micros, state: &State, changed: &[i64]) {
+        self.revocations.retain(|_, index| *index > state.index);
+        if !self.is_started {
+            return;
+        }
+        for &id in changed {
+            let timed = self.get(id).map(|(lease, _)| lease);
+            match state.leases.get(id) {
+                // The write has failed, as a second grant does. That must not renew the lease.
+                Some(lease) if timed == Some(lease) => {}
+                Some(lease) => self.restart(lease, now),
+                None => self.remove(id),
+            }
+        }
+    }
+
+    /// When to begin the next expiry.
+    pub fn deadline(&self) -> Micros {
+        match self.deadlines.first() {
+            Some((deadline, _)) if !self.is_expiry_waiting => *deadline,
+            _ => Micros::NEVER,
+        }
+    }
+
+    /// The leader confirms its role, and then calls [`LeaseTimers::end_expiry`].
+    pub fn begin_expiry(&mut self) {
+        assert!(!self.is_expiry_waiting, "two expiries wait for a confirmation");
+        self.is_expiry_waiting = true;
+    }
+
+    /// Expires and returns at most `max` of the leases that had run out at `time`. Those that were
+    /// renewed during the confirmation are not among them.
+    pub fn end_expiry(&mut self, time: Micros, max: usize) -> Vec<Lease> {
+        assert!(self.is_expiry_waiting, "leases expire without a confirmation");
+        self.is_expiry_waiting = false;
+        let mut expired = Vec::new();
+        while expired.len() < max
+            && let Some(&(deadline, id)) = self.deadlines.first()
+            && deadline <= time
+        {
+            self.deadlines.pop_first();
+            let (lease, timer) = self.timers.get_mut(&id).expect("a deadline has a timer");
+            *timer = Timer::Expired;
+            expired.push(*lease);
+        }
+        expired
+    }
+}

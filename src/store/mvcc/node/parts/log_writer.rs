@@ -1,0 +1,209 @@
+//! The write of the log that is in progress, and the messages that wait for it.
+//!
+//! A message must not reveal anything that a power loss could undo (rules R34 and R47). Only one
+//! write is in progress at a time, so all that arrives meanwhile shares the next one.
+
+use laconic_raft::message::AppendReply;
+use laconic_raft::{Index, Member, Message, Micros, Raft, Term, Unstored};
+
+use crate::snapshot::Snapshot;
+
+/// The longest time for which a follower delays a sync that no message waits for.
+const MAX_DELAY: Micros = Micros::from_millis(200);
+/// The most messages that wait for a stalled disk.
+const MAX_HELD: usize = 256;
+
+/// A message that waits for a sync.
+#[derive(Debug)]
+pub struct Held {
+    pub to: Member,
+    pub message: Message,
+    /// When its receiver must get some other sign of life; `None` once it has.
+    late_at: Option<Micros>,
+    /// Whether the write in progress has all that it reveals.
+    is_covered: bool,
+}
+
+/// How a leader has reacted to its own slow write so far (rule R54).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lateness {
+    OnTime,
+    /// The core knows that it is late, and commits through one more follower.
+    Overdue,
+}
+
+/// A write that is not synced yet.
+#[derive(Clone, Copy, Debug)]
+pub struct WriteInProgress {
+    term: Term,
+    /// The index before its entries.
+    after: Index,
+    pub entries: u32,
+    pub since: Micros,
+    pub lateness: Lateness,
+    /// When a leader gives up on its disk, and hands over. It is set once the others have committed
+    /// an entry of this write: only then is this disk known to be slower than theirs.
+    pub hand_over_at: Option<Micros>,
+}
+
+/// The member's side of the log on disk.
+#[derive(Debug)]
+pub struct LogWriter {
+    in_progress: Option<WriteInProgress>,
+    /// The term on disk.
+    synced_term: Term,
+    /// In the order in which the core sent them.
+    held: Vec<Held>,
+    /// When to sync entries that no message waits for.
+    delayed_until: Option<Micros>,
+    /// A snapshot from the leader. The next write stores it first (rule R46).
+    installed: Option<Snapshot>,
+    /// Whether the member is about to stop, so that no sync may wait.
+    is_flushing: bool,
+}
+
+impl LogWriter {
+    /// Starts with `term` on disk.
+    pub const fn new(term: Term) -> LogWriter {
+        LogWriter {
+            in_progress: None,
+            synced_term: term,
+            held: Vec::new(),
+            delayed_until: None,
+            installed: None,
+            is_flushing: false,
+        }
+    }
+
+    pub const fn in_progress(&self) -> Option<WriteInProgress> {
+        self.in_progress
+    }
+
+    pub const fn is_flushing(&self) -> bool {
+        self.is_flushing
+    }
+
+    pub const fn begin_flush(&mut self) {
+        self.is_flushing = true;
+    }
+
+    /// Whether all that `message` reveals about `raft` is synced.
+    pub fn is_safe(&self, raft: &Raft, message: &Message) -> bool {
+        // This is `None` while the term or the vote is not synced.
+        let synced = raft.synced_through();
+        match message {
+            // A leader may send unsynced entries, because it does not count them yet (rule R35).
+            Message::Append(append) => append.term <= self.synced_term,
+            Message::AppendReply(reply) if reply.refusal.is_none() => synced >= Some(reply.through),
+            Message::AppendReply(_) | Message::PreVote(_) | Message::PreVoteReply(_) => {
+                synced.is_some()
+            }
+            Message::Vote(_) | Message::VoteReply(_) => raft.is_stored(),
+        }
+    }
+
+    /// Keeps a message until the next write is synced. That counts as late from `late_at` on.
+    pub fn hold(&mut self, to: Member, message: Message, late_at: Micros) {
+        // The newest one gives way. The oldest must stay, or a busy member would never acknowledge
+        // anything.
+        self.held.truncate(MAX_HELD - 1);
+        self.held.push(Held { to, message, late_at: Some(late_at), is_covered: false });
+    }
+
+    pub fn has_held_messages(&self) -> bool {
+        !self.held.is_empty()
+    }
+
+    /// Whether a held message has become late, and nothing was done about it yet.
+    pub fn has_late_message(&self, now: Micros) -> bool {
+        self.held.iter().filter_map(|held| held.late_at).any(|late_at| now >= late_at)
+    }
+
+    /// The receivers of the held messages get a sign of life now. One is enough for all of them.
+    pub fn on_sign_of_life(&mut self) {
+        for held in &mut self.held {
+            held.late_at = None;
+        }
+    }
+
+    /// The newest held acknowledgement, and its receiver.
+    pub fn newest_acknowledgement(&self) -> Option<(Member, AppendReply)> {
+        self.held.iter().rev().find_map(|held| match held.message {
+            Message::AppendReply(reply) if reply.refusal.is_none() => Some((held.to, reply)),
+            _ => None,
+        })
+    }
+
+    /// Takes all held messages, because the core has nothing to write.
+    pub fn release_all(&mut self) -> Vec<Held> {
+        assert!(self.in_progress.is_none(), "messages are released before their sync");
+        std::mem::take(&mut self.held)
+    }
+
+    /// Delays the next write, unless it is delayed already. Returns until when.
+    pub fn delay(&mut self, now: Micros) -> Micros {
+        *self.delayed_until.get_or_insert(now + MAX_DELAY)
+    }
+
+    pub const fn end_delay(&mut self) {
+        self.delayed_until = None;
+    }
+
+    /// Makes the next write store `snapshot`. It replaces an earlier one that is not written yet.
+    pub fn store_next(&mut self, snapshot: Snapshot) {
+        self.installed = Some(snapshot);
+    }
+
+    /// Begins the write of `unstored`. Returns the snapshot that must be stored before it, if any.
+    pub fn begin_write(&mut self, now: Micros, unstored: &Unstored) -> Option<Snapshot> {
+        assert!(self.in_progress.is_none(), "two writes are in progress");
+        assert!(unstored.term >= self.synced_term, "the term on disk would go back");
+        for held in &mut self.held {
+            held.is_covered = true;
+        }
+        self.end_delay();
+        self.in_progress = Some(WriteInProgress {
+            term: unstored.term,
+            after: unstored.after,
+            entries: unstored.entries.len() as u32,
+            since: now,
+            lateness: Lateness::OnTime,
+            hand_over_at: None,
+        });
+        self.installed.take()
+    }
+
+    /// The write in progress is synced. Returns it, and the messages that may leave now.
+    pub fn end_write(&mut self) -> (WriteInProgress, Vec<Held>) {
+        let write = self.in_progress.take().expect("only a write that has begun can end");
+        self.synced_term = write.term;
+        let released = self.held.extract_if(.., |held| held.is_covered).collect();
+        (write, released)
+    }
+
+    /// Notes the commit index. If it has passed the write in progress, a leader plans to hand over
+    /// at the given time.
+    pub fn on_commit(&mut self, commit: Index, hand_over_at: Micros) {
+        if let Some(write) = &mut self.in_progress
+            && commit > write.after
+        {
+            write.hand_over_at.get_or_insert(hand_over_at);
+        }
+    }
+
+    /// The core now knows that the write in progress is late.
+    pub fn on_overdue(&mut self) {
+        self.in_progress.as_mut().expect("a write is late").lateness = Lateness::Overdue;
+    }
+
+    /// Sets the next attempt to hand over, in case the write in progress is still late then.
+    pub fn postpone_handover(&mut self, until: Micros) {
+        self.in_progress.as_mut().expect("a write is late").hand_over_at = Some(until);
+    }
+
+    /// When a held message becomes late, or a delayed sync is due.
+    pub fn deadline(&self) -> Micros {
+        let late = self.held.iter().filter_map(|held| held.late_at);
+        late.chain(self.delayed_until).min().unwrap_or(Micros::NEVER)
+    }
+}

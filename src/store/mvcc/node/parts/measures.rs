@@ -1,0 +1,244 @@
+//! Keeps a member's costs, the timelines of its requests, and the evidence about its leaders. No
+//! decision of the protocol depends on any of this.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use laconic_raft::tuning::Reads;
+use laconic_raft::{Deposed, Index, Member, Micros, Raft, Term};
+use laconic_wal::Written;
+
+use crate::frame::Body;
+use crate::measure::{
+    Agreement, Awaited, Costs, Heavy, LeaderChange, LeaderEvidence, LeaderWrite, Progress, Purpose,
+    Rounds, Timeline,
+};
+use crate::node::settings::Settings;
+
+/// A request that ends now.
+pub struct Ended {
+    pub is_read: bool,
+    pub progress: Progress,
+    /// Its entry, if it is a write that was applied.
+    pub index: Option<Index>,
+    /// When the write of the log began that is in progress now, if there is one.
+    pub writing_since: Option<Micros>,
+}
+
+/// What a member measures.
+#[derive(Debug, Default)]
+pub struct Measures {
+    costs: Costs,
+    evidence: LeaderEvidence,
+    /// At a leader: the rounds of all requests, and those of writes alone.
+    leader_rounds: Rounds,
+    write_rounds: Rounds,
+    /// At a follower: the rounds of all requests, and those of reads alone.
+    follower_rounds: Rounds,
+    read_rounds: Rounds,
+    /// Since when a leader has needed no message.
+    quiet_since: Micros,
+    /// Where the present input came from. Whatever it completes has waited for that.
+    input: Awaited,
+    /// The commits that are not applied yet, by their last index.
+    commits: VecDeque<(Index, Agreement)>,
+    /// When the last finished write of the log began and ended.
+    last_write: (Micros, Micros),
+    /// When the last heavy write was applied, and that write.
+    heavy: Option<(Micros, Arc<Heavy>)>,
+}
+
+/// How many other members a quorum needs. The minimums call this number f.
+fn others_needed(raft: &Raft) -> u64 {
+    raft.configuration().voters.len() as u64 / 2
+}
+
+impl Measures {
+    pub const fn costs(&self) -> &Costs {
+        &self.costs
+    }
+
+    pub const fn evidence_mut(&mut self) -> &mut LeaderEvidence {
+        &mut self.evidence
+    }
+
+    pub const fn input(&self) -> Awaited {
+        self.input
+    }
+
+    /// A frame has arrived from `from`.
+    pub fn on_frame(&mut self, raft: &Raft, from: Member) {
+        self.input = if raft.is_leader() { Awaited::Follower(from) } else { Awaited::Leader };
+    }
+
+    /// A frame with this `body` is sent. It has this many `bytes`.
+    pub fn on_sent(&mut self, body: &Body, bytes: usize) {
+        let (kind, why) = body.kind_and_why();
+        let traffic = self.costs.sent.entry((Purpose::of(body), kind, why)).or_default();
+        traffic.messages += 1;
+        traffic.bytes += bytes as u64;
+    }
+
+    /// The write of the log that began at `since` is synced.
+    pub fn on_synced(&mut self, now: Micros, since: Micros, written: Written) {
+        self.input = Awaited::Disk;
+        self.last_write = (since, now);
+        self.costs.syncs += 1;
+        self.costs.sync_time += written.took;
+        self.costs.written += written.bytes as u64;
+    }
+
+    /// A write has arrived at this leader while another was not committed yet.
+    pub const fn on_overlap(&mut self) {
+        self.costs.overlaps += 1;
+    }
+
+    /// The entries up to `through` are committed. Those up to `applied` are applied.
+    pub fn on_commit(&mut self, now: Micros, raft: &Raft, through: Index, applied: Index) {
+        let before = self.commits.back().map_or(applied, |(index, _)| *index);
+        // If the followers have committed without this leader, its own disk has caused the delay.
+        let is_own_copy_late = raft.is_leader() && raft.synced_through() < Some(through);
+        let awaited = if is_own_copy_late { Awaited::Disk } else { self.input };
+        let requests = through.saturating_sub(before).clamp(1, u32::MAX.into()) as u32;
+        self.commits.push_back((through, Agreement { at: now, awaited, requests }));
+    }
+
+    /// Forgets the commits up to `applied`. Their requests must have ended.
+    pub fn forget_commits(&mut self, applied: Index) {
+        let count = self.commits.partition_point(|(through, _)| *through <= applied);
+        self.commits.drain(..count);
+    }
+
+    pub fn on_heavy_write(&mut self, now: Micros, heavy: Heavy) {
+        self.heavy = Some((now, Arc::new(heavy)));
+    }
+
+    pub fn on_stepped_down(&mut self, now: Micros, reason: Deposed, is_stalled: bool) {
+        self.evidence.on_stepped_down(now, reason, is_stalled);
+    }
+
+    /// `leader` leads `term`. The oldest request here has waited for `longest_wait`.
+    pub fn on_leader(
+        &mut self,
+        now: Micros,
+        leader: Member,
+        term: Term,
+        longest_wait: Micros,
+    ) -> Option<LeaderChange> {
+        self.quiet_since = now;
+        self.evidence.on_leader(now, leader, term, longest_wait)
+    }
+
+    /// This leader has committed a write, in a cluster with this many `members`.
+    pub fn on_write_committed(
+        &mut self,
+        now: Micros,
+        raft: &Raft,
+        write: LeaderWrite,
+        members: u64,
+    ) {
+        self.count_quorum(now, raft, write.since);
+        self.costs.commits += 1;
+        let minimum = &mut self.costs.minimum;
+        minimum.bytes_sent += write.bytes * members.saturating_sub(1);
+        minimum.bytes_written += write.bytes * members;
+        if self.write_rounds.add(write.since, now) {
+            minimum.syncs += others_needed(raft) + 1;
+        }
+    }
+
+    /// A request that arrived at this leader at `since` has needed a quorum.
+    fn count_quorum(&mut self, now: Micros, raft: &Raft, since: Micros) {
+        self.quiet_since = now;
+        let is_new_round = self.leader_rounds.add(since, now);
+        let others = others_needed(raft);
+        if is_new_round && others > 0 {
+            self.costs.minimum.quorum_messages += others + 1;
+        }
+    }
+
+    /// Counts the messages without which nobody would notice a dead leader in time.
+    pub fn count_idle_time(&mut self, now: Micros, raft: &Raft, settings: &Settings) {
+        let timeout = Micros(settings.tuning.election_timeout_max_us);
+        let span = settings.goals.failover.unwrap_or(timeout);
+        if raft.is_leader() && now >= self.quiet_since + span {
+            self.quiet_since += span;
+            self.costs.minimum.idle_messages += others_needed(raft);
+        }
+    }
+
+    /// Counts the minimum for a request that ends now, and returns where its time went.
+    pub fn on_request_ended(
+        &mut self,
+        now: Micros,
+        raft: &Raft,
+        reads: Reads,
+        ended: &Ended,
+    ) -> Timeline {
+        let Progress { since, left_at, confirmed } = ended.progress;
+        let agreement = confirmed.or_else(|| self.commit_of(ended.index?));
+        let is_free = ended.is_read && raft.is_leader() && reads == Reads::Lease;
+        if agreement.is_some() {
+            if !raft.is_leader() {
+                self.count_follower_round(now, ended);
+            } else if ended.is_read && !is_free {
+                // A leader has counted its writes at their commit.
+                self.count_quorum(now, raft, since);
+            }
+        }
+
+        // Without an agreement, the request has waited in vain until now.
+        let cluster = if raft.is_leader() { Awaited::Quorum } else { Awaited::Leader };
+        let Agreement { at: agreed_at, mut awaited, requests } =
+            agreement.unwrap_or(Agreement { at: now, awaited: cluster, requests: 1 });
+        let left_at = left_at.unwrap_or(agreed_at).min(agreed_at);
+
+        // The leader does not say what it waited for. If this member was syncing for most of that
+        // time, its disk is the likely cause.
+        let (sync_began, sync_ended) = match ended.writing_since {
+            Some(began) => (began, now),
+            None => self.last_write,
+        };
+        let on_disk = sync_ended.min(agreed_at).since(sync_began.max(left_at));
+        let was_mostly_syncing = on_disk + on_disk > agreed_at.since(left_at);
+        if awaited == cluster && !ended.is_read && was_mostly_syncing {
+            awaited = Awaited::Disk;
+        }
+
+        Timeline {
+            queue: left_at.since(since),
+            agreement: agreed_at.since(left_at),
+            awaited,
+            apply: now.since(agreed_at),
+            is_agreed: agreement.is_some(),
+            shared_by: if is_free { 0 } else { requests },
+            saw_election: self.evidence.found_at() > since || raft.trusted_leader().is_none(),
+            behind: self.heavy_write_during(ended),
+        }
+    }
+
+    /// The commit that had the entry at `index`.
+    fn commit_of(&self, index: Index) -> Option<Agreement> {
+        let position = self.commits.partition_point(|(through, _)| *through < index);
+        self.commits.get(position).map(|(_, agreement)| *agreement)
+    }
+
+    /// A follower needs one message to the leader, and for a read also the answer. The commit of a
+    /// write can travel with an append.
+    fn count_follower_round(&mut self, now: Micros, ended: &Ended) {
+        let since = ended.progress.since;
+        if self.follower_rounds.add(since, now) {
+            self.costs.minimum.follower_messages += 1;
+        }
+        if ended.is_read && self.read_rounds.add(since, now) {
+            self.costs.minimum.follower_messages += 1;
+        }
+    }
+
+    /// Another request's heavy write that was applied while this one waited.
+    fn heavy_write_during(&self, ended: &Ended) -> Option<Arc<Heavy>> {
+        let (applied_at, heavy) = self.heavy.as_ref()?;
+        let is_other = Some(heavy.index) != ended.index;
+        (is_other && *applied_at > ended.progress.since).then(|| heavy.clone())
+    }
+}

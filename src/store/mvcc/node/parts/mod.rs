@@ -1,0 +1,26 @@
+//! The parts of a member. Each owns one piece of its state, and keeps the rules about that piece.
+//! None of them sends a message, changes the core or starts a job: the node does that.
+
+mod applier;
+mod confirmations;
+mod leadership;
+mod lease_timers;
+mod log_writer;
+mod measures;
+mod outbox;
+mod proposals;
+mod requests;
+mod saver;
+mod transfers;
+
+pub use applier::Applier;
+pub use confirmations::{Confirmed, LeaderWork};
+pub use leadership::{Handover, Leadership};
+pub use lease_timers::Timer;
+pub use log_writer::{Held, Lateness, LogWriter};
+pub use measures::{Ended, Measures};
+pub use outbox::Outbox;
+pub use proposals::Proposal;
+pub use requests::{Dispatch, Requests, Work};
+pub use saver::Saver;
+pub use transfers::Transfers;

@@ -1,0 +1,86 @@
+//! Collects the actions of one turn, and numbers the messages.
+
+use laconic_raft::{Member, Micros};
+use laconic_records::{Fact, Record, numbers_before};
+
+use crate::command::Origin;
+use crate::node::action::Action;
+use crate::state::RANKS;
+
+/// The place among the actions where the receipt of a message will be recorded.
+#[must_use]
+pub struct ReceiptSlot(usize);
+
+/// The actions that the caller has not got yet.
+#[derive(Debug)]
+pub struct Outbox {
+    me: Member,
+    actions: Vec<Action>,
+    /// The number of the last message sent.
+    last_number: u64,
+    /// Whether this turn has a record already. Readers of records expect each step to begin with
+    /// its reason.
+    has_begun_step: bool,
+    /// When this member last told each other one that it is alive.
+    alive_sent_at: [Micros; RANKS],
+}
+
+impl Outbox {
+    pub fn new(origin: Origin) -> Outbox {
+        Outbox {
+            me: origin.member,
+            actions: Vec::new(),
+            last_number: numbers_before(origin.incarnation),
+            has_begun_step: false,
+            alive_sent_at: [Micros(0); RANKS],
+        }
+    }
+
+    pub fn push(&mut self, action: Action) {
+        self.actions.push(action);
+    }
+
+    /// Ends the turn, and returns its actions.
+    pub fn take_actions(&mut self) -> Vec<Action> {
+        self.has_begun_step = false;
+        std::mem::take(&mut self.actions)
+    }
+
+    /// The number for a new message.
+    pub const fn next_number(&mut self) -> u64 {
+        self.last_number += 1;
+        self.last_number
+    }
+
+    pub fn record(&mut self, now: Micros, fact: Fact) {
+        // Nothing has arrived, so a timer is the reason.
+        if !self.has_begun_step && !fact.begins_step() {
+            self.push(self.record_of(now, Fact::Woken));
+        }
+        self.has_begun_step = true;
+        self.push(self.record_of(now, fact));
+    }
+
+    /// Begins the handling of a message. Its receipt must be recorded before its effects, but only
+    /// they decide whether it was accepted.
+    pub fn reserve_receipt(&mut self) -> ReceiptSlot {
+        self.has_begun_step = true;
+        ReceiptSlot(self.actions.len())
+    }
+
+    pub fn record_receipt(&mut self, slot: ReceiptSlot, now: Micros, fact: Fact) {
+        self.actions.insert(slot.0, self.record_of(now, fact));
+    }
+
+    const fn record_of(&self, at: Micros, fact: Fact) -> Action {
+        Action::Record(Record { at, source: self.me, fact })
+    }
+
+    pub const fn alive_sent_at(&self, to: Member) -> Micros {
+        self.alive_sent_at[to.rank()]
+    }
+
+    pub const fn on_alive_sent(&mut self, now: Micros, to: Member) {
+        self.alive_sent_at[to.rank()] = now;
+    }
+}

@@ -1,0 +1,157 @@
+//! The writes at a leader, from their arrival to their commit. They wait in a queue until the log
+//! has room, and until their batch leaves (rule R59).
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use laconic_raft::{Index, Member, Micros, Tuning};
+use prost::Message;
+
+use crate::command::{CommandSummary, Origin, RequestId};
+use crate::control::Batching;
+use crate::measure::LeaderWrite;
+
+/// A command that is not in the log yet.
+#[derive(Debug)]
+pub struct Proposal {
+    pub command: Arc<[u8]>,
+    /// Where its client waits, and the request's number there.
+    pub origin: Origin,
+    pub request: RequestId,
+    /// The lease that it revokes, if any.
+    pub revokes: Option<i64>,
+    /// Whether a member announces its name and URLs. Members that start together all do that at
+    /// once, which says nothing about the load.
+    pub is_announcement: bool,
+    /// When it arrived at the leader.
+    pub since: Micros,
+    /// When it is dropped, because its client has timed out.
+    pub until: Micros,
+}
+
+impl Proposal {
+    /// A command that has arrived from the member `from`, and may wait `until` then.
+    pub fn new(now: Micros, from: Member, command: Arc<[u8]>, until: Micros) -> Proposal {
+        // A command that cannot be decoded is still proposed. Applying it raises the alarm.
+        let summary = CommandSummary::decode(&*command).unwrap_or_default();
+        Proposal {
+            command,
+            origin: Origin { member: from, incarnation: summary.incarnation },
+            request: summary.request,
+            revokes: summary.revokes,
+            is_announcement: summary.updates_member.is_some(),
+            since: now,
+            until,
+        }
+    }
+}
+
+/// The writes that a leader has not committed yet.
+#[derive(Debug, Default)]
+pub struct Proposals {
+    queue: VecDeque<Proposal>,
+    /// The writes in the log, by index.
+    uncommitted: VecDeque<(Index, LeaderWrite)>,
+    batching: Batching,
+    /// Whether the last recorded decision lets writes wait.
+    was_batching: bool,
+}
+
+impl Proposals {
+    pub fn is_idle(&self) -> bool {
+        self.queue.is_empty() && self.uncommitted.is_empty()
+    }
+
+    pub fn has_queued(&self) -> bool {
+        !self.queue.is_empty()
+    }
+
+    /// Whether any write is queued, or in the log after `commit`.
+    pub fn has_write_in_flight(&self, commit: Index) -> bool {
+        self.has_queued() || self.uncommitted.back().is_some_and(|(index, _)| *index > commit)
+    }
+
+    pub fn push(&mut self, proposal: Proposal) {
+        self.queue.push_back(proposal);
+    }
+
+    pub fn pop(&mut self) -> Option<Proposal> {
+        self.queue.pop_front()
+    }
+
+    /// Drops the queued writes whose clients have timed out.
+    pub fn drop_expired(&mut self, now: Micros) {
+        self.queue.retain(|proposal| now < proposal.until);
+    }
+
+    /// Takes the writes of `origin` out of the queue whose clients have left. Returns their IDs.
+    pub fn withdraw(
+        &mut self,
+        origin: Origin,
+        has_left: impl Fn(RequestId) -> bool,
+    ) -> Vec<RequestId> {
+        let is_abandoned = |queued: &Proposal| queued.origin == origin && has_left(queued.request);
+        // A client can leave at any moment, so each write is tested only once.
+        let mut withdrawn = Vec::new();
+        self.queue.retain(|queued| {
+            if is_abandoned(queued) {
+                withdrawn.push(queued.request);
+                return false;
+            }
+            true
+        });
+        withdrawn
+    }
+
+    /// A write is in the log at `index` now.
+    pub fn on_appended(&mut self, index: Index, write: LeaderWrite) {
+        let is_last = self.uncommitted.back().is_none_or(|(last, _)| *last < index);
+        assert!(is_last, "a leader overwrites its own entry at {index}");
+        self.uncommitted.push_back((index, write));
+    }
+
+    /// Takes the next write that is committed, now that the commit index is `commit`.
+    pub fn pop_committed(&mut self, commit: Index) -> Option<LeaderWrite> {
+        let (index, write) = *self.uncommitted.front()?;
+        if index > commit {
+            return None;
+        }
+        self.uncommitted.pop_front();
+        Some(write)
+    }
+
+    /// A client's write has arrived. It `overlaps` if another is in flight, and may wait for others
+    /// for the time `allowed`.
+    pub fn on_client_write(&mut self, now: Micros, overlaps: bool, allowed: Micros) {
+        self.batching.on_write(now, overlaps, allowed);
+    }
+
+    /// When the queued writes stop waiting for others; `None` if they do not wait.
+    pub fn batch_due_at(&self) -> Option<Micros> {
+        self.batching.due_at()
+    }
+
+    /// Whether the queued writes should wait for more. A full batch does not.
+    pub fn waits_for_more(&self, now: Micros, tuning: &Tuning) -> bool {
+        let may_wait = self.batch_due_at().is_some_and(|due_at| now < due_at);
+        may_wait && !self.fills_a_batch(tuning)
+    }
+
+    fn fills_a_batch(&self, tuning: &Tuning) -> bool {
+        let bytes: usize = self.queue.iter().map(|proposal| proposal.command.len()).sum();
+        self.queue.len() as u64 >= tuning.batch_most_entries
+            || bytes as u64 >= tuning.batch_most_bytes
+    }
+
+    /// Ends the wait of the queued writes. If batching has been turned on or off since the last
+    /// call, returns whether it is on.
+    pub fn close_batch(&mut self, now: Micros) -> Option<bool> {
+        self.batching.close(now);
+        let is_on = self.batching.is_on();
+        if is_on == self.was_batching {
+            return None;
+        }
+        self.was_batching = is_on;
+        Some(is_on)
+    }
+}

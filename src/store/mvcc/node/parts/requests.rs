@@ -1,0 +1,302 @@
+//! The requests of this member's own clients, from their arrival to their answer.
+//!
+//! A request is *unsent* until a leader is known. Then it is *sent*: passed to that leader, which
+//! may be this member. A write ends when its entry is applied. A read is *confirmed* by the
+//! leader's answer, and ends when the index in that answer is applied. Each can time out instead.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use laconic_raft::{Index, Micros, Term};
+
+use crate::api::Request;
+use crate::command::RequestId;
+use crate::frame::{Answer, Ask, Query, ReadResult};
+use crate::measure::{Agreement, Awaited, Progress};
+use crate::node::settings::Settings;
+
+/// The most requests that may wait, and the most bytes of their writes.
+const MAX_PENDING: usize = 10_000;
+const MAX_PENDING_BYTES: usize = 64 << 20;
+
+/// What a client asks for.
+#[derive(Debug)]
+pub enum Work {
+    /// A write, as its encoded command.
+    Write(Arc<[u8]>),
+    /// A linearizable read. If its keys are known, a preview may answer it (rule R64).
+    Read(Option<Arc<Request>>),
+    /// A question that only the leader can answer.
+    Query(Query),
+}
+
+impl Work {
+    pub const fn is_write(&self) -> bool {
+        matches!(self, Work::Write(_))
+    }
+
+    /// Whether `ask` asks the leader for what this work needs.
+    fn is_asked_by(&self, ask: &Ask) -> bool {
+        match self {
+            Work::Write(_) => false,
+            Work::Read(_) => ask.query.is_none(),
+            Work::Query(query) => ask.query == Some(*query),
+        }
+    }
+}
+
+#[derive(Debug)]
+struct Pending {
+    work: Work,
+    /// The term of the leader that it was passed to; `None` while it is unsent.
+    sent_in: Option<Term>,
+    progress: Progress,
+}
+
+impl Pending {
+    const fn is_confirmed(&self) -> bool {
+        self.progress.confirmed.is_some()
+    }
+}
+
+/// Where the unsent requests go now.
+pub struct Dispatch {
+    pub now: Micros,
+    /// The leader's term.
+    pub term: Term,
+    /// Whether this member is that leader.
+    pub is_local: bool,
+    /// Whether plain reads stay unsent, to share a later confirmation.
+    pub holds_reads: bool,
+    /// This member's incarnation.
+    pub incarnation: u32,
+}
+
+/// What the leader must get.
+#[derive(Default)]
+pub struct Outgoing {
+    pub commands: Vec<Arc<[u8]>>,
+    pub asks: Vec<Ask>,
+}
+
+/// The requests that wait at this member.
+#[derive(Debug, Default)]
+pub struct Requests {
+    last_id: RequestId,
+    /// IDs grow, so the first is the oldest.
+    pending: BTreeMap<RequestId, Pending>,
+    /// The size of the pending writes.
+    write_bytes: usize,
+    /// The requests to send. Some may have ended meanwhile.
+    unsent: Vec<RequestId>,
+    /// The confirmed reads, by the index that must be applied first. Some may have timed out.
+    confirmed: BTreeMap<(Index, RequestId), ReadResult>,
+    /// The newest plain read that was sent, and when.
+    last_read: Option<(RequestId, Micros)>,
+    /// When the unconfirmed reads were last repeated.
+    repeated_at: Micros,
+}
+
+impl Requests {
+    /// The ID that the next request gets.
+    pub const fn next_id(&self) -> RequestId {
+        self.last_id + 1
+    }
+
+    /// Adds a request, also beyond the limits. Check [`Requests::is_overloaded`] afterwards.
+    pub fn add(&mut self, now: Micros, work: Work) -> RequestId {
+        self.last_id += 1;
+        if let Work::Write(command) = &work {
+            self.write_bytes += command.len();
+        }
+        let pending = Pending { work, sent_in: None, progress: Progress::new(now) };
+        self.pending.insert(self.last_id, pending);
+        self.unsent.push(self.last_id);
+        self.last_id
+    }
+
+    /// Ends a request. Returns `None` if it has ended before, as after a timeout.
+    pub fn remove(&mut self, id: RequestId) -> Option<(Work, Progress)> {
+        let Pending { work, progress, .. } = self.pending.remove(&id)?;
+        if let Work::Write(command) = &work {
+            self.write_bytes -= command.len();
+        }
+        Some((work, progress))
+    }
+
+    pub fn is_overloaded(&self) -> bool {
+        self.pending.len() > MAX_PENDING || self.write_bytes > MAX_PENDING_BYTES
+    }
+
+    pub fn is_pending(&self, id: RequestId) -> bool {
+        self.pending.contains_key(&id)
+    }
+
+    /// The request that has waited longest, and when it arrived.
+    pub fn oldest(&self) -> Option<(RequestId, Micros)> {
+        let (id, pending) = self.pending.first_key_value()?;
+        Some((*id, pending.progress.since))
+    }
+
+    pub fn unsent(&self) -> impl Iterator<Item = RequestId> {
+        self.unsent.iter().copied()
+    }
+
+    /// Keeps the list of unsent requests from growing while there is no leader to send them to.
+    pub fn prune_unsent(&mut self) {
+        self.unsent.retain(|id| self.pending.contains_key(id));
+    }
+
+    /// Marks the unsent requests as sent, and returns what the leader must get for them.
+    pub fn dispatch(&mut self, to: &Dispatch) -> Outgoing {
+        let mut outgoing = Outgoing::default();
+        let mut newest_read = None;
+        let ask = |request, query| Ask { incarnation: to.incarnation, request, query };
+        for id in std::mem::take(&mut self.unsent) {
+            let Some(pending) = self.pending.get_mut(&id) else { continue };
+            if to.holds_reads && matches!(pending.work, Work::Read(_)) {
+                self.unsent.push(id);
+                continue;
+            }
+            assert!(pending.sent_in.is_none(), "request {id} is sent twice");
+            pending.sent_in = Some(to.term);
+            // A leader's own write stays in its queue until it is proposed.
+            let stays_queued = to.is_local && pending.work.is_write();
+            pending.progress.left_at = if stays_queued { None } else { Some(to.now) };
+            match &pending.work {
+                Work::Write(command) => outgoing.commands.push(command.clone()),
+                Work::Read(_) => newest_read = newest_read.max(Some(id)),
+                Work::Query(query) => outgoing.asks.push(ask(id, Some(*query))),
+            }
+        }
+        // The answer to the newest plain read serves all earlier ones.
+        if let Some(id) = newest_read {
+            self.last_read = Some((id, to.now));
+            outgoing.asks.push(ask(id, None));
+        }
+        outgoing
+    }
+
+    /// When the plain read was sent whose confirmation is awaited, if there is one.
+    pub fn awaits_confirmation_since(&self) -> Option<Micros> {
+        let (id, sent_at) = self.last_read?;
+        let read = self.pending.get(&id)?;
+        let is_awaited = read.sent_in.is_some() && !read.is_confirmed();
+        is_awaited.then_some(sent_at)
+    }
+
+    /// This member leads, and has appended the write `id` to its log.
+    pub fn on_proposed(&mut self, now: Micros, id: RequestId) {
+        if let Some(pending) = self.pending.get_mut(&id) {
+            pending.progress.left_at = Some(now);
+        }
+    }
+
+    /// Confirms the reads that the leader's `answer` serves. It was waiting for `awaited`.
+    pub fn on_answer(&mut self, now: Micros, answer: &Answer, awaited: Awaited) {
+        let ask = &answer.ask;
+        let result = answer.result();
+        let needed_index = match result {
+            // A renewal returns nothing of the state, so a slow apply here must not delay it.
+            ReadResult::Renewed { .. } => 0,
+            _ => answer.index,
+        };
+        // Earlier plain reads arrived before this one was sent, so its index is recent enough for
+        // them too (rule R48). A query has its own answer.
+        let first = if ask.query.is_some() { ask.request } else { 0 };
+        let mut served = Vec::from_iter(self.pending.range_mut(first..=ask.request));
+        served.retain(|(_, pending)| pending.work.is_asked_by(ask) && !pending.is_confirmed());
+        let agreement = Agreement { at: now, awaited, requests: served.len() as u32 };
+        for (id, pending) in served {
+            pending.progress.confirmed = Some(agreement);
+            self.confirmed.insert((needed_index, *id), result);
+        }
+    }
+
+    /// Whether a confirmed read waits for entries to be applied.
+    pub fn has_confirmed_reads(&self) -> bool {
+        !self.confirmed.is_empty()
+    }
+
+    /// Takes the next confirmed read for which the state at `applied` is recent enough.
+    pub fn pop_ready_read(&mut self, applied: Index) -> Option<(RequestId, ReadResult)> {
+        let first = self.confirmed.first_entry()?;
+        let (needed_index, id) = *first.key();
+        if needed_index > applied {
+            return None;
+        }
+        Some((id, first.remove()))
+    }
+
+    /// Takes the confirmed reads of keys that need no entry after `index`, and for which `answer`
+    /// has something.
+    pub fn take_reads_of_keys<T>(
+        &mut self,
+        index: Index,
+        answer: impl Fn(&Request) -> Option<T>,
+    ) -> Vec<(RequestId, T)> {
+        let mut answered = Vec::new();
+        for (&(needed_index, id), _) in self.confirmed.range(..=(index, RequestId::MAX)) {
+            if let Some(Pending { work: Work::Read(Some(keys)), .. }) = self.pending.get(&id)
+                && let Some(found) = answer(keys)
+            {
+                answered.push((needed_index, id, found));
+            }
+        }
+        for (needed_index, id, _) in &answered {
+            self.confirmed.remove(&(*needed_index, *id));
+        }
+        answered.into_iter().map(|(_, id, found)| (id, found)).collect()
+    }
+
+    /// Keeps the list of confirmed reads from growing while nothing is applied.
+    pub fn prune_confirmed(&mut self) {
+        self.confirmed.retain(|(_, id), _| self.pending.contains_key(id));
+    }
+
+    /// Sends the unconfirmed reads and queries again, which is always safe.
+    pub fn repeat_reads(&mut self, now: Micros) {
+        self.repeated_at = now;
+        self.repeat(|pending, _| !pending.work.is_write() && !pending.is_confirmed());
+    }
+
+    /// Sends the writes again that went to a leader before `applied_term`. All committed entries of
+    /// those terms are applied, so these writes can never take effect (rule R49).
+    pub fn repeat_lost_writes(&mut self, applied_term: Term) {
+        self.repeat(|pending, sent_in| pending.work.is_write() && sent_in < applied_term);
+    }
+
+    fn repeat(&mut self, is_lost: impl Fn(&Pending, Term) -> bool) {
+        for (id, pending) in &mut self.pending {
+            if pending.sent_in.is_some_and(|term| is_lost(pending, term)) {
+                pending.sent_in = None;
+                self.unsent.push(*id);
+            }
+        }
+    }
+
+    /// The writes that a leader may have got.
+    pub fn sent_writes(&self) -> Vec<RequestId> {
+        let is_sent_write =
+            |pending: &Pending| pending.work.is_write() && pending.sent_in.is_some();
+        self.pending
+            .iter()
+            .filter(|(_, pending)| is_sent_write(pending))
+            .map(|(id, _)| *id)
+            .collect()
+    }
+
+    /// When the oldest request times out, or is so slow that the leader may be gone.
+    pub fn deadline(&self, settings: &Settings) -> Micros {
+        let Some((_, since)) = self.oldest() else { return Micros::NEVER };
+        let repeat_at = since.max(self.repeated_at) + settings.patience();
+        repeat_at.min(since + settings.request_timeout)
+    }
+
+    /// Checks what must hold between two turns, in constant time.
+    pub fn assert_consistent(&self) {
+        assert!(!self.is_overloaded(), "more requests wait than the limits allow");
+        let has_leaked = self.pending.is_empty() && self.write_bytes > 0;
+        assert!(!has_leaked, "an ended write still counts towards the limit");
+    }
+}

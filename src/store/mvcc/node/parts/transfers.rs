@@ -1,0 +1,40 @@
+//! The snapshots that are on their way to followers. A transfer can outlast the term in which it
+//! began, so this is not a part of the leadership.
+
+use laconic_raft::{Member, MemberSet, Micros};
+
+/// The transfers of snapshots to followers.
+#[derive(Debug)]
+pub struct Transfers {
+    receivers: MemberSet,
+    /// No transfer begins before this time. Otherwise one that keeps failing would take all of the
+    /// leader's time, and so would one whose follower has not answered yet.
+    paused_until: Micros,
+}
+
+impl Transfers {
+    pub const fn new(now: Micros) -> Transfers {
+        Transfers { receivers: MemberSet::EMPTY, paused_until: now }
+    }
+
+    /// The followers to which a snapshot is on its way.
+    pub const fn receivers(&self) -> MemberSet {
+        self.receivers
+    }
+
+    pub const fn paused_until(&self) -> Micros {
+        self.paused_until
+    }
+
+    pub fn begin(&mut self, to: Member) {
+        assert!(!self.receivers.contains(to), "a follower gets two snapshots at once");
+        self.receivers.insert(to);
+    }
+
+    /// The transfer to a follower has ended, with or without success.
+    pub fn end(&mut self, to: Member, pause_until: Micros) {
+        assert!(self.receivers.contains(to), "only a transfer that has begun can end");
+        self.receivers.remove(to);
+        self.paused_until = pause_until;
+    }
+}

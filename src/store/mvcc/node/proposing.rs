@@ -1,0 +1,110 @@
+//! A leader's work on writes: it queues them, appends them to its log, and tells the followers when
+//! they are committed.
+
+use std::sync::Arc;
+
+use laconic_raft::{Handled, Index, Input, Member};
+use laconic_records::Fact;
+
+use super::Node;
+use super::names::{client_address, request_number};
+use super::parts::Proposal;
+use crate::measure::LeaderWrite;
+
+/// The most entries that may be appended and not yet applied.
+const MAX_UNAPPLIED: Index = 5_000;
+
+impl Node {
+    /// Queues the writes of the clients of `from`, which may be this member.
+    pub(super) fn enqueue(&mut self, from: Member, commands: Vec<Arc<[u8]>>) {
+        assert!(self.raft.is_leader(), "a follower queues writes");
+        let until = self.now + self.settings.request_timeout;
+        let proposals = &mut self.leadership.proposals;
+        for command in commands {
+            let proposal = Proposal::new(self.now, from, command, until);
+            if !proposal.is_announcement {
+                let overlaps = proposals.has_write_in_flight(self.raft.commit());
+                if overlaps {
+                    self.measures.on_overlap();
+                }
+                proposals.on_client_write(self.now, overlaps, self.settings.goals.batch_wait);
+            }
+            proposals.push(proposal);
+        }
+    }
+
+    /// Appends the queued writes to the log, as far as that is possible now.
+    pub(super) fn propose(&mut self) {
+        if self.leadership.proposals.waits_for_more(self.now, &self.settings.tuning) {
+            return;
+        }
+        if let Some(is_on) = self.leadership.proposals.close_batch(self.now) {
+            self.on_batching_changed(is_on);
+        }
+        while self.leadership.proposals.has_queued() && self.can_append() {
+            let proposal = self.leadership.proposals.pop().expect("a write is queued");
+            self.append(proposal);
+        }
+        if self.leadership.proposals.has_queued() {
+            self.leadership.proposals.drop_expired(self.now);
+            // The core may lack a sign of its quorum, and asks for one only if a client waits.
+            self.step(Input::LeaderWanted);
+        }
+    }
+
+    fn can_append(&self) -> bool {
+        // A successor needs the whole log, so that must stop growing.
+        let is_handing_over = self.leadership.handover.is_some();
+        !is_handing_over && self.raft.accepts_proposals(self.now) && self.has_room()
+    }
+
+    /// Whether the entries that are not yet synced and applied leave room for another (rule R54).
+    fn has_room(&self) -> bool {
+        let log = self.raft.log();
+        let applied = self.state.index;
+        let done = self.raft.synced_through().map_or(applied, |synced| synced.min(applied));
+        let has_few_entries = log.last_index() < applied + MAX_UNAPPLIED;
+        let has_few_bytes =
+            log.encoded_bytes(done + 1, log.last_index()) < self.settings.backlog_bytes;
+        has_few_entries && has_few_bytes
+    }
+
+    fn append(&mut self, proposal: Proposal) {
+        let Proposal { command, origin, request, revokes, since, .. } = proposal;
+        let write = LeaderWrite { origin: origin.member, since, bytes: command.len() as u64 };
+        // The entry names its request, so the core's ticket is not needed.
+        let handled = self.step(Input::Propose { ticket: 0, command });
+        let Some(Handled::Put(index)) = handled else { return };
+        self.record(Fact::Taken {
+            client: client_address(origin.member),
+            request: request_number(origin, request),
+            index,
+            term: self.raft.term(),
+        });
+        self.leadership.proposals.on_appended(index, write);
+        if origin == self.origin {
+            self.requests.on_proposed(self.now, request);
+        }
+        if let Some(lease) = revokes {
+            self.leadership.leases.on_revocation_proposed(lease, index);
+        }
+    }
+
+    /// Sends new commits to the followers. One whose client waits gets them at once. The others get
+    /// at most one notice an interval, so in a burst the next append usually replaces it.
+    pub(super) fn send_notices(&mut self) {
+        let now = self.now;
+        while let Some(write) = self.leadership.proposals.pop_committed(self.raft.commit()) {
+            self.leadership.notices.hurry(now, write.origin);
+            let members = self.state.members.current().count() as u64;
+            self.measures.on_write_committed(now, &self.raft, write, members);
+        }
+        for follower in self.raft.lacks_commit().iter() {
+            if now >= self.leadership.notices.due_at(follower) {
+                self.leadership.notices.on_sent(follower, now + self.settings.notice_interval);
+                self.drive(|raft, out| raft.send_commit(now, follower, out));
+                self.time_spare_follower(follower);
+            }
+        }
+    }
+}

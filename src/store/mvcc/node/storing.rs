@@ -1,0 +1,176 @@
+//! Decides when a member writes its log, and what it does while the disk is slow (rules R34, R47
+//! and R54).
+
+use laconic_raft::message::AppendReply;
+use laconic_raft::{Member, MemberSet, Message, Micros};
+use laconic_records::Fact;
+use laconic_wal::Written;
+
+use super::Node;
+use super::action::Action;
+use super::parts::{Held, Lateness};
+use crate::disk::WriteJob;
+use crate::frame::Body;
+use crate::state::RANKS;
+
+/// A follower delays no sync of this many bytes, because its next acknowledgement would be slow.
+const MAX_DELAYED_BYTES: u64 = 1 << 20;
+
+impl Node {
+    /// Sends a message of the core, or holds it until the state that it reveals is synced.
+    pub(super) fn send_when_safe(&mut self, to: Member, message: Message) {
+        if self.writer.is_safe(&self.raft, &message) {
+            self.send(to, Body::Raft(message));
+        } else {
+            self.writer.hold(to, message, self.now + self.settings.longest_silence());
+        }
+    }
+
+    fn send_released(&mut self, released: Vec<Held>) {
+        for held in released {
+            self.send(held.to, Body::Raft(held.message));
+        }
+    }
+
+    /// Starts a write if something needs it.
+    pub(super) fn sync(&mut self) {
+        if self.writer.has_late_message(self.now) {
+            self.give_sign_of_life();
+        }
+        if self.writer.in_progress().is_some() {
+            return;
+        }
+        if self.raft.is_stored() {
+            self.writer.end_delay();
+            let released = self.writer.release_all();
+            self.send_released(released);
+            return;
+        }
+        if self.must_apply_first() {
+            // The end of the apply job brings the next turn, so no timer is needed.
+            self.writer.end_delay();
+            return;
+        }
+        if self.may_delay_sync() {
+            let until = self.writer.delay(self.now);
+            if self.now < until {
+                return;
+            }
+        }
+        if let Some(unstored) = self.raft.take_unstored() {
+            let snapshot = self.writer.begin_write(self.now, &unstored);
+            let job = WriteJob { snapshot, unstored, incarnations: self.raft.lives().clone() };
+            self.outbox.push(Action::Write(Box::new(job)));
+        }
+    }
+
+    /// Whether a follower has too much to apply. It then syncs and acknowledges no more entries,
+    /// and the leader's window stops them (rule R52).
+    fn must_apply_first(&self) -> bool {
+        let unapplied = self.raft.log().encoded_bytes(self.state.index + 1, self.raft.commit());
+        let has_backlog = unapplied > self.settings.backlog_bytes;
+        // A new term or vote must never wait, or an election would.
+        let has_only_entries_to_sync = self.raft.synced_through().is_some();
+        has_backlog && has_only_entries_to_sync && self.is_unhurried_follower()
+    }
+
+    /// Whether nothing waits for the unsynced entries. A follower outside the quorum then saves
+    /// syncs, by letting several entries share one.
+    fn may_delay_sync(&self) -> bool {
+        let is_awaited = self.writer.has_held_messages() || self.saver.is_waiting_for_sync();
+        if is_awaited || !self.is_unhurried_follower() {
+            return false;
+        }
+        let Some(synced) = self.raft.synced_through() else { return false };
+        let log = self.raft.log();
+        log.encoded_bytes(synced + 1, log.last_index()) < MAX_DELAYED_BYTES
+    }
+
+    /// Whether this member neither leads nor is about to stop.
+    fn is_unhurried_follower(&self) -> bool {
+        !self.raft.is_leader() && !self.writer.is_flushing()
+    }
+
+    /// Stops delaying syncs, because the member is about to stop. Returns whether all is synced.
+    pub fn flush(&mut self) -> bool {
+        self.writer.begin_flush();
+        self.raft.is_stored()
+    }
+
+    /// The last [`Action::Write`] is synced.
+    pub fn on_written(&mut self, now: Micros, written: Written) {
+        self.now = now;
+        let (write, released) = self.writer.end_write();
+        self.timers.on_synced(now, written.took);
+        self.measures.on_synced(now, write.since, written);
+        let bytes = written.bytes as u32;
+        self.record(Fact::Stored { entries: write.entries, bytes, took: written.took });
+        self.send_released(released);
+        self.drive(|raft, out| raft.on_stored(now, out));
+    }
+
+    /// Tells the leader that this member is alive, although its disk holds up the answers. The
+    /// leader then knows that it still has its quorum.
+    fn give_sign_of_life(&mut self) {
+        self.writer.on_sign_of_life();
+        // An acknowledgement of the synced part also confirms reads, so it is the better sign.
+        if let Some((to, reply)) = self.writer.newest_acknowledgement()
+            && reply.term == self.raft.term()
+            && let Some(synced) = self.raft.synced_through()
+        {
+            let reply = AppendReply { through: reply.through.min(synced), ..reply };
+            self.send(to, Body::Raft(Message::AppendReply(reply)));
+        } else if let Some(leader) = self.raft.leader()
+            && !self.raft.is_leader()
+        {
+            self.report_alive(leader);
+        }
+    }
+
+    /// Whether this member's disk has stalled.
+    pub fn is_stalled(&self, now: Micros) -> bool {
+        let write = self.writer.in_progress();
+        write.is_some_and(|write| now >= write.since + self.settings.stall_time())
+    }
+
+    /// When a leader takes the next step about its write in progress.
+    pub(super) fn stall_deadline(&self) -> Micros {
+        let Some(write) = self.writer.in_progress() else { return Micros::NEVER };
+        if !self.raft.is_leader() {
+            return Micros::NEVER;
+        }
+        match write.lateness {
+            Lateness::OnTime => {
+                // Round trips include the followers' syncs. If those are as slow, nothing helps.
+                let fastest = self.raft.followers().filter_map(|one| one.round_trip).min();
+                let usual = Micros(2 * fastest.unwrap_or_default().0);
+                write.since + usual.max(self.settings.tuning.resend_timeout())
+            }
+            Lateness::Overdue => write.hand_over_at.unwrap_or(Micros::NEVER),
+        }
+    }
+
+    /// A leader with an overdue write commits through its followers. If they stay ahead of its
+    /// disk, it transfers its role to one of them.
+    pub(super) fn check_own_write(&mut self) {
+        let now = self.now;
+        let Some(write) = self.writer.in_progress() else { return };
+        let is_due = now >= self.stall_deadline();
+        self.writer.on_commit(self.raft.commit(), now + self.settings.stall_time());
+        if !is_due {
+            return;
+        }
+        match write.lateness {
+            Lateness::OnTime => {
+                self.writer.on_overdue();
+                self.drive(|raft, out| raft.on_write_overdue(now, out));
+            }
+            Lateness::Overdue => {
+                // Writes pause during a transfer, so a failed one is not repeated at once.
+                let pause = self.settings.request_timeout + self.settings.stall_time();
+                self.writer.postpone_handover(now + pause);
+                self.hand_over(now, MemberSet::all(RANKS));
+            }
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! Drops old versions. A compaction can concern millions of them, so it has three steps:
+//!
+//! 1. [`Keys::compact`] only moves a number, when its entry is applied. From then on, reads of
+//!    earlier revisions fail.
+//! 2. [`Keys::release_history`] follows a second later. From then on, watchers that still need
+//!    earlier revisions are cancelled.
+//! 3. [`Keys::sweep`] frees the memory of what these two have hidden, a little after each apply
+//!    job. It does not wait for step 2 to drop the replaced versions.
+//!
+//! None of them touches a file. The next snapshot frees the disk space: see [`crate::values`].
+
+use super::{Change, Keys};
+use crate::error::Error;
+use crate::values::Revision;
+
+impl Keys {
+    /// Hides the versions that were replaced at or before `revision`.
+    ///
+    /// # Errors
+    /// If that is done already, or the revision is in the future.
+    pub fn compact(&mut self, revision: Revision) -> Result<(), Error> {
+        if revision <= self.compacted {
+            return Err(Error::Compacted);
+        }
+        self.resolve(revision)?;
+        self.compacted = revision;
+        Ok(())
+    }
+
+    /// Hides the changes before the compacted `revision`. This is separate from compaction, so that
+    /// a watcher which is only a moment behind is not cancelled.
+    pub fn release_history(&mut self, revision: Revision) {
+        assert!(revision <= self.compacted, "history is released before its compaction");
+        self.history_from = self.history_from.max(revision);
+    }
+
+    /// Whether compacted versions still count towards [`Keys::bytes`].
+    pub fn is_compacting(&self) -> bool {
+        self.next_compacted_change().is_some()
+    }
+
+    /// Whether hidden versions or changes are still in memory.
+    pub fn needs_sweep(&self) -> bool {
+        self.is_compacting() || self.has_released_change()
+    }
+
+    /// Drops up to `steps` hidden versions and changes. Small steps let writes pass in between.
+    pub fn sweep(&mut self, steps: usize) {
+        if !self.needs_sweep() {
+            return;
+        }
+        for _ in 0..steps {
+            // The history tells which versions to drop, so it must go last.
+            if let Some(change) = self.next_compacted_change() {
+                if let Some(position) = self.position_replaced_by(change) {
+                    let old = self.replaced.remove(position);
+                    self.count_dropped(&old.version);
+                }
+                self.swept += 1;
+            } else if self.has_released_change() {
+                assert!(self.swept > 0, "a change is dropped before the version that it replaced");
+                self.history.remove(0);
+                self.swept -= 1;
+            } else {
+                break;
+            }
+        }
+        self.values.next_generation();
+    }
+
+    /// The first change that is compacted, but whose old version may still be stored.
+    fn next_compacted_change(&self) -> Option<&Change> {
+        self.history.get(self.swept).filter(|change| change.revision() <= self.compacted)
+    }
+
+    fn has_released_change(&self) -> bool {
+        self.history.first().is_some_and(|change| change.revision() < self.history_from)
+    }
+
+    /// Where `replaced` has the old version of `change`. `None` if the key was new, or if an
+    /// earlier change of the same transaction has named that version too.
+    fn position_replaced_by(&self, change: &Change) -> Option<usize> {
+        let old = change.old.as_ref()?;
+        let (position, found) = self.find_replaced(old.key(), change.revision());
+        found.is_some().then_some(position)
+    }
+}

@@ -1,0 +1,236 @@
+//! The keys with all their uncompacted versions. The lists share structure, so a clone takes
+//! constant time and is not affected by later writes.
+//!
+//! This file has the lists, `reading` searches them, `writing` adds versions, and `compaction`
+//! drops them again.
+
+mod compaction;
+mod reading;
+mod writing;
+
+use std::sync::Arc;
+
+use crate::list::{List, Marked};
+use crate::values::{Generation, Revision, ValueFiles, Values, Version};
+
+/// What a version costs towards the quota besides its key and value. It covers the version's
+/// memory, and its framing in the log and in snapshots.
+pub const OVERHEAD_BYTES: u64 = 400;
+/// About what a version takes in a state file, besides its key.
+const RECORD_BYTES: u64 = 24;
+
+/// The compacted revision before the first compaction. etcd's API and our files have this number.
+pub const NEVER_COMPACTED: Revision = -1;
+
+/// Whether `key` is in a range as etcd writes it. An empty `end` means only `start`, and a zero
+/// byte means no upper end.
+pub fn in_range(key: &[u8], start: &[u8], end: &[u8]) -> bool {
+    match end {
+        [] => key == start,
+        [0] => key >= start,
+        _ => start <= key && key < end,
+    }
+}
+
+/// The change of one key. A deletion has version 0.
+#[derive(Clone, Debug)]
+pub struct Change {
+    /// The key after the change.
+    pub new: Version,
+    /// The key before the change, if it existed.
+    pub old: Option<Version>,
+}
+
+impl Change {
+    /// The revision in which it happened.
+    pub fn revision(&self) -> Revision {
+        self.new.revision()
+    }
+}
+
+/// An earlier version of a key.
+#[derive(Clone, Debug)]
+struct Replaced {
+    version: Version,
+    /// The revision that overwrote or deleted it.
+    at: Revision,
+}
+
+impl Marked for Change {
+    type Mark = ();
+
+    fn mark(&self) {}
+}
+
+/// A read of an earlier revision skips the versions that were already replaced by then.
+impl Marked for Replaced {
+    type Mark = Revision;
+
+    fn mark(&self) -> Revision {
+        self.at
+    }
+}
+
+/// The keys and their history.
+#[derive(Clone, Debug)]
+pub struct Keys {
+    /// The current versions, by key.
+    live: List<Version>,
+    /// The earlier versions, by key and revision. Reads of earlier revisions need them.
+    replaced: List<Replaced>,
+    /// The changes in the order in which they happened. Watchers need them.
+    history: List<Change>,
+    /// The current versions that have leases, by lease and key.
+    leased: List<Version>,
+    values: Values,
+
+    /// The last revision that is complete.
+    closed: Revision,
+    /// Whether the revision after `closed` has changes already.
+    is_open: bool,
+
+    compacted: Revision,
+    history_from: Revision,
+    /// For this many changes at the front of `history`, the old version has left `replaced`.
+    swept: usize,
+
+    bytes: u64,
+    state_file_bytes: u64,
+    total_dropped_bytes: u64,
+    /// The wrapping sum of the digests of `live`. A sum needs no pass over the other keys.
+    live_digest: u64,
+}
+
+/// What `version` costs towards the quota.
+fn quota_bytes(version: &Version) -> u64 {
+    version.key().len() as u64 + version.numbers().value_bytes + OVERHEAD_BYTES
+}
+
+impl Keys {
+    /// No keys, with the history before `compacted` dropped. The values will be in `files`, or
+    /// else in memory.
+    pub fn new(compacted: Revision, files: Option<&Arc<ValueFiles>>) -> Keys {
+        Keys {
+            live: List::default(),
+            replaced: List::default(),
+            history: List::default(),
+            leased: List::default(),
+            values: files.map(Values::on_disk).unwrap_or_default(),
+            // The compacted revision itself can still be watched, so its changes come next.
+            closed: (compacted - 1).max(1),
+            is_open: false,
+            compacted,
+            history_from: compacted,
+            swept: 0,
+            bytes: 0,
+            state_file_bytes: 0,
+            total_dropped_bytes: 0,
+            live_digest: 0,
+        }
+    }
+
+    /// The way to the values.
+    pub(crate) const fn values(&self) -> &Values {
+        &self.values
+    }
+
+    pub(crate) const fn values_mut(&mut self) -> &mut Values {
+        &mut self.values
+    }
+
+    /// Differs from that of an earlier clone if this state has dropped versions since. `None` if
+    /// all values are in memory.
+    pub fn generation(&self) -> Option<Generation> {
+        Some(self.values.storage()?.generation())
+    }
+
+    /// The files of the values, unless all are in memory.
+    pub fn files(&self) -> Option<&Arc<ValueFiles>> {
+        Some(self.values.storage()?.files())
+    }
+
+    /// The current revision, including the changes of a transaction in progress.
+    pub fn revision(&self) -> Revision {
+        if self.is_open { self.next_revision() } else { self.closed }
+    }
+
+    /// The revision that a write gets now.
+    pub fn next_revision(&self) -> Revision {
+        self.closed + 1
+    }
+
+    /// The oldest revision that can be read, or [`NEVER_COMPACTED`].
+    pub fn compacted(&self) -> Revision {
+        self.compacted
+    }
+
+    /// The oldest revision whose changes are kept. It follows [`Keys::compacted`] with a delay.
+    pub fn history_from(&self) -> Revision {
+        self.history_from
+    }
+
+    /// The size of all stored versions, for the quota.
+    pub fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    /// About what the stored versions take in a state file, which has no values.
+    pub(crate) const fn state_file_bytes(&self) -> u64 {
+        self.state_file_bytes
+    }
+
+    /// The size of all versions that this state and its ancestors have dropped. It only grows.
+    pub(crate) const fn total_dropped_bytes(&self) -> u64 {
+        self.total_dropped_bytes
+    }
+
+    /// The number of live keys.
+    pub fn count(&self) -> usize {
+        self.live.len()
+    }
+
+    /// The length of the history.
+    pub(crate) const fn changes(&self) -> usize {
+        self.history.len()
+    }
+
+    /// A hash of the revision and all live keys.
+    pub fn digest(&self) -> u64 {
+        self.live_digest.wrapping_add(self.closed as u64)
+    }
+
+    /// Where `replaced` has, or would have, the version of `key` that `revision` has replaced.
+    /// Also that version.
+    fn find_replaced(&self, key: &[u8], revision: Revision) -> (usize, Option<&Version>) {
+        let wanted = (key, revision);
+        let (position, next) = self.replaced.search(|old| (old.version.key(), old.at) < wanted);
+        let found = next.filter(|old| (old.version.key(), old.at) == wanted);
+        (position, found.map(|old| &old.version))
+    }
+
+    /// Counts a version that is now stored.
+    fn count_added(&mut self, version: &Version) {
+        self.bytes += quota_bytes(version);
+        self.state_file_bytes += version.key().len() as u64 + RECORD_BYTES;
+    }
+
+    /// Counts a version that is no longer stored.
+    fn count_dropped(&mut self, version: &Version) {
+        let bytes = quota_bytes(version);
+        assert!(bytes <= self.bytes, "a version is dropped twice");
+        self.bytes -= bytes;
+        self.state_file_bytes -= version.key().len() as u64 + RECORD_BYTES;
+        self.total_dropped_bytes += bytes;
+    }
+
+    /// Checks what must hold between two entries, in constant time.
+    pub(crate) fn assert_consistent(&self) {
+        assert!(!self.is_open, "an entry has left its revision open");
+        assert!(self.compacted <= self.closed, "a future revision is compacted");
+        assert!(self.history_from <= self.compacted, "history is dropped before its compaction");
+        assert!(self.swept <= self.history.len(), "the sweep has passed the end of the history");
+        assert!(self.leased.len() <= self.live.len(), "a deleted key is still on its lease");
+        let is_empty = self.live.is_empty() && self.replaced.is_empty();
+        assert_eq!(is_empty, self.bytes == 0, "the size does not match the stored versions");
+    }
+}

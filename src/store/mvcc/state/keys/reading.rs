@@ -1,0 +1,188 @@
+//! Finds keys, as they are now or as they were at an earlier revision.
+
+use std::io;
+use std::ops::Range;
+
+use super::{Change, Keys, in_range, quota_bytes};
+use crate::api::{Bytes, KeyValue};
+use crate::error::{Error, Fatal};
+use crate::list::{List, Marked};
+use crate::values::{Revision, Version};
+
+/// The positions in `list` of the keys in a range ([`in_range`]).
+fn span<T: Marked>(list: &List<T>, key: fn(&T) -> &[u8], start: &[u8], end: &[u8]) -> Range<usize> {
+    let (first, _) = list.search(|item| key(item) < start);
+    let (last, _) = list.search(|item| key(item) < start || in_range(key(item), start, end));
+    first..last
+}
+
+impl Keys {
+    /// The current version of `key`.
+    pub fn get(&self, key: &[u8]) -> Option<&Version> {
+        let (_, next) = self.live.search(|version| version.key() < key);
+        next.filter(|version| version.key() == key)
+    }
+
+    /// One of this state's versions with its value, for a client.
+    ///
+    /// # Errors
+    /// If the value is damaged, or the disk fails. Only this client's request fails.
+    pub fn load(&self, version: &Version) -> Result<KeyValue, Error> {
+        let value = self.values.read(version).map_err(|_| Error::Unreadable)?;
+        Ok(version.with_value(value))
+    }
+
+    /// A value on which the effect of a write depends.
+    ///
+    /// # Errors
+    /// If it is damaged, or the disk fails. The other members can read it and apply the write, so
+    /// this one cannot go on (rule R61).
+    pub(crate) fn required_value(&self, version: &Version) -> Result<Bytes, Fatal> {
+        self.values.read(version).map_err(|error| Fatal::UnreadableValue(error.to_string()))
+    }
+
+    /// The keys attached to `lease`, in order, from `start` on.
+    pub fn of_lease(&self, lease: i64, start: &[u8]) -> impl Iterator<Item = &[u8]> + use<'_> {
+        let (first, _) = self.leased.search(|other| (other.lease(), other.key()) < (lease, start));
+        let own = self.leased.iter_from(first).take_while(move |version| version.lease() == lease);
+        own.map(Version::key)
+    }
+
+    /// The revision that a request for `asked` reads. Zero or less means the current one.
+    ///
+    /// # Errors
+    /// If it is compacted or in the future.
+    pub fn resolve(&self, asked: Revision) -> Result<Revision, Error> {
+        if asked <= 0 {
+            Ok(self.revision())
+        } else if asked > self.revision() {
+            Err(Error::FutureRevision)
+        } else if asked < self.compacted {
+            Err(Error::Compacted)
+        } else {
+            Ok(asked)
+        }
+    }
+
+    /// The keys in a range ([`in_range`]) as they were at `revision`, in order.
+    pub fn range<'a>(
+        &'a self,
+        start: &[u8],
+        end: &'a [u8],
+        revision: Revision,
+    ) -> impl Iterator<Item = &'a Version> + use<'a> {
+        // A version was current at `revision` if it was written by then, and not replaced by then.
+        let was_written = move |version: &&Version| version.revision() <= revision;
+        let mut live = self.live_in(start, end).filter(was_written).peekable();
+        let mut replaced = self.replaced_after(start, end, revision).filter(was_written).peekable();
+        // Both are sorted by key, and no key is in both.
+        std::iter::from_fn(move || match (replaced.peek(), live.peek()) {
+            (Some(old), Some(current)) if current.key() < old.key() => live.next(),
+            (Some(_), _) => replaced.next(),
+            (None, _) => live.next(),
+        })
+    }
+
+    /// The current versions in a range. It searches only for the start, because most ranges are
+    /// one key or have a limit.
+    fn live_in<'a>(
+        &'a self,
+        start: &[u8],
+        end: &'a [u8],
+    ) -> impl Iterator<Item = &'a Version> + use<'a> {
+        let (first, next) = self.live.search(|version| version.key() < start);
+        let positions = match end {
+            [] if next.is_some_and(|version| version.key() == start) => first..first + 1,
+            [] => first..first,
+            _ => first..self.live.len(),
+        };
+        let has_upper_end = !matches!(end, [] | [0]);
+        self.live.range(positions).take_while(move |version| !has_upper_end || version.key() < end)
+    }
+
+    /// The versions in a range that were replaced after `revision`, whenever they were written.
+    fn replaced_after<'a>(
+        &'a self,
+        start: &[u8],
+        end: &[u8],
+        revision: Revision,
+    ) -> impl Iterator<Item = &'a Version> + use<'a> {
+        // Nothing was replaced after the current revision, so a usual read needs no search.
+        let positions = if revision < self.revision() {
+            span(&self.replaced, |old| old.version.key(), start, end)
+        } else {
+            0..0
+        };
+        let candidates = self.replaced.marked(positions, move |latest| *latest > revision);
+        candidates.filter(move |old| old.at > revision).map(|old| &old.version)
+    }
+
+    /// The length of [`Keys::range`], and how many versions had to be looked at for it. Those are
+    /// only the ones that have changed since `revision`.
+    pub fn count_range(&self, start: &[u8], end: &[u8], revision: Revision) -> (usize, usize) {
+        let live = span(&self.live, Version::key, start, end);
+        let candidates = self.live.marked(live.clone(), |newest| *newest > revision);
+        let newer = candidates.filter(|version| version.revision() > revision).count();
+        let mut count = live.len() - newer;
+        let mut visits = newer;
+        for version in self.replaced_after(start, end, revision) {
+            visits += 1;
+            if version.revision() <= revision {
+                count += 1;
+            }
+        }
+        (count, visits)
+    }
+
+    /// A hash of all keys at `revision`.
+    pub fn digest_at(&self, revision: Revision) -> u64 {
+        self.range(&[], &[0], revision).map(Version::digest).fold(0, u64::wrapping_add)
+    }
+
+    /// The changes from revision `first` on.
+    pub fn history(&self, first: Revision) -> impl Iterator<Item = &Change> {
+        let (position, _) = self.history.search(|change| change.revision() < first);
+        self.history.iter_from(position)
+    }
+
+    /// The versions that count for the quota, each with its size and whether it is current.
+    pub fn stored(&self) -> impl Iterator<Item = (&Version, u64, bool)> {
+        let live = self.live.iter().map(|version| (version, quota_bytes(version), true));
+        let replaced = self.replaced.iter().map(|old| &old.version);
+        live.chain(replaced.map(|version| (version, quota_bytes(version), false)))
+    }
+
+    /// Every version that a read or a watcher can still get from this state. A save keeps the
+    /// files that have their values.
+    pub(crate) fn readable(&self) -> impl Iterator<Item = &Version> {
+        let stored = self.stored().map(|(version, ..)| version);
+        // These are compacted, but the history still offers them as previous values.
+        let swept = self.history.range(0..self.swept).flat_map(|change| &change.old);
+        // The oldest revision of the history may be partly dropped. So its versions are taken from
+        // both sides, and can come twice.
+        let oldest = self.history.first().map_or(Revision::MAX, Change::revision);
+        let older = stored.chain(swept).filter(move |version| version.revision() <= oldest);
+        older.chain(self.history.iter().map(|change| &change.new))
+    }
+
+    /// The first part of a snapshot: the versions from before the compacted revision that were
+    /// still current at it, by key.
+    pub(crate) fn base(&self) -> impl Iterator<Item = &Version> {
+        let current = (self.compacted > 0).then(|| self.range(&[], &[0], self.compacted));
+        current.into_iter().flatten().filter(|version| version.revision() < self.compacted)
+    }
+
+    /// The second part of a snapshot: all changes from the compacted revision on, in order.
+    pub(crate) fn uncompacted(&self) -> impl Iterator<Item = &Version> {
+        self.history(self.compacted).map(|change| &change.new)
+    }
+
+    /// All versions by revision, from which a [`Restorer`](crate::state::Restorer) rebuilds this
+    /// state.
+    pub fn versions(&self) -> impl Iterator<Item = io::Result<KeyValue>> {
+        let mut base = Vec::from_iter(self.base());
+        base.sort_by_key(|version| version.revision());
+        let all = base.into_iter().chain(self.uncompacted());
+        all.map(|version| Ok(version.with_value(self.values.read(version)?)))
+    }
+}

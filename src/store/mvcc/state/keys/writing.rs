@@ -1,0 +1,125 @@
+//! Adds versions. All changes of one log entry get one revision, which stays open until the entry
+//! is applied.
+
+use super::{Change, Keys, Replaced};
+use crate::api::{Bytes, KeyValue};
+use crate::values::{Source, Version};
+
+impl Keys {
+    /// Stores a version, or deletes its key if it has version 0. Returns the previous version.
+    pub(crate) fn set(&mut self, new: KeyValue) -> Option<Version> {
+        assert_eq!(new.mod_revision, self.next_revision(), "a write has the wrong revision");
+        let version = Version::of(&new);
+        self.values.add(&version, new.value);
+        self.insert(version)
+    }
+
+    /// Deletes `key`, which must exist.
+    pub(crate) fn delete(&mut self, key: Bytes) {
+        let deletion = KeyValue { key, mod_revision: self.next_revision(), ..KeyValue::default() };
+        let old = self.set(deletion);
+        assert!(old.is_some(), "a missing key is deleted");
+    }
+
+    /// Enters a version into all lists. The caller takes care of its value. Returns the previous
+    /// version of its key.
+    pub(in crate::state) fn insert(&mut self, new: Version) -> Option<Version> {
+        let numbers = new.numbers();
+        let old = self.update_live(&new, numbers.is_deletion());
+        let mut kept = None;
+        if let Some(old) = &old {
+            self.unlist(old);
+            kept = self.keep_or_drop(old, &new);
+        }
+        if !numbers.is_deletion() {
+            self.live_digest = self.live_digest.wrapping_add(new.digest());
+            self.count_added(&new);
+            if numbers.lease != 0 {
+                self.leased.insert(self.position_in_leased(&new), new.clone());
+            }
+        }
+
+        // A snapshot also restores versions from before its history. Those are no changes.
+        if new.revision() > self.closed {
+            // A transaction can change a key twice. Both changes then name the version from before
+            // the transaction, which the first one has put into `replaced`.
+            if kept.is_none() && self.is_open {
+                let (_, earlier) = self.find_replaced(new.key(), new.revision());
+                kept = earlier.cloned();
+            }
+            self.history.push(Change { old: kept, new });
+            self.is_open = true;
+        }
+        old
+    }
+
+    /// Makes `new` the current version of its key, or removes the key. Returns the previous one.
+    fn update_live(&mut self, new: &Version, is_deletion: bool) -> Option<Version> {
+        let key = new.key();
+        let (position, next) = self.live.search(|version| version.key() < key);
+        let exists = next.is_some_and(|next| next.key() == key);
+        match (exists, is_deletion) {
+            (true, false) => Some(self.live.replace(position, new.clone())),
+            (true, true) => Some(self.live.remove(position)),
+            (false, false) => {
+                self.live.insert(position, new.clone());
+                None
+            }
+            // A snapshot can begin with a deletion whose key was compacted away.
+            (false, true) => None,
+        }
+    }
+
+    /// Takes a version that is no longer current out of the digest and off its lease.
+    fn unlist(&mut self, old: &Version) {
+        self.live_digest = self.live_digest.wrapping_sub(old.digest());
+        if old.lease() != 0 {
+            let removed = self.leased.remove(self.position_in_leased(old));
+            assert!(removed.key() == old.key(), "a key is missing from its lease");
+        }
+    }
+
+    /// Keeps `old` if a read of an earlier revision can still see it, and returns it in that case.
+    fn keep_or_drop(&mut self, old: &Version, new: &Version) -> Option<Version> {
+        let at = new.revision();
+        // No read sees a version that its own transaction has replaced.
+        let was_visible = old.revision() < at;
+        // Only the versions of a snapshot can be this old.
+        let is_compacted = at <= self.compacted;
+        if !was_visible || is_compacted {
+            self.count_dropped(old);
+            return None;
+        }
+        let (position, _) = self.find_replaced(old.key(), at);
+        self.replaced.insert(position, Replaced { version: old.clone(), at });
+        Some(old.clone())
+    }
+
+    fn position_in_leased(&self, version: &Version) -> usize {
+        let own = (version.lease(), version.key());
+        let (position, _) = self.leased.search(|other| (other.lease(), other.key()) < own);
+        position
+    }
+
+    /// Ends the revision in progress. An entry that has changed nothing makes no revision. The
+    /// values came from `source`.
+    pub(crate) fn close_revision(&mut self, source: Source) {
+        if self.is_open {
+            self.is_open = false;
+            self.closed += 1;
+            self.values.close_revision(self.closed, source);
+        }
+    }
+
+    /// Ends a revision that was read from a snapshot.
+    pub(in crate::state) fn close_restored_revision(&mut self) {
+        self.close_revision(Source::default());
+        // The compacted revision has happened, even if the snapshot has none of its changes.
+        self.closed = self.closed.max(self.compacted);
+    }
+
+    /// Whether the revision after the last complete one has changes already.
+    pub(in crate::state) const fn has_open_revision(&self) -> bool {
+        self.is_open
+    }
+}

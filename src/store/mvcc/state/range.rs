@@ -1,0 +1,142 @@
+//! Answers a range request: finds its keys, filters and sorts them, and reads their values.
+
+use super::keys::Keys;
+use super::read_limit::ReadLimit;
+use crate::api::{
+    Bytes, KeyValue, RangeRequest, RangeResponse, ResponseHeader, sort_order, sort_target,
+};
+use crate::error::Error;
+use crate::values::{Revision, Version};
+
+/// The header of a response from `keys`. The server fills in the rest.
+pub(super) fn header(keys: &Keys) -> Option<ResponseHeader> {
+    Some(ResponseHeader { revision: keys.revision(), ..ResponseHeader::default() })
+}
+
+/// Whether `revision` is within the bounds of a filter. A bound of 0 is not set.
+fn is_within(revision: Revision, least: Revision, most: Revision) -> bool {
+    revision >= least && (most == 0 || revision <= most)
+}
+
+impl RangeRequest {
+    /// The most keys in the response.
+    fn max_keys(&self) -> usize {
+        if self.limit > 0 { self.limit as usize } else { usize::MAX }
+    }
+
+    fn has_filter(&self) -> bool {
+        self.min_mod_revision != 0
+            || self.max_mod_revision != 0
+            || self.min_create_revision != 0
+            || self.max_create_revision != 0
+    }
+
+    fn passes_filters(&self, version: &Version) -> bool {
+        let created = version.create_revision();
+        is_within(version.revision(), self.min_mod_revision, self.max_mod_revision)
+            && is_within(created, self.min_create_revision, self.max_create_revision)
+    }
+
+    /// Whether it wants another order than that of the index, which ascends by key.
+    fn needs_sorting(&self) -> bool {
+        self.sort_target != sort_target::KEY || self.sort_order == sort_order::DESCEND
+    }
+
+    /// Whether all keys of the range must be sorted before the limit applies. With a sort target,
+    /// but neither an order nor a filter, etcd sorts only the first `limit + 1`.
+    fn sorts_whole_range(&self) -> bool {
+        self.needs_sorting() && (self.sort_order != sort_order::NONE || self.has_filter())
+    }
+}
+
+/// The response to `request`.
+pub(super) fn read(
+    keys: &Keys,
+    request: &RangeRequest,
+    limit: &mut ReadLimit,
+) -> Result<RangeResponse, Error> {
+    let revision = keys.resolve(request.revision)?;
+    let (mut found, count) = find(keys, request, revision, limit)?;
+    if request.needs_sorting() {
+        found = sorted(keys, found, request, *limit)?;
+    }
+    let more = found.len() > request.max_keys();
+    found.truncate(request.max_keys());
+    let mut kvs = Vec::with_capacity(found.len());
+    for version in found {
+        kvs.push(load(keys, version, request, limit)?);
+    }
+    Ok(RangeResponse { header: header(keys), kvs, more, count: count as i64 })
+}
+
+/// The versions that may be in the response, by key. Also the number of keys in the whole range,
+/// whatever the limit and the filters.
+fn find<'a>(
+    keys: &'a Keys,
+    request: &'a RangeRequest,
+    revision: Revision,
+    limit: &mut ReadLimit,
+) -> Result<(Vec<&'a Version>, usize), Error> {
+    let mut found = Vec::new();
+    let mut seen = 0;
+    for version in keys.range(&request.key, &request.range_end, revision) {
+        // One key beyond the limit shows that there are more.
+        let has_enough = found.len() > request.max_keys() && !request.sorts_whole_range();
+        if request.count_only || has_enough {
+            let (count, visits) = keys.count_range(&request.key, &request.range_end, revision);
+            limit.visit(visits)?;
+            return Ok((found, count));
+        }
+        limit.visit(1)?;
+        seen += 1;
+        if request.passes_filters(version) {
+            found.push(version);
+        }
+    }
+    Ok((found, seen))
+}
+
+/// A version as the response has it.
+fn load(
+    keys: &Keys,
+    version: &Version,
+    request: &RangeRequest,
+    limit: &mut ReadLimit,
+) -> Result<KeyValue, Error> {
+    if request.keys_only { limit.load_key(version) } else { limit.load(keys, version) }
+}
+
+/// What versions are sorted by. All versions of one request have the same variant.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum SortKey {
+    Number(i64),
+    Value(Bytes),
+}
+
+/// Sorts versions that are in the order of their keys. Equal ones keep that order.
+///
+/// `limit` is a copy, because the values that it counts are freed before the response is built.
+fn sorted<'a>(
+    keys: &Keys,
+    found: Vec<&'a Version>,
+    request: &RangeRequest,
+    mut limit: ReadLimit,
+) -> Result<Vec<&'a Version>, Error> {
+    let mut keyed = Vec::with_capacity(found.len());
+    for (position, version) in found.into_iter().enumerate() {
+        let sort_key = match request.sort_target {
+            sort_target::VERSION => SortKey::Number(version.numbers().version),
+            sort_target::CREATE => SortKey::Number(version.create_revision()),
+            sort_target::MOD => SortKey::Number(version.revision()),
+            sort_target::VALUE => SortKey::Value(limit.load(keys, version)?.value),
+            _ => SortKey::Number(position as i64),
+        };
+        keyed.push((sort_key, version));
+    }
+    if request.sort_order == sort_order::DESCEND {
+        keyed.sort_by(|(one, _), (other, _)| other.cmp(one));
+    } else {
+        keyed.sort_by(|(one, _), (other, _)| one.cmp(other));
+    }
+    Ok(keyed.into_iter().map(|(_, version)| version).collect())
+}

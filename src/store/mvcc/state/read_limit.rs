@@ -1,0 +1,77 @@
+//! Limits what one request may read. A short transaction can name the whole store thousands of
+//! times, and every member evaluates its comparisons (rule R56).
+
+use super::keys::{Keys, OVERHEAD_BYTES};
+use crate::api::{Bytes, KeyValue, Request};
+use crate::error::Error;
+use crate::values::Version;
+
+/// How much a request may return beyond the size of the store.
+const SPARE_BYTES: u64 = 64 << 20;
+/// How many keys a request may look at beyond the number in the store.
+const SPARE_VISITS: u64 = 4_000_000;
+/// The memory of a version in a response, besides its key and value.
+const RETURNED_BYTES: u64 = 128;
+
+/// What a request may still read.
+#[derive(Clone, Copy)]
+pub(super) struct ReadLimit {
+    bytes: u64,
+    visits: u64,
+}
+
+impl ReadLimit {
+    /// The limit of a new request. It may always read each stored version once.
+    pub fn of(keys: &Keys) -> ReadLimit {
+        let most_versions = keys.bytes() / OVERHEAD_BYTES;
+        ReadLimit { bytes: keys.bytes() + SPARE_BYTES, visits: most_versions + SPARE_VISITS }
+    }
+
+    /// Counts looks at `count` keys.
+    pub fn visit(&mut self, count: usize) -> Result<(), Error> {
+        self.visits = self.visits.checked_sub(count as u64).ok_or(Error::ReadsTooMuch)?;
+        Ok(())
+    }
+
+    /// Counts `version` and reads its value, for a response.
+    pub fn load(&mut self, keys: &Keys, version: &Version) -> Result<KeyValue, Error> {
+        self.spend(version.key().len() as u64 + version.numbers().value_bytes)?;
+        keys.load(version)
+    }
+
+    /// Counts `version` for a response that leaves its value out.
+    pub fn load_key(&mut self, version: &Version) -> Result<KeyValue, Error> {
+        self.spend(version.key().len() as u64)?;
+        Ok(version.with_value(Bytes::new()))
+    }
+
+    fn spend(&mut self, bytes: u64) -> Result<(), Error> {
+        self.bytes = self.bytes.checked_sub(bytes + RETURNED_BYTES).ok_or(Error::ReadsTooMuch)?;
+        Ok(())
+    }
+
+    /// Counts the comparisons of `request`, and calls `count_operation` for each other operation.
+    /// Either branch of a transaction may run, so the costlier one counts.
+    pub fn estimate(
+        &mut self,
+        keys: &Keys,
+        request: &Request,
+        count_operation: &impl Fn(&Request, &mut ReadLimit) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let Request::Txn(txn) = request else { return count_operation(request, self) };
+        for compare in txn.compare.iter().filter(|compare| !compare.range_end.is_empty()) {
+            let (count, _) = keys.count_range(&compare.key, &compare.range_end, keys.revision());
+            self.visit(count)?;
+        }
+        let before_branch = *self;
+        for branch in [&txn.success, &txn.failure] {
+            let mut left = before_branch;
+            for request in branch.iter().flat_map(|op| &op.request) {
+                left.estimate(keys, request, count_operation)?;
+            }
+            self.bytes = self.bytes.min(left.bytes);
+            self.visits = self.visits.min(left.visits);
+        }
+        Ok(())
+    }
+}

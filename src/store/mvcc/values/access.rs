@@ -1,0 +1,318 @@
+//! Reads the values of one state: the newest from memory, and the others from their files.
+//!
+//! A member may apply an entry before its own log has it. So a new value stays in memory until its
+//! place is known, and then for as long as it is among the latest.
+
+use std::io::{self, ErrorKind};
+use std::sync::Arc;
+
+use laconic_raft::{Index, Term};
+
+use super::files::ValueFiles;
+use super::positions::LogPositions;
+use super::retention::Generation;
+use super::version::{Revision, Version};
+use crate::api::Bytes;
+use crate::list::{List, Marked};
+
+/// The memory for values that are also on disk, in multiples of the smallest segment.
+const CACHE_SEGMENTS: usize = 4;
+/// The memory that a value takes in that cache, besides its bytes.
+const CACHE_OVERHEAD_BYTES: usize = 200;
+
+/// The log entry from which values were decoded. They are slices of its command. The default is
+/// for changes that come from no entry.
+#[derive(Clone, Debug, Default)]
+pub struct Source {
+    pub(crate) index: Index,
+    pub(crate) term: Term,
+    pub(crate) command: Bytes,
+}
+
+impl Source {
+    /// Where `value` begins in the command; `None` if it comes from elsewhere.
+    fn offset_of(&self, value: &Bytes) -> Option<usize> {
+        let is_inside = self.command.as_ptr_range().contains(&value.as_ptr());
+        is_inside.then(|| value.as_ptr().addr() - self.command.as_ptr().addr())
+    }
+}
+
+/// A value in memory.
+#[derive(Clone, Debug)]
+struct Cached {
+    version: Version,
+    value: Bytes,
+}
+
+impl Cached {
+    fn has_place(&self) -> bool {
+        self.version.place().is_some()
+    }
+
+    /// Whether it comes before `other` by revision and key.
+    fn is_before(&self, other: &Version) -> bool {
+        (self.version.revision(), self.version.key()) < (other.revision(), other.key())
+    }
+
+    fn belongs_to(&self, version: &Version) -> bool {
+        self.version.digest() == version.digest()
+    }
+}
+
+/// The values that one revision has written.
+#[derive(Debug)]
+struct CachedRevision {
+    revision: Revision,
+    source: Source,
+    /// By key.
+    values: Vec<Cached>,
+}
+
+impl Marked for Cached {
+    type Mark = ();
+
+    fn mark(&self) {}
+}
+
+impl Marked for Arc<CachedRevision> {
+    type Mark = ();
+
+    fn mark(&self) {}
+}
+
+impl CachedRevision {
+    /// Its memory. The values keep their whole command alive.
+    fn bytes(&self) -> usize {
+        self.source.command.len() + self.values.len() * CACHE_OVERHEAD_BYTES
+    }
+
+    /// Gives the values their places in the log, if that has written their entry. Returns whether
+    /// nothing is left to wait for.
+    fn locate(&self, positions: &LogPositions) -> bool {
+        let Some(command_at) = positions.find(self.source.index, self.source.term) else {
+            let has_no_entry = self.source.command.is_empty();
+            return has_no_entry || self.values.iter().all(Cached::has_place);
+        };
+        for Cached { version, value } in &self.values {
+            if let Some(offset) = self.source.offset_of(value) {
+                version.settle_at(command_at.advanced(offset));
+            }
+        }
+        true
+    }
+}
+
+/// What a state needs to find its values on disk.
+#[derive(Clone, Debug)]
+pub struct Storage {
+    files: Arc<ValueFiles>,
+    positions: Arc<LogPositions>,
+    /// While any clone of the state holds this, the files that it may read are not deleted.
+    generation: Arc<Generation>,
+}
+
+impl Storage {
+    pub const fn files(&self) -> &Arc<ValueFiles> {
+        &self.files
+    }
+
+    /// Where the log must note its writes for this state and its successors.
+    pub const fn positions(&self) -> &Arc<LogPositions> {
+        &self.positions
+    }
+
+    pub fn generation(&self) -> Generation {
+        *self.generation
+    }
+}
+
+/// The values of one state. By default it has no files, and all values stay in memory.
+///
+/// A value passes from `in_progress` to `recent`. When it leaves that cache, it is either in a
+/// file or in `unplaced`. So every value can always be read.
+#[derive(Clone, Debug, Default)]
+pub struct Values {
+    storage: Option<Storage>,
+    /// The values of the revision in progress.
+    in_progress: Vec<Cached>,
+    /// The latest revisions, oldest first.
+    recent: List<Arc<CachedRevision>>,
+    /// How many of the recent revisions no longer wait for the log. Only they may be evicted.
+    located: usize,
+    /// Their memory.
+    located_bytes: usize,
+    /// The evicted values that no entry has, by revision and key. A put with `ignore_value` makes
+    /// one. They stay here until the next snapshot has copied them to a file.
+    unplaced: List<Cached>,
+    total_unplaced_bytes: u64,
+}
+
+impl Values {
+    /// The values of a new lineage of states, which will be in `files`.
+    pub fn on_disk(files: &Arc<ValueFiles>) -> Values {
+        let storage = Storage {
+            files: files.clone(),
+            positions: Arc::default(),
+            generation: files.begin_lineage(),
+        };
+        Values { storage: Some(storage), ..Values::default() }
+    }
+
+    /// `None` if all values stay in memory.
+    pub const fn storage(&self) -> Option<&Storage> {
+        self.storage.as_ref()
+    }
+
+    /// The size of all values that have ever had to wait in memory for a snapshot. It only grows.
+    pub const fn total_unplaced_bytes(&self) -> u64 {
+        self.total_unplaced_bytes
+    }
+
+    /// Adds a value of the revision in progress.
+    pub fn add(&mut self, version: &Version, value: Bytes) {
+        // An empty value needs neither memory nor a place.
+        if !value.is_empty() {
+            self.in_progress.push(Cached { version: version.clone(), value });
+        }
+    }
+
+    /// Ends the revision in progress. Its values were decoded from `source`.
+    pub fn close_revision(&mut self, revision: Revision, source: Source) {
+        let mut values = std::mem::take(&mut self.in_progress);
+        if values.is_empty() {
+            return;
+        }
+        values.shrink_to_fit();
+        values.sort_by(|one, other| one.version.key().cmp(other.version.key()));
+        self.recent.push(Arc::new(CachedRevision { revision, source, values }));
+    }
+
+    /// Keeps a value that no entry has, until a snapshot copies it to a file.
+    pub fn keep_unplaced(&mut self, version: &Version, value: Bytes) {
+        let (at, _) = self.unplaced.search(|cached| cached.is_before(version));
+        self.total_unplaced_bytes += value.len() as u64;
+        self.unplaced.insert(at, Cached { version: version.clone(), value });
+    }
+
+    /// Prepares a save: gives a place to every value that the log has. Returns the versions that
+    /// still have none, whose values the save must copy.
+    pub fn locate_all(&self) -> Vec<Version> {
+        if let Some(storage) = &self.storage {
+            for revision in self.recent.iter() {
+                revision.locate(&storage.positions);
+            }
+        }
+        let recent = self.recent.iter().flat_map(|revision| &revision.values);
+        let unplaced = self.unplaced.iter().chain(recent).filter(|cached| !cached.has_place());
+        unplaced.map(|cached| cached.version.clone()).collect()
+    }
+
+    /// Gives new values their places, and frees the memory of the oldest. Call this between two
+    /// entries, when all up to `applied` are applied.
+    pub fn settle(&mut self, applied: Index) {
+        assert!(self.in_progress.is_empty(), "a revision is still in progress");
+        let Some(storage) = &self.storage else { return };
+
+        // The log writes in order, so the first entry that it lacks ends the search.
+        let mut first_awaited = applied + 1;
+        for revision in self.recent.iter_from(self.located) {
+            if !revision.locate(&storage.positions) {
+                first_awaited = revision.source.index;
+                break;
+            }
+            self.located += 1;
+            self.located_bytes += revision.bytes();
+        }
+        storage.positions.forget_before(first_awaited);
+
+        let max_bytes = CACHE_SEGMENTS * storage.files.segment_bytes();
+        while self.located_bytes > max_bytes {
+            self.evict_oldest_revision();
+        }
+
+        // A save has copied these meanwhile.
+        while self.unplaced.first().is_some_and(Cached::has_place) {
+            self.unplaced.remove(0);
+        }
+    }
+
+    fn evict_oldest_revision(&mut self) {
+        assert!(self.located > 0, "a value leaves memory before the log has it");
+        let oldest = self.recent.remove(0);
+        self.located -= 1;
+        self.located_bytes -= oldest.bytes();
+        for cached in &oldest.values {
+            if !cached.has_place() {
+                self.keep_unplaced(&cached.version, cached.value.clone());
+            }
+        }
+    }
+
+    /// The state has dropped versions. Its earlier clones may still read them, so it now belongs
+    /// to a later generation than they do.
+    pub fn next_generation(&mut self) {
+        if let Some(storage) = &mut self.storage {
+            storage.generation = storage.files.after_sweep(*storage.generation);
+        }
+    }
+
+    /// The value of `version`. Bytes from a file are checked (rule R61).
+    pub fn read(&self, version: &Version) -> io::Result<Bytes> {
+        let length = version.numbers().value_bytes as usize;
+        if length == 0 {
+            return Ok(Bytes::new());
+        }
+        let cached = self
+            .find_recent(version)
+            .or_else(|| self.find_unplaced(version))
+            .or_else(|| self.find_in_progress(version));
+        if let Some(cached) = cached {
+            return Ok(cached.value.clone());
+        }
+        let storage = self.storage.as_ref().ok_or(ErrorKind::NotFound)?;
+        read_file(&storage.files, version, length)
+    }
+
+    fn find_recent(&self, version: &Version) -> Option<&Cached> {
+        let revision = version.revision();
+        // Most reads of a large store are for older values, and need no search.
+        if revision < self.recent.first()?.revision {
+            return None;
+        }
+        let (_, found) = self.recent.search(|recent| recent.revision < revision);
+        let values = &found?.values;
+        let at = values.partition_point(|cached| cached.is_before(version));
+        values.get(at).filter(|cached| cached.belongs_to(version))
+    }
+
+    fn find_unplaced(&self, version: &Version) -> Option<&Cached> {
+        let (_, found) = self.unplaced.search(|cached| cached.is_before(version));
+        found.filter(|cached| cached.belongs_to(version))
+    }
+
+    fn find_in_progress(&self, version: &Version) -> Option<&Cached> {
+        if self.in_progress.first()?.version.revision() != version.revision() {
+            return None;
+        }
+        self.in_progress.iter().find(|cached| cached.belongs_to(version))
+    }
+}
+
+/// Reads and checks the value of `version`, which has this `length`.
+fn read_file(files: &ValueFiles, version: &Version, length: usize) -> io::Result<Bytes> {
+    let mut value = vec![0; length];
+    loop {
+        let place = version.place().ok_or(ErrorKind::NotFound)?;
+        let error = match files.read(place, &mut value) {
+            Ok(()) if version.has_value(&value) => return Ok(value.into()),
+            Ok(()) => io::Error::new(ErrorKind::InvalidData, "it is damaged"),
+            Err(error) => error,
+        };
+        // A save may have moved the value and deleted its old file since the place was read.
+        // Then the next attempt finds it.
+        let has_moved = version.place() != Some(place);
+        if !has_moved {
+            return Err(files.note_failure(place, &error));
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! Names a file with values, and a place in it. Each version has a place, so both are packed into
+//! one number. State files store that number, so the packing must never change.
+
+/// A segment of the log, or a file of copies. Each kind is numbered from 1.
+///
+/// The lowest bit has the kind, and the others have the number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct FileId(u32);
+
+impl FileId {
+    pub const fn segment(number: u64) -> FileId {
+        FileId(2 * number as u32)
+    }
+
+    pub const fn copies(number: u64) -> FileId {
+        FileId(2 * number as u32 + 1)
+    }
+
+    pub const fn is_segment(self) -> bool {
+        self.0.is_multiple_of(2)
+    }
+
+    pub const fn number(self) -> u64 {
+        self.0 as u64 / 2
+    }
+
+    pub fn name(self) -> String {
+        let kind = if self.is_segment() { "log" } else { "values" };
+        format!("{kind}-{:08}", self.number())
+    }
+
+    /// The file with this name; `None` for any other file in the folder.
+    pub fn of(name: &str) -> Option<FileId> {
+        let (kind, digits) = name.split_once('-')?;
+        let number = u64::from(digits.parse::<u32>().ok()?);
+        let file = match kind {
+            "log" => FileId::segment(number),
+            "values" => FileId::copies(number),
+            _ => return None,
+        };
+        // A name such as `log-1` is not ours, and must never be deleted.
+        (file.name() == name).then_some(file)
+    }
+}
+
+/// Where a value begins: a file in the upper 32 bits, and an offset in the lower ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Place(u64);
+
+impl Place {
+    /// What [`Place::pack`] makes of no place. No file has the number 0.
+    pub const NONE: u64 = 0;
+
+    pub const fn new(file: FileId, offset: usize) -> Place {
+        assert!(offset <= u32::MAX as usize, "a file with values is smaller than 4 GiB");
+        Place((file.0 as u64) << 32 | offset as u64)
+    }
+
+    pub const fn file(self) -> FileId {
+        FileId((self.0 >> 32) as u32)
+    }
+
+    pub const fn offset(self) -> u64 {
+        self.0 as u32 as u64
+    }
+
+    /// The place that is `bytes` further on in the same file.
+    pub const fn advanced(self, bytes: usize) -> Place {
+        Place::new(self.file(), self.offset() as usize + bytes)
+    }
+
+    /// An optional place as one number, for an atomic field or a state file.
+    pub const fn pack(place: Option<Place>) -> u64 {
+        match place {
+            Some(place) => place.0,
+            None => Place::NONE,
+        }
+    }
+
+    /// Undoes [`Place::pack`].
+    pub const fn unpack(number: u64) -> Option<Place> {
+        if number == Place::NONE { None } else { Some(Place(number)) }
+    }
+}

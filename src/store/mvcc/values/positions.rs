@@ -1,0 +1,46 @@
+//! Tells a state where the log has written its entries. The log and the state advance on different
+//! threads, and either may be ahead.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+
+use laconic_raft::{Entry, Index, Term};
+
+use super::place::Place;
+use crate::lock::locked;
+
+/// Where the commands of new entries begin. An entry is forgotten once its values have places.
+#[derive(Debug, Default)]
+pub struct LogPositions(Mutex<BTreeMap<Index, (Term, Place)>>);
+
+impl LogPositions {
+    /// Notes that `entries` follow `after`, and that their commands begin at `places`.
+    pub fn note(&self, after: Index, entries: &[Entry], places: impl Iterator<Item = Place>) {
+        let mut known = locked(&self.0);
+        for (index, (entry, place)) in (after + 1..).zip(entries.iter().zip(places)) {
+            known.insert(index, (entry.term, place));
+        }
+    }
+
+    /// Where the command of an entry begins; `None` if the log has not written it yet. The term
+    /// matters, because the files may still have an entry at that index which was overwritten.
+    pub fn find(&self, index: Index, term: Term) -> Option<Place> {
+        let (written_term, place) = *locked(&self.0).get(&index)?;
+        (written_term == term).then_some(place)
+    }
+
+    /// Forgets the entries before `index`.
+    pub fn forget_before(&self, index: Index) {
+        let mut known = locked(&self.0);
+        while let Some(first) = known.first_entry()
+            && *first.key() < index
+        {
+            first.remove();
+        }
+    }
+
+    /// Forgets all entries, because a snapshot has replaced the log.
+    pub fn clear(&self) {
+        locked(&self.0).clear();
+    }
+}
