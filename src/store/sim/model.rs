@@ -158,10 +158,6 @@ impl Model {
                 let ops = if succeeded { &txn.success } else { &txn.failure };
                 let requests = ops.iter().flat_map(|op| &op.request);
                 let results: Vec<_> = requests.map(|op| self.run(point, keys, op)).collect();
-                // etcd checks all puts before any range.
-                if results.contains(&Err(Error::LeaseNotFound)) {
-                    return Err(Error::LeaseNotFound);
-                }
                 let responses = results.into_iter().map(|mut result| {
                     if let Ok(Response::Txn(nested)) = &mut result {
                         nested.header = Some(ResponseHeader::default());

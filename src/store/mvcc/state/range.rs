@@ -103,7 +103,15 @@ fn load(
     request: &RangeRequest,
     limit: &mut ReadLimit,
 ) -> Result<KeyValue, Error> {
-    if request.keys_only { limit.load_key(version) } else { limit.load(keys, version) }
+    if !request.keys_only {
+        return limit.load(keys, version);
+    }
+    let mut found = limit.load_key(version)?;
+    // etcd 3.7 answers from its index, which has no leases, unless it must read values to sort.
+    if request.sort_target != sort_target::VALUE {
+        found.lease = 0;
+    }
+    Ok(found)
 }
 
 /// What versions are sorted by. All versions of one request have the same variant.

@@ -53,12 +53,11 @@ pub(super) struct Txn<'a> {
 pub fn looks_back(request: &Request) -> bool {
     let Request::Txn(txn) = request else { return false };
     txn.operations().any(|operation| match operation {
-        // The revision may be compacted, or in the future.
-        Request::Range(range) => range.revision > 0,
         // An earlier operation may have deleted the key.
         Request::Put(put) => put.ignore_value || put.ignore_lease,
-        Request::DeleteRange(_) => false,
+        // Its comparisons run after the operations before it.
         Request::Txn(_) => true,
+        Request::Range(_) | Request::DeleteRange(_) => false,
     })
 }
 
@@ -85,11 +84,7 @@ impl<'a> Txn<'a> {
 
     /// Runs a request. After an error, the caller must go back to `before`, if that is set.
     pub fn run(mut self, request: &Request) -> Result<Answer, ApplyError> {
-        // For a put outside a transaction, etcd reports a missing lease before a missing key.
-        if let Request::Put(put) = request {
-            self.check_lease(put)?;
-        }
-        self.check_puts(request)?;
+        self.check(request)?;
         let response = self.execute(request)?;
         Ok(match self.responding {
             Responding::Within(_) => Answer::Built(response),
@@ -127,34 +122,38 @@ impl<'a> Txn<'a> {
         Ok(true)
     }
 
-    /// Checks all puts that will run, before anything is written.
-    fn check_puts(&self, request: &Request) -> Result<(), ApplyError> {
+    /// Checks all operations that will run, before anything is written. As in etcd, the first one
+    /// that fails gives the error.
+    fn check(&self, request: &Request) -> Result<(), ApplyError> {
         match request {
-            Request::Put(put) => {
-                let needs_old_version = put.ignore_value || put.ignore_lease;
-                if needs_old_version && self.before().get(&put.key).is_none() {
-                    return Err(Error::KeyNotFound.into());
-                }
-                self.check_lease(put)?;
+            Request::Range(range) => {
+                self.before().resolve(range.revision)?;
             }
+            Request::Put(put) => self.check_put(put)?,
+            Request::DeleteRange(_) => {}
             Request::Txn(txn) => {
                 for operation in branch(txn, self.succeeds(txn)?) {
-                    self.check_puts(operation)?;
+                    self.check(operation)?;
                 }
             }
-            Request::Range(_) | Request::DeleteRange(_) => {}
         }
         Ok(())
     }
 
-    fn check_lease(&self, put: &PutRequest) -> Result<(), Error> {
-        let is_missing = put.lease != 0 && self.leases.get(put.lease).is_none();
-        if is_missing { Err(Error::LeaseNotFound) } else { Ok(()) }
+    fn check_put(&self, put: &PutRequest) -> Result<(), Error> {
+        if put.lease != 0 && self.leases.get(put.lease).is_none() {
+            return Err(Error::LeaseNotFound);
+        }
+        let needs_old_version = put.ignore_value || put.ignore_lease;
+        if needs_old_version && self.before().get(&put.key).is_none() {
+            return Err(Error::KeyNotFound);
+        }
+        Ok(())
     }
 
     fn execute(&mut self, request: &Request) -> Result<Response, ApplyError> {
         Ok(match request {
-            Request::Range(request) => Response::Range(self.range(request)?),
+            Request::Range(request) => Response::Range(self.range(request)),
             Request::Put(request) => Response::Put(self.put(request)?),
             Request::DeleteRange(request) => Response::DeleteRange(self.delete(request)),
             Request::Txn(request) => Response::Txn(self.transaction(request)?),
@@ -175,11 +174,8 @@ impl<'a> Txn<'a> {
         Ok(TxnResponse { header: header(self.keys), succeeded, responses })
     }
 
-    fn range(&mut self, request: &RangeRequest) -> Result<RangeResponse, Error> {
-        // A bad revision fails the whole transaction, so every member must check it.
-        self.before().resolve(request.revision)?;
-        let response = self.respond(|keys, limit| range::read(keys, request, limit));
-        Ok(response.unwrap_or_default())
+    fn range(&mut self, request: &RangeRequest) -> RangeResponse {
+        self.respond(|keys, limit| range::read(keys, request, limit)).unwrap_or_default()
     }
 
     fn put(&mut self, put: &PutRequest) -> Result<PutResponse, ApplyError> {

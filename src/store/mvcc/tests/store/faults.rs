@@ -154,3 +154,37 @@ fn the_events_of_one_transaction_are_not_split() {
     }
     assert_eq!([(); 2].map(|()| next(&mut watchers, &state)), [[7, 7], [8, 8]]);
 }
+
+#[test]
+fn a_transaction_reports_the_error_of_its_first_failing_operation() {
+    let bad_put = |lease| {
+        Request::Put(PutRequest {
+            key: "x".into(),
+            lease,
+            ignore_value: true,
+            ..Default::default()
+        })
+    };
+    let error = |requests| apply(&mut state(), txn(requests)).unwrap_err();
+    assert_eq!(error([all(9, 0), bad_put(7)]), Error::FutureRevision);
+    assert_eq!(error([bad_put(7), all(9, 0)]), Error::LeaseNotFound);
+    assert_eq!(error([bad_put(0), all(9, 0)]), Error::KeyNotFound);
+}
+
+#[test]
+fn keys_only_leaves_out_the_lease_unless_it_sorts_by_value() {
+    let mut state = state();
+    state.apply(Write::Grant(LeaseGrantRequest { id: 7, ttl: 10 })).unwrap();
+    let leased = PutRequest { key: "x".into(), lease: 7, ..Default::default() };
+    apply(&mut state, Request::Put(leased)).unwrap();
+    let lease = |keys_only, sort_target| {
+        let get = RangeRequest { key: "x".into(), keys_only, sort_target, ..Default::default() };
+        let Ok(Response::Range(range)) = state.read(&Request::Range(get)) else {
+            panic!("no range")
+        };
+        range.kvs[0].lease
+    };
+    assert_eq!(lease(false, sort_target::KEY), 7);
+    assert_eq!(lease(true, sort_target::KEY), 0);
+    assert_eq!(lease(true, sort_target::VALUE), 7);
+}
