@@ -130,7 +130,8 @@ pub fn is_later(bytes: &[u8], id: u64, number: u64) -> bool {
 pub fn decode(bytes: &[u8], id: u64, number: u64, before: u64) -> Option<(Batch, usize)> {
     let batch =
         whole(bytes, id).filter(|batch| (word(batch, 1), word(batch, 2)) == (number, before))?;
-    let (incarnation, checksum) = ((word(batch, 3) >> 32) as u32, word(batch, 0));
+    let incarnation = (word(batch, 3) >> 32) as u32;
+    let checksum = word(batch, 0);
     let [term, voted, promise, commit, after, count] = std::array::from_fn(|n| word(batch, n + 4));
     let mut rest = &batch[MIN_BYTES..];
     let mut entries = Vec::new();
@@ -149,7 +150,8 @@ pub fn decode(bytes: &[u8], id: u64, number: u64, before: u64) -> Option<(Batch,
     };
     let incarnations =
         (0..word(rest, 1) as usize).map(|member| unpack(word(rest, member + 2))).collect();
-    let (closes, entries) = (word(rest, 0) == 1, entries.into());
+    let closes = word(rest, 0) == 1;
+    let entries = entries.into();
     let voted_for = (voted != NOBODY).then_some(Member(voted as u8));
     let longest_promise = Micros(promise);
     let unstored = Unstored { term, voted_for, longest_promise, commit, after, entries };

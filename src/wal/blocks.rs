@@ -64,7 +64,8 @@ impl Blocks {
     pub fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
         let before = self.end % BLOCK_BYTES;
         let end = before + bytes.len();
-        let (first, mut needed) = (self.end - before, end.next_multiple_of(BLOCK_BYTES));
+        let first = self.end - before;
+        let mut needed = end.next_multiple_of(BLOCK_BYTES);
         if first + needed > self.prepared {
             let rest = self.size.saturating_sub(first + needed) / BLOCK_BYTES * BLOCK_BYTES;
             needed += if bytes.len() < SMALL_BYTES { AHEAD_BYTES.min(rest) } else { 0 };

@@ -201,7 +201,8 @@ impl Folder {
     fn file(&mut self, name: &str) -> io::Result<&File> {
         if self.open.as_ref().is_none_or(|(open, _)| open != name) {
             let file = OpenOptions::new().write(true).open(self.path.join(name))?;
-            (self.open, self.blocks) = (Some((name.to_owned(), file)), None);
+            self.open = Some((name.to_owned(), file));
+            self.blocks = None;
         }
         self.open.as_ref().map(|(_, file)| file).ok_or_else(|| io::ErrorKind::NotFound.into())
     }
@@ -246,7 +247,8 @@ impl Files for Folder {
         if bytes > 0 && !reserve(&file, bytes)? {
             io::copy(&mut io::repeat(0).take(bytes as u64), &mut file)?;
         }
-        (self.open, self.blocks) = (Some((name.to_owned(), file)), None);
+        self.open = Some((name.to_owned(), file));
+        self.blocks = None;
         Ok(())
     }
 

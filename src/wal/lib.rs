@@ -164,7 +164,8 @@ impl<F: Files> Store<F> {
         };
         let (mut stored, torn) = store.read(on_batch)?;
         stored.joined_in = store.header.joined_in;
-        let (begun_with, count) = (store.header.owner.ids().len(), owner.ids().len());
+        let begun_with = store.header.owner.ids().len();
+        let count = owner.ids().len();
         stored.begun_with = if begun_with < count { begun_with } else { 0 };
         let known = stored.log.configuration(Index::MAX).map_or(0, |(_, said)| said.ranks());
         if known > count {
@@ -252,7 +253,8 @@ impl<F: Files> Store<F> {
         let mut state =
             Unstored { after: self.state.commit.min(self.state.after), ..self.state.clone() };
         if term > state.term {
-            (state.term, state.voted_for) = (term, None);
+            state.term = term;
+            state.voted_for = None;
         }
         self.write(&state)?;
         self.sync()?;
@@ -314,7 +316,8 @@ impl<F: Files> Store<F> {
         self.state = Unstored { after, entries: Arc::default(), ..unstored.clone() };
         self.written_incarnations.clone_from(&self.incarnations);
         let bytes = encoded.len();
-        (self.last, self.encoded) = ((self.header.segment, self.end), encoded);
+        self.last = (self.header.segment, self.end);
+        self.encoded = encoded;
         self.before = checksum;
         self.end += bytes;
         self.number += 1;
@@ -328,7 +331,9 @@ impl<F: Files> Store<F> {
         let is_needed = is_first || (!closes && self.incarnations != self.written_incarnations);
         let incarnations = if closes { &self.written_incarnations } else { &self.incarnations };
         let incarnations = if is_needed { incarnations.clone() } else { Arc::default() };
-        let (incarnation, number, before) = (self.incarnation, self.number, self.before);
+        let incarnation = self.incarnation;
+        let number = self.number;
+        let before = self.before;
         let batch = Batch {
             incarnation,
             number,
@@ -357,7 +362,8 @@ impl<F: Files> Store<F> {
     /// Makes the next segment, with room for a batch of `bytes`, and then closes the current one,
     /// if there is one with room for that.
     fn begin_segment(&mut self, bytes: usize) -> Result<(), StoreError> {
-        let (current, end) = (self.header.segment, self.end);
+        let current = self.header.segment;
+        let end = self.end;
         let mut closing = Vec::new();
         if end + batch::CLOSING_BYTES <= self.size {
             self.before = self.encode(&self.state, true, &mut closing);
@@ -381,7 +387,8 @@ impl<F: Files> Store<F> {
             self.overwrite(current, end, &closing)?;
             self.sync_segment(current)?;
         }
-        (self.size, self.end) = (size, segment::HEADER_BYTES);
+        self.size = size;
+        self.end = segment::HEADER_BYTES;
         self.segments.push((self.header.segment, 0));
         Ok(())
     }

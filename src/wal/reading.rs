@@ -41,7 +41,8 @@ impl<F: Files> Store<F> {
             let file = self.files.path(&segment::name(first));
             return Err(StoreError::Missing { file });
         }
-        let (mut torn, mut is_closed) = (None, false);
+        let mut torn = None;
+        let mut is_closed = false;
         // The end of the log before a batch that skipped entries. Only a snapshot can hold those.
         let mut gap_after = None;
         for (segment, expected) in segments.iter().zip(first..) {
@@ -74,8 +75,10 @@ impl<F: Files> Store<F> {
                 if !batch.incarnations.is_empty() {
                     self.written_incarnations = batch.incarnations;
                 }
-                (self.incarnation, self.before) = (batch.incarnation, batch.checksum);
-                (self.last, is_closed) = ((expected, self.end), batch.closes);
+                self.incarnation = batch.incarnation;
+                self.before = batch.checksum;
+                self.last = (expected, self.end);
+                is_closed = batch.closes;
                 self.number += 1;
                 self.end += length;
                 self.encoded.clear();
@@ -114,7 +117,8 @@ impl<F: Files> Store<F> {
         };
         let made = if header.size == 0 { self.segment_bytes } else { header.size as usize };
         if content.len() < made {
-            let (file, found) = (path.to_owned(), content.len());
+            let file = path.to_owned();
+            let found = content.len();
             return Err(StoreError::Shortened { file, found, made });
         }
         if is_first {
@@ -122,7 +126,8 @@ impl<F: Files> Store<F> {
         }
         self.header = header;
         self.segments.push((segment, 0));
-        (self.size, self.end) = (content.len(), segment::HEADER_BYTES);
+        self.size = content.len();
+        self.end = segment::HEADER_BYTES;
         Ok(())
     }
 

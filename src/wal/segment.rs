@@ -71,7 +71,8 @@ impl Header {
         if !header.starts_with(MAGIC) || word(HEADER_BYTES - 8) != checksum {
             return Ok(None);
         }
-        let (version, count) = (word(8) as u32, (word(8) >> 32) as usize);
+        let version = word(8) as u32;
+        let count = (word(8) >> 32) as usize;
         if !(1..=VERSION).contains(&version) {
             return Err(StoreError::Version { file: name.to_owned(), found: version });
         }
@@ -79,11 +80,15 @@ impl Header {
         let ids = ids.map(|id| Address(u16::from_le_bytes([id[0], id[1]]))).collect();
         let found = Owner::from_ids(ids);
         if !found.is_still(expected) {
-            let (file, expected) = (name.to_owned(), expected.clone());
+            let file = name.to_owned();
+            let expected = expected.clone();
             return Err(StoreError::Foreign { file, found, expected });
         }
-        let (first, joined_in) = ((word(80), word(88)), word(96) as u32);
-        let (id, segment, size) = (word(16), word(24), (word(96) >> 32) as u32);
+        let first = (word(80), word(88));
+        let joined_in = word(96) as u32;
+        let id = word(16);
+        let segment = word(24);
+        let size = (word(96) >> 32) as u32;
         Ok(Some(Header { owner: found, id, segment, first, joined_in, size }))
     }
 }

@@ -81,7 +81,8 @@ fn direct_and_cached_writes_can_be_mixed() {
     let folder = tempfile::tempdir().unwrap();
     let mut files = Folder::take(folder.path()).unwrap();
     files.create("file", 50_000).unwrap();
-    let (mut expected, mut at) = (vec![0; 50_000], 10);
+    let mut expected = vec![0; 50_000];
+    let mut at = 10;
     for (turn, length) in [100, 3_986, 1, 4_095, 4_096, 9_000, 7, 20_000, 3].iter().enumerate() {
         let bytes = vec![turn as u8 + 1; *length];
         match turn % 3 {
@@ -235,7 +236,8 @@ fn a_folder_has_a_snapshot_and_the_segments_after_it() {
     let folder = tempfile::tempdir().unwrap();
     let (mut store, _) = open(folder.path()).unwrap();
     let mut known = Stored::default();
-    let (mut most, mut incarnation) = (0, 1);
+    let mut most = 0;
+    let mut incarnation = 1;
     for index in 1..=2_000 {
         let unstored = entry(index, 1 + index / 500);
         known.take_in(&unstored);

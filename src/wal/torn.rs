@@ -61,7 +61,8 @@ pub fn is_torn(segment: &[u8], at: usize, id: u64) -> bool {
         return true;
     }
     let number = |bytes: &[u8]| bytes.iter().rfold(0, |high, low| high << 8 | u32::from(*low));
-    let (length, stated) = (number(&tail[LENGTH]) as usize, number(&tail[ZEROS][..3]));
+    let length = number(&tail[LENGTH]) as usize;
+    let stated = number(&tail[ZEROS][..3]);
     let parts = tail.split_at_checked(length).filter(|_| length >= MIN_BYTES);
     parts.is_some_and(|(batch, after)| {
         let has_lost = count_zeros(batch, at) > stated || has_cut_checksum(batch, at, id);

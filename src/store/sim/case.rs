@@ -8,8 +8,8 @@ use laconic_raft::tuning::Reads;
 
 use crate::checks;
 use crate::cluster::{Cluster, Counts, Setup};
+use crate::conditions::Condition;
 use crate::faults::LONGEST_FAULT;
-use crate::strain::Strain;
 
 const FAULTS_END: Micros = Micros::from_seconds(30);
 /// A longer gap between events means that there are none.
@@ -27,7 +27,7 @@ pub struct Case {
     change_gap: Micros,
     /// The time of each fault, and the seed of its details.
     faults: Vec<(Micros, u64)>,
-    strain: Option<Strain>,
+    condition: Option<Condition>,
 }
 
 /// What went wrong in a run.
@@ -60,7 +60,8 @@ impl Case {
         // Values of the real maximum size are rare, because they make a run fifty times as slow.
         let has_large_values = factor > 1 || seed.is_multiple_of(100);
         let timeout = Micros::from_millis(pick(&[1_000, 2_000]));
-        let (goal, wait) = (Micros(timeout.0 * 3 / 2), Micros::from_millis(pick(&[0, 20])));
+        let goal = Micros(timeout.0 * 3 / 2);
+        let wait = Micros::from_millis(pick(&[0, 20]));
         let is_pinned = pick(&[0, 1, 1]) == 0;
         let settings =
             if is_pinned { Settings::new(timeout) } else { Settings::for_goals(goal, wait) };
@@ -83,27 +84,34 @@ impl Case {
         let request_gap = Micros::from_millis(pick(&[60, 200, 600]));
         let change_gap = Micros::from_millis(pick(&[200, 2_000, NEVER.0 / 1_000]));
         let count = FAULTS_END.0 / pick(&[500_000, 1_500_000, 4_000_000]);
-        let strain = random.pick(&Strain::ALL).copied().filter(|_| has_large_values);
+        let condition = random.pick(&Condition::ALL).copied().filter(|_| has_large_values);
         let mut fault = |_| (Micros(random.below(FAULTS_END.0)), random.below(u64::MAX));
         let mut faults = Vec::from_iter((0..count).map(&mut fault));
         faults.sort();
-        Case { seed, setup, request_gap, change_gap, faults, strain }
+        Case { seed, setup, request_gap, change_gap, faults, condition }
     }
 
     /// Cases with one part left out, the simplest first.
     pub fn simpler(&self) -> Vec<Case> {
-        let (mut all, count) = (Vec::new(), self.faults.len());
+        let mut all = Vec::new();
+        let count = self.faults.len();
         let mut add = |change: &dyn Fn(&mut Case)| {
             let mut case = self.clone();
             change(&mut case);
-            all.extend((case.size() < self.size()).then_some(case));
+            if case.size() < self.size() {
+                all.push(case);
+            }
         };
+        // All faults, then each half, each quarter, and so on.
         for length in (0..usize::BITS).map(|halvings| count >> halvings).filter(|one| *one > 0) {
             for first in (0..count).step_by(length) {
-                add(&|case| drop(case.faults.drain(first..count.min(first + length))));
+                let left_out = first..count.min(first + length);
+                add(&|case| {
+                    case.faults.drain(left_out.clone());
+                });
             }
         }
-        add(&|case| case.strain = None);
+        add(&|case| case.condition = None);
         add(&|case| case.change_gap = NEVER);
         add(&|case| case.request_gap = NEVER);
         add(&|case| case.setup.bandwidth = u64::MAX);
@@ -115,7 +123,7 @@ impl Case {
     /// How many parts could be left out.
     pub fn size(&self) -> usize {
         let parts = [
-            self.strain.is_some(),
+            self.condition.is_some(),
             self.change_gap < NEVER,
             self.request_gap < NEVER,
             self.setup.bandwidth < u64::MAX,
@@ -144,7 +152,8 @@ impl Case {
 
     fn cluster(&self) -> Cluster {
         let mut cluster = Cluster::new(self.seed, self.setup.clone());
-        let (watch_gap, operator_gap) = (Micros::from_millis(300), Micros::from_millis(500));
+        let watch_gap = Micros::from_millis(300);
+        let operator_gap = Micros::from_millis(500);
         cluster.repeat(self.request_gap, FAULTS_END, Cluster::send_requests);
         cluster.repeat(watch_gap, FAULTS_END + LONGEST_FAULT, Cluster::read_watch);
         cluster.repeat(self.change_gap, FAULTS_END, Cluster::change_members);
@@ -159,7 +168,9 @@ impl Case {
         let result = catch(|| {
             cluster.run_for(FAULTS_END + LONGEST_FAULT);
             checks::after_faults(cluster);
-            self.strain.into_iter().for_each(|strain| strain.check(cluster));
+            if let Some(condition) = self.condition {
+                condition.check(cluster);
+            }
         });
         cluster.counts.insert("leaders elected", cluster.judge.leaders.len() as u64);
         cluster.counts.insert("leases expired", cluster.judge.expired.len() as u64);

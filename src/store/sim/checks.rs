@@ -17,11 +17,14 @@ const PUT_BYTES: u64 = 512;
 
 /// Lets the cluster recover, and checks it.
 pub fn after_faults(cluster: &mut Cluster) {
-    cluster.hosts.iter().for_each(|host| host.files.fail_after(u64::MAX));
+    for host in &cluster.hosts {
+        host.files.fail_after(u64::MAX);
+    }
     cluster.run_for(RECOVERY + Micros::from_seconds(LONGEST_TTL));
     check_recovery(cluster);
     cluster.reopen_unused_connections();
-    (cluster.setup.bandwidth, cluster.setup.max_value_bytes) = (u64::MAX, 0);
+    cluster.setup.bandwidth = u64::MAX;
+    cluster.setup.max_value_bytes = 0;
     check_rest(cluster);
     check_speed(cluster);
     check_space(cluster);
@@ -36,7 +39,8 @@ fn check_recovery(cluster: &mut Cluster) {
         cluster.leaving.is_none() && cluster.configuration().voters == MemberSet::from_iter(voters);
     assert!(is_done, "a membership change never ends");
     for host in cluster.running() {
-        let (id, rank) = (cluster.hosts[host].id, cluster.hosts[host].rank.0);
+        let id = cluster.hosts[host].id;
+        let rank = cluster.hosts[host].rank.0;
         if members.find(id).is_err() {
             // A removed member can learn of its removal only from a member that it knows.
             let known =
@@ -55,12 +59,13 @@ fn check_recovery(cluster: &mut Cluster) {
 
 /// An idle cluster keeps its leader, and sends little more than heartbeats and their replies.
 fn check_rest(cluster: &mut Cluster) {
-    let (before, leaders) = (cluster.counted("messages"), cluster.judge.leaders.len());
+    let before = cluster.counted("messages");
+    let leaders = cluster.judge.leaders.len();
     let interval = |host| cluster.node(host).raft().tuning().heartbeat_interval_us;
     let interval = cluster.leader().map(interval).expect("a cluster at rest has a leader");
     cluster.run_for(Micros(4 * interval));
-    let (idle, followers) =
-        (cluster.counted("messages") - before, cluster.running().len() as u64 - 1);
+    let idle = cluster.counted("messages") - before;
+    let followers = cluster.running().len() as u64 - 1;
     assert!(idle <= 12 * followers, "an idle cluster sends {idle} messages");
     assert_eq!(cluster.judge.leaders.len(), leaders, "an idle cluster changes its leader");
 }
@@ -84,13 +89,14 @@ fn check_space(cluster: &mut Cluster) {
     // A segment stays until a snapshot has passed all its entries, even overwritten ones.
     let puts = cluster.highest_written - cluster.judge.commit() + snapshot_entries;
     for &host in hosts.iter().cycle().take(hosts.len() + puts as usize) {
-        let (rank, began) = (cluster.hosts[host].rank.0, cluster.now);
+        let rank = cluster.hosts[host].rank.0;
+        let began = cluster.now;
         let is_served = cluster.call(host, put()).and(cluster.call(host, get())).is_ok();
         assert!(is_served, "member {rank} does not serve a client from {began} s on");
     }
     cluster.run_for(Micros::from_seconds(1));
     for host in hosts {
-        let is_synced = cluster.process(host).synced.1 == cluster.judge.commit();
+        let is_synced = cluster.process(host).synced.index == cluster.judge.commit();
         assert!(is_synced, "a member has not synced what it served a second ago");
         let Host { process: Some(process), files, .. } = &cluster.hosts[host] else { continue };
         let log = process.node.raft().log();
@@ -103,8 +109,10 @@ fn check_space(cluster: &mut Cluster) {
         // The others hold values. One may have been the log's last segment at the last snapshot.
         let mut older = files.list("log-");
         older.truncate(older.len() - (last + 1 - first) as usize);
-        let sizes = older.into_iter().chain(files.list("values-")).flat_map(|it| files.size(&it));
-        let (sum, largest) = sizes.fold((0, 0), |(sum, most), size| (sum + size, size.max(most)));
+        let with_values = older.into_iter().chain(files.list("values-"));
+        let sizes = Vec::from_iter(with_values.flat_map(|name| files.size(&name)));
+        let sum: u64 = sizes.iter().sum();
+        let largest = sizes.iter().copied().max().unwrap_or(0);
         let live = process.node.state().keys.bytes();
         assert!(sum - largest <= 2 * live, "{sum} bytes remain for {live}: {:?}", files.list(""));
     }

@@ -40,9 +40,16 @@ pub struct Setup {
 impl Setup {
     /// Fast machines on a fast network.
     pub const fn calm(members: u64, settings: Settings) -> Setup {
-        let (latency, sync, apply) = (Micros(200), Micros(1_000), Micros(50));
-        let (drift, bandwidth, max_value_bytes) = (0, u64::MAX, 0);
-        Setup { members, settings, latency, sync, apply, drift, bandwidth, max_value_bytes }
+        Setup {
+            members,
+            settings,
+            latency: Micros(200),
+            sync: Micros(1_000),
+            apply: Micros(50),
+            drift: 0,
+            bandwidth: u64::MAX,
+            max_value_bytes: 0,
+        }
     }
 }
 
@@ -64,9 +71,24 @@ pub struct Host {
     pub stalled_until: Micros,
     /// No entry is applied before this time.
     pub applies_from: Micros,
-    /// The extra time of each message from or to it, and to store a snapshot from the leader.
+    /// The extra time of each message from or to it.
     pub distance: Micros,
+    /// The extra time to store a snapshot from the leader.
     pub install_time: Micros,
+}
+
+/// Names one start of one member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ProcessId {
+    pub host: usize,
+    pub incarnation: u32,
+}
+
+/// A member's term, and the last index of its log. A later state compares as greater.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LogEnd {
+    pub term: Term,
+    pub index: Index,
 }
 
 /// One incarnation of a member.
@@ -81,10 +103,11 @@ pub struct Process {
     pub busy_turns: u32,
     /// When the log's thread has done all its jobs.
     pub log_free_at: Micros,
-    /// The term and the last index on disk.
-    pub synced: (Term, Index),
+    /// What is on disk.
+    pub synced: LogEnd,
     /// The commit index and the applied index that the judge has seen.
-    pub checked: (Index, Index),
+    pub checked_commit: Index,
+    pub checked_applied: Index,
     pub asked: BTreeMap<RequestId, Asked>,
     pub links: [Link; RANKS],
 }
@@ -94,15 +117,15 @@ pub struct Process {
 pub struct Link {
     /// The latest known host with that rank.
     pub host: Option<usize>,
-    /// The host and incarnation at the other end, while it is open.
-    pub peer: Option<(usize, u32)>,
+    /// The process at the other end, while it is open.
+    pub peer: Option<ProcessId>,
     pub last_arrival: Micros,
     /// When its last byte has left.
     pub free_at: Micros,
     /// Whether it looks open but delivers nothing, as behind a broken proxy.
     pub is_silent: bool,
-    /// The term and the last index of the entries sent on it.
-    pub sent: (Term, Index),
+    /// The end of the entries that were sent on it.
+    pub sent: LogEnd,
     /// Whether the receiver has refused an append, so that entries may be sent again.
     pub may_repeat: bool,
     /// The frames that wait for a connection, and since when.
@@ -118,8 +141,8 @@ pub struct Waited {
 }
 
 pub struct Event {
-    /// The host and incarnation in which it happens. It waits for a pause, and is lost in a crash.
-    pub owner: Option<(usize, u32)>,
+    /// The process in which it happens. It then waits for a pause, and is lost in a crash.
+    pub owner: Option<ProcessId>,
     pub run: Box<dyn FnOnce(&mut Cluster)>,
 }
 
@@ -166,6 +189,16 @@ impl Cluster {
 
     pub fn incarnation(&self, host: usize) -> Option<u32> {
         self.hosts[host].process.as_ref().map(|process| process.incarnation)
+    }
+
+    /// The process that runs on `host` now, if there is one.
+    pub fn process_id(&self, host: usize) -> Option<ProcessId> {
+        Some(ProcessId { host, incarnation: self.incarnation(host)? })
+    }
+
+    /// Whether `process` has not stopped or crashed.
+    pub fn is_running(&self, process: ProcessId) -> bool {
+        self.process_id(process.host) == Some(process)
     }
 
     pub fn running(&self) -> Vec<usize> {

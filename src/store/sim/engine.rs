@@ -45,8 +45,8 @@ impl Cluster {
 
     /// Schedules an event in the process that runs on `host` now, if there is one.
     pub fn at_host(&mut self, host: usize, time: Micros, run: impl FnOnce(&mut Cluster) + 'static) {
-        if let Some(incarnation) = self.incarnation(host) {
-            self.schedule(time, Event { owner: Some((host, incarnation)), run: Box::new(run) });
+        if let Some(process) = self.process_id(host) {
+            self.schedule(time, Event { owner: Some(process), run: Box::new(run) });
         }
     }
 
@@ -75,21 +75,12 @@ impl Cluster {
     pub fn run_until(&mut self, span: Micros, is_done: impl Fn(&Cluster) -> bool) -> bool {
         let end = self.now + span;
         while !is_done(self) {
-            let turns = self.hosts.iter().enumerate().filter_map(|(place, host)| {
-                Some((host.process.as_ref()?.turn_at.max(host.paused_until), place))
-            });
-            let (turn_at, host) = turns.min().unwrap_or((Micros::NEVER, 0));
+            let (turn_at, host) = self.next_turn().unwrap_or((Micros::NEVER, 0));
             self.now = turn_at.min(end);
             if let Some(next) = self.events.first_entry().filter(|next| next.key().0 < self.now) {
                 let ((time, serial), event) = next.remove_entry();
                 self.now = time;
-                match event.owner {
-                    Some((host, incarnation)) if self.incarnation(host) != Some(incarnation) => {}
-                    Some((host, _)) if time < self.hosts[host].paused_until => {
-                        self.events.insert((self.hosts[host].paused_until, serial), event);
-                    }
-                    _ => (event.run)(self),
-                }
+                self.run_event(serial, event);
             } else if turn_at < end {
                 self.turn(host);
             } else {
@@ -97,5 +88,29 @@ impl Cluster {
             }
         }
         true
+    }
+
+    /// The earliest turn of any node, and its host.
+    fn next_turn(&self) -> Option<(Micros, usize)> {
+        let turns = self.hosts.iter().enumerate().filter_map(|(place, host)| {
+            let turn_at = host.process.as_ref()?.turn_at;
+            Some((turn_at.max(host.paused_until), place))
+        });
+        turns.min()
+    }
+
+    fn run_event(&mut self, serial: u64, event: Event) {
+        if let Some(owner) = event.owner {
+            if !self.is_running(owner) {
+                return;
+            }
+            let paused_until = self.hosts[owner.host].paused_until;
+            if self.now < paused_until {
+                // It keeps its serial number, so the events of a pause keep their order.
+                self.events.insert((paused_until, serial), event);
+                return;
+            }
+        }
+        (event.run)(self);
     }
 }

@@ -8,6 +8,57 @@ use crate::cluster::Cluster;
 
 pub const LONGEST_FAULT: Micros = Micros::from_seconds(8);
 
+#[derive(Clone, Copy)]
+enum Fault {
+    Crash,
+    PowerLoss,
+    PowerLossOfAll,
+    PairCutOff,
+    MemberCutOff,
+    DelayInOneDirection,
+    BrokenConnection,
+    Pause,
+    SlowDisk,
+    FullDisk,
+    Flakiness,
+    Transfer,
+    PauseWithStoppedClock,
+    SlowApply,
+    Distance,
+    SilentConnection,
+    CleanStop,
+    Recovery,
+    Damage,
+}
+
+/// One of these is drawn, so a fault that is listed twice comes twice as often.
+const FAULTS: [Fault; 24] = [
+    Fault::Crash,
+    Fault::PowerLoss,
+    Fault::PowerLoss,
+    Fault::PowerLossOfAll,
+    Fault::PairCutOff,
+    Fault::MemberCutOff,
+    Fault::MemberCutOff,
+    Fault::DelayInOneDirection,
+    Fault::BrokenConnection,
+    Fault::Pause,
+    Fault::Pause,
+    Fault::SlowDisk,
+    Fault::SlowDisk,
+    Fault::FullDisk,
+    Fault::Flakiness,
+    Fault::Transfer,
+    Fault::PauseWithStoppedClock,
+    Fault::SlowApply,
+    Fault::Distance,
+    Fault::SilentConnection,
+    Fault::CleanStop,
+    Fault::Recovery,
+    Fault::Damage,
+    Fault::Damage,
+];
+
 impl Cluster {
     /// Holds up everything from one host to another for `span`.
     pub fn block(&mut self, from: usize, to: usize, span: Micros) {
@@ -38,117 +89,133 @@ impl Cluster {
     fn inject_any_fault(&mut self) {
         let (Some(any), Some(other)) = (self.any_running(), self.any_running()) else { return };
         let host = self.leader().filter(|_| self.one_in(2)).unwrap_or(any);
+        // Short faults are the common ones, and they overlap less.
         let span = Micros(self.random.below(LONGEST_FAULT.0) >> (2 * self.random.below(3)));
-        let name = match self.random.below(24) {
-            kind @ 0..16 => self.break_down(kind, [host, other], span),
-            kind => self.disturb(kind - 16, [host, other], span),
-        };
+        let fault = FAULTS[self.random.below(FAULTS.len() as u64) as usize];
+        let name = self.inject(fault, host, other, span);
         self.note(host, format_args!("fault for {span} s: {name}"));
         self.count(name);
     }
 
-    /// Crashes, partitions and failing disks.
-    fn break_down(&mut self, kind: u64, [host, other]: [usize; 2], span: Micros) -> &'static str {
+    /// Injects a fault at `host`, or between it and `other`. Returns the name that counts it.
+    fn inject(&mut self, fault: Fault, host: usize, other: usize, span: Micros) -> &'static str {
         let end = self.now + span;
-        match kind {
-            kind @ 0..=2 => {
-                self.crash(host, kind > 0, span);
+        match fault {
+            Fault::Crash | Fault::PowerLoss => {
+                self.crash(host, matches!(fault, Fault::PowerLoss), span);
                 "crashes"
             }
-            3 => {
-                for host in self.running() {
-                    let down = Micros(self.random.below(span.0));
-                    self.crash(host, true, down);
-                }
-                "crashes of all members"
-            }
-            kind @ 4..=6 => {
-                self.partition(&[host, if kind == 4 { other } else { host }], span);
+            Fault::PowerLossOfAll => self.cut_all_power(span),
+            Fault::PairCutOff => {
+                self.partition(&[host, other], span);
                 "partitions"
             }
-            7 => {
+            Fault::MemberCutOff => {
+                self.partition(&[host], span);
+                "partitions"
+            }
+            Fault::DelayInOneDirection => {
                 self.block(host, other, span);
                 "delays in one direction"
             }
-            8 => {
-                // The next connection overtakes what this one still holds.
-                self.block(other, host, span);
-                self.at_host(other, self.now + Micros(span.0 / 4), move |cluster| {
-                    cluster.block(other, host, Micros(0));
-                    cluster.disconnect(other, host);
-                });
-                "broken connections"
-            }
-            9 | 10 => {
-                // Shortening a pause would let new events overtake those that wait for its end.
-                self.hosts[host].paused_until = end.max(self.hosts[host].paused_until);
+            Fault::BrokenConnection => self.break_connection(other, host, span),
+            Fault::Pause => {
+                self.pause(host, end);
                 "pauses"
             }
-            11 | 12 => {
+            Fault::SlowDisk => {
                 self.hosts[host].stalled_until = end;
                 "slow disks"
             }
-            13 => {
-                let files = self.hosts[host].files.clone();
-                files.disk().is_full = true;
-                self.at(end, move |_| files.disk().is_full = false);
-                "full disks"
-            }
-            14 => {
+            Fault::FullDisk => self.fill_disk(host, end),
+            Fault::Flakiness => {
                 self.flaky_until = self.now + LONGEST_FAULT;
                 "periods of lost frames and failing disks"
             }
-            _ => {
-                let successor = MemberSet::only(self.hosts[other].rank);
-                self.at_host(host, self.now, move |cluster| {
-                    cluster.input(host, |node, now| node.hand_over(now, successor));
-                });
-                "requests to transfer leadership"
+            Fault::Transfer => self.request_transfer(host, other),
+            // Reads under a lease trust the clock, so those runs get another fault instead.
+            Fault::PauseWithStoppedClock if self.setup.settings.tuning.reads == Reads::Confirm => {
+                self.pause_with_stopped_clock(host, end)
             }
-        }
-    }
-
-    /// Slowness, silence, and operators.
-    fn disturb(&mut self, kind: u64, [host, other]: [usize; 2], span: Micros) -> &'static str {
-        let end = self.now + span;
-        match kind {
-            // Reads under a lease trust the clock.
-            0 if self.setup.settings.tuning.reads == Reads::Confirm => {
-                let paused_until = &mut self.hosts[host].paused_until;
-                let from = self.now.max(std::mem::replace(paused_until, end.max(*paused_until)));
-                let process = self.process(host);
-                process.started += end.since(from);
-                "pauses with a stopped clock"
-            }
-            0 | 1 => {
+            Fault::PauseWithStoppedClock | Fault::SlowApply => {
                 self.hosts[host].applies_from = end;
                 "slow applies"
             }
-            2 => {
+            Fault::Distance => {
                 self.hosts[host].distance = self.about(Micros::from_millis(75));
                 self.at(end, move |cluster| cluster.hosts[host].distance = Micros(0));
                 "distant members"
             }
-            3 => {
+            Fault::SilentConnection => {
                 self.silence(host, other);
                 "silent connections"
             }
-            4 => {
+            Fault::CleanStop => {
                 self.terminate(host, span, self.now + Micros::from_seconds(1));
                 "clean stops"
             }
-            5 if self.one_in(2) => {
-                self.back_up_and_restore(host);
-                "backups restored"
-            }
-            5 => {
-                self.force_new_cluster(host);
-                "new clusters forced"
-            }
-            _ => {
+            Fault::Recovery => self.recover_from(host),
+            Fault::Damage => {
                 self.damage_files(host);
                 "damaged files"
             }
+        }
+    }
+
+    fn cut_all_power(&mut self, longest: Micros) -> &'static str {
+        for host in self.running() {
+            let down = Micros(self.random.below(longest.0));
+            self.crash(host, true, down);
+        }
+        "crashes of all members"
+    }
+
+    /// The next connection overtakes what this one still holds.
+    fn break_connection(&mut self, from: usize, to: usize, span: Micros) -> &'static str {
+        self.block(from, to, span);
+        self.at_host(from, self.now + Micros(span.0 / 4), move |cluster| {
+            cluster.block(from, to, Micros(0));
+            cluster.disconnect(from, to);
+        });
+        "broken connections"
+    }
+
+    /// Shortening a pause would let new events overtake those that wait for its end.
+    fn pause(&mut self, host: usize, until: Micros) {
+        let paused_until = &mut self.hosts[host].paused_until;
+        *paused_until = until.max(*paused_until);
+    }
+
+    fn pause_with_stopped_clock(&mut self, host: usize, until: Micros) -> &'static str {
+        let from = self.now.max(self.hosts[host].paused_until);
+        self.pause(host, until);
+        // Its clock counts from its start, so a later start hides the pause.
+        self.process(host).started += until.since(from);
+        "pauses with a stopped clock"
+    }
+
+    fn fill_disk(&mut self, host: usize, until: Micros) -> &'static str {
+        let files = self.hosts[host].files.clone();
+        files.disk().is_full = true;
+        self.at(until, move |_| files.disk().is_full = false);
+        "full disks"
+    }
+
+    fn request_transfer(&mut self, from: usize, to: usize) -> &'static str {
+        let successor = MemberSet::only(self.hosts[to].rank);
+        self.at_host(from, self.now, move |cluster| {
+            cluster.input(from, |node, now| node.hand_over(now, successor));
+        });
+        "requests to transfer leadership"
+    }
+
+    fn recover_from(&mut self, host: usize) -> &'static str {
+        if self.one_in(2) {
+            self.back_up_and_restore(host);
+            "backups restored"
+        } else {
+            self.force_new_cluster(host);
+            "new clusters forced"
         }
     }
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use laconic_mvcc::Error;
 use laconic_mvcc::api::Request;
-use laconic_mvcc::command::{Command, Lease, Write};
+use laconic_mvcc::command::{Command, Lease, NO_REQUEST, Write};
 use laconic_mvcc::frame::{Query, ReadResult};
 use laconic_mvcc::node::RequestId;
 use laconic_mvcc::state::{Members, Outcome, State};
@@ -40,8 +40,21 @@ pub struct Asked {
     pub commit: Index,
 }
 
-/// The rank and incarnation of a request's member, and its number there.
-pub type Name = (u32, u32, RequestId);
+/// Tells a request from all others in a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RequestName {
+    /// The rank of its member.
+    pub origin: u32,
+    pub incarnation: u32,
+    pub request: RequestId,
+}
+
+/// A write in the committed log.
+struct Committed {
+    write: Write,
+    /// The model's result; `None` for a write that it does not know.
+    expected: Option<Result<Outcome, Error>>,
+}
 
 #[derive(Default)]
 pub struct Judge {
@@ -61,7 +74,7 @@ pub struct Judge {
     promised: BTreeMap<Index, Micros>,
     /// The committed entries.
     pub log: Vec<Entry>,
-    results: BTreeMap<Name, (Write, Option<Result<Outcome, Error>>)>,
+    writes: BTreeMap<RequestName, Committed>,
     members_at: BTreeMap<Index, Arc<Members>>,
 }
 
@@ -119,11 +132,15 @@ impl Judge {
             (Write::Alarm(_), _) => assert!(self.expects_divergence, "a false alarm is raised"),
             _ => {}
         }
-        let name = (command.origin, command.incarnation, command.request);
-        let is_new = self.results.insert(name, (write, result)).is_none();
-        assert!(is_new || command.request == 0, "write {name:?} is applied twice");
+        let Command { origin, incarnation, request, .. } = command;
+        if request != NO_REQUEST {
+            let name = RequestName { origin, incarnation, request };
+            let earlier = self.writes.insert(name, Committed { write, expected: result });
+            assert!(earlier.is_none(), "a write is applied twice: {name:?}");
+        }
     }
 
+    /// A client may count on `lease` for its full time from `from` on, by the fastest clock.
     fn promise(&mut self, lease: Lease, from: Micros) {
         let length = Micros(lease.ttl as u64 * 1_000_000_000 / (1_000 + self.drift));
         let until = self.promised.entry(lease.granted).or_default();
@@ -132,12 +149,14 @@ impl Judge {
     }
 
     fn check_expiry(&self, lease: Lease) {
-        let (until, expired) = (&self.promised[&lease.granted], self.expired.get(&lease.granted));
+        let until = &self.promised[&lease.granted];
+        let expired = self.expired.get(&lease.granted);
         assert!(expired.is_none_or(|at| at >= until), "{lease:?} expires before {until} s");
     }
 
     pub fn check_state(&mut self, state: &State) {
-        let (point, keys) = (&self.model.points[state.index as usize], &state.keys);
+        let point = &self.model.points[state.index as usize];
+        let keys = &state.keys;
         let has_keys_of = |at: i64| {
             let expected = self.model.keys[at as usize].values().cloned().map(Ok);
             keys.range(&[], &[0], at).map(|version| keys.load(version)).eq(expected)
@@ -154,9 +173,13 @@ impl Judge {
     }
 
     /// Checks the answer to a write that did not time out.
-    pub fn check_write(&self, name: Name, asked: &Asked, result: &Result<Outcome, Error>) {
-        let (write, expected) = self.results.get(&name).expect("an answered write is committed");
-        assert!(matches!(&asked.call, Call::Write(own) if own == write), "{name:?} was changed");
+    pub fn check_write(&self, name: RequestName, asked: &Asked, result: &Result<Outcome, Error>) {
+        let Committed { write, expected } =
+            self.writes.get(&name).expect("an answered write is committed");
+        assert!(
+            matches!(&asked.call, Call::Write(own) if own == write),
+            "a write was changed: {name:?}"
+        );
         if let Some(expected) = expected.as_ref().filter(|_| !self.expects_divergence) {
             assert_eq!(result, expected, "the answer to {write:?} is wrong");
         }

@@ -2,12 +2,12 @@
 //! and their file formats are the real ones. Equal seeds give equal runs.
 //!
 //! - `cluster` has the machines and the event queue, and `engine` advances the time.
-//! - `process`, `network` and `files` stand in for the server, TCP and the file system.
+//! - `process` and `network` stand in for the server and for TCP.
 //! - `workload`, `faults` and `operator` draw requests, faults and membership changes.
 //! - `judge` and `watching` compare the answers with `model`. A violation is a panic.
 //! - `rescue` damages files, and recovers clusters from backups and folders.
 //! - `case` makes one run out of these. Then `checks` tests that the cluster has recovered, and
-//!   `strain` that it keeps working under a lasting condition.
+//!   `conditions` that it keeps working under a lasting condition.
 //! - `replay` runs given requests without faults, and counts their costs.
 
 mod case;
@@ -15,6 +15,7 @@ mod case;
 mod cases;
 mod checks;
 mod cluster;
+mod conditions;
 mod engine;
 mod faults;
 mod judge;
@@ -24,7 +25,6 @@ mod operator;
 mod process;
 mod replay;
 mod rescue;
-mod strain;
 mod watching;
 mod workload;
 

@@ -129,7 +129,8 @@ impl Model {
                 return Err(Error::LeaseNotFound);
             }
             Request::Put(put) => {
-                let (old, revision) = (keys.get(&put.key), point.revision + 1);
+                let old = keys.get(&put.key);
+                let revision = point.revision + 1;
                 let kept = old.map(|old| &old.value).ok_or(Error::KeyNotFound);
                 let new = KeyValue {
                     key: put.key.clone(),
@@ -172,7 +173,8 @@ impl Model {
 
     /// The differences between `revision` and the one before, by key.
     pub fn events(&self, revision: i64) -> impl Iterator<Item = Event> {
-        let (old, new) = (&self.keys[revision as usize - 1], &self.keys[revision as usize]);
+        let old = &self.keys[revision as usize - 1];
+        let new = &self.keys[revision as usize];
         let keys: BTreeSet<&Bytes> = old.keys().chain(new.keys()).collect();
         keys.into_iter().filter(|key| old.get(*key) != new.get(*key)).map(move |key| {
             let gone = KeyValue { key: key.clone(), mod_revision: revision, ..KeyValue::default() };

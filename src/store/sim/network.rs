@@ -9,7 +9,7 @@ use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::{Members, RANKS};
 use laconic_raft::{Member, Message, Micros};
 
-use crate::cluster::{Cluster, Host, Link};
+use crate::cluster::{Cluster, Host, Link, LogEnd, ProcessId};
 
 const REDIAL_AFTER: Micros = Micros::from_millis(500);
 /// A frame that has waited this long for a connection is dropped.
@@ -29,11 +29,15 @@ impl Link {
     /// Checks that a leader does not send what is still on its way.
     fn check_news(&mut self, frame: &Frame) {
         let Body::Raft(Message::Append(append)) = &frame.body else { return };
-        if !append.entries.is_empty() {
-            let is_new = (append.term, append.previous.index) >= self.sent;
-            assert!(is_new || std::mem::take(&mut self.may_repeat), "an entry is sent again");
-            self.sent = (append.term, append.through());
+        if append.entries.is_empty() {
+            return;
         }
+        let begins_after = LogEnd { term: append.term, index: append.previous.index };
+        if begins_after < self.sent {
+            assert!(self.may_repeat, "an entry is sent again");
+            self.may_repeat = false;
+        }
+        self.sent = LogEnd { term: append.term, index: append.through() };
     }
 }
 
@@ -57,7 +61,7 @@ impl Cluster {
         if let Link { peer: Some(peer), is_silent: true, .. } = self.process(host).links[to.rank()]
         {
             self.at_host(host, self.now + CHECK_TIMEOUT, move |cluster| {
-                if cluster.link(host, peer.0).is_silent {
+                if cluster.link(host, peer.host).is_silent {
                     cluster.disconnect_after(host, peer, Micros(0));
                 }
             });
@@ -93,7 +97,8 @@ impl Cluster {
 
     /// Whether `host` knows that `other` was removed.
     fn rejects(&self, host: usize, other: usize) -> bool {
-        let (Host { rank, since, .. }, raft) = (&self.hosts[other], self.node(host).raft());
+        let Host { rank, since, .. } = &self.hosts[other];
+        let raft = self.node(host).raft();
         let configured = raft.log().configuration(raft.commit());
         configured
             .is_some_and(|(_, all)| *since < all.since(*rank) || all.has_let_go(*rank, *since))
@@ -109,12 +114,15 @@ impl Cluster {
     }
 
     fn meet(&mut self, host: usize, other: usize) {
-        if self.hosts[host].rank != self.hosts[other].rank
-            && self.link(host, other).host < Some(other)
-        {
-            let link = self.link(host, other);
+        if self.hosts[host].rank == self.hosts[other].rank {
+            return;
+        }
+        // Hosts are numbered in the order in which they joined, so the newest has the rank.
+        let link = self.link(host, other);
+        if link.host < Some(other) {
             // A leader may have sent entries to the former member with this rank.
-            (link.host, link.may_repeat) = (Some(other), link.host.is_some());
+            link.may_repeat = link.host.is_some();
+            link.host = Some(other);
             self.disconnect(host, other);
         }
     }
@@ -147,8 +155,8 @@ impl Cluster {
         if self.rejects(to, host) {
             return self.dismiss(host);
         }
-        let (rank, peer) =
-            (self.hosts[to].rank, self.incarnation(to).map(|incarnation| (to, incarnation)));
+        let rank = self.hosts[to].rank;
+        let peer = self.process_id(to);
         let may_repeat = self.link(host, to).may_repeat;
         let open = Link { host: Some(to), peer, may_repeat, ..Link::default() };
         for (since, bytes) in std::mem::replace(self.link(host, to), open).waiting {
@@ -167,26 +175,28 @@ impl Cluster {
     /// Closes the connection from `host` to `to`.
     pub fn disconnect(&mut self, host: usize, to: usize) {
         let rank = self.hosts[to].rank;
-        if self.link(host, to).peer.take().is_some() {
+        let link = self.link(host, to);
+        if link.peer.is_some() {
+            link.peer = None;
             self.note(host, format_args!("loses its connection to {}", rank.0));
             self.input(host, |node, now| node.on_disconnected(now, rank));
         }
         self.dial_soon(host, to);
     }
 
-    fn disconnect_after(&mut self, host: usize, peer: (usize, u32), delay: Micros) {
+    fn disconnect_after(&mut self, host: usize, peer: ProcessId, delay: Micros) {
         self.at_host(host, self.now + delay, move |cluster| {
-            if cluster.link(host, peer.0).peer == Some(peer) {
-                cluster.disconnect(host, peer.0);
+            if cluster.link(host, peer.host).peer == Some(peer) {
+                cluster.disconnect(host, peer.host);
             }
         });
     }
 
     /// The others notice after `delay` that the process on `host` is gone.
     pub fn hang_up(&mut self, host: usize, delay: Micros) {
-        let Some(incarnation) = self.incarnation(host) else { return };
+        let Some(process) = self.process_id(host) else { return };
         for other in self.running() {
-            self.disconnect_after(other, (host, incarnation), delay.min(TCP_TIMEOUT));
+            self.disconnect_after(other, process, delay.min(TCP_TIMEOUT));
         }
     }
 
@@ -196,37 +206,47 @@ impl Cluster {
     }
 
     fn transmit(&mut self, host: usize, to: Member, bytes: Vec<u8>) {
-        let (now, process) = (self.now, self.process(host));
+        let now = self.now;
+        let process = self.process(host);
         let frame = Frame::decode(&bytes).expect("a frame can be decoded");
         let is_synced = match &frame.body {
             Body::Raft(Message::AppendReply(reply)) if reply.refusal.is_none() => {
-                (reply.term, reply.through) <= process.synced
+                LogEnd { term: reply.term, index: reply.through } <= process.synced
             }
             Body::Raft(Message::Append(_) | Message::Vote(_) | Message::VoteReply(_)) => {
-                frame.term <= process.synced.0
+                frame.term <= process.synced.term
             }
             _ => true,
         };
         assert!(is_synced, "a message reveals unsynced state: {frame:?}");
         let link = &mut process.links[to.rank()];
-        let Some((to, incarnation)) = link.peer else { return link.waiting.push((now, bytes)) };
+        let Some(peer) = link.peer else {
+            link.waiting.push((now, bytes));
+            return;
+        };
+        let to = peer.host;
         link.check_news(&frame);
         if link.is_silent {
             return;
         }
         let leaves = self.blocked_until(host, to);
         if leaves > now + TCP_TIMEOUT {
-            return self.disconnect_after(host, (to, incarnation), TCP_TIMEOUT);
+            return self.disconnect_after(host, peer, TCP_TIMEOUT);
         }
-        if self.incarnation(to) != Some(incarnation) || (now < self.flaky_until && self.one_in(20))
-        {
+        if !self.is_running(peer) {
             return;
         }
-        let (takes, latency) = (self.sending_time(bytes.len()), self.latency(host, to));
+        let is_lost = now < self.flaky_until && self.one_in(20);
+        if is_lost {
+            return;
+        }
+        let takes = self.sending_time(bytes.len());
+        let latency = self.latency(host, to);
         let link = self.link(host, to);
         link.free_at = link.free_at.max(leaves) + takes;
-        let (arrival, rank) =
-            ((link.free_at + latency).max(link.last_arrival), self.hosts[host].rank);
+        let arrival = (link.free_at + latency).max(link.last_arrival);
+        let rank = self.hosts[host].rank;
+        // The receiver of a large frame sees its bytes arrive before the frame is complete.
         for before in (0..takes.0).step_by(Node::BYTES_NOTICE.0 as usize).skip(1) {
             self.at_host(to, arrival.since(Micros(before)), move |cluster| {
                 cluster.input(to, |node, now| node.on_bytes(now, rank));
@@ -237,9 +257,10 @@ impl Cluster {
     }
 
     fn deliver(&mut self, from: usize, to: usize, frame: Frame, snapshot: Option<Snapshot>) {
-        let (rank, incarnation) = (self.hosts[from].rank, self.process(to).incarnation);
+        let rank = self.hosts[from].rank;
+        let receiver = self.process_id(to).expect("only a running member receives");
         if self.rejects(to, from) {
-            self.disconnect_after(from, (to, incarnation), self.setup.latency);
+            self.disconnect_after(from, receiver, self.setup.latency);
         }
         if matches!(&frame.body, Body::Raft(Message::AppendReply(one)) if one.refusal.is_some()) {
             self.link(to, from).may_repeat = true;
@@ -256,7 +277,8 @@ impl Cluster {
         snapshot: &Snapshot,
     ) {
         let is_slow = self.now < self.flaky_until && self.one_in(2);
-        let (bytes, index) = (encoded(snapshot), snapshot.state.index);
+        let bytes = encoded(snapshot);
+        let index = snapshot.state.index;
         // The server reads the values while it sends, so they must last until the end.
         let view = snapshot.state.keys.clone();
         let end = self.now
@@ -274,7 +296,10 @@ impl Cluster {
         }
         self.count("snapshots sent");
         self.at_host(host, end + self.setup.latency, move |cluster| {
-            assert!(view.versions().all(|it| it.is_ok()), "a file is removed under its reader");
+            assert!(
+                view.versions().all(|version| version.is_ok()),
+                "a file is removed under its reader"
+            );
             cluster.input(host, |node, now| node.on_snapshot_sent(now, rank, index));
         });
     }

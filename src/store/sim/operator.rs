@@ -51,13 +51,14 @@ impl Cluster {
         };
         let learner = members.current().find(|(_, member)| member.is_learner);
         let stays = |member: &Member| {
-            member.id != self.hosts[host].id && !member.is_learner && !member.name.is_empty()
+            member.id != self.hosts[host].id && !member.is_learner && member.has_started()
         };
         let may_leave = self.leaving.is_none() && members.current().any(|(_, other)| stays(other));
         if let Some((_, learner)) = learner.filter(|_| self.one_in(2)) {
             self.ask(host, Call::Write(Write::PromoteMember(learner.id)));
         } else if (members.current().count() as u64) < self.setup.members + self.random.below(3) {
-            let (id, is_learner) = (self.random.below(u64::MAX), self.one_in(3));
+            let id = self.random.below(u64::MAX);
+            let is_learner = self.one_in(3);
             self.ask(
                 host,
                 Call::Write(Write::AddMember(Member { id, is_learner, ..Member::default() })),
@@ -76,24 +77,24 @@ impl Cluster {
     pub fn continue_changes(&mut self) {
         self.start_new_members();
         let members = self.judge.members.clone();
-        for (_, member) in members.current().filter(|(_, member)| member.name.is_empty()) {
+        for (_, member) in members.current().filter(|(_, member)| !member.has_started()) {
             let named = Member { name: "joiner".into(), ..member.clone() };
             if let Some(host) = self.host_of(member.id) {
                 self.ask(host, Call::Write(Write::UpdateMember(named)));
             }
         }
         let (Some(leaving), Some(host)) = (self.leaving, self.any_running()) else { return };
-        let (Host { id, rank, since, .. }, configured) =
-            (&self.hosts[leaving], self.configuration());
+        let Host { id, rank, since, .. } = &self.hosts[leaving];
+        let configured = self.configuration();
         if members.find(*id).is_ok() {
             self.ask(host, Call::Write(Write::RemoveMember(*id)));
         } else if !configured.has(*rank) || configured.since(*rank) > *since {
             self.count("members removed");
             self.leaving = None;
             // A member that the core has admitted must also exit by itself.
-            if configured.since(self.hosts[leaving].rank) < self.hosts[leaving].since
-                || self.one_in(2)
-            {
+            let host = &self.hosts[leaving];
+            let was_never_admitted = configured.since(host.rank) < host.since;
+            if was_never_admitted || self.one_in(2) {
                 self.retire(leaving);
             }
         }

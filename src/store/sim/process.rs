@@ -14,8 +14,8 @@ use laconic_raft::{Event, Index, Micros};
 use laconic_records::Fact;
 use laconic_wal::{StoreError, Written};
 
-use crate::cluster::{Cluster, Host, Process};
-use crate::judge::{Asked, Call, Reply};
+use crate::cluster::{Cluster, Host, LogEnd, Process};
+use crate::judge::{Asked, Call, Reply, RequestName};
 
 /// Small, so that snapshots free segments.
 pub const SEGMENT_BYTES: usize = 4_096;
@@ -48,10 +48,14 @@ impl Cluster {
     }
 
     pub fn start_from(&mut self, host: usize, disk: Disk<SharedFiles>, recovered: Recovered) {
-        let (settings, seed) = (self.setup.settings.clone(), self.random.below(u64::MAX));
+        let settings = self.setup.settings.clone();
+        let seed = self.random.below(u64::MAX);
         self.hosts[host].process = Some(Process {
             incarnation: recovered.incarnation,
-            synced: (recovered.stored.term, recovered.stored.log.last_index()),
+            synced: LogEnd {
+                term: recovered.stored.term,
+                index: recovered.stored.log.last_index(),
+            },
             node: Node::new(self.hosts[host].rank, settings, seed, Micros(0), recovered),
             disk,
             watch_index: Default::default(),
@@ -59,7 +63,8 @@ impl Cluster {
             turn_at: self.now,
             busy_turns: 0,
             log_free_at: self.now,
-            checked: (0, 0),
+            checked_commit: 0,
+            checked_applied: 0,
             asked: Default::default(),
             links: Default::default(),
         });
@@ -72,7 +77,8 @@ impl Cluster {
         self.note(host, format_args!("stops; loses power: {loses_power}"));
         self.hang_up(host, if loses_power { down } else { self.setup.latency });
         let Host { process, files, paused_until, .. } = &mut self.hosts[host];
-        (*process, *paused_until) = (None, Micros(0));
+        *process = None;
+        *paused_until = Micros(0);
         files.fail_after(u64::MAX);
         if loses_power {
             files.disk().crash();
@@ -85,7 +91,7 @@ impl Cluster {
         self.at_host(host, self.now + Micros::from_millis(10), move |cluster| {
             if cluster.input(host, |node, _| node.flush()) {
                 let process = cluster.process(host);
-                let is_synced = process.synced.1 >= process.node.state().index;
+                let is_synced = process.synced.index >= process.node.state().index;
                 assert!(is_synced, "a member stops before it has synced what it served");
                 // A failure is like a crash.
                 let _ = process.disk.seal();
@@ -114,7 +120,8 @@ impl Cluster {
 
     /// Passes something to the node, and schedules its turn.
     pub fn input<T>(&mut self, host: usize, call: impl FnOnce(&mut Node, Micros) -> T) -> T {
-        let (clock, soon) = (self.clock(host), self.now + TURN);
+        let clock = self.clock(host);
+        let soon = self.now + TURN;
         let process = self.process(host);
         process.turn_at = process.turn_at.min(soon);
         call(&mut process.node, clock)
@@ -150,9 +157,10 @@ impl Cluster {
         process.turn_at = self.now + Micros((wait.0 * 1_000).div_ceil(*rate));
         process.busy_turns = if wait.0 == 0 { process.busy_turns + 1 } else { 0 };
         assert!(process.busy_turns < MAX_BUSY_TURNS, "a member never sleeps");
-        let (raft, state) = (process.node.raft(), process.node.state());
-        let (commit, applied) =
-            std::mem::replace(&mut process.checked, (raft.commit(), state.index));
+        let raft = process.node.raft();
+        let state = process.node.state();
+        let commit = std::mem::replace(&mut process.checked_commit, raft.commit());
+        let applied = std::mem::replace(&mut process.checked_applied, state.index);
         process.watch_index.advance(&state.keys);
         let is_done = raft.is_dismissed() && state.index == raft.commit();
         self.judge.check_core(self.now, raft, commit);
@@ -162,7 +170,9 @@ impl Cluster {
             let members = state.members.clone();
             self.learn(host, &members);
         }
-        actions.into_iter().for_each(|action| self.perform(host, action));
+        for action in actions {
+            self.perform(host, action);
+        }
         if is_done {
             self.dismiss(host);
         }
@@ -189,7 +199,9 @@ impl Cluster {
                 if let Some(asked) =
                     self.answered(host, id, result.clone().map(|_| Reply::Written), timeline)
                 {
-                    let name = (self.hosts[host].rank.0.into(), self.process(host).incarnation, id);
+                    let origin = self.hosts[host].rank.0.into();
+                    let incarnation = self.process(host).incarnation;
+                    let name = RequestName { origin, incarnation, request: id };
                     self.judge.check_write(name, &asked, &result);
                 }
             }
@@ -243,7 +255,7 @@ impl Cluster {
         self.waited.longest_queue = self.waited.longest_queue.max(timeline.queue);
         self.waited.last = timeline;
         self.count(if is_late { "requests timed out" } else { "requests answered" });
-        (!is_late).then_some(asked)
+        if is_late { None } else { Some(asked) }
     }
 
     /// Queues a job on the log's thread, and returns when it begins and ends.
@@ -260,8 +272,10 @@ impl Cluster {
             *stalled_until = (self.now + *install_time).max(*stalled_until);
         }
         let (begin, end) = self.log_job(host);
-        let synced = (job.unstored.term, job.unstored.after + job.unstored.entries.len() as Index);
-        self.highest_written = self.highest_written.max(synced.1);
+        let index = job.unstored.after + job.unstored.entries.len() as Index;
+        let synced = LogEnd { term: job.unstored.term, index };
+        self.highest_written = self.highest_written.max(synced.index);
+        // The bytes reach the disk some time before their sync, so a crash can come in between.
         let midway = begin + Micros(self.random.below(end.since(begin).0));
         self.at_host(host, midway, move |cluster| {
             if job.snapshot.is_some() {
@@ -314,7 +328,9 @@ impl Cluster {
         let files = self.node(host).state().keys.files().expect("a member has files");
         if matches!(files.remove_unused(), Ok(Removal::HeldBack)) {
             self.count("removals that wait for a view");
-            self.at_host(host, self.now + REMOVAL_PAUSE, move |it| it.remove_unused(host));
+            self.at_host(host, self.now + REMOVAL_PAUSE, move |cluster| {
+                cluster.remove_unused(host)
+            });
         }
     }
 
@@ -326,6 +342,7 @@ impl Cluster {
     }
 
     fn on_disk_error(&mut self, host: usize, error: &StoreError) {
+        // Damaged data is never injected into a member's own files, so that would be its own fault.
         let is_injected = matches!(error, StoreError::System { source, .. }
             if source.kind() != std::io::ErrorKind::InvalidData);
         assert!(is_injected && self.hosts[host].files.is_failing(), "unusable files: {error}");

@@ -50,7 +50,8 @@ pub struct Replayed {
 impl Setup {
     /// Sets the mean delays. Each one varies between two and four thirds of its mean.
     pub(crate) const fn set_delays(&mut self, round_trip: Micros, sync: Micros) {
-        (self.latency, self.sync) = (Micros(round_trip.0 / 3 + 1), Micros(sync.0 * 2 / 3 + 1));
+        self.latency = Micros(round_trip.0 / 3 + 1);
+        self.sync = Micros(sync.0 * 2 / 3 + 1);
     }
 }
 
@@ -62,7 +63,7 @@ impl Replay {
     pub fn run(&self, settings: Settings) -> Result<Replayed, String> {
         catch(|| {
             let mut cluster = self.cluster(0, settings);
-            // Writes wait for company only after two have overlapped. The first pass teaches the
+            // Writes wait for others only after two have overlapped. The first pass teaches the
             // controller that, as the load before the observed period would have.
             self.run_on(&mut cluster);
             self.run_on(&mut cluster)
@@ -80,7 +81,8 @@ impl Replay {
     }
 
     pub(crate) fn run_on(&self, cluster: &mut Cluster) -> Replayed {
-        let (leader, start) = (cluster.leader().expect("a leader is elected"), cluster.now);
+        let leader = cluster.leader().expect("a leader is elected");
+        let start = cluster.now;
         for &Arrival { at, member, write_bytes } in &self.arrivals {
             let host = (leader + member) % self.members as usize;
             cluster.at(start + at, move |cluster| {

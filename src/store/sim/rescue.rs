@@ -8,7 +8,7 @@ use laconic_raft::log::Log;
 use laconic_raft::{Index, Micros};
 use laconic_wal::{Files, StoreError};
 
-use crate::cluster::{Cluster, Setup};
+use crate::cluster::{Cluster, LogEnd, Setup};
 use crate::network::encoded;
 use crate::process::value_files;
 use crate::workload::{get, put};
@@ -55,7 +55,8 @@ impl Cluster {
 
     /// Takes a backup from `host` as if it had no quorum, and founds a cluster from it.
     pub fn back_up_and_restore(&mut self, host: usize) {
-        let (state, log) = (self.node(host).state().clone(), self.node(host).raft().log().clone());
+        let state = self.node(host).state().clone();
+        let log = self.node(host).raft().log().clone();
         if log.last_index() == 0 {
             return;
         }
@@ -83,23 +84,29 @@ impl Cluster {
             opened => opened.expect("a power loss leaves usable files"),
         };
         let whole = recovery::with_whole_log(recovered.state.clone(), recovered.stored.log.clone());
-        let (whole, term) = (whole.expect("all values are there"), recovered.stored.term);
+        let whole = whole.expect("all values are there");
+        let term = recovered.stored.term;
         let Some(alone) = recovery::alone(whole, self.hosts[host].id, term) else { return };
         let mut next = self.successor(1, recovered.state.index, &recovered.stored.log);
         let Snapshot { base, state } = &alone;
         next.judge.inherit(base.entry(state.index));
-        (next.judge.members, next.judge.configuration) =
-            (state.members.clone(), base.members().cloned());
+        next.judge.members = state.members.clone();
+        next.judge.configuration = base.members().cloned();
         recovery::start_from(alone, &mut disk, &mut recovered).expect("a copy works");
-        let (old, new) = (&self.hosts[host], &mut next.hosts[0]);
-        (new.id, new.rank, new.since, new.files) = (old.id, old.rank, old.since, files);
+        let old = &self.hosts[host];
+        let new = &mut next.hosts[0];
+        new.id = old.id;
+        new.rank = old.rank;
+        new.since = old.since;
+        new.files = files;
         next.check_successor();
     }
 
     /// Deletes a file of `host`, or flips one bit. The member must refuse to start, or have all.
     pub fn damage_files(&mut self, host: usize) {
         let mut files = self.copy_files(host);
-        let (names, segments) = (files.list(""), files.list("log-"));
+        let names = files.list("");
+        let segments = files.list("log-");
         // A write in progress is not acknowledged, so it may be lost.
         let is_idle = self.now.since(self.process(host).log_free_at).0 > 0;
         let Some(newest) = segments.last().filter(|_| is_idle) else { return };
@@ -123,10 +130,12 @@ impl Cluster {
             // A damaged value is noticed when it is read.
             let expected = &self.judge.model.keys[state.keys.revision() as usize];
             let live = state.keys.range(&[], &[0], state.keys.revision());
-            let is_right =
-                |(it, right): (_, &_)| state.keys.load(it).ok().is_none_or(|it| it == *right);
-            assert!(live.zip(expected.values()).all(is_right), "damage to {name} changes a value");
-            let found = (stored.term, stored.log.last_index());
+            for (version, right) in live.zip(expected.values()) {
+                if let Ok(found) = state.keys.load(version) {
+                    assert!(found == *right, "damage to {name} changes a value");
+                }
+            }
+            let found = LogEnd { term: stored.term, index: stored.log.last_index() };
             let synced = self.process(host).synced;
             assert!(found >= synced, "damage to {name} goes unnoticed: {found:?}, not {synced:?}");
         }

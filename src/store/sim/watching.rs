@@ -9,7 +9,7 @@ use crate::model::{Model, covers};
 pub struct Watch {
     /// Its start is the first revision that the client has not seen.
     pub request: WatchCreateRequest,
-    /// The host and incarnation that serve the stream.
+    /// The host that serves the stream, its incarnation, and the stream.
     pub stream: Option<((usize, u32), Watchers)>,
 }
 
@@ -47,7 +47,8 @@ impl Watch {
 
     fn check(&mut self, response: WatchResponse, compacted: i64, model: &Model) {
         let WatchCreateRequest { key, range_end, start_revision: first, .. } = &mut self.request;
-        let (last, mut events) = (response.header.unwrap_or_default().revision, response.events);
+        let last = response.header.unwrap_or_default().revision;
+        let mut events = response.events;
         let place = |event: &Event| {
             event.kv.as_ref().map(|kv| (kv.mod_revision, kv.key.clone())).unwrap_or_default()
         };
@@ -59,7 +60,9 @@ impl Watch {
             Vec::from_iter(all.filter(|event| covers(&place(event).1, key, range_end)));
         for (expected, event) in expected.iter_mut().zip(&events) {
             // A compaction may have dropped the previous version.
-            expected.prev_kv.take_if(|_| event.prev_kv.is_none() && place(event).0 <= compacted);
+            if event.prev_kv.is_none() && place(event).0 <= compacted {
+                expected.prev_kv = None;
+            }
         }
         assert_eq!(events, expected, "a watch gets the wrong events");
         *first = last + 1;

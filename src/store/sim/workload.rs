@@ -18,14 +18,14 @@ pub fn put() -> Call {
     put_of(0)
 }
 
-/// The same, with a value of this size.
+/// A put of the fixed key, with a value of this size.
 pub fn put_of(bytes: u64) -> Call {
     let value = vec![b'v'; bytes as usize].into();
     let put = PutRequest { key: "a".into(), value, ..PutRequest::default() };
     Call::Write(Write::Keys(Request::Put(put).into()))
 }
 
-/// A read of that key.
+/// A read of the fixed key.
 pub fn get() -> Call {
     Call::Read(Request::Range(RangeRequest { key: "a".into(), ..RangeRequest::default() }))
 }
@@ -59,7 +59,9 @@ impl Cluster {
     pub fn read_watch(&mut self) {
         let place = self.number(WATCHES) as usize;
         while self.watches.len() <= place {
-            let (key, range_end, start_revision) = (self.key(), self.end(), self.revision().max(1));
+            let key = self.key();
+            let range_end = self.end();
+            let start_revision = self.revision().max(1);
             let request = WatchCreateRequest {
                 key,
                 range_end,
@@ -72,7 +74,8 @@ impl Cluster {
         let before = self.watches[place].stream.as_ref().map(|((host, _), _)| *host);
         let host = before.filter(|_| !self.one_in(5)).or(self.any_running()).unwrap_or(0);
         if let Some(process) = &self.hosts[host].process {
-            let (server, keys) = ((host, process.incarnation), &process.node.state().keys);
+            let server = (host, process.incarnation);
+            let keys = &process.node.state().keys;
             let events =
                 self.watches[place].read(server, &process.watch_index, keys, &self.judge.model);
             *self.counts.entry("watch events").or_default() += events;
@@ -97,13 +100,16 @@ impl Cluster {
     }
 
     fn range(&mut self) -> Request {
-        let (key, range_end, limit) = (self.key(), self.end(), self.number(4));
+        let key = self.key();
+        let range_end = self.end();
+        let limit = self.number(4);
         let revision = self.revision() * self.number(2);
         Request::Range(RangeRequest { key, range_end, limit, revision, ..RangeRequest::default() })
     }
 
     fn operation(&mut self) -> Request {
-        let (key, prev_kv) = (self.key(), self.one_in(2));
+        let key = self.key();
+        let prev_kv = self.one_in(2);
         if self.one_in(5) {
             let range_end = if self.one_in(2) { self.key() } else { Bytes::new() };
             return Request::DeleteRange(DeleteRangeRequest { key, range_end, prev_kv });

@@ -14,7 +14,8 @@ fn put(key: &'static str, lease: i64) -> Request {
 }
 
 fn delete(key: &'static str, end: &'static str) -> Request {
-    let (key, range_end) = (key.into(), end.into());
+    let key = key.into();
+    let range_end = end.into();
     Request::DeleteRange(DeleteRangeRequest { key, range_end, prev_kv: false })
 }
 

@@ -29,7 +29,8 @@ fn r57_a_crash_while_a_cluster_is_forced_loses_nothing() {
         let (mut cluster, [survivor, _, _]) = started_with(changes, short_log);
         cluster.puts(survivor, 12);
         cluster.retire(survivor);
-        let (id, files) = (cluster.hosts[survivor].id, cluster.hosts[survivor].files.clone());
+        let id = cluster.hosts[survivor].id;
+        let files = cluster.hosts[survivor].files.clone();
         let (mut disk, mut found) = cluster.open(survivor).unwrap();
         files.fail_after(changes);
         let whole = with_whole_log(found.state.clone(), found.stored.log.clone()).unwrap();

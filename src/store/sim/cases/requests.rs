@@ -100,7 +100,8 @@ fn r49_a_put_that_was_lost_with_its_leader_is_repeated_within_a_second() {
 #[test]
 fn r49_a_leader_ignores_a_write_that_was_forwarded_in_an_earlier_term() {
     let (mut cluster, [leader, follower, _]) = started();
-    let (raft, from) = (cluster.node(leader).raft(), cluster.hosts[follower].rank);
+    let raft = cluster.node(leader).raft();
+    let from = cluster.hosts[follower].rank;
     let body = Body::Forward(vec![raft.log().entry(raft.commit()).unwrap().command.clone()]);
     let late = Frame { number: 1, term: raft.term() - 1, body };
     cluster.input(leader, |node, now| node.receive(now, from, late, None));
@@ -114,8 +115,11 @@ fn a_question_from_outside_the_configuration_gets_only_a_reply() {
     let (mut cluster, [leader, follower, removed]) = started();
     cluster.call(leader, Call::Write(Write::RemoveMember(cluster.hosts[removed].id))).unwrap();
     cluster.run_for(MOMENT);
-    let (mut raft, mut sent) = (cluster.node(follower).raft().clone(), Vec::new());
-    let (term, last, from) = (raft.term() + 1, raft.log().last(), cluster.hosts[removed].rank);
+    let mut raft = cluster.node(follower).raft().clone();
+    let mut sent = Vec::new();
+    let term = raft.term() + 1;
+    let last = raft.log().last();
+    let from = cluster.hosts[removed].rank;
     let message = Message::PreVote(PreVote { term, last, cause: Cause::Inquiry, question: 1 });
     raft.step(cluster.now, Input::Message { from, message }, &mut sent);
     assert_eq!(sent.len(), 1);

@@ -28,7 +28,8 @@ pub fn started_with<const N: usize>(seed: u64, change: fn(&mut Settings)) -> (Cl
 }
 
 pub fn short_log(settings: &mut Settings) {
-    (settings.snapshot_entries, settings.kept_entries) = (8, 2);
+    settings.snapshot_entries = 8;
+    settings.kept_entries = 2;
 }
 
 impl Cluster {

@@ -28,7 +28,8 @@ fn r45_a_follower_behind_the_truncated_log_gets_a_snapshot() {
 #[test]
 fn r45_entries_stay_for_a_healthy_follower() {
     let (mut cluster, [leader, _, _]) = started_with(0, |settings| {
-        (settings.kept_entries, settings.tuning.batch_most_bytes) = (2, 1_000);
+        settings.kept_entries = 2;
+        settings.tuning.batch_most_bytes = 1_000;
     });
     (0..200).for_each(|_| cluster.ask(leader, put()));
     cluster.run_for(seconds(1));
@@ -38,7 +39,8 @@ fn r45_entries_stay_for_a_healthy_follower() {
 #[test]
 fn r45_the_log_stays_bounded_while_a_connected_follower_never_answers() {
     let (mut cluster, [leader, follower, _]) = started_with(0, |settings| {
-        (settings.kept_entries, settings.snapshot_bytes) = (2, 1);
+        settings.kept_entries = 2;
+        settings.snapshot_bytes = 1;
     });
     cluster.hosts[follower].paused_until = cluster.now + seconds(100);
     for _ in 0..150 {
@@ -103,7 +105,8 @@ fn r46_a_snapshot_never_removes_acknowledged_or_committed_entries() {
     (0..2).for_each(|_| cluster.ask(leader, put()));
     cluster.run_for(Micros(MOMENT.0 / 2));
     let mut raft = cluster.node(follower).raft().clone();
-    let (log, commit) = (raft.log().clone(), raft.commit());
+    let log = raft.log().clone();
+    let commit = raft.commit();
     assert_eq!(log.last_index(), commit + 2);
     cluster.run_for(MOMENT);
     for index in [commit + 1, commit - 1] {
@@ -119,7 +122,8 @@ fn a_damaged_truncated_or_missing_snapshot_file_prevents_the_start() {
     cluster.puts(only, 50);
     cluster.retire(only);
     let mut files = cluster.hosts[only].files.clone();
-    let (name, intact) = (files.list("state-").remove(0), files.disk().clone());
+    let name = files.list("state-").remove(0);
+    let intact = files.disk().clone();
     let content = files.read(&name).unwrap();
     let flipped = |at: usize| [&content[..at], &[content[at] ^ 4], &content[at + 1..]].concat();
     let places = (0..content.len()).rev().step_by(7);

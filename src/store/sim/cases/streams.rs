@@ -8,8 +8,8 @@ use laconic_raft::{MemberSet, Micros};
 
 use super::script::{MOMENT, seconds, short_log, started, started_with};
 use crate::case::scaled;
+use crate::conditions::Condition;
 use crate::judge::Reply;
-use crate::strain::Strain;
 use crate::workload::{get, put, put_of};
 
 fn small(settings: &mut Settings) {
@@ -17,16 +17,16 @@ fn small(settings: &mut Settings) {
     short_log(settings);
 }
 
-fn survives(strain: Strain) {
+fn survives(condition: Condition) {
     for seed in 0..4 {
-        strain.check(&mut started_with::<3>(seed, small).0);
-        strain.check(&mut started_with::<5>(seed, small).0);
+        condition.check(&mut started_with::<3>(seed, small).0);
+        condition.check(&mut started_with::<5>(seed, small).0);
     }
 }
 
 #[test]
 fn r52_a_distant_follower_keeps_up() {
-    survives(Strain::FarFollower);
+    survives(Condition::FarFollower);
 }
 
 #[test]
@@ -46,7 +46,7 @@ fn r52_answers_count_after_thousands_of_later_rounds() {
 
 #[test]
 fn r53_large_puts_on_slow_links_cause_no_election_and_no_copy() {
-    survives(Strain::SlowLinks);
+    survives(Condition::SlowLinks);
 }
 
 #[test]
@@ -61,12 +61,12 @@ fn r53_silent_connections_are_opened_again() {
 
 #[test]
 fn r54_a_leader_with_a_stalled_disk_commits_through_the_others_and_hands_over() {
-    survives(Strain::StalledLeader);
+    survives(Condition::StalledLeader);
 }
 
 #[test]
 fn r52_a_follower_with_a_stalled_disk_is_sent_one_window() {
-    survives(Strain::StalledFollower);
+    survives(Condition::StalledFollower);
 }
 
 #[test]
@@ -83,17 +83,17 @@ fn r52_a_follower_that_cannot_apply_is_not_sent_more_and_more() {
 
 #[test]
 fn r45_a_follower_that_stores_a_snapshot_slowly_needs_only_one() {
-    survives(Strain::SlowSnapshot);
+    survives(Condition::SlowSnapshot);
 }
 
 #[test]
 fn r50_a_renewal_wins_although_it_waits_behind_a_long_apply() {
-    survives(Strain::SlowApply);
+    survives(Condition::SlowApply);
 }
 
 #[test]
 fn r38_a_transfer_under_load_reaches_its_target() {
-    survives(Strain::Transfer);
+    survives(Condition::Transfer);
 }
 
 #[test]
@@ -102,13 +102,13 @@ fn r47_a_follower_syncs_within_200_ms_and_at_once_when_it_stops() {
     for stops in [false, true] {
         cluster.puts(leader, 1);
         let commit = cluster.judge.commit();
-        let lazy = if cluster.process(one).synced.1 < commit { one } else { other };
-        assert!(cluster.process(lazy).synced.1 < commit);
+        let lazy = if cluster.process(one).synced.index < commit { one } else { other };
+        assert!(cluster.process(lazy).synced.index < commit);
         if stops {
             cluster.input(lazy, |node, _| node.flush());
         }
         cluster.run_for(Micros::from_millis(if stops { 5 } else { 170 }));
-        assert_eq!(cluster.process(lazy).synced.1, commit);
+        assert_eq!(cluster.process(lazy).synced.index, commit);
     }
 }
 

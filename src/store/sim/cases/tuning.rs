@@ -26,7 +26,8 @@ fn idle(round_trip: Micros, sync: Micros) -> Replay {
 
 /// Independent writes at the leader, `per_second` of them while `is_busy`.
 fn writes(cell: &Replay, span: Micros, per_second: f64, is_busy: fn(u64) -> bool) -> Replay {
-    let (mut random, mut at) = (RandomStream::new(1, "arrivals", 0), Micros(0));
+    let mut random = RandomStream::new(1, "arrivals", 0);
+    let mut at = Micros(0);
     let arrivals = std::iter::from_fn(|| {
         let share = (random.below(1_000_000) + 1) as f64 / 1e6;
         at += Micros((-share.ln() / per_second * 1e6) as u64);
@@ -47,7 +48,8 @@ fn bursty(cell: &Replay) -> Replay {
 
 /// The same writes, as a fixed wait would release them.
 fn held(load: &Replay, wait: Micros) -> Replay {
-    let (mut held, mut until) = (load.clone(), Micros(0));
+    let mut held = load.clone();
+    let mut until = Micros(0);
     for arrival in &mut held.arrivals {
         until = if arrival.at > until { arrival.at + wait } else { until };
         arrival.at = until;
@@ -64,9 +66,11 @@ fn settled(load: &Replay, settings: Settings) -> (Replayed, Cluster) {
 
 /// Cuts the leader's power just after a heartbeat, and waits until the next leader has committed.
 fn failover(cluster: &mut Cluster) -> Micros {
-    let (old, sent) = (cluster.leader().unwrap(), cluster.counted("messages"));
+    let old = cluster.leader().unwrap();
+    let sent = cluster.counted("messages");
     cluster.run_until(seconds(60), |cluster| cluster.counted("messages") > sent + 1);
-    let (died_at, commit) = (cluster.now, cluster.node(old).raft().log().last_index());
+    let died_at = cluster.now;
+    let commit = cluster.node(old).raft().log().last_index();
     cluster.crash(old, true, seconds(100));
     assert!(cluster.run_until(seconds(60), |cluster| cluster.judge.commit() > commit));
     cluster.now.since(died_at)
@@ -84,15 +88,16 @@ fn best_pinned(cell: &Replay) -> Settings {
 
 fn check_cells(round_trip: Micros) {
     for cell in SYNCS.map(|sync| idle(round_trip, sync)) {
-        let (longest, pinned) =
-            (failovers(&cell, &controlled()).max().unwrap(), best_pinned(&cell));
+        let longest = failovers(&cell, &controlled()).max().unwrap();
+        let pinned = best_pinned(&cell);
         assert!(longest <= GOAL, "{longest} s with {cell:?}");
         for (name, load) in [("steady", steady(&cell)), ("bursty", bursty(&cell)), ("idle", cell)] {
             let (ours, mut cluster) = settled(&load, controlled());
             let best = settled(&held(&load, WAIT), pinned.clone()).0;
             let [messages, syncs] = [(ours.messages, best.messages), (ours.syncs, best.syncs)]
                 .map(|(ours, best)| ours.max(1) as f64 / best.max(1) as f64);
-            let (sync, queued) = (load.sync, cluster.waited.longest_queue);
+            let sync = load.sync;
+            let queued = cluster.waited.longest_queue;
             println!(
                 "trip {round_trip} sync {sync} {name}: failover {longest}, wait {queued}, \
                  messages {messages:.2}, syncs {syncs:.2}"
@@ -156,7 +161,8 @@ fn r58_timers_settle_within_ten_seconds_and_cause_no_election_in_a_day() {
 #[test]
 fn r58_a_leader_that_pauses_sends_its_heartbeats_earlier() {
     let mut cluster = idle(TRIPS[0], SYNCS[0]).cluster(0, controlled());
-    let (leader, pause) = (cluster.leader().unwrap(), Micros::from_millis(1_200));
+    let leader = cluster.leader().unwrap();
+    let pause = Micros::from_millis(1_200);
     cluster.input(leader, |node, now| node.on_pause(now, pause));
     cluster.run_for(seconds(5));
     for _ in 0..50 {

@@ -86,7 +86,8 @@ fn r60_a_crash_or_an_error_in_a_clean_up_loses_nothing() {
     let mut cleaned = 0;
     for changes in 0..80 {
         let mut cluster = with_garbage(changes);
-        let (before, bytes) = (all_of(&cluster.node(0).state().keys), cluster.disk_bytes(0));
+        let before = all_of(&cluster.node(0).state().keys);
+        let bytes = cluster.disk_bytes(0);
         cluster.hosts[0].files.fail_after(changes / 2);
         cluster.input(0, |node, _| node.request_save());
         cluster.run_for(seconds(1));
@@ -140,10 +141,11 @@ fn the_migration_of_a_state_file_with_values_survives_a_crash_at_any_point() {
     for changes in 0..80 {
         let mut cluster = with_garbage(changes);
         let snapshot = cluster.node(0).snapshot();
-        let (before, old) = (all_of(&snapshot.state.keys), encoded(&snapshot));
+        let before = all_of(&snapshot.state.keys);
+        let old = encoded(&snapshot);
         cluster.retire(0);
-        let (mut files, name) =
-            (cluster.hosts[0].files.clone(), format!("state-{:020}", snapshot.state.index));
+        let mut files = cluster.hosts[0].files.clone();
+        let name = format!("state-{:020}", snapshot.state.index);
         files.create(&name, 0).and_then(|()| files.write(&name, 0, &old)).unwrap();
         files.sync(&name).and_then(|()| files.sync_folder()).unwrap();
         files.fail_after(changes / 2);

@@ -37,8 +37,9 @@ fn a_count_looks_only_at_the_keys_that_changed_after_its_revision() {
 
 #[test]
 fn r62_a_put_wakes_only_the_streams_that_watch_its_key() {
-    let (mut state, index, woken) =
-        (filled(1), WatchIndex::default(), Arc::<AtomicUsize>::default());
+    let mut state = filled(1);
+    let index = WatchIndex::default();
+    let woken = Arc::<AtomicUsize>::default();
     let stream = |(number, range_end): (usize, Bytes)| {
         let woken = woken.clone();
         let mut stream = Watchers::new(&index, 1 << 20, move || _ = woken.fetch_add(1, Relaxed));
@@ -58,8 +59,9 @@ fn r62_a_put_wakes_only_the_streams_that_watch_its_key() {
 
 #[test]
 fn r62_a_lock_is_woken_only_by_the_key_that_it_waits_for() {
-    let (mut state, index, woken) =
-        (filled(1), WatchIndex::default(), Arc::<AtomicUsize>::default());
+    let mut state = filled(1);
+    let index = WatchIndex::default();
+    let woken = Arc::<AtomicUsize>::default();
     let counter = woken.clone();
     let waiter = index.subscribe(&key(7), &Bytes::new(), move || _ = counter.fetch_add(1, Relaxed));
     let mut woken_after = |number| {

@@ -9,7 +9,8 @@ use laconic_mvcc::etcd_file::{Database, Head, Layout, write};
 /// Three versions in each revision, of which one is a deletion.
 fn versions(count: i64, value_bytes: usize) -> Vec<KeyValue> {
     let version = |number: i64| {
-        let (key, mod_revision) = (number.to_string().into(), 2 + number / 3);
+        let key = number.to_string().into();
+        let mod_revision = 2 + number / 3;
         let deletion = KeyValue { key, mod_revision, ..KeyValue::default() };
         let value = vec![number as u8; value_bytes].into();
         if number % 3 == 2 { deletion } else { KeyValue { version: 1, value, ..deletion } }
@@ -18,7 +19,8 @@ fn versions(count: i64, value_bytes: usize) -> Vec<KeyValue> {
 }
 
 fn file_of(head: &Head, versions: &[KeyValue]) -> io::Result<Vec<u8>> {
-    let (all, mut file) = (|| versions.iter().cloned().map(Ok), Vec::new());
+    let all = || versions.iter().cloned().map(Ok);
+    let mut file = Vec::new();
     let layout = Layout::of(head, all())?;
     write(head, all(), layout, |pages| io::Write::write_all(&mut file, pages))?;
     assert_eq!(layout.bytes(), file.len() as u64);

@@ -12,7 +12,8 @@ fn put(key: &'static str, bytes: usize) -> Request {
 }
 
 fn all(revision: i64, limit: i64) -> Request {
-    let (key, range_end) = ("a".into(), "z".into());
+    let key = "a".into();
+    let range_end = "z".into();
     Request::Range(RangeRequest { key, range_end, revision, limit, ..Default::default() })
 }
 
@@ -36,7 +37,8 @@ fn state() -> State {
 
 /// That state after a compaction: at once, with the history freed, and restored from a snapshot.
 fn compacted(revision: i64) -> [State; 3] {
-    let (mut state, mut bytes) = (state(), Vec::new());
+    let mut state = state();
+    let mut bytes = Vec::new();
     state.apply(Write::Compact(revision)).unwrap();
     let snapshot = Snapshot { base: Default::default(), state: state.clone() };
     snapshot.encode(|piece| std::io::Write::write_all(&mut bytes, piece)).unwrap();
@@ -51,8 +53,9 @@ fn range(state: &State, revision: i64, limit: i64) -> RangeResponse {
 }
 
 fn watch(state: &State, start_revision: i64) -> Watchers {
-    let (mut watchers, key, range_end) =
-        (Watchers::new(&Default::default(), 1 << 20, || ()), "a".into(), "z".into());
+    let mut watchers = Watchers::new(&Default::default(), 1 << 20, || ());
+    let key = "a".into();
+    let range_end = "z".into();
     let request = WatchCreateRequest { key, range_end, start_revision, ..Default::default() };
     watchers.create(&state.keys, request);
     watchers
@@ -137,7 +140,8 @@ fn a_progress_notification_does_not_overtake_an_event() {
 #[test]
 fn a_client_that_never_reads_keeps_no_version_alive() {
     let mut state = state();
-    let (_unread, value) = (watch(&state, 2), Bytes::from(vec![1]));
+    let _unread = watch(&state, 2);
+    let value = Bytes::from(vec![1]);
     let put = PutRequest { key: "a".into(), value: value.clone(), ..Default::default() };
     apply(&mut state, Request::Put(put)).unwrap();
     assert!(!value.is_unique());

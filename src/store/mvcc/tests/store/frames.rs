@@ -29,7 +29,9 @@ fn frames() -> Vec<Frame> {
         route: Route::direct(Member(0)),
         accepted: MemberSet::EMPTY,
     };
-    let (members, refusal, repeated) = (MemberSet::only(Member(10)), None, None);
+    let members = MemberSet::only(Member(10));
+    let refusal = None;
+    let repeated = None;
     let reply = AppendReply { term, round: 3, cause, through: 62, members, refusal, repeated };
     let refusal = Some(Refusal { refused: 60, hint: Hint { term: 4, first: 0, last: 59 } });
     let answer = |granted, leader| PreVoteReply { term, campaign_term: 8, granted, cause, leader };

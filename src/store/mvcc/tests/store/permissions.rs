@@ -13,7 +13,8 @@ fn caller(user: &str) -> Option<Caller> {
 }
 
 fn apply(state: State, user: Option<Caller>, write: impl Into<Write>) -> State {
-    let (write, caller) = (Some(write.into()), user.map(Box::new));
+    let write = Some(write.into());
+    let caller = user.map(Box::new);
     let command = Command { write, caller, ..Command::default() }.encode_to_vec().into();
     replay(state, [Entry { term: 1, command }].into()).unwrap()
 }
@@ -27,7 +28,9 @@ fn allowing(ranges: &[(&'static str, &'static str)]) -> State {
         changes.push(AuthChange::GrantRole(UserRoleRequest { user: name.clone(), role: name }));
     }
     changes.extend(ranges.iter().map(|&(key, end)| {
-        let (kind, key, range_end) = (permission::READ_WRITE, key.into(), end.into());
+        let kind = permission::READ_WRITE;
+        let key = key.into();
+        let range_end = end.into();
         let permission = Some(Permission { kind, key, range_end });
         AuthChange::GrantPermission(GrantPermissionRequest { role: "app".into(), permission })
     }));
@@ -64,7 +67,8 @@ fn a_range_is_allowed_exactly_if_each_of_its_keys_is() {
     let ranges = Vec::from_iter(pairs.filter(|range| has(*range, range.0)));
     for (place, &one) in ranges.iter().enumerate() {
         for (&two, &three) in ranges.iter().zip(ranges.iter().cycle().skip(place)) {
-            let (given, state) = ([one, two, three], allowing(&[one, two, three]));
+            let given = [one, two, three];
+            let state = allowing(&[one, two, three]);
             for &asked in &ranges {
                 let mut wanted = keys.iter().filter(|key| has(asked, key));
                 let expected = wanted.all(|key| given.iter().any(|range| has(*range, key)));

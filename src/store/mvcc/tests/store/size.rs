@@ -56,7 +56,8 @@ fn r56_every_accepted_depth_applies_from_the_log() {
 #[test]
 fn r56_a_transaction_beyond_the_depth_limit_is_decoded_and_refused() {
     // These are the headers of an operation and of its transaction, from the inside out.
-    let (mut headers, mut length) = (Vec::new(), 0);
+    let mut headers = Vec::new();
+    let mut length = 0;
     for tag in [4, 2].repeat(100_000) {
         let mut header = vec![tag << 3 | 2];
         prost::encode_length_delimiter(length, &mut header).unwrap();
@@ -82,7 +83,8 @@ fn r56_a_transaction_that_returns_the_store_many_times_is_refused() {
     let write = txn(ranges(127).chain([put("a", 1)]));
     assert_eq!(state.check_cost(&write), Err(Error::ReadsTooMuch));
     // The store may grow between that check and the write's turn.
-    let (mut asked, mut other) = (state.clone(), state);
+    let mut asked = state.clone();
+    let mut other = state;
     assert_eq!(asked.apply(Write::Keys(write.clone().into())), Err(Error::ResponseTooLarge));
     other.apply_entry(Write::Keys(write.into()), Source::default(), Client::Elsewhere).unwrap();
     assert_eq!((asked.keys.revision(), asked.keys.digest()), (3, other.keys.digest()));

@@ -19,7 +19,7 @@ const LOAD_GAP: Micros = Micros::from_millis(125);
 
 /// A lasting condition.
 #[derive(Clone, Copy, Debug)]
-pub enum Strain {
+pub enum Condition {
     FarFollower,
     SlowLinks,
     StalledLeader,
@@ -32,40 +32,44 @@ pub enum Strain {
 /// The hosts of the leader and of two voters that follow it.
 type Hosts = [usize; 3];
 
-impl Strain {
-    pub const ALL: [Strain; 7] = [
-        Strain::FarFollower,
-        Strain::SlowLinks,
-        Strain::StalledLeader,
-        Strain::StalledFollower,
-        Strain::SlowSnapshot,
-        Strain::SlowApply,
-        Strain::Transfer,
+impl Condition {
+    pub const ALL: [Condition; 7] = [
+        Condition::FarFollower,
+        Condition::SlowLinks,
+        Condition::StalledLeader,
+        Condition::StalledFollower,
+        Condition::SlowSnapshot,
+        Condition::SlowApply,
+        Condition::Transfer,
     ];
 
     /// Applies the condition, unless the cluster has fewer than three voters.
     pub fn check(self, cluster: &mut Cluster) {
-        let (leader, voters) =
-            (cluster.leader().expect("a leader"), cluster.configuration().voters);
+        let leader = cluster.leader().expect("a leader");
+        let voters = cluster.configuration().voters;
         let mut followers = cluster.running();
         followers.retain(|host| *host != leader && voters.contains(cluster.hosts[*host].rank));
         let [one, other, ..] = followers[..] else { return };
         cluster.setup = Setup::calm(cluster.setup.members, cluster.setup.settings.clone());
         cluster.run_for(SECOND);
         // The leader measures the new round trips.
-        (0..12).for_each(|_| cluster.serve(leader, put()));
-        cluster.count("strains");
-        let (hosts, leaders) = ([leader, one, other], cluster.judge.leaders.len());
-        match self {
-            Strain::FarFollower => far_follower(cluster, hosts),
-            Strain::SlowLinks => slow_links(cluster, hosts),
-            Strain::StalledLeader => stalled_disk(cluster, leader, one),
-            Strain::StalledFollower => stalled_disk(cluster, other, one),
-            Strain::SlowSnapshot => slow_snapshot(cluster, hosts),
-            Strain::SlowApply => slow_apply(cluster, hosts),
-            Strain::Transfer => transfer(cluster, hosts),
+        for _ in 0..12 {
+            cluster.serve(leader, put());
         }
-        let expected = usize::from(matches!(self, Strain::StalledLeader | Strain::Transfer));
+        // Saved campaigns have the count under this name.
+        cluster.count("strains");
+        let hosts = [leader, one, other];
+        let leaders = cluster.judge.leaders.len();
+        match self {
+            Condition::FarFollower => far_follower(cluster, hosts),
+            Condition::SlowLinks => slow_links(cluster, hosts),
+            Condition::StalledLeader => stalled_disk(cluster, leader, one),
+            Condition::StalledFollower => stalled_disk(cluster, other, one),
+            Condition::SlowSnapshot => slow_snapshot(cluster, hosts),
+            Condition::SlowApply => slow_apply(cluster, hosts),
+            Condition::Transfer => transfer(cluster, hosts),
+        }
+        let expected = usize::from(matches!(self, Condition::StalledLeader | Condition::Transfer));
         let elected = cluster.judge.leaders.len() - leaders;
         assert!(elected == expected, "{self:?} causes {elected} elections");
         let has_all =
@@ -133,7 +137,8 @@ fn far_follower(cluster: &mut Cluster, [leader, far, _]: Hosts) {
 fn slow_links(cluster: &mut Cluster, [leader, follower, _]: Hosts) {
     let size = 16 * cluster.append_bytes();
     cluster.run_for(SECOND);
-    (cluster.setup.latency, cluster.setup.bandwidth) = (Micros::from_millis(30), size / 2);
+    cluster.setup.latency = Micros::from_millis(30);
+    cluster.setup.bandwidth = size / 2;
     cluster.patience = Micros::NEVER;
     for host in [leader, leader, follower] {
         cluster.serve(host, put_of(size));
@@ -145,7 +150,7 @@ fn stalled_disk(cluster: &mut Cluster, stalled: usize, healthy: usize) {
     cluster.patience = SECOND;
     cluster.load(healthy, 48, 4);
     cluster.finish_load();
-    let synced = cluster.process(stalled).synced.1;
+    let synced = cluster.process(stalled).synced.index;
     let unsynced = cluster.appends_after(stalled, synced);
     assert!(unsynced <= 96, "a member with a stalled disk collects {unsynced} appends");
     let clock = cluster.clock(stalled);
@@ -182,7 +187,8 @@ fn slow_apply(cluster: &mut Cluster, [leader, follower, _]: Hosts) {
 fn transfer(cluster: &mut Cluster, [leader, target, _]: Hosts) {
     cluster.setup.latency = Micros::from_millis(5);
     cluster.patience = SECOND;
-    let (rank, delay) = (cluster.hosts[target].rank, cluster.random.below(20_000));
+    let rank = cluster.hosts[target].rank;
+    let delay = cluster.random.below(20_000);
     cluster.at_host(leader, cluster.now + SECOND + Micros(delay), move |cluster| {
         cluster.input(leader, |node, now| node.hand_over(now, MemberSet::only(rank)));
     });
