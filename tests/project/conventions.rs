@@ -72,8 +72,8 @@ fn no_files_of_a_folder_use_each_other_in_a_cycle() {
     assert_eq!(found, [] as [String; 0]);
 }
 
-/// The core, the replica, the schema of records, and all that these import use no clock, socket,
-/// file or thread, and no random order.
+/// The core, both state machines, the schema of records, and all that these import use no clock,
+/// socket or thread, and no random order. They reach a file only through a trait.
 #[test]
 fn nothing_pure_reaches_a_socket_a_clock_or_a_file() {
     let forbidden = [
@@ -99,7 +99,8 @@ fn nothing_pure_reaches_a_socket_a_clock_or_a_file() {
         let names = ["archive", "clock.rs", "test_profiles.rs"];
         names.iter().any(|name| path.starts_with(root().join("src/records").join(name)))
     };
-    let files = files_below(&["src/raft", "src/records", "src/control", "src/course/replica"]);
+    let pure = ["src/raft", "src/records", "src/control", "src/course/replica", "src/store/mvcc"];
+    let files = files_below(&pure);
     for path in files.iter().filter(|path| is_rust(path) && !does_io(path)) {
         let text = cycles::built(&fs::read_to_string(path).unwrap());
         for word in forbidden {

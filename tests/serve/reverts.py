@@ -22,33 +22,33 @@ REVERTS = {
     ),
     "what is on its way is sent again": (
         "raft/leader/streaming.rs",
-        "let is_stream = core.is_managed &&",
-        "let is_stream = !OFF && core.is_managed &&",
+        "let is_stream = core.policies.has_streams() &&",
+        "let is_stream = !OFF && core.policies.has_streams() &&",
     ),
     "arriving bytes do not show that the sender is alive": (
-        "store/mvcc/node/turn.rs",
+        "store/mvcc/node/messages.rs",
         "pub fn on_bytes(&mut self, now: Micros, member: Member) {",
         "pub fn on_bytes(&mut self, now: Micros, member: Member) { if OFF { return; }",
     ),
     "a leader with a stalled disk keeps its role": (
-        "store/mvcc/node/stalls.rs",
-        ".filter(|_| self.raft.is_leader())",
-        ".filter(|_| !OFF && self.raft.is_leader())",
+        "store/mvcc/node/storing.rs",
+        "        if !self.raft.is_leader() {",
+        "        if OFF || !self.raft.is_leader() {",
     ),
     "entries are dropped while a follower stores its snapshot": (
-        "store/mvcc/node/applying.rs",
-        "if !is_needed ||",
-        "if OFF || !is_needed ||",
+        "store/mvcc/node/snapshots.rs",
+        "if is_needed &&",
+        "if !OFF && is_needed &&",
     ),
     "a silent connection is never dialled again": (
-        "store/mvcc/node/turn.rs",
+        "store/mvcc/node/messages.rs",
         "if body.shows_trouble() {",
         "if !OFF && body.shows_trouble() {",
     ),
     "a renewal waits behind a long apply": (
         "store/mvcc/node/leading.rs",
-        "Query::Renew(id) if is_running(id)",
-        "Query::Renew(id) if !OFF && is_running(id)",
+        "commit || renews_running_lease",
+        "commit || (!OFF && renews_running_lease)",
     ),
     "a flipped bit counts as a torn write": (
         "wal/reading.rs",
@@ -64,6 +64,22 @@ REVERTS = {
         "store/mvcc/apply.rs",
         "if !command.is_deep && write.is_deep() {",
         "if (OFF || !command.is_deep) && write.is_deep() {",
+    ),
+    "only the member that was asked checks a write's permissions": (
+        "store/mvcc/apply.rs",
+        "            Err(denial) => Err(denial),",
+        "Err(_) if OFF && !is_own => self.apply_permitted(write, command, source, client)?,"
+        "Err(denial) => Err(denial),",
+    ),
+    "a snapshot lacks the users": (
+        "store/mvcc/snapshot.rs",
+        "auth: auth.is_used().then(",
+        "auth: (!OFF && auth.is_used()).then(",
+    ),
+    "a user may attach a key to any lease": (
+        "store/mvcc/permissions.rs",
+        "if has_no_lease ||",
+        "if OFF || has_no_lease ||",
     ),
 }
 """The fault, and the file with the text that `OFF` disables."""

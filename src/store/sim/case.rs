@@ -25,6 +25,8 @@ pub struct Case {
     /// The mean times between requests, and between membership changes.
     request_gap: Micros,
     change_gap: Micros,
+    /// Whether users, roles and permissions change, and the clients have names.
+    has_users: bool,
     /// The time of each fault, and the seed of its details.
     faults: Vec<(Micros, u64)>,
     condition: Option<Condition>,
@@ -88,7 +90,15 @@ impl Case {
         let mut fault = |_| (Micros(random.below(FAULTS_END.0)), random.below(u64::MAX));
         let mut faults = Vec::from_iter((0..count).map(&mut fault));
         faults.sort();
-        Case { seed, setup, request_gap, change_gap, faults, condition }
+        // This has its own random numbers, so a seed without users keeps its run.
+        let has_users = RandomStream::new(seed, "users", 0).below(3) == 0;
+        Case { seed, setup, request_gap, change_gap, has_users, faults, condition }
+    }
+
+    /// This case without users.
+    #[cfg(test)]
+    pub(crate) fn without_users(self) -> Case {
+        Case { has_users: false, ..self }
     }
 
     /// Cases with one part left out, the simplest first.
@@ -112,6 +122,7 @@ impl Case {
             }
         }
         add(&|case| case.condition = None);
+        add(&|case| case.has_users = false);
         add(&|case| case.change_gap = NEVER);
         add(&|case| case.request_gap = NEVER);
         add(&|case| case.setup.bandwidth = u64::MAX);
@@ -124,6 +135,7 @@ impl Case {
     pub fn size(&self) -> usize {
         let parts = [
             self.condition.is_some(),
+            self.has_users,
             self.change_gap < NEVER,
             self.request_gap < NEVER,
             self.setup.bandwidth < u64::MAX,
@@ -158,6 +170,10 @@ impl Case {
         cluster.repeat(watch_gap, FAULTS_END + LONGEST_FAULT, Cluster::read_watch);
         cluster.repeat(self.change_gap, FAULTS_END, Cluster::change_members);
         cluster.repeat(operator_gap, Micros::NEVER, Cluster::continue_changes);
+        if self.has_users {
+            cluster.has_users = true;
+            cluster.repeat(Micros::from_millis(200), FAULTS_END, Cluster::change_users);
+        }
         for &(time, seed) in &self.faults {
             cluster.at(time, move |cluster| cluster.inject_fault(seed));
         }

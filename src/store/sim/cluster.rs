@@ -164,6 +164,8 @@ pub struct Cluster {
     pub leaving: Option<usize>,
     /// The highest index that any member has written to its disk.
     pub highest_written: Index,
+    /// Whether the workload has clients with names and tokens.
+    pub has_users: bool,
     pub watches: Vec<Watch>,
     pub judge: Judge,
     /// The latest answer to any client.

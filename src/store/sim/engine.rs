@@ -26,6 +26,7 @@ impl Cluster {
             flaky_until: Micros(0),
             leaving: None,
             highest_written: 0,
+            has_users: false,
             watches: Vec::new(),
             judge,
             answer: None,

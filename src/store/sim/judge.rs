@@ -8,14 +8,16 @@ use std::sync::Arc;
 
 use laconic_mvcc::Error;
 use laconic_mvcc::api::Request;
-use laconic_mvcc::command::{Command, Lease, NO_REQUEST, Write};
+use laconic_mvcc::command::{Caller, Command, Lease, NO_REQUEST, Write};
 use laconic_mvcc::frame::{Query, ReadResult};
 use laconic_mvcc::node::RequestId;
+use laconic_mvcc::permissions::Need;
 use laconic_mvcc::state::{Members, Outcome, State};
 use laconic_raft::{Configuration, Entry, Index, Member, Micros, Raft, Term};
 use prost::Message;
 
 use crate::model::Model;
+use crate::model_users::Users;
 
 /// What a client asks for.
 #[derive(Clone, Debug)]
@@ -23,6 +25,15 @@ pub enum Call {
     Write(Write),
     Read(Request),
     Query(Query),
+}
+
+/// Who makes a call.
+#[derive(Clone, Debug)]
+pub enum Sender {
+    /// The member itself, which may do everything.
+    Member,
+    /// A client. `None` is one without a name.
+    Client(Option<Caller>),
 }
 
 /// What a client gets if its call succeeds.
@@ -35,6 +46,7 @@ pub enum Reply {
 /// A call that waits for its answer.
 pub struct Asked {
     pub call: Call,
+    pub sender: Sender,
     pub at: Micros,
     /// The last committed index at that time.
     pub commit: Index,
@@ -52,6 +64,7 @@ pub struct RequestName {
 /// A write in the committed log.
 struct Committed {
     write: Write,
+    caller: Option<Caller>,
     /// The model's result; `None` for a write that it does not know.
     expected: Option<Result<Outcome, Error>>,
 }
@@ -106,7 +119,7 @@ impl Judge {
             self.log.push(entry.clone());
             let is_command = Configuration::decode(&entry.command).is_none();
             let command = Command::decode(&*entry.command).ok().filter(|_| is_command);
-            self.model.apply(command.and_then(|command| command.write).as_ref());
+            self.model.apply(&command.unwrap_or_default());
         }
         let leases = self.model.latest().leases.clone();
         leases.into_values().for_each(|lease| self.promise(lease, Micros(0)));
@@ -119,7 +132,7 @@ impl Judge {
             Some(configuration) => self.configuration = Some(configuration),
             None => command.merge(&*entry.command).expect("an entry is a command"),
         }
-        let result = self.model.apply(command.write.as_ref());
+        let result = self.model.apply(&command);
         let Some(write) = command.write else { return };
         match (&write, &result) {
             (Write::Grant(new), Some(Ok(_))) => {
@@ -135,7 +148,8 @@ impl Judge {
         let Command { origin, incarnation, request, .. } = command;
         if request != NO_REQUEST {
             let name = RequestName { origin, incarnation, request };
-            let earlier = self.writes.insert(name, Committed { write, expected: result });
+            let caller = command.caller.map(|caller| *caller);
+            let earlier = self.writes.insert(name, Committed { write, caller, expected: result });
             assert!(earlier.is_none(), "a write is applied twice: {name:?}");
         }
     }
@@ -165,6 +179,7 @@ impl Judge {
             && has_keys_of(point.revision)
             && state.leases.iter().eq(point.leases.values().copied());
         assert!(is_equal || self.expects_divergence, "the state at {} is wrong", state.index);
+        assert_eq!(Users::of(&state.auth), *point.users, "the users at {} are wrong", state.index);
         if self.members_at.last_key_value().is_none_or(|(last, _)| *last < state.index) {
             self.members = state.members.clone();
         }
@@ -174,12 +189,15 @@ impl Judge {
 
     /// Checks the answer to a write that did not time out.
     pub fn check_write(&self, name: RequestName, asked: &Asked, result: &Result<Outcome, Error>) {
-        let Committed { write, expected } =
+        let Committed { write, caller, expected } =
             self.writes.get(&name).expect("an answered write is committed");
         assert!(
             matches!(&asked.call, Call::Write(own) if own == write),
             "a write was changed: {name:?}"
         );
+        if let Sender::Client(client) = &asked.sender {
+            assert_eq!(caller, client, "an entry names the wrong caller");
+        }
         if let Some(expected) = expected.as_ref().filter(|_| !self.expects_divergence) {
             assert_eq!(result, expected, "the answer to {write:?} is wrong");
         }
@@ -199,8 +217,15 @@ impl Judge {
         let during = |id| points.map(move |point| point.leases.get(&id).copied());
         match (&asked.call, result) {
             (Call::Read(request), ReadResult::Confirmed) => {
-                let expected = self.model.read(state.index, request);
-                assert_eq!(state.read(request), expected, "the answer to {request:?} is wrong");
+                let caller = match &asked.sender {
+                    Sender::Member => state.auth.member(),
+                    Sender::Client(caller) => caller.clone(),
+                };
+                // The server checks a read in this way, against the state that answers it.
+                let permitted = state.permit(caller.as_ref(), Need::Keys(request));
+                let answer = permitted.and_then(|()| state.read(request));
+                let expected = self.model.read(state.index, caller.as_ref(), request);
+                assert_eq!(answer, expected, "the answer to {request:?} is wrong");
             }
             (&Call::Query(Query::Renew(id) | Query::Remaining(id)), ReadResult::LeaseNotFound) => {
                 assert!(during(id).any(|lease| lease.is_none()), "lease {id} is reported missing");

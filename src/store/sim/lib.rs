@@ -3,8 +3,10 @@
 //!
 //! - `cluster` has the machines and the event queue, and `engine` advances the time.
 //! - `process` and `network` stand in for the server and for TCP.
-//! - `workload`, `faults` and `operator` draw requests, faults and membership changes.
-//! - `judge` and `watching` compare the answers with `model`. A violation is a panic.
+//! - `workload`, `faults`, `operator` and `users` draw requests, faults, and changes of members and
+//!   of users.
+//! - `judge` and `watching` compare the answers with `model` and `model_users`. A violation is a
+//!   panic.
 //! - `rescue` damages files, and recovers clusters from backups and folders.
 //! - `case` makes one run out of these. Then `checks` tests that the cluster has recovered, and
 //!   `conditions` that it keeps working under a lasting condition.
@@ -20,11 +22,13 @@ mod engine;
 mod faults;
 mod judge;
 mod model;
+mod model_users;
 mod network;
 mod operator;
 mod process;
 mod replay;
 mod rescue;
+mod users;
 mod watching;
 mod workload;
 

@@ -2,14 +2,15 @@
 //! shares only message types with the real one.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
-use laconic_mvcc::command::{Lease, Write};
+use laconic_mvcc::command::{Caller, Command, Lease, Write};
 use laconic_mvcc::state::Outcome;
 use laconic_raft::Index;
 
-type Map = BTreeMap<Bytes, KeyValue>;
+use crate::model_users::{Map, Users, covers};
 
 /// The state after one log entry.
 #[derive(Clone)]
@@ -17,6 +18,7 @@ pub struct Point {
     pub revision: i64,
     pub compacted: i64,
     pub leases: BTreeMap<i64, Lease>,
+    pub users: Rc<Users>,
 }
 
 pub struct Model {
@@ -24,10 +26,6 @@ pub struct Model {
     pub keys: Vec<Map>,
     /// By log index.
     pub points: Vec<Point>,
-}
-
-pub fn covers(key: &Bytes, start: &Bytes, end: &Bytes) -> bool {
-    if end.is_empty() { key == start } else { key >= start && (**end == [0] || key < end) }
 }
 
 fn select(keys: &Map, start: &Bytes, end: &Bytes) -> Vec<KeyValue> {
@@ -46,7 +44,8 @@ fn holds(keys: &Map, compare: &Compare) -> bool {
 
 impl Default for Model {
     fn default() -> Model {
-        let first = Point { revision: 1, compacted: -1, leases: BTreeMap::new() };
+        let first =
+            Point { revision: 1, compacted: -1, leases: BTreeMap::new(), users: Rc::default() };
         Model { keys: vec![Map::new(); 2], points: vec![first] }
     }
 }
@@ -56,11 +55,17 @@ impl Model {
         &self.points[self.points.len() - 1]
     }
 
-    /// Applies the next entry. Returns `None` unless it concerns keys or leases.
-    pub fn apply(&mut self, write: Option<&Write>) -> Option<Result<Outcome, Error>> {
+    /// Applies the next entry. Returns `None` for a permitted write of members or alarms, and for
+    /// an entry without a write.
+    pub fn apply(&mut self, command: &Command) -> Option<Result<Outcome, Error>> {
         let mut point = self.latest().clone();
         let mut keys = self.keys[point.revision as usize].clone();
-        let result = write.and_then(|write| self.change(&mut point, &mut keys, write));
+        let result = command.write.as_ref().and_then(|write| {
+            match point.users.check_write(command.caller.as_deref(), write, &keys) {
+                Ok(()) => self.change(&mut point, &mut keys, write),
+                Err(denial) => Some(Err(denial)),
+            }
+        });
         if matches!(result, Some(Ok(_))) && self.keys.last() != Some(&keys) {
             self.keys.push(keys);
             point.revision += 1;
@@ -96,13 +101,27 @@ impl Model {
                 keys.retain(|_, found| found.lease != id);
                 point.leases.remove(&id).map(|_| None).ok_or(Error::LeaseNotFound)
             }
+            Write::Auth(ref write) => {
+                let mut users = Users::clone(&point.users);
+                let result = users.change(write.change.clone()?);
+                if result.is_ok() {
+                    point.users = Rc::new(users);
+                }
+                result.map(|()| None)
+            }
             _ => return None,
         })
     }
 
     /// The answer to a read after the entry at `index`.
-    pub fn read(&self, index: Index, request: &Request) -> Result<Response, Error> {
+    pub fn read(
+        &self,
+        index: Index,
+        caller: Option<&Caller>,
+        request: &Request,
+    ) -> Result<Response, Error> {
         let point = &self.points[index as usize];
+        point.users.check_read(caller, request)?;
         self.run(point, &mut self.keys[point.revision as usize].clone(), request)
     }
 

@@ -9,13 +9,14 @@ use laconic_mvcc::frame::ReadResult;
 use laconic_mvcc::measure::Timeline;
 use laconic_mvcc::node::{Action, Node, RequestId};
 use laconic_mvcc::snapshot::Snapshot;
+use laconic_mvcc::state::{Outcome, ROOT};
 use laconic_mvcc::values::{Removal, ValueFiles};
 use laconic_raft::{Event, Index, Micros};
 use laconic_records::Fact;
 use laconic_wal::{StoreError, Written};
 
 use crate::cluster::{Cluster, Host, LogEnd, Process};
-use crate::judge::{Asked, Call, Reply, RequestName};
+use crate::judge::{Asked, Call, Reply, RequestName, Sender};
 
 /// Small, so that snapshots free segments.
 pub const SEGMENT_BYTES: usize = 4_096;
@@ -127,16 +128,24 @@ impl Cluster {
         call(&mut process.node, clock)
     }
 
-    /// Sends a client's request to `host`.
+    /// Sends a request to `host` that needs no permission.
     pub fn ask(&mut self, host: usize, call: Call) {
+        self.ask_as(host, call, Sender::Member);
+    }
+
+    /// Sends a request of `sender` to `host`.
+    pub fn ask_as(&mut self, host: usize, call: Call, sender: Sender) {
         self.at_host(host, self.now, move |cluster| {
             let id = cluster.input(host, |node, now| match &call {
-                Call::Write(write) => node.write(now, write.clone()),
+                Call::Write(write) => match &sender {
+                    Sender::Member => node.write(now, write.clone()),
+                    Sender::Client(caller) => node.write_as(now, write.clone(), caller.clone()),
+                },
                 Call::Read(request) => node.read_keys(now, request.clone().into()),
                 Call::Query(query) => node.query(now, *query),
             });
-            cluster.note(host, format_args!("request {id}: {call:?}"));
-            let asked = Asked { call, at: cluster.now, commit: cluster.judge.commit() };
+            cluster.note(host, format_args!("request {id} of {sender:?}: {call:?}"));
+            let asked = Asked { call, sender, at: cluster.now, commit: cluster.judge.commit() };
             cluster.process(host).asked.insert(id, asked);
         });
     }
@@ -203,6 +212,7 @@ impl Cluster {
                     let incarnation = self.process(host).incarnation;
                     let name = RequestName { origin, incarnation, request: id };
                     self.judge.check_write(name, &asked, &result);
+                    self.count_permission(host, &asked.sender, &result);
                 }
             }
             Action::Read(id, result, timeline) => {
@@ -231,6 +241,20 @@ impl Cluster {
                 self.note(host, format_args!("{adjustment:?}"));
             }
             Action::LeaderChanged(change) => self.changes.push(change),
+        }
+    }
+
+    /// Counts how the writes of users other than root fare, to show that a campaign tries both ways.
+    fn count_permission(&mut self, host: usize, sender: &Sender, result: &Result<Outcome, Error>) {
+        let Sender::Client(Some(caller)) = sender else { return };
+        if !self.node(host).state().auth.is_enabled || caller.user == ROOT {
+            return;
+        }
+        match result {
+            Ok(Outcome::Keys(_)) => self.count("writes of users allowed"),
+            Err(Error::PermissionDenied) => self.count("writes of users denied"),
+            Err(Error::InvalidToken | Error::OldAuthRevision) => self.count("tokens refused"),
+            _ => {}
         }
     }
 

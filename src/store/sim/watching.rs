@@ -4,7 +4,8 @@ use laconic_mvcc::api::{Event, WatchCreateRequest, WatchResponse};
 use laconic_mvcc::state::Keys;
 use laconic_mvcc::watch::{WatchIndex, Watchers};
 
-use crate::model::{Model, covers};
+use crate::model::Model;
+use crate::model_users::covers;
 
 pub struct Watch {
     /// Its start is the first revision that the client has not seen.

@@ -51,7 +51,8 @@ impl Cluster {
                 17 if self.one_in(2) => Call::Write(Write::Keys(self.put_of_old_value().into())),
                 _ => Call::Write(Write::Keys(self.operation().into())),
             };
-            self.ask(host, call);
+            let sender = self.any_sender();
+            self.ask_as(host, call, sender);
         }
     }
 

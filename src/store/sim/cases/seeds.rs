@@ -7,7 +7,9 @@ fn random_clusters_survive_random_faults() {
     let run = |seed| Case::draw(seed).run().unwrap_or_else(|one| panic!("seed {seed}: {one:?}"));
     let runs: Vec<_> = (1..=20).map(run).collect();
     let of_faults = ["snapshots installed", "leases expired", "ranks reused", "strains"];
-    for name in of_faults.into_iter().chain(["watch events", "reads that passed a deletion"]) {
+    let of_reads = ["watch events", "reads that passed a deletion"];
+    let of_users = ["writes of users allowed", "writes of users denied", "tokens refused"];
+    for name in of_faults.into_iter().chain(of_reads).chain(of_users) {
         assert!(runs.iter().any(|counts| counts.get(name) > Some(&0)), "no {name}");
     }
 }
@@ -17,10 +19,11 @@ fn equal_seeds_give_equal_runs() {
     assert!(Case::draw(3).story() == Case::draw(3).story());
 }
 
-/// The first two flip a bit in a write whose checksum ends a sector with a zero (rule R55).
+/// They found them in runs without users. The first two flip a bit in a write whose checksum ends a sector
+/// with a zero (rule R55).
 #[test]
 fn seeds_that_have_found_a_fault_pass() {
     for seed in [45_883, 46_567, 3_827, 78_918] {
-        assert_eq!(Case::draw(seed).run().err(), None, "{seed}");
+        assert_eq!(Case::draw(seed).without_users().run().err(), None, "{seed}");
     }
 }
