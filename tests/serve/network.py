@@ -18,6 +18,10 @@ TUNSETIFF = 0x4004_54CA
 IFF_TUN_NO_PI = 0x1001
 
 
+def links(member: Member, *others: Member) -> set[tuple[Member, Member]]:
+    return {link for other in others for link in [(member, other), (other, member)]}
+
+
 class Network:
     def __init__(self, lab: Lab, store: Store = "laconic") -> None:
         self.store = store

@@ -6,12 +6,8 @@ import pytest
 
 from history import Event, History, Operation
 from members import Lab, Member, assert_same_keys, found, leader_first, run, until
-from network import Network
+from network import Network, links
 from workload import Workload
-
-
-def links(member: Member, *others: Member) -> set[tuple[Member, Member]]:
-    return {link for other in others for link in [(member, other), (other, member)]}
 
 
 def check(workload: Workload, members: list[Member]) -> None:
