@@ -1,4 +1,4 @@
-"""A rolling upgrade from the program $OLD. The script `upgrade` runs this."""
+"""A rolling upgrade from each release. The script `upgrade` builds them, and runs this."""
 
 import os
 import shutil
@@ -8,8 +8,20 @@ import time
 import pytest
 
 from load import Load
-from members import LACONIC, Lab, Member, assert_same_keys, found, leader_first, until
-from rpc import fails
+from members import LACONIC, ROOT, Lab, Member, assert_same_keys, found, leader_first, until
+from rpc import Client, fails
+from users import CHEAP, add_user, enable, log_in, prefix
+
+
+def program_of(release: str) -> str:
+    return f"{ROOT}/target/upgrade/{release}/bin/laconic"
+
+
+def members_of(lab: Lab, release: str) -> list[Member]:
+    members = [Member(lab) for _ in range(3)]
+    for member in members:
+        member.command[0] = program_of(release)
+    return members
 
 
 def restart(member: Member, load: Load, program: str) -> None:
@@ -30,20 +42,21 @@ def elect(member: Member, members: list[Member]) -> None:
 
 @pytest.mark.parametrize("first", ["leader", "follower"])
 @pytest.mark.parametrize("catch_up", ["log", "snapshot"])
-def test_rolling_upgrade_under_load_loses_no_write(lab: Lab, first: str, catch_up: str) -> None:
-    members = [Member(lab) for _ in range(3)]
-    for member in members:
-        member.command[0] = os.environ["OLD"]
-    members = found(members, f"--snapshot-count={20 if catch_up == 'snapshot' else 100_000}")
+@pytest.mark.parametrize("release", ["3281029", "9fc8b99"])
+def test_rolling_upgrade_under_load_loses_no_write(
+    lab: Lab, release: str, first: str, catch_up: str
+) -> None:
+    snapshot_count = 20 if catch_up == "snapshot" else 100_000
+    members = found(members_of(lab, release), f"--snapshot-count={snapshot_count}")
     one, two, three = members if first == "leader" else members[::-1]
-    # The old program rejects the default authority, which is the list of addresses.
+    # 3281029 rejects the default authority, which is the list of addresses.
     load = Load(lab, members, default_authority="members")
     load.progress()
     # The new program follows the old one.
     restart(one, load, LACONIC)
     # The old program follows the new one, and catches up from it.
     elect(one, members)
-    restart(three, load, os.environ["OLD"])
+    restart(three, load, program_of(release))
     restart(two, load, LACONIC)
     # The last old member leads until its turn.
     elect(three, members)
@@ -56,10 +69,40 @@ def test_rolling_upgrade_under_load_loses_no_write(lab: Lab, first: str, catch_u
     print(f"{len(load.written)} writes were acknowledged, and {len(load.failures)} calls failed")
 
 
+def test_users_tokens_and_large_values_pass_between_the_versions(lab: Lab) -> None:
+    """Each member misses writes while it is replaced, so it needs a snapshot from another."""
+    members = found(members_of(lab, "9fc8b99"), CHEAP, "--snapshot-count=5")
+    add_user(enable(members[0].client), "app", prefix(b"a"))
+    token = log_in(members[0].client, "app").token
+    stored: dict[bytes, bytes] = {}
+
+    def write(client: Client) -> None:
+        key, value = b"a%d" % len(stored), os.urandom(200_000)
+        until(lambda: client.put(key, value))
+        stored[key] = value
+
+    def check(client: Client) -> None:
+        kvs = until(lambda: client.call("Range", key=b"a", range_end=b"b").kvs)
+        assert {kv.key: kv.value for kv in kvs} == stored
+        with fails("PERMISSION_DENIED", "permission denied"):
+            client.get(b"b")
+
+    clients = [member.client.using(token) for member in members]
+    for rank, member in enumerate(members):
+        member.process.kill()
+        for _ in range(20):
+            write(clients[rank - 1])
+        # The leader keeps its messages to a member that is down for 2 s.
+        time.sleep(2.5)
+        member.command[0] = LACONIC
+        member.start()
+        for client in clients:
+            check(client)
+    assert all("received a snapshot" in member.process.log() for member in members)
+
+
 def test_old_member_never_meets_users_or_roles(lab: Lab) -> None:
-    members = [Member(lab) for _ in range(3)]
-    for member in members:
-        member.command[0] = os.environ["OLD"]
+    members = members_of(lab, "3281029")
     found(members)
 
     def change(member: Member, program: str) -> None:
@@ -81,6 +124,6 @@ def test_old_member_never_meets_users_or_roles(lab: Lab) -> None:
     last.wait_until_ready()
     until(lambda: new[0].client.call("RoleAdd", name="first"))
     last.command.append("--data-dir=old")
-    change(last, os.environ["OLD"])
+    change(last, program_of("3281029"))
     for member in new:
         member.process.wait_for("every member needs a newer Laconic")
