@@ -11,6 +11,8 @@ use std::time::{Duration, Instant};
 
 use crate::usage::{self, Usage};
 
+const ETCD: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/serve/etcd-3.7/etcd");
+
 /// etcd's counters of log syncs and database syncs.
 const SYNCS: [&str; 2] = [
     "etcd_disk_wal_fsync_duration_seconds_count",
@@ -32,8 +34,8 @@ impl Drop for Member {
 
 /// Puts with 1 and 64 in flight, and prints what they cost.
 pub fn measure(folder: &Path, scale: u64) -> Result<(), Box<dyn Error>> {
-    if Command::new("etcd").arg("--version").stdout(Stdio::null()).status().is_err() {
-        println!("etcd is not here (Debian: etcd-server)");
+    if !Path::new(ETCD).exists() {
+        println!("etcd is not here; `tests/serve/run install` builds it");
         return Ok(());
     }
     let free = || -> Result<u16, Box<dyn Error>> {
@@ -46,7 +48,7 @@ pub fn measure(folder: &Path, scale: u64) -> Result<(), Box<dyn Error>> {
         ports.iter().enumerate().map(|(rank, one)| format!("m{rank}={}", url(one.0))).collect();
     let mut members = Vec::new();
     for (rank, (peer, client)) in ports.iter().enumerate() {
-        let child = Command::new("etcd")
+        let child = Command::new(ETCD)
             .args(["--name", &format!("m{rank}"), "--initial-cluster", &all.join(",")])
             .args(["--listen-peer-urls", &url(*peer), "--initial-advertise-peer-urls", &url(*peer)])
             .args(["--listen-client-urls", &url(*client), "--advertise-client-urls", &url(*client)])

@@ -9,8 +9,8 @@ import time
 
 from driving import Figures, cell, cpu_seconds, new_lab, written
 
+from api_server import LEASES, Api, start_api_server
 from members import PORTS, Store, isolate, until
-from test_kubernetes import LEASES, Api, start_api_server
 
 RENEWAL_SECONDS = 10
 RENEWALS = 6

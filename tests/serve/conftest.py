@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from members import COMMANDS, Lab, Store, isolate
+from members import Lab, Store, isolate
 from rpc import Client
 
 
@@ -24,9 +24,9 @@ def lab(tmp_path: Path) -> Iterator[Lab]:
         assert "panicked at" not in text, text
 
 
-@pytest.fixture(params=COMMANDS)
+@pytest.fixture(params=["laconic", "etcd"])
 def store(request: pytest.FixtureRequest) -> Store:
-    """Runs the test on Laconic and on etcd."""
+    """Runs the test on Laconic and on etcd 3.7."""
     name: Store = request.param
     return name
 

@@ -7,7 +7,7 @@ import itertools
 import os
 import subprocess
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any, Literal, TypeVar
 
@@ -16,12 +16,21 @@ import grpc
 from rpc import PATIENCE, Client
 
 T = TypeVar("T")
-Store = Literal["laconic", "etcd"]
+Store = Literal["laconic", "etcd", "etcd-3.6", "etcd-3.4"]
+"""`etcd` is 3.7, the version that Laconic reports."""
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
 LACONIC = os.path.abspath(os.environ.get("LACONIC", ROOT / "laconic"))
-COMMANDS: dict[Store, list[str]] = {"laconic": [LACONIC, "serve"], "etcd": ["etcd"]}
+TOOLS = ROOT / "target/serve"
+"""What `run install` has built."""
+COMMANDS: dict[Store, list[str]] = {
+    "laconic": [LACONIC, "serve"],
+    "etcd": [f"{TOOLS}/etcd-3.7/etcd"],
+    "etcd-3.6": [f"{TOOLS}/etcd-3.6/etcd"],
+    "etcd-3.4": ["etcd"],
+}
+ETCD_VERSIONS: list[Store] = ["etcd-3.4", "etcd-3.6", "etcd"]
 PORTS = itertools.count(10_000, 10)
 """Blocks of ports below the ephemeral ones. They are free after `isolate`."""
 
@@ -103,6 +112,21 @@ class Process:
     def kill(self) -> None:
         self.child.kill()
         self.wait()
+
+    @contextlib.contextmanager
+    def thread_stopped(self, name: str) -> Iterator[None]:
+        """Stops one thread as a debugger does, because a signal would stop all."""
+        threads = Path(f"/proc/{self.child.pid}/task").iterdir()
+        (thread,) = (int(it.name) for it in threads if (it / "comm").read_text() == f"{name}\n")
+        ptrace = ctypes.CDLL(None).ptrace
+        seize, interrupt, detach, any_kind_of_child = 0x4206, 0x4207, 17, 0x4000_0000
+        assert ptrace(seize, thread, None, None) == 0
+        try:
+            assert ptrace(interrupt, thread, None, None) == 0
+            os.waitpid(thread, any_kind_of_child)
+            yield
+        finally:
+            ptrace(detach, thread, None, None)
 
     def figure(self, file: str, name: str) -> int:
         """A number from one of the process's files in /proc."""
@@ -215,6 +239,10 @@ def leader_first(members: Sequence[Member]) -> list[Member]:
 
     leader = until(agreed)
     return leader + [member for member in members if member not in leader]
+
+
+def move_leader(members: list[Member], target: Member) -> None:
+    leader_first(members)[0].client.call("MoveLeader", targetID=target.id())
 
 
 def assert_same_keys(members: Sequence[Member]) -> None:

@@ -131,3 +131,16 @@ class Watch:
             assert not response.canceled, response
             events += response.events
         return events
+
+
+def content(client: Client, oldest: int, revision: int = 0) -> list[Any]:
+    """All that clients can see: the keys at several revisions, the events, and the leases."""
+    revision = revision or client.call("Range", key=b"a").header.revision
+    at = oldest, (oldest + revision) // 2, revision
+    keys = [list(client.call("Range", revision=it, **ALL).kvs) for it in at]
+    watch = Watch(client, start_revision=oldest + 1, prev_kv=True, **ALL)
+    events = watch.through(revision) if revision > oldest else []
+    events = [event for event in events if event.kv.mod_revision <= revision]
+    leases = [it.ID for it in client.call("LeaseLeases").leases]
+    held = [client.call("LeaseTimeToLive", ID=it, keys=True) for it in leases]
+    return [revision, keys, events, {it.ID: (it.grantedTTL, sorted(it.keys)) for it in held}]

@@ -12,9 +12,9 @@ from collections.abc import Callable
 import pytest
 
 from budget import Report, independent_writes, names, observed, spent
+from certificates import Authority
 from members import LACONIC, PORTS, Lab, Member, found, page, run, until
 from rpc import Watch, put
-from test_security import Authority
 
 EVIL = b'/x\x1b[2J<script>"\xff\\\n/'
 SHOWN = r'/x\u{1b}[2J<script>"\xff\\\n/'

@@ -1,19 +1,19 @@
-"""Runs four clients against etcd and Laconic, and prints a table of the differences."""
+"""Runs several clients against etcd and Laconic, and prints a table of the differences."""
 
 import os
 import re
 import signal
 import sys
 
-from members import HERE, ROOT, Lab, Member, Store, etcdctl, run, until
+from members import HERE, TOOLS, Lab, Member, Store, etcdctl, run, until
 from rpc import ALL
 
-TOOLS = ROOT / "target/serve"
 PROGRAMS: dict[str, list[object]] = {
     "Rust": [TOOLS / "debug/rust-client"],
     "Python": [sys.executable, HERE / "clients/python_client.py"],
     "Node": ["node", HERE / "clients/node_client.js"],
 }
+ETCDCTL_VERSIONS = {"etcdctl 3.4": "etcdctl", "etcdctl 3.7": TOOLS / "etcd-3.7/etcdctl"}
 ETCDCTL = [
     "put a 1",
     "put ab 2",
@@ -50,12 +50,13 @@ TXN = 'value("a") = "3"\n\nput b 1\nget a\n\ndel a\n\n'
 DOCUMENTED = {"endpoint hashkv"}
 """The differences that docs/differences.md lists."""
 
-VARYING = r'(cluster_id|member_id|raft_term)\W+\d+|127.0.0.1:\d+|took = \S+|\{"level".*'
+VARYING = r'(cluster_id|member_id|raft_term)\W+\d+|127.0.0.1:\d+|took[ =]+\S+|\{"level".*'
 
 
 def results(client: str, member: Member) -> list[tuple[str, str]]:
-    if client == "etcdctl":
-        rows = [[step, member.etcdctl(*step.split(), status=None, input=TXN)] for step in ETCDCTL]
+    if client in ETCDCTL_VERSIONS:
+        command = ETCDCTL_VERSIONS[client], *etcdctl(member.url)[1:]
+        rows = [[step, run(*command, *step.split(), status=None, input=TXN)] for step in ETCDCTL]
     else:
         modules = {"NODE_PATH": str(TOOLS / "node_modules"), "NODE_NO_WARNINGS": "1"}
         output = run(*PROGRAMS[client], member.address, env=os.environ | modules)
@@ -66,7 +67,7 @@ def results(client: str, member: Member) -> list[tuple[str, str]]:
 def test_clients_see_only_the_documented_differences(lab: Lab) -> None:
     different = set()
     print("| client | step | etcd | Laconic |\n| --- | --- | --- | --- |")
-    for client in "etcdctl", *PROGRAMS:
+    for client in *ETCDCTL_VERSIONS, *PROGRAMS:
         theirs, ours = results(client, lab.single(store="etcd")), results(client, lab.single())
         pairs = [pair for pair in zip(theirs, ours, strict=True) if pair[0] != pair[1]]
         print(f"| {client} | {len(ours) - len(pairs)} of {len(ours)} | same | same |")

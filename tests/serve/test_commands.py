@@ -7,7 +7,19 @@ import socket
 
 import pytest
 
-from members import LACONIC, PORTS, ROOT, Lab, Member, etcdctl, run, until
+from members import (
+    COMMANDS,
+    ETCD_VERSIONS,
+    LACONIC,
+    PORTS,
+    ROOT,
+    Lab,
+    Member,
+    Store,
+    etcdctl,
+    run,
+    until,
+)
 from rpc import PATIENCE
 
 
@@ -103,12 +115,14 @@ def test_wrong_flag_gets_one_line_of_advice(lab: Lab, flag: str, advice: str) ->
     assert advice in line
 
 
-def test_every_flag_of_etcd_is_known() -> None:
-    flags = re.findall(r"^  (--[\w-]+)", run("etcd", "--help", status=None), re.MULTILINE)
+@pytest.mark.parametrize("version", ETCD_VERSIONS)
+def test_every_flag_of_etcd_is_known(version: Store) -> None:
+    usage = run(*COMMANDS[version], "--help", status=None)
+    flags = re.findall(r"^  (--[\w-]+)", usage, re.MULTILINE)
     assert len(flags) > 50
-    for flag in flags:
-        output = run(LACONIC, "serve", f"{flag}=x", "--snapshot-count=x", status=2)
-        assert "unknown flag" not in output
+    serve = LACONIC, "serve"
+    answers = {flag: run(*serve, f"{flag}=x", "--snapshot-count=x", status=2) for flag in flags}
+    assert [flag for flag in flags if "unknown flag" in answers[flag]] == []
 
 
 @pytest.mark.parametrize("source", ["variables", "file"])

@@ -8,29 +8,18 @@ import signal
 import time
 from collections import Counter
 from collections.abc import Callable, Iterable
-from typing import Any
 
 import pytest
 
 from budget import observed, spent, trace_syncs
-from members import LACONIC, Lab, Member, found, leader_first, page, run, until
+from members import Lab, Member, found, leader_first, page, run, until
 from prometheus import DASHBOARDS, Prometheus, panel_queries
+from records import Record, cause, id_of, records_of
 from rpc import fails
 
-Record = dict[str, Any]
 Shown = dict[str, float]
 WINDOW = 60
 """The seconds over which the recording rules take rates."""
-
-
-def id_of(member: Member) -> str:
-    return str(json.loads(page(member.metrics, "/status")[1])["id"])
-
-
-def records_of(member: Member) -> list[Record]:
-    file = member.lab.folder / f"run/records/{id_of(member)}.bin"
-    lines = run(LACONIC, "records", file, status=None).splitlines()
-    return [json.loads(line) for line in lines if line.startswith("{")]
 
 
 def rates(
@@ -41,11 +30,6 @@ def rates(
         if record["fact"] == fact:
             sums[key(record)] += record[weight] if weight else 1
     return {name: total / WINDOW for name, total in sums.items()}
-
-
-def cause(record: Record) -> str:
-    why = record["why"].removesuffix("}").split("of: ")[-1]
-    return "replicate" if why == "relay" else str(why)
 
 
 def form(record: Record) -> str:

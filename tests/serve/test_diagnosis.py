@@ -1,18 +1,33 @@
 """Clusters get one kind of trouble each, and the tools must name it."""
 
 import contextlib
+import os
 import signal
 import time
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
 import http2
 from budget import Report, observed, postmortem, trace_syncs
-from members import LACONIC, Lab, Member, found, leader_first, run, until
+from members import LACONIC, Lab, Member, found, leader_first, move_leader, run, until
 from network import Network
 from rpc import put
-from test_links import move_leader
+
+
+@pytest.fixture(autouse=True)
+def _undisturbed(tmp_path: Path) -> Iterator[None]:
+    """Keeps other programs from causing real troubles, such as pauses and slow syncs.
+
+    The members get a disk in memory, and inherit the highest priority from this thread.
+    """
+    run("mount", "-t", "tmpfs", "disk", tmp_path)
+    priority = os.getpriority(os.PRIO_PROCESS, 0)
+    os.setpriority(os.PRIO_PROCESS, 0, -20)
+    yield
+    os.setpriority(os.PRIO_PROCESS, 0, priority)
+    run("umount", "--lazy", tmp_path)
 
 
 def work(member: Member, seconds: float) -> None:

@@ -1,4 +1,4 @@
-"""Sends the same random requests to etcd and Laconic, and compares all answers and events."""
+"""Sends the same random requests to etcd 3.7 and Laconic, and compares all answers and events."""
 
 import os
 import random
@@ -10,7 +10,7 @@ from google.protobuf.json_format import MessageToDict
 
 from gateway import post, text
 from members import Lab
-from rpc import ALL, METHODS, Client, Fields, Message, Watch
+from rpc import ALL, METHODS, Client, Fields, Message, Watch, fails
 from users import CHEAP, enable, log_in
 
 KEYS = [b"\0", b"a", b"a\0", b"ab", b"b", b"\xff"]
@@ -226,8 +226,9 @@ def json_answer(address: str, method: str, fields: Fields) -> tuple[int, Fields]
         body["TTL"] = min(int(body["TTL"]), 1)
         body.get("keys", []).sort()
     body.get("leases", []).sort(key=str)
-    # Debian builds etcd with an old gateway library. etcd's own builds answer 400 here.
-    return 400 if status == 412 else status, body
+    # Laconic repeats the message under this key, for clients of etcd 3.5.
+    assert body.pop("error", body.get("message")) == body.get("message")
+    return status, body
 
 
 @pytest.mark.parametrize("seed", SEEDS)
@@ -239,15 +240,6 @@ def test_random_json_requests_get_the_answers_of_etcd(lab: Lab, seed: int) -> No
         expected = json_answer(etcd.address, method, json)
         assert json_answer(ours.address, method, json) == expected, f"{method} {json}"
         requests.revision = int(expected[1].get("header", {}).get("revision", requests.revision))
-
-
-def has_known_hole(fields: Fields) -> bool:
-    """etcd 3.4 does not check these parts of a transaction. test_users.py has them."""
-    operations = fields.get("success", []) + fields.get("failure", [])
-    puts = [operation.get("request_put", {}) for operation in operations]
-    return any("request_txn" in one for one in operations) or any(
-        put.keys() & {"prev_kv", "lease"} for put in puts
-    )
 
 
 def has_empty_range(fields: Any) -> bool:
@@ -267,9 +259,7 @@ def test_users_with_random_permissions_get_the_answers_of_etcd(lab: Lab, seed: i
     for _ in range(1_200):
         method, fields = requests.administration() if requests.random() < 0.2 else requests.next()
         name = requests.choice(list(clients))
-        # etcd 3.4 lets everyone compact, list leases, and list the keys of a lease.
-        is_open = method in ("Compact", "LeaseLeases", "LeaseTimeToLive")
-        if is_open or has_known_hole(fields) or has_empty_range(fields):
+        if has_empty_range(fields):
             name = "root"
         if method.startswith(("User", "Role")) and requests.random() < 0.8:
             name = "root"
@@ -304,3 +294,21 @@ def test_watchers_are_created_and_cancelled_as_in_etcd(client: Client) -> None:
     assert (response.watch_id, response.canceled) == (0, True)
     client.put(b"a")
     assert watch.next().watch_id == 1
+
+
+@pytest.mark.parametrize("target", ["KEY", "MOD", "VALUE"])
+def test_keys_only_has_the_lease_only_if_sorted_by_value(client: Client, target: str) -> None:
+    lease = client.put_leased(b"a", 600)
+    (kv,) = client.call("Range", key=b"a", keys_only=True, sort_target=target).kvs
+    assert kv.lease == (lease if target == "VALUE" else 0)
+
+
+def test_transaction_reports_the_error_of_its_first_bad_operation(client: Client) -> None:
+    future = {"request_range": {"key": b"a", "revision": 9}}
+    keeps_value: Fields = {"request_put": {"key": b"a", "ignore_value": True}}
+    with fails("OUT_OF_RANGE", "future revision"):
+        client.call("Txn", success=[future, keeps_value])
+    with fails("INVALID_ARGUMENT", "key not found"):
+        client.call("Txn", success=[keeps_value, future])
+    with fails("NOT_FOUND", "lease not found"):
+        client.call("Txn", success=[{"request_put": keeps_value["request_put"] | {"lease": 9}}])

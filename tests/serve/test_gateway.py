@@ -110,6 +110,9 @@ def test_every_other_service_has_the_fields_of_etcd(lab: Lab) -> None:
         assert ask("election/leader", name=name)["kv"]["value"] == text(b"new")
         ask("election/resign", leader=leader)
         ask("maintenance/defragment")
+        ask("maintenance/hash")
+        ask("maintenance/hashkv")
+        ask("auth/status")
         ask("maintenance/transfer-leadership", targetID=ask("maintenance/status")["leader"])
         ask("maintenance/alarm", action="ACTIVATE", memberID=1, alarm="NOSPACE")
         new = ask("cluster/member/add", peerURLs=["http://127.0.0.1:9"], isLearner=True)["member"]
@@ -121,16 +124,13 @@ def test_every_other_service_has_the_fields_of_etcd(lab: Lab) -> None:
         return found
 
     ours, etcd = shapes(lab.single()), shapes(lab.single(store="etcd"))
-    for newer in "storageVersion", "dbSizeQuota", "downgradeInfo":
-        del ours["maintenance/status"][newer]
-    del ours["maintenance/alarm"]["header"]
     assert ours == etcd
 
 
 @pytest.mark.parametrize(
     "body",
     ['{"key":', "[]", "nonsense", '{"key":"*"}', '{"key":1}', '{"key":"YQ==","limit":"x"}']
-    + ['{"key":"YQ==","limit":9223372036854775808}', '{"key":"YQ==","sort_order":"UP"}'],
+    + ['{"key":"YQ==","limit":9223372036854775808}', '{"key":"YQ==","limit":1.5}'],
 )
 def test_malformed_request_is_a_bad_request(lab: Lab, store: Store, body: str) -> None:
     status, answer = post(lab.single(store=store).address, "kv/range", body)

@@ -11,10 +11,10 @@ from typing import Any
 
 import pytest
 
+from api_server import MAPS, Api, start_api_server
 from guides import NAMES, Machines, blocks
 from members import PORTS, ROOT, Lab, run, until
-from test_kubernetes import MAPS, Api, start_api_server
-from test_migration import content
+from rpc import content
 
 BIN = f"{os.environ['KUBERNETES']}/bin"
 KUBEADM = """

@@ -36,7 +36,7 @@ def test_lease_does_not_expire_early_after_a_leader_change(lab: Lab, store: Stor
 
 
 def test_paused_leader_does_not_revoke_leases_that_the_new_leader_renewed(lab: Lab) -> None:
-    """Debian's etcd has this fault."""
+    """etcd 3.4.23 has this fault."""
     old, *others = lab.cluster()
     granted, lease = time.monotonic(), old.client.put_leased(b"a", TTL)
     old.process.signal(signal.SIGSTOP)

@@ -35,7 +35,7 @@ def test_negative_revisions_read_the_current_one(client: Client) -> None:
 
 
 def test_members_agree_about_a_range_at_a_revision_in_a_transaction(lab: Lab) -> None:
-    """Debian's etcd has this fault: its other members apply the put of the failed transaction."""
+    """etcd 3.4.23 has this fault: its other members apply the put of the failed transaction."""
     clients = [member.client for member in lab.cluster()]
     old, kept, _ = (clients[0].put(b"a", value) for value in (b"1", b"2", b"3"))
     clients[0].call("Compact", revision=kept)

@@ -17,7 +17,7 @@ def test_watch_that_starts_at_the_revision_being_compacted(client: Client) -> No
 
 
 def test_watch_that_starts_at_a_deletion_being_compacted(lab: Lab) -> None:
-    """Debian's etcd loses this event."""
+    """etcd 3.4.23 loses this event."""
     member = lab.single("--snapshot-count=1")
     member.client.put(b"a")
     deleted = member.client.call("DeleteRange", key=b"a").header.revision

@@ -1,21 +1,17 @@
 """A real control plane: while members are killed, and in the budget."""
 
-import http.client
-import json
 import os
 import signal
-import ssl
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from api_server import LEASES, MAPS, Api, start_api_server
 from budget import Capture, observed, spent, trace_syncs
-from members import HERE, LACONIC, PORTS, Lab, Process, metric, page, run, until
+from members import HERE, LACONIC, PORTS, Lab, metric, page, run, until
 from rpc import ALL, Watch
 
-LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
-MAPS = "/api/v1/namespaces/default/configmaps"
 NODES = 500
 
 
@@ -44,32 +40,6 @@ def test_kubernetes_while_a_follower_and_then_the_leader_are_killed(lab: Lab) ->
     kill(is_leader=False)
     kill(is_leader=True)
     assert script.child.wait() == 0, script.log()
-
-
-def start_api_server(lab: Lab, urls: list[str], port: int, *more: str) -> Process:
-    run("openssl", "genrsa", "-out", lab.folder / "key", "2048")
-    (lab.folder / "tokens").write_text('secret,admin,admin,"system:masters"\n')
-    flags = f"""--etcd-servers={",".join(urls)} --secure-port={port}
-        --bind-address=127.0.0.1 --advertise-address=127.0.0.1 --cert-dir=certs
-        --service-cluster-ip-range=10.96.0.0/16 --endpoint-reconciler-type=none
-        --service-account-issuer=https://kubernetes.default.svc --service-account-key-file=key
-        --service-account-signing-key-file=key --token-auth-file=tokens"""
-    return lab.spawn("api", f"{os.environ['KUBERNETES']}/bin/kube-apiserver", *flags.split(), *more)
-
-
-class Api:
-    def __init__(self, port: int) -> None:
-        context = ssl.create_default_context()
-        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-        self.connection = http.client.HTTPSConnection("127.0.0.1", port, context=context)
-
-    def call(self, method: str, path: str, **body: object) -> bool:
-        kind = "application/merge-patch+json" if method == "PATCH" else "application/json"
-        headers = {"Authorization": "Bearer secret", "Content-Type": kind}
-        self.connection.request(method, path, json.dumps(body), headers)
-        answer = self.connection.getresponse()
-        answer.read()
-        return answer.status < 300
 
 
 @pytest.mark.long

@@ -6,7 +6,17 @@ import socket
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-from members import Lab, Member, assert_same_keys, found, leader_first, page, run, until
+from members import (
+    Lab,
+    Member,
+    assert_same_keys,
+    found,
+    leader_first,
+    move_leader,
+    page,
+    run,
+    until,
+)
 from network import Network
 
 
@@ -61,10 +71,6 @@ def test_connections_that_go_silent_behind_a_proxy_are_replaced(lab: Lab) -> Non
     until(lambda: all(member.client.put(b"a", timeout=2) for member in members))
     assert "has gone silent" in leader.process.log()
     assert_same_keys(members)
-
-
-def move_leader(members: list[Member], target: Member) -> None:
-    leader_first(members)[0].client.call("MoveLeader", targetID=target.id())
 
 
 def test_leader_with_a_stalled_disk_hands_over_and_is_not_ready(lab: Lab) -> None:

@@ -1,15 +1,27 @@
-"""Snapshots in both directions between etcd and Laconic."""
+"""Snapshots in both directions between Laconic and each version of etcd."""
 
 import json
 import shutil
 import signal
 from pathlib import Path
-from typing import Any
 
 import pytest
 
-from members import Lab, Member, Store, found, initial_cluster, run
-from rpc import ALL, Client, Watch, fails, put
+from members import ETCD_VERSIONS, TOOLS, Lab, Member, Store, found, initial_cluster, run
+from rpc import ALL, Client, Watch, content, fails, put
+
+SNAPSHOT_TOOLS: dict[Store, object] = {
+    "etcd": TOOLS / "etcd-3.7/etcdutl",
+    "etcd-3.6": TOOLS / "etcd-3.6/etcdutl",
+    "etcd-3.4": "etcdctl",
+}
+each_version = pytest.mark.parametrize("version", ETCD_VERSIONS)
+
+
+def revision_of(file: Path, version: Store) -> int:
+    """Lets etcd's tool check the file, and returns the revision that it finds."""
+    output = run(SNAPSHOT_TOOLS[version], "snapshot", "status", "-w", "json", file)
+    return int(json.loads(output.splitlines()[0])["revision"])
 
 
 def save(member: Member, *flags: str) -> Path:
@@ -20,25 +32,12 @@ def save(member: Member, *flags: str) -> Path:
 def restored(lab: Lab, store: Store, file: Path) -> Member:
     """Starts a member from the file. It may not be ready yet."""
     member = Member(lab, store)
-    if store == "etcd":
+    if store != "laconic":
         flags = [it for it in member.command if it.startswith(("--name", "--data", "--initial"))]
-        run("etcdctl", "snapshot", "restore", file, initial_cluster([member]), *flags)
-    member.start(initial_cluster([member]), *[f"--restore={file}"] * (store != "etcd"))
+        run(SNAPSHOT_TOOLS[store], "snapshot", "restore", file, initial_cluster([member]), *flags)
+    member.start(initial_cluster([member]), *[f"--restore={file}"] * (store == "laconic"))
     member.process.wait_for("ready to serve")
     return member
-
-
-def content(client: Client, oldest: int, revision: int = 0) -> list[Any]:
-    """All that clients can see: the keys at several revisions, the events, and the leases."""
-    revision = revision or client.call("Range", key=b"a").header.revision
-    at = oldest, (oldest + revision) // 2, revision
-    keys = [list(client.call("Range", revision=it, **ALL).kvs) for it in at]
-    watch = Watch(client, start_revision=oldest + 1, prev_kv=True, **ALL)
-    events = watch.through(revision) if revision > oldest else []
-    events = [event for event in events if event.kv.mod_revision <= revision]
-    leases = [it.ID for it in client.call("LeaseLeases").leases]
-    held = [client.call("LeaseTimeToLive", ID=it, keys=True) for it in leases]
-    return [revision, keys, events, {it.ID: (it.grantedTTL, sorted(it.keys)) for it in held}]
 
 
 def fill(client: Client, turns: int) -> int:
@@ -55,8 +54,9 @@ def fill(client: Client, turns: int) -> int:
 
 
 @pytest.mark.parametrize("compaction", ["none", "middle", "last"])
-def test_keys_history_and_leases_move_in_and_out(lab: Lab, compaction: str) -> None:
-    etcd = lab.single(store="etcd")
+@each_version
+def test_keys_history_and_leases_move_in_and_out(lab: Lab, version: Store, compaction: str) -> None:
+    etcd = lab.single(store=version)
     middle = fill(etcd.client, 40)
     last = etcd.client.call("Range", key=b"a").header.revision
     oldest = {"none": 1, "middle": middle, "last": last}[compaction]
@@ -68,30 +68,32 @@ def test_keys_history_and_leases_move_in_and_out(lab: Lab, compaction: str) -> N
     if oldest > 1:
         with fails("OUT_OF_RANGE", "compacted"):
             ours.client.get(b"a", revision=oldest - 1)
-    same = restored(lab, "etcd", save(ours))
+    same = restored(lab, version, save(ours))
     assert content(same.client, oldest) == content(etcd.client, oldest)
 
     middle = fill(ours.client, 12)
     ours.client.call("Compact", revision=middle)
     file, expected = save(ours), content(ours.client, middle)
-    status = json.loads(run("etcdctl", "snapshot", "status", "-w", "json", file))
-    assert status["revision"] == expected[0]
-    back = restored(lab, "etcd", file)
+    assert revision_of(file, version) == expected[0]
+    back = restored(lab, version, file)
     assert content(back.client, middle) == expected
     assert content(restored(lab, "laconic", file).client, middle) == expected
     # etcd can change the trees that it did not write.
     back.client.call("DeleteRange", **ALL)
-    back.client.call("Compact", revision=back.client.put(b"a"), physical=True)
-    run("etcdctl", "snapshot", "status", save(back))
+    newest = back.client.put(b"a")
+    back.client.call("Compact", revision=newest, physical=True)
+    assert revision_of(save(back), version) == newest
 
 
-def test_empty_store_moves_out_and_in(lab: Lab) -> None:
-    etcd = restored(lab, "etcd", save(lab.single()))
+@each_version
+def test_empty_store_moves_out_and_in(lab: Lab, version: Store) -> None:
+    etcd = restored(lab, version, save(lab.single()))
     assert restored(lab, "laconic", save(etcd)).client.put(b"a") == etcd.client.put(b"a") == 2
 
 
-def test_users_and_roles_move_in_and_out(lab: Lab) -> None:
-    member = lab.single(store="etcd")
+@each_version
+def test_users_and_roles_move_in_and_out(lab: Lab, version: Store) -> None:
+    member = lab.single(store=version)
     for words in (
         "user add root:secret",
         "user grant-role root root",
@@ -103,7 +105,7 @@ def test_users_and_roles_move_in_and_out(lab: Lab) -> None:
         "auth enable",
     ):
         member.etcdctl(*words.split())
-    for store in "laconic", "etcd":
+    for store in "laconic", version:
         member = restored(lab, store, save(member, "--user=root:secret"))
         assert "visible" in member.etcdctl("get", "/a/1", "--user=ann:word")
         assert "denied" in member.etcdctl("put", "/a/1", "x", "--user=ann:word", status=1)
@@ -111,8 +113,10 @@ def test_users_and_roles_move_in_and_out(lab: Lab) -> None:
         assert "visible" not in member.etcdctl("get", "/a/1", status=1)
 
 
-def test_bumped_revision_is_compacted_and_moves_back(lab: Lab, store: Store) -> None:
-    source = lab.single(store=store)
+@each_version
+@pytest.mark.parametrize("origin", ["laconic", "etcd"])
+def test_bumped_revision_is_compacted_and_moves_back(lab: Lab, version: Store, origin: str) -> None:
+    source = lab.single(store="laconic" if origin == "laconic" else version)
     fill(source.client, 8)
     before = source.client.call("Range", **ALL)
     bumped = before.header.revision + 10**9
@@ -121,8 +125,8 @@ def test_bumped_revision_is_compacted_and_moves_back(lab: Lab, store: Store) -> 
     )
     members[1].restart()
     file = save(members[0])
-    assert f'"revision":{bumped},' in run("etcdctl", "snapshot", "status", "-w", "json", file)
-    for member in members[1], restored(lab, "etcd", file), restored(lab, "laconic", file):
+    assert revision_of(file, version) == bumped
+    for member in members[1], restored(lab, version, file), restored(lab, "laconic", file):
         after = member.client.call("Range", **ALL)
         assert (after.header.revision, after.kvs) == (bumped, before.kvs)
         watch = Watch(member.client, start_revision=before.header.revision + 1, **ALL)
@@ -132,8 +136,9 @@ def test_bumped_revision_is_compacted_and_moves_back(lab: Lab, store: Store) -> 
         assert [event.kv.key for event in watch.through(bumped + 1)] == [b"a"]
 
 
-def test_copied_database_needs_a_flag_and_a_damaged_snapshot_is_refused(lab: Lab) -> None:
-    etcd = lab.single(store="etcd")
+@each_version
+def test_copied_database_needs_a_flag_and_damage_is_refused(lab: Lab, version: Store) -> None:
+    etcd = lab.single(store=version)
     etcd.client.put(b"a", b"value")
     file = save(etcd)
     etcd.process.signal(signal.SIGTERM)

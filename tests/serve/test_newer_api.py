@@ -1,4 +1,4 @@
-"""Parts of the API that etcd 3.4 lacks, or that the differential test does not reach."""
+"""Parts of the API that the differential test does not reach."""
 
 import os
 import re
@@ -6,6 +6,7 @@ import signal
 from typing import Any
 
 import grpc
+import pytest
 from aetcd.rpc import rpc_pb2
 from google.protobuf.wrappers_pb2 import BytesValue
 
@@ -22,8 +23,8 @@ def range_stream(client: Client, fields: Fields) -> list[Message]:
     return [rpc_pb2.RangeResponse.FromString(BytesValue.FromString(one).value) for one in chunks]
 
 
-def test_chunks_of_a_range_stream_add_up_to_the_range(lab: Lab) -> None:
-    client = lab.single(CHEAP, "--max-request-bytes=20000").client
+def test_chunks_of_a_range_stream_add_up_to_the_range(lab: Lab, store: Store) -> None:
+    client = lab.single(CHEAP, "--max-request-bytes=20000", store=store).client
     for batch in range(20):
         client.call("Txn", success=[put(b"%d/%d" % (n, batch), bytes(1_000)) for n in range(10)])
     options: list[Fields] = [{}, {"limit": 35}, {"revision": 9}, {"keys_only": True}]
@@ -80,17 +81,20 @@ def test_lease_that_expires_first_is_listed_first(lab: Lab, store: Store) -> Non
     assert [lease.ID for lease in client.call("LeaseLeases").leases] == [3, 2, 4, 1]
 
 
-def test_watch_with_a_negative_start_is_refused(lab: Lab) -> None:
-    created = Watch(lab.single().client, key=b"a", start_revision=-1).created
+def test_watch_with_a_negative_start_is_refused(client: Client) -> None:
+    created = Watch(client, key=b"a", start_revision=-1).created
     assert (created.canceled, created.watch_id) == (True, -1)
     assert created.cancel_reason == "etcdserver: mvcc: required revision has been compacted"
 
 
-def test_status_has_the_storage_version_and_the_quota(lab: Lab) -> None:
-    status = post(lab.single("--quota-backend-bytes=5000").address, "maintenance/status", {})[1]
-    assert (status["storageVersion"], status["dbSizeQuota"]) == (status["version"], "5000")
+def test_status_has_the_storage_version_and_the_quota(lab: Lab, store: Store) -> None:
+    member = lab.single("--quota-backend-bytes=500000", store=store)
+    until(lambda: post(member.address, "maintenance/status", {})[1].get("storageVersion"))
+    status = post(member.address, "maintenance/status", {})[1]
+    assert (status["storageVersion"], status["dbSizeQuota"]) == ("3.7.0", "500000")
 
 
+@pytest.mark.parametrize("store", ["laconic", "etcd", "etcd-3.4"])
 def test_kubeadm_accepts_the_version(lab: Lab, store: Store) -> None:
     """It refuses etcd 3.4. Its other checks fail in the empty folder, so it goes no further."""
     (lab.folder / "kubeadm.yml").write_text(f"""
@@ -106,7 +110,7 @@ etcd: {{external: {{endpoints: ["{lab.single(store=store).url}"]}}}}
 """)
     kubeadm = f"{os.environ['KUBERNETES']}/bin/kubeadm", f"--rootfs={lab.folder}"
     output = run(*kubeadm, "init", "phase", "preflight", "--config=/kubeadm.yml", status=1)
-    assert "[ERROR" in output and ("ExternalEtcdVersion" in output) == (store == "etcd"), output
+    assert "[ERROR" in output and ("ExternalEtcdVersion" in output) == (store == "etcd-3.4"), output
 
 
 def test_counters_have_the_values_of_etcd(lab: Lab, store: Store) -> None:

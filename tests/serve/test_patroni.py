@@ -12,8 +12,8 @@ import psutil
 import psycopg
 import pytest
 
+from certificates import Authority, tls
 from members import PORTS, Lab, Member, found, leader_first, until
-from test_security import Authority, tls
 from users import add_user, enable, log_in, prefix
 
 

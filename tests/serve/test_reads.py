@@ -51,24 +51,21 @@ def test_waiting_reads_share_their_confirmations(lab: Lab, at: str) -> None:
 
 @pytest.mark.parametrize("method", ["DeleteRange", "LeaseRevoke"])
 def test_r64_reads_of_other_keys_pass_a_large_deletion(lab: Lab, method: str) -> None:
-    client = lab.single("--max-txn-ops=2000").client
-    doomed: Fields = {"key": b"k", "range_end": b"l"}
+    member = lab.single("--max-txn-ops=2000")
+    client, doomed = member.client, {"key": b"k", "range_end": b"l"}
+    lease = client.put_leased(b"k", 600)
+    for first in range(0, 100_000, 2_000):
+        puts = [{"key": b"k%d" % n, "lease": lease} for n in range(first, first + 2_000)]
+        client.call("Txn", success=[{"request_put": put} for put in puts])
+    revision = client.put(b"other", b"1") + 1
 
-    def is_passed() -> bool:
-        lease = client.put_leased(b"k", 600)
-        for first in range(0, 100_000, 2_000):
-            puts = [{"key": b"k%d" % n, "lease": lease} for n in range(first, first + 2_000)]
-            client.call("Txn", success=[{"request_put": put} for put in puts])
-        revision = client.put(b"other", b"1") + 1
-        fields = {"ID": lease} if method == "LeaseRevoke" else doomed
+    with member.process.thread_stopped("apply"):
+        fields: Fields = {"ID": lease} if method == "LeaseRevoke" else doomed
         deletion = client.method(method).future(fields, PATIENCE)
-        while client.call("Range", key=b"other").header.revision < revision:
-            assert not deletion.done() or deletion.result()
+        until(lambda: client.call("Range", key=b"other").header.revision == revision)
         assert client.get(b"other", revision=revision, serializable=True) == b"1"
         applied = client.call("Range", key=b"other", serializable=True).header.revision
-        assert client.call("Range", **doomed, count_only=True).count == 0
-        assert deletion.result().header.revision == revision
-        return bool(applied < revision)
-
-    # On a busy machine, the deletion can end between two reads.
-    assert any(is_passed() for _ in range(20))
+        assert (applied, deletion.done()) == (revision - 1, False)
+        count = client.method("Range").future(doomed | {"count_only": True}, PATIENCE)
+    assert count.result().count == 0
+    assert deletion.result().header.revision == revision

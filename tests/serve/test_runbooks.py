@@ -15,8 +15,8 @@ from budget import independent_writes, names, observed, postmortem, trace_syncs
 from members import Lab, Member, found, leader_first, until
 from network import Network
 from prometheus import Prometheus
+from records import cause, records_of
 from rpc import fails
-from test_dashboards import cause, records_of
 
 WINDOW = 5
 """The rules take rates over this many seconds here, so that an alert ends soon."""

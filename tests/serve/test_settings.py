@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
+from certificates import Authority, tls
 from members import Lab, Member, Store, found, page, run, until
 from rpc import PATIENCE, fails
-from test_security import Authority, tls
 
 P256, P521 = (f"-newkey ec -pkeyopt ec_paramgen_curve:P-{bits}" for bits in (256, 521))
 LEAF = "-addext basicConstraints=CA:FALSE -addext subjectAltName=IP:127.0.0.1"

@@ -29,8 +29,10 @@ def test_deep_transactions_apply_or_are_refused(lab: Lab, store: Store) -> None:
     call: Any = members[1].client.channel.unary_unary("/etcdserverpb.KV/Txn")
     for depth in 49, 50, 51, 128:
         call(nested(depth), PATIENCE)
-    for depth in 129, 5_000:
-        with pytest.raises(grpc.RpcError, match="too many operations"):
+    # etcd's decoder gives up before its check of the operations.
+    too_deep = "recursion depth" if store == "etcd" else "too many operations"
+    for depth, error in (129, "too many operations"), (5_000, too_deep):
+        with pytest.raises(grpc.RpcError, match=error):
             call(nested(depth), PATIENCE)
     members[2].restart()
     assert members[2].client.call("Range", key=b"deep").kvs[0].version == 4

@@ -13,10 +13,10 @@ from typing import Any
 import grpc
 import pytest
 
+from certificates import Authority
 from gateway import post, text
 from members import LACONIC, ROOT, Lab, Member, found, run, until
 from rpc import ALL, METHODS, Client, Fields, Watch, fails, put
-from test_security import Authority
 from users import CHEAP, READ, WRITE, add_user, enable, log_in, prefix
 
 DENIED = "PERMISSION_DENIED", "etcdserver: permission denied"
