@@ -118,6 +118,8 @@ class Process:
         """Stops one thread as a debugger does, because a signal would stop all."""
         threads = Path(f"/proc/{self.child.pid}/task").iterdir()
         (thread,) = (int(it.name) for it in threads if (it / "comm").read_text() == f"{name}\n")
+        # A thread that still works could hold a lock, such as the allocator's.
+        until(lambda: "(sleeping)" in Path(f"/proc/{thread}/status").read_text())
         ptrace = ctypes.CDLL(None).ptrace
         seize, interrupt, detach, any_kind_of_child = 0x4206, 0x4207, 17, 0x4000_0000
         assert ptrace(seize, thread, None, None) == 0
