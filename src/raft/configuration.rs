@@ -29,7 +29,8 @@ pub struct Configuration {
 impl Configuration {
     /// The initial configuration, with `count` voters.
     pub fn first(count: usize) -> Configuration {
-        let (voters, gone) = (MemberSet::all(count), MemberSet::EMPTY);
+        let voters = MemberSet::all(count);
+        let gone = MemberSet::EMPTY;
         Configuration { voters, learner: None, gone, since: vec![0; count] }
     }
 

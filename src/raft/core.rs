@@ -248,8 +248,8 @@ impl Core {
     /// this member's own.
     pub fn reset_election(&mut self, now: Micros) {
         self.early_candidacy_at = None;
-        let (low, high) =
-            (self.tuning.election_timeout_min_us, self.tuning.election_timeout_max_us);
+        let low = self.tuning.election_timeout_min_us;
+        let high = self.tuning.election_timeout_max_us;
         let (low, high) = match self.told_timeout.0 {
             0 => (low, high),
             told => (told, told * high / low),
@@ -388,8 +388,10 @@ impl Context<'_> {
         self.core.told_inquiries = 0;
         self.core.inquired_at.clear();
         self.core.inquiry = None;
-        (self.core.given_up, self.core.met) = (false, None);
-        (self.core.heard_round, self.core.promised_round) = (0, 0);
+        self.core.given_up = false;
+        self.core.met = None;
+        self.core.heard_round = 0;
+        self.core.promised_round = 0;
         self.core.passed_on = Incidental::default();
         self.emit(Event::TermStarted { term });
     }

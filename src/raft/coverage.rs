@@ -75,7 +75,8 @@ pub(super) fn on_refused_pre_vote(core: &mut Core, now: Micros, request: PreVote
     if core.is_promised(now) {
         return core.marks.add(PreVoteRefusedByPromise);
     }
-    let (by_term, by_log) = (request.term <= core.term, request.last < core.log.last());
+    let by_term = request.term <= core.term;
+    let by_log = request.last < core.log.last();
     core.marks.add_if(by_term, PreVoteRefusedByTerm);
     core.marks.add_if(by_log, PreVoteRefusedByLog);
     core.marks.add_if(!by_term && !by_log, PreVoteRefusedByTurn);

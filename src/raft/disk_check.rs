@@ -32,7 +32,7 @@ impl Core {
 pub(super) fn ask(context: &mut Context<'_>) {
     let Context { core, now, out } = context;
     let Incarnations { silent, asked, asked_at, .. } = &mut core.incarnations;
-    *asked = *asked + 1;
+    *asked += 1;
     *asked_at = *now;
     let silent = *silent;
     let question = question(core);

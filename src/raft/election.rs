@@ -105,7 +105,8 @@ fn first_asked(core: &Core, spared: Option<Member>) -> MemberSet {
     if !core.tuning.fan_out.is_to_a_quorum() {
         return core.others();
     }
-    let (count, others) = (core.count as u8, core.others());
+    let count = core.count as u8;
+    let others = core.others();
     let after = (1..count).map(|distance| Member((core.me.0 + distance) % count));
     let is_asked = |member: &Member| others.contains(*member) && Some(*member) != spared;
     let mut alive: Vec<Member> = after.filter(is_asked).collect();
@@ -152,7 +153,8 @@ fn become_candidate(role: &mut Role, context: &mut Context<'_>, asked: MemberSet
 }
 
 fn ask(role: &Role, context: &mut Context<'_>, asked: MemberSet, cause: Cause) {
-    let (term, last) = (context.core.term, context.core.log.last());
+    let term = context.core.term;
+    let last = context.core.log.last();
     let message = match role {
         Role::PreCandidate(_) => {
             Message::PreVote(PreVote { term: term + 1, last, cause, question: 0 })
@@ -274,7 +276,9 @@ pub(super) fn refuse_pre_vote(context: &mut Context<'_>, from: Member, request: 
 }
 
 fn answer_pre_vote(context: &mut Context<'_>, from: Member, request: PreVote, granted: bool) {
-    let (term, campaign_term, cause) = (context.core.term, request.term, request.cause);
+    let term = context.core.term;
+    let campaign_term = request.term;
+    let cause = request.cause;
     let reply = PreVoteReply { term, campaign_term, granted, cause, leader: context.core.leader };
     context.send(from, Message::PreVoteReply(reply));
 }
@@ -354,7 +358,8 @@ pub(super) fn on_vote(context: &mut Context<'_>, from: Member, request: Vote) ->
     if !free || core.leader.is_some() || is_behind(core, request.last) {
         return refuse_vote(context, from, request.cause);
     }
-    let (term, heard_commit) = (core.term, core.heard_commit);
+    let term = core.term;
+    let heard_commit = core.heard_commit;
     if core.voted_for.is_none() {
         core.voted_for = Some(from);
         // Only the first request renews the timer, or copies could delay an election (rule R21).
@@ -368,7 +373,8 @@ pub(super) fn on_vote(context: &mut Context<'_>, from: Member, request: Vote) ->
 
 /// Refuses a vote.
 pub(super) fn refuse_vote(context: &mut Context<'_>, from: Member, cause: Cause) -> Disposition {
-    let (term, heard_commit) = (context.core.term, context.core.heard_commit);
+    let term = context.core.term;
+    let heard_commit = context.core.heard_commit;
     let reply = VoteReply { term, granted: false, heard_commit, cause };
     context.send(from, Message::VoteReply(reply));
     Disposition::Rejected
@@ -493,7 +499,8 @@ fn try_again_soon(role: &mut Role, context: &mut Context<'_>) {
 
 /// Becomes the leader. `suspect` is the previous leader, if it fell silent.
 fn lead(role: &mut Role, context: &mut Context<'_>, suspect: Option<Member>) {
-    let (term, heard_commit) = (context.core.term, context.core.heard_commit);
+    let term = context.core.term;
+    let heard_commit = context.core.heard_commit;
     let opened = context.core.log.last_index() + 1;
     context.emit(Event::BecameLeader { term, heard_commit, opened });
     context.core.leader = Some(context.core.me);

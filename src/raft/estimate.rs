@@ -52,7 +52,8 @@ impl RoundTrip {
         let has_shifted =
             sample > Micros(self.smoothed.0 * 2) || self.smoothed > Micros(sample.0 * 2);
         if self.samples < WINDOW || has_shifted {
-            (self.smoothed, self.deviation) = (sample, Micros(sample.0 / 2));
+            self.smoothed = sample;
+            self.deviation = Micros(sample.0 / 2);
         } else {
             let off = self.smoothed.0.abs_diff(sample.0);
             self.deviation = Micros((self.deviation.0 * 3 + off) / 4);
@@ -166,7 +167,7 @@ impl Loss {
         all_arrive(self.parts_per_million, messages)
     }
 
-    /// The same probability, from the long-term estimate.
+    /// The probability that all of `messages` arrive, from the long-term estimate.
     pub fn lasting_all_arrive(&self, messages: usize) -> u64 {
         all_arrive(self.lasting_ppm(), messages)
     }
@@ -314,7 +315,8 @@ mod tests {
     fn silences_count_as_the_loss_of_one_message() {
         for loss_ppm in [0, 10_000, 100_000, 400_000, 900_000] {
             let arrive = 1.0 - loss_ppm as f64 / 1e6;
-            let (lost, arrived) = (1.0 - arrive * arrive, 2.0 * arrive * arrive);
+            let lost = 1.0 - arrive * arrive;
+            let arrived = 2.0 * arrive * arrive;
             let counted = (lost / (lost + arrived) * 1e6).round() as u64;
             assert!(of_silences(counted).abs_diff(loss_ppm) <= 5, "{counted}");
         }
@@ -344,7 +346,8 @@ mod tests {
             }
             loss.at_most_ppm()
         };
-        let (few, many) = (bound(30), bound(2_000));
+        let few = bound(30);
+        let many = bound(2_000);
         assert!(few > 280_000 && (200_000..260_000).contains(&many), "{few} {many}");
     }
 

@@ -48,7 +48,8 @@ pub(super) fn on_append(context: &mut Context<'_>, mut append: Append) -> Dispos
 pub(super) fn on_transfer(context: &mut Context<'_>, transfer: Transfer) {
     let Context { core, now, .. } = context;
     core.promise_until = core.promise_until.min(*now);
-    (core.inquiry, core.told_timeout) = (None, Micros(0));
+    core.inquiry = None;
+    core.told_timeout = Micros(0);
     core.reset_election(*now);
     if transfer == Transfer::StartElection {
         core.election_at = *now;

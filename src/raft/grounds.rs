@@ -71,7 +71,8 @@ impl Grounds {
         let member = after.member();
         self.outdated.remove(member);
         if self.untold.contains(member) {
-            let (stored, joined_in) = ((after.term(), after.has_voted()), after.joined_in());
+            let stored = (after.term(), after.has_voted());
+            let joined_in = after.joined_in();
             self.votes.retain(|(term, voter, incarnation), _| {
                 (*voter, *incarnation) != (member, joined_in) || (*term, true) <= stored
             });

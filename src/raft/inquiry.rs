@@ -136,7 +136,8 @@ pub(super) fn on_election_timeout(role: &mut Role, context: &mut Context<'_>) {
         let asked = core.inquiries() - 1;
         let now = context.now;
         let inquiry = begin(context);
-        (inquiry.asked, inquiry.next_at) = (asked, now);
+        inquiry.asked = asked;
+        inquiry.next_at = now;
         context.core.inquired_at.clear();
         proceed(role, context);
     } else {
@@ -167,7 +168,8 @@ pub(super) fn proceed(role: &mut Role, context: &mut Context<'_>) {
         inquiry.next_at = *now
             + if is_last { timeout } else { inquiry_gap(timeout, core.inquiries(), inquiry.asked) };
         core.inquiry = Some(inquiry);
-        let (term, last) = (core.term + 1, core.log.last());
+        let term = core.term + 1;
+        let last = core.log.last();
         let message = Message::PreVote(PreVote { term, last, cause: Cause::Inquiry, question });
         return context.send(leader, message);
     }
@@ -206,7 +208,8 @@ pub(super) fn proceed(role: &mut Role, context: &mut Context<'_>) {
 /// refuses the waiting pre-votes.
 pub(super) fn on_heard(context: &mut Context<'_>, question: u64) {
     let Context { core, now, .. } = context;
-    (core.given_up, core.met) = (false, None);
+    core.given_up = false;
+    core.met = None;
     // A reply after giving up is still a sample. It makes the next inquiry wait longer.
     let place = (question as usize).checked_sub(1);
     if let Some(began) = place.and_then(|place| core.inquired_at.get(place).copied())
@@ -237,7 +240,8 @@ pub(super) fn on_refusal(
     match &mut core.inquiry {
         Some(inquiry) if of_leader => {
             core.marks.add(Mark::LeaderDenied);
-            (inquiry.asked, inquiry.next_at) = (most, *now);
+            inquiry.asked = most;
+            inquiry.next_at = *now;
             core.meet(from);
             Disposition::Accepted
         }

@@ -213,7 +213,8 @@ impl Invariants {
     }
 
     fn on_commit(&mut self, raft: &Raft, through: Index) -> Result<(), Broken> {
-        let (member, log) = (raft.member(), raft.log());
+        let member = raft.member();
+        let log = raft.log();
         let from = self.commits[member.rank()] + 1;
         self.commits[member.rank()] = through;
         for index in from..=through {
@@ -266,7 +267,8 @@ pub fn check_all(rafts: &[&Raft]) -> Result<(), Broken> {
         for other in &rafts[place + 1..] {
             let term = one.term();
             if one.is_leader() && other.is_leader() && other.term() == term {
-                let (one, other) = (one.member(), other.member());
+                let one = one.member();
+                let other = other.member();
                 return Err(Broken::TwoLeaders { term, one, other });
             }
             check_pair(one, other)?;
@@ -278,7 +280,8 @@ pub fn check_all(rafts: &[&Raft]) -> Result<(), Broken> {
     for raft in rafts.iter().filter(|raft| raft.term() <= newest.term()) {
         let lacks = |index: &Index| newest.log().term_at(*index) != raft.log().term_at(*index);
         if let Some(index) = (1..=raft.commit()).find(lacks) {
-            let (leader, term) = (newest.member(), newest.term());
+            let leader = newest.member();
+            let term = newest.term();
             return Err(Broken::LeaderCompleteness { leader, term, index });
         }
     }

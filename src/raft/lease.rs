@@ -37,7 +37,8 @@ impl Lease {
     pub fn renew(&mut self, round: Round, began_at: Micros, now: Micros) -> bool {
         let is_news = round > self.round;
         if is_news {
-            (self.round, self.began_at) = (round, began_at);
+            self.round = round;
+            self.began_at = began_at;
             self.owed_since = (round < self.asked_round).then_some(now);
         }
         is_news

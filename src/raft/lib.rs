@@ -41,8 +41,6 @@ mod types;
 pub use configuration::Configuration;
 pub use event::{Deposed, Disposition, Event, Handled, Input, Output, Ticket, To};
 pub use incarnation::Incarnation;
-#[doc(hidden)]
-pub use leader::Successor;
 pub use limits::{choices_of, limits_of};
 pub use lingering::{LingerRule, Lingering};
 pub use mark::{Mark, Marks};
@@ -50,5 +48,7 @@ pub use message::{Cause, Form, Kind, Message, Why};
 pub use status::{FollowerStatus, RoleName, Status};
 pub use step::Raft;
 pub use storing::{Stored, Unstored};
+#[doc(hidden)]
+pub use stream::Successor;
 pub use tuning::Tuning;
 pub use types::{Entry, Index, MAX_RANKS, Member, MemberSet, Micros, Round, Term};

@@ -106,12 +106,14 @@ impl Tuning {
         };
         let key = "election_timeout_min_us";
         within(key, self.election_timeout_min_us, least, limits(key).1)?;
-        let (key, least) = ("election_timeout_max_us", self.election_timeout_min_us + 1_000);
+        let key = "election_timeout_max_us";
+        let least = self.election_timeout_min_us + 1_000;
         within(key, self.election_timeout_max_us, least, limits(key).1)?;
         let least = SHORTEST_RESEND.0;
         within("resend_timeout_us", self.resend_timeout_us, least, self.heartbeat_interval_us)?;
         if self.probe_interval_us != 0 {
-            let (key, least) = ("probe_interval_us", self.heartbeat_interval_us);
+            let key = "probe_interval_us";
+            let least = self.heartbeat_interval_us;
             within(key, self.probe_interval_us, least, limits(key).1)?;
         }
         self.check_promises()?;
@@ -161,13 +163,15 @@ impl Tuning {
             let rule = format!("must be at most promise_us, is {}", self.promise_under_load_us);
             return fail("promise_under_load_us", rule);
         }
-        let (promise, timeout) = (self.promise_under_load(), self.election_timeout_under_load());
+        let promise = self.promise_under_load();
+        let timeout = self.election_timeout_under_load();
         if self.reads == Reads::Lease && Micros(self.lease_margin_us) >= promise {
             let rule = "must be more than lease_margin_us while reads use leases".into();
             return fail("promise_under_load_us", rule);
         }
         if timeout > self.election_timeout_min() || timeout < promise {
-            let (least, most) = (promise.0, self.election_timeout_min_us);
+            let least = promise.0;
+            let most = self.election_timeout_min_us;
             let rule = format!("must be {least} to {most}, is {}", timeout.0);
             return fail("election_timeout_under_load_us", rule);
         }

@@ -101,7 +101,9 @@ impl Lingering {
 
     /// Nothing waits any more. The burst may go on.
     pub fn clear(&mut self) {
-        (self.first_at, self.count, self.came_at_sum) = (Micros(0), 0, 0);
+        self.first_at = Micros(0);
+        self.count = 0;
+        self.came_at_sum = 0;
     }
 }
 

@@ -119,7 +119,8 @@ impl Log {
     /// The last index up to `last` for which `holds` is true, or 0. `holds` must be true for a
     /// prefix of the indices.
     fn last_where(&self, last: Index, holds: impl Fn(Index) -> bool) -> Index {
-        let (mut low, mut high) = (0, last);
+        let mut low = 0;
+        let mut high = last;
         while low < high {
             let middle = high - (high - low) / 2;
             if holds(middle) { low = middle } else { high = middle - 1 }

@@ -6,12 +6,13 @@
 
 use super::core::Context;
 use super::event::{Event, Output};
-use super::leader::{Leader, Successor};
+use super::leader::Leader;
 use super::log::Log;
 use super::message::Cause;
 use super::policy::Policies;
 use super::role::Role;
 use super::step::{Raft, become_follower};
+use super::stream::Successor;
 use super::types::{Index, Member, MemberSet, Micros, Term};
 use super::{follower, inquiry};
 

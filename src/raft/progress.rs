@@ -127,7 +127,8 @@ impl Progress {
             self.answered_at = round.at;
         }
         self.lease_until = self.lease_until.max(round.at + round.lease);
-        (self.probing, self.needs_snapshot) = (false, false);
+        self.probing = false;
+        self.needs_snapshot = false;
         let rose = through > self.matched;
         self.matched = self.matched.max(through);
         let awaited = self.awaiting.is_some();
@@ -161,7 +162,8 @@ impl Progress {
         self.suspect = false;
         if let Some(awaiting) = &mut self.awaiting {
             if round >= awaiting.resent {
-                (awaiting.attempts, awaiting.chains) = (0, 0);
+                awaiting.attempts = 0;
+                awaiting.chains = 0;
             }
             awaiting.since = now;
             awaiting.first = awaiting.first.max(self.matched + 1);
@@ -187,7 +189,8 @@ impl Progress {
         match &mut self.awaiting {
             Some(awaiting) => {
                 awaiting.round = round;
-                (awaiting.hops, awaiting.place) = (hops, place);
+                awaiting.hops = hops;
+                awaiting.place = place;
                 awaiting.first = awaiting.first.min(first);
             }
             None => {
@@ -249,7 +252,9 @@ impl Rounds {
     /// the oldest remembered round, and gives no lease.
     pub fn forgotten(&self, number: Round, member: Member) -> Option<SentRound> {
         let oldest = self.ring.get(self.newest as usize % ROUNDS_KEPT)?;
-        let (at, lease, members) = (oldest.at, Micros(0), MemberSet::only(member));
+        let at = oldest.at;
+        let lease = Micros(0);
+        let members = MemberSet::only(member);
         let round = SentRound { number, at, lease, members, hops: 1 };
         (1..oldest.number).contains(&number).then_some(round)
     }

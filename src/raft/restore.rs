@@ -34,7 +34,9 @@ impl Raft {
         let storing = Storing::of(&stored, stored.log.last_index());
         let Stored { term, voted_for, longest_promise, commit, log, joined_in, begun_with } =
             stored;
-        (core.term, core.voted_for, core.log) = (term, voted_for, log);
+        core.term = term;
+        core.voted_for = voted_for;
+        core.log = log;
         core.commit = commit.min(core.log.last_index());
         core.heard_commit = core.commit;
         core.promise(now, longest_promise);
@@ -61,7 +63,8 @@ impl Raft {
     /// Whether all state that a reply could reveal is synced (rule R34). Always true without a
     /// disk.
     pub fn is_stored(&self) -> bool {
-        let (term, voted_for) = (self.core.term, self.core.voted_for);
+        let term = self.core.term;
+        let voted_for = self.core.voted_for;
         let last = self.needed_through();
         let waits = |one: &Storing| one.is_under_way() || one.lacks(term, voted_for, last);
         !self.core.storing.as_ref().is_some_and(waits)
@@ -81,7 +84,9 @@ impl Raft {
     pub fn take_unstored(&mut self) -> Option<Unstored> {
         let last = self.needed_through();
         let core = &mut self.core;
-        let (term, voted_for, commit) = (core.term, core.voted_for, core.commit);
+        let term = core.term;
+        let voted_for = core.voted_for;
+        let commit = core.commit;
         let storing = core.storing.as_mut().filter(|storing| !storing.is_under_way())?;
         if !storing.lacks(term, voted_for, last) {
             return None;
@@ -165,9 +170,11 @@ impl Raft {
         let objection = objection.or((last < held).then_some(Objection::Held(held)));
         if let Some(objection) = objection {
             core.marks.add(Mark::OldDiskObjectedTo);
-            let (term, leader) = (core.term, core.leader);
+            let term = core.term;
+            let leader = core.leader;
             let campaign_term = objection.to_term();
-            let (granted, cause) = (false, Cause::Inquiry);
+            let granted = false;
+            let cause = Cause::Inquiry;
             let reply = PreVoteReply { term, campaign_term, granted, cause, leader };
             Context { core, now, out }.send(member, Message::PreVoteReply(reply));
         }

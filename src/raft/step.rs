@@ -98,7 +98,8 @@ impl Raft {
     /// in the order of `out`. Returns the result of a message or of an accepted put, and `None` for
     /// other inputs.
     pub fn step(&mut self, now: Micros, input: Input, out: &mut Vec<Output>) -> Option<Handled> {
-        let (first_output, commit) = (out.len(), self.core.commit);
+        let first_output = out.len();
+        let commit = self.core.commit;
         let is_request = matches!(input, Input::Propose { .. } | Input::Read { .. });
         coverage::before_step(&self.role, &mut self.core, now, &input);
         let handled = self.dispatch(now, input, out);

@@ -12,6 +12,17 @@ use super::types::{Index, Micros, Round};
 /// round trip of 100 ms.
 const WINDOW_APPENDS: u64 = 64;
 
+/// How far the candidates for a leadership transfer are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Successor {
+    /// None is connected.
+    Unreachable,
+    /// One is connected, but has not acknowledged the whole log.
+    CatchingUp,
+    /// One has acknowledged the whole log.
+    Ready,
+}
+
 /// The entries that one follower was sent and has not acknowledged.
 #[derive(Clone, Debug, Default)]
 pub struct Stream {
@@ -67,7 +78,7 @@ impl Stream {
             && last <= matched
         {
             self.appends.pop_front();
-            self.bytes = self.bytes - bytes;
+            self.bytes -= bytes;
             self.is_stalled = false;
         }
         // An answer that stops short of what was asked is only a sign of life (rule R47).

@@ -229,8 +229,8 @@ mod tests {
     fn recent_rounds_are_remembered_once_and_older_ones_are_never_new() {
         for seed in 0..200 {
             let mut random = crate::random::Random::new(seed, 0);
-            let (mut recent, mut all) =
-                (RecentRounds::default(), std::collections::BTreeSet::new());
+            let mut recent = RecentRounds::default();
+            let mut all = std::collections::BTreeSet::new();
             let mut newest = 0;
             for _ in 0..300 {
                 let round =

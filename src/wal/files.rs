@@ -157,7 +157,7 @@ impl Folder {
         Folder { path, folder, open: None, blocks: None, needs_cache: false }
     }
 
-    /// The same folder for another thread of this process.
+    /// A handle to this folder for another thread of this process.
     ///
     /// # Errors
     /// Any I/O error.

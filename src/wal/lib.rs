@@ -120,7 +120,7 @@ impl<F: Files> Store<F> {
         Store::open_with(files, owner, identity, segment_bytes, None)
     }
 
-    /// The same for a caller that reads commands from the segments, and so removes them itself.
+    /// Opens a log whose caller reads commands from the segments, and so removes them itself.
     /// `on_batch` gets the state after each batch, the batch's segment and offset, and the batch.
     ///
     /// # Errors

@@ -21,7 +21,7 @@ pub trait ReadAt: Send + Sync {
 /// A folder for several threads. Each method can fail with any I/O error.
 #[allow(clippy::missing_errors_doc, reason = "the same for all methods")]
 pub trait Volume: Send + Sync {
-    /// The same folder, to change its files.
+    /// A handle for changing the files of this folder.
     fn files(&self) -> io::Result<Box<dyn Files>>;
 
     /// Opens a file for reading.

@@ -146,8 +146,10 @@ impl Leader {
         let (Some(route), true, false) = (route, ready, self.is_lossy(core)) else {
             return MemberSet::EMPTY;
         };
-        let (watchers, round) = (self.watch_set(), self.rounds.newest + 1);
-        let (first, last) = (self.batched_through + 1, self.batched_through);
+        let watchers = self.watch_set();
+        let round = self.rounds.newest + 1;
+        let first = self.batched_through + 1;
+        let last = self.batched_through;
         let cause = Cause::Heartbeat;
         context.mark(Mark::WatchersBeat);
         self.send_append(
@@ -240,7 +242,9 @@ impl Leader {
         let first = progress.next;
         let carries = is_healthy || agreement.is_some();
         let last = if carries { self.batched_through } else { first - 1 };
-        let (route, cause, wants_answer) = (Route::direct(member), Cause::Inquiry, !is_healthy);
+        let route = Route::direct(member);
+        let cause = Cause::Inquiry;
+        let wants_answer = !is_healthy;
         self.send_append(context, AppendPlan { route, first, last, cause, wants_answer, question });
     }
 

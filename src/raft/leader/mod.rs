@@ -14,8 +14,6 @@ mod replication;
 mod retries;
 mod streaming;
 
-pub use streaming::Successor;
-
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -152,8 +150,10 @@ impl Leader {
         }
         let next = leader.rounds.newest + 1;
         if context.core.tuning.fan_out == FanOut::Broadcast {
-            let (first, last) = (leader.opened, leader.opened);
-            let (route, cause) = (Route::EVERYONE, Cause::Heartbeat);
+            let first = leader.opened;
+            let last = leader.opened;
+            let route = Route::EVERYONE;
+            let cause = Cause::Heartbeat;
             leader.send_append(
                 context,
                 AppendPlan { route, first, last, cause, wants_answer: true, question: 0 },
@@ -226,9 +226,11 @@ impl Leader {
         let slack_us = core.tuning.resend_timeout_us / 20;
         let mut trips = [Micros::NEVER; MAX_RANKS];
         let mut known = 0;
-        let (mut fastest, mut slowest) = (Micros::NEVER, Micros(0));
+        let mut fastest = Micros::NEVER;
+        let mut slowest = Micros(0);
         for trip in healthy.iter().filter_map(trip) {
-            (fastest, slowest) = (fastest.min(trip), slowest.max(trip));
+            fastest = fastest.min(trip);
+            slowest = slowest.max(trip);
             trips[known] = trip;
             known += 1;
         }

@@ -138,7 +138,9 @@ impl Leader {
         awaiting.attempts = awaiting.attempts.saturating_add(1);
         awaiting.since = context.now;
         awaiting.resent = self.rounds.newest + 1;
-        let (attempt, place, in_chain) = (awaiting.attempts, awaiting.place, awaiting.hops > 1);
+        let attempt = awaiting.attempts;
+        let place = awaiting.place;
+        let in_chain = awaiting.hops > 1;
         awaiting.chains = awaiting.chains.saturating_add(in_chain.into());
         let chains = awaiting.chains;
         context.mark_if(in_chain, Mark::RelayOverdue);
@@ -230,7 +232,8 @@ impl Leader {
         let progress = &self.progress[member.rank()];
         let oldest = self.batches.front().copied().unwrap_or(progress.matched);
         let first = progress.next.min(context.core.commit.max(progress.matched) + 1);
-        let (route, last) = (Route::direct(member), oldest.min(progress.next - 1));
+        let route = Route::direct(member);
+        let last = oldest.min(progress.next - 1);
         let cause = if first <= last { Cause::Resend } else { Cause::Probe };
         self.send_append(
             context,
@@ -264,8 +267,8 @@ impl Leader {
             chains = in_chains;
         }
         let silence = |hops: usize| {
-            let (recent, lasting) =
-                (self.loss.all_arrive(hops + 1), self.loss.lasting_all_arrive(hops + 1));
+            let recent = self.loss.all_arrive(hops + 1);
+            let lasting = self.loss.lasting_all_arrive(hops + 1);
             1_000_000 - recent.max(lasting)
         };
         let chance = (0..timeouts).fold(1_000_000, |all, timeout| {

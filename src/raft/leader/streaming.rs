@@ -3,18 +3,8 @@
 use super::{AppendPlan, Leader};
 use crate::core::{Context, Core};
 use crate::message::{Cause, Route};
+use crate::stream::Successor;
 use crate::types::{Index, Member, MemberSet, Micros};
-
-/// How far the candidates for a leadership transfer are.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Successor {
-    /// None is connected.
-    Unreachable,
-    /// One is connected, but has not acknowledged the whole log.
-    CatchingUp,
-    /// One has acknowledged the whole log.
-    Ready,
-}
 
 impl Leader {
     /// Whether `member` may be sent more entries. Without streams there is no window.

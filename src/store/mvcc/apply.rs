@@ -52,6 +52,7 @@ impl Digests {
 
 /// A decoded log entry.
 #[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "nearly all are writes, and a box would slow them")]
 pub(crate) enum Decoded {
     /// An entry of the core: a leader's first, or a configuration. It only takes an index.
     Internal,

@@ -87,7 +87,8 @@ impl Cluster {
 
     /// Half of the faults are aimed at the leader.
     fn inject_any_fault(&mut self) {
-        let (Some(any), Some(other)) = (self.any_running(), self.any_running()) else { return };
+        let Some(any) = self.any_running() else { return };
+        let Some(other) = self.any_running() else { return };
         let host = self.leader().filter(|_| self.one_in(2)).unwrap_or(any);
         // Short faults are the common ones, and they overlap less.
         let span = Micros(self.random.below(LONGEST_FAULT.0) >> (2 * self.random.below(3)));

@@ -122,7 +122,9 @@ impl Judge {
             self.model.apply(&command.unwrap_or_default());
         }
         let leases = self.model.latest().leases.clone();
-        leases.into_values().for_each(|lease| self.promise(lease, Micros(0)));
+        for lease in leases.into_values() {
+            self.promise(lease, Micros(0));
+        }
     }
 
     fn append(&mut self, now: Micros, entry: &Entry) {

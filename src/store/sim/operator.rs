@@ -46,9 +46,8 @@ impl Cluster {
 
     /// Begins a random change.
     pub fn change_members(&mut self) {
-        let (Some(host), members) = (self.any_running(), self.judge.members.clone()) else {
-            return;
-        };
+        let Some(host) = self.any_running() else { return };
+        let members = self.judge.members.clone();
         let learner = members.current().find(|(_, member)| member.is_learner);
         let stays = |member: &Member| {
             member.id != self.hosts[host].id && !member.is_learner && member.has_started()
@@ -83,7 +82,8 @@ impl Cluster {
                 self.ask(host, Call::Write(Write::UpdateMember(named)));
             }
         }
-        let (Some(leaving), Some(host)) = (self.leaving, self.any_running()) else { return };
+        let Some(host) = self.any_running() else { return };
+        let Some(leaving) = self.leaving else { return };
         let Host { id, rank, since, .. } = &self.hosts[leaving];
         let configured = self.configuration();
         if members.find(*id).is_ok() {

@@ -244,7 +244,7 @@ impl Cluster {
         }
     }
 
-    /// Counts how the writes of users other than root fare, to show that a campaign tries both ways.
+    /// Counts the allowed and the denied writes of users, to show that a campaign has both.
     fn count_permission(&mut self, host: usize, sender: &Sender, result: &Result<Outcome, Error>) {
         let Sender::Client(Some(caller)) = sender else { return };
         if !self.node(host).state().auth.is_enabled || caller.user == ROOT {

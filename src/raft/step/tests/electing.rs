@@ -17,7 +17,7 @@ pub(super) fn direct() -> Tuning {
     }
 }
 
-/// The same without inquiries.
+/// Direct sends and heartbeats to all followers, without inquiries.
 pub(super) fn unasked() -> Tuning {
     Tuning { inquiries: 0, heartbeat_to: HeartbeatTo::Everyone, ..direct() }
 }

@@ -5,13 +5,13 @@ use std::io;
 use std::sync::Arc;
 
 use laconic_raft::log::Log;
-use laconic_raft::{Entry, Incarnation, Index, Member, Stored, Unstored};
+use laconic_raft::{Entry, Incarnation, Member, Stored, Unstored};
 use laconic_records::Membership;
 use laconic_wal::{Files, Owner, Store, StoreError};
 
 use super::saving::storage;
-use super::state_file::{self, PREFIX};
-use super::{Disk, FileCount, empty_write, failed, note_positions};
+use super::state_file;
+use super::writing::{Disk, failed, note_positions};
 use crate::apply::ApplyJob;
 use crate::error::Fatal;
 use crate::snapshot::Snapshot;
@@ -145,7 +145,7 @@ impl<F: Files> Disk<F> {
         let positions = storage(&snapshot).positions().clone();
         let rows = snapshot.rows();
         let Snapshot { base, state } = snapshot;
-        let saved_index: Index = state.index;
+        let saved_index = state.index;
         let last = base.last();
 
         let kept_bytes = KEPT_SEGMENTS * values.segment_bytes() as u64;
@@ -182,17 +182,8 @@ impl<F: Files> Disk<F> {
         stored.commit = stored.commit.max(state.index);
 
         let incarnations = log.lives();
-        let count = FileCount::new(lengths.len(), &log);
-        let last_write = empty_write(&stored);
-        let mut disk =
-            Disk { log, values: values.clone(), positions, count, saved_index, last_write };
-        // A crash may have left files that the last snapshot had replaced. No view needs them.
-        disk.remove(|name| {
-            name.starts_with(PREFIX) && state_file::index_of(name) != Some(saved_index)
-        })?;
-        let unused = disk.unused_files(&lengths.into_keys().collect())?;
-        disk.remove(|name| FileId::of(name).is_some_and(|file| unused.contains(&file)))?;
-
+        let used = lengths.into_keys().collect();
+        let disk = Disk::resume(log, &stored, values, positions, saved_index, &used)?;
         let recovered = Recovered {
             stored,
             state,

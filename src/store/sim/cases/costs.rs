@@ -2,9 +2,12 @@
 
 use laconic_mvcc::api::Member;
 use laconic_mvcc::command::Write;
+use laconic_mvcc::control::Goals;
+use laconic_mvcc::node::Settings;
+use laconic_raft::Micros;
 
 use super::script::{seconds, started};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Setup};
 use crate::judge::Call;
 use crate::workload::get;
 
@@ -43,4 +46,24 @@ fn an_idle_cluster_sends_three_messages_a_heartbeat_and_two_more_for_a_learner()
     cluster.start_new_members();
     cluster.run_for(seconds(10));
     assert_eq!(cost(&mut cluster, |cluster| cluster.run_for(seconds(13))), [50, 0]);
+}
+
+#[test]
+fn with_the_default_goals_an_idle_cluster_sends_two_heartbeats_in_1_75_s_and_one_or_two_replies() {
+    for seed in 0..4 {
+        let settings = Settings::for_goals(Goals::FAILOVER, Micros(0));
+        let mut cluster = Cluster::new(seed, Setup::calm(3, settings));
+        cluster.run_for(seconds(20));
+        let leader = cluster.leader().unwrap();
+        let sent_by_leader = |cluster: &Cluster| -> u64 {
+            cluster.node(leader).costs().sent.values().map(|traffic| traffic.messages).sum()
+        };
+        let before = sent_by_leader(&cluster);
+        let [messages, syncs] = cost(&mut cluster, |cluster| cluster.run_for(seconds(175)));
+        let heartbeats = sent_by_leader(&cluster) - before;
+        assert!((200..=202).contains(&heartbeats), "{heartbeats} heartbeats");
+        let replies = messages - heartbeats;
+        assert!((100..=heartbeats).contains(&replies), "{replies} replies");
+        assert_eq!(syncs, 0);
+    }
 }

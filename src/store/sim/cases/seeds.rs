@@ -19,8 +19,8 @@ fn equal_seeds_give_equal_runs() {
     assert!(Case::draw(3).story() == Case::draw(3).story());
 }
 
-/// They found them in runs without users. The first two flip a bit in a write whose checksum ends a sector
-/// with a zero (rule R55).
+/// These seeds found their faults without users. The first two flip a bit in a write whose checksum
+/// ends a sector with a zero (rule R55).
 #[test]
 fn seeds_that_have_found_a_fault_pass() {
     for seed in [45_883, 46_567, 3_827, 78_918] {

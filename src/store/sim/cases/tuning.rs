@@ -46,7 +46,7 @@ fn bursty(cell: &Replay) -> Replay {
     writes(cell, seconds(10), 500.0, |at| at % 1_000_000 < 40_000)
 }
 
-/// The same writes, as a fixed wait would release them.
+/// The given writes, as a fixed wait would release them.
 fn held(load: &Replay, wait: Micros) -> Replay {
     let mut held = load.clone();
     let mut until = Micros(0);

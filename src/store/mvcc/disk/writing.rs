@@ -1,0 +1,220 @@
+//! Writes a member's log, and finds the files that a saved snapshot has replaced.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+
+use laconic_raft::{Incarnation, Index, Stored, Unstored};
+use laconic_wal::{Files, Store, StoreError, command_offsets};
+
+use super::saving::{Saved, save, storage};
+use super::state_file::{self, PREFIX, UNFINISHED};
+use crate::snapshot::Snapshot;
+use crate::values::{FileId, LogPositions, Place, ValueFiles};
+
+/// A segment has up to this many times the least size.
+const MAX_GROWTH: usize = 16;
+/// Segments grow by the least size for each so many files, so that a large store has few.
+const FILES_PER_GROWTH: usize = 4;
+
+/// One write and its sync.
+#[derive(Clone, Debug)]
+pub struct WriteJob {
+    /// A snapshot from the leader, which replaces the log first.
+    pub snapshot: Option<Snapshot>,
+    /// The core's state and new entries.
+    pub unstored: Unstored,
+    /// The latest known incarnation of each member.
+    pub incarnations: Arc<[Incarnation]>,
+}
+
+/// Estimates the number of files, without listing the folder for each write.
+#[derive(Clone, Copy, Debug)]
+struct FileCount {
+    /// How many files had values at the last snapshot.
+    files: usize,
+    /// The log's last segment at that time.
+    segment: u64,
+}
+
+impl FileCount {
+    fn new<F: Files>(files: usize, log: &Store<F>) -> FileCount {
+        let (_, segment) = log.segments();
+        FileCount { files, segment }
+    }
+
+    fn now<F: Files>(self, log: &Store<F>) -> usize {
+        let (_, segment) = log.segments();
+        self.files + (segment - self.segment) as usize
+    }
+}
+
+/// A member's files.
+#[derive(Debug)]
+pub struct Disk<F> {
+    log: Store<F>,
+    values: Arc<ValueFiles>,
+    /// Where the current state learns the places of its values.
+    positions: Arc<LogPositions>,
+    count: FileCount,
+    /// The index of the newest complete state file; 0 if there is none.
+    saved_index: Index,
+    /// A write that would change nothing after the last one.
+    last_write: Unstored,
+}
+
+/// A write that changes nothing in `stored`.
+pub(crate) fn empty_write(stored: &Stored) -> Unstored {
+    let Stored { term, voted_for, longest_promise, commit, .. } = *stored;
+    let after = stored.log.last_index();
+    Unstored { term, voted_for, longest_promise, commit, after, entries: Arc::default() }
+}
+
+pub(super) fn failed(folder: &impl Files, name: &str, source: io::Error) -> StoreError {
+    StoreError::System { file: folder.path(name), source }
+}
+
+/// Notes where a batch that begins at the byte `at` of `segment` has its commands.
+pub(super) fn note_positions(
+    positions: &LogPositions,
+    (segment, at): (u64, usize),
+    batch: &Unstored,
+) {
+    let place = |offset| Place::new(FileId::segment(segment), at + offset);
+    positions.note(batch.after, &batch.entries, command_offsets(&batch.entries).map(place));
+}
+
+impl<F: Files> Disk<F> {
+    /// Takes over a `log` that was just read, and that ends with `stored`. The state file is that
+    /// of `saved_index`, and has its values in the files `used`.
+    pub(super) fn resume(
+        log: Store<F>,
+        stored: &Stored,
+        values: &Arc<ValueFiles>,
+        positions: Arc<LogPositions>,
+        saved_index: Index,
+        used: &BTreeSet<FileId>,
+    ) -> Result<Disk<F>, StoreError> {
+        let count = FileCount::new(used.len(), &log);
+        let last_write = empty_write(stored);
+        let mut disk =
+            Disk { log, values: values.clone(), positions, count, saved_index, last_write };
+        // A crash may have left files that the last snapshot had replaced. No view needs them.
+        disk.remove(|name| {
+            name.starts_with(PREFIX) && state_file::index_of(name) != Some(saved_index)
+        })?;
+        let unused = disk.unused_files(used)?;
+        disk.remove(|name| FileId::of(name).is_some_and(|file| unused.contains(&file)))?;
+        Ok(disk)
+    }
+
+    /// Writes a job, and returns its size. It is durable after [`Disk::sync`].
+    ///
+    /// # Errors
+    /// Any I/O error. The member must then stop.
+    pub fn write(&mut self, job: &WriteJob) -> Result<usize, StoreError> {
+        let snapshot_bytes = match &job.snapshot {
+            Some(snapshot) => self.install(snapshot)?,
+            None => 0,
+        };
+        let growth = (self.count.now(&self.log) / FILES_PER_GROWTH).clamp(1, MAX_GROWTH);
+        self.log.set_segment_bytes(growth * self.values.segment_bytes());
+        self.log.set_lives(&job.incarnations);
+        let after = job.unstored.after + job.unstored.entries.len() as Index;
+        self.last_write = Unstored { after, entries: Arc::default(), ..job.unstored };
+        let log_bytes = self.log.write(&job.unstored)?;
+        note_positions(&self.positions, self.log.last_batch(), &job.unstored);
+        Ok(snapshot_bytes + log_bytes)
+    }
+
+    /// Saves a snapshot, and then replaces the whole log with it (rule R46). Returns its size.
+    fn install(&mut self, snapshot: &Snapshot) -> Result<usize, StoreError> {
+        let saved = save(snapshot)?;
+        self.log.replace_log(snapshot.base.last().term, snapshot.rows())?;
+        self.give_up_replaced_files(snapshot, &saved)?;
+        // The entries that follow will be applied to the snapshot's state.
+        self.positions = storage(snapshot).positions().clone();
+        Ok(saved.bytes)
+    }
+
+    /// Syncs the last write.
+    ///
+    /// # Errors
+    /// Any I/O error. The member must then stop.
+    pub fn sync(&mut self) -> Result<(), StoreError> {
+        self.log.sync()
+    }
+
+    /// Adds an empty write before a member stops. No damage to the write before it can then look
+    /// like a power loss (rule R55).
+    ///
+    /// # Errors
+    /// Any I/O error.
+    pub fn seal(&mut self) -> Result<(), StoreError> {
+        self.log.write(&self.last_write)?;
+        self.log.sync()
+    }
+
+    /// Gives up the files that the `saved` snapshot replaces. [`ValueFiles::remove_unused`] then
+    /// deletes them. No write or save may be in progress.
+    ///
+    /// # Errors
+    /// Any I/O error. The files remain valid.
+    pub fn retire(&mut self, snapshot: &Snapshot, saved: &Saved) -> Result<(), StoreError> {
+        // An earlier save may have failed to remove its file.
+        self.remove(|name| name.starts_with(PREFIX) && name.ends_with(UNFINISHED))?;
+        self.give_up_replaced_files(snapshot, saved)
+    }
+
+    fn give_up_replaced_files(
+        &mut self,
+        snapshot: &Snapshot,
+        saved: &Saved,
+    ) -> Result<(), StoreError> {
+        // A leader's snapshot may have been installed while this one was being saved.
+        let is_newest = snapshot.state.index >= self.saved_index;
+        if is_newest {
+            self.saved_index = snapshot.state.index;
+            let generation = storage(snapshot).generation();
+            // The last list may name files of this snapshot, if it was arriving when that was made.
+            // So the list must go now, even if a step below fails.
+            self.values.set_unused(generation, Vec::new());
+            if let Some(front) = self.log.snapshot(snapshot.rows()) {
+                front.write(self.log.files())?;
+                self.log.retire(&front)?;
+            }
+            let unused = self.unused_files(&saved.used)?;
+            self.values.set_unused(generation, unused);
+            self.count = FileCount::new(saved.used.len(), &self.log);
+        }
+        let newest = self.saved_index;
+        self.remove(|name| state_file::index_of(name).is_some_and(|index| index < newest))
+    }
+
+    /// The files that neither the log needs, nor a state whose values are in `used`.
+    fn unused_files(&mut self, used: &BTreeSet<FileId>) -> Result<Vec<FileId>, StoreError> {
+        let all = self.values.list().map_err(|source| failed(self.log.files(), "", source))?;
+        let (first_segment, _) = self.log.segments();
+        let is_in_log = |file: &FileId| file.is_segment() && file.number() >= first_segment;
+        Ok(all.difference(used).copied().filter(|file| !is_in_log(file)).collect())
+    }
+
+    fn remove(&mut self, is_obsolete: impl Fn(&str) -> bool) -> Result<(), StoreError> {
+        let folder = self.log.files();
+        let names = folder.names().map_err(|source| failed(folder, "", source))?;
+        for name in names.iter().filter(|name| is_obsolete(name)) {
+            folder.remove(name).map_err(|source| failed(folder, "", source))?;
+        }
+        Ok(())
+    }
+
+    /// The first segment that the log needs, and the current one.
+    pub fn segments(&self) -> (u64, u64) {
+        self.log.segments()
+    }
+
+    /// The folder.
+    pub const fn files(&mut self) -> &mut F {
+        self.log.files()
+    }
+}
