@@ -425,7 +425,8 @@ fn read_facts(folder: &Path, problems: &mut Vec<String>) -> Result<(Value, RunIn
 /// Completes the `outcome` of a killed run in `folder` from its records: how many messages the
 /// simulator has counted, and when it recorded something last.
 fn complete(outcome: &mut Value, folder: &Path) -> Result<(), Failure> {
-    let (mut ended_at, mut counted) = (Micros(0), 0);
+    let mut ended_at = Micros(0);
+    let mut counted = 0;
     let records = RunRecords::open(folder).map_err(Failure::input)?;
     for record in records.filter(|record| record.source == SIMULATOR) {
         ended_at = ended_at.max(record.at);
@@ -453,7 +454,7 @@ fn status(reports: &[impl Budget]) -> ExitStatus {
     }
 }
 
-/// The same for a served cluster.
+/// The budget of a served cluster.
 #[cfg(feature = "serve")]
 mod served {
     use laconic_budget::report::LimitRow;

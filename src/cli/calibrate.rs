@@ -51,7 +51,8 @@ pub struct CalibrateArguments {
 pub fn run(arguments: &CalibrateArguments) -> Result<ExitStatus, Failure> {
     arguments.out.iter().try_for_each(|path| check_file(path))?;
     laconic_process::check_inherited().map_err(Failure::input)?;
-    let (timer_late, sync_us) = (timer_late()?, syncs()?);
+    let timer_late = timer_late()?;
+    let sync_us = syncs()?;
     let mut samples = Samples::default();
     for name in RUNS {
         let mut scenario = Scenario::load(name).map_err(Failure::input)?;

@@ -107,7 +107,8 @@ struct MergeArguments {
 fn parse_seeds(text: &str) -> Result<Range<u64>, String> {
     let rule = || format!("{text:?} must be A..B with A below B, as in 1..10001");
     let (first, end) = text.split_once("..").ok_or_else(rule)?;
-    let (first, end) = (first.parse().map_err(|_| rule())?, end.parse().map_err(|_| rule())?);
+    let first = first.parse().map_err(|_| rule())?;
+    let end = end.parse().map_err(|_| rule())?;
     (first < end).then_some(first..end).ok_or_else(rule)
 }
 

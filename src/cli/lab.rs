@@ -72,6 +72,7 @@ fn kept(folder: &std::path::Path) -> Result<laconic_lab::Kept, Failure> {
     let records = RunRecords::open(folder).map_err(Failure::input)?.collect();
     let requests = read_history(folder).unwrap_or_default();
     let mut run = read_run(folder).map_err(Failure::input)?;
-    let (scenario, outcome) = (run["scenario"].take(), run["outcome"].take());
+    let scenario = run["scenario"].take();
+    let outcome = run["outcome"].take();
     Ok(laconic_lab::Kept { report, records, requests, scenario, outcome })
 }

@@ -159,7 +159,9 @@ impl BoxEvidence {
             Err(error) => return self.complain(error),
         };
         if read.damaged_slots > 0 {
-            let (path, slots, records) = (path.display(), read.damaged_slots, read.records.len());
+            let path = path.display();
+            let slots = read.damaged_slots;
+            let records = read.records.len();
             self.complain(format!(
                 "{path}: {slots} slots are damaged or cut off; {records} records were read"
             ));
@@ -183,7 +185,8 @@ impl BoxEvidence {
             .map(|rank| rank.to_string())
             .collect();
         if !missing.is_empty() {
-            let (folder, ranks) = (folder.display(), missing.join(", "));
+            let folder = folder.display();
+            let ranks = missing.join(", ");
             self.complain(format!("{folder}: no black box of the replica of rank {ranks}"));
         }
     }
@@ -192,7 +195,8 @@ impl BoxEvidence {
         match read_records(path) {
             Ok(read) => {
                 if read.unread_bytes > 0 {
-                    let (path, bytes) = (path.display(), read.unread_bytes);
+                    let path = path.display();
+                    let bytes = read.unread_bytes;
                     self.complain(format!(
                         "{path}: the last {bytes} bytes are not complete records"
                     ));

@@ -97,7 +97,8 @@ pub fn run(arguments: &RecordsArguments) -> Result<ExitStatus, Failure> {
     }
     // A record file is in the folder `records`.
     let folder = arguments.run.ancestors().nth(if arguments.run.is_file() { 2 } else { 0 });
-    let (names, mut lines) = (folder.map(names_in).unwrap_or_default(), String::new());
+    let names = folder.map(names_in).unwrap_or_default();
+    let mut lines = String::new();
     for record in records.by_ref() {
         lines +=
             &if arguments.text { named(record.to_string(), &names) } else { record.json_line() };
@@ -134,7 +135,8 @@ fn print_message_log(run: &Path, records: &mut RunRecords) -> Result<(), Failure
     let requests = read_history(run).map_err(Failure::input)?;
     let mut requests = requests.iter().map(Request::of_client).peekable();
     let mut exporter = LogExporter::new(replicas);
-    let (mut lines, mut text) = (Vec::new(), String::new());
+    let mut lines = Vec::new();
+    let mut text = String::new();
     let mut tell = |lines: &mut Vec<Line>, text: &mut String, until: Micros| {
         for line in lines.drain(..) {
             while let Some(request) = requests.next_if(|request| request.at <= line.at()) {

@@ -141,7 +141,8 @@ mod with_terminal {
             Some(path) => targets_of(path).map_err(Failure::input)?,
             None => addresses.iter().map(target).collect(),
         };
-        let (began, (view, viewport)) = (Instant::now(), Default::default());
+        let began = Instant::now();
+        let (view, viewport) = Default::default();
         Ok(Box::new(Replicas { targets, began, view, viewport }))
     }
 

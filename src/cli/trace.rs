@@ -104,7 +104,8 @@ impl DrawingOptions {
         let window = match (arguments.from, arguments.to) {
             (None, None) => Window::ALL,
             (from, to) => {
-                let (from, to) = (from.unwrap_or_default(), to.unwrap_or(Micros(u64::MAX)));
+                let from = from.unwrap_or_default();
+                let to = to.unwrap_or(Micros(u64::MAX));
                 if from >= to {
                     let line = "--from must be less than --to: nothing would be drawn";
                     return Err(Failure::input(line));
@@ -127,7 +128,9 @@ pub fn run(arguments: &TraceArguments) -> Result<ExitStatus, Failure> {
     let Some(run) = &arguments.run else { return run_live(arguments, drawing) };
     let ended_at = ended_at(run);
     if let Some((from, end)) = arguments.from.zip(ended_at).filter(|(from, end)| from >= end) {
-        let (from, run, end) = (from.as_seconds(), run.display(), end.as_seconds());
+        let from = from.as_seconds();
+        let run = run.display();
+        let end = end.as_seconds();
         return Err(Failure::input(format!("--from {from}: {run} ended at {end:.3} s")));
     }
     check_files(&[&arguments.output], &files_of_a_run(run).unwrap_or_default())?;
@@ -269,6 +272,7 @@ fn summary(arrows: &Arrows) -> String {
         .filter(|(count, _)| *count > 0)
         .map(|(count, how)| format!("{count} {how}"))
         .collect();
-    let (counted, unread) = (arrows.counted(), arrows.unread);
+    let counted = arrows.counted();
+    let unread = arrows.unread;
     format!("{counted} messages ({}), and {unread} never read", parts.join(", "))
 }

@@ -156,7 +156,8 @@ pub fn run(arguments: &TuneArguments) -> Result<ExitStatus, Failure> {
         shard,
     };
     search.check().map_err(failure)?;
-    let (ending, force) = (&arguments.ending, arguments.force);
+    let ending = &arguments.ending;
+    let force = arguments.force;
     ending.in_pool(|| match shard {
         Shard { of: 1, .. } => ending.conclude(&search, None, force),
         shard => search_shard(&search, shard, ending, force),
@@ -260,8 +261,8 @@ impl SearchObserver for Bar {
         };
         let gain = self.weights.score(&best, &base) / self.weights.score(&base, &base) - 1.0;
         let told = |objective: Objective| objective.told(best.value(objective));
-        let (messages, median) =
-            (told(Objective::MessagesPerCommit), told(Objective::P50LatencyUs));
+        let messages = told(Objective::MessagesPerCommit);
+        let median = told(Objective::P50LatencyUs);
         let front = progress.front;
         self.bar.set_message(format!(
             "front of {front}, best {:+.1} %: {messages} per commit, {median}",

@@ -116,7 +116,8 @@ impl Watched {
             _ => format!(" ({:.1} messages each)", messages as f64 / requests as f64),
         };
         let is_beat = |cause| matches!(cause, Cause::Heartbeat | Cause::Probe);
-        let (writes, reads) = (now.writes - before.writes, now.reads - before.reads);
+        let writes = now.writes - before.writes;
+        let reads = now.reads - before.reads;
         let mut line = format!("{:.1} messages per second", spent(|_| true) as f64 / seconds);
         let _ = write!(line, ", {:.1} of them heartbeats", spent(is_beat) as f64 / seconds);
         let for_writes =
@@ -156,8 +157,12 @@ pub fn run(arguments: &WatchArguments) -> Result<ExitStatus, Failure> {
     }
     let reader = text_file::open(input).map_err(|error| wrong(error.to_string()))?;
     let mut capture = Capture::open(reader).map_err(|error| wrong(error.to_string()))?;
-    let (mut tap, mut live, mut sightings) = (Tap::default(), Live::default(), Vec::new());
-    let (mut before, mut told_us, mut began_us) = (Counts::default(), None, None);
+    let mut tap = Tap::default();
+    let mut live = Live::default();
+    let mut sightings = Vec::new();
+    let mut before = Counts::default();
+    let mut told_us = None;
+    let mut began_us = None;
     let mut is_heard = false;
     loop {
         let packet = match capture.next_packet() {
@@ -185,7 +190,8 @@ pub fn run(arguments: &WatchArguments) -> Result<ExitStatus, Failure> {
         let since_us = *told_us.get_or_insert(now_us);
         if now_us >= since_us + every * 1_000_000 && live.members().is_some() {
             print(&watched.line(&before, (now_us - since_us) as f64 / 1e6))?;
-            (before, told_us) = (watched.counts, Some(now_us));
+            before = watched.counts;
+            told_us = Some(now_us);
         }
     }
     if live.members().is_some() {

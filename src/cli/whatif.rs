@@ -67,7 +67,8 @@ pub fn run(arguments: &WhatifArguments) -> Result<ExitStatus, Failure> {
         return Err(Failure::input(format!("{folder}: {words}")));
     }
     if arguments.at >= facts.ended_at {
-        let (at, end) = (arguments.at.as_seconds(), facts.ended_at.as_seconds());
+        let at = arguments.at.as_seconds();
+        let end = facts.ended_at.as_seconds();
         return Err(Failure::input(format!("--at {at:.3}: {folder} ended at {end:.3} s")));
     }
     let tuning = turned(&experiment.tuning, &arguments.set)?;
@@ -124,7 +125,8 @@ fn describe_knobs(arguments: &WhatifArguments) -> String {
 }
 
 fn heading(arguments: &WhatifArguments) -> Vec<Block> {
-    let (run, at) = (arguments.run.display(), arguments.at.as_seconds());
+    let run = arguments.run.display();
+    let at = arguments.at.as_seconds();
     vec![
         Block::Heading(format!("{run}, and from {at} s on {}", describe_knobs(arguments))),
         Block::Paragraph(

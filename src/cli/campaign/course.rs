@@ -10,7 +10,8 @@ use super::progress::{Printed, failures};
 
 impl Printed for Options {
     fn results(found: &Found<Tally>) -> String {
-        let (tally, columns) = (&found.tally, Columns::of(&[11, 0], 2));
+        let tally = &found.tally;
+        let columns = Columns::of(&[11, 0], 2);
         let mut text = columns.row(&["runs with", "a branch of the core (src/raft/mark.rs)"]);
         for (mark, count) in tally.rarest_first() {
             text += &columns.row(&[&HumanCount(count).to_string(), mark.name()]);

@@ -90,7 +90,8 @@ impl<S: Subject> Progress<S> for Bar<'_, S> {
             failure_lines::<S::Tally>(failure).into_iter().for_each(complain);
             match story {
                 Some(Ok(path)) => {
-                    let (path, left) = (path.display(), failure.smallest.unwrap_or_default());
+                    let path = path.display();
+                    let left = failure.smallest.unwrap_or_default();
                     complain(format!("  {path}: shrunk to {left} requests and faults"));
                 }
                 Some(Err(error)) => complain(format!("  {}: {error}", self.stories.display())),

@@ -47,7 +47,8 @@ impl Captures<'_> {
         let sources =
             paths.iter().map(|path| Ok(Source { path, capture: open(path)?, next: None }));
         let sources: Result<Vec<_>, Failure> = sources.collect();
-        let (present, cut_off) = (Waiting::default(), Vec::new());
+        let present = Waiting::default();
+        let cut_off = Vec::new();
         let mut captures = Captures { sources: sources?, present, cut_off };
         if paths.len() > 1 {
             for place in 0..paths.len() {

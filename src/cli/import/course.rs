@@ -67,7 +67,8 @@ pub(super) fn import(from: &Path, lexicon: Option<&Path>, out: &Path) -> Result<
     let lexicon = lexicon.map(|file| file.fitting(&datagrams)).transpose()?;
     std::fs::create_dir_all(out).map_err(|error| Failure::io(out, error))?;
     for name in ["history.jsonl", "simulator.bin", datagram::FILE] {
-        let (source, copy): (PathBuf, PathBuf) = (from.join(name), out.join(name));
+        let source: PathBuf = from.join(name);
+        let copy = out.join(name);
         std::fs::copy(&source, &copy).map_err(|error| Failure::input_at(&source, error))?;
     }
     if from.join(PRINTED).exists() {
@@ -92,7 +93,8 @@ fn tell_tier(symptom: &mut Symptom, run: &Value) {
     let thresholds: Vec<f64> =
         found["thresholds"].as_array().into_iter().flatten().filter_map(Value::as_f64).collect();
     let tier = |messages: f64| thresholds.iter().filter(|most| messages > **most).count();
-    let (now, then) = (tier(messages), tier(messages - symptom.saving as f64));
+    let now = tier(messages);
+    let then = tier(messages - symptom.saving as f64);
     if then < now {
         symptom.change += &format!(" Then its messages earn tier {then}, not {now}.");
     }

@@ -71,7 +71,8 @@ fn read(
     let mut captures = Captures::open(paths)?;
     let (sender, receiver) = sync_channel::<Vec<Sighting>>(BATCHES);
     let listen = move || {
-        let (mut tap, mut batch) = (Tap::new(sealed), Vec::with_capacity(BATCH));
+        let mut tap = Tap::new(sealed);
+        let mut batch = Vec::with_capacity(BATCH);
         while let Some(packet) = captures.next()? {
             tap.take_in(&packet, &mut batch);
             let is_full = batch.len() >= BATCH;
@@ -98,7 +99,8 @@ const LOOK_US: u64 = 10_000_000;
 /// Finds the members. Unless `whole` is set, it stops as soon as it has seen enough.
 fn look(paths: &[PathBuf], sealed: &Sealed, whole: bool) -> Result<(Survey, Overview), Failure> {
     let mut captures = Captures::open(paths)?;
-    let (mut survey, mut found) = (Survey::default(), Vec::new());
+    let mut survey = Survey::default();
+    let mut found = Vec::new();
     let mut tap = Tap::new(sealed.clone());
     let mut is_enough = false;
     while !is_enough && let Some(packet) = captures.next()? {
@@ -190,10 +192,11 @@ fn write(
     begin(out, &Value::Null).map_err(Failure::environment)?;
     let replicas = members.count();
     let mut writer = RunWriter::create(out, replicas, Timing::CAPTURED, false)?.analysed()?;
-    let (mut timers, mut translator) =
-        (Timers::new(replicas), Translator::in_term(replicas, members.began_in));
+    let mut timers = Timers::new(replicas);
+    let mut translator = Translator::in_term(replicas, members.began_in);
     let mut requests = Requests::new(replicas);
-    let (mut is_known, mut unplaced) = (true, 0);
+    let mut is_known = true;
+    let mut unplaced = 0;
     let read = read(inputs, sealed.clone(), |sighting| {
         // If a member is unknown, the caller reads the capture again.
         is_known &= is_whole || members.know(sighting);

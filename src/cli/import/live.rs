@@ -46,7 +46,8 @@ impl Live {
         let (parts, told) = sync_channel(BATCHES);
         let analyse = move || analyse(info, told);
         let thread = std::thread::Builder::new().name("budget".into()).spawn(analyse).ok()?;
-        let (records, requests) = (Vec::with_capacity(BATCH * 2), Vec::new());
+        let records = Vec::with_capacity(BATCH * 2);
+        let requests = Vec::new();
         Some(Live { records, moment: 0, requests, parts, thread })
     }
 

@@ -71,7 +71,8 @@ impl Source<'_> {
     /// Reads `log` to its end to learn the replicas' names. Returns its lines if it is a pipe or
     /// too far out of order to stream.
     fn look(&self, log: &mut Log) -> Result<Vec<Line>, Failure> {
-        let (mut kept, mut order) = (Vec::new(), InOrder::default());
+        let mut kept = Vec::new();
+        let mut order = InOrder::default();
         self.each(log, |line| {
             if self.is_pipe {
                 kept.push(line);

@@ -270,13 +270,15 @@ fn merge(
     let mut order = InOrder::default();
     let mut write = |mut message: SeenMessage| {
         let since = |at: Micros| at.since(start);
-        (message.at, message.ended_at) = (since(message.at), message.ended_at.map(since));
+        message.at = since(message.at);
+        message.ended_at = message.ended_at.map(since);
         let first = order.add(message.at, message);
         first.map_or(Ok(()), |message| writer.take_in(Line::Message(message)))
     };
     let readers: Result<Vec<_>, _> =
         sources.iter().map(|source| Reader::open(source, group)).collect();
-    let (mut readers, mut both) = (readers?, Logs::new(names.clone()));
+    let mut readers = readers?;
+    let mut both = Logs::new(names.clone());
     // Logs without timestamps are interleaved.
     let earliest = |readers: &[Reader<'_>]| {
         let heads = readers.iter().enumerate();

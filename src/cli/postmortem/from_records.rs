@@ -47,7 +47,9 @@ impl Around {
 /// The last replica to fail, and the time. A simulator records kills. With `has_silence`, a member
 /// that stays silent also counts, as does a leader that is silent until it is replaced.
 fn last_failure(records: &mut RunRecords, has_silence: bool) -> Option<(Member, Micros)> {
-    let (mut killed, mut heard, mut end) = (None, BTreeMap::new(), Micros(0));
+    let mut killed = None;
+    let mut heard = BTreeMap::new();
+    let mut end = Micros(0);
     let mut deposed = None;
     for record in records {
         end = record.at;

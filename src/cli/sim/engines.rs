@@ -110,7 +110,8 @@ impl Engine {
             hold: Duration::from_secs(arguments.hold),
             ..RealOptions::default()
         });
-        let (delays, open_metrics) = (Delays::embedded(), arguments.open_metrics.clone());
+        let delays = Delays::embedded();
+        let open_metrics = arguments.open_metrics.clone();
         let lexicon = arguments.lexicon.as_deref().map(LexiconFile::load).transpose()?;
         Ok(Engine { profile, setup, delays, real, analyses, open_metrics, lexicon })
     }
@@ -167,7 +168,8 @@ impl Engine {
 
     /// The command line that repeats a run of another program.
     fn command(&self, job: &Job) -> String {
-        let (scenario, program) = (&job.scenario, shell_word(&format!("./{}", self.setup.profile)));
+        let scenario = &job.scenario;
+        let program = shell_word(&format!("./{}", self.setup.profile));
         let file = if scenario.is_built_in() { "" } else { ".json" };
         let name = shell_word(&format!("{}{file}", scenario.name));
         format!("laconic sim {name} --seed {} --real --replica {program}", job.seed)

@@ -33,7 +33,9 @@ struct Program {
 pub fn run(arguments: &SimArguments, jobs: &[Job]) -> Result<ExitStatus, Failure> {
     let programs = programs(&arguments.replicas)?;
     interrupt::watch().map_err(Failure::environment)?;
-    let (mut rows, mut pages, mut all_passed) = (Vec::new(), Vec::new(), true);
+    let mut rows = Vec::new();
+    let mut pages = Vec::new();
+    let mut all_passed = true;
     let mut unwritten = None;
     for program in &programs {
         for job in jobs {
@@ -56,7 +58,8 @@ pub fn run(arguments: &SimArguments, jobs: &[Job]) -> Result<ExitStatus, Failure
             complain(format!("{} in {}: {}", row[0], row[1], row[2]));
             let report = done.as_ref().ok().and_then(|done| done.budget.as_ref());
             let page = arguments.out.as_ref().zip(report).map(|(out, report)| {
-                let (name, page) = (format!("{file}.html"), html(std::slice::from_ref(report)));
+                let name = format!("{file}.html");
+                let page = html(std::slice::from_ref(report));
                 write(&out.join(&name), &page.map_err(Failure::environment)?)?;
                 Ok(name)
             });
