@@ -37,7 +37,9 @@ impl From<laconic_server::Failure> for Failure {
     fn from(failure: laconic_server::Failure) -> Failure {
         match failure {
             laconic_server::Failure::Input(line) => Failure::input(line),
-            laconic_server::Failure::Environment(line) => Failure::environment(line),
+            laconic_server::Failure::Environment(line) | laconic_server::Failure::Removed(line) => {
+                Failure::environment(line)
+            }
         }
     }
 }

@@ -7,5 +7,6 @@ pub mod journal;
 pub mod lock;
 pub mod nearest;
 pub mod private;
+pub mod supervision;
 pub mod text_file;
 pub mod words;

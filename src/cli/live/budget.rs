@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use humantime::format_duration;
-use laconic_store_budget::{Observation, Report, folder};
+use laconic_store_budget::{Detail, Observation, Report, folder};
 use laconic_util::interrupt;
 
 use super::endpoints::find;
@@ -52,7 +52,8 @@ pub fn observed(
     }
     let remote = find(endpoints)?;
     interrupt::watch().map_err(Failure::environment)?;
-    let (before, began) = (remote.observe(false, None).0, Instant::now());
+    let (before, _) = remote.observe(Detail::Summary, None);
+    let began = Instant::now();
     let names = Vec::from_iter(before.iter().map(Observation::name)).join(", ");
     complain(format!("observing {names} for {}; Ctrl-C ends this early", format_duration(period)));
     while began.elapsed() < period && !interrupt::seen() {
@@ -60,7 +61,7 @@ pub fn observed(
     }
     // Counting the storage takes a core for a while, so spare the leader.
     let counter = before.iter().min_by_key(|one| one.is_leader).map(|one| one.rank);
-    let (after, mut problems) = remote.observe(true, counter);
+    let (after, mut problems) = remote.observe(Detail::Full, counter);
     let mut all = Vec::new();
     for one in &after {
         let name = one.name();

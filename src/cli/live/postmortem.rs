@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use laconic_store_budget::leader_changes;
+use laconic_store_budget::{Detail, leader_changes};
 use laconic_util::words::wrap;
 use serde_json::json;
 
@@ -12,7 +12,7 @@ use crate::cli::failure::{ExitStatus, Failure};
 use crate::cli::output::{complain, print};
 
 pub fn postmortem(endpoints: &Endpoints, is_json: bool) -> Result<ExitStatus, Failure> {
-    let (all, problems) = find(endpoints)?.observe(false, None);
+    let (all, problems) = find(endpoints)?.observe(Detail::Summary, None);
     let changes = leader_changes(&all);
     let leader = all.iter().find(|one| one.is_leader).map(|one| one.name());
     // A missing member is often the reason for asking.

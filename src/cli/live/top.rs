@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use laconic_budget::words::number;
 use laconic_budget::{Block, text};
 use laconic_server::Remote;
-use laconic_store_budget::{Observation, Report, busiest};
+use laconic_store_budget::{Detail, Observation, Report, busiest};
 
 use super::endpoints::find;
 use crate::cli::endpoints::Endpoints;
@@ -26,7 +26,7 @@ impl Busiest {
 
     /// Asks the members again, and returns the text of the screen.
     pub fn refresh(&mut self) -> String {
-        let (now, problems) = self.remote.observe(false, None);
+        let (now, problems) = self.remote.observe(Detail::Summary, None);
         let recent = now.iter().map(|one| {
             let same =
                 |old: &&Observation| (old.rank, old.incarnation) == (one.rank, one.incarnation);
@@ -37,10 +37,7 @@ impl Busiest {
             now.iter().find(|one| one.is_leader).map_or("Nobody".into(), Observation::name);
         self.earlier.push_back(now);
         self.earlier.drain(..self.earlier.len().saturating_sub(INTERVALS));
-        let counts =
-            [report.requests, report.commits, report.costs[0].spent, report.costs[1].spent];
-        let [requests, commits, messages, syncs] =
-            counts.map(|count| number(count as f64 / report.seconds, 0));
+        let per_second = |count: u64| number(count as f64 / report.seconds, 0);
         let troubles = report.troubles.iter().map(|trouble| trouble.words.clone());
         let mut blocks = vec![
             Block::Paragraph(format!(
@@ -48,8 +45,11 @@ impl Busiest {
                 report.seconds
             )),
             Block::Paragraph(format!(
-                "Per second: {requests} requests, {commits} commits, {messages} messages, \
-                 {syncs} syncs."
+                "Per second: {} requests, {} commits, {} messages, {} syncs.",
+                per_second(report.requests),
+                per_second(report.commits),
+                per_second(report.costs.messages.spent),
+                per_second(report.costs.syncs.spent),
             )),
             Block::List(report.problems.iter().cloned().chain(troubles).collect()),
         ];

@@ -6,7 +6,7 @@ use std::time::Duration;
 use laconic_instruments::trace::SpanFile;
 use laconic_raft::{Event, Kind, Member, Micros};
 use laconic_records::{Fact, Record};
-use laconic_store_budget::{Span, offsets};
+use laconic_store_budget::{Detail, Span, offsets};
 use serde_json::json;
 
 use super::endpoints::find;
@@ -26,7 +26,8 @@ pub struct Recent {
 
 /// Sorts requests onto tracks, because those on one track must not overlap.
 fn tracks(spans: &[Span]) -> Vec<Vec<&Span>> {
-    let (mut spans, mut tracks) = (Vec::from_iter(spans), Vec::<Vec<&Span>>::new());
+    let mut tracks = Vec::<Vec<&Span>>::new();
+    let mut spans = Vec::from_iter(spans);
     spans.sort_by_key(|span| span.began);
     for span in spans {
         let is_free = |last: &&Span| last.began + last.took <= span.began;
@@ -93,7 +94,8 @@ fn role_before(ring: &[Record], first: usize) -> Option<Event> {
 pub fn trace(endpoints: &Endpoints, last: Duration) -> Result<Recent, Failure> {
     let remote = find(endpoints)?;
     // The records are fetched last, so that they cover all spans.
-    let ((all, _), (rings, problems)) = (remote.observe(true, None), remote.records());
+    let (all, _) = remote.observe(Detail::Full, None);
+    let (rings, problems) = remote.records();
     let guesses =
         BTreeMap::from_iter(all.iter().map(|one| (Member(one.rank), one.started_us as i64)));
     let offsets = offsets(&rings.concat(), &guesses);

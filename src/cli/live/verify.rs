@@ -22,16 +22,18 @@ pub fn verify(all: &[Observation], findings: &mut [Finding]) -> Result<(), Strin
     let Some(leader) = leader_of(all) else {
         return Ok(());
     };
-    let (members, sync) = (leader.members.len().max(1), mean_sync(all).unwrap_or(Micros(1_000)));
+    let members = leader.members.len().max(1);
+    let sync = mean_sync(all).unwrap_or(Micros(1_000));
     let place = |rank| leader.members.range(..rank).count();
     let (seen, length) = arrivals(all);
-    let span = seen.get(MAX_ARRIVALS).map_or(length, |(at, ..)| *at).min(LONGEST_REPLAY);
+    let span = seen.get(MAX_ARRIVALS).map_or(length, |it| it.at).min(LONGEST_REPLAY);
     let start = length.since(span);
-    let latest = seen.iter().filter(|(at, ..)| *at >= start).take(MAX_ARRIVALS);
-    let arrivals = latest.map(|&(at, observer, size)| Arrival {
-        at: at.since(start),
-        member: (place(all[observer].rank) + members - place(leader.rank)) % members,
-        write_bytes: size.map(|size| size.min(MAX_VALUE_BYTES).into()),
+    let latest = seen.iter().filter(|it| it.at >= start).take(MAX_ARRIVALS);
+    let arrivals = latest.map(|seen| Arrival {
+        at: seen.at.since(start),
+        // The replay's leader is member 0.
+        member: (place(all[seen.observer].rank) + members - place(leader.rank)) % members,
+        write_bytes: seen.write_bytes.map(|size| size.min(MAX_VALUE_BYTES).into()),
     });
     // A measured round trip includes the follower's sync, which the simulator adds itself.
     let fastest = leader.members.values().filter_map(|peer| peer.round_trip).min();

@@ -25,24 +25,30 @@ pub fn offsets(records: &[Record], guesses: &BTreeMap<Member, i64>) -> BTreeMap<
             && let Some(sent_at) = sent_at.get(&(from, number))
         {
             let (count, least) = links.entry((from, record.source)).or_insert((0, i64::MAX));
-            (*count, *least) = (*count + 1, (record.at.0 as i64 - *sent_at as i64).min(*least));
+            *count += 1;
+            *least = (record.at.0 as i64 - *sent_at as i64).min(*least);
         }
     }
     let mut offsets = BTreeMap::new();
     for (&member, &guess) in guesses {
         offsets.entry(member).or_insert(guess);
-        // Follow the busiest link from a member that is aligned to one that is not.
-        while let Some((_, next, offset)) = links
-            .iter()
-            .filter(|((_, to), _)| !offsets.contains_key(to))
-            .filter_map(|(&(from, to), (count, there))| {
-                let (_, back) = links.get(&(to, from))?;
-                Some((*count, to, offsets.get(&from)? - (there - back) / 2))
-            })
-            .max()
-        {
+        while let Some((next, offset)) = next_to_align(&links, &offsets) {
             offsets.insert(next, offset);
         }
     }
     offsets
+}
+
+/// A member that is not aligned yet but talks to one that is, and its offset. The busiest link is
+/// chosen, because it has most likely carried a message without delay.
+fn next_to_align(
+    links: &BTreeMap<(Member, Member), (u64, i64)>,
+    offsets: &BTreeMap<Member, i64>,
+) -> Option<(Member, i64)> {
+    let to_unaligned = links.iter().filter(|((_, to), _)| !offsets.contains_key(to));
+    let candidates = to_unaligned.filter_map(|(&(from, to), (count, there))| {
+        let (_, back) = links.get(&(to, from))?;
+        Some((*count, to, offsets.get(&from)? - (there - back) / 2))
+    });
+    candidates.max().map(|(_, member, offset)| (member, offset))
 }

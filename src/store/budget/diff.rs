@@ -34,7 +34,7 @@ pub fn diff(before: &Report, after: &Report) -> Difference {
     };
     Difference {
         costs: rates(|it| {
-            let costs = it.costs.iter().map(|cost| (cost.name, cost.spent as f64));
+            let costs = it.costs.all().into_iter().map(|cost| (cost.name, cost.spent as f64));
             costs.chain([("commits", it.commits as f64)]).collect()
         }),
         purposes: rates(|it| {

@@ -12,6 +12,8 @@ use super::shares::{Share, part};
 pub const CHARTS: [&str; 3] = ["prefixes", "clients", "purposes"];
 /// Longer names lose their middle in tables, so that these fit a terminal.
 const NAME_LETTERS: usize = 36;
+/// The most prefixes in the table of the quota.
+const STORAGE_ROWS: usize = 12;
 
 fn shortened(name: &str) -> String {
     let letters = Vec::from_iter(name.chars());
@@ -22,7 +24,7 @@ fn shortened(name: &str) -> String {
     letters[..NAME_LETTERS / 3 - 1].iter().chain(&['…']).chain(end).collect()
 }
 
-pub fn amount(name: &str, value: u64) -> String {
+fn amount(name: &str, value: u64) -> String {
     if name.starts_with("bytes") { bytes(value) } else { count(value) }
 }
 
@@ -87,6 +89,16 @@ fn finding(found: &Finding) -> String {
 
 /// The whole report.
 pub fn document(report: &Report) -> Vec<Block> {
+    let mut blocks = vec![heading("Message budget"), Block::Paragraph(summary(report))];
+    blocks.extend(diagnosis(report));
+    blocks.extend(limits(report));
+    blocks.extend(spending(report));
+    blocks.extend(busiest(report));
+    blocks.extend(storage(report));
+    blocks
+}
+
+fn summary(report: &Report) -> String {
     let mut summary = format!(
         "{} served {} in {} s, with {} and {}.",
         report.members.join(", "),
@@ -99,7 +111,12 @@ pub fn document(report: &Report) -> Vec<Block> {
         summary +=
             &format!(" {}: {} of commits.", top.name, percent(part(top.commits, report.commits)));
     }
-    let mut blocks = vec![heading("Message budget"), Block::Paragraph(summary)];
+    summary
+}
+
+/// What is wrong and what to change. It comes first, because most readers need nothing else.
+fn diagnosis(report: &Report) -> Vec<Block> {
+    let mut blocks = Vec::new();
     let mut list = |title, items: Vec<String>, if_empty: Option<&str>| {
         if !items.is_empty() {
             blocks.extend([heading(title), Block::List(items)]);
@@ -116,53 +133,55 @@ pub fn document(report: &Report) -> Vec<Block> {
     list("What to change", report.findings.iter().map(finding).collect(), Some("Nothing."));
     list("Slow requests", report.slow_requests.clone(), None);
     list("Decisions of the controller", report.decisions.clone(), None);
-    if !report.limits.is_empty() {
-        let rows = report.limits.iter().map(|row| {
-            let spent = row.spent.map_or("-".into(), |spent| limited(row.name, spent));
-            let verdict = if row.exceeded { "exceeded" } else { "" };
-            vec![limit(row.name), verdict.into(), limited(row.name, row.allowed), spent]
-        });
-        blocks.extend([
-            heading("Limits"),
-            table(&["limit", "", "allowed", "spent"], 2, rows.collect()),
-        ]);
+    blocks
+}
+
+fn limits(report: &Report) -> Vec<Block> {
+    if report.limits.is_empty() {
+        return Vec::new();
     }
-    blocks.extend([heading("Costs"), costs("cost", &report.costs, report.commits)]);
-    blocks.extend([
-        heading("Messages by purpose"),
-        costs("purpose", &report.purposes, report.commits),
-    ]);
+    let rows = report.limits.iter().map(|row| {
+        let spent = row.spent.map_or("-".into(), |spent| limited(row.name, spent));
+        let verdict = if row.exceeded { "exceeded" } else { "" };
+        vec![limit(row.name), verdict.into(), limited(row.name, row.allowed), spent]
+    });
+    vec![heading("Limits"), table(&["limit", "", "allowed", "spent"], 2, rows.collect())]
+}
+
+fn spending(report: &Report) -> Vec<Block> {
     let rows = report.messages.iter().map(|row| {
         vec![spaced(&row.kind), spaced(&row.cause), count(row.messages), bytes(row.bytes)]
     });
-    blocks.extend([
+    vec![
+        heading("Costs"),
+        costs("cost", &report.costs.all(), report.commits),
+        heading("Messages by purpose"),
+        costs("purpose", &report.purposes, report.commits),
         heading("Messages by type and cause"),
         table(&["type", "cause", "messages", "bytes"], 2, rows.collect()),
-    ]);
-    blocks.extend(busiest(report));
-    if let Some(storage) = report.storage.as_ref().filter(|it| it.live + it.old > 0) {
-        let all = [("(all keys)".to_owned(), storage.live, storage.old)];
-        let rows = storage.prefixes.iter().take(12).chain(&all).map(|(name, live, old)| {
-            vec![
-                shortened(name),
-                bytes(*live),
-                bytes(*old),
-                format!("{} %", number(100.0 * part(live + old, storage.quota), 1)),
-            ]
-        });
-        let head = ["prefix", "current", "old versions", "of the quota"];
-        blocks.extend([heading("What fills the quota"), table(&head, 1, rows.collect())]);
-    }
-    blocks
+    ]
+}
+
+fn storage(report: &Report) -> Vec<Block> {
+    let Some(storage) = report.storage.as_ref().filter(|it| it.live + it.old > 0) else {
+        return Vec::new();
+    };
+    let all = [("(all keys)".to_owned(), storage.live, storage.old)];
+    let rows = storage.prefixes.iter().take(STORAGE_ROWS).chain(&all).map(|(name, live, old)| {
+        let of_quota = number(100.0 * part(live + old, storage.quota), 1);
+        vec![shortened(name), bytes(*live), bytes(*old), format!("{of_quota} %")]
+    });
+    let head = ["prefix", "current", "old versions", "of the quota"];
+    vec![heading("What fills the quota"), table(&head, 1, rows.collect())]
 }
 
 /// The chart with one of the names in [`CHARTS`]; `None` if there is nothing to draw.
 pub fn chart(report: &Report, name: &str) -> Option<Chart> {
-    let messages = report.costs[0].spent;
+    let messages = report.costs.messages.spent;
     let of_shares = |rows: &[Share]| {
         let row = |share: &Share| {
-            let (commits, sent) =
-                (part(share.commits, report.commits), share.messages / messages as f64);
+            let commits = part(share.commits, report.commits);
+            let sent = share.messages / messages as f64;
             (share.name.clone(), format!("{} of commits", percent(commits)), sent)
         };
         Vec::from_iter(rows.iter().map(row).filter(|(_, _, sent)| *sent >= 0.005))

@@ -11,7 +11,7 @@ use laconic_raft::Micros;
 use serde::Serialize;
 
 use super::observation::{Observation, Storage};
-use super::shares::part;
+use super::shares::{FOR_READS, FOR_WRITES, part};
 use super::table;
 use super::tally::Tally;
 use super::totals::{Totals, arrivals, leader_of};
@@ -22,8 +22,11 @@ const BATCH_WAIT: Micros = Micros::from_millis(50);
 const FAST_WRITES: f64 = 200.0;
 /// A smaller part of the messages or syncs is not worth a change of settings.
 const WORTHWHILE: f64 = 0.2;
-/// A habit must occur this often in all, and this often in a second.
-const HABIT: (u64, f64) = (20, 1.0);
+/// A client's behaviour is a habit if it occurs this often in all, and this often in a second.
+const MIN_HABIT_COUNT: u64 = 20;
+const MIN_HABIT_RATE: f64 = 1.0;
+/// Fewer writes say too little about how they arrive.
+const MIN_WRITES: usize = 50;
 /// Fewer old versions are not worth a compaction.
 const OLD_BYTES: u64 = 1 << 20;
 
@@ -55,8 +58,10 @@ pub struct Verified {
     pub latency_us: [u64; 2],
 }
 
-fn finding(name: &'static str, words: String, [saved_messages, saved_syncs]: [f64; 2]) -> Finding {
-    Finding { name, words, saved_messages, saved_syncs, goals: None, verified: None }
+impl Finding {
+    fn new(name: &'static str, words: String) -> Finding {
+        Finding { name, words, saved_messages: 0.0, saved_syncs: 0.0, goals: None, verified: None }
+    }
 }
 
 pub fn findings(all: &[Observation], totals: &Totals, storage: Option<&Storage>) -> Vec<Finding> {
@@ -75,9 +80,11 @@ pub fn findings(all: &[Observation], totals: &Totals, storage: Option<&Storage>)
 }
 
 fn batching(all: &[Observation], leader: &Observation, totals: &Totals) -> Option<Finding> {
-    let (spent, (arrivals, length)) = (&totals.spent, arrivals(all));
-    let writes = Vec::from_iter(arrivals.iter().filter_map(|(at, _, size)| size.map(|_| *at)));
-    if leader.goals.batch_wait > Micros(0) || writes.len() < 50 {
+    let spent = &totals.spent;
+    let (arrivals, length) = arrivals(all);
+    let writes = arrivals.iter().filter(|arrival| arrival.write_bytes.is_some());
+    let writes = Vec::from_iter(writes.map(|arrival| arrival.at));
+    if leader.goals.batch_wait > Micros(0) || writes.len() < MIN_WRITES {
         return None;
     }
     // Independent writes overlap as often as one is in progress. A lone client's never do, and
@@ -86,10 +93,9 @@ fn batching(all: &[Observation], leader: &Observation, totals: &Totals) -> Optio
     let busy_us: u64 = totals.operations.values().filter(is_write).map(|row| row.busy_us).sum();
     let busy = busy_us as f64 / 1e6 / totals.seconds;
     let is_saturated = busy > 0.5 && spent.commits as f64 > FAST_WRITES * totals.seconds;
-    if spent.overlaps < 3
-        || part(spent.overlaps, spent.commits) < busy.min(1.0) / 5.0
-        || is_saturated
-    {
+    let are_independent =
+        spent.overlaps >= 3 && part(spent.overlaps, spent.commits) >= busy.min(1.0) / 5.0;
+    if !are_independent || is_saturated {
         return None;
     }
     let batches_now = totals.tally.batch_parts as f64 / 1e6 / totals.seconds;
@@ -103,17 +109,22 @@ fn batching(all: &[Observation], leader: &Observation, totals: &Totals) -> Optio
         number(writes.len() as f64 / length.as_seconds(), 0),
         percent(saved),
     );
-    let found = finding("batching", words, [messages * saved, spent.log_syncs as f64 * saved]);
-    let goals = Some(Goals { batch_wait: BATCH_WAIT, ..leader.goals });
-    (saved >= WORTHWHILE).then_some(Finding { goals, ..found })
+    (saved >= WORTHWHILE).then_some(Finding {
+        saved_messages: messages * saved,
+        saved_syncs: spent.log_syncs as f64 * saved,
+        goals: Some(Goals { batch_wait: BATCH_WAIT, ..leader.goals }),
+        ..Finding::new("batching", words)
+    })
 }
 
 fn pinned_timers(leader: &Observation, totals: &Totals) -> Option<Finding> {
-    if leader.goals.failover.is_some() && leader.goals.heartbeat.is_none() {
+    let is_pinned = leader.goals.failover.is_none() || leader.goals.heartbeat.is_some();
+    if !is_pinned {
         return None;
     }
     let round_trip = leader.members.values().filter_map(|peer| peer.round_trip).max()?;
-    let (delays, goal) = (Delays { round_trip, ..Delays::default() }, Goals::FAILOVER);
+    let delays = Delays { round_trip, ..Delays::default() };
+    let goal = Goals::FAILOVER;
     let plan = Plan::new(goal, None, delays, &Settings::for_goals(goal, Micros(0)).tuning);
     let heartbeats = totals.messages(&[Purpose::Heartbeat]) as f64;
     let saved = heartbeats * (1.0 - part(leader.heartbeat.0, plan.heartbeat.0));
@@ -127,7 +138,7 @@ fn pinned_timers(leader: &Observation, totals: &Totals) -> Option<Finding> {
         time(goal.0 as f64),
     );
     let goals = Some(Goals { failover: Some(goal), heartbeat: None, ..leader.goals });
-    let found = Finding { goals, ..finding("pinned_timers", words, [saved, 0.0]) };
+    let found = Finding { goals, saved_messages: saved, ..Finding::new("pinned_timers", words) };
     (saved >= WORTHWHILE * all.max(1) as f64).then_some(found)
 }
 
@@ -143,45 +154,55 @@ fn culprits(totals: &Totals, of: fn(&Tally) -> u64) -> (String, String) {
 }
 
 fn is_habit(times: u64, totals: &Totals) -> bool {
-    times >= HABIT.0 && times as f64 >= HABIT.1 * totals.seconds
+    times >= MIN_HABIT_COUNT && times as f64 >= MIN_HABIT_RATE * totals.seconds
 }
 
 fn unchanged_values(totals: &Totals) -> Option<Finding> {
-    let (all, (client, under)) = (&totals.tally, culprits(totals, |it| it.unchanged));
-    let (share, costs) = (part(all.unchanged, all.commits).min(1.0), totals.share("", all));
-    let messages = totals.messages(&super::shares::FOR_WRITES) as f64;
+    let all = &totals.tally;
+    if !is_habit(all.unchanged, totals) {
+        return None;
+    }
+    let (client, under) = culprits(totals, |it| it.unchanged);
+    let share = part(all.unchanged, all.commits).min(1.0);
     let words = format!(
         "{} writes ({}) stored the value that was already there, most of them from \
          {client}{under}. Write only what has changed, or keep the key alive with a lease.",
         count(all.unchanged),
         percent(share),
     );
-    is_habit(all.unchanged, totals)
-        .then(|| finding("unchanged_values", words, [messages * share, costs.syncs * share]))
+    Some(Finding {
+        saved_messages: totals.messages(&FOR_WRITES) as f64 * share,
+        saved_syncs: totals.share("", all).syncs * share,
+        ..Finding::new("unchanged_values", words)
+    })
 }
 
 fn polling(totals: &Totals) -> Option<Finding> {
-    let (all, (client, under)) = (&totals.tally, culprits(totals, |it| it.polls));
-    let messages = totals.messages(&super::shares::FOR_READS) as f64;
+    let all = &totals.tally;
+    if !is_habit(all.polls, totals) {
+        return None;
+    }
+    let (client, under) = culprits(totals, |it| it.polls);
     let words = format!(
         "{} reads got the same answer as before, most of them from {client}{under}. Watch these \
          keys instead of polling them.",
         count(all.polls),
     );
-    let saved = messages * part(all.polls, all.reads).min(1.0);
-    is_habit(all.polls, totals).then(|| finding("polling", words, [saved, 0.0]))
+    let share = part(all.polls, all.reads).min(1.0);
+    let saved_messages = totals.messages(&FOR_READS) as f64 * share;
+    Some(Finding { saved_messages, ..Finding::new("polling", words) })
 }
 
 fn unpaged_lists(totals: &Totals) -> Option<Finding> {
-    let (all, (client, under)) = (&totals.tally, culprits(totals, |it| it.unpaged_keys));
-    let keys = all.unpaged_keys.checked_div(all.unpaged)?;
+    let keys = totals.tally.unpaged_keys.checked_div(totals.tally.unpaged)?;
+    let (client, under) = culprits(totals, |it| it.unpaged_keys);
     let words = format!(
         "Lists without a limit returned {} keys each, most of them to {client}{under}. With pages \
          of 500 keys, a list would need {} less memory in the member.",
         count(keys),
         percent(1.0 - part(500, keys)),
     );
-    Some(finding("unpaged_lists", words, [0.0; 2]))
+    Some(Finding::new("unpaged_lists", words))
 }
 
 fn never_compacted(storage: &Storage) -> Option<Finding> {
@@ -192,5 +213,5 @@ fn never_compacted(storage: &Storage) -> Option<Finding> {
         bytes(storage.live),
     );
     let is_worth_it = !storage.was_compacted && storage.old > storage.live.max(OLD_BYTES);
-    is_worth_it.then(|| finding("never_compacted", words, [0.0; 2]))
+    is_worth_it.then(|| Finding::new("never_compacted", words))
 }

@@ -18,15 +18,17 @@ const KEPT: u32 = 100;
 /// # Errors
 /// If it cannot be written.
 pub fn save(folder: &Path, observation: &Observation) -> io::Result<()> {
-    let (folder, Observation { rank, incarnation, .. }) = (folder.join(INNER), observation);
+    let folder = folder.join(INNER);
+    let Observation { rank, incarnation, .. } = observation;
     let path = |incarnation| folder.join(format!("{rank}-{incarnation}.json"));
     fs::create_dir_all(&folder)?;
     let new = folder.join(format!("{rank}.new"));
-    // It names keys and clients.
+    // The file names keys and clients, so only its owner may read it.
     let mut file =
         File::options().write(true).create(true).truncate(true).mode(0o600).open(&new)?;
     file.write_all(&serde_json::to_vec(observation)?)?;
     if let Some(old) = incarnation.checked_sub(KEPT) {
+        // That start may have stored nothing.
         let _ = fs::remove_file(path(old));
     }
     fs::rename(new, path(*incarnation))
@@ -44,22 +46,30 @@ pub fn find(folder: &Path) -> Option<PathBuf> {
 
 /// The observations in a folder that [`find`] returned, and a line for each that cannot be read.
 pub fn load(folder: &Path) -> (Vec<Observation>, Vec<String>) {
-    let (mut all, mut problems) = (Vec::new(), Vec::new());
-    let listed = fs::read_dir(folder)
-        .inspect_err(|error| problems.push(format!("{}: {error}", folder.display())));
-    let mut paths =
-        Vec::from_iter(listed.into_iter().flatten().flatten().map(|entry| entry.path()));
+    let entries = match fs::read_dir(folder) {
+        Ok(entries) => entries,
+        Err(error) => return (Vec::new(), vec![format!("{}: {error}", folder.display())]),
+    };
+    let mut paths = Vec::from_iter(entries.flatten().map(|entry| entry.path()));
     paths.retain(|path| path.extension().is_some_and(|ending| ending == "json"));
     paths.sort();
+    let mut all = Vec::new();
+    let mut problems = Vec::new();
     for path in paths {
-        let read = text_file::read(&path).map_err(|error| error.to_string());
-        match read.and_then(|text| {
-            serde_json::from_str::<Observation>(&text).map_err(|error| error.to_string())
-        }) {
-            Ok(observation) if !observation.cluster.is_empty() => all.push(observation),
-            Ok(_) => problems.push(format!("{}: not an observation of a member", path.display())),
-            Err(error) => problems.push(format!("{}: {error}", path.display())),
+        match read(&path) {
+            Ok(observation) => all.push(observation),
+            Err(cause) => problems.push(format!("{}: {cause}", path.display())),
         }
     }
     (all, problems)
+}
+
+fn read(path: &Path) -> Result<Observation, String> {
+    let text = text_file::read(path).map_err(|error| error.to_string())?;
+    let observation: Observation = serde_json::from_str(&text).map_err(|it| it.to_string())?;
+    // Every field has a default, so any JSON object would pass.
+    if observation.cluster.is_empty() {
+        return Err("not an observation of a member".to_owned());
+    }
+    Ok(observation)
 }

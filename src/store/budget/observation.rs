@@ -1,6 +1,7 @@
 //! All that one member has counted. Members send it as JSON, and folders store it, so a field must
 //! keep its name and its meaning.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use laconic_budget::Limits;
@@ -54,16 +55,17 @@ pub struct Observation {
     pub sent: Vec<Sent>,
     /// All requests of its clients.
     pub total: Tally,
-    /// The same by client.
+    /// The requests of each client.
     pub clients: Rows,
-    /// The same by key prefix. A key counts in all its prefixes.
+    /// The requests under each key prefix. A key counts in all its prefixes.
     pub prefixes: Rows,
-    /// The same by operation.
+    /// The requests of each operation.
     pub operations: Rows,
     /// How many requests took up to each time, and longer than the time before.
     pub latencies: BTreeMap<u64, u64>,
     /// The latest notable events.
-    pub happenings: Vec<(Micros, Happening)>,
+    #[serde(rename = "happenings")]
+    pub events: Vec<(Micros, NotableEvent)>,
     /// The latest writes and confirmed reads: their time, and the size of a write.
     pub arrivals: Vec<(Micros, Option<u32>)>,
     /// The latest sampled requests.
@@ -104,22 +106,26 @@ pub struct Sent {
 }
 
 impl Sent {
-    /// Adds the messages of `other`.
-    pub const fn add(&mut self, other: &Sent) {
-        self.messages += other.messages;
-        self.bytes += other.bytes;
+    /// Adds these messages to the row with their type and cause, or to a new row.
+    pub fn add_to(self, rows: &mut Vec<Sent>) {
+        match rows.iter_mut().find(|row| row.is_like(&self)) {
+            Some(row) => {
+                row.messages += self.messages;
+                row.bytes += self.bytes;
+            }
+            None => rows.push(self),
+        }
     }
 
-    /// Whether both have the same type and cause.
-    pub fn is_like(&self, other: &Sent) -> bool {
-        (self.purpose, &self.kind, &self.cause) == (other.purpose, &other.kind, &other.cause)
+    fn is_like(&self, other: &Sent) -> bool {
+        self.purpose == other.purpose && self.kind == other.kind && self.cause == other.cause
     }
 }
 
 /// A notable event in a member.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Happening {
+pub enum NotableEvent {
     /// Its process did not run for this long.
     Paused(Micros),
     /// Its controller has decided.
@@ -157,7 +163,7 @@ pub struct Storage {
     pub quota: u64,
     /// The bytes of the current versions, as the quota counts them.
     pub live: u64,
-    /// The same for the old versions.
+    /// The bytes of the old versions, which a compaction would free.
     pub old: u64,
     /// Whether the history was ever compacted.
     pub was_compacted: bool,
@@ -166,20 +172,26 @@ pub struct Storage {
 }
 
 impl Storage {
-    /// Looks at every version.
+    /// Counts what `keys` store. It looks at every version, so it can take long.
     pub fn of(keys: &Keys, quota: u64) -> Storage {
         // A table counts tallies, so two of their counters stand for live and old bytes.
-        let (mut rows, mut total) = (Table::default(), Tally::default());
+        let mut rows = Table::default();
+        let mut total = Tally::default();
         for (version, size, is_live) in keys.stored() {
-            let [bytes_written, bytes_returned] = if is_live { [size, 0] } else { [0, size] };
-            let tally = Tally { bytes_written, bytes_returned, ..Tally::default() };
+            let tally = if is_live {
+                Tally { bytes_written: size, ..Tally::default() }
+            } else {
+                Tally { bytes_returned: size, ..Tally::default() }
+            };
             total.add(&tally);
-            prefixes(version.key()).for_each(|prefix| rows.add(prefix, size, &tally));
+            for prefix in prefixes(version.key()) {
+                rows.add(prefix, size, &tally);
+            }
         }
         let size = |tally: &Tally| tally.bytes_written + tally.bytes_returned;
         let rows = rows.rows().into_iter().map(|(name, row)| (name, row.tally)).collect();
         let mut found = table::longest(rows, |tally| size(tally) > size(&total) / 100);
-        found.sort_by_key(|(_, tally)| !size(tally));
+        found.sort_by_key(|(_, tally)| Reverse(size(tally)));
         let row = |(name, tally): (_, Tally)| (name, tally.bytes_written, tally.bytes_returned);
         Storage {
             quota,
@@ -211,22 +223,22 @@ impl Observation {
     /// The part after `before`, an earlier observation of the same incarnation.
     pub fn since(mut self, before: &Observation) -> Observation {
         self.from = before.until;
-        (self.spent, self.total) =
-            (self.spent.without(&before.spent), self.total.without(&before.total));
-        self.sent.retain_mut(|sent| {
+        self.spent = self.spent.without(&before.spent);
+        self.total = self.total.without(&before.total);
+        for sent in &mut self.sent {
             if let Some(old) = before.sent.iter().find(|old| old.is_like(sent)) {
                 sent.messages = sent.messages.saturating_sub(old.messages);
                 sent.bytes = sent.bytes.saturating_sub(old.bytes);
             }
-            sent.messages > 0
-        });
+        }
+        self.sent.retain(|sent| sent.messages > 0);
         table::since(&mut self.clients, &before.clients);
         table::since(&mut self.prefixes, &before.prefixes);
         table::since(&mut self.operations, &before.operations);
         for (limit, count) in &mut self.latencies {
             *count = count.saturating_sub(before.latencies.get(limit).copied().unwrap_or(0));
         }
-        self.happenings.retain(|(at, _)| *at > before.until);
+        self.events.retain(|(at, _)| *at > before.until);
         self.arrivals.retain(|(at, _)| *at > before.until);
         self
     }
@@ -240,11 +252,14 @@ pub fn adjustment_words(adjustment: &Adjustment, goals: &Goals) -> String {
             format!("writes wait up to {} for others: several clients write", shown(wait))
         }
         Adjustment::Timers(Delays { round_trip, sync, pause, .. }, plan) => {
-            let [timeout, heartbeat, trip, sync, failover] =
-                [plan.timeout, plan.heartbeat, round_trip, sync, plan.failover].map(shown);
+            let failover = shown(plan.failover);
             let mut words = format!(
-                "the election timeout is {timeout} and the heartbeat interval {heartbeat}: a round \
-                 trip takes {trip}, a sync {sync}"
+                "the election timeout is {} and the heartbeat interval {}: a round trip takes {}, \
+                 a sync {}",
+                shown(plan.timeout),
+                shown(plan.heartbeat),
+                shown(round_trip),
+                shown(sync),
             );
             if pause > Micros(0) {
                 words += &format!(", and this process has paused for {}", shown(pause));

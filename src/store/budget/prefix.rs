@@ -11,11 +11,18 @@ pub fn prefixes(key: &[u8]) -> impl Iterator<Item = &[u8]> {
     let key = &key[..key.len().min(MAX_NAME_BYTES)];
     let ends = (1..key.len()).filter(|place| SEPARATORS.contains(&key[*place]));
     let mut ends = ends.map(|place| place + 1).take(MAX_DEPTH).peekable();
-    let stem = ends.peek().is_none().then(|| {
-        let end = key.iter().position(|byte| byte.is_ascii_digit() || b"-_.".contains(byte));
-        end.map_or(key.len(), |end| end + usize::from(!key[end].is_ascii_digit()))
-    });
-    ends.chain(stem.filter(|end| *end > 0)).map(|end| &key[..end])
+    let stem = if ends.peek().is_none() { stem_length(key) } else { None };
+    ends.chain(stem).map(|end| &key[..end])
+}
+
+/// The length of `key` before its first digit, or up to and including its first punctuation.
+fn stem_length(key: &[u8]) -> Option<usize> {
+    let length = match key.iter().position(|byte| byte.is_ascii_digit() || b"-_.".contains(byte)) {
+        Some(place) if key[place].is_ascii_digit() => place,
+        Some(place) => place + 1,
+        None => key.len(),
+    };
+    (length > 0).then_some(length)
 }
 
 /// Whether the row of `parent` also counts the keys of `child`.

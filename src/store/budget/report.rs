@@ -1,5 +1,6 @@
 //! The budget of a cluster. As JSON it is the output of `laconic budget --format json`.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use laconic_budget::report::LimitRow;
@@ -7,10 +8,11 @@ use laconic_budget::{StatedBy, limits};
 use laconic_mvcc::measure::Purpose;
 use serde::Serialize;
 
-use super::changes::{Change, leader_changes};
+use super::changes::{ExplainedChange, leader_changes};
 use super::findings::{Finding, findings};
-use super::observation::{Happening, Observation, Sent, Storage, adjustment_words};
+use super::observation::{NotableEvent, Observation, Sent, Storage, adjustment_words};
 use super::shares::{FOR_READS, FOR_WRITES, Share, part};
+use super::table::Rows;
 use super::tally::Tally;
 use super::totals::{Totals, leader_of};
 use super::trouble::{Trouble, outages, troubles};
@@ -32,7 +34,7 @@ pub struct Report {
     /// The reads that the leader had to confirm.
     pub reads: u64,
     /// Messages, syncs and bytes, each beside its minimum.
-    pub costs: Vec<Cost>,
+    pub costs: Costs,
     /// The messages by purpose, each beside its minimum.
     pub purposes: Vec<Cost>,
     /// The messages by type and cause.
@@ -50,7 +52,7 @@ pub struct Report {
     /// What to change.
     pub findings: Vec<Finding>,
     /// The changes of leader.
-    pub leader_changes: Vec<Change>,
+    pub leader_changes: Vec<ExplainedChange>,
     /// The latest slow requests.
     pub slow_requests: Vec<String>,
     /// The latest decisions of the controller.
@@ -72,12 +74,62 @@ pub struct Cost {
     pub minimum: u64,
 }
 
+/// What a cluster has spent in all. In JSON it is a list.
+#[derive(Clone, Copy, Debug, Serialize)]
+#[serde(into = "[Cost; 4]")]
+pub struct Costs {
+    /// The messages between members.
+    pub messages: Cost,
+    /// The syncs of the members' disks.
+    pub syncs: Cost,
+    /// The bytes of the messages.
+    pub bytes_sent: Cost,
+    /// The bytes written to the logs.
+    pub bytes_written: Cost,
+}
+
+impl Costs {
+    fn of(totals: &Totals, purposes: &[Cost]) -> Costs {
+        let spent = &totals.spent;
+        Costs {
+            messages: Cost {
+                name: "messages",
+                spent: purposes.iter().map(|purpose| purpose.spent).sum(),
+                minimum: purposes.iter().map(|purpose| purpose.minimum).sum(),
+            },
+            syncs: Cost { name: "syncs", spent: spent.syncs, minimum: spent.min_syncs },
+            bytes_sent: Cost {
+                name: "bytes sent",
+                spent: totals.sent.iter().map(|row| row.bytes).sum(),
+                minimum: spent.min_bytes_sent,
+            },
+            bytes_written: Cost {
+                name: "bytes written",
+                spent: spent.bytes_written,
+                minimum: spent.min_bytes_written,
+            },
+        }
+    }
+
+    /// The costs in the order of the report's table.
+    pub const fn all(self) -> [Cost; 4] {
+        [self.messages, self.syncs, self.bytes_sent, self.bytes_written]
+    }
+}
+
+impl From<Costs> for [Cost; 4] {
+    fn from(costs: Costs) -> [Cost; 4] {
+        costs.all()
+    }
+}
+
 fn purposes(totals: &Totals) -> Vec<Cost> {
-    let (spent, cost) = (&totals.spent, |name, purposes: &[Purpose], minimum| Cost {
+    let spent = &totals.spent;
+    let cost = |name, purposes: &[Purpose], minimum| Cost {
         name,
         spent: totals.messages(purposes),
         minimum,
-    });
+    };
     vec![
         cost("reaching a quorum", &[Purpose::Write, Purpose::Confirm], spent.min_quorum_messages),
         cost(
@@ -98,15 +150,18 @@ fn quantile(all: &[Observation], share: f64) -> Option<f64> {
     for (limit, count) in all.iter().flat_map(|one| &one.latencies) {
         *counts.entry(*limit).or_default() += count;
     }
-    let (wanted, mut seen) = ((counts.values().sum::<u64>() as f64 * share).max(1.0), 0);
-    let reached = counts.into_iter().find(|(_, count)| {
+    let wanted = (counts.values().sum::<u64>() as f64 * share).max(1.0);
+    let mut seen = 0;
+    for (limit, count) in counts {
         seen += count;
-        seen as f64 >= wanted
-    });
-    reached.map(|(limit, _)| limit as f64)
+        if seen as f64 >= wanted {
+            return Some(limit as f64);
+        }
+    }
+    None
 }
 
-fn limit_rows(all: &[Observation], totals: &Totals, changes: &[Change]) -> Vec<LimitRow> {
+fn limit_rows(all: &[Observation], totals: &Totals, changes: &[ExplainedChange]) -> Vec<LimitRow> {
     let per =
         |purposes: &[Purpose], count| (count > 0).then(|| part(totals.messages(purposes), count));
     let spent = limits::Spent {
@@ -122,15 +177,15 @@ fn limit_rows(all: &[Observation], totals: &Totals, changes: &[Change]) -> Vec<L
     leader_of(all).map_or(Vec::new(), |one| one.limits.rows(StatedBy::Profile, &spent))
 }
 
-/// The words for the latest happenings that have any, each with its member.
+/// The words for the latest events that have any, each with its member.
 fn latest(
     all: &[Observation],
-    words: fn(&Observation, &Happening) -> Option<String>,
+    words: fn(&Observation, &NotableEvent) -> Option<String>,
 ) -> Vec<String> {
     let mut lines = Vec::new();
     for one in all {
-        lines.extend(one.happenings.iter().filter_map(|(at, happening)| {
-            Some((one.started_us + at.0, format!("{}: {}", one.name(), words(one, happening)?)))
+        lines.extend(one.events.iter().filter_map(|(at, event)| {
+            Some((one.started_us + at.0, format!("{}: {}", one.name(), words(one, event)?)))
         }));
     }
     lines.sort();
@@ -138,18 +193,13 @@ fn latest(
 }
 
 impl Report {
-    /// The `count` busiest clients of one member, and as many prefixes. A prefix includes the
-    /// longer ones in it.
-    pub fn busiest_rows(
-        one: &Observation,
-        count: usize,
-    ) -> [(&'static str, Vec<(&str, Tally)>); 2] {
-        [("client", &one.clients), ("prefix", &one.prefixes)].map(|(label, rows)| {
-            let mut rows = Vec::from_iter(rows.iter().map(|(name, row)| (&**name, row.tally)));
-            rows.sort_by_key(|(_, tally)| !(tally.requests + tally.events));
-            rows.truncate(count);
-            (label, rows)
-        })
+    /// The `count` busiest of one member's clients or prefixes. A prefix includes the longer ones
+    /// in it.
+    pub fn busiest_rows(rows: &Rows, count: usize) -> Vec<(&str, Tally)> {
+        let mut rows = Vec::from_iter(rows.iter().map(|(name, row)| (name.as_str(), row.tally)));
+        rows.sort_by_key(|(_, tally)| Reverse(tally.requests + tally.events));
+        rows.truncate(count);
+        rows
     }
 
     /// Adds the troubles that show in the last `answers` of a running cluster.
@@ -161,30 +211,20 @@ impl Report {
 
     /// The budget of the members in `all`.
     pub fn of(all: &[Observation], problems: Vec<String>) -> Report {
-        let (totals, changes) = (Totals::of(all), leader_changes(all));
-        let (spent, purposes) = (totals.spent, purposes(&totals));
-        let newest = all.iter().filter(|one| one.storage.is_some());
-        let storage = newest
-            .max_by_key(|one| one.started_us + one.until.0)
-            .and_then(|one| one.storage.clone());
-        let cost = |name, spent, minimum| Cost { name, spent, minimum };
-        let sum = |of: fn(&Cost) -> u64| purposes.iter().map(of).sum();
+        let totals = Totals::of(all);
+        let changes = leader_changes(all);
+        let purposes = purposes(&totals);
+        let with_storage = all.iter().filter(|one| one.storage.is_some());
+        let newest = with_storage.max_by_key(|one| one.started_us + one.until.0);
+        let storage = newest.and_then(|one| one.storage.clone());
         Report {
             members: Vec::from_iter(BTreeSet::from_iter(all.iter().map(Observation::name))),
             seconds: totals.seconds,
             requests: totals.tally.requests,
-            commits: spent.commits.max(totals.tally.commits),
+            // The leader counts the commits, but it may be missing from `all`.
+            commits: totals.spent.commits.max(totals.tally.commits),
             reads: totals.tally.reads,
-            costs: vec![
-                cost("messages", sum(|row| row.spent), sum(|row| row.minimum)),
-                cost("syncs", spent.syncs, spent.min_syncs),
-                cost(
-                    "bytes sent",
-                    totals.sent.iter().map(|row| row.bytes).sum(),
-                    spent.min_bytes_sent,
-                ),
-                cost("bytes written", spent.bytes_written, spent.min_bytes_written),
-            ],
+            costs: Costs::of(&totals, &purposes),
             purposes,
             clients: totals.shares(totals.clients.clone()),
             prefixes: totals.shares(totals.busy_prefixes()),
@@ -192,12 +232,14 @@ impl Report {
             troubles: troubles(all, &totals, &changes),
             findings: findings(all, &totals, storage.as_ref()),
             storage,
-            slow_requests: latest(all, |_, happening| match happening {
-                Happening::Slow(words) => Some(words.clone()),
+            slow_requests: latest(all, |_, event| match event {
+                NotableEvent::Slow(words) => Some(words.clone()),
                 _ => None,
             }),
-            decisions: latest(all, |one, happening| match happening {
-                Happening::Adjusted(adjustment) => Some(adjustment_words(adjustment, &one.goals)),
+            decisions: latest(all, |one, event| match event {
+                NotableEvent::Adjusted(adjustment) => {
+                    Some(adjustment_words(adjustment, &one.goals))
+                }
                 _ => None,
             }),
             limits: limit_rows(all, &totals, &changes),

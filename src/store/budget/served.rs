@@ -42,9 +42,28 @@ impl Stage {
     }
 }
 
+/// Whether the duration of a request says anything about the member's speed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Timing {
+    /// The client expects a quick answer.
+    #[default]
+    Timed,
+    /// The request waits on purpose, as a watch or a lock does.
+    Untimed,
+}
+
+/// Identifies a read and its result, so that polling can be found without keeping either.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ReadHashes {
+    /// A hash of the client and of what it asked.
+    pub question: u64,
+    /// A hash that changes when the result does.
+    pub answer: u64,
+}
+
 /// One request that a member has served.
 #[derive(Clone, Debug, Default)]
-pub struct Served {
+pub struct ServedRequest {
     /// The name of its client.
     pub client: Arc<str>,
     /// Its operation.
@@ -57,8 +76,10 @@ pub struct Served {
     pub tally: Tally,
     /// The keys in its response.
     pub keys: u64,
-    /// For a read: a hash of what it asked, and one of the answer.
-    pub fingerprints: Option<(u64, u64)>,
+    /// Whether its duration counts.
+    pub timing: Timing,
+    /// Its hashes, if it is a read.
+    pub read_hashes: Option<ReadHashes>,
     /// The time of each stage, in order.
     pub stages: Vec<(Stage, Micros)>,
     /// Whether there was no leader at some time.
@@ -69,11 +90,16 @@ pub struct Served {
     pub behind_read: Option<Arc<str>>,
 }
 
+/// One request's part of the messages that it shared with others.
+fn millionths_of_batch(timeline: &Timeline) -> u64 {
+    1_000_000_u64.checked_div(timeline.shared_by.into()).unwrap_or(0)
+}
+
 fn under(key: &[u8]) -> String {
     prefixes(key).last().map_or(String::new(), |prefix| format!(" under {}", printable(prefix)))
 }
 
-impl Served {
+impl ServedRequest {
     /// Adds the time of a stage. A lock can wait many times, but keeps few stages.
     pub fn spend(&mut self, stage: Stage, time: Micros) {
         match self.stages.iter_mut().find(|(known, _)| *known == stage) {
@@ -82,20 +108,34 @@ impl Served {
         }
     }
 
-    /// Adds a write, or a confirmed read, that the member has done for it.
-    pub fn add(&mut self, is_write: bool, timeline: Timeline) {
-        let part = 1_000_000_u64.checked_div(timeline.shared_by.into()).unwrap_or(0);
-        let Tally { commits, batch_parts, reads, confirmation_parts, .. } = &mut self.tally;
-        let (count, parts) =
-            if is_write { (commits, batch_parts) } else { (reads, confirmation_parts) };
+    /// Adds a write that the member has made for it.
+    pub fn add_write(&mut self, timeline: Timeline) {
         if timeline.is_agreed {
-            (*count, *parts) = (*count + 1, *parts + part);
+            self.tally.commits += 1;
+            self.tally.batch_parts += millionths_of_batch(&timeline);
         }
+        self.add_stages(timeline);
+    }
+
+    /// Adds a read that the leader has confirmed for it.
+    pub fn add_read(&mut self, timeline: Timeline) {
+        if timeline.is_agreed {
+            self.tally.reads += 1;
+            self.tally.confirmation_parts += millionths_of_batch(&timeline);
+        }
+        self.add_stages(timeline);
+    }
+
+    fn add_stages(&mut self, timeline: Timeline) {
         self.spend(Stage::Queue, timeline.queue);
         self.spend(Stage::Agreement(timeline.awaited), timeline.agreement);
         self.spend(Stage::Apply, timeline.apply);
-        self.saw_election |= timeline.saw_election;
-        self.behind_write = timeline.behind.or(self.behind_write.take());
+        if timeline.saw_election {
+            self.saw_election = true;
+        }
+        if timeline.behind.is_some() {
+            self.behind_write = timeline.behind;
+        }
     }
 
     /// The request in a few words. They name a prefix, never a value.
@@ -124,11 +164,15 @@ impl Served {
                 _ if key.is_empty() => String::new(),
                 _ => format!(" of {}", bytes(*size)),
             };
-            let (prefix, origin) = (under(key), name(*origin));
+            let prefix = under(key);
+            let origin = name(*origin);
             line += &format!("; it waited behind a {operation}{size}{prefix} sent to {origin}");
         } else if let Some(read) = &self.behind_read {
             line += &format!("; it waited behind {read}");
         }
-        if self.saw_election { line + "; there was no leader for a part of it" } else { line }
+        if self.saw_election {
+            line += "; there was no leader for a part of it";
+        }
+        line
     }
 }

@@ -5,6 +5,8 @@
 //! their bytes by the sizes of the writes. Heartbeats, elections and lease expiries belong to the
 //! cluster itself. So the rows of each table add up to the totals.
 
+use std::cmp::Reverse;
+
 use laconic_mvcc::measure::Purpose;
 use serde::Serialize;
 
@@ -13,7 +15,7 @@ use super::tally::Tally;
 use super::totals::Totals;
 
 const MAX_ROWS: usize = 12;
-pub const OTHERS: &str = "(others)";
+const OTHERS: &str = "(others)";
 const ITSELF: &str = "(the cluster itself)";
 pub const FOR_WRITES: [Purpose; 4] =
     [Purpose::Write, Purpose::Forward, Purpose::Notice, Purpose::CatchUp];
@@ -49,7 +51,9 @@ pub fn part(some: u64, all: u64) -> f64 {
 impl Totals {
     /// The costs of the requests in `tally`.
     pub fn share(&self, name: &str, tally: &Tally) -> Share {
-        let (all, spent) = (&self.tally, &self.spent);
+        let all = &self.tally;
+        let spent = &self.spent;
+        // The other commits are the cluster's own, such as lease expiries.
         let of_clients = part(all.commits, spent.commits.max(all.commits));
         let writes = of_clients * part(tally.batch_parts, all.batch_parts);
         let reads = part(tally.confirmation_parts, all.confirmation_parts);
@@ -94,21 +98,28 @@ impl Totals {
         let mut rows = Vec::from_iter(rows);
         rows.sort_by(|one, other| self.importance(&other.1).total_cmp(&self.importance(&one.1)));
         rows.truncate(MAX_ROWS);
-        rows.sort_by_key(|(_, tally)| (!tally.commits, !tally.requests, !tally.events));
+        rows.sort_by_key(|(_, tally)| Reverse((tally.commits, tally.requests, tally.events)));
         let rest = rows.iter().fold(self.tally, |rest, (_, tally)| rest.without(tally));
-        rows.extend((rest != Tally::default()).then(|| (OTHERS.to_owned(), rest)));
+        if rest != Tally::default() {
+            rows.push((OTHERS.to_owned(), rest));
+        }
         let mut shares = Vec::from_iter(rows.iter().map(|(name, tally)| self.share(name, tally)));
-        let clients = self.share(ITSELF, &self.tally);
+        shares.push(self.share_of_cluster());
+        shares
+    }
+
+    /// The costs that no client has caused.
+    fn share_of_cluster(&self) -> Share {
+        let clients = self.share("", &self.tally);
         let left = |all: u64, taken: f64| (all as f64 - taken).max(0.0);
-        shares.push(Share {
+        Share {
+            name: ITSELF.to_owned(),
             commits: self.spent.commits.saturating_sub(clients.commits),
             messages: left(self.sent.iter().map(|row| row.messages).sum(), clients.messages),
             syncs: left(self.spent.syncs, clients.syncs),
             bytes_sent: left(self.sent.iter().map(|row| row.bytes).sum(), clients.bytes_sent),
             bytes_written: left(self.spent.bytes_written, clients.bytes_written),
-            name: clients.name,
             ..Share::default()
-        });
-        shares
+        }
     }
 }

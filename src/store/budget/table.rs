@@ -1,5 +1,6 @@
 //! Counts by name, in a fixed amount of memory.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 
 use serde::{Deserialize, Serialize};
@@ -19,51 +20,71 @@ pub struct Row {
 
 pub type Rows = BTreeMap<String, Row>;
 
-/// When it is full, it drops the half of its rows that was least busy recently. Their counts stay
-/// in the total, and in the rows of shorter prefixes.
+/// Counts by name. A full table drops the half of its rows that was least busy recently. Their
+/// counts stay in the total, and in the rows of shorter prefixes.
 #[derive(Debug, Default)]
 pub struct Table {
-    /// Each row with its recent weight.
-    rows: HashMap<Box<[u8]>, (u64, Row)>,
+    rows: HashMap<Box<[u8]>, WeightedRow>,
+    /// The serial of the newest row.
     serial: u64,
+}
+
+#[derive(Debug)]
+struct WeightedRow {
+    row: Row,
+    /// How busy the row was recently.
+    weight: u64,
+}
+
+impl WeightedRow {
+    /// Rows with a higher priority stay. A prefix is older and at least as busy as the longer ones
+    /// in it, so it outlives them.
+    const fn priority(&self) -> (u64, Reverse<u64>) {
+        (self.weight, Reverse(self.row.serial))
+    }
 }
 
 impl Table {
     pub fn add(&mut self, name: &[u8], weight: u64, tally: &Tally) {
         let name = &name[..name.len().min(MAX_NAME_BYTES)];
-        if let Some((recent, row)) = self.rows.get_mut(name) {
-            *recent += weight;
-            return row.tally.add(tally);
+        if let Some(known) = self.rows.get_mut(name) {
+            known.weight += weight;
+            known.row.tally.add(tally);
+            return;
         }
         if self.rows.len() >= MAX_ROWS {
             self.make_room();
         }
         self.serial += 1;
-        self.rows.insert(name.into(), (weight, Row { serial: self.serial, tally: *tally }));
+        let row = Row { serial: self.serial, tally: *tally };
+        self.rows.insert(name.into(), WeightedRow { row, weight });
     }
 
     fn make_room(&mut self) {
-        // A prefix is older and at least as busy as the longer ones in it, so it outlives them.
-        let rank = |(recent, row): &(u64, Row)| (*recent, !row.serial);
-        let mut ranks = Vec::from_iter(self.rows.values().map(rank));
-        let middle = *ranks.select_nth_unstable(MAX_ROWS / 2).1;
-        self.rows.retain(|_, row| rank(row) >= middle);
-        self.rows.values_mut().for_each(|(recent, _)| *recent -= recent.div_ceil(8));
+        let mut priorities = Vec::from_iter(self.rows.values().map(WeightedRow::priority));
+        let (_, median, _) = priorities.select_nth_unstable(MAX_ROWS / 2);
+        self.rows.retain(|_, row| row.priority() >= *median);
+        assert!(self.rows.len() < MAX_ROWS, "serials are unique, so half of the rows must go");
+        // Weights decay, or a row that was busy long ago would stay for ever.
+        for row in self.rows.values_mut() {
+            row.weight -= row.weight.div_ceil(8);
+        }
     }
 
     pub fn rows(&self) -> Rows {
-        self.rows.iter().map(|(name, (_, row))| (printable(name), *row)).collect()
+        self.rows.iter().map(|(name, weighted)| (printable(name), weighted.row)).collect()
     }
 }
 
-/// What was added to `rows` after `before`.
+/// Reduces `rows` to what was added after `before`.
 pub fn since(rows: &mut Rows, before: &Rows) {
-    rows.retain(|name, row| {
+    for (name, row) in rows.iter_mut() {
+        // A row with another serial was dropped in between, and has started at 0 again.
         if let Some(old) = before.get(name).filter(|old| old.serial == row.serial) {
             row.tally = row.tally.without(&old.tally);
         }
-        row.tally != Tally::default()
-    });
+    }
+    rows.retain(|_, row| row.tally != Tally::default());
 }
 
 /// The longest prefixes that matter, each without the listed ones inside it.

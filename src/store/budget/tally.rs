@@ -30,13 +30,13 @@ counters! {
     Tally {
         /// All requests, also keep-alives.
         requests,
-        /// Those that went into the log.
+        /// The requests that went into the log.
         commits,
-        /// Those that the leader had to confirm.
+        /// The reads that the leader had to confirm.
         reads,
-        /// Their parts of the batches that carried them, in millionths.
+        /// The writes' parts of the batches that carried them, in millionths.
         batch_parts,
-        /// Their parts of confirmations, in millionths.
+        /// The reads' parts of confirmations, in millionths.
         confirmation_parts,
         /// The size of the writes.
         bytes_written,
@@ -44,7 +44,7 @@ counters! {
         bytes_returned,
         /// The events sent to watchers.
         events,
-        /// Their time together.
+        /// The time of all requests together.
         busy_us,
         /// The writes that stored what was already there.
         unchanged,
@@ -62,27 +62,28 @@ counters! {
     Spent {
         /// The writes that it has committed as the leader.
         commits,
-        /// Those that arrived while another was not committed yet.
+        /// The committed writes that arrived while another was not committed yet.
         overlaps,
         /// The syncs of its log.
         log_syncs,
-        /// Their time together.
+        /// The time of those syncs together.
         log_sync_us,
         /// All its calls of `fsync` and `fdatasync`.
         syncs,
         /// The bytes of the records in its log.
         bytes_written,
-        /// See [`laconic_mvcc::measure::Minimum`].
+        /// The fewest messages that could have reached a quorum for its writes and reads.
+        /// [`laconic_mvcc::measure::Minimum`] defines this minimum and the following ones.
         min_quorum_messages,
-        /// The same.
+        /// The fewest messages that could have served the requests that arrived at followers.
         min_follower_messages,
-        /// The same.
+        /// The fewest heartbeats that could have kept the leader in idle times.
         min_idle_messages,
-        /// The same.
+        /// The fewest syncs that could have stored its writes.
         min_syncs,
-        /// The same.
+        /// The fewest bytes that could have replicated its writes.
         min_bytes_sent,
-        /// The same.
+        /// The fewest bytes that could have stored its writes.
         min_bytes_written,
     }
 }

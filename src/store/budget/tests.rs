@@ -9,16 +9,22 @@ use laconic_records::{Fact, Record};
 use crate::prefix::prefixes;
 use crate::table::MAX_ROWS;
 use crate::{
-    Observation, Profile, Report, Sent, Served, Spent, Stage, Tally, Usage, offsets, printable,
+    Detail, NotableEvent, Observation, Profile, Report, Sent, ServedRequest, Spent, Stage, Tally,
+    Usage, offsets, printable,
 };
 
-/// A write that shared its batch with `company` others.
-fn write(usage: &mut Usage, client: &str, key: String, company: u64) {
-    let batch_parts = 1_000_000 / (company + 1);
+/// Counts a write that shared its batch with this many `others`.
+fn write(usage: &mut Usage, client: &str, key: String, others: u64) {
+    let batch_parts = 1_000_000 / (others + 1);
     let tally =
         Tally { requests: 1, commits: 1, batch_parts, bytes_written: 9, ..Tally::default() };
-    let (client, key) = (client.into(), key.into());
-    usage.add(&Served { client, operation: "put", key, tally, ..Served::default() }, true);
+    usage.add(&ServedRequest {
+        client: client.into(),
+        operation: "put",
+        key: key.into(),
+        tally,
+        ..ServedRequest::default()
+    });
 }
 
 #[test]
@@ -40,14 +46,14 @@ fn a_name_stays_text() {
 fn a_busy_name_is_counted_exactly_among_endless_others() {
     let mut usage = Usage::default();
     (0..50_000).for_each(|number| write(&mut usage, "old", format!("/old/{number}/x"), 0));
-    let before = usage.observe(false);
+    let before = usage.observe(Detail::Summary);
     for number in 0..50_000 {
         write(&mut usage, &format!("client {number}"), format!("/users/{number}/x"), 0);
         if number % 10 == 0 {
             write(&mut usage, "busy", format!("/users/busy/{number}"), 0);
         }
     }
-    let after = usage.observe(false);
+    let after = usage.observe(Detail::Summary);
     assert!(after.clients.len() <= MAX_ROWS && after.prefixes.len() <= MAX_ROWS);
     let report = Report::of(&[after.since(&before)], Vec::new());
     let first = |rows: &[crate::shares::Share], count| {
@@ -71,7 +77,8 @@ fn a_batch_is_divided_among_its_writes_and_the_shares_add_up() {
     };
     let sent = vec![sent(Purpose::Write, 8), sent(Purpose::Heartbeat, 3)];
     let spent = Spent { commits: 5, log_syncs: 4, syncs: 5, ..Spent::default() };
-    let report = Report::of(&[Observation { sent, spent, ..usage.observe(false) }], Vec::new());
+    let report =
+        Report::of(&[Observation { sent, spent, ..usage.observe(Detail::Summary) }], Vec::new());
     for rows in [&report.clients, &report.prefixes] {
         let costs = Vec::from_iter(rows.iter().map(|row| (row.commits, row.messages, row.syncs)));
         assert_eq!(costs, [(4, 4.0, 2.0), (1, 4.0, 2.0), (0, 3.0, 1.0)]);
@@ -82,13 +89,23 @@ fn a_batch_is_divided_among_its_writes_and_the_shares_add_up() {
 fn a_slow_request_names_its_longest_stage_and_what_it_waited_behind() {
     let name = |member: Member| format!("m{}", member.0 + 1);
     let tally = Tally { busy_us: 500_000, ..Tally::default() };
-    let (client, key) = ("api".into(), "/a/b".into());
-    let mut served = Served { client, operation: "put", key, tally, ..Served::default() };
-    let (operation, key) = ("delete", "/big/".into());
-    let heavy = Heavy { index: 1, origin: Member(2), operation, key, keys: 9_000, bytes: 20 };
-    let (awaited, behind) = (Awaited::Follower(Member(1)), Some(heavy.into()));
-    let (agreement, apply) = (Micros(9_000), Micros(90_000));
-    served.add(true, Timeline { agreement, awaited, apply, behind, ..Timeline::default() });
+    let mut served = ServedRequest {
+        client: "api".into(),
+        operation: "put",
+        key: "/a/b".into(),
+        tally,
+        ..ServedRequest::default()
+    };
+    let key = "/big/".into();
+    let heavy =
+        Heavy { index: 1, origin: Member(2), operation: "delete", key, keys: 9_000, bytes: 20 };
+    served.add_write(Timeline {
+        agreement: Micros(9_000),
+        awaited: Awaited::Follower(Member(1)),
+        apply: Micros(90_000),
+        behind: Some(heavy.into()),
+        ..Timeline::default()
+    });
     assert_eq!(
         served.explain(name),
         "a put under /a/ from api took 500 ms; applying took 90 ms; it waited behind a delete of \
@@ -100,8 +117,11 @@ fn a_slow_request_names_its_longest_stage_and_what_it_waited_behind() {
 
 #[test]
 fn clocks_are_aligned_from_the_fastest_messages() {
-    let (clocks, mut records) = ([0, 5_000_000, 70], Vec::new());
-    let (kind, why, term) = (Kind::Append, Why::Own(Cause::Heartbeat), 1);
+    let clocks = [0, 5_000_000, 70];
+    let mut records = Vec::new();
+    let kind = Kind::Append;
+    let why = Why::Own(Cause::Heartbeat);
+    let term = 1;
     let messages = [(1, 0, 100), (0, 1, 100), (0, 1, 900), (1, 2, 40), (2, 1, 40), (2, 1, 7_000)];
     for (number, (from, to, delay)) in (1..).zip(messages) {
         let mut record = |rank: u8, at: u64, fact| {
@@ -111,7 +131,8 @@ fn clocks_are_aligned_from_the_fastest_messages() {
                 fact,
             });
         };
-        let (receiver, disposition) = (To::Member(Member(to)), Disposition::Accepted);
+        let receiver = To::Member(Member(to));
+        let disposition = Disposition::Accepted;
         let sent =
             Fact::Sent { to: receiver, number, kind, why, term, first: 0, entries: 0, bytes: 0 };
         record(from, number, sent);
@@ -123,6 +144,19 @@ fn clocks_are_aligned_from_the_fastest_messages() {
     }
     let guesses = BTreeMap::from_iter((0..4).map(|rank| (Member(rank), i64::from(rank))));
     assert_eq!(Vec::from_iter(offsets(&records, &guesses).into_values()), [0, -5_000_000, -70, 3]);
+}
+
+#[test]
+fn json_keeps_its_released_shape() {
+    let mut usage = Usage::default();
+    usage.note(Micros(7), NotableEvent::Paused(Micros(9)));
+    let observation = usage.observe(Detail::Summary);
+    let saved = serde_json::to_value(&observation).unwrap();
+    assert_eq!(saved["happenings"], serde_json::json!([[7, {"paused": 9}]]));
+
+    let report = serde_json::to_value(Report::of(&[observation], Vec::new())).unwrap();
+    let names = Vec::from_iter(report["costs"].as_array().unwrap().iter().map(|it| &it["name"]));
+    assert_eq!(names, ["messages", "syncs", "bytes sent", "bytes written"]);
 }
 
 #[test]

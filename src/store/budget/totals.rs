@@ -1,5 +1,6 @@
 //! Adds up the observations of all members.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use laconic_mvcc::measure::Purpose;
@@ -33,22 +34,22 @@ fn merged(all: &[Observation], rows: fn(&Observation) -> &Rows) -> BTreeMap<Stri
 
 impl Totals {
     pub fn of(all: &[Observation]) -> Totals {
-        let (mut spent, mut tally, mut sent) =
-            (Spent::default(), Tally::default(), Vec::<Sent>::new());
+        let mut spent = Spent::default();
+        let mut tally = Tally::default();
+        // A member that has restarted has several observations.
         let mut lengths = BTreeMap::<u8, f64>::new();
         for one in all {
             spent.add(&one.spent);
             tally.add(&one.total);
             *lengths.entry(one.rank).or_default() += one.length().as_seconds();
         }
+        let mut sent = Vec::new();
         for row in all.iter().flat_map(|one| &one.sent) {
-            match sent.iter_mut().find(|sum| sum.is_like(row)) {
-                Some(sum) => sum.add(row),
-                None => sent.push(row.clone()),
-            }
+            row.clone().add_to(&mut sent);
         }
-        sent.sort_by_key(|row| !row.messages);
+        sent.sort_by_key(|row| Reverse(row.messages));
         Totals {
+            // Rates divide by this, so it is never 0.
             seconds: lengths.into_values().fold(1e-6, f64::max),
             spent,
             tally,
@@ -78,13 +79,26 @@ pub fn leader_of(all: &[Observation]) -> Option<&Observation> {
 /// The mean time of a sync of these members' logs.
 pub fn mean_sync<'a>(members: impl IntoIterator<Item = &'a Observation>) -> Option<Micros> {
     let mut spent = Spent::default();
-    members.into_iter().for_each(|one| spent.add(&one.spent));
+    for one in members {
+        spent.add(&one.spent);
+    }
     spent.log_sync_us.checked_div(spent.log_syncs).map(Micros)
 }
 
-/// The requests of the last period for which every member still knows all of them: the time since
-/// its start, the member's place in `all`, and the size of a write. Also the length of that period.
-pub fn arrivals(all: &[Observation]) -> (Vec<(Micros, usize, Option<u32>)>, Micros) {
+/// A write or a confirmed read that a member has observed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ObservedArrival {
+    /// The time since the start of the period.
+    pub at: Micros,
+    /// The index of that member's observation.
+    pub observer: usize,
+    /// The size of a write; `None` for a read.
+    pub write_bytes: Option<u32>,
+}
+
+/// The arrivals of the last period for which every member still knows all of them, in order, and
+/// the length of that period.
+pub fn arrivals(all: &[Observation]) -> (Vec<ObservedArrival>, Micros) {
     let latest = || all.iter().enumerate().filter(|(_, one)| is_latest(one, all));
     // The members were observed at about the same time, so count back from there.
     let known = latest().map(|(_, one)| match one.arrivals.first() {
@@ -93,10 +107,14 @@ pub fn arrivals(all: &[Observation]) -> (Vec<(Micros, usize, Option<u32>)>, Micr
     });
     let length = known.min().unwrap_or_default();
     let mut arrivals = Vec::new();
-    for (place, one) in latest() {
+    for (observer, one) in latest() {
         let start = one.until.since(length);
         let within = one.arrivals.iter().filter(|(at, _)| *at >= start);
-        arrivals.extend(within.map(|(at, size)| (at.since(start), place, *size)));
+        arrivals.extend(within.map(|&(at, write_bytes)| ObservedArrival {
+            at: at.since(start),
+            observer,
+            write_bytes,
+        }));
     }
     arrivals.sort();
     (arrivals, length)

@@ -4,9 +4,10 @@ use laconic_budget::words::{capital, number, percent};
 use laconic_raft::Micros;
 use serde::Serialize;
 
-use super::changes::Change;
-use super::observation::{Happening, Observation};
+use super::changes::ExplainedChange;
+use super::observation::{NotableEvent, Observation};
 use super::shares::part;
+use super::tally::Tally;
 use super::totals::{Totals, leader_of, mean_sync};
 use super::words::shown;
 
@@ -15,9 +16,12 @@ const SLOW_SYNC: Micros = Micros::from_millis(30);
 /// A member is distant if its round trip takes this long, without its sync.
 const DISTANT: Micros = Micros::from_millis(40);
 const LONG_PAUSE: Micros = Micros::from_millis(500);
-/// A client floods the cluster if it sends this part of all requests, and this many in a second.
-const FLOOD: (f64, f64) = (0.8, 1_000.0);
-/// Or a quarter of that many, with this many in progress on average.
+/// A client can flood the cluster only if it sends this part of all requests.
+const FLOOD_SHARE: f64 = 0.8;
+/// A flood has this many requests in a second.
+const FLOOD_RATE: f64 = 1_000.0;
+/// A slow cluster limits the rate. There, a quarter of [`FLOOD_RATE`] is a flood if this many
+/// requests are in progress on average.
 const FLOOD_IN_PROGRESS: f64 = 16.0;
 
 /// Something that is wrong.
@@ -31,6 +35,12 @@ pub struct Trouble {
     pub words: String,
 }
 
+impl Trouble {
+    fn new(name: &'static str, culprit: impl Into<String>, words: impl Into<String>) -> Trouble {
+        Trouble { name, culprit: culprit.into(), words: words.into() }
+    }
+}
+
 /// The members that have not answered, and whether the others have a leader. Only a running
 /// cluster shows this: a folder may hold the observations of a single member.
 pub fn outages(answers: &[Observation]) -> Vec<Trouble> {
@@ -38,123 +48,133 @@ pub fn outages(answers: &[Observation]) -> Vec<Trouble> {
     let is_missing = |rank: &u8| answers.iter().all(|one| one.rank != *rank);
     let mut found = Vec::new();
     if answers.iter().all(|one| one.is_leaderless) {
-        let voters = view.members.iter().filter(|(_, peer)| !peer.is_learner);
-        let (missing, present): (Vec<u8>, _) = voters.map(|(rank, _)| *rank).partition(is_missing);
-        let (lost, voters) = (missing.len(), missing.len() + present.len());
-        let names = |ranks: Vec<u8>| Vec::from_iter(ranks.iter().map(|it| view.name_of(*it)));
-        found.push(if 2 * lost >= voters {
-            let words = format!(
-                "The majority is lost: {lost} of {voters} voting members are missing, so nothing \
-                 can be committed. Restart them, or follow docs/recover.md."
-            );
-            Trouble { name: "lost_majority", culprit: names(missing).join(", "), words }
-        } else {
-            let words = "No member leads, although a majority is running. If this lasts, check \
-                         the network between their peer URLs.";
-            Trouble { name: "no_leader", culprit: names(present).join(", "), words: words.into() }
-        });
+        found.push(why_leaderless(view, is_missing));
     }
     for name in view.members.keys().filter(|rank| is_missing(rank)).map(|it| view.name_of(*it)) {
         let words = format!("{name} does not answer: it is down, or cannot be reached from here.");
-        found.push(Trouble { name: "missing_member", culprit: name, words });
+        found.push(Trouble::new("missing_member", name, words));
     }
     found
 }
 
-pub fn troubles(all: &[Observation], totals: &Totals, changes: &[Change]) -> Vec<Trouble> {
+fn why_leaderless(view: &Observation, is_missing: impl Fn(&u8) -> bool) -> Trouble {
+    let voters = view.members.iter().filter(|(_, peer)| !peer.is_learner);
+    let (missing, present): (Vec<u8>, _) = voters.map(|(rank, _)| *rank).partition(is_missing);
+    let names = |ranks: &[u8]| Vec::from_iter(ranks.iter().map(|it| view.name_of(*it))).join(", ");
+    if present.len() > missing.len() {
+        let words = "No member leads, although a majority is running. If this lasts, check the \
+                     network between their peer URLs.";
+        return Trouble::new("no_leader", names(&present), words);
+    }
+    let words = format!(
+        "The majority is lost: {} of {} voting members are missing, so nothing can be committed. \
+         Restart them, or follow docs/recover.md.",
+        missing.len(),
+        missing.len() + present.len(),
+    );
+    Trouble::new("lost_majority", names(&missing), words)
+}
+
+/// The troubles that the observations show, also those from a folder.
+pub fn troubles(all: &[Observation], totals: &Totals, changes: &[ExplainedChange]) -> Vec<Trouble> {
     let mut found = Vec::new();
-    let mut add = |name, culprit, words| found.push(Trouble { name, culprit, words });
     for one in all {
-        of_member(one, &mut add);
-        of_leader(one, all, &mut add);
+        found.extend(slow_disk(one));
+        found.extend(long_pause(one));
+        found.extend(huge_requests(one));
+        found.extend(one.members.keys().filter_map(|rank| distant_member(one, *rank, all)));
+        found.extend(impossible_goal(one));
     }
-    for (client, tally) in &totals.clients {
-        let share = part(tally.requests, totals.tally.requests);
-        let [rate, in_progress] =
-            [tally.requests as f64, tally.busy_us as f64 / 1e6].map(|sum| sum / totals.seconds);
-        let is_dense = rate >= FLOOD.1 / 4.0 && in_progress >= FLOOD_IN_PROGRESS;
-        if share >= FLOOD.0 && (rate >= FLOOD.1 || is_dense) {
-            let (rate, share) = (number(rate, 0), percent(share));
-            add(
-                "flooding_client",
-                client.clone(),
-                format!("{client} sends {rate} requests a second, {share} of all."),
-            );
-        }
-    }
-    changes.iter().for_each(|change| add(change.cause, change.from.clone(), change.words.clone()));
+    found.extend(totals.clients.iter().filter_map(|(client, tally)| flood(client, tally, totals)));
+    found.extend(changes.iter().map(|it| Trouble::new(it.cause, &it.from, &it.words)));
     found
 }
 
-fn of_member(one: &Observation, add: &mut impl FnMut(&'static str, String, String)) {
+fn flood(client: &str, tally: &Tally, totals: &Totals) -> Option<Trouble> {
+    let share = part(tally.requests, totals.tally.requests);
+    let rate = tally.requests as f64 / totals.seconds;
+    let in_progress = tally.busy_us as f64 / 1e6 / totals.seconds;
+    let is_fast = rate >= FLOOD_RATE;
+    let is_dense = rate >= FLOOD_RATE / 4.0 && in_progress >= FLOOD_IN_PROGRESS;
+    if share < FLOOD_SHARE || !(is_fast || is_dense) {
+        return None;
+    }
+    let words =
+        format!("{client} sends {} requests a second, {} of all.", number(rate, 0), percent(share));
+    Some(Trouble::new("flooding_client", client, words))
+}
+
+fn slow_disk(one: &Observation) -> Option<Trouble> {
+    let sync = mean_sync([one]).filter(|sync| *sync >= SLOW_SYNC)?;
+    let (kind, role) = if one.is_leader {
+        ("slow_leader_disk", "the leader")
+    } else {
+        ("slow_follower_disk", "a follower")
+    };
     let name = one.name();
-    if let Some(sync) = mean_sync([one]).filter(|sync| *sync >= SLOW_SYNC) {
-        let (kind, role) = if one.is_leader {
-            ("slow_leader_disk", "the leader")
-        } else {
-            ("slow_follower_disk", "a follower")
-        };
-        add(
-            kind,
-            name.clone(),
-            format!("{name}, {role}, has a slow disk: a sync takes {}.", shown(sync)),
-        );
-    }
-    let happenings = || one.happenings.iter().map(|(_, happening)| happening);
-    let pauses = happenings()
-        .filter_map(|it| if let Happening::Paused(pause) = it { Some(*pause) } else { None });
-    if let Some(pause) = pauses.max().filter(|pause| *pause >= LONG_PAUSE) {
-        let causes = "its machine was overloaded or swapping, or the process was stopped";
-        add(
-            "paused_process",
-            name.clone(),
-            format!("{name} did not run for {}: {causes}.", shown(pause)),
-        );
-    }
-    let mut huge = [("huge_range", None), ("huge_write", None)];
-    for happening in happenings() {
-        match happening {
-            Happening::HugeRead(words) => huge[0].1 = Some(words),
-            Happening::HugeWrite(words) => huge[1].1 = Some(words),
+    let words = format!("{name}, {role}, has a slow disk: a sync takes {}.", shown(sync));
+    Some(Trouble::new(kind, name, words))
+}
+
+fn long_pause(one: &Observation) -> Option<Trouble> {
+    let pauses = one.events.iter().filter_map(|(_, event)| match event {
+        NotableEvent::Paused(pause) => Some(*pause),
+        _ => None,
+    });
+    let pause = pauses.max().filter(|pause| *pause >= LONG_PAUSE)?;
+    let name = one.name();
+    let causes = "its machine was overloaded or swapping, or the process was stopped";
+    let words = format!("{name} did not run for {}: {causes}.", shown(pause));
+    Some(Trouble::new("paused_process", name, words))
+}
+
+/// The latest huge read and the latest huge write.
+fn huge_requests(one: &Observation) -> impl Iterator<Item = Trouble> {
+    let mut read = None;
+    let mut write = None;
+    for (_, event) in &one.events {
+        match event {
+            NotableEvent::HugeRead(request) => read = Some(("huge_range", request)),
+            NotableEvent::HugeWrite(request) => write = Some(("huge_write", request)),
             _ => {}
         }
     }
-    for (kind, words) in huge {
-        words.into_iter().for_each(|words| {
-            add(kind, name.clone(), format!("{} was served by {name}.", capital(words)))
-        });
-    }
+    read.into_iter().chain(write).map(|(kind, request)| {
+        let words = format!("{} was served by {}.", capital(request), one.name());
+        Trouble::new(kind, one.name(), words)
+    })
 }
 
-fn of_leader(
-    one: &Observation,
-    all: &[Observation],
-    add: &mut impl FnMut(&'static str, String, String),
-) {
-    for (&rank, peer) in &one.members {
-        let name = one.name_of(rank);
-        let mut its = all.iter().filter(|other| other.rank == rank).peekable();
-        // An answer to entries follows a sync, and may have waited for the one before.
-        let (is_seen, sync) = (its.peek().is_some(), mean_sync(its).unwrap_or_default());
-        let trip = peer.round_trip.unwrap_or_default().since(sync);
-        if is_seen && trip >= DISTANT.max(sync) {
-            let words = format!(
-                "{name} is distant: a round trip from {} takes {}.",
-                one.name(),
-                shown(trip)
-            );
-            add("distant_member", name, words);
-        }
+/// Whether the member with this `rank` is far from `leader`. Only a leader measures round trips.
+fn distant_member(leader: &Observation, rank: u8, all: &[Observation]) -> Option<Trouble> {
+    let measured = leader.members.get(&rank)?.round_trip?;
+    let own = Vec::from_iter(all.iter().filter(|one| one.rank == rank));
+    if own.is_empty() {
+        // Without its own observation, a slow disk cannot be told from distance.
+        return None;
     }
-    if let Some(((delays, plan), goal)) = one.plan.zip(one.goals.failover)
-        && plan.failover > goal
-    {
-        let [goal, needed, trip, sync] =
-            [goal, plan.failover, delays.round_trip, delays.sync].map(shown);
-        let words = format!(
-            "The failover goal of {goal} cannot be met: with round trips of {trip} and syncs of \
-             {sync}, a failover needs {needed}."
-        );
-        add("impossible_goal", one.name(), words);
+    // An answer to entries follows a sync, and may have waited for the one before.
+    let sync = mean_sync(own).unwrap_or_default();
+    let trip = measured.since(sync);
+    if trip < DISTANT.max(sync) {
+        return None;
     }
+    let name = leader.name_of(rank);
+    let words =
+        format!("{name} is distant: a round trip from {} takes {}.", leader.name(), shown(trip));
+    Some(Trouble::new("distant_member", name, words))
+}
+
+fn impossible_goal(leader: &Observation) -> Option<Trouble> {
+    let (delays, plan) = leader.plan?;
+    let goal = leader.goals.failover.filter(|goal| plan.failover > *goal)?;
+    let words = format!(
+        "The failover goal of {} cannot be met: with round trips of {} and syncs of {}, a failover \
+         needs {}.",
+        shown(goal),
+        shown(delays.round_trip),
+        shown(delays.sync),
+        shown(plan.failover),
+    );
+    Some(Trouble::new("impossible_goal", leader.name(), words))
 }

@@ -4,17 +4,26 @@ use std::collections::{BTreeMap, VecDeque};
 
 use laconic_raft::Micros;
 
-use super::observation::{Happening, Observation, Span};
+use super::observation::{NotableEvent, Observation, Span};
 use super::prefix::prefixes;
-use super::served::Served;
+use super::served::{ReadHashes, ServedRequest, Timing};
 use super::table::Table;
 use super::tally::Tally;
 
-const MAX_HAPPENINGS: usize = 64;
+const MAX_EVENTS: usize = 64;
 pub const MAX_ARRIVALS: usize = 8_192;
 const MAX_SPANS: usize = 512;
 /// How many recent reads are remembered, to find those that are repeated.
 const READS: usize = 4_096;
+
+/// How much an observation contains.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Detail {
+    /// Sums and notable events.
+    Summary,
+    /// Also the latest arrivals and spans, which are much larger.
+    Full,
+}
 
 /// What a member's clients have done.
 #[derive(Debug, Default)]
@@ -24,10 +33,12 @@ pub struct Usage {
     prefixes: Table,
     operations: Table,
     latencies: BTreeMap<u64, u64>,
-    /// The fingerprints of questions and answers, in the slot of the question.
-    reads: Vec<(u64, u64)>,
-    /// Requests are kept apart from other happenings, which they would push out.
-    happenings: [VecDeque<(Micros, Happening)>; 3],
+    /// The latest reads, each in the slot that its question's hash selects.
+    reads: Vec<ReadHashes>,
+    // Each kind of event has its own ring, so that frequent ones do not push out rare ones.
+    leader_events: VecDeque<(Micros, NotableEvent)>,
+    member_events: VecDeque<(Micros, NotableEvent)>,
+    request_events: VecDeque<(Micros, NotableEvent)>,
     arrivals: VecDeque<(Micros, Option<u32>)>,
     spans: VecDeque<Span>,
 }
@@ -45,18 +56,19 @@ fn bucket(time: u64) -> u64 {
 }
 
 impl Usage {
-    /// Counts a request. `is_timed` is false if it waits on purpose, as for a lock.
-    pub fn add(&mut self, served: &Served, is_timed: bool) {
+    /// Counts a request.
+    pub fn add(&mut self, served: &ServedRequest) {
         let mut tally = served.tally;
-        if let Some(read @ (question, _)) = served.fingerprints {
-            self.reads.resize(READS, (0, 0));
-            let known = std::mem::replace(&mut self.reads[question as usize % READS], read);
-            tally.polls = (known == read).into();
+        if let Some(read) = served.read_hashes {
+            // The first read allocates the slots.
+            self.reads.resize(READS, ReadHashes::default());
+            let slot = &mut self.reads[read.question as usize % READS];
+            tally.polls = u64::from(*slot == read);
+            *slot = read;
         }
-        if is_timed {
-            *self.latencies.entry(bucket(tally.busy_us)).or_default() += 1;
-        } else {
-            tally.busy_us = 0;
+        match served.timing {
+            Timing::Timed => *self.latencies.entry(bucket(tally.busy_us)).or_default() += 1,
+            Timing::Untimed => tally.busy_us = 0,
         }
         if tally.commits + tally.reads > 0 {
             let size = (tally.commits > 0).then_some(tally.bytes_written as u32);
@@ -84,17 +96,21 @@ impl Usage {
     }
 
     fn count_key(&mut self, key: &[u8], tally: &Tally) {
-        prefixes(key).for_each(|prefix| self.prefixes.add(prefix, weight(tally), tally));
+        for prefix in prefixes(key) {
+            self.prefixes.add(prefix, weight(tally), tally);
+        }
     }
 
     /// Keeps a notable event.
-    pub fn note(&mut self, at: Micros, happening: Happening) {
-        let ring = match happening {
-            Happening::LeaderChanged(_) => 0,
-            Happening::Paused(_) | Happening::Adjusted(_) => 1,
-            _ => 2,
+    pub fn note(&mut self, at: Micros, event: NotableEvent) {
+        let ring = match event {
+            NotableEvent::LeaderChanged(_) => &mut self.leader_events,
+            NotableEvent::Paused(_) | NotableEvent::Adjusted(_) => &mut self.member_events,
+            NotableEvent::Slow(_) | NotableEvent::HugeRead(_) | NotableEvent::HugeWrite(_) => {
+                &mut self.request_events
+            }
         };
-        keep(&mut self.happenings[ring], MAX_HAPPENINGS, (at, happening));
+        keep(ring, MAX_EVENTS, (at, event));
     }
 
     /// Keeps a sampled request.
@@ -107,21 +123,25 @@ impl Usage {
         self.total.requests + self.total.events
     }
 
-    /// The part of an observation that is about the clients. Arrivals and spans are `details`.
-    pub fn observe(&self, has_details: bool) -> Observation {
-        let mut happenings = Vec::from_iter(self.happenings.iter().flatten().cloned());
-        happenings.sort_by_key(|(at, _)| *at);
-        Observation {
+    /// The part of an observation that is about the clients.
+    pub fn observe(&self, detail: Detail) -> Observation {
+        let rings = [&self.leader_events, &self.member_events, &self.request_events];
+        let mut events = Vec::from_iter(rings.into_iter().flatten().cloned());
+        events.sort_by_key(|(at, _)| *at);
+        let mut observation = Observation {
             total: self.total,
             clients: self.clients.rows(),
             prefixes: self.prefixes.rows(),
             operations: self.operations.rows(),
             latencies: self.latencies.clone(),
-            happenings,
-            arrivals: self.arrivals.iter().filter(|_| has_details).copied().collect(),
-            spans: self.spans.iter().filter(|_| has_details).cloned().collect(),
+            events,
             ..Observation::default()
+        };
+        if detail == Detail::Full {
+            observation.arrivals.extend(&self.arrivals);
+            observation.spans.extend(self.spans.iter().cloned());
         }
+        observation
     }
 }
 

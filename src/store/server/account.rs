@@ -3,21 +3,28 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use laconic_mvcc::api::{Event, Request, Response};
 use laconic_mvcc::state::{Keys, Members};
 use laconic_raft::{Member, Micros};
 use laconic_records::MonotonicClock;
-use laconic_store_budget::{Happening, Served, Span, Stage, Usage, member_name};
+use laconic_store_budget::{
+    NotableEvent, ReadHashes, ServedRequest, Span, Stage, Timing, Usage, member_name,
+};
 use prost::Message;
 use tracing::Instrument;
 
 use crate::flags::Flags;
 use crate::spans;
+use crate::tasks::locked;
 
 /// The shortest time between two lines about slow requests.
 const LOG_PAUSE: Micros = Micros::from_seconds(1);
+/// A request is slow after this time, if the flag is 0. It is etcd's default.
+const DEFAULT_SLOW_AFTER: Micros = Micros::from_millis(300);
+/// A read that takes this long is named by those that wait for it.
+const LONG_SCAN: Micros = Micros::from_millis(10);
 /// A list of more keys should have pages.
 const PAGE_KEYS: u64 = 1_000;
 /// A request is huge if it touches this many keys, reads this much, or writes this much.
@@ -35,24 +42,19 @@ pub fn current() -> Option<Arc<Account>> {
     CURRENT.try_with(Arc::clone).ok()
 }
 
-/// Changes the account of the current call.
-pub fn update(change: impl FnOnce(&mut Served)) {
+/// Changes the account of the current call, if it has one.
+pub fn update(change: impl FnOnce(&mut ServedRequest)) {
     let _ = CURRENT.try_with(|account| change(&mut account.served()));
 }
 
 /// Counts the events of one response of the current call.
 pub fn note_events(events: &[Event]) {
+    let Some(account) = current() else { return };
     let sizes = events
         .iter()
         .flat_map(|event| Some((&*event.kv.as_ref()?.key, event.encoded_len() as u64)));
-    let _ = CURRENT.try_with(|account| {
-        let client = account.served().client.clone();
-        account.profiler.with_usage(|usage| usage.add_events(&client, sizes));
-    });
-}
-
-pub fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    let client = account.served().client.clone();
+    account.profiler.with_usage(|usage| usage.add_events(&client, sizes));
 }
 
 /// What a member knows about its clients.
@@ -62,84 +64,132 @@ pub struct Profiler {
     spans_every: u64,
     /// How many requests could have been sampled.
     requests: AtomicU64,
-    state: Mutex<State>,
+    state: Mutex<ProfilerState>,
 }
 
 #[derive(Default)]
-struct State {
+struct ProfilerState {
     usage: Usage,
     members: Arc<Members>,
-    /// When the next slow request may be logged, and how many were not.
-    log_at: Micros,
-    unlogged: u64,
-    /// The long read that ended last.
+    slow_log: SlowLog,
+    /// The long read that ended last, in words.
     last_scan: Option<Arc<str>>,
+}
+
+/// Limits the lines about slow requests, because under overload all requests are slow.
+#[derive(Default)]
+struct SlowLog {
+    /// When the next line may be logged.
+    next_at: Micros,
+    /// The slow requests since the last line.
+    skipped: u64,
+}
+
+impl SlowLog {
+    /// Counts a slow request. If it gets a line, returns how many before it got none.
+    fn admit(&mut self, now: Micros) -> Option<u64> {
+        if now < self.next_at {
+            self.skipped += 1;
+            return None;
+        }
+        self.next_at = now + LOG_PAUSE;
+        Some(std::mem::take(&mut self.skipped))
+    }
 }
 
 impl Profiler {
     pub fn new(flags: &Flags, clock: MonotonicClock) -> Profiler {
-        let slow_after = Micros(flags.warning_unary_request_duration.as_micros() as u64);
-        let slow_after =
-            if slow_after == Micros(0) { Micros::from_millis(300) } else { slow_after };
-        let (requests, state) = Default::default();
-        Profiler { clock, slow_after, spans_every: flags.spans, requests, state }
+        let slow_after = match Micros(flags.warning_unary_request_duration.as_micros() as u64) {
+            Micros(0) => DEFAULT_SLOW_AFTER,
+            time => time,
+        };
+        Profiler {
+            clock,
+            slow_after,
+            spans_every: flags.spans,
+            requests: AtomicU64::new(0),
+            state: Mutex::default(),
+        }
     }
 
     pub fn with_usage<T>(&self, call: impl FnOnce(&mut Usage) -> T) -> T {
         call(&mut locked(&self.state).usage)
     }
 
-    pub fn note(&self, happening: Happening) {
-        self.with_usage(|usage| usage.note(self.clock.now(), happening));
+    /// Keeps a notable event for the budget.
+    pub fn note(&self, event: NotableEvent) {
+        self.with_usage(|usage| usage.note(self.clock.now(), event));
     }
 
+    /// Updates the members, whose names appear in explanations.
     pub fn learn(&self, members: &Arc<Members>) {
         locked(&self.state).members = members.clone();
     }
 
-    /// Remembers the long read that has just ended, and returns the one before.
-    pub fn swap_scan(&self, words: Option<String>) -> Option<Arc<str>> {
-        let last = &mut locked(&self.state).last_scan;
-        words.map_or(last.clone(), |words| last.replace(words.into()))
+    /// The long read that ended last, in words.
+    pub fn last_scan(&self) -> Option<Arc<str>> {
+        locked(&self.state).last_scan.clone()
     }
 
-    fn samples_next(&self) -> bool {
-        (self.requests.fetch_add(1, Ordering::Relaxed) + 1).is_multiple_of(self.spans_every)
+    /// Remembers a long read that has just ended, so that the reads behind it can name it.
+    pub fn note_scan(&self, words: String) {
+        locked(&self.state).last_scan = Some(words.into());
     }
 
-    /// Counts a request. Returns the line to log about it, if any.
-    fn finish(&self, served: &mut Served, is_timed: bool, span: &tracing::Span) -> Option<String> {
-        let (now, state) = (self.clock.now(), &mut *locked(&self.state));
+    /// Counts a request, and returns whether it gets a span.
+    fn sample(&self) -> bool {
+        let count = self.requests.fetch_add(1, Ordering::Relaxed) + 1;
+        count.is_multiple_of(self.spans_every)
+    }
+
+    /// Counts a request that has ended. Returns the line to log about it, if any: the caller logs
+    /// it, so that no other request waits for the log under this lock.
+    fn finish(&self, served: &mut ServedRequest, span: &tracing::Span) -> Option<String> {
+        let now = self.clock.now();
         let took = now.since(served.began);
         served.tally.busy_us = took.0;
-        state.usage.add(served, is_timed);
-        let (tally, name) = (&served.tally, |rank| name_of(&state.members, rank));
-        if served.keys >= HUGE_KEYS
-            || tally.bytes_returned >= HUGE_READ_BYTES
-            || tally.bytes_written >= HUGE_WRITE_BYTES
-        {
-            let huge = if tally.commits > 0 { Happening::HugeWrite } else { Happening::HugeRead };
-            state.usage.note(now, huge(served.words()));
+        let state = &mut *locked(&self.state);
+        state.usage.add(served);
+        if let Some(huge) = as_huge(served) {
+            state.usage.note(now, huge);
         }
-        let is_slow = is_timed && took >= self.slow_after;
-        let is_logged = is_slow && now >= state.log_at;
-        if is_logged || !span.is_disabled() {
+
+        let name = |rank| name_of(&state.members, rank);
+        let is_slow = served.timing == Timing::Timed && took >= self.slow_after;
+        let skipped = if is_slow { state.slow_log.admit(now) } else { None };
+        let is_logged = skipped.is_some();
+        let is_sampled = !span.is_disabled();
+        if is_logged || is_sampled {
             let stages = served.stages.iter().map(|(stage, time)| (stage.words(name), *time));
-            let (began, stages, runs) = (served.began, stages.collect(), spans::take_runs(span));
-            state.usage.keep_span(Span { name: served.words(), began, took, stages, runs });
+            state.usage.keep_span(Span {
+                name: served.words(),
+                began: served.began,
+                took,
+                stages: stages.collect(),
+                runs: spans::take_runs(span),
+            });
         }
-        state.unlogged += u64::from(is_slow && !is_logged);
-        if is_logged {
-            let line = served.explain(name);
-            state.log_at = now + LOG_PAUSE;
-            state.usage.note(now, Happening::Slow(line.clone()));
-            let more = match std::mem::take(&mut state.unlogged) {
-                0 => String::new(),
-                count => format!(" ({count} more were slow since the last such line)"),
-            };
-            return Some(line + &more);
+        let skipped = skipped?;
+        let line = served.explain(name);
+        state.usage.note(now, NotableEvent::Slow(line.clone()));
+        if skipped == 0 {
+            return Some(line);
         }
+        Some(format!("{line} ({skipped} more were slow since the last such line)"))
+    }
+}
+
+/// The event for a request that is large enough to delay others.
+fn as_huge(served: &ServedRequest) -> Option<NotableEvent> {
+    let has_many_keys = served.keys >= HUGE_KEYS;
+    let reads_much = served.tally.bytes_returned >= HUGE_READ_BYTES;
+    let writes_much = served.tally.bytes_written >= HUGE_WRITE_BYTES;
+    if !(has_many_keys || reads_much || writes_much) {
         None
+    } else if served.tally.commits > 0 {
+        Some(NotableEvent::HugeWrite(served.words()))
+    } else {
+        Some(NotableEvent::HugeRead(served.words()))
     }
 }
 
@@ -149,33 +199,64 @@ pub fn name_of(members: &Members, rank: Member) -> String {
     member.map_or_else(|| rank.to_string(), |member| member_name(&member.name, member.id))
 }
 
+/// How a long read has waited for its turn.
+pub struct ScanWait {
+    pub asked_at: Micros,
+    pub admitted_at: Micros,
+    pub was_behind_others: bool,
+}
+
 /// One call. The driver and the response hold it too, so it outlives a client that has left.
 pub struct Account {
-    pub profiler: Arc<Profiler>,
-    served: Mutex<Served>,
-    /// False if the call waits on purpose.
-    is_timed: bool,
+    profiler: Arc<Profiler>,
+    served: Mutex<ServedRequest>,
     /// When its response was ready.
     answered_at: Mutex<Option<Micros>>,
     /// It is disabled unless the call is sampled.
-    pub span: tracing::Span,
+    span: tracing::Span,
 }
 
 impl Account {
+    /// Opens the account of a call that has just arrived. It is counted when it is dropped.
     pub fn open(
         profiler: &Arc<Profiler>,
         client: &Arc<str>,
         operation: &'static str,
-        is_timed: bool,
+        timing: Timing,
     ) -> Arc<Account> {
-        let (client, began) = (client.clone(), profiler.clock.now());
-        let mut served = Served { client, operation, began, ..Served::default() };
+        let mut served = ServedRequest {
+            client: client.clone(),
+            operation,
+            began: profiler.clock.now(),
+            timing,
+            ..ServedRequest::default()
+        };
         served.tally.requests = 1;
-        let is_sampled = is_timed && profiler.samples_next();
-        let span =
-            if is_sampled { spans::open(operation, profiler.clock) } else { tracing::Span::none() };
-        let (profiler, served) = (profiler.clone(), served.into());
-        Arc::new(Account { profiler, served, is_timed, answered_at: None.into(), span })
+        let span = match timing {
+            Timing::Timed if profiler.sample() => spans::open(operation, profiler.clock),
+            _ => tracing::Span::none(),
+        };
+        Arc::new(Account {
+            profiler: profiler.clone(),
+            served: Mutex::new(served),
+            answered_at: Mutex::new(None),
+            span,
+        })
+    }
+
+    /// Runs a read on a thread of its own, after this `wait`, and adds the time of both.
+    pub fn run_scan<T>(&self, wait: ScanWait, read: impl FnOnce() -> T) -> T {
+        let behind = if wait.was_behind_others { self.profiler.last_scan() } else { None };
+        let result = self.span.in_scope(read);
+        let took = self.profiler.clock.now().since(wait.admitted_at);
+        let mut served = self.served();
+        served.behind_read = behind;
+        served.spend(Stage::Queue, wait.admitted_at.since(wait.asked_at));
+        served.spend(Stage::Read, took);
+        if took > LONG_SCAN {
+            self.profiler.note_scan(served.words());
+        }
+        result
     }
 
     /// Runs `work` as the current call.
@@ -185,10 +266,10 @@ impl Account {
 
     /// An account for one request on this stream.
     pub fn beside(&self, operation: &'static str) -> Arc<Account> {
-        Account::open(&self.profiler, &self.served().client, operation, true)
+        Account::open(&self.profiler, &self.served().client, operation, Timing::Timed)
     }
 
-    pub fn served(&self) -> MutexGuard<'_, Served> {
+    pub fn served(&self) -> MutexGuard<'_, ServedRequest> {
         locked(&self.served)
     }
 
@@ -205,7 +286,7 @@ impl Drop for Account {
         if let Some(at) = *locked(&self.answered_at) {
             served.spend(Stage::Send, self.profiler.clock.now().since(at));
         }
-        if let Some(line) = self.profiler.finish(&mut served, self.is_timed, &self.span) {
+        if let Some(line) = self.profiler.finish(&mut served, &self.span) {
             tracing::warn!("slow request: {line}");
         }
     }
@@ -232,13 +313,15 @@ fn hash(value: impl Hash) -> u64 {
 }
 
 /// Notes the size of a response to the read `request`, and the habits that it shows.
-pub fn note_read(served: &mut Served, request: &Request, response: &Response) {
+pub fn note_read(served: &mut ServedRequest, request: &Request, response: &Response) {
     let (Request::Range(asked), Response::Range(answer)) = (request, response) else { return };
     served.keys = answer.kvs.len() as u64;
     if asked.limit <= 0 && served.keys > PAGE_KEYS {
-        (served.tally.unpaged, served.tally.unpaged_keys) = (1, served.keys);
+        served.tally.unpaged = 1;
+        served.tally.unpaged_keys = served.keys;
     }
+    // Any change in the range changes its count or its newest revision, so no value is hashed.
     let newest = answer.kvs.iter().map(|version| version.mod_revision).max();
     let question = hash((&served.client, &asked.key, &asked.range_end, asked.revision));
-    served.fingerprints = Some((question, hash((answer.count, newest))));
+    served.read_hashes = Some(ReadHashes { question, answer: hash((answer.count, newest)) });
 }

@@ -26,7 +26,7 @@ const AUTHORITY: usize = 1;
 /// A string of length 1.
 const REPLACEMENT: &[u8] = b"\x01x";
 
-/// `input` starts with the [`PREFACE`].
+/// A client's bytes with each authority replaced. `input` must start with the [`PREFACE`].
 pub fn replace(input: impl AsyncRead + Unpin) -> impl AsyncRead + Unpin {
     StreamReader::new(FramedRead::new(input, Frames { unchanged: PREFACE.len() }))
 }
@@ -45,14 +45,22 @@ impl Decoder for Frames {
             let Some(header) = input.first_chunk::<FRAME_HEADER_BYTES>() else { return Ok(None) };
             let [high, middle, low, kind, flags, ..] = *header;
             let size = FRAME_HEADER_BYTES + u32::from_be_bytes([0, high, middle, low]) as usize;
-            if kind == HEADERS && flags & PADDED_OR_PRIORITY == 0 && size <= MAX_FRAME_BYTES {
-                return Ok((input.len() >= size).then(|| rewrite(input.split_to(size))));
+            // Clients send plain, small headers. Any other frame passes without being buffered.
+            let is_plain_headers = kind == HEADERS && flags & PADDED_OR_PRIORITY == 0;
+            if is_plain_headers && size <= MAX_FRAME_BYTES {
+                if input.len() < size {
+                    return Ok(None);
+                }
+                return Ok(Some(rewrite(input.split_to(size))));
             }
             self.unchanged = size;
         }
         let count = self.unchanged.min(input.len());
+        if count == 0 {
+            return Ok(None);
+        }
         self.unchanged -= count;
-        Ok((count > 0).then(|| input.split_to(count)))
+        Ok(Some(input.split_to(count)))
     }
 }
 
@@ -70,20 +78,26 @@ fn rewrite(frame: BytesMut) -> BytesMut {
 fn find_authority(frame: &[u8]) -> Option<Range<usize>> {
     let rest = &mut &frame[FRAME_HEADER_BYTES..];
     loop {
+        // The first bits say how a field is represented, and the others begin an integer.
         let (mask, is_literal) = match rest.first()? {
-            0x80.. => (0x7f, false),
-            0x40.. => (0x3f, true),
-            0x20.. => (0x1f, false),
-            _ => (0x0f, true),
+            0x80.. => (0x7f, false), // A field from the table.
+            0x40.. => (0x3f, true),  // A literal that is added to the table.
+            0x20.. => (0x1f, false), // A new size of the table.
+            _ => (0x0f, true),       // A literal that is not added.
         };
         let index = take_integer(rest, mask)?;
         if !is_literal {
             continue;
         }
-        let is_authority =
-            index == AUTHORITY || (index == 0 && take_string(rest)? == b":authority");
+        let is_authority = match index {
+            // The name is spelled out too.
+            0 => take_string(rest)? == b":authority",
+            _ => index == AUTHORITY,
+        };
         let start = frame.len() - rest.len();
-        if !take_string(rest)?.is_empty() && is_authority {
+        let value = take_string(rest)?;
+        // An empty value is shorter than its replacement.
+        if is_authority && !value.is_empty() {
             return Some(start..frame.len() - rest.len());
         }
     }

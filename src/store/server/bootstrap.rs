@@ -5,7 +5,7 @@ use std::path::Path;
 
 use laconic_mvcc::disk::{self, Disk, Recovered};
 use laconic_mvcc::recovery;
-use laconic_mvcc::state::{Members, State};
+use laconic_mvcc::state::{Members, Slot, State};
 use laconic_mvcc::values::ValueFiles;
 use laconic_wal::{Files, Folder};
 
@@ -25,6 +25,8 @@ const ETCD_STOPPER: &[u8] =
     b"This is a data folder of Laconic. etcd would serve an empty store here, \
 and this file stops it.\n";
 
+/// Opens the member's folder, and at its first start finds its identity. A member that has lost
+/// part of its data is refused, because it may have voted or acknowledged entries.
 pub async fn open(
     flags: &Flags,
     tls: Option<&Tls>,
@@ -65,12 +67,7 @@ pub async fn open(
         tracing::warn!("{file}: dropped the incomplete write at byte {at}, as after a power loss");
     }
     if known.is_none() {
-        // An interrupted first start leaves nothing but the state that it starts from.
-        let Recovered { stored, state, .. } = &recovered;
-        let is_restored = flags.restore.is_some()
-            && stored.log.last_index() == state.index
-            && origin_of(Some(state)) == identity.origin;
-        if (stored.term > 0 || flags.restore.is_some()) && !is_restored {
+        if !is_first_start(flags, &identity, &recovered) {
             return Err(lost(&format!("the file {} is missing", identity::FILE)));
         }
         identity.write(disk.files()).map_err(failed)?;
@@ -82,6 +79,17 @@ pub async fn open(
         force_new_cluster(&mut identity, &mut disk, &mut recovered, tls).await?;
     }
     Ok((identity, disk, recovered))
+}
+
+/// Whether a folder without an identity can be new. An interrupted first start leaves nothing but
+/// the state that it starts from.
+fn is_first_start(flags: &Flags, identity: &Identity, recovered: &Recovered) -> bool {
+    let Recovered { stored, state, .. } = recovered;
+    if flags.restore.is_none() {
+        return stored.term == 0;
+    }
+    let has_no_entries = stored.log.last_index() == state.index;
+    has_no_entries && origin_of(Some(state)) == identity.origin
 }
 
 fn origin_of(restored: Option<&State>) -> Origin {
@@ -105,6 +113,21 @@ fn keep_etcd_out(folder: &mut Folder, path: &Path) -> io::Result<()> {
     Ok(())
 }
 
+/// Whether some of the `others` answer, and form a majority together with this member.
+async fn is_majority_running(identity: &Identity, others: &[&Slot], tls: Option<&Tls>) -> bool {
+    let mut voters = 1;
+    let mut running = 1;
+    for other in others.iter().filter(|slot| !slot.member.is_learner) {
+        voters += 1;
+        let answer = dial(&other.member.peer_urls, tls, &Hello::default()).await;
+        let Ok((_, welcome)) = answer else { continue };
+        if welcome.cluster_id == identity.cluster_id && welcome.origin == identity.origin {
+            running += 1;
+        }
+    }
+    running > 1 && 2 * running > voters
+}
+
 /// Makes this member the only one, with everything in its log (rule R57).
 async fn force_new_cluster(
     identity: &mut Identity,
@@ -117,23 +140,17 @@ async fn force_new_cluster(
     let whole = whole.map_err(|error| Failure::environment("--force-new-cluster", error))?;
     let alone = recovery::alone(whole, identity.member_id, recovered.stored.term)
         .ok_or_else(|| refused("this member has not received the log: use another member"))?;
-    let (index, slots) = (alone.state.index, &alone.state.members.slots);
-    let others = Vec::from_iter(slots.iter().filter(|slot| slot.removed_at == index));
+    let index = alone.state.index;
+    let slots = alone.state.members.slots.iter();
+    let others = Vec::from_iter(slots.filter(|slot| slot.removed_at == index));
     let configured = recovered.stored.log.members();
-    if others.is_empty() && configured.is_none_or(|all| all.voters.len() == 1) {
+    let is_only_voter = configured.is_none_or(|all| all.voters.len() == 1);
+    if others.is_empty() && is_only_voter {
         tracing::warn!("--force-new-cluster has nothing to do: remove it before you add members");
         return Ok(());
     }
     // A flag that was left in a unit file must not split a cluster that works.
-    let (mut voters, mut running) = (1, 1);
-    for other in others.iter().filter(|slot| !slot.member.is_learner) {
-        let answer = dial(&other.member.peer_urls, tls, &Hello::default()).await;
-        voters += 1;
-        running += usize::from(answer.is_ok_and(|(_, welcome)| {
-            welcome.cluster_id == identity.cluster_id && welcome.origin == identity.origin
-        }));
-    }
-    if running > 1 && 2 * running > voters {
+    if is_majority_running(identity, &others, tls).await {
         return Err(refused(
             "a majority of the members is running: stop them, or remove this flag",
         ));

@@ -15,7 +15,6 @@ use hyper::{Request, StatusCode};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use laconic_mvcc::Error;
 use laconic_mvcc::permissions::Need;
-use metrics_exporter_prometheus::PrometheusHandle;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
@@ -25,7 +24,7 @@ use tonic::body::Body;
 use crate::gateway::{self, browsers};
 use crate::grpc::access::{self, CREDENTIALS, Credentials};
 use crate::handle::Handle;
-use crate::listen::{Caller, Connection, HANDSHAKE_TIMEOUT, Stream};
+use crate::listen::{Connection, ConnectionInfo, HANDSHAKE_TIMEOUT, Serve, Stream};
 use crate::{authority, explain, grpc, pages};
 
 /// How long a member that is not ready and has no leader delays an HTTP/2 handshake.
@@ -40,23 +39,31 @@ const MAX_RESETS: usize = 100_000;
 /// A GOAWAY frame whose last stream is 0: no call was started. hyper cannot send it.
 const NOTHING_STARTED: &[u8] = b"\0\0\x20\x07\0\0\0\0\0\0\0\0\0\0\0\0\0this member is not ready";
 
+/// What a port offers.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum PortKind {
+    /// gRPC, the gateway and all pages.
+    Clients,
+    /// Only metrics and health checks.
+    Metrics,
+}
+
+/// Serves the connections of one kind of port.
 #[derive(Clone)]
-pub struct Site {
-    pub handle: Arc<Handle>,
-    pub series: PrometheusHandle,
-    /// False on a metrics port.
-    pub has_grpc: bool,
+pub struct ClientService {
+    handle: Arc<Handle>,
+    kind: PortKind,
     /// By this time a member that has just started should know a leader.
-    pub elected_by: Instant,
+    elected_by: Instant,
 }
 
 /// What the requests of one connection share.
 struct Session {
-    site: Site,
+    service: ClientService,
+    connection: ConnectionInfo,
     /// The client's name.
     client: Arc<str>,
     credentials: Credentials,
-    is_tls: bool,
     backlog: grpc::Backlog,
     /// Whether this connection serves calls that need a quorum. The first such call decides.
     is_admitted: OnceLock<bool>,
@@ -67,21 +74,35 @@ struct Session {
     refuse: CancellationToken,
 }
 
-impl Site {
-    pub async fn serve(self, mut connection: Connection, caller: Caller) {
-        // A metrics port answers until the process exits.
-        let leave = if self.has_grpc { self.handle.stopping.child_token() } else { <_>::default() };
+impl ClientService {
+    /// What to run for each connection on a port of this `kind`.
+    pub fn for_port(handle: Arc<Handle>, kind: PortKind, elected_by: Instant) -> Serve {
+        let service = ClientService { handle, kind, elected_by };
+        Arc::new(move |connection, info| Box::pin(service.clone().serve(connection, info)))
+    }
+
+    fn has_grpc(&self) -> bool {
+        self.kind == PortKind::Clients
+    }
+
+    async fn serve(self, mut connection: Connection, info: ConnectionInfo) {
+        let leave = match self.kind {
+            PortKind::Clients => self.handle.stopping.child_token(),
+            // A metrics port answers until the process exits.
+            PortKind::Metrics => CancellationToken::new(),
+        };
+        // The first bytes tell HTTP/2 from HTTP/1. They are put back in front of the rest.
         let mut first = [0; 3];
         let start = timeout(HANDSHAKE_TIMEOUT, connection.read_exact(&mut first));
         let Some(Ok(Ok(_))) = leave.run_until_cancelled(start).await else { return };
         let (input, output) = tokio::io::split(connection);
         let input = Cursor::new(first).chain(input);
-        let user = caller.common_name().filter(|_| self.handle.flags.client_cert_auth);
+        let user = info.common_name().filter(|_| self.handle.flags.client_cert_auth);
         let session = Arc::new(Session {
-            site: self,
-            client: caller.name().into(),
-            credentials: Credentials::new(caller.address, user),
-            is_tls: caller.is_tls,
+            service: self,
+            client: info.name().into(),
+            credentials: Credentials::new(info.address, user),
+            connection: info,
             backlog: grpc::Backlog::new(),
             is_admitted: OnceLock::new(),
             has_backup: AtomicBool::new(false),
@@ -102,7 +123,8 @@ impl Site {
     /// delays that until it is ready. Without a leader that may be never, and the operator needs a
     /// backup, so the delay is then short.
     async fn delay_handshake(&self) {
-        let (mut views, until) = (self.handle.views.clone(), Instant::now() + LEADERLESS_DELAY);
+        let mut views = self.handle.subscribe_to_views();
+        let until = Instant::now() + LEADERLESS_DELAY;
         tokio::select! {
             _ = views.wait_for(|view| view.is_ready) => return,
             () = sleep_until(until.max(self.elected_by)) => {}
@@ -125,13 +147,13 @@ impl Session {
     }
 
     async fn serve_http2(self: &Arc<Self>, mut stream: impl Stream) -> io::Result<()> {
-        if self.site.has_grpc {
-            let delay = timeout(HANDSHAKE_TIMEOUT, self.site.delay_handshake());
+        if self.service.has_grpc() {
+            let delay = timeout(HANDSHAKE_TIMEOUT, self.service.delay_handshake());
             if self.leave.run_until_cancelled(delay).await.is_none() {
                 return Ok(());
             }
         }
-        let streams = self.site.handle.flags.max_concurrent_streams;
+        let streams = self.service.handle.flags.max_concurrent_streams;
         let mut builder = http2::Builder::new(TokioExecutor::new());
         builder
             .max_concurrent_streams((streams > 0).then_some(streams))
@@ -163,29 +185,35 @@ impl Session {
         self: Arc<Self>,
         request: Request<Incoming>,
     ) -> Result<grpc::Answer, Infallible> {
-        let Site { handle, has_grpc, .. } = &self.site;
+        let handle = &self.service.handle;
         let kind = request.headers().get(CONTENT_TYPE);
-        let is_grpc =
-            *has_grpc && kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
+        let wants_grpc = kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
+        let is_grpc = wants_grpc && self.service.has_grpc();
         // A page can make this call only at its own origin, and over HTTP/2 only with TLS. The
         // certificate then keeps it from passing a member off as that origin.
         if is_grpc && request.version() == hyper::Version::HTTP_2 {
             return Ok(self.call(request).await);
         }
         let origin = browsers::allowed_origin(&handle.flags, request.headers());
-        let mut answer = match browsers::intercept(&handle.flags, self.is_tls, &request) {
+        // The boxes keep these futures from enlarging that of every gRPC call.
+        let mut answer = match browsers::intercept(&handle.flags, &self.connection, &request) {
             Some(answer) => answer,
             None if is_grpc => Box::pin(self.call(request)).await,
             None => Box::pin(self.answer_http(request)).await,
         };
-        origin.into_iter().for_each(|origin| browsers::allow(origin, answer.headers_mut()));
+        if let Some(origin) = origin {
+            browsers::allow(origin, answer.headers_mut());
+        }
         Ok(answer)
     }
 
     async fn call(&self, request: Request<Incoming>) -> grpc::Answer {
-        let (handle, path) = (&self.site.handle, request.uri().path());
+        let handle = &self.service.handle;
+        let path = request.uri().path();
         if grpc::needs_no_quorum(path) {
-            self.has_backup.fetch_or(path.ends_with("/Snapshot"), Ordering::Relaxed);
+            if path.ends_with("/Snapshot") {
+                self.has_backup.store(true, Ordering::Relaxed);
+            }
         } else if !self.is_admitted.get_or_init(|| handle.view().is_ready) {
             return Box::pin(self.send_elsewhere(&request)).await;
         }
@@ -194,10 +222,12 @@ impl Session {
     }
 
     async fn answer_http(&self, request: Request<Incoming>) -> grpc::Answer {
-        let (Site { handle, series, has_grpc, .. }, path) = (&self.site, request.uri().path());
+        let handle = &self.service.handle;
+        let has_grpc = self.service.has_grpc();
+        let path = request.uri().path();
         // These name keys, so they are only for clients that could read all with gRPC. A web page
         // cannot use HTTP/2 without TLS.
-        let may_read_keys = *has_grpc && request.version() == hyper::Version::HTTP_2;
+        let may_read_keys = has_grpc && request.version() == hyper::Version::HTTP_2;
         if may_read_keys && [explain::OBSERVATION, explain::RECORDS].contains(&path) {
             let credentials = self.credentials.with(request.headers());
             return match CREDENTIALS.scope(credentials, access::require(handle, Need::Root)).await {
@@ -205,27 +235,28 @@ impl Session {
                 Err(error) => pages::text(StatusCode::FORBIDDEN, error),
             };
         }
-        let has_gateway = *has_grpc && handle.flags.enable_grpc_gateway;
-        let Some(method) = gateway::method(path).filter(|_| has_gateway) else {
-            return pages::answer(handle, series, request.uri(), request.headers()).await;
-        };
-        let call = async |request| {
-            if !handle.view().is_ready && !grpc::needs_no_quorum(&method.path) {
+        let has_gateway = has_grpc && handle.flags.enable_grpc_gateway;
+        if !has_gateway || !gateway::owns(path) {
+            return pages::answer(handle, request.uri(), request.headers()).await;
+        }
+        let call = async |request: Request<Body>| {
+            if !handle.view().is_ready && !grpc::needs_no_quorum(request.uri().path()) {
                 return Status::unavailable(Error::NoLeader.to_string()).into_http();
             }
             let Session { client, credentials, backlog, .. } = self;
             grpc::route(handle.clone(), client, credentials, backlog, request).await
         };
-        gateway::answer(method, request, grpc::max_message_bytes(handle), call).await
+        gateway::answer(request, grpc::max_message_bytes(handle), call).await
     }
 
     /// Makes the client leave this connection and repeat its call, even if that is a write. gRPC
     /// libraries do so once after [`NOTHING_STARTED`], but that frame would cut off a backup.
     async fn send_elsewhere(&self, request: &Request<Incoming>) -> grpc::Answer {
-        if request.version() == hyper::Version::HTTP_2
-            && !grpc::is_go_client(request.headers())
-            && !self.has_backup.load(Ordering::Relaxed)
-        {
+        let is_http2 = request.version() == hyper::Version::HTTP_2;
+        // The Go client retries the status below more often than a refused connection.
+        let prefers_status = grpc::is_go_client(request.headers());
+        let has_backup = self.has_backup.load(Ordering::Relaxed);
+        if is_http2 && !prefers_status && !has_backup {
             self.refuse.cancel();
             // hyper drops this future with the connection.
             std::future::pending::<()>().await;

@@ -7,31 +7,31 @@ use std::time::{Duration, Instant};
 use laconic_mvcc::command::Write;
 
 use crate::failure::Failure;
-use crate::flags::Flags;
+use crate::flags::{CompactionMode, Flags};
 use crate::handle::Handle;
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
 /// How much history to keep.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Retention {
     Time(Duration),
     Revisions(u32),
 }
 
 impl Retention {
-    /// `None`: automatic compaction is off.
+    /// The retention that `flags` ask for; `None` if automatic compaction is off.
     pub fn of(flags: &Flags) -> Result<Option<Retention>, Failure> {
         let text = &flags.auto_compaction_retention;
         let wrong = |form| {
             Failure::input("--auto-compaction-retention", format!("must be {form}, not {text:?}"))
         };
-        match (text.parse(), flags.auto_compaction_mode == "revision") {
+        match (text.parse(), flags.auto_compaction_mode) {
             (Ok(0), _) => Ok(None),
-            (Ok(count), true) => Ok(Some(Retention::Revisions(count))),
-            (Err(_), true) => Err(wrong("a number of revisions")),
-            (Ok(hours), false) => Ok(Some(Retention::Time(HOUR * hours))),
-            (Err(_), false) => {
+            (Ok(count), CompactionMode::Revision) => Ok(Some(Retention::Revisions(count))),
+            (Err(_), CompactionMode::Revision) => Err(wrong("a number of revisions")),
+            (Ok(hours), CompactionMode::Periodic) => Ok(Some(Retention::Time(HOUR * hours))),
+            (Err(_), CompactionMode::Periodic) => {
                 let time = humantime::parse_duration(text)
                     .map_err(|_| wrong("hours, or a time such as 5m"))?;
                 Ok((!time.is_zero()).then_some(Retention::Time(time)))
@@ -39,26 +39,34 @@ impl Retention {
         }
     }
 
+    /// Compacts regularly, for as long as the member runs.
     pub async fn enforce(self, handle: Arc<Handle>) {
-        let (interval, age, kept) = match self {
+        let (interval, min_age, kept_revisions) = match self {
             Retention::Time(time) => (time.min(HOUR), time, 0),
             Retention::Revisions(count) => (Duration::from_secs(300), Duration::ZERO, count),
         };
+        // Revisions have no time, so each member notes when it saw which. A follower does so too,
+        // because it may lead later.
         let mut samples = VecDeque::new();
         loop {
             samples.push_back((Instant::now(), handle.view().state.keys.revision()));
-            let old = samples.partition_point(|(at, _)| at.elapsed() >= age);
-            let target = samples
-                .drain(..old)
-                .next_back()
-                .map_or(0, |(_, revision)| revision - i64::from(kept));
-            if handle.is_leader()
-                && target > handle.view().state.keys.compacted().max(1)
-                && let Err(error) = handle.write(Write::Compact(target)).await
-            {
-                tracing::warn!("automatic compaction failed: {error}");
+            let old = samples.partition_point(|(at, _)| at.elapsed() >= min_age);
+            let newest_old = samples.drain(..old).next_back();
+            if let Some((_, revision)) = newest_old {
+                compact(&handle, revision - i64::from(kept_revisions)).await;
             }
             tokio::time::sleep(interval).await;
         }
+    }
+}
+
+async fn compact(handle: &Handle, revision: i64) {
+    // An empty store has revision 1.
+    let frees_history = revision > handle.view().state.keys.compacted().max(1);
+    if !handle.is_leader() || !frees_history {
+        return;
+    }
+    if let Err(error) = handle.write(Write::Compact(revision)).await {
+        tracing::warn!("automatic compaction failed: {error}");
     }
 }

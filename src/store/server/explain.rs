@@ -1,7 +1,6 @@
-//! Hands out what a member has counted: to `laconic budget`, `top`, `trace` and `postmortem`, to a
-//! folder, and as series with names.
+//! Hands out what a member has counted: to `laconic budget`, `top`, `trace` and `postmortem`, and
+//! to a folder.
 
-use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,10 +10,11 @@ use laconic_mvcc::api::Member;
 use laconic_mvcc::node::Node;
 use laconic_raft::Micros;
 use laconic_records::{frame, type_name};
-use laconic_store_budget::{Observation, Peer, Report, Sent, Spent, Storage, folder};
+use laconic_store_budget::{Detail, Observation, Peer, Sent, Spent, Storage, folder};
 use tonic::body::Body;
 
-use crate::handle::{Event, Handle};
+use crate::handle::{DriverEvent, Handle};
+use crate::tasks;
 
 pub const OBSERVATION: &str = "/laconic/observation";
 pub const RECORDS: &str = "/laconic/records";
@@ -22,22 +22,20 @@ pub const RECORDS: &str = "/laconic/records";
 const FRAMING_BYTES: u64 = 4;
 const SAVE_EVERY: Duration = Duration::from_secs(10);
 
+/// Adds what only the node knows. It runs on the driver's thread.
 fn complete(observation: &mut Observation, node: &Node, now: Micros) {
-    let (costs, tuning, minimum) = (node.costs(), node.raft().tuning(), node.costs().minimum);
-    let sent = costs.sent.iter().map(|(&(purpose, kind, why), traffic)| Sent {
-        purpose,
-        kind: type_name(kind, why).into(),
-        cause: why.cause().name().into(),
-        messages: traffic.messages,
-        bytes: traffic.bytes + FRAMING_BYTES * traffic.messages,
-    });
-    observation.sent.clear();
-    for row in sent {
+    let costs = node.costs();
+    let minimum = costs.minimum;
+    for (&(purpose, kind, why), traffic) in &costs.sent {
+        let sent = Sent {
+            purpose,
+            kind: type_name(kind, why).into(),
+            cause: why.cause().name().into(),
+            messages: traffic.messages,
+            bytes: traffic.bytes + FRAMING_BYTES * traffic.messages,
+        };
         // Acknowledgements and refusals share a row.
-        match observation.sent.iter_mut().find(|known| known.is_like(&row)) {
-            Some(known) => known.add(&row),
-            None => observation.sent.push(row),
-        }
+        sent.add_to(&mut observation.sent);
     }
     let peers = node.state().members.current().map(|(rank, member)| {
         let round_trip = node.round_trip(rank).filter(|_| node.raft().is_leader());
@@ -45,11 +43,13 @@ fn complete(observation: &mut Observation, node: &Node, now: Micros) {
         (rank.0, Peer { id, is_learner, name, client_urls, round_trip })
     });
     observation.members = peers.collect();
-    (observation.incarnation, observation.until) = (node.incarnation(), now);
-    (observation.is_leader, observation.goals) = (node.raft().is_leader(), node.goals());
-    (observation.timeout, observation.heartbeat) =
-        (tuning.election_timeout_min(), tuning.heartbeat_interval());
+    observation.incarnation = node.incarnation();
+    observation.until = now;
+    observation.goals = node.goals();
+    observation.timeout = node.raft().tuning().election_timeout_min();
+    observation.heartbeat = node.raft().tuning().heartbeat_interval();
     observation.plan = node.plan();
+    observation.is_leader = node.raft().is_leader();
     observation.is_leaderless = node.raft().trusted_leader().is_none();
     observation.spent = Spent {
         commits: costs.commits,
@@ -68,21 +68,19 @@ fn complete(observation: &mut Observation, node: &Node, now: Micros) {
 }
 
 /// All that this member has counted since its start.
-async fn observe(handle: &Handle, has_details: bool) -> Result<Observation, Error> {
+async fn observe(handle: &Handle, detail: Detail) -> Result<Observation, Error> {
     let mut observation = Observation {
         cluster: format!("{:x}", handle.identity.cluster_id),
         rank: handle.identity.me().0,
         limits: handle.flags.profile().budget,
-        ..handle.profiler.with_usage(|usage| usage.observe(has_details))
+        ..handle.profiler.with_usage(|usage| usage.observe(detail))
     };
     let unix = std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
     observation.started_us =
         (unix.as_micros() as u64).saturating_sub(handle.profiler.clock.now().0);
-    let completed = handle.ask(|reply| {
-        Event::call(move |node, now| {
-            complete(&mut observation, node, now);
-            let _ = reply.send(Ok(observation));
-        })
+    let completed = handle.with_node(move |node, now| {
+        complete(&mut observation, node, now);
+        observation
     });
     completed.await
 }
@@ -95,11 +93,12 @@ async fn with_storage(handle: &Handle, observation: Observation) -> Result<Obser
 
 async fn body(handle: &Handle, uri: &Uri) -> Result<Vec<u8>, Error> {
     if uri.path() == RECORDS {
-        let records = handle.ask(Event::Recent).await?;
+        let records = handle.ask(DriverEvent::Recent).await?;
         return Ok(records.iter().flat_map(frame::encode).collect());
     }
     let has = |word| uri.query().is_some_and(|query| query.split('&').any(|part| part == word));
-    let mut observation = observe(handle, has("details")).await?;
+    let detail = if has("details") { Detail::Full } else { Detail::Summary };
+    let mut observation = observe(handle, detail).await?;
     if has("storage") {
         observation = with_storage(handle, observation).await?;
     }
@@ -116,15 +115,21 @@ pub async fn answer(handle: &Handle, uri: &Uri) -> Response<Body> {
     response
 }
 
-/// Stores the observation in the folders of `--out` and `--black-box`. Counting the storage takes
-/// long, so only a leader that stops does it.
-pub async fn save(handle: &Handle, counts_storage: bool) -> Result<(), Error> {
+/// Whether a saved observation says what fills the quota. Counting that takes long.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum StorageCount {
+    Include,
+    Skip,
+}
+
+/// Stores the observation in the folders of `--out` and `--black-box`.
+pub async fn save(handle: &Handle, storage: StorageCount) -> Result<(), Error> {
     let folders = Vec::from_iter(handle.flags.out.iter().chain(&handle.flags.black_box).cloned());
     if folders.is_empty() {
         return Ok(());
     }
-    let mut observation = observe(handle, true).await?;
-    if counts_storage {
+    let mut observation = observe(handle, Detail::Full).await?;
+    if storage == StorageCount::Include {
         observation = with_storage(handle, observation).await?;
     }
     let write = move || {
@@ -134,39 +139,25 @@ pub async fn save(handle: &Handle, counts_storage: bool) -> Result<(), Error> {
             }
         }
     };
-    tokio::task::spawn_blocking(write).await.map_err(|_| Error::Stopped)
+    tasks::blocking(write).await.ok_or(Error::Stopped)
 }
 
-/// Saves regularly, unless nothing has happened: an idle member writes nothing.
-pub async fn keep_saving(handle: Arc<Handle>) -> Result<(), Error> {
-    let mut saved = (0, 0);
-    handle.views.clone().wait_for(|view| view.is_ready).await.map_err(|_| Error::Stopped)?;
+/// Saves regularly until the member stops, unless nothing has happened: an idle member writes
+/// nothing.
+pub async fn keep_saving(handle: Arc<Handle>) {
+    if handle.subscribe_to_views().wait_for(|view| view.is_ready).await.is_err() {
+        return;
+    }
+    let mut saved = None;
     loop {
-        let progress = (handle.view().state.index, handle.profiler.with_usage(|it| it.activity()));
-        if std::mem::replace(&mut saved, progress) != progress {
-            save(&handle, false).await?;
+        let activity = handle.profiler.with_usage(|usage| usage.activity());
+        let progress = Some((handle.view().state.index, activity));
+        if progress != saved {
+            if save(&handle, StorageCount::Skip).await.is_err() {
+                return;
+            }
+            saved = progress;
         }
         tokio::time::sleep(SAVE_EVERY).await;
     }
-}
-
-/// The series of `--metrics-names`, in Prometheus' text format.
-pub fn named_series(handle: &Handle) -> String {
-    let (mut text, count) = (String::new(), handle.flags.metrics_names.into());
-    if count == 0 {
-        return text;
-    }
-    let observation = handle.profiler.with_usage(|usage| usage.observe(false));
-    for (label, rows) in Report::busiest_rows(&observation, count) {
-        for (counter, place) in [("requests", 0), ("commits", 1), ("watch_events", 2)] {
-            let name = format!("laconic_{label}_{counter}_total");
-            let _ = writeln!(text, "# TYPE {name} counter");
-            for (value, tally) in &rows {
-                let value = value.replace('\\', r"\\").replace('"', "\\\"");
-                let sum = [tally.requests, tally.commits, tally.events][place];
-                let _ = writeln!(text, "{name}{{{label}=\"{value}\"}} {sum}");
-            }
-        }
-    }
-    text
 }

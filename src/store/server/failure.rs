@@ -14,6 +14,9 @@ pub enum Failure {
     /// A port, the disk or another member failed.
     #[error("{0}")]
     Environment(String),
+    /// The member's folder says that it was removed from the cluster.
+    #[error("{0}")]
+    Removed(String),
 }
 
 /// The advice for a member whose data is lost.
@@ -35,7 +38,7 @@ impl From<StoreError> for Failure {
     fn from(error: StoreError) -> Failure {
         match error {
             StoreError::Dismissed { folder } => {
-                Failure::environment(folder, "this member was removed from the cluster")
+                Failure::Removed(format!("{folder}: this member was removed from the cluster"))
             }
             StoreError::System { ref source, .. } if source.kind() == ErrorKind::InvalidData => {
                 Failure::environment(error, REPLACE)

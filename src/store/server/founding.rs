@@ -7,7 +7,7 @@ use laconic_mvcc::api::Member;
 use laconic_mvcc::state::{MAX_MEMBERS, Members};
 
 use crate::failure::{Failure, REPLACE};
-use crate::flags::{Flags, sorted};
+use crate::flags::{ClusterState, Flags, sorted};
 use crate::identity::{Identity, Origin, id_of};
 use crate::peers::{Hello, Welcome, dial};
 use crate::tls::Tls;
@@ -19,7 +19,8 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 fn listed(flags: &Flags) -> Result<Members, Failure> {
     let wrong = |cause: String| Err(Failure::input("--initial-cluster", cause));
     let own = sorted(&flags.initial_advertise_peer_urls);
-    let (mut urls, mut seen) = (BTreeMap::<&str, Vec<_>>::new(), BTreeSet::new());
+    let mut urls = BTreeMap::<&str, Vec<_>>::new();
+    let mut seen = BTreeSet::new();
     for (name, url) in &flags.initial_cluster {
         if !seen.insert(url.to_string()) {
             return wrong(format!("lists {url} twice"));
@@ -29,7 +30,8 @@ fn listed(flags: &Flags) -> Result<Members, Failure> {
     if urls.is_empty() {
         urls.insert(&flags.name, flags.initial_advertise_peer_urls.iter().collect());
     }
-    if urls.get(flags.name.as_str()).is_none_or(|listed| sorted(listed.iter().copied()) != own) {
+    let listed_own = urls.get(flags.name.as_str()).map(|urls| sorted(urls.iter().copied()));
+    if listed_own.as_ref() != Some(&own) {
         return wrong(format!(
             "must list {}={}, from --name and --initial-advertise-peer-urls",
             flags.name,
@@ -49,24 +51,104 @@ fn listed(flags: &Flags) -> Result<Members, Failure> {
     Ok(Members::initial(members))
 }
 
-/// `own_origin` is the state that this member starts from, if it is a founder.
+/// The identity of a member that starts for the first time. `origin` is the state that it starts
+/// from, if it is a founder.
 pub async fn new_identity(
     flags: &Flags,
     tls: Option<&Tls>,
-    own_origin: Origin,
+    origin: Origin,
 ) -> Result<Identity, Failure> {
-    let (listed, own) = (listed(flags)?, sorted(&flags.initial_advertise_peer_urls));
-    let ids: BTreeSet<u64> = listed.current().map(|(_, member)| member.id).collect();
-    let cluster_id = id_of(&ids.into_iter().flat_map(u64::to_be_bytes).collect::<Vec<u8>>());
-    let find = |cluster: Welcome| {
+    let own_urls = sorted(&flags.initial_advertise_peer_urls);
+    let new = NewMember { listed: listed(flags)?, own_urls, origin, tls };
+    match flags.initial_cluster_state {
+        ClusterState::New => new.found().await,
+        ClusterState::Existing if flags.restore.is_some() => Err(Failure::input(
+            "--restore",
+            "founds a new cluster: use --initial-cluster-state new",
+        )),
+        ClusterState::Existing => new.join().await,
+    }
+}
+
+struct NewMember<'a> {
+    listed: Members,
+    own_urls: Vec<String>,
+    origin: Origin,
+    tls: Option<&'a Tls>,
+}
+
+impl NewMember<'_> {
+    fn others(&self) -> impl Iterator<Item = &Member> {
+        let all = self.listed.current().map(|(_, member)| member);
+        all.filter(|member| member.peer_urls != self.own_urls)
+    }
+
+    async fn ask(&self, other: &Member) -> std::io::Result<Welcome> {
+        let (_, welcome) = dial(&other.peer_urls, self.tls, &Hello::default()).await?;
+        Ok(welcome)
+    }
+
+    /// Founds the listed cluster. The other founders are asked first: they may know that this
+    /// member has run before and lost its folder, and it must not vote again then.
+    async fn found(&self) -> Result<Identity, Failure> {
+        let ids: BTreeSet<u64> = self.listed.current().map(|(_, member)| member.id).collect();
+        let cluster_id = id_of(&ids.into_iter().flat_map(u64::to_be_bytes).collect::<Vec<u8>>());
+        let mut refusal = None;
+        for other in self.others() {
+            // The others may not have started yet.
+            let Ok(cluster) = self.ask(other).await else { continue };
+            if cluster.cluster_id == cluster_id {
+                match self.identity_in(cluster) {
+                    Ok(identity) => return Ok(identity),
+                    Err(cause) => refusal = Some(cause),
+                }
+            }
+        }
+        if let Some(cause) = refusal {
+            return Err(Failure::environment("cannot join", cause));
+        }
+        let founded = Welcome {
+            cluster_id,
+            initial: self.listed.clone(),
+            members: self.listed.clone(),
+            origin: self.origin,
+            ..Welcome::default()
+        };
+        self.identity_in(founded).map_err(Failure::Input)
+    }
+
+    /// Joins a running cluster. It tries for a while, because the member that answers may not have
+    /// applied `member add` yet.
+    async fn join(&self) -> Result<Identity, Failure> {
+        let began = Instant::now();
+        let mut refusal = None;
+        let mut unreachable = "--initial-cluster lists no other member".to_owned();
+        loop {
+            for other in self.others() {
+                match self.ask(other).await.map(|cluster| self.identity_in(cluster)) {
+                    Ok(Ok(identity)) => return Ok(identity),
+                    Ok(Err(cause)) => refusal = Some(cause),
+                    Err(error) => unreachable = error.to_string(),
+                }
+            }
+            if began.elapsed() > JOIN_TIMEOUT {
+                return Err(Failure::environment("cannot join", refusal.unwrap_or(unreachable)));
+            }
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+    }
+
+    /// This member's identity in `cluster`, or the reason why it cannot have one.
+    fn identity_in(&self, cluster: Welcome) -> Result<Identity, String> {
         let Welcome { cluster_id, initial, members, origin, .. } = cluster;
-        let found = members.current().find(|(_, member)| member.peer_urls == own);
-        let (rank, member) = found.ok_or_else(|| {
-            format!(
-                "the cluster has no member at {}: run `etcdctl member add` first",
-                own.join(",")
-            )
-        })?;
+        let own = members.current().find(|(_, member)| member.peer_urls == self.own_urls);
+        let Some((rank, member)) = own else {
+            let urls = self.own_urls.join(",");
+            return Err(format!(
+                "the cluster has no member at {urls}: run `etcdctl member add` first"
+            ));
+        };
+        // A member publishes its client URLs at its first start.
         if !member.client_urls.is_empty() {
             return Err(format!(
                 "member {:x} has already been bootstrapped, but its folder is empty: {REPLACE}",
@@ -74,7 +156,9 @@ pub async fn new_identity(
             ));
         }
         let since = members.slots[rank.rank()].since;
-        if let Some(conflict) = origin.conflict(own_origin).filter(|_| since == 0) {
+        // A founder brings its own first state. A later member gets all from the cluster.
+        let is_founder = since == 0;
+        if is_founder && let Some(conflict) = origin.conflict(self.origin) {
             return Err(conflict.to_owned());
         }
         Ok(Identity {
@@ -84,44 +168,7 @@ pub async fn new_identity(
             since,
             initial,
             known: members,
-            origin: if since == 0 { own_origin } else { origin },
+            origin: if is_founder { self.origin } else { origin },
         })
-    };
-    let (joins, began) = (flags.initial_cluster_state == "existing", Instant::now());
-    if joins && flags.restore.is_some() {
-        return Err(Failure::input(
-            "--restore",
-            "founds a new cluster: use --initial-cluster-state new",
-        ));
-    }
-    let (mut refusal, mut unreachable) =
-        (None, "--initial-cluster lists no other member".to_owned());
-    loop {
-        for (_, other) in listed.current().filter(|(_, member)| member.peer_urls != own) {
-            match dial(&other.peer_urls, tls, &Hello::default()).await {
-                Ok((_, cluster)) if joins || cluster.cluster_id == cluster_id => {
-                    match find(cluster) {
-                        Ok(identity) => return Ok(identity),
-                        Err(cause) => refusal = Some(cause),
-                    }
-                }
-                Ok(_) => {}
-                Err(error) => unreachable = error.to_string(),
-            }
-        }
-        if !joins && refusal.is_none() {
-            let founded = Welcome {
-                cluster_id,
-                initial: listed.clone(),
-                members: listed,
-                origin: own_origin,
-                ..Welcome::default()
-            };
-            return find(founded).map_err(Failure::Input);
-        }
-        if !joins || began.elapsed() > JOIN_TIMEOUT {
-            return Err(Failure::environment("cannot join", refusal.unwrap_or(unreachable)));
-        }
-        tokio::time::sleep(Duration::from_millis(200)).await;
     }
 }

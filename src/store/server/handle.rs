@@ -4,28 +4,31 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
+use laconic_instruments::metrics::MetricsHandle;
 use laconic_mvcc::Error;
-use laconic_mvcc::api::{Request, ResponseHeader};
+use laconic_mvcc::api::{AlarmRequest, Request, ResponseHeader, alarm, alarm_action};
 use laconic_mvcc::command::{Caller, Write};
 use laconic_mvcc::frame::{Query, ReadResult};
+use laconic_mvcc::measure::Timeline;
 use laconic_mvcc::node::Node;
 use laconic_mvcc::state::{Outcome, State};
 use laconic_mvcc::values::ValueFiles;
 use laconic_mvcc::watch::WatchIndex;
 use laconic_raft::{Configuration, Index, Member, MemberSet, Micros, Term};
-use laconic_records::Record;
-use laconic_store_budget::Stage;
-use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use laconic_records::{MonotonicClock, Record};
+use tokio::sync::{Semaphore, SemaphorePermit, mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
-use crate::account::{self, Account, Profiler};
+use crate::account::{self, Account, Profiler, ScanWait};
 use crate::auth::{Passwords, Tokens};
 use crate::failure::Failure;
 use crate::flags::Flags;
 use crate::identity::Identity;
 
-/// A read that takes this long is named by those that wait for it.
-const LONG_SCAN: Micros = Micros::from_millis(10);
+/// Each long read holds its result in memory, so only this many run at a time.
+const CONCURRENT_SCANS: usize = 8;
+/// When this many events wait for the driver, their senders wait too.
+const QUEUED_EVENTS: usize = 1_024;
 
 /// An immutable view of a member.
 #[derive(Clone)]
@@ -47,6 +50,36 @@ pub struct View {
 }
 
 impl View {
+    /// The first view of the member with the rank `me`.
+    fn first(node: &Node, me: Member) -> View {
+        let raft = node.raft();
+        View {
+            state: node.state().clone(),
+            term: raft.term(),
+            commit: raft.commit(),
+            leader: raft.trusted_leader(),
+            configured: raft.configuration(),
+            connected: MemberSet::only(me),
+            unreachable: MemberSet::EMPTY,
+            not_upgraded: MemberSet::EMPTY,
+            is_ready: false,
+        }
+    }
+
+    /// This view with the current state of `node`.
+    pub fn updated(&self, node: &Node) -> View {
+        let raft = node.raft();
+        View {
+            state: node.state().clone(),
+            term: raft.term(),
+            commit: raft.commit(),
+            leader: raft.trusted_leader(),
+            configured: raft.configuration(),
+            ..*self
+        }
+    }
+
+    /// Whether the member with this `id` is a learner.
     pub fn is_learner(&self, id: u64) -> bool {
         self.state.members.find(id).is_ok_and(|(_, member)| member.is_learner)
     }
@@ -58,98 +91,248 @@ impl View {
 }
 
 /// A change of the connection on which this member sends to another.
+#[derive(Clone, Copy)]
 pub enum LinkState {
     Open { version: u32 },
     Closed,
     Unreachable,
 }
 
-pub type Reply<T> = oneshot::Sender<Result<T, Error>>;
+/// Where the driver sends its answer.
+pub struct Reply<T>(oneshot::Sender<Result<T, Error>>);
 
-/// Who waits for a write or a read.
-pub struct Client<T> {
-    pub reply: Reply<T>,
-    pub account: Option<Arc<Account>>,
-}
-
-impl<T> Client<T> {
-    fn current(reply: Reply<T>) -> Client<T> {
-        Client { reply, account: account::current() }
+impl<T> Reply<T> {
+    pub fn send(self, result: Result<T, Error>) {
+        // This fails if the client has left, and then nobody needs the result.
+        let _ = self.0.send(result);
     }
 }
 
-type Call = Box<dyn FnOnce(&mut Node, Micros) + Send>;
+/// A client that waits for a write or a read.
+pub struct Waiter<T> {
+    reply: Reply<T>,
+    /// The member's own requests have none.
+    account: Option<Arc<Account>>,
+}
+
+impl<T> Waiter<T> {
+    fn current(reply: Reply<T>) -> Waiter<T> {
+        Waiter { reply, account: account::current() }
+    }
+
+    pub fn has_left(&self) -> bool {
+        self.reply.0.is_closed()
+    }
+
+    pub fn answer_write(self, result: Result<T, Error>, timeline: Timeline) {
+        if let Some(account) = self.account {
+            account.served().add_write(timeline);
+        }
+        self.reply.send(result);
+    }
+
+    pub fn answer_read(self, result: Result<T, Error>, timeline: Timeline) {
+        if let Some(account) = self.account {
+            account.served().add_read(timeline);
+        }
+        self.reply.send(result);
+    }
+}
+
+/// What the driver reports about its node.
+pub struct Status {
+    /// The text of `/status`.
+    pub json: String,
+    /// The series that are computed from the node's records.
+    pub metrics: MetricsHandle,
+}
+
+type NodeCall = Box<dyn FnOnce(&mut Node, Micros) + Send>;
 
 /// Something for the driver to handle.
-pub enum Event {
-    Write(Write, Option<Caller>, Client<Outcome>),
-    Read(Option<Query>, Client<ReadResult>),
+pub enum DriverEvent {
+    Write(Write, Option<Caller>, Waiter<Outcome>),
+    /// Wait until the view has every write that was answered before.
+    Read(Waiter<ReadResult>),
+    /// Ask the leader about a lease or a member.
+    Query(Query, Waiter<ReadResult>),
     /// A linearizable read. The reply is a state to read from, or `None` to read from the view.
-    ReadKeys(Arc<Request>, Client<Option<Box<State>>>),
-    Call(Call),
+    ReadKeys(Arc<Request>, Waiter<Option<Box<State>>>),
+    Call(NodeCall),
     Link(Member, LinkState),
+    /// This member has caught up, and may serve clients.
     Ready,
     /// Another member reports that this one was removed.
     Removed,
-    /// Refresh the gauges. The reply is `/status`, and the source of `/metrics`.
-    Observe(Reply<(String, laconic_instruments::metrics::MetricsHandle)>),
+    /// Refresh the gauges, and report.
+    Observe(Reply<Status>),
     /// The reply is the latest records.
     Recent(Reply<Vec<Record>>),
     Stop(Result<(), Failure>),
 }
 
-impl Event {
-    pub fn call(call: impl FnOnce(&mut Node, Micros) + Send + 'static) -> Event {
-        Event::Call(Box::new(call))
+impl DriverEvent {
+    pub fn call(call: impl FnOnce(&mut Node, Micros) + Send + 'static) -> DriverEvent {
+        DriverEvent::Call(Box::new(call))
     }
 }
 
-/// What all threads of a member share.
+/// The driver's ends of a [`Handle`]'s channels.
+pub struct DriverChannels {
+    pub events: mpsc::Receiver<DriverEvent>,
+    pub views: watch::Sender<Arc<View>>,
+}
+
+/// What all threads of a member share. The public parts never change, or guard themselves.
 pub struct Handle {
     pub flags: Arc<Flags>,
     pub identity: Identity,
     pub profiler: Arc<Profiler>,
-    pub events: mpsc::Sender<Event>,
-    pub views: watch::Receiver<Arc<View>>,
-    /// Signalled when the leader or the users change. Streams wait for this, not for every commit.
-    pub rare_changes: watch::Sender<()>,
-    pub watch_index: WatchIndex,
-    /// The highest revision that a read has seen before the view had it (rule R64).
-    pub shown_ahead: AtomicI64,
-    pub request_timeout: Duration,
     pub passwords: Passwords,
     pub tokens: Tokens,
-    /// Room for watchers.
-    pub watchers: Semaphore,
-    /// Room for reads that may take long. Each holds its result in memory.
-    pub scans: Arc<Semaphore>,
+    pub watch_index: WatchIndex,
     /// Cancelled when this member stops taking clients.
     pub stopping: CancellationToken,
+    events: mpsc::Sender<DriverEvent>,
+    views: watch::Receiver<Arc<View>>,
+    rare_changes: watch::Sender<()>,
+    /// The highest revision that a read has seen before the view had it (rule R64).
+    shown_ahead: AtomicI64,
+    request_timeout: Duration,
+    /// Room for watchers.
+    watchers: Semaphore,
+    /// Room for reads that may take long.
+    scans: Arc<Semaphore>,
 }
 
 impl Handle {
+    /// The handle of a member whose `node` has not run yet.
+    pub fn new(
+        flags: Arc<Flags>,
+        identity: Identity,
+        tokens: Tokens,
+        node: &Node,
+        clock: MonotonicClock,
+        request_timeout: Duration,
+    ) -> (Arc<Handle>, DriverChannels) {
+        let (event_sender, events) = mpsc::channel(QUEUED_EVENTS);
+        let views = watch::Sender::new(Arc::new(View::first(node, identity.me())));
+        let profiler = Arc::new(Profiler::new(&flags, clock));
+        profiler.learn(&node.state().members);
+        let handle = Handle {
+            identity,
+            profiler,
+            passwords: Passwords::new(flags.bcrypt_cost),
+            tokens,
+            watch_index: WatchIndex::default(),
+            stopping: CancellationToken::new(),
+            events: event_sender,
+            views: views.subscribe(),
+            rare_changes: watch::Sender::new(()),
+            shown_ahead: AtomicI64::new(0),
+            request_timeout,
+            watchers: Semaphore::new(flags.max_watchers as usize),
+            scans: Arc::new(Semaphore::new(CONCURRENT_SCANS)),
+            flags,
+        };
+        (Arc::new(handle), DriverChannels { events, views })
+    }
+
+    /// The latest view. It keeps its state alive, so do not hold it while you wait for a client.
     pub fn view(&self) -> Arc<View> {
         self.views.borrow().clone()
     }
 
     /// The files with this member's values.
-    pub fn vault(&self) -> Option<Arc<ValueFiles>> {
+    pub fn value_files(&self) -> Option<Arc<ValueFiles>> {
         self.view().state.keys.files().cloned()
     }
 
+    /// A receiver that is woken by every new view.
+    pub fn subscribe_to_views(&self) -> watch::Receiver<Arc<View>> {
+        self.views.clone()
+    }
+
+    /// A receiver that is woken when the leader or the users change. Streams wait for this, so
+    /// that they do not all wake at every commit.
+    pub fn subscribe_to_rare_changes(&self) -> watch::Receiver<()> {
+        self.rare_changes.subscribe()
+    }
+
+    pub fn announce_rare_change(&self) {
+        self.rare_changes.send_replace(());
+    }
+
     pub fn is_leader(&self) -> bool {
-        self.view().leader == Some(self.identity.me())
+        self.views.borrow().leader == Some(self.identity.me())
+    }
+
+    pub fn is_learner(&self) -> bool {
+        self.views.borrow().is_learner(self.identity.member_id)
+    }
+
+    pub fn is_auth_enabled(&self) -> bool {
+        self.views.borrow().state.auth.is_enabled
+    }
+
+    pub fn has_users_or_roles(&self) -> bool {
+        self.views.borrow().state.auth.is_used()
+    }
+
+    /// A place for one more watcher; `None` at `--max-watchers`.
+    pub fn reserve_watcher(&self) -> Option<SemaphorePermit<'_>> {
+        self.watchers.try_acquire().ok()
+    }
+
+    pub fn watcher_count(&self) -> usize {
+        self.flags.max_watchers as usize - self.watchers.available_permits()
     }
 
     /// Passes an event to the driver. If that has stopped, the process is about to exit.
-    pub async fn send(&self, event: Event) {
+    pub async fn send(&self, event: DriverEvent) {
         let _ = self.events.send(event).await;
     }
 
-    pub async fn ask<T>(&self, event: impl FnOnce(Reply<T>) -> Event) -> Result<T, Error> {
+    /// Passes an event to the driver, from a thread that may block.
+    pub fn blocking_send(&self, event: DriverEvent) {
+        let _ = self.events.blocking_send(event);
+    }
+
+    /// Passes an event to the driver, unless its queue is full.
+    pub fn try_send(&self, event: DriverEvent) {
+        let _ = self.events.try_send(event);
+    }
+
+    /// Sends the driver an `event` that has a reply, and waits for that.
+    pub async fn ask<T>(&self, event: impl FnOnce(Reply<T>) -> DriverEvent) -> Result<T, Error> {
         let (reply, answer) = oneshot::channel();
-        self.send(event(reply)).await;
+        self.send(event(Reply(reply))).await;
         answer.await.unwrap_or(Err(Error::Stopped))
+    }
+
+    /// Has the driver run `call`, which must be quick. It does not wait for that.
+    pub fn tell_node(
+        &self,
+        call: impl FnOnce(&mut Node, Micros) + Send + 'static,
+    ) -> impl Future<Output = ()> {
+        self.send(DriverEvent::call(call))
+    }
+
+    /// Has the driver run `call`, which must be quick, and returns its result.
+    pub async fn with_node<T: Send + 'static>(
+        &self,
+        call: impl FnOnce(&mut Node, Micros) -> T + Send + 'static,
+    ) -> Result<T, Error> {
+        self.ask(|reply| DriverEvent::call(move |node, now| reply.send(Ok(call(node, now))))).await
+    }
+
+    /// The write that raises this member's NOSPACE alarm.
+    pub fn no_space_alarm(&self) -> Write {
+        Write::Alarm(AlarmRequest {
+            action: alarm_action::ACTIVATE,
+            member_id: self.identity.member_id,
+            alarm: alarm::NO_SPACE,
+        })
     }
 
     /// Makes a write of this member, which needs no permission.
@@ -158,6 +341,7 @@ impl Handle {
         self.write_as(write, member).await
     }
 
+    /// Makes a write that is applied only if `caller` then has the permission.
     pub async fn write_as(&self, write: Write, caller: Option<Caller>) -> Result<Outcome, Error> {
         account::update(|served| {
             served.tally.bytes_written += write.encoded_len() as u64;
@@ -165,22 +349,24 @@ impl Handle {
                 served.key = write.summary().1;
             }
         });
-        self.ask(|reply| Event::Write(write, caller, Client::current(reply))).await
+        self.ask(|reply| DriverEvent::Write(write, caller, Waiter::current(reply))).await
     }
 
     pub async fn query(&self, query: Query) -> Result<ReadResult, Error> {
-        self.ask(|reply| Event::Read(Some(query), Client::current(reply))).await
+        self.ask(|reply| DriverEvent::Query(query, Waiter::current(reply))).await
     }
 
     /// A view that contains every write that was answered before this call.
     pub async fn linearizable(&self) -> Result<Arc<View>, Error> {
-        self.ask(|reply| Event::Read(None, Client::current(reply))).await?;
+        self.ask(|reply| DriverEvent::Read(Waiter::current(reply))).await?;
         Ok(self.view())
     }
 
-    /// The same for `request` alone. It returns a state only if the view is not recent enough.
+    /// Waits until `request` can be read linearizably. Returns the state to read it from, or `None`
+    /// if the view is recent enough.
     pub async fn state_for(&self, request: Arc<Request>) -> Result<Option<Box<State>>, Error> {
-        let ahead = self.ask(|reply| Event::ReadKeys(request, Client::current(reply))).await?;
+        let ahead =
+            self.ask(|reply| DriverEvent::ReadKeys(request, Waiter::current(reply))).await?;
         if let Some(state) = &ahead {
             self.shown_ahead.fetch_max(state.keys.revision(), Ordering::SeqCst);
         }
@@ -189,16 +375,8 @@ impl Handle {
 
     /// Whether a preview has reached `revision`, but the view has not yet.
     pub fn is_ahead(&self, revision: i64) -> bool {
-        (1..=self.shown_ahead.load(Ordering::SeqCst)).contains(&revision)
-            && revision > self.views.borrow().state.keys.revision()
-    }
-
-    /// Whether a write to this member's disk is taking very long.
-    pub async fn is_stalled(&self) -> bool {
-        let ask = |reply: Reply<bool>| {
-            Event::call(|node, now| reply.send(Ok(node.is_stalled(now))).unwrap_or(()))
-        };
-        self.ask(ask).await == Ok(true)
+        let was_shown = (1..=self.shown_ahead.load(Ordering::SeqCst)).contains(&revision);
+        was_shown && revision > self.views.borrow().state.keys.revision()
     }
 
     /// Waits for a view that satisfies `test`, at most for the request timeout.
@@ -206,7 +384,11 @@ impl Handle {
         let mut views = self.views.clone();
         let waited =
             tokio::time::timeout(self.request_timeout, views.wait_for(|view| test(view))).await;
-        waited.map_err(|_| Error::Timeout)?.map(drop).map_err(|_| Error::Stopped)
+        match waited {
+            Ok(Ok(_)) => Ok(()),
+            Ok(Err(_)) => Err(Error::Stopped),
+            Err(_) => Err(Error::Timeout),
+        }
     }
 
     /// Runs a read that may take long on a thread of its own.
@@ -214,27 +396,19 @@ impl Handle {
         &self,
         read: impl FnOnce(&State) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
-        let (clock, is_busy) = (self.profiler.clock, self.scans.available_permits() == 0);
-        let asked_at = clock.now();
-        let (permit, view) = (self.scans.clone().acquire_owned().await, self.view());
-        let (account, began) = (account::current(), clock.now());
+        let was_behind_others = self.scans.available_permits() == 0;
+        let asked_at = self.profiler.clock.now();
+        let permit = self.scans.clone().acquire_owned().await;
+        let wait = ScanWait { asked_at, admitted_at: self.profiler.clock.now(), was_behind_others };
+        let view = self.view();
+        let account = account::current();
         let scan = move || {
-            let before =
-                account.as_ref().filter(|_| is_busy).and_then(|it| it.profiler.swap_scan(None));
-            let entered = account.as_ref().map(|it| it.span.enter());
-            let result = read(&view.state);
-            drop(entered);
-            if let Some(account) = account {
-                let mut served = account.served();
-                served.behind_read = before;
-                served.spend(Stage::Queue, began.since(asked_at));
-                served.spend(Stage::Read, clock.now().since(began));
-                if clock.now() > began + LONG_SCAN {
-                    account.profiler.swap_scan(Some(served.words()));
-                }
+            // The thread keeps the permit, so a client that leaves cannot start more of them.
+            let _permit = permit;
+            match account {
+                Some(account) => account.run_scan(wait, || read(&view.state)),
+                None => read(&view.state),
             }
-            drop(permit);
-            result
         };
         tokio::task::spawn_blocking(scan).await.map_err(|_| Error::Stopped)?
     }
@@ -250,6 +424,7 @@ impl Handle {
         })
     }
 
+    /// The header of a response at the current revision.
     pub fn header(&self) -> Option<ResponseHeader> {
         self.header_at(self.view().state.keys.revision())
     }

@@ -14,7 +14,7 @@ use crate::failure::{Failure, REPLACE};
 pub const FILE: &str = "identity";
 const MAGIC: &[u8] = b"laconic member 1\n";
 
-/// etcd derives the IDs of a new cluster in the same way.
+/// An ID from the hash of `bytes`. etcd derives the IDs of a new cluster in this way too.
 pub fn id_of(bytes: &[u8]) -> u64 {
     let hash = digest(&SHA1_FOR_LEGACY_USE_ONLY, bytes);
     hash.as_ref().first_chunk().copied().map_or(0, u64::from_be_bytes)
@@ -35,12 +35,13 @@ pub struct Origin {
 impl Origin {
     /// Why members with these origins must refuse each other, if they must.
     pub const fn conflict(self, other: Origin) -> Option<&'static str> {
+        let are_both_known = self.state != 0 && other.state != 0;
         if self.forced != other.forced {
             Some(
                 "--force-new-cluster has separated these members: to rejoin, use `etcdctl member \
                  add` and an empty folder",
             )
-        } else if self.state != other.state && self.state != 0 && other.state != 0 {
+        } else if are_both_known && self.state != other.state {
             Some(
                 "the founders started from different states: start all of them with empty folders \
                  and the same --restore file, or all without one",
@@ -78,7 +79,7 @@ impl Identity {
         Member(self.rank as u8)
     }
 
-    /// `None`: the folder has no identity yet.
+    /// The identity that is stored in `folder`; `None` if there is none yet.
     pub fn read(folder: &mut Folder) -> Result<Option<Identity>, Failure> {
         let bytes = match folder.read(FILE) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),

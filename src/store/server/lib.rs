@@ -3,13 +3,14 @@
 //! - `flags` reads etcd's flags, `bootstrap` opens the member's folder, and `serve` starts it.
 //!   At the first start, `founding` gives it an `identity`, and `restore` can give it data.
 //!   `stop` ends it.
-//! - `driver` runs the member's `Node` on a thread that it shares only with `peers`. `workers`
-//!   write to the disk and apply entries on their own threads.
+//! - `driver` runs the member's `Node` on a thread that it shares only with `peers`. It answers
+//!   the clients that are `waiting`, and its `publisher` shows them each new state. `workers` write
+//!   to the disk and apply entries on their own threads.
 //! - `clients` accepts connections on other threads, and passes requests to `grpc`, the JSON
 //!   `gateway` and `pages`. `auth` checks passwords and tokens.
 //!   They reach the driver through a `handle`, and read from immutable views of the state.
-//! - `tls` and `listen` secure the ports, and `observe` feeds the instruments. `exemplars` adds
-//!   to etcd's histograms.
+//! - `tls` and `listen` secure the ports. `observe` feeds the node's records to the instruments,
+//!   and `metrics` has the server's own series.
 //! - Each call has an `account`, and some have `spans`. `explain` hands out their sums, and
 //!   `remote` fetches them.
 
@@ -20,7 +21,6 @@ mod bootstrap;
 mod clients;
 mod compactor;
 mod driver;
-mod exemplars;
 mod explain;
 mod failure;
 mod flags;
@@ -32,16 +32,21 @@ mod identity;
 mod lag;
 mod listen;
 mod logging;
+mod metrics;
 mod observe;
 mod pages;
 mod peers;
+mod publisher;
 mod remote;
 mod restore;
-mod series;
 mod serve;
 mod spans;
 mod stop;
+mod tasks;
+#[cfg(test)]
+mod testing;
 mod tls;
+mod waiting;
 mod workers;
 
 pub use failure::Failure;

@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::fmt::Display;
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv6Addr, SocketAddr, ToSocketAddrs};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use rustix::net::sockopt;
@@ -16,6 +16,8 @@ use tokio_rustls::rustls::pki_types::CertificateDer;
 
 use crate::failure::Failure;
 use crate::flags::{Flags, Url};
+use crate::metrics::Rejection;
+use crate::tasks::{self, BoxFuture, locked};
 use crate::tls::{Tls, der};
 
 /// How long a new connection may take for its first byte and its handshake.
@@ -24,7 +26,6 @@ pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 const TLS_HANDSHAKE: u8 = 22;
 /// How many pairs of reason and address are logged at most.
 const MAX_LOGGED: usize = 1_000;
-pub const REJECTED: &str = "laconic_connections_rejected_total";
 
 /// A connection, with or without TLS.
 pub type Connection = Box<dyn Stream>;
@@ -32,14 +33,14 @@ pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
 /// The other end of an accepted connection.
-pub struct Caller {
+pub struct ConnectionInfo {
     pub address: IpAddr,
     pub is_tls: bool,
     /// Its certificate, which a trusted authority has signed.
     pub certificate: Option<CertificateDer<'static>>,
 }
 
-impl Caller {
+impl ConnectionInfo {
     pub fn common_name(&self) -> Option<String> {
         self.certificate.as_ref().and_then(der::common_name).filter(|name| !name.is_empty())
     }
@@ -50,13 +51,19 @@ impl Caller {
     }
 }
 
-pub fn reject(reason: &'static str, from: IpAddr, detail: impl Display) {
-    static LOGGED: Mutex<BTreeSet<(&str, IpAddr)>> = Mutex::new(BTreeSet::new());
-    metrics::counter!(REJECTED, "reason" => reason).increment(1);
-    let mut logged = LOGGED.lock().unwrap_or_else(PoisonError::into_inner);
-    if logged.len() < MAX_LOGGED && logged.insert((reason, from)) {
+/// Counts a rejected connection. Only the first from each address is logged, so that a scanner or
+/// a client that retries cannot fill the log.
+pub fn reject(reason: Rejection, from: IpAddr, detail: impl Display) {
+    static LOGGED: Mutex<BTreeSet<(Rejection, IpAddr)>> = Mutex::new(BTreeSet::new());
+    reason.counter().increment(1);
+    let mut logged = locked(&LOGGED);
+    if logged.len() >= MAX_LOGGED {
+        return;
+    }
+    let is_new = logged.insert((reason, from));
+    if is_new {
         tracing::warn!(
-            reason,
+            reason = reason.name(),
             "rejected a connection from {from}: {detail}; repeats are only counted"
         );
     }
@@ -70,6 +77,10 @@ pub fn tune(stream: &TcpStream) -> io::Result<()> {
     Ok(sockopt::set_tcp_keepintvl(stream, Duration::from_secs(5))?)
 }
 
+/// Serves one accepted connection.
+pub type Serve = Arc<dyn Fn(Connection, ConnectionInfo) -> BoxFuture<()> + Send + Sync>;
+
+/// A socket that listens.
 pub struct Port {
     listener: TcpListener,
     tls: Option<Arc<Tls>>,
@@ -99,23 +110,19 @@ pub fn open(
     tls: Option<&Arc<Tls>>,
     flags: &Flags,
 ) -> Result<Vec<Port>, Failure> {
-    let allow_plaintext = flags.allow_plaintext || flag == "--listen-metrics-urls";
+    // A metrics port cannot change data.
+    let allows_plaintext = flags.allow_plaintext || flag == "--listen-metrics-urls";
     let mut opened = BTreeSet::new();
-    let mut open = |url: &Url| {
+    let mut ports = Vec::new();
+    for url in urls {
         let place = format!("{flag} {url}");
-        let addresses = (url.host.as_str(), url.port)
-            .to_socket_addrs()
-            .map_err(|error| Failure::input(&place, error))?;
-        let address = addresses
-            .min_by_key(|address| address.is_ipv6())
-            .ok_or_else(|| Failure::input(&place, "the host has no address"))?;
+        let address = resolve(url).map_err(|cause| Failure::input(&place, cause))?;
         if url.is_tls && tls.is_none() {
-            return Err(Failure::input(
-                place,
-                "needs a certificate: see --cert-file and --peer-cert-file",
-            ));
+            let cause = "needs a certificate: see --cert-file and --peer-cert-file";
+            return Err(Failure::input(place, cause));
         }
-        if !url.is_tls && !allow_plaintext && !address.ip().is_loopback() {
+        let is_exposed = !url.is_tls && !address.ip().is_loopback();
+        if is_exposed && !allows_plaintext {
             return Err(Failure::input(
                 place,
                 "anyone on the network could change the data: use https, or add --allow-plaintext",
@@ -123,31 +130,34 @@ pub fn open(
         }
         // Several URLs may name one address.
         let ip = Some(address.ip()).filter(|ip| !ip.is_unspecified());
-        if !opened.insert((ip, address.port(), url.is_tls)) {
-            return Ok(None);
+        let is_new = opened.insert((ip, address.port(), url.is_tls));
+        if is_new {
+            let listener = listen(address, flags.socket_reuse_port);
+            let listener = listener.map_err(|error| Failure::environment(place, error))?;
+            ports.push(Port { listener, tls: tls.filter(|_| url.is_tls).cloned() });
         }
-        let listener = listen(address, flags.socket_reuse_port);
-        let listener = listener.map_err(|error| Failure::environment(place, error))?;
-        Ok(Some(Port { listener, tls: tls.filter(|_| url.is_tls).cloned() }))
-    };
-    urls.iter().filter_map(|url| open(url).transpose()).collect()
+    }
+    Ok(ports)
+}
+
+/// The address to listen on. As in Go, a name with both kinds gets its IPv4 address.
+fn resolve(url: &Url) -> io::Result<SocketAddr> {
+    let addresses = (url.host.as_str(), url.port).to_socket_addrs()?;
+    let address = addresses.min_by_key(|address| address.is_ipv6());
+    address.ok_or_else(|| io::Error::other("the host has no address"))
 }
 
 impl Port {
     /// Runs `serve` for each connection, with at most as many at a time as `room` allows.
-    pub async fn accept<F: Future<Output = ()> + Send + 'static>(
-        self,
-        room: Arc<Semaphore>,
-        serve: impl FnOnce(Connection, Caller) -> F + Clone + Send + 'static,
-    ) {
+    pub async fn accept(self, room: Arc<Semaphore>, serve: Serve) {
         loop {
             let (stream, from) = self.next().await;
             let Ok(permit) = room.clone().try_acquire_owned() else {
-                reject("limit", from, "too many connections");
+                reject(Rejection::Limit, from, "too many connections");
                 continue;
             };
             let served = run(stream, from, self.tls.clone(), serve.clone());
-            tokio::spawn(async move {
+            tasks::spawn(async move {
                 served.await;
                 drop(permit);
             });
@@ -156,11 +166,7 @@ impl Port {
 
     /// Runs `serve` for each connection, and closes the oldest beyond `max`. Idle connections
     /// therefore cannot lock out a health check.
-    pub async fn accept_newest<F: Future<Output = ()> + Send + 'static>(
-        self,
-        max: usize,
-        serve: impl FnOnce(Connection, Caller) -> F + Clone + Send + 'static,
-    ) {
+    pub async fn accept_newest(self, max: usize, serve: Serve) {
         let mut open = VecDeque::<JoinHandle<()>>::new();
         loop {
             let (stream, from) = self.next().await;
@@ -172,7 +178,7 @@ impl Port {
                 // This frees its file descriptor.
                 let _ = oldest.await;
             }
-            open.push_back(tokio::spawn(run(stream, from, self.tls.clone(), serve.clone())));
+            open.push_back(tasks::spawn(run(stream, from, self.tls.clone(), serve.clone())));
         }
     }
 
@@ -187,19 +193,15 @@ impl Port {
     }
 }
 
-async fn run<F: Future<Output = ()>>(
-    stream: TcpStream,
-    address: IpAddr,
-    tls: Option<Arc<Tls>>,
-    serve: impl FnOnce(Connection, Caller) -> F,
-) {
+async fn run(stream: TcpStream, address: IpAddr, tls: Option<Arc<Tls>>, serve: Serve) {
     let is_tls = tls.is_some();
     let secured = tokio::time::timeout(HANDSHAKE_TIMEOUT, secure(stream, tls, address)).await;
     if let Ok(Some((connection, certificate))) = secured {
-        serve(connection, Caller { address, is_tls, certificate }).await;
+        serve(connection, ConnectionInfo { address, is_tls, certificate }).await;
     }
 }
 
+/// Does the TLS handshake if the port has TLS. `None`: the connection is rejected or has closed.
 async fn secure(
     stream: TcpStream,
     tls: Option<Arc<Tls>>,
@@ -207,22 +209,35 @@ async fn secure(
 ) -> Option<(Connection, Option<CertificateDer<'static>>)> {
     tune(&stream).ok()?;
     let mut first = [0];
-    stream.peek(&mut first).await.ok().filter(|length| *length > 0)?;
-    match (tls, first == [TLS_HANDSHAKE]) {
-        (None, false) => return Some((Box::new(stream), None)),
-        (None, true) => reject("tls", from, "it uses TLS on a plaintext port"),
-        (Some(_), false) => reject("plaintext", from, "it uses plaintext on a TLS port"),
-        (Some(tls), true) => match tls.current().acceptor.accept(stream).await {
-            Ok(stream) => {
-                let certificate =
-                    stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
-                return Some((Box::new(stream), certificate));
-            }
-            Err(error) if error.kind() == ErrorKind::InvalidData => {
-                reject("tls", from, error.to_string().trim_start_matches("unexpected error: "))
-            }
-            Err(_) => {}
-        },
+    // The first byte shows a client with the wrong scheme, which then gets a clear log line.
+    if stream.peek(&mut first).await.ok()? == 0 {
+        return None;
     }
-    None
+    let uses_tls = first == [TLS_HANDSHAKE];
+    let Some(tls) = tls else {
+        if uses_tls {
+            reject(Rejection::Tls, from, "it uses TLS on a plaintext port");
+            return None;
+        }
+        return Some((Box::new(stream), None));
+    };
+    if !uses_tls {
+        reject(Rejection::Plaintext, from, "it uses plaintext on a TLS port");
+        return None;
+    }
+    match tls.current().acceptor.accept(stream).await {
+        Ok(stream) => {
+            let (_, session) = stream.get_ref();
+            let certificate = session.peer_certificates().and_then(<[_]>::first).cloned();
+            Some((Box::new(stream), certificate))
+        }
+        Err(error) => {
+            // Any other error only means that the client has left.
+            if error.kind() == ErrorKind::InvalidData {
+                let detail = error.to_string();
+                reject(Rejection::Tls, from, detail.trim_start_matches("unexpected error: "));
+            }
+            None
+        }
+    }
 }

@@ -15,7 +15,7 @@ use tracing_subscriber::layer::Context;
 use tracing_subscriber::prelude::*;
 
 use crate::failure::Failure;
-use crate::flags::Flags;
+use crate::flags::{Flags, LogFormat, Logger};
 use crate::spans;
 
 /// The places in `--log-outputs`. One that fails does not stop the others, or the member.
@@ -40,7 +40,10 @@ impl Outputs {
 
 impl Write for Outputs {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        self.0.iter_mut().for_each(|file| drop(file.write_all(line)));
+        for file in &mut self.0 {
+            // There is nowhere to report a log that cannot be written.
+            let _ = file.write_all(line);
+        }
         Ok(line.len())
     }
 
@@ -71,15 +74,21 @@ impl<S: Subscriber> Layer<S> for JsonLines {
     }
 }
 
+/// Starts the log and the spans, and makes any panic end the process.
 pub fn start(flags: &Flags) -> Result<(), Failure> {
+    // etcd's levels `panic` and `fatal` have no counterpart.
     let level = flags.log_level.parse().unwrap_or(Level::ERROR);
     let outputs = Outputs::open(flags)?;
-    let is_json = flags.log_format.as_ref().map_or(flags.logger == "zap", |given| given == "json");
-    let lines = if is_json {
-        JsonLines(outputs).boxed()
-    } else {
-        let text = tracing_subscriber::fmt::layer().with_writer(outputs);
-        text.with_ansi(false).with_target(false).log_internal_errors(false).boxed()
+    let format = flags.log_format.unwrap_or(match flags.logger {
+        Logger::Zap => LogFormat::Json,
+        Logger::Capnslog => LogFormat::Console,
+    });
+    let lines = match format {
+        LogFormat::Json => JsonLines(outputs).boxed(),
+        LogFormat::Console => {
+            let text = tracing_subscriber::fmt::layer().with_writer(outputs);
+            text.with_ansi(false).with_target(false).log_internal_errors(false).boxed()
+        }
     };
     let ours = tracing_subscriber::filter::Targets::new().with_target("laconic", level);
     tracing_subscriber::registry().with(lines.with_filter(ours)).with(spans::layer()).init();

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use laconic_mvcc::api::{AuthenticateRequest, AuthenticateResponse, Bytes};
 use laconic_records::{Record, frame};
-use laconic_store_budget::Observation;
+use laconic_store_budget::{Detail, Observation};
 use prost::Message;
 use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Runtime};
@@ -40,9 +40,15 @@ pub struct Credentials {
 pub struct Remote {
     runtime: Runtime,
     access: Access,
-    cluster: String,
-    /// The name of each member, and its URL if that is known.
-    members: BTreeMap<u8, (String, Option<Url>)>,
+    /// The cluster's ID; `None` until a member has answered.
+    cluster: Option<String>,
+    members: BTreeMap<u8, KnownMember>,
+}
+
+struct KnownMember {
+    name: String,
+    /// `None`: it has not started yet.
+    url: Option<Url>,
 }
 
 /// How to get into a member.
@@ -112,7 +118,8 @@ async fn get(url: Url, access: Access, path: String) -> Result<Vec<u8>, String> 
         {
             request = request.header("token", token);
         }
-        let response = sender.ready().await?.send_request(request.body(())?, true)?.0.await?;
+        let (response, _) = sender.ready().await?.send_request(request.body(())?, true)?;
+        let response = response.await?;
         match response.status() {
             status if status.is_success() => read_body(response.into_body()).await,
             hyper::StatusCode::FORBIDDEN => Err("this needs the role root: see --user".into()),
@@ -131,6 +138,13 @@ fn parse(bytes: &[u8]) -> Result<Observation, String> {
     parsed.filter(|it| !it.cluster.is_empty()).ok_or("its answer is not from Laconic".into())
 }
 
+/// The URL of an endpoint. As in etcdctl, it may lack its scheme.
+fn endpoint_url(endpoint: &str, default_scheme: &str) -> Result<Url, Failure> {
+    let scheme = if endpoint.contains("://") { "" } else { default_scheme };
+    let url = format!("{scheme}{}", endpoint.trim()).parse();
+    url.map_err(|cause| Failure::input(format!("--endpoints {endpoint}"), cause))
+}
+
 impl Remote {
     /// Finds the members from those at `endpoints`.
     ///
@@ -141,52 +155,44 @@ impl Remote {
             tls::connector(credentials.authorities.as_deref(), credentials.identity.as_ref())?;
         let runtime = Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|error| Failure::environment("cannot start", error))?;
-        let mut urls = Vec::new();
-        for endpoint in endpoints {
-            let scheme = match (endpoint.contains("://"), connector.is_some()) {
-                (true, _) => "",
-                (false, true) => "https://",
-                (false, false) => "http://",
-            };
-            let url = format!("{scheme}{}", endpoint.trim()).parse::<Url>();
-            urls.push(
-                url.map_err(|cause| Failure::input(format!("--endpoints {endpoint}"), cause))?,
-            );
-        }
-        let login = credentials.login.clone();
-        let login = login.map(|(name, password)| AuthenticateRequest { name, password });
-        let access =
-            Access { connector, login: login.map(|it| gateway::frame(&it.encode_to_vec())) };
-        let mut remote =
-            Remote { runtime, access, cluster: String::new(), members: BTreeMap::new() };
+        let scheme = if connector.is_some() { "https://" } else { "http://" };
+        let urls = endpoints.iter().map(|endpoint| endpoint_url(endpoint, scheme));
+        let urls = urls.collect::<Result<Vec<Url>, Failure>>()?;
+        let login = credentials.login.clone().map(|(name, password)| {
+            gateway::frame(&AuthenticateRequest { name, password }.encode_to_vec())
+        });
+        let access = Access { connector, login };
+        let mut remote = Remote { runtime, access, cluster: None, members: BTreeMap::new() };
         let mut failures = Vec::new();
         let answers = remote.get_all(urls.iter().map(|url| (url.clone(), OBSERVATION.into())));
         for (url, answer) in urls.into_iter().zip(answers) {
-            match answer.and_then(|bytes| parse(&bytes).map_err(|cause| format!("{url}: {cause}")))
-            {
-                Ok(seen) if !remote.cluster.is_empty() && seen.cluster != remote.cluster => {
-                    return Err(Failure::input(
-                        url,
-                        "belongs to another cluster than the first endpoint",
-                    ));
-                }
-                Ok(seen) => {
-                    for (&rank, peer) in &seen.members {
-                        let url = peer.client_urls.iter().find_map(|url| url.parse().ok());
-                        remote.members.entry(rank).or_insert((seen.name_of(rank), url));
-                    }
-                    // What the user gave works even through a tunnel.
-                    remote.members.insert(seen.rank, (seen.name(), Some(url)));
-                    remote.cluster = seen.cluster;
-                }
+            match answer.map(|bytes| parse(&bytes)) {
+                Ok(Ok(observation)) => remote.learn(url, &observation)?,
+                Ok(Err(cause)) => failures.push(format!("{url}: {cause}")),
                 Err(failure) => failures.push(failure),
             }
         }
         if remote.members.is_empty() {
-            Err(Failure::Environment(failures.join("; ")))
-        } else {
-            Ok(remote)
+            return Err(Failure::Environment(failures.join("; ")));
         }
+        Ok(remote)
+    }
+
+    /// Adds the member at `url`, and those that its `observation` lists.
+    fn learn(&mut self, url: Url, observation: &Observation) -> Result<(), Failure> {
+        let cluster = self.cluster.get_or_insert_with(|| observation.cluster.clone());
+        if *cluster != observation.cluster {
+            return Err(Failure::input(url, "belongs to another cluster than the first endpoint"));
+        }
+        for (&rank, peer) in &observation.members {
+            let url = peer.client_urls.iter().find_map(|url| url.parse().ok());
+            let name = observation.name_of(rank);
+            self.members.entry(rank).or_insert(KnownMember { name, url });
+        }
+        // What the user gave works even through a tunnel.
+        let given = KnownMember { name: observation.name(), url: Some(url) };
+        self.members.insert(observation.rank, given);
+        Ok(())
     }
 
     /// Makes these requests at the same time.
@@ -212,16 +218,17 @@ impl Remote {
         path: impl Fn(u8) -> String,
         read: impl Fn(u8, &[u8]) -> Result<T, String>,
     ) -> (Vec<T>, Vec<String>) {
-        let requests =
-            self.members.iter().filter_map(|(rank, (_, url))| Some((url.clone()?, path(*rank))));
+        let members = self.members.iter();
+        let requests = members.filter_map(|(rank, it)| Some((it.url.clone()?, path(*rank))));
         let mut answers = self.get_all(requests).into_iter();
-        let (mut all, mut problems) = (Vec::new(), Vec::new());
-        for (rank, (name, url)) in &self.members {
-            let answer = url.as_ref().and_then(|_| answers.next());
-            match answer
-                .unwrap_or(Err("it has not started yet".into()))
-                .and_then(|bytes| read(*rank, &bytes))
-            {
+        let mut all = Vec::new();
+        let mut problems = Vec::new();
+        for (rank, KnownMember { name, url }) in &self.members {
+            let answer = match url {
+                Some(_) => answers.next().expect("each member with a URL was asked"),
+                None => Err("it has not started yet".to_owned()),
+            };
+            match answer.and_then(|bytes| read(*rank, &bytes)) {
                 Ok(answer) => all.push(answer),
                 Err(cause) => problems.push(format!("{name} is missing: {cause}")),
             }
@@ -229,21 +236,30 @@ impl Remote {
         (all, problems)
     }
 
-    /// What the members have counted. `details` are their latest arrivals and spans. The member
-    /// with the rank `counts_storage` also counts what fills the quota.
+    /// What the members have counted, and a line for each that is missing. The member with the rank
+    /// `counts_storage` also counts what fills the quota.
     pub fn observe(
         &self,
-        has_details: bool,
+        detail: Detail,
         counts_storage: Option<u8>,
     ) -> (Vec<Observation>, Vec<String>) {
         let path = |rank| {
-            let words = [(has_details, "details"), (counts_storage == Some(rank), "storage")];
-            let words = Vec::from_iter(words.iter().filter(|(is_on, _)| *is_on).map(|it| it.1));
+            let mut words = Vec::new();
+            if detail == Detail::Full {
+                words.push("details");
+            }
+            if counts_storage == Some(rank) {
+                words.push("storage");
+            }
             format!("{OBSERVATION}?{}", words.join("&"))
         };
-        self.ask(path, |rank, bytes| match parse(bytes)? {
-            seen if (&seen.cluster, seen.rank) == (&self.cluster, rank) => Ok(seen),
-            _ => Err("its client URL leads to another member; name it in --endpoints".into()),
+        self.ask(path, |rank, bytes| {
+            let observation = parse(bytes)?;
+            let is_same_cluster = self.cluster.as_ref() == Some(&observation.cluster);
+            if !is_same_cluster || observation.rank != rank {
+                return Err("its client URL leads to another member; name it in --endpoints".into());
+            }
+            Ok(observation)
         })
     }
 

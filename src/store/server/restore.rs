@@ -1,4 +1,5 @@
-//! Reads the file of `--restore`: a snapshot of etcd or of Laconic, or a backup of `3281029`.
+//! Reads the file of `--restore`: a snapshot of etcd or of Laconic, or a backup in Laconic's
+//! former format.
 
 use std::fs::File;
 use std::io::{self, BufReader, Read, Seek};
@@ -59,7 +60,11 @@ fn read(mut file: File, flags: &Flags, values: &Arc<ValueFiles>) -> io::Result<S
     if !is_database(&start) {
         return Err(io::Error::other("is not a file from `etcdctl snapshot save`"));
     }
-    check_hash(&mut file, flags.skip_hash_check)?;
+    if flags.skip_hash_check {
+        tracing::warn!("the file's hash is not checked; {LACKS_WRITES}");
+    } else {
+        check_hash(&mut file)?;
+    }
     let mut database = Database::open(file)?;
     let Head { mut compacted, leases, auth } = database.head()?;
     if flags.bump_revision > 0 {
@@ -74,19 +79,16 @@ fn read(mut file: File, flags: &Flags, values: &Arc<ValueFiles>) -> io::Result<S
     })
 }
 
-fn check_hash(file: &mut File, is_skipped: bool) -> io::Result<()> {
+fn check_hash(file: &mut File) -> io::Result<()> {
     let length = file.metadata()?.len();
-    if is_skipped {
-        tracing::warn!("the file's hash is not checked; {LACKS_WRITES}");
-        return Ok(());
-    }
     if length % BLOCK_BYTES != SHA256_OUTPUT_LEN as u64 {
         return Err(io::Error::other(format!(
             "has no hash, so it is truncated or not from `etcdctl snapshot save`; {LACKS_WRITES}, \
              and needs --skip-hash-check"
         )));
     }
-    let (mut hash, mut buffer) = (Context::new(&SHA256), vec![0; 1 << 16]);
+    let mut hash = Context::new(&SHA256);
+    let mut buffer = vec![0; 1 << 16];
     let mut content = file.take(length - SHA256_OUTPUT_LEN as u64);
     while let count @ 1.. = content.read(&mut buffer)? {
         hash.update(&buffer[..count]);
@@ -106,10 +108,12 @@ fn bumped(revision: Revision, flags: &Flags) -> io::Result<Revision> {
 
 fn keys_of(
     compacted: Revision,
-    mut versions: impl Iterator<Item = io::Result<KeyValue>>,
+    versions: impl Iterator<Item = io::Result<KeyValue>>,
     values: &Arc<ValueFiles>,
 ) -> io::Result<Keys> {
     let mut keys = Restorer::new(compacted, Some(values))?;
-    versions.try_for_each(|version| keys.add(version?))?;
+    for version in versions {
+        keys.add(version?)?;
+    }
     keys.finish()
 }

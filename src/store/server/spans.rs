@@ -37,12 +37,18 @@ fn update<S: for<'a> LookupSpan<'a> + Subscriber>(
 impl<S: for<'a> LookupSpan<'a> + Subscriber> Layer<S> for Timer {
     fn on_enter(&self, id: &Id, context: Context<S>) {
         update(id, context, |times, now| {
-            times.extend((times.len() < MAX_RUNS).then_some((now, now)))
+            if times.len() < MAX_RUNS {
+                times.push((now, now));
+            }
         });
     }
 
     fn on_exit(&self, id: &Id, context: Context<S>) {
-        update(id, context, |times, now| times.last_mut().into_iter().for_each(|run| run.1 = now));
+        update(id, context, |times, now| {
+            if let Some((_, ended)) = times.last_mut() {
+                *ended = now;
+            }
+        });
     }
 }
 

@@ -7,8 +7,9 @@ use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
 
-use crate::explain;
-use crate::handle::{Event, Handle};
+use crate::explain::{self, StorageCount};
+use crate::handle::{DriverEvent, Handle};
+use crate::tasks;
 
 /// How long the calls in progress may take. It covers an election.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -16,11 +17,12 @@ const SAVE_TIMEOUT: Duration = Duration::from_secs(1);
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Waits for a signal, and then for `drained`: the end of all client connections.
-pub async fn on_signal(handle: Arc<Handle>, drained: impl Future) -> io::Result<()> {
-    let (mut terminate, mut interrupt) =
-        (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
-    let orphaned =
-        async { tokio::task::spawn_blocking(|| io::copy(&mut io::stdin(), &mut io::sink())).await };
+pub async fn on_signal(handle: Arc<Handle>, drained: impl Future) {
+    let listen = |kind| signal(kind).expect("SIGTERM and SIGINT can always be handled");
+    let mut terminate = listen(SignalKind::terminate());
+    let mut interrupt = listen(SignalKind::interrupt());
+    // A supervisor closes the input to stop its member. Its own death does so too.
+    let orphaned = tasks::blocking(|| io::copy(&mut io::stdin(), &mut io::sink()));
     tokio::select! {
         _ = terminate.recv() => {}
         _ = interrupt.recv() => {}
@@ -35,28 +37,34 @@ pub async fn on_signal(handle: Arc<Handle>, drained: impl Future) -> io::Result<
         // The operator does not want to wait.
         _ = interrupt.recv() => {}
     }
-    let is_leader = handle.is_leader();
+    // One member's count is enough, and it takes long.
+    let storage = if handle.is_leader() { StorageCount::Include } else { StorageCount::Skip };
     transfer_leadership(&handle).await;
-    let _ = timeout(SAVE_TIMEOUT, explain::save(&handle, is_leader)).await;
-    handle.send(Event::Stop(Ok(()))).await;
-    Ok(())
+    // The budget is not worth delaying the exit for.
+    let _ = timeout(SAVE_TIMEOUT, explain::save(&handle, storage)).await;
+    handle.send(DriverEvent::Stop(Ok(()))).await;
 }
 
 /// Sends the clients of a removed member elsewhere before it exits.
 pub async fn on_removal(handle: Arc<Handle>) {
-    let (mut views, id) = (handle.views.clone(), handle.identity.member_id);
+    let mut views = handle.subscribe_to_views();
+    let id = handle.identity.member_id;
+    // Until it has caught up, a new member's state may not list it yet.
     let _ = views.wait_for(|view| view.is_ready && view.state.members.find(id).is_err()).await;
     handle.stopping.cancel();
 }
 
 /// Spares the other members' clients the wait for an election.
 async fn transfer_leadership(handle: &Handle) {
-    let (connected, me) = (handle.view().connected, handle.identity.me());
-    if handle.is_leader() && connected.len() > 1 {
-        handle.send(Event::call(move |node, now| node.hand_over(now, connected))).await;
-        let replaced = handle.until(|view| {
-            view.connected.len() == 1 || view.leader.is_some_and(|leader| leader != me)
-        });
-        let _ = timeout(TRANSFER_TIMEOUT, replaced).await;
+    let connected = handle.view().connected;
+    if !handle.is_leader() || connected.len() == 1 {
+        return;
     }
+    handle.tell_node(move |node, now| node.hand_over(now, connected)).await;
+    let replaced = handle.until(|view| {
+        let is_alone = view.connected.len() == 1;
+        is_alone || view.leader.is_some_and(|leader| leader != handle.identity.me())
+    });
+    // If the transfer fails, the others elect a leader as after a crash.
+    let _ = timeout(TRANSFER_TIMEOUT, replaced).await;
 }

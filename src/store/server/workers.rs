@@ -6,22 +6,18 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use laconic_mvcc::Fatal;
-use laconic_mvcc::api::{AlarmRequest, alarm, alarm_action};
-use laconic_mvcc::command::Write;
+use laconic_mvcc::api::alarm;
 use laconic_mvcc::disk::{self, Disk, SaveResult, Saved, WriteJob};
 use laconic_mvcc::node::{Applied, ApplyJob};
 use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::values::ValueFiles;
 use laconic_raft::Micros;
 use laconic_wal::{Folder, StoreError, Written};
-use metrics::counter;
 use tokio::sync::oneshot;
 
-use crate::exemplars;
 use crate::failure::{Failure, REPLACE};
-use crate::handle::{Event, Handle};
-
-pub const SYNCS: &str = "laconic_syncs_total";
+use crate::handle::{DriverEvent, Handle};
+use crate::metrics::SERIES;
 
 /// A write that takes this long is logged.
 const SLOW_WRITE: Duration = Duration::from_secs(1);
@@ -34,7 +30,7 @@ const CHECKED_BYTES: usize = 256 << 10;
 /// deleting, compacting and cleaning up.
 const RESERVED_BYTES: u64 = 128 << 20;
 
-pub enum LogJob {
+enum LogJob {
     Write(Box<WriteJob>),
     /// Give up the files that a saved snapshot replaces.
     Retire(Arc<Snapshot>, Saved, Sender<Result<(), StoreError>>),
@@ -44,9 +40,9 @@ pub enum LogJob {
 
 /// The queue of each thread. The node has at most one job of each kind in progress.
 pub struct Workers {
-    pub log: Sender<LogJob>,
-    pub save: Sender<Box<Snapshot>>,
-    pub apply: Sender<Box<ApplyJob>>,
+    log: Sender<LogJob>,
+    save: Sender<Box<Snapshot>>,
+    apply: Sender<Box<ApplyJob>>,
 }
 
 fn spawn<J: Send + 'static>(
@@ -59,30 +55,34 @@ fn spawn<J: Send + 'static>(
 }
 
 /// The event that ends an apply job, which `began` then.
-pub fn applied(result: Result<Applied, Fatal>, began: Instant) -> Event {
-    exemplars::record("etcd_disk_backend_commit_duration_seconds", &[], began.elapsed());
+pub fn applied(result: Result<Applied, Fatal>, began: Instant) -> DriverEvent {
+    SERIES.apply_time.observe(began.elapsed());
     match result {
-        Ok(applied) => Event::call(move |node, now| node.on_applied(now, applied)),
-        Err(error) => Event::Stop(Err(Failure::environment(error, REPLACE))),
+        Ok(applied) => DriverEvent::call(move |node, now| node.on_applied(now, applied)),
+        Err(error) => DriverEvent::Stop(Err(Failure::environment(error, REPLACE))),
     }
 }
 
 /// Raises the alarm if the disk is nearly full. That stops all puts, so a member does not raise it
 /// if other files have filled its disk and the cluster can do without it.
 fn check_room(folder: &Folder, handle: &Handle) {
-    let room = folder.room().ok().filter(|room| room.free < RESERVED_BYTES.min(room.size / 8));
+    let Ok(room) = folder.room() else { return };
     let view = handle.view();
+    let is_nearly_full = room.free < RESERVED_BYTES.min(room.size / 8);
+    if !is_nearly_full || view.state.has_alarm(alarm::NO_SPACE) {
+        return;
+    }
     let voters = view.configured.voters;
     let others =
         voters.iter().filter(|it| view.connected.contains(*it) && *it != handle.identity.me());
-    let is_needed = 2 * others.count() <= voters.len();
-    if let Some(room) = room.filter(|room| is_needed || view.state.size() > room.size / 4)
-        && !view.state.has_alarm(alarm::NO_SPACE)
-    {
+    let is_needed_for_quorum = 2 * others.count() <= voters.len();
+    let is_filled_by_store = view.state.size() > room.size / 4;
+    if is_needed_for_quorum || is_filled_by_store {
         tracing::error!("{}: only {} bytes are free", folder.name(), room.free);
-        let (action, member_id) = (alarm_action::ACTIVATE, handle.identity.member_id);
-        let write = Write::Alarm(AlarmRequest { action, member_id, alarm: alarm::NO_SPACE });
-        let _ = handle.events.blocking_send(Event::call(|node, now| _ = node.write(now, write)));
+        let alarm = handle.no_space_alarm();
+        handle.blocking_send(DriverEvent::call(|node, now| {
+            node.write(now, alarm);
+        }));
     }
 }
 
@@ -94,13 +94,15 @@ fn write(disk: &mut Disk<Folder>, job: &WriteJob) -> Result<Written, StoreError>
     if took >= SLOW_WRITE {
         tracing::warn!("the disk took {took:.1?} for a write of {bytes} bytes");
     }
-    let cause = match (&job.snapshot, job.unstored.entries.len()) {
-        (Some(_), _) => "catch_up",
-        (None, 0) => "state",
-        (None, _) => "entries",
+    let syncs = if job.snapshot.is_some() {
+        &SERIES.catch_up_syncs
+    } else if job.unstored.entries.is_empty() {
+        &SERIES.state_syncs
+    } else {
+        &SERIES.entry_syncs
     };
-    counter!(SYNCS, "cause" => cause).increment(1);
-    exemplars::record("etcd_disk_wal_fsync_duration_seconds", &[], took);
+    syncs.increment(1);
+    SERIES.sync_time.observe(took);
     Ok(Written { bytes, took: Micros(took.as_micros() as u64) })
 }
 
@@ -110,16 +112,20 @@ fn keep_log(mut disk: Disk<Folder>, jobs: Receiver<LogJob>, handle: &Handle) {
         match job {
             LogJob::Write(job) => match write(&mut disk, &job) {
                 Ok(written) => {
-                    let event = Event::call(move |node, now| node.on_written(now, written));
-                    let _ = handle.events.blocking_send(event);
+                    let event = DriverEvent::call(move |node, now| node.on_written(now, written));
+                    handle.blocking_send(event);
                     unchecked += written.bytes;
                 }
                 // After a failed write the disk's content is unknown, so the member must stop.
                 Err(error) => {
-                    return drop(handle.events.blocking_send(Event::Stop(Err(error.into()))));
+                    handle.blocking_send(DriverEvent::Stop(Err(error.into())));
+                    return;
                 }
             },
-            LogJob::Seal(done) => drop(done.send(disk.seal())),
+            LogJob::Seal(done) => {
+                // This fails if the driver has given up waiting.
+                let _ = done.send(disk.seal());
+            }
             LogJob::Retire(snapshot, saved, done) => {
                 let retired = disk.retire(&snapshot, &saved);
                 // Freeing a large state takes time, so the other thread must hold it last.
@@ -136,9 +142,11 @@ fn keep_log(mut disk: Disk<Folder>, jobs: Receiver<LogJob>, handle: &Handle) {
 
 fn save(snapshot: Arc<Snapshot>, log: &Sender<LogJob>) -> Result<SaveResult, StoreError> {
     let saved = disk::save(&snapshot)?;
-    counter!(SYNCS, "cause" => "snapshot").increment(1);
+    SERIES.snapshot_syncs.increment(1);
     tracing::info!(index = snapshot.state.index, bytes = saved.bytes, "saved a snapshot");
-    let (result, (done, retired)) = (saved.result, channel());
+    let result = saved.result;
+    // Only the log's thread changes the log's files. If it has stopped, so does the member.
+    let (done, retired) = channel();
     let _ = log.send(LogJob::Retire(snapshot.clone(), saved, done));
     retired.recv().unwrap_or(Ok(())).map(|()| result)
 }
@@ -147,7 +155,9 @@ fn clean_up(values: &ValueFiles) {
     if let Err(error) = values.remove_unused() {
         tracing::warn!("cannot remove an unused file: {error}");
     }
-    values.take_failure().inspect(|failure| tracing::error!("{failure}: {REPLACE}"));
+    if let Some(failure) = values.take_failure() {
+        tracing::error!("{failure}: {REPLACE}");
+    }
 }
 
 fn keep_snapshots(jobs: &Receiver<Box<Snapshot>>, log: &Sender<LogJob>, handle: &Handle) {
@@ -160,25 +170,57 @@ fn keep_snapshots(jobs: &Receiver<Box<Snapshot>>, log: &Sender<LogJob>, handle: 
             Err(RecvTimeoutError::Timeout) => None,
             Err(RecvTimeoutError::Disconnected) => return,
         };
-        handle.vault().inspect(|values| clean_up(values));
+        if let Some(values) = handle.value_files() {
+            clean_up(&values);
+        }
         if let Some(result) = saved {
-            let _ = handle.events.blocking_send(Event::call(move |node, _| node.on_saved(result)));
+            handle.blocking_send(DriverEvent::call(move |node, _| node.on_saved(result)));
         }
     }
 }
 
+fn keep_applying(jobs: Receiver<Box<ApplyJob>>, handle: &Handle) {
+    for job in jobs {
+        let began = Instant::now();
+        handle.blocking_send(applied(job.run(), began));
+    }
+}
+
+/// Queues a job. A thread ends only after it has told the driver to stop, so a job that it no
+/// longer takes is not missed.
+fn queue<J>(thread: &Sender<J>, job: J) {
+    let _ = thread.send(job);
+}
+
 impl Workers {
+    /// Starts the threads. Each reports the end of a job to the driver.
     pub fn start(disk: Disk<Folder>, handle: &Arc<Handle>) -> Result<Workers, Failure> {
-        let [for_log, for_save, for_apply] = [(); 3].map(|()| handle.clone());
-        let log = spawn("log", move |jobs| keep_log(disk, jobs, &for_log))?;
+        let own = handle.clone();
+        let log = spawn("log", move |jobs| keep_log(disk, jobs, &own))?;
+        let own = handle.clone();
         let retire = log.clone();
-        let save = spawn("snapshot", move |jobs| keep_snapshots(&jobs, &retire, &for_save))?;
-        let apply = spawn("apply", move |jobs: Receiver<Box<ApplyJob>>| {
-            for job in jobs {
-                let began = Instant::now();
-                let _ = for_apply.events.blocking_send(applied(job.run(), began));
-            }
-        })?;
+        let save = spawn("snapshot", move |jobs| keep_snapshots(&jobs, &retire, &own))?;
+        let own = handle.clone();
+        let apply = spawn("apply", move |jobs| keep_applying(jobs, &own))?;
         Ok(Workers { log, save, apply })
+    }
+
+    pub fn write(&self, job: Box<WriteJob>) {
+        queue(&self.log, LogJob::Write(job));
+    }
+
+    pub fn save(&self, snapshot: Box<Snapshot>) {
+        queue(&self.save, snapshot);
+    }
+
+    pub fn apply(&self, job: Box<ApplyJob>) {
+        queue(&self.apply, job);
+    }
+
+    /// Makes the log's last write, after all that are queued.
+    pub async fn seal(&self) -> Result<(), StoreError> {
+        let (done, sealed) = oneshot::channel();
+        queue(&self.log, LogJob::Seal(done));
+        sealed.await.unwrap_or(Ok(()))
     }
 }

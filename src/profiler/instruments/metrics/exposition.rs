@@ -50,30 +50,6 @@ impl Format {
     }
 }
 
-/// Rewrites families in Prometheus's text format as OpenMetrics, without the end mark.
-pub fn as_open_metrics(text: &str) -> String {
-    let counters =
-        text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.strip_suffix(" counter"));
-    let counters = Vec::from_iter(counters);
-    let rewrite = |line: &str| match line.strip_prefix("# ").and_then(|head| head.split(' ').nth(1))
-    {
-        Some(name) if counters.contains(&name) => {
-            line.replacen(name, name.trim_end_matches("_total"), 1) + "\n"
-        }
-        _ => format!("{line}\n"),
-    };
-    text.lines().filter(|line| !line.is_empty()).map(rewrite).collect()
-}
-
-/// Adds `peer_name` or `leader_name` to each series whose `peer` or `leader` is `id`. Names are
-/// added to the text because they are learned later than the series are made.
-pub fn add_name(text: &mut String, id: &str, name: &str) {
-    for label in ["peer", "leader"] {
-        let pair = format!(",{label}=\"{id}\"");
-        *text = text.replace(&pair, &format!("{pair},{label}_name=\"{}\"", escaped(name)));
-    }
-}
-
 /// A label's value, as it is written between its quotes.
 pub(super) fn escaped(value: &str) -> Cow<'_, str> {
     if value.contains(['\\', '"', '\n']) {

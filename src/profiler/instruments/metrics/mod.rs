@@ -3,6 +3,7 @@
 //!
 //! - [`family`]: the registry, from which all names, helps, units and tables come;
 //! - [`MetricsSink`]: all of these as one sink;
+//! - [`Exporter`]: makes each series, also those of `laconic serve`, and renders them;
 //! - [`exposition`]: the text that Prometheus scrapes, in two formats, and how to read it;
 //! - [`OpenMetrics`]: the same families of a whole virtual run, with timestamps; `kept`: of a kept
 //!   run, from its records;
@@ -24,10 +25,12 @@ mod status;
 mod tally;
 mod traffic;
 
-pub use exporter::MetricsHandle;
+pub use ::metrics::{Counter, Gauge};
+pub use exporter::{Exporter, MetricsHandle};
 pub use gauges::ProcessGauges;
 pub use kept::KeptMetrics;
 pub use open_metrics::{EPOCH_SECONDS, OpenMetrics, ended_now};
 pub use seen::{SeenHandle, SeenMetrics};
 pub use sink::MetricsSink;
 pub use status::{core_status_json, status_json};
+pub use tally::SharedHistogram;

@@ -50,7 +50,7 @@ impl MetricsSink {
 
     /// Makes the sink of the member of `laconic serve` that is called `name`.
     pub fn of_store(members: &Membership, name: &str, limits: &Limits) -> MetricsSink {
-        let exporter = Exporter::named(&members.address(members.me()).to_string(), Some(name));
+        let exporter = Exporter::named(&members.address(members.me()).to_string(), name);
         MetricsSink::on(exporter, members, limits, true)
     }
 
@@ -125,6 +125,12 @@ impl MetricsSink {
     /// Sets a series that the store measures itself, with these values of its labels.
     pub fn publish_measured(&self, family: &Family, labels: &[&str], value: u64) {
         self.exporter.gauge(family, labels).set(value as f64);
+    }
+
+    /// Sets the names of a store's members. They label the series about these members.
+    #[doc(hidden)]
+    pub fn publish_names(&self, names: impl Iterator<Item = (Member, String)>) {
+        self.exporter.set_names(names.map(|(member, name)| (member.to_string(), name)).collect());
     }
 
     /// Sets the store's share of the fewest messages since its start.

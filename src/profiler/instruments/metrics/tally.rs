@@ -1,12 +1,12 @@
 //! Numbers that one thread writes and any other thread reads. Only one thread folds records, so to
 //! count is a load, an addition and a store. A counter that several threads may write needs a
-//! locked addition, and a histogram that they may write keeps each observation until one of them
-//! sums them up. Together those cost three times as much for a record (`cargo bench --bench
-//! metrics`).
+//! locked addition, which costs more (`cargo bench --bench metrics`). Only the server's
+//! [`SharedHistogram`]s pay for that here.
 
 use std::fmt::Write;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use laconic_raft::Micros;
 
@@ -19,28 +19,18 @@ fn add(cell: &AtomicU64, count: u64) {
 }
 
 /// A count. Each series has one, and it cannot be cloned, so only its owner adds to it.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Tally(Arc<AtomicU64>);
 
 impl Tally {
+    /// Counts in `cell`, which other threads may only read.
+    pub const fn new(cell: Arc<AtomicU64>) -> Tally {
+        Tally(cell)
+    }
+
     /// Adds `count`.
     pub fn add(&mut self, count: u64) {
         add(&self.0, count);
-    }
-
-    /// A reader of this count for other threads.
-    pub fn reader(&self) -> TallyReader {
-        TallyReader(self.0.clone())
-    }
-}
-
-/// Reads a [`Tally`].
-pub(super) struct TallyReader(Arc<AtomicU64>);
-
-impl TallyReader {
-    /// The sum of all that has been added so far.
-    pub fn count(&self) -> u64 {
-        self.0.load(Ordering::Relaxed)
     }
 }
 
@@ -68,8 +58,8 @@ struct Buckets {
 /// An observation together with its request.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Exemplar {
-    /// The request's MID.
-    pub mid: String,
+    /// The name and the value of the label that finds the request, such as its MID.
+    pub label: (&'static str, String),
     /// The observed value, in the family's unit.
     pub value: f64,
     /// When the request was answered, in seconds since the Unix epoch.
@@ -80,6 +70,18 @@ impl Buckets {
     /// How many units of an observed value make one unit of `family`.
     fn scale(family: &Family) -> f64 {
         if family.unit == "seconds" { 1e6 } else { 1.0 }
+    }
+
+    fn bucket_of(&self, value: u64) -> usize {
+        // Most values are small and alike, so a search from the first bound ends early.
+        self.bounds.iter().position(|bound| value <= *bound).unwrap_or(MAX_BOUNDS)
+    }
+
+    fn set_exemplar(&self, observed: u64, label: (&'static str, String), unix_seconds: f64) {
+        let value = observed as f64 / Buckets::scale(self.family);
+        // Each write is one whole step, so the exemplars are sound even after a panic.
+        let mut exemplars = self.exemplars.lock().unwrap_or_else(PoisonError::into_inner);
+        exemplars[self.bucket_of(observed)] = Some(Exemplar { label, value, unix_seconds });
     }
 }
 
@@ -108,23 +110,15 @@ impl Observations {
 
     /// Adds an observation of `value`.
     pub fn observe(&mut self, value: u64) {
-        let Buckets { bounds, counts, sum, .. } = &*self.0;
-        // Most values are small and alike, so a search from the first bound ends early.
-        let bucket = bounds.iter().position(|bound| value <= *bound).unwrap_or(MAX_BOUNDS);
-        add(&counts[bucket], 1);
-        add(sum, value);
+        let buckets = &*self.0;
+        add(&buckets.counts[buckets.bucket_of(value)], 1);
+        add(&buckets.sum, value);
     }
 
     /// Keeps the request `mid` as the exemplar of the observation of `duration` that was just
     /// added.
     pub fn set_exemplar(&self, duration: Micros, mid: &str, unix_seconds: f64) {
-        let buckets = &*self.0;
-        let value = duration.0 as f64 / Buckets::scale(buckets.family);
-        let exemplar = Exemplar { mid: mid.to_owned(), value, unix_seconds };
-        let bucket = buckets.family.buckets.partition_point(|bound| *bound < value);
-        // Each write is one whole step, so the exemplars are sound even after a panic.
-        let mut exemplars = buckets.exemplars.lock().unwrap_or_else(PoisonError::into_inner);
-        exemplars[bucket] = Some(exemplar);
+        self.0.set_exemplar(duration.0, ("mid", mid.to_owned()), unix_seconds);
     }
 
     /// A reader of these observations for other threads.
@@ -133,10 +127,50 @@ impl Observations {
     }
 }
 
-/// Reads [`Observations`].
+/// A series of durations that several threads observe.
+#[derive(Clone, Debug)]
+pub struct SharedHistogram(Arc<Buckets>);
+
+/// Rounds to the nearest microsecond, so that the sum of many short times is not too low.
+fn rounded_us(duration: Duration) -> u64 {
+    duration.as_secs() * 1_000_000 + u64::from((duration.subsec_nanos() + 500) / 1_000)
+}
+
+impl SharedHistogram {
+    /// Adds an observation of `duration`.
+    pub fn observe(&self, duration: Duration) {
+        let buckets = &*self.0;
+        let value = rounded_us(duration);
+        buckets.counts[buckets.bucket_of(value)].fetch_add(1, Ordering::Relaxed);
+        buckets.sum.fetch_add(value, Ordering::Relaxed);
+    }
+
+    /// Keeps `label` as the exemplar of the bucket that `duration` is in. It takes a lock.
+    pub fn set_exemplar(
+        &self,
+        duration: Duration,
+        label: (&'static str, String),
+        unix_seconds: f64,
+    ) {
+        self.0.set_exemplar(rounded_us(duration), label, unix_seconds);
+    }
+}
+
+/// Reads the observations of one series.
+#[derive(Clone)]
 pub(super) struct ObservationsReader(Arc<Buckets>);
 
 impl ObservationsReader {
+    /// The series for the one thread that adds to it.
+    pub fn into_single_writer(self) -> Observations {
+        Observations(self.0)
+    }
+
+    /// The series for any number of threads that add to it.
+    pub fn into_shared(self) -> SharedHistogram {
+        SharedHistogram(self.0)
+    }
+
     /// Appends the series with these labels, written as between the braces: each bucket's count
     /// with all buckets below it, the sum and the count. Exemplars follow where the format has
     /// them.
@@ -151,20 +185,23 @@ impl ObservationsReader {
         };
         let bounds = family.buckets.iter().map(|bound| canonical(*bound));
         let bounds = bounds.chain(["+Inf".to_owned()]);
+        let name = family.name;
+        let comma = if labels.is_empty() { "" } else { "," };
         let mut count = 0;
         // Writing to a string does not fail.
         for ((bound, of_bucket), exemplar) in bounds.zip(&buckets.counts).zip(exemplars) {
             count += of_bucket.load(Ordering::Relaxed);
-            let _ = write!(text, "{}_bucket{{{labels},le=\"{bound}\"}} {count}", family.name);
-            if let Some(Exemplar { mid, value, unix_seconds }) = exemplar {
-                let mid = escaped(&mid);
-                let _ = write!(text, " # {{mid=\"{mid}\"}} {value} {unix_seconds:.3}");
+            let _ = write!(text, "{name}_bucket{{{labels}{comma}le=\"{bound}\"}} {count}");
+            if let Some(Exemplar { label: (label, id), value, unix_seconds }) = exemplar {
+                let id = escaped(&id);
+                let _ = write!(text, " # {{{label}=\"{id}\"}} {value} {unix_seconds:.3}");
             }
             text.push('\n');
         }
         let sum = buckets.sum.load(Ordering::Relaxed) as f64 / Buckets::scale(family);
-        let _ = writeln!(text, "{}_sum{{{labels}}} {sum}", family.name);
-        let _ = writeln!(text, "{}_count{{{labels}}} {count}", family.name);
+        let braced = if labels.is_empty() { String::new() } else { format!("{{{labels}}}") };
+        let _ = writeln!(text, "{name}_sum{braced} {sum}");
+        let _ = writeln!(text, "{name}_count{braced} {count}");
     }
 }
 
@@ -241,9 +278,9 @@ mod tests {
 
     #[test]
     fn a_reader_sees_what_another_thread_has_added() {
-        let mut tally = Tally::default();
-        let reader = tally.reader();
+        let cell = Arc::<AtomicU64>::default();
+        let mut tally = Tally::new(cell.clone());
         std::thread::spawn(move || (0..1_000).for_each(|_| tally.add(2))).join().unwrap();
-        assert_eq!(reader.count(), 2_000);
+        assert_eq!(cell.load(Ordering::Relaxed), 2_000);
     }
 }

@@ -25,10 +25,14 @@ const METHODS: &str =
 
 enum Keys {
     Shared(hmac::Key),
-    /// Without a signer, the member only checks tokens that others have issued.
-    Pair(Option<Box<dyn Signer>>, UnparsedPublicKey<Vec<u8>>),
+    Pair {
+        /// Without a signer, the member only checks tokens that others have issued.
+        signer: Option<Box<dyn Signer>>,
+        public: UnparsedPublicKey<Vec<u8>>,
+    },
 }
 
+/// Issues and checks JSON web tokens.
 pub struct Jwt {
     method: String,
     keys: Keys,
@@ -54,22 +58,25 @@ fn public_key(path: &str) -> Result<Vec<u8>, String> {
 }
 
 fn pair(
-    (scheme, algorithm): (Scheme, &'static dyn VerificationAlgorithm),
-    private: Option<&str>,
-    public: Option<&str>,
+    scheme: Scheme,
+    algorithm: &'static dyn VerificationAlgorithm,
+    private_path: Option<&str>,
+    public_path: Option<&str>,
 ) -> Result<Keys, String> {
-    let (mut public, mut signer) = (public.map(public_key).transpose()?, None);
-    if let Some(path) = private {
+    let mut public = public_path.map(public_key).transpose()?;
+    let mut signer = None;
+    if let Some(path) = private_path {
         let key = signing_key(Path::new(path)).map_err(|failure| failure.to_string())?;
         let own = key.public_key().and_then(|info| der::bare_key(&info));
+        // Otherwise the member would refuse every token that it issues.
         if public.is_some() && public != own {
             return Err("pub-key does not belong to priv-key".into());
         }
-        let chosen = key.choose_scheme(&[scheme]).ok_or("priv-key does not fit the sign-method")?;
-        (public, signer) = (own, Some(chosen));
+        signer = Some(key.choose_scheme(&[scheme]).ok_or("priv-key does not fit the sign-method")?);
+        public = own;
     }
     let public = public.ok_or("jwt needs priv-key or pub-key")?;
-    Ok(Keys::Pair(signer, UnparsedPublicKey::new(algorithm, public)))
+    Ok(Keys::Pair { signer, public: UnparsedPublicKey::new(algorithm, public) })
 }
 
 impl Jwt {
@@ -86,9 +93,10 @@ impl Jwt {
             }
         }
         let option = |name| given.get(name).copied().filter(|value| !value.is_empty());
-        let (method, private) = (option("sign-method").unwrap_or_default(), option("priv-key"));
+        let method = option("sign-method").unwrap_or_default();
+        let private = option("priv-key");
         let pair = |scheme, algorithm: &'static dyn VerificationAlgorithm| {
-            pair((scheme, algorithm), private, option("pub-key"))
+            pair(scheme, algorithm, private, option("pub-key"))
         };
         let keys = match method {
             "HS256" => shared(hmac::HMAC_SHA256, private),
@@ -113,8 +121,9 @@ impl Jwt {
     fn sign(&self, text: &[u8]) -> Option<Vec<u8>> {
         let signature = match &self.keys {
             Keys::Shared(key) => hmac::sign(key, text).as_ref().to_vec(),
-            Keys::Pair(signer, _) => signer.as_ref()?.sign(text).ok()?,
+            Keys::Pair { signer, .. } => signer.as_ref()?.sign(text).ok()?,
         };
+        // TLS writes an ECDSA signature in DER, but a token has two plain numbers (RFC 7518).
         match self.method.as_str() {
             "ES256" => der::fixed_width(&signature, 32),
             "ES384" => der::fixed_width(&signature, 48),
@@ -122,6 +131,7 @@ impl Jwt {
         }
     }
 
+    /// A token for `caller`. `now` is the time since 1970.
     pub fn issue(&self, auth: &Auth, caller: &Caller, now: Duration) -> Result<String, Error> {
         let claims = json!({
             "username": caller.user,
@@ -135,17 +145,19 @@ impl Jwt {
         Ok(format!("{text}.{}", BASE64.encode(signature)))
     }
 
+    /// Who has `token`; `None` if it is forged, or not valid at `now`.
     pub fn verify(&self, token: &str, now: Duration) -> Option<Caller> {
         let (text, signature) = token.rsplit_once('.')?;
         let signature = BASE64.decode(signature).ok()?;
         match &self.keys {
             Keys::Shared(key) => hmac::verify(key, text.as_bytes(), &signature).ok()?,
-            Keys::Pair(_, key) => key.verify(text.as_bytes(), &signature).ok()?,
+            Keys::Pair { public, .. } => public.verify(text.as_bytes(), &signature).ok()?,
         }
         let claims = BASE64.decode(text.split_once('.')?.1).ok()?;
         let claims: Value = serde_json::from_slice(&claims).ok()?;
         let time = |name, absent| claims.get(name).map_or(Some(absent), Value::as_f64);
-        if !(time("nbf", 0.0)?..time("exp", f64::MAX)?).contains(&now.as_secs_f64()) {
+        let validity = time("nbf", 0.0)?..time("exp", f64::MAX)?;
+        if !validity.contains(&now.as_secs_f64()) {
             return None;
         }
         let user = claims["username"].as_str()?.to_owned();

@@ -4,6 +4,8 @@
 mod jwt;
 mod passwords;
 mod simple;
+#[cfg(test)]
+mod tests;
 
 use std::time::{Duration, SystemTime};
 
@@ -32,9 +34,10 @@ fn now() -> Duration {
 
 impl Tokens {
     pub fn of(flags: &Flags) -> Result<Tokens, Failure> {
-        let tokens = match flags.auth_token.split_once(',').unwrap_or((&flags.auth_token, "")) {
-            ("simple", _) => Ok(Tokens::Simple(Simple::new(flags.auth_token_ttl))),
-            ("jwt", options) => Jwt::new(options).map(Tokens::Jwt),
+        let (kind, options) = flags.auth_token.split_once(',').unwrap_or((&flags.auth_token, ""));
+        let tokens = match kind {
+            "simple" => Ok(Tokens::Simple(Simple::new(flags.auth_token_ttl))),
+            "jwt" => Jwt::new(options).map(Tokens::Jwt),
             _ => Err("must be simple, or jwt with its options".to_owned()),
         };
         tokens.map_err(|cause| Failure::input("--auth-token", cause))
@@ -47,8 +50,11 @@ impl Tokens {
 
     /// A token that is valid at every member, at most until the user's password changes.
     pub fn issue(&self, auth: &Auth, user: &User) -> Result<String, Error> {
-        let (user, password_id) = (user.name.clone(), user.password_id());
-        let caller = Caller { user, password_id, ..Caller::default() };
+        let caller = Caller {
+            user: user.name.clone(),
+            password_id: user.password_id(),
+            ..Caller::default()
+        };
         match self {
             Tokens::Simple(simple) => simple.issue(auth, caller, now()),
             Tokens::Jwt(jwt) => jwt.issue(auth, &caller, now()),

@@ -10,7 +10,7 @@ use laconic_mvcc::api::{Bytes, User};
 use laconic_store_budget::printable;
 use tokio::sync::Semaphore;
 
-use crate::account::locked;
+use crate::tasks::{self, locked};
 
 /// etcd's default.
 const DEFAULT_COST: u32 = 10;
@@ -20,8 +20,26 @@ const MAX_PASSWORD_BYTES: usize = 72;
 const MAX_FAILURES: u32 = 10;
 const FORGIVEN_AFTER: Duration = Duration::from_secs(2);
 
-/// When all failures of an address and a user are forgiven.
-type Failures = HashMap<(IpAddr, String), Instant>;
+/// The wrong passwords that each address has given for each user.
+#[derive(Default)]
+pub(super) struct Failures {
+    /// When all failures so far are forgiven. Each failure moves this by [`FORGIVEN_AFTER`].
+    forgiven_at: HashMap<(IpAddr, String), Instant>,
+}
+
+impl Failures {
+    /// Whether `login` has used up its failures, and must wait before it tries again.
+    pub fn is_blocked(&self, login: &(IpAddr, String), now: Instant) -> bool {
+        let limit = now + FORGIVEN_AFTER * (MAX_FAILURES - 1);
+        self.forgiven_at.get(login).is_some_and(|forgiven_at| *forgiven_at > limit)
+    }
+
+    pub fn add(&mut self, login: (IpAddr, String), now: Instant) {
+        // This bounds the map by the number of hashes that fit into the time of a block.
+        self.forgiven_at.retain(|_, forgiven_at| *forgiven_at > now);
+        *self.forgiven_at.entry(login).or_insert(now) += FORGIVEN_AFTER;
+    }
+}
 
 pub struct Passwords {
     cost: u32,
@@ -47,8 +65,11 @@ impl Passwords {
         work: impl FnOnce() -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
         let permit = self.threads.clone().acquire_owned().await;
-        let done = tokio::task::spawn_blocking(move || (work(), drop(permit)).0);
-        done.await.map_err(|_| Error::Stopped)?
+        let done = tasks::blocking(move || {
+            let _permit = permit;
+            work()
+        });
+        done.await.ok_or(Error::Stopped)?
     }
 
     /// A hash in the form that etcd writes.
@@ -64,24 +85,24 @@ impl Passwords {
         .await
     }
 
+    /// Checks the `password` that a client at the address `from` has given for `user`.
     pub async fn check(&self, user: &User, password: String, from: IpAddr) -> Result<(), Error> {
         if !user.has_password() {
             return Err(Error::NoPasswordUser);
         }
         let hash = String::from_utf8_lossy(&user.password).into_owned();
-        let (failures, who) = (self.failures.clone(), (from, user.name.clone()));
+        let failures = self.failures.clone();
+        let login = (from, user.name.clone());
         self.run(move || {
-            let limit = Instant::now() + FORGIVEN_AFTER * (MAX_FAILURES - 1);
-            if locked(&failures).get(&who).is_some_and(|forgiven_at| *forgiven_at > limit) {
+            // This is checked only now, or attempts that wait for a thread together would all pass.
+            if locked(&failures).is_blocked(&login, Instant::now()) {
                 return Err(Error::TooManyRequests);
             }
             if bcrypt::verify(password, &hash).unwrap_or(false) {
                 return Ok(());
             }
-            tracing::warn!("{from} gave a wrong password for {}", printable(who.1.as_bytes()));
-            let (mut failures, now) = (locked(&failures), Instant::now());
-            failures.retain(|_, forgiven_at| *forgiven_at > now);
-            *failures.entry(who).or_insert(now) += FORGIVEN_AFTER;
+            tracing::warn!("{from} gave a wrong password for {}", printable(login.1.as_bytes()));
+            locked(&failures).add(login, Instant::now());
             Err(Error::AuthFailed)
         })
         .await

@@ -2,7 +2,7 @@
 //! As in etcd, a token expires at a member that has not seen it for a while.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64, Engine};
@@ -14,6 +14,8 @@ use prost::Message;
 use ring::hmac;
 use ring::rand::{SystemRandom, generate};
 
+use crate::tasks::locked;
+
 const DEFAULT_TTL: Duration = Duration::from_secs(300);
 
 #[derive(Message)]
@@ -24,12 +26,14 @@ struct Claims {
     issued_ns: u64,
 }
 
+/// Issues and checks simple tokens.
 pub struct Simple {
     ttl: Duration,
     /// When each token was last used here, by its signature.
     used_at: Mutex<HashMap<Vec<u8>, Duration>>,
 }
 
+/// A random key for the signatures of a whole cluster.
 pub fn new_key() -> Result<Bytes, Error> {
     let key = generate::<[u8; 32]>(&SystemRandom::new()).map_err(|_| Error::CannotSign)?;
     Ok(Bytes::copy_from_slice(&key.expose()))
@@ -45,22 +49,27 @@ impl Simple {
         Simple { ttl, used_at: Mutex::default() }
     }
 
+    /// A token for `caller`. `now` is the time since 1970.
     pub fn issue(&self, auth: &Auth, caller: Caller, now: Duration) -> Result<String, Error> {
         let claims = Claims { caller, issued_ns: now.as_nanos() as u64 }.encode_to_vec();
         let signature = hmac::sign(&key_of(auth).ok_or(Error::AuthNotEnabled)?, &claims);
         Ok(format!("{}.{}", BASE64.encode(&claims), BASE64.encode(signature)))
     }
 
+    /// Who has `token`; `None` if it is forged or has expired. Each use extends its life.
     pub fn verify(&self, auth: &Auth, token: &str, now: Duration) -> Option<Caller> {
         let (claims, signature) = token.split_once('.')?;
-        let (claims, signature) = (BASE64.decode(claims).ok()?, BASE64.decode(signature).ok()?);
+        let claims = BASE64.decode(claims).ok()?;
+        let signature = BASE64.decode(signature).ok()?;
         hmac::verify(&key_of(auth)?, &claims, &signature).ok()?;
         let Claims { caller, issued_ns } = Claims::decode(&*claims).ok()?;
         let is_recent = |time: Duration| now.saturating_sub(time) < self.ttl;
-        let mut used_at = self.used_at.lock().unwrap_or_else(PoisonError::into_inner);
-        if !is_recent(used_at.get(&signature).copied().unwrap_or(Duration::from_nanos(issued_ns))) {
+        let mut used_at = locked(&self.used_at);
+        let last_used = used_at.get(&signature).copied().unwrap_or(Duration::from_nanos(issued_ns));
+        if !is_recent(last_used) {
             return None;
         }
+        // Expired tokens are dropped whenever the table would grow.
         if used_at.len() == used_at.capacity() {
             used_at.retain(|_, time| is_recent(*time));
             // Otherwise a full table of recent tokens would be searched for each request.

@@ -1,70 +1,116 @@
 //! Reads etcd's flags, `ETCD_*` variables and configuration file.
 
+mod choices;
+mod goals;
 mod supported;
+#[cfg(test)]
+mod tests;
 mod unsupported;
 mod url;
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use clap::{Arg, CommandFactory, Parser};
+use clap::{Arg, Command, CommandFactory, Parser};
 use laconic_store_budget::Profile;
 use laconic_util::text_file;
 use yaml_rust2::{Yaml, YamlLoader};
 
 use crate::failure::Failure;
 
+pub use choices::{ClusterState, CompactionMode, LogFormat, Logger, TlsVersion};
 pub use supported::{ETCD_MINOR_VERSION, ETCD_VERSION, Flags};
 pub use url::{Url, sorted};
 
-/// A value, and the place where the operator wrote it.
-struct Given {
+/// A flag's value, and the place where the operator wrote it.
+struct Setting {
     value: String,
+    /// The flag, the variable, or the file and its key. Messages name it.
     place: String,
 }
 
-type Values = BTreeMap<String, Given>;
+/// Settings by the name of their flag, without dashes.
+type Settings = BTreeMap<String, Setting>;
+
+/// Environment variables by their name.
+pub type Environment = BTreeMap<String, String>;
 
 /// What the command line asks for.
 pub enum Invocation {
     Print(String),
-    /// Run a member, after logging these warnings.
-    Serve(Box<Flags>, Vec<String>),
+    /// Run a member, after logging the warnings.
+    Serve {
+        flags: Box<Flags>,
+        warnings: Vec<String>,
+    },
 }
 
-pub fn read(arguments: &[String]) -> Result<Invocation, Failure> {
-    let flags = from_arguments(arguments)?;
+/// The variables of this process.
+pub fn environment() -> Environment {
+    let variables = std::env::vars_os().filter_map(|(name, value)| {
+        Some((name.into_string().ok()?, value.to_string_lossy().into_owned()))
+    });
+    variables.collect()
+}
+
+/// Combines all sources as etcd does: a flag overrides a variable, and a file replaces both.
+pub fn read(arguments: &[String], environment: &Environment) -> Result<Invocation, Failure> {
     let mut command = Flags::command();
-    if flags.contains_key("help") || flags.contains_key("h") {
+    let given = from_arguments(arguments, &command)?;
+    if given.contains_key("help") || given.contains_key("h") {
         return Ok(Invocation::Print(command.render_help().to_string()));
     }
-    if flags.contains_key("version") {
-        return Ok(Invocation::Print(format!(
-            "etcd Version: {ETCD_VERSION}\nLaconic {}\n",
-            env!("CARGO_PKG_VERSION")
-        )));
+    if given.contains_key("version") {
+        let own = env!("CARGO_PKG_VERSION");
+        return Ok(Invocation::Print(format!("etcd Version: {ETCD_VERSION}\nLaconic {own}\n")));
     }
-    let (mut values, mut warnings, mut accepted) = (from_environment(), Vec::new(), Vec::new());
-    values.extend(flags);
-    if let Some(file) = values.remove("config-file").filter(|file| !file.value.is_empty()) {
-        warnings.extend(
-            values
-                .values()
-                .map(|given| format!("{} is ignored: --config-file replaces it", given.place)),
-        );
-        values = from_file(Path::new(&file.value))?;
+    let mut warnings = Vec::new();
+    let mut settings = from_environment(environment);
+    settings.extend(given);
+    if let Some(file) = settings.remove("config-file").filter(|file| !file.value.is_empty()) {
+        for Setting { place, .. } in settings.values() {
+            warnings.push(format!("{place} is ignored: --config-file replaces it"));
+        }
+        settings = from_file(Path::new(&file.value))?;
     }
-    for (name, Given { value, place }) in values.iter().filter(|(_, given)| !given.value.is_empty())
+    let supported = supported_arguments(&settings, &command, &mut warnings)?;
+    let mut flags = Flags::try_parse_from(supported).map_err(|error| as_one_line(&error))?;
+    flags.adopt_listed_peer_urls();
+    if flags.profile.is_none()
+        && let Some(name) = environment.get("LACONIC_PROFILE").filter(|name| !name.is_empty())
     {
+        // The course's replica reads this variable too, and has other profiles.
+        match Profile::load(name) {
+            Ok(profile) => flags.profile = Some(profile),
+            Err(cause) => warnings.push(format!("LACONIC_PROFILE is ignored: {cause}")),
+        }
+    }
+    Ok(Invocation::Serve { flags: Box::new(flags), warnings })
+}
+
+/// The supported settings as arguments for clap. Each other one gets a warning or an error.
+fn supported_arguments(
+    settings: &Settings,
+    command: &Command,
+    warnings: &mut Vec<String>,
+) -> Result<Vec<String>, Failure> {
+    let mut arguments = Vec::new();
+    for (name, Setting { value, place }) in settings {
+        // Templates leave the values empty that should keep their default.
+        if value.is_empty() {
+            continue;
+        }
         let name = name.trim_start_matches("experimental-");
-        if let Some(flag) = command.get_arguments().find(|flag| flag.get_long() == Some(name)) {
-            let items = value.split(',').map(str::trim).filter(|item| !item.is_empty());
-            match flag.get_value_delimiter() {
-                Some(_) => accepted.extend(items.map(|item| format!("--{name}={item}"))),
-                None => accepted.push(format!("--{name}={value}")),
+        if let Some(flag) = find_flag(command, name) {
+            if flag.get_value_delimiter().is_some() {
+                let items = value.split(',').map(str::trim).filter(|item| !item.is_empty());
+                arguments.extend(items.map(|item| format!("--{name}={item}")));
+            } else {
+                arguments.push(format!("--{name}={value}"));
             }
         } else if let Some(alternative) = unsupported::alternative(name) {
-            if !["false", "off", "0"].contains(&value.to_lowercase().as_str()) {
+            let is_off = ["false", "off", "0"].contains(&value.to_lowercase().as_str());
+            if !is_off {
                 return Err(Failure::Input(format!("{place} is not supported: {alternative}")));
             }
         } else if let Some(reason) = unsupported::ignored_because(name) {
@@ -76,101 +122,110 @@ pub fn read(arguments: &[String]) -> Result<Invocation, Failure> {
             warnings.push(format!("{place} is ignored: there is no such flag"));
         }
     }
-    let mut flags = Flags::try_parse_from(accepted).map_err(|error| {
-        let text = error.to_string();
-        let first = text.split("\n\n").next().unwrap_or_default().trim_start_matches("error:");
-        Failure::Input(first.split_whitespace().collect::<Vec<_>>().join(" "))
-    })?;
-    flags.adopt_listed_peer_urls();
-    // The course's replica reads this variable too, and has other profiles.
-    let named = std::env::var("LACONIC_PROFILE").ok().filter(|name| !name.is_empty());
-    if let Some(name) = named.filter(|_| flags.profile.is_none()) {
-        match Profile::load(&name) {
-            Ok(profile) => flags.profile = Some(profile),
-            Err(cause) => warnings.push(format!("LACONIC_PROFILE is ignored: {cause}")),
-        }
-    }
-    Ok(Invocation::Serve(Box::new(flags), warnings))
+    Ok(arguments)
+}
+
+fn find_flag<'a>(command: &'a Command, name: &str) -> Option<&'a Arg> {
+    command.get_arguments().find(|flag| flag.get_long() == Some(name))
+}
+
+/// clap's first paragraph. The others are about a command line that the operator never typed.
+fn as_one_line(error: &clap::Error) -> Failure {
+    let text = error.to_string();
+    let first = text.split("\n\n").next().unwrap_or_default().trim_start_matches("error:");
+    Failure::Input(first.split_whitespace().collect::<Vec<_>>().join(" "))
 }
 
 /// Reads flags as Go does: with one or two dashes, and with `true` for a switch without a value.
-fn from_arguments(arguments: &[String]) -> Result<Values, Failure> {
+fn from_arguments(arguments: &[String], command: &Command) -> Result<Settings, Failure> {
+    // A negative number is a value.
     let is_flag = |word: &str| word.starts_with('-') && word.parse::<i64>().is_err();
-    let command = Flags::command();
     let is_switch = |flag: &Arg| flag.get_value_names().is_some_and(|names| names == ["BOOL"]);
     let needs_value = |name: &str| {
-        let mut all = command.get_arguments().filter(|flag| !is_switch(flag));
-        name == "config-file" || all.any(|flag| flag.get_long() == Some(name))
+        name == "config-file" || find_flag(command, name).is_some_and(|flag| !is_switch(flag))
     };
-    let (mut words, mut values) = (arguments.iter().peekable(), Values::new());
+    let mut settings = Settings::new();
+    let mut words = arguments.iter().peekable();
     while let Some(word) = words.next() {
         if !is_flag(word) {
             return Err(Failure::input(word, "expected a flag such as --name"));
         }
         let flag = word.trim_start_matches('-');
-        let pair =
-            flag.split_once('=').or_else(|| Some((flag, words.next_if(|next| !is_flag(next))?)));
-        if pair.is_none() && needs_value(flag) {
+        let (name, value) = if let Some(pair) = flag.split_once('=') {
+            pair
+        } else if let Some(value) = words.next_if(|next| !is_flag(next)) {
+            (flag, value.as_str())
+        } else if needs_value(flag) {
             return Err(Failure::input(word, "needs a value"));
-        }
-        let (name, value) = pair.unwrap_or((flag, "true"));
-        values
-            .insert(name.to_owned(), Given { value: value.to_owned(), place: format!("--{name}") });
+        } else {
+            (flag, "true")
+        };
+        let setting = Setting { value: value.to_owned(), place: format!("--{name}") };
+        settings.insert(name.to_owned(), setting);
     }
-    Ok(values)
+    Ok(settings)
 }
 
-fn from_environment() -> Values {
-    let given = std::env::vars_os().filter_map(|(variable, value)| {
-        let (place, value) = (variable.into_string().ok()?, value.to_string_lossy().into_owned());
-        let name = place.strip_prefix("ETCD_")?.to_lowercase().replace('_', "-");
-        Some((name, Given { value, place }))
+fn from_environment(environment: &Environment) -> Settings {
+    let settings = environment.iter().filter_map(|(variable, value)| {
+        let name = variable.strip_prefix("ETCD_")?.to_lowercase().replace('_', "-");
+        Some((name, Setting { value: value.clone(), place: variable.clone() }))
     });
-    given.collect()
+    settings.collect()
 }
 
-fn from_file(path: &Path) -> Result<Values, Failure> {
+fn from_file(path: &Path) -> Result<Settings, Failure> {
     let file = path.display();
     let content = text_file::read(path).map_err(|error| Failure::input(&file, error))?;
     let documents =
         YamlLoader::load_from_str(&content).map_err(|error| Failure::input(&file, error))?;
-    let top = documents.first().and_then(Yaml::as_hash);
-    let mut values = Values::new();
-    let mut add = |name: String, value: &Yaml| {
-        let place = format!("{file}: {name}");
-        let value =
-            text(value).ok_or_else(|| Failure::input(&place, "must be a value or a list"))?;
-        values.insert(name, Given { value, place });
-        Ok::<(), Failure>(())
+    let Some(top) = documents.first().and_then(Yaml::as_hash) else {
+        return Err(Failure::input(&file, "must have lines such as `name: m1`"));
     };
-    for (key, value) in
-        top.ok_or_else(|| Failure::input(&file, "must have lines such as `name: m1`"))?
-    {
+    let mut entries = Vec::new();
+    for (key, value) in top {
         let key = text(key).unwrap_or_default();
-        let prefix = match key.as_str() {
-            "client-transport-security" => "",
-            "peer-transport-security" => "peer-",
-            "socket-options" => "socket-",
-            "discovery-config" => "discovery-",
-            _ => {
-                add(key, value)?;
-                continue;
-            }
+        let Some(prefix) = section_prefix(&key) else {
+            entries.push((key, value));
+            continue;
         };
         for (key, value) in value.as_hash().into_iter().flatten() {
-            let key = text(key).unwrap_or_default();
-            let name = match (prefix, key.as_str()) {
-                ("", "allowed-cn" | "allowed-hostname") => format!("client-cert-{key}"),
-                ("peer-", "allowed-cn" | "allowed-hostname") => format!("peer-cert-{key}"),
-                ("", "crl-file") => "client-crl-file".to_owned(),
-                _ => format!("{prefix}{}", key.trim_start_matches("discovery-")),
-            };
-            add(name, value)?;
+            entries.push((flag_in_section(prefix, &text(key).unwrap_or_default()), value));
         }
     }
-    Ok(values)
+    let mut settings = Settings::new();
+    for (name, value) in entries {
+        let place = format!("{file}: {name}");
+        let Some(value) = text(value) else {
+            return Err(Failure::input(place, "must be a value or a list"));
+        };
+        settings.insert(name, Setting { value, place });
+    }
+    Ok(settings)
 }
 
+/// How the flags in a section of the file begin; `None` if `key` is not a section.
+fn section_prefix(key: &str) -> Option<&'static str> {
+    match key {
+        "client-transport-security" => Some(""),
+        "peer-transport-security" => Some("peer-"),
+        "socket-options" => Some("socket-"),
+        "discovery-config" => Some("discovery-"),
+        _ => None,
+    }
+}
+
+/// The flag for `key` in the section with this `prefix`. A few keys differ from their flags.
+fn flag_in_section(prefix: &str, key: &str) -> String {
+    match (prefix, key) {
+        ("", "allowed-cn" | "allowed-hostname") => format!("client-cert-{key}"),
+        ("peer-", "allowed-cn" | "allowed-hostname") => format!("peer-cert-{key}"),
+        ("", "crl-file") => "client-crl-file".to_owned(),
+        _ => format!("{prefix}{}", key.trim_start_matches("discovery-")),
+    }
+}
+
+/// `value` as it would be written on the command line; `None` if it has keys of its own.
 fn text(value: &Yaml) -> Option<String> {
     match value {
         Yaml::String(text) | Yaml::Real(text) => Some(text.clone()),

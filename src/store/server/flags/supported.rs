@@ -5,21 +5,17 @@ use std::time::Duration;
 
 use clap::builder::BoolishValueParser;
 use clap::{ArgAction, Parser, value_parser};
-use laconic_mvcc::control::Goals;
-use laconic_mvcc::node::Settings;
-use laconic_raft::Micros;
-use laconic_raft::tuning::Reads;
 use laconic_store_budget::Profile;
 
+use super::choices::{ClusterState, CompactionMode, LogFormat, Logger, TlsVersion};
 use super::url::{Url, sorted};
-use crate::failure::Failure;
 
 /// The etcd version whose behaviour clients may expect. Kubernetes needs 3.5.13 or later before it
 /// relies on progress requests, and kubeadm refuses versions before 3.5.24.
 pub const ETCD_VERSION: &str = "3.7.0";
 pub const ETCD_MINOR_VERSION: &str = "3.7";
 const PEER_URL: &str = "http://localhost:2380";
-const SNAPSHOT_COUNT: u64 = 100_000;
+pub const SNAPSHOT_COUNT: u64 = 100_000;
 
 /// Run one member of a cluster with etcd's v3 API
 #[derive(Debug, Parser)]
@@ -78,8 +74,8 @@ pub struct Flags {
     #[arg(long, value_name = "NAME=URL,...", value_delimiter = ',', value_parser = named_url)]
     pub initial_cluster: Vec<(String, Url)>,
     /// Whether to found a cluster, or to join one after `member add`
-    #[arg(long, value_name = "STATE", default_value = "new", value_parser = ["new", "existing"])]
-    pub initial_cluster_state: String,
+    #[arg(long, value_name = "STATE", default_value = "new")]
+    pub initial_cluster_state: ClusterState,
     /// Distinguishes clusters that have the same URLs
     #[arg(long, value_name = "TEXT", default_value = "etcd-cluster")]
     pub initial_cluster_token: String,
@@ -101,12 +97,11 @@ pub struct Flags {
     #[arg(value_parser = ["debug", "info", "warn", "error", "panic", "fatal"])]
     pub log_level: String,
     /// Text or JSON lines [default: json with --logger=zap, otherwise console]
-    #[arg(long, value_name = "FORMAT", value_parser = ["console", "json"])]
-    pub log_format: Option<String>,
+    #[arg(long, value_name = "FORMAT")]
+    pub log_format: Option<LogFormat>,
     /// The older flag for the same choice
     #[arg(long, value_name = "NAME", default_value = "capnslog")]
-    #[arg(value_parser = ["capnslog", "zap"])]
-    pub logger: String,
+    pub logger: Logger,
     /// Where to log: stderr, stdout or files
     #[arg(long, value_name = "PLACES", value_delimiter = ',', default_value = "stderr")]
     pub log_outputs: Vec<String>,
@@ -128,9 +123,8 @@ pub struct Flags {
     #[arg(long, value_name = "N", default_value_t = SNAPSHOT_COUNT, help_heading = "Limits")]
     pub snapshot_count: u64,
     /// Whether the retention is a time or a number of revisions
-    #[arg(long, value_name = "MODE", default_value = "periodic")]
-    #[arg(value_parser = ["periodic", "revision"], help_heading = "Limits")]
-    pub auto_compaction_mode: String,
+    #[arg(long, value_name = "MODE", default_value = "periodic", help_heading = "Limits")]
+    pub auto_compaction_mode: CompactionMode,
     /// How much history to keep: hours, a time such as 5m, or revisions; 0 keeps all
     #[arg(long, value_name = "AMOUNT", default_value = "0", help_heading = "Limits")]
     pub auto_compaction_retention: String,
@@ -203,13 +197,11 @@ pub struct Flags {
     #[arg(value_parser = BoolishValueParser::new(), help_heading = "TLS")]
     pub peer_auto_tls: bool,
     /// The oldest protocol version to accept
-    #[arg(long, value_name = "VERSION", default_value = "TLS1.2")]
-    #[arg(value_parser = ["TLS1.2", "TLS1.3"], help_heading = "TLS")]
-    pub tls_min_version: String,
+    #[arg(long, value_name = "VERSION", default_value = "TLS1.2", help_heading = "TLS")]
+    pub tls_min_version: TlsVersion,
     /// The newest protocol version to accept
-    #[arg(long, value_name = "VERSION", default_value = "TLS1.3")]
-    #[arg(value_parser = ["TLS1.2", "TLS1.3"], help_heading = "TLS")]
-    pub tls_max_version: String,
+    #[arg(long, value_name = "VERSION", default_value = "TLS1.3", help_heading = "TLS")]
+    pub tls_max_version: TlsVersion,
     /// The cipher suites to allow with TLS 1.2
     #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = "TLS")]
     pub cipher_suites: Vec<String>,
@@ -324,43 +316,14 @@ impl Flags {
         self.profile.unwrap_or_default()
     }
 
-    fn goals(&self) -> Result<Goals, Failure> {
-        let chosen = |flag: Option<Duration>, profile: Option<u32>| {
-            let flag = flag.map(|time| Micros(time.as_micros().try_into().unwrap_or(u64::MAX)));
-            flag.or(profile.map(|millis| Micros::from_millis(millis.into())))
-        };
-        let failover = chosen(self.failover_goal, self.profile().failover_goal_ms);
-        let failover = failover.unwrap_or(Goals::FAILOVER);
-        let batch_wait = chosen(self.batch_wait, self.profile().batch_wait_ms).unwrap_or_default();
-        if !(Micros::from_millis(200)..=Goals::MAX_FAILOVER).contains(&failover) {
-            return Err(Failure::input("--failover-goal", "must be from 200ms to 60s"));
-        }
-        if batch_wait > Micros::from_seconds(1) {
-            return Err(Failure::input("--batch-wait", "must be at most 1s"));
-        }
-        if self.failover_goal.is_some() && self.election_timeout.is_some() {
-            return Err(Failure::input(
-                "--failover-goal",
-                "has no effect beside --election-timeout",
-            ));
-        }
-        let failover = self.election_timeout.is_none().then_some(failover);
-        Ok(Goals {
-            failover,
-            batch_wait,
-            heartbeat: self.heartbeat_interval.map(Micros::from_millis),
-        })
-    }
-
     /// `--initial-cluster` may spell this member's URLs differently. Its spelling then counts,
     /// because the other founders use it too.
     pub(super) fn adopt_listed_peer_urls(&mut self) {
         let listed = self.initial_cluster.iter().filter(|(name, _)| *name == self.name);
         for own in &mut self.initial_advertise_peer_urls {
-            let mut listed = listed.clone().map(|(_, url)| url);
-            if !listed.clone().any(|url| url == own)
-                && let Some(url) = listed.find(|url| url.leads_to(own))
-            {
+            let mut urls = listed.clone().map(|(_, url)| url);
+            let is_spelled_alike = urls.clone().any(|url| url == own);
+            if !is_spelled_alike && let Some(url) = urls.find(|url| url.leads_to(own)) {
                 *own = url.clone();
             }
         }
@@ -369,14 +332,15 @@ impl Flags {
     /// The peer URLs in the flags, if they contradict the `stored` ones.
     pub fn moved_peer_urls(&self, stored: &[String]) -> Option<String> {
         let stored: Vec<Url> = stored.iter().flat_map(|url| url.parse()).collect();
-        let (advertised, listened) = (&self.initial_advertise_peer_urls, &self.listen_peer_urls);
-        // After the first start, many leave out --initial-advertise-peer-urls.
-        let (given, is_same): (_, fn(&Url, &Url) -> bool) = if sorted(advertised) == [PEER_URL] {
-            (listened, |one, other| (one.is_tls, one.port) == (other.is_tls, other.port))
-        } else {
-            (advertised, |one, other| one == other || one.leads_to(other))
+        // After the first start, many leave out --initial-advertise-peer-urls. A listen URL often
+        // has no real host, so only its scheme and its port can be compared.
+        let is_advertised = sorted(&self.initial_advertise_peer_urls) != [PEER_URL];
+        let given =
+            if is_advertised { &self.initial_advertise_peer_urls } else { &self.listen_peer_urls };
+        let reaches = |old: &Url, new: &Url| {
+            if is_advertised { old == new || old.leads_to(new) } else { old.has_port_of(new) }
         };
-        let is_reached = stored.iter().all(|old| given.iter().any(|new| is_same(old, new)));
+        let is_reached = stored.iter().all(|old| given.iter().any(|new| reaches(old, new)));
         (!is_reached).then(|| sorted(given).join(","))
     }
 
@@ -390,27 +354,5 @@ impl Flags {
             0 => 2 << 30,
             bytes => bytes.try_into().unwrap_or(u64::MAX),
         }
-    }
-
-    pub fn settings(&self) -> Result<Settings, Failure> {
-        let pinned = Micros::from_millis(self.election_timeout.unwrap_or_default());
-        let mut settings = Settings::with(self.goals()?, pinned);
-        let count = if self.snapshot_count == 0 { SNAPSHOT_COUNT } else { self.snapshot_count };
-        (settings.snapshot_entries, settings.kept_entries) =
-            (count, settings.kept_entries.min(count));
-        let tuning = &mut settings.tuning;
-        if tuning.heartbeat_interval_us > tuning.election_timeout_min_us * 65 / 100 {
-            let rule = "must be at most 65 % of --election-timeout, or 43 % of --failover-goal";
-            return Err(Failure::input("--heartbeat-interval", rule));
-        }
-        match (self.lease_reads, self.confirm_reads) {
-            (true, Some(true)) => {
-                return Err(Failure::input("--lease-reads", "contradicts --confirm-reads"));
-            }
-            (false, None | Some(true)) => tuning.reads = Reads::Confirm,
-            _ => tuning.reads = Reads::Lease,
-        }
-        tuning.check().map_err(|violation| Failure::input("--election-timeout", violation))?;
-        Ok(settings)
     }
 }

@@ -16,10 +16,15 @@ pub struct Url {
 }
 
 impl Url {
+    /// Whether both URLs have the same scheme and port.
+    pub const fn has_port_of(&self, other: &Url) -> bool {
+        self.is_tls == other.is_tls && self.port == other.port
+    }
+
     /// Whether both URLs resolve to a common address.
     pub fn leads_to(&self, other: &Url) -> bool {
         let addresses = |url: &Url| (&*url.host, url.port).to_socket_addrs().into_iter().flatten();
-        (self.is_tls, self.port) == (other.is_tls, other.port)
+        self.has_port_of(other)
             && addresses(self).any(|own| addresses(other).any(|address| address == own))
     }
 }
@@ -44,7 +49,8 @@ impl FromStr for Url {
 
 impl fmt::Display for Url {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (scheme, Url { host, port, .. }) = (if self.is_tls { "https" } else { "http" }, self);
+        let Url { host, port, .. } = self;
+        let scheme = if self.is_tls { "https" } else { "http" };
         if host.contains(':') {
             write!(f, "{scheme}://[{host}]:{port}")
         } else {

@@ -9,6 +9,7 @@ use hyper::{HeaderMap, Method, Request, Response, StatusCode, Version};
 use tonic::body::Body;
 
 use crate::flags::Flags;
+use crate::listen::ConnectionInfo;
 use crate::pages::text;
 
 fn lists(allowed: &[String], value: &[u8]) -> bool {
@@ -26,21 +27,25 @@ pub fn allowed_origin(flags: &Flags, headers: &HeaderMap) -> Option<HeaderValue>
     headers.get(header::ORIGIN).filter(|origin| lists(&flags.cors, origin.as_bytes())).cloned()
 }
 
-/// The answer to a request that must go no further.
-pub fn intercept<B>(flags: &Flags, is_tls: bool, request: &Request<B>) -> Option<Response<Body>> {
+/// The answer to a request that must go no further; `None` if it may be served.
+pub fn intercept<B>(
+    flags: &Flags,
+    client: &ConnectionInfo,
+    request: &Request<B>,
+) -> Option<Response<Body>> {
     let headers = request.headers();
     // With TLS, the browser itself checks the host name. Without it, no browser speaks HTTP/2.
-    let checks_host = !is_tls && request.version() != Version::HTTP_2;
-    if checks_host
-        && !flags.host_whitelist.is_empty()
-        && !lists(&flags.host_whitelist, host_of(headers).unwrap_or_default().as_bytes())
-    {
+    let may_be_rebound = !client.is_tls && request.version() != Version::HTTP_2;
+    let is_host_allowed = flags.host_whitelist.is_empty()
+        || lists(&flags.host_whitelist, host_of(headers).unwrap_or_default().as_bytes());
+    if may_be_rebound && !is_host_allowed {
         let refusal = "--host-whitelist does not list the host name of this request\n";
         return Some(text(StatusCode::MISDIRECTED_REQUEST, refusal));
     }
     if headers.contains_key(header::ORIGIN) && allowed_origin(flags, headers).is_none() {
         return Some(text(StatusCode::FORBIDDEN, "--cors does not list the origin of this page\n"));
     }
+    // A browser asks with OPTIONS whether it may send the real request.
     (request.method() == Method::OPTIONS).then(|| text(StatusCode::OK, ""))
 }
 

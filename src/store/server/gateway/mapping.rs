@@ -1,5 +1,6 @@
 //! Translates between JSON and protobuf's encoding, by protobuf's JSON mapping. As in etcd, unknown
-//! fields of a request are ignored, and a response has the original names and omits defaults.
+//! fields and enum names in a request are ignored, so that a newer client can talk to an older
+//! server. A response has the original names and omits defaults.
 
 use std::fmt::Write as _;
 
@@ -21,12 +22,16 @@ const LENIENT: GeneralPurpose = GeneralPurpose::new(
 /// Encodes `json` as the message `name`. The error names the field that is wrong.
 pub fn to_protobuf(name: Name, json: &Value) -> Result<Vec<u8>, String> {
     let object = json.as_object().ok_or("must be an object")?;
-    let (mut out, mut chosen) = (Vec::new(), None);
+    let mut out = Vec::new();
+    let mut chosen = None;
     for field in &SCHEMA.messages[name] {
         let given = object.get(field.name).or_else(|| object.get(&field.camel_name));
         let Some(value) = given.filter(|value| !value.is_null()) else { continue };
-        if let Some(other) = field.is_choice.then(|| chosen.replace(field.name)).flatten() {
-            return Err(format!("{}: cannot be set beside {other}", field.name));
+        if field.is_choice {
+            if let Some(other) = chosen {
+                return Err(format!("{}: cannot be set beside {other}", field.name));
+            }
+            chosen = Some(field.name);
         }
         let written = match value {
             _ if !field.is_list => encode(field, value, &mut out),
@@ -38,60 +43,106 @@ pub fn to_protobuf(name: Name, json: &Value) -> Result<Vec<u8>, String> {
     Ok(out)
 }
 
-/// A whole number, which may be in a string or have an exponent.
-fn integer(value: &Value) -> Option<i128> {
-    let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-    // Above this, a float may have lost digits.
-    let is_exact = |float: &f64| float.fract() == 0.0 && float.abs() <= (1_u64 << 53) as f64;
-    text.parse().ok().or_else(|| text.parse().ok().filter(is_exact).map(|float| float as i128))
+/// A field's value as protobuf encodes it.
+enum Encoded {
+    /// Negative numbers are written in two's complement.
+    Number(i128),
+    Bytes(Vec<u8>),
+    /// An enum name that the schema lacks. The field keeps its default.
+    Unknown,
 }
 
 fn encode(field: &Field, value: &Value, out: &mut Vec<u8>) -> Result<(), String> {
-    let Some(number) = number_of(field.kind, value)? else {
-        let bytes = match field.kind {
-            "string" => value.as_str().ok_or("must be a string")?.into(),
-            "bytes" => {
-                let text = value.as_str().ok_or("must be a string in base64")?;
-                let text = text.replace('-', "+").replace('_', "/").replace(['\r', '\n'], "");
-                LENIENT.decode(text).map_err(|_| "must be a string in base64")?
-            }
-            message => to_protobuf(message, value)?,
-        };
-        prost::encoding::bytes::encode(field.number, &bytes, out);
-        return Ok(());
-    };
-    encode_key(field.number, WireType::Varint, out);
-    encode_varint(number, out);
+    match convert(field.kind, value)? {
+        Encoded::Number(number) => {
+            encode_key(field.number, WireType::Varint, out);
+            encode_varint(number as u64, out);
+        }
+        Encoded::Bytes(bytes) => prost::encoding::bytes::encode(field.number, &bytes, out),
+        Encoded::Unknown => {}
+    }
     Ok(())
 }
 
-/// `None` if this kind of field is not encoded as a number.
-fn number_of(kind: Name, value: &Value) -> Result<Option<u64>, String> {
+fn convert(kind: Name, value: &Value) -> Result<Encoded, String> {
     let within = |min: i128, max: i128| integer(value).filter(|it| (min..=max).contains(it));
-    let number = match (kind, SCHEMA.enums.get(kind)) {
-        ("bool", _) => value.as_bool().ok_or("must be true or false")?.into(),
+    Ok(match (kind, SCHEMA.enums.get(kind)) {
+        ("bool", _) => Encoded::Number(value.as_bool().ok_or("must be true or false")?.into()),
         ("int64", _) => {
-            within(i64::MIN.into(), i64::MAX.into()).ok_or("must be a 64-bit integer")?
+            let number = within(i64::MIN.into(), i64::MAX.into());
+            Encoded::Number(number.ok_or("must be a 64-bit integer")?)
         }
-        ("uint64", _) => within(0, u64::MAX.into()).ok_or("must be an unsigned 64-bit integer")?,
+        ("uint64", _) => {
+            let number = within(0, u64::MAX.into());
+            Encoded::Number(number.ok_or("must be an unsigned 64-bit integer")?)
+        }
+        ("string", _) => Encoded::Bytes(value.as_str().ok_or("must be a string")?.into()),
+        ("bytes", _) => Encoded::Bytes(base64(value).ok_or("must be a string in base64")?),
+        (_, Some(names)) if value.is_string() => {
+            match names.iter().position(|name| value == name) {
+                Some(number) => Encoded::Number(number as i128),
+                None => Encoded::Unknown,
+            }
+        }
         (_, Some(names)) => {
-            let named = names.iter().position(|name| value == name).map(|place| place as i128);
-            let number = named.or_else(|| within(i32::MIN.into(), i32::MAX.into()));
-            number.ok_or_else(|| format!("must be one of {}", names.join(", ")))?
+            let number = within(i32::MIN.into(), i32::MAX.into());
+            Encoded::Number(number.ok_or_else(|| format!("must be one of {}", names.join(", ")))?)
         }
-        _ => return Ok(None),
-    };
-    Ok(Some(number as u64))
+        (message, None) => Encoded::Bytes(to_protobuf(message, value)?),
+    })
+}
+
+/// Bytes in either alphabet of base64. Go skips line breaks, which the `base64` command writes.
+fn base64(value: &Value) -> Option<Vec<u8>> {
+    let standard = value.as_str()?.replace('-', "+").replace('_', "/").replace(['\r', '\n'], "");
+    LENIENT.decode(standard).ok()
+}
+
+/// A whole number. It may be in a string, and may have a fraction or an exponent, as in `1.5e18`.
+fn integer(value: &Value) -> Option<i128> {
+    match value {
+        Value::String(text) => exact_integer(text),
+        Value::Number(number) => {
+            let text = number.to_string();
+            // The parser has rounded a float. It prints the shortest digits that round to it, and
+            // those are surely the client's only if they are few.
+            let digits = text.split('e').next()?.replace(['-', '.'], "");
+            let is_exact = digits.trim_matches('0').len() <= f64::DIGITS as usize;
+            let is_small = number.as_f64()?.abs() <= (1_u64 << f64::MANTISSA_DIGITS) as f64;
+            if number.is_f64() && !is_exact && !is_small { None } else { exact_integer(&text) }
+        }
+        _ => None,
+    }
+}
+
+/// The value of a decimal number, if it is whole. No float is involved, so no digit is lost.
+fn exact_integer(text: &str) -> Option<i128> {
+    let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
+    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+    if !whole.ends_with(|letter: char| letter.is_ascii_digit()) {
+        return None;
+    }
+    let digits: i128 = format!("{whole}{fraction}").parse().ok()?;
+    let shift = exponent.parse::<i32>().ok()?.checked_sub(fraction.len().try_into().ok()?)?;
+    let scale = 10_i128.checked_pow(shift.unsigned_abs())?;
+    if shift >= 0 {
+        digits.checked_mul(scale)
+    } else {
+        (digits % scale == 0).then(|| digits / scale)
+    }
 }
 
 /// Appends the message `name` as JSON. `bytes` come from prost, which writes the fields in order
 /// and omits defaults. `None` if they are malformed.
 pub fn to_json(name: Name, mut bytes: &[u8], out: &mut String) -> Option<()> {
-    let (fields, mut last) = (&SCHEMA.messages[name], None::<&Field>);
+    let fields = &SCHEMA.messages[name];
+    // The items of a list follow each other, so the previous field says where a list ends.
+    let mut last: Option<&Field> = None;
     let end_of = |last: Option<&Field>| if last.is_some_and(|it| it.is_list) { "]" } else { "" };
     out.push('{');
     while !bytes.is_empty() {
         let (number, wire_type) = decode_key(&mut bytes).ok()?;
+        // The API has no fixed-width fields, so this is a number or a length.
         let value = decode_varint(&mut bytes).ok()?;
         let length = if wire_type == WireType::LengthDelimited { value as usize } else { 0 };
         let content = bytes.split_off(..length)?;

@@ -5,6 +5,8 @@ pub mod browsers;
 mod mapping;
 mod schema;
 mod streams;
+#[cfg(test)]
+mod tests;
 
 use std::convert::Infallible;
 
@@ -12,7 +14,7 @@ use http_body_util::{Full, StreamBody};
 use hyper::body::{Frame, Incoming};
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HeaderName, HeaderValue};
 use hyper::{HeaderMap, Request, Response, StatusCode};
-use prost::bytes::{Bytes, BytesMut};
+use prost::bytes::Bytes;
 use serde_json::json;
 use tokio::sync::mpsc;
 use tokio_stream::StreamExt;
@@ -20,14 +22,31 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::body::Body;
 use tonic::{Code, Status};
 
-use crate::pages::text;
+use crate::tasks;
 use schema::{Method, SCHEMA};
 use streams::Responses;
 pub use streams::frame;
 
-/// The method of a request's path, if that belongs to the gateway.
-pub fn method(path: &str) -> Option<&'static Method> {
-    SCHEMA.methods.get(path.strip_prefix("/v3beta").or_else(|| path.strip_prefix("/v3"))?)
+/// The part of `path` that names a method, with its slash; `None` if it is not the gateway's.
+fn method_path(path: &str) -> Option<&str> {
+    let rest = path.strip_prefix("/v3beta").or_else(|| path.strip_prefix("/v3"))?;
+    rest.starts_with('/').then_some(rest)
+}
+
+/// Whether the gateway answers a request for `path`, even if only with an error.
+pub fn owns(path: &str) -> bool {
+    method_path(path).is_some()
+}
+
+/// The method that a request calls, or the HTTP status and the error with which it is refused.
+fn find_method(verb: &hyper::Method, path: &str) -> Result<&'static Method, (StatusCode, Status)> {
+    let Some(method) = method_path(path).and_then(|path| SCHEMA.methods.get(path)) else {
+        return Err((StatusCode::NOT_FOUND, Status::not_found("Not Found")));
+    };
+    if verb != hyper::Method::POST {
+        return Err((StatusCode::METHOD_NOT_ALLOWED, Status::unimplemented("Method Not Allowed")));
+    }
+    Ok(method)
 }
 
 fn http_status(code: Code) -> StatusCode {
@@ -47,13 +66,18 @@ fn http_status(code: Code) -> StatusCode {
     }
 }
 
-/// An error has the keys of etcd 3.5 and those of later versions, because clients read either.
-fn error_body(status: &Status, is_in_stream: bool) -> String {
-    let (code, message, http) =
-        (status.code() as i32, status.message(), http_status(status.code()));
-    if !is_in_stream {
-        return json!({"error": message, "code": code, "message": message}).to_string();
-    }
+/// The body of an error. It has the keys of etcd 3.5 and those of later versions, because clients
+/// read either.
+fn error_body(status: &Status) -> String {
+    let message = status.message();
+    json!({"error": message, "code": status.code() as i32, "message": message}).to_string()
+}
+
+/// An error as the last line of a stream, with the keys of all versions of etcd.
+fn error_line(status: &Status) -> String {
+    let code = status.code() as i32;
+    let message = status.message();
+    let http = http_status(status.code());
     let error = json!({
         "code": code, "grpc_code": code, "message": message,
         "http_code": http.as_u16(), "http_status": http.canonical_reason(),
@@ -70,23 +94,29 @@ fn response(status: StatusCode, body: Body) -> Response<Body> {
 
 /// The headers of the gRPC call.
 fn metadata(headers: &HeaderMap) -> HeaderMap {
-    let passed = headers.iter().filter_map(|(name, value)| {
-        let name = match name.as_str().strip_prefix("grpc-metadata-") {
-            Some(name) if !name.starts_with("grpc-") => HeaderName::try_from(name).ok()?,
-            _ => (name == AUTHORIZATION || name == "grpc-timeout").then(|| name.clone())?,
-        };
-        Some((name, value.clone()))
-    });
-    passed.collect()
+    let mut passed = HeaderMap::new();
+    for (name, value) in headers {
+        if name == AUTHORIZATION || name == "grpc-timeout" {
+            passed.append(name, value.clone());
+        } else if let Some(inner) = name.as_str().strip_prefix("grpc-metadata-")
+            // gRPC's own headers would change the framing, which this side must be able to read.
+            && !inner.starts_with("grpc-")
+            && let Ok(inner) = HeaderName::try_from(inner)
+        {
+            passed.append(inner, value.clone());
+        }
+    }
+    passed
 }
 
-/// JSON, and what must last until it is sent.
-struct Chunk {
+/// A response as JSON. It keeps the end of the gRPC response, and so its room in the connection's
+/// backlog, until it is sent.
+struct UnsentJson {
     json: String,
-    _kept: Bytes,
+    _source: Bytes,
 }
 
-impl AsRef<[u8]> for Chunk {
+impl AsRef<[u8]> for UnsentJson {
     fn as_ref(&self) -> &[u8] {
         self.json.as_bytes()
     }
@@ -94,36 +124,40 @@ impl AsRef<[u8]> for Chunk {
 
 /// Answers a request by `call`. `max_bytes` is the largest gRPC message.
 pub async fn answer<F: Future<Output = Response<Body>>>(
-    method: &'static Method,
     request: Request<Incoming>,
     max_bytes: usize,
     call: impl FnOnce(Request<Body>) -> F,
 ) -> Response<Body> {
-    if request.method() != hyper::Method::POST {
-        return text(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed\n");
-    }
+    let method = match find_method(request.method(), request.uri().path()) {
+        Ok(method) => method,
+        Err((http, status)) => return response(http, Body::new(error_body(&status))),
+    };
     let answered = async {
         let (head, body) = call(translate(method, request, max_bytes).await?).await.into_parts();
         if let Some(status) = Status::from_header_map(&head.headers) {
             return Err(status);
         }
-        let mut responses = Responses { body, name: method.response, unread: BytesMut::new() };
+        let mut responses = Responses::new(body, method.response);
         // The first message decides the HTTP status, also for a stream.
         Ok(match responses.next().await? {
             Some((json, _)) if method.returns_stream => stream(json, responses),
-            Some((json, _kept)) => Body::new(Full::new(Bytes::from_owner(Chunk { json, _kept }))),
+            Some((json, source)) => {
+                Body::new(Full::new(Bytes::from_owner(UnsentJson { json, _source: source })))
+            }
             None => Body::empty(),
         })
     };
     match answered.await {
         Ok(body) => response(StatusCode::OK, body),
         Err(status) => {
-            let body = Body::new(error_body(&status, method.returns_stream));
-            response(http_status(status.code()), body)
+            let body =
+                if method.returns_stream { error_line(&status) } else { error_body(&status) };
+            response(http_status(status.code()), Body::new(body))
         }
     }
 }
 
+/// The gRPC request for a request in JSON.
 async fn translate(
     method: &Method,
     request: Request<Incoming>,
@@ -146,18 +180,22 @@ async fn translate(
 /// A line for each message, starting with `first`. The call ends when the client leaves.
 fn stream(first: String, mut responses: Responses) -> Body {
     let (lines, body) = mpsc::channel(1);
-    tokio::spawn(async move {
-        let mut next = Ok(Some(first));
-        while let Ok(Some(json)) = &next
-            && lines.send(format!("{{\"result\":{json}}}\n")).await.is_ok()
-        {
-            next = tokio::select! {
+    tasks::spawn(async move {
+        let mut json = first;
+        while lines.send(format!("{{\"result\":{json}}}\n")).await.is_ok() {
+            let next = tokio::select! {
                 () = lines.closed() => return,
-                next = responses.next() => next.map(|next| next.map(|(json, _)| json)),
+                next = responses.next() => next,
             };
-        }
-        if let Err(status) = next {
-            let _ = lines.send(error_body(&status, true)).await;
+            match next {
+                Ok(Some((next, _))) => json = next,
+                Ok(None) => return,
+                Err(status) => {
+                    // This fails if the client has left.
+                    let _ = lines.send(error_line(&status)).await;
+                    return;
+                }
+            }
         }
     });
     let data = |line: String| Ok::<_, Infallible>(Frame::data(Bytes::from(line)));

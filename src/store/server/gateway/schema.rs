@@ -59,7 +59,8 @@ fn add_fields(fields: &mut Vec<Field>, words: &[Name]) {
 
 impl Schema {
     fn parse(text: &'static str) -> Schema {
-        let (mut schema, mut message) = (Schema::default(), "");
+        let mut schema = Schema::default();
+        let mut message = "";
         for line in text.lines().filter(|line| !line.starts_with('#')) {
             match Vec::from_iter(line.split_whitespace())[..] {
                 [] => {}
@@ -74,7 +75,9 @@ impl Schema {
                     };
                     schema.methods.insert(path, method);
                 }
-                [name, "=", ref values @ ..] => drop(schema.enums.insert(name, values.to_vec())),
+                [name, "=", ref values @ ..] => {
+                    schema.enums.insert(name, values.to_vec());
+                }
                 ref words => {
                     // An indented line continues the message above.
                     if !line.starts_with(' ') {

@@ -19,13 +19,40 @@ use super::schema::Name;
 const FRAME_HEADER_BYTES: usize = 5;
 
 /// Finds where each object ends. It looks at each byte once, however the bytes arrive.
-#[derive(Default)]
-struct Objects {
+pub struct Objects {
     max_bytes: usize,
+    /// How many bytes of the current object were looked at.
     scanned: usize,
     depth: usize,
-    is_in_string: bool,
-    is_escaped: bool,
+    position: Position,
+}
+
+/// Braces count only outside of strings.
+#[derive(Clone, Copy)]
+enum Position {
+    Outside,
+    InString,
+    AfterBackslash,
+}
+
+impl Objects {
+    /// Splits a body whose objects each have at most `max_bytes`.
+    pub const fn new(max_bytes: usize) -> Objects {
+        Objects { max_bytes, scanned: 0, depth: 0, position: Position::Outside }
+    }
+
+    const fn scan(&mut self, byte: u8) {
+        match (self.position, byte) {
+            (Position::Outside, b'{') => self.depth += 1,
+            (Position::Outside, b'}') => self.depth = self.depth.saturating_sub(1),
+            (Position::Outside, b'"') | (Position::AfterBackslash, _) => {
+                self.position = Position::InString;
+            }
+            (Position::InString, b'"') => self.position = Position::Outside,
+            (Position::InString, b'\\') => self.position = Position::AfterBackslash,
+            (Position::Outside | Position::InString, _) => {}
+        }
+    }
 }
 
 impl Decoder for Objects {
@@ -41,16 +68,12 @@ impl Decoder for Objects {
             if self.scanned > self.max_bytes {
                 return Err(io::ErrorKind::FileTooLarge.into());
             }
-            match byte {
-                _ if std::mem::take(&mut self.is_escaped) => {}
-                b'"' => self.is_in_string ^= true,
-                _ if self.is_in_string => self.is_escaped = byte == b'\\',
-                b'{' => self.depth += 1,
-                b'}' if self.depth > 0 => self.depth -= 1,
-                _ => {}
-            }
+            self.scan(byte);
+            // Anything but an object ends after its first byte, and the parser rejects it.
             if self.depth == 0 {
-                return Ok(Some(input.split_to(std::mem::take(&mut self.scanned))));
+                let object = input.split_to(self.scanned);
+                self.scanned = 0;
+                return Ok(Some(object));
             }
         }
         Ok(None)
@@ -59,7 +82,11 @@ impl Decoder for Objects {
     /// The parser says what is wrong with an incomplete object.
     fn decode_eof(&mut self, input: &mut BytesMut) -> io::Result<Option<BytesMut>> {
         let whole = self.decode(input)?;
-        Ok(whole.or_else(|| (std::mem::take(&mut self.scanned) > 0).then(|| input.split())))
+        if whole.is_some() || self.scanned == 0 {
+            return Ok(whole);
+        }
+        self.scanned = 0;
+        Ok(Some(input.split()))
     }
 }
 
@@ -75,7 +102,7 @@ pub fn requests(
     max_bytes: usize,
 ) -> impl Stream<Item = Result<Bytes, Status>> + Unpin {
     let reader = StreamReader::new(body.map_err(io::Error::other).into_data_stream());
-    FramedRead::new(reader, Objects { max_bytes, ..Objects::default() }).map(move |object| {
+    FramedRead::new(reader, Objects::new(max_bytes)).map(move |object| {
         let object = object.map_err(|error| match error.kind() {
             io::ErrorKind::FileTooLarge => Status::resource_exhausted(format!(
                 "grpc: received message larger than max: more than {max_bytes} bytes of JSON"
@@ -91,22 +118,34 @@ pub fn requests(
 
 /// The messages in the body of a gRPC response.
 pub struct Responses {
-    pub body: Body,
-    pub name: Name,
-    pub unread: BytesMut,
+    body: Body,
+    name: Name,
+    unread: BytesMut,
 }
 
 impl Responses {
+    /// The messages of type `name` in `body`.
+    pub fn new(body: Body, name: Name) -> Responses {
+        Responses { body, name, unread: BytesMut::new() }
+    }
+
+    /// Takes the next frame, if all of it has arrived.
+    fn take_frame(&mut self) -> Option<BytesMut> {
+        let [_, length @ ..] = self.unread.first_chunk::<FRAME_HEADER_BYTES>()?;
+        let size = FRAME_HEADER_BYTES + u32::from_be_bytes(*length) as usize;
+        if self.unread.len() < size {
+            return None;
+        }
+        Some(self.unread.split_to(size))
+    }
+
     /// The next message as JSON; `None` after the last. The bytes are the last part of its frame,
-    /// which holds the message's share of the connection's backlog.
+    /// which holds the message's room in the connection's backlog.
     pub async fn next(&mut self) -> Result<Option<(String, Bytes)>, Status> {
         let mut last = Bytes::new();
         loop {
-            if let Some([_, length @ ..]) = self.unread.first_chunk::<FRAME_HEADER_BYTES>()
-                && let size = FRAME_HEADER_BYTES + u32::from_be_bytes(*length) as usize
-                && self.unread.len() >= size
-            {
-                let (frame, mut json) = (self.unread.split_to(size), String::new());
+            if let Some(frame) = self.take_frame() {
+                let mut json = String::new();
                 let written = to_json(self.name, &frame[FRAME_HEADER_BYTES..], &mut json);
                 written.ok_or_else(|| Status::internal("the response has no form in JSON"))?;
                 return Ok(Some((json, last)));

@@ -15,7 +15,7 @@ use laconic_mvcc::state::{Outcome, State};
 use crate::handle::Handle;
 
 tokio::task_local! {
-    /// Those of the call that this task serves.
+    /// The credentials of the call that this task serves.
     pub static CREDENTIALS: Credentials;
 }
 
@@ -25,7 +25,7 @@ struct Token {
     caller: OnceLock<Caller>,
 }
 
-/// What a client has shown.
+/// What a client has shown to prove who it is.
 #[derive(Clone)]
 pub struct Credentials {
     pub address: IpAddr,
@@ -35,12 +35,12 @@ pub struct Credentials {
 }
 
 impl Credentials {
-    /// Those of a connection.
+    /// The credentials of a connection.
     pub fn new(address: IpAddr, name: Option<String>) -> Credentials {
         Credentials { address, name: name.map(Arc::from), token: None }
     }
 
-    /// Those of one of its requests. A token counts more than the certificate.
+    /// The credentials of one request on this connection. A token counts more than the certificate.
     pub fn with(&self, headers: &HeaderMap) -> Credentials {
         let token = headers.get("token").or_else(|| headers.get(hyper::header::AUTHORIZATION));
         let text = token.map(|token| String::from_utf8_lossy(token.as_bytes()).into_owned());
@@ -53,11 +53,11 @@ impl Credentials {
             let named = |name: &str| Caller { user: name.to_owned(), ..Caller::default() };
             return Ok(self.name.as_deref().map(named));
         };
-        if token.caller.get().is_none() {
-            let caller = handle.tokens.verify(&state.auth, &token.text);
-            let _ = token.caller.set(caller.ok_or(Error::InvalidToken)?);
+        if let Some(caller) = token.caller.get() {
+            return Ok(Some(caller.clone()));
         }
-        Ok(token.caller.get().cloned())
+        let caller = handle.tokens.verify(&state.auth, &token.text).ok_or(Error::InvalidToken)?;
+        Ok(Some(token.caller.get_or_init(|| caller).clone()))
     }
 }
 
@@ -82,17 +82,23 @@ pub fn check(handle: &Handle, state: &State, need: Need) -> Result<Option<Caller
     if !state.auth.is_enabled || matches!(need, Need::Nothing) {
         return Ok(None);
     }
-    let caller = CREDENTIALS.try_with(|shown| shown.caller(handle, state)).unwrap_or(Ok(None))?;
-    state.permit(caller.as_ref(), need).map(|()| caller)
+    let caller = current_caller(handle, state)?;
+    state.permit(caller.as_ref(), need)?;
+    Ok(caller)
 }
 
-/// The same for a stream that has passed before. Only its user's permissions count, so a new
-/// password does not end it.
+/// Who makes the current call; `None` if it has shown nothing.
+fn current_caller(handle: &Handle, state: &State) -> Result<Option<Caller>, Error> {
+    CREDENTIALS.try_with(|shown| shown.caller(handle, state)).unwrap_or(Ok(None))
+}
+
+/// Checks a stream that has passed before against `state`. Only its user's permissions count, so a
+/// new password does not end it.
 pub fn check_again(handle: &Handle, state: &State, need: Need) -> Result<(), Error> {
     if !state.auth.is_enabled {
         return Ok(());
     }
-    let caller = CREDENTIALS.try_with(|shown| shown.caller(handle, state)).unwrap_or(Ok(None))?;
+    let caller = current_caller(handle, state)?;
     let named = caller.map(|caller| Caller { user: caller.user, ..Caller::default() });
     state.permit(named.as_ref(), need)
 }
@@ -104,20 +110,27 @@ pub async fn catch_up(handle: &Handle) -> Result<(), Error> {
         let view = handle.view();
         view.is_ready && view.leader.is_some()
     };
-    if can_ask { handle.linearizable().await.map(drop) } else { Ok(()) }
+    if can_ask {
+        handle.linearizable().await?;
+    }
+    Ok(())
 }
 
 /// Checks the current call against this member's state. That may lack a recent grant or login, so a
 /// denial counts only after it has caught up.
 pub async fn require(handle: &Handle, need: Need<'_>) -> Result<Option<Caller>, Error> {
-    if matches!(need, Need::Nothing) || !handle.views.borrow().state.auth.is_enabled {
+    if matches!(need, Need::Nothing) || !handle.is_auth_enabled() {
         return Ok(None);
     }
     let checked = check(handle, &handle.view().state, need);
-    if checked.is_err() && Box::pin(catch_up(handle)).await.is_ok() {
-        return check(handle, &handle.view().state, need);
+    if checked.is_ok() {
+        return checked;
     }
-    checked
+    // Without the box, this rare step would enlarge the future of every call.
+    match Box::pin(catch_up(handle)).await {
+        Ok(()) => check(handle, &handle.view().state, need),
+        Err(_) => checked,
+    }
 }
 
 /// Makes a write for the current call.
@@ -126,13 +139,14 @@ pub async fn write(handle: &Handle, write: Write) -> Result<Outcome, Error> {
     write_as(handle, write, caller).await
 }
 
-/// The same with the result of [`require`].
+/// Makes a write for the current call, whose `caller` is the result of [`require`].
 pub async fn write_as(
     handle: &Handle,
     write: Write,
     caller: Option<Caller>,
 ) -> Result<Outcome, Error> {
-    let may_be_enabled = caller.is_none() && handle.views.borrow().state.auth.is_used();
+    let may_be_enabled = caller.is_none() && handle.has_users_or_roles();
+    // The copy is for a second attempt. A cluster without users never pays for it.
     let copy = may_be_enabled.then(|| Box::new(write.clone()));
     match (handle.write_as(write, caller).await, copy) {
         // Authentication was turned on just before the write, which therefore had no effect.

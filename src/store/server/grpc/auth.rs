@@ -22,8 +22,9 @@ async fn change(handle: &Handle, change: AuthChange) -> Changed {
         return Err(Error::TooLarge);
     }
     if !handle.view().state.auth.is_used() {
-        // A member of `3281029` cannot read such an entry. It is refused once the cluster has a
-        // user or a role, so no entry may come before the one that adds the first.
+        // A member with version 1 of the peer protocol cannot read such an entry. It is refused
+        // once the cluster has a user or a role, so no entry may come before the one that adds the
+        // first.
         let mut trial = handle.linearizable().await?.state.clone();
         if !trial.auth.is_used() {
             trial.apply(write.clone())?;
@@ -39,7 +40,7 @@ async fn change(handle: &Handle, change: AuthChange) -> Changed {
 /// Waits until every member that has ever started is connected, and speaks the current protocol.
 async fn until_upgraded(handle: &Handle) -> Result<(), Error> {
     let all = |view: &View, test: &dyn Fn(laconic_raft::Member) -> bool| {
-        view.state.members.current().all(|(rank, member)| member.name.is_empty() || test(rank))
+        view.state.members.current().all(|(rank, member)| !member.has_started() || test(rank))
     };
     let known = handle.until(|view| all(view, &|rank| view.connected.contains(rank))).await;
     let view = handle.view();
@@ -74,8 +75,11 @@ pub async fn authenticate(
 
 pub async fn status(handle: Arc<Handle>, (): ()) -> Result<AuthStatusResponse, Error> {
     let auth = read(&handle, Need::Nothing).await?;
-    let (enabled, auth_revision) = (auth.is_enabled, auth.revision());
-    Ok(AuthStatusResponse { header: handle.header(), enabled, auth_revision })
+    Ok(AuthStatusResponse {
+        header: handle.header(),
+        enabled: auth.is_enabled,
+        auth_revision: auth.revision(),
+    })
 }
 
 pub async fn enable(handle: Arc<Handle>, (): ()) -> Changed {
@@ -143,8 +147,12 @@ pub async fn get_user(handle: Arc<Handle>, request: Name) -> Result<NamesRespons
 pub async fn get_role(handle: Arc<Handle>, request: Name) -> Result<RoleGetResponse, Error> {
     let auth = read(&handle, Need::Role(&request.name)).await?;
     let role = auth.roles.get(&request.name).ok_or(Error::RoleNotFound)?;
-    let (kind, range_end) = (permission::READ_WRITE, Bytes::from_static(&[0]));
-    let everything = Permission { kind, key: Bytes::new(), range_end };
+    // The role `root` stores no permissions, but etcd shows one for all keys.
+    let everything = Permission {
+        kind: permission::READ_WRITE,
+        key: Bytes::new(),
+        range_end: Bytes::from_static(&[0]),
+    };
     let permissions = if role.name == ROOT { vec![everything] } else { role.permissions.clone() };
     Ok(RoleGetResponse { header: handle.header(), permissions })
 }

@@ -15,9 +15,9 @@ const SMALL_BYTES: usize = 16 << 10;
 #[derive(Clone)]
 pub struct Backlog(Arc<Semaphore>);
 
-/// One response's share of a backlog. It must be kept until the last byte is sent.
+/// The room that one response takes in a backlog. It must be kept until the last byte is sent.
 #[derive(Clone)]
-pub struct Share {
+pub struct Reservation {
     _permit: Arc<OwnedSemaphorePermit>,
 }
 
@@ -30,18 +30,22 @@ impl Backlog {
     pub async fn fit<R: Message, F: Future<Output = Result<R, Error>>>(
         self,
         read: impl Fn() -> F,
-    ) -> Result<(R, Option<Share>), Error> {
+    ) -> Result<(R, Option<Reservation>), Error> {
         let mut response = read().await?;
         let size = response.encoded_len().min(MAX_BYTES);
         if size < SMALL_BYTES {
             return Ok((response, None));
         }
-        let mut permit = self.0.clone().try_acquire_many_owned(size as u32).ok();
-        if permit.is_none() {
-            drop(response);
-            permit = self.0.acquire_many_owned(size as u32).await.ok();
-            response = read().await?;
-        }
-        Ok((response, permit.map(|permit| Share { _permit: Arc::new(permit) })))
+        let permit = match self.0.clone().try_acquire_many_owned(size as u32) {
+            Ok(permit) => permit,
+            Err(_) => {
+                // The point of waiting is not to hold this memory.
+                drop(response);
+                let permit = self.0.acquire_many_owned(size as u32).await;
+                response = read().await?;
+                permit.expect("a backlog is never closed")
+            }
+        };
+        Ok((response, Some(Reservation { _permit: Arc::new(permit) })))
     }
 }

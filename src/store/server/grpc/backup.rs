@@ -14,9 +14,10 @@ use ring::digest::{Context, SHA256};
 use tokio::sync::Semaphore;
 
 use super::access;
-use super::call::{Requests, Responses};
+use super::stream::{Requests, Responses};
 use crate::flags::ETCD_VERSION;
-use crate::handle::{Event, Handle, View};
+use crate::handle::{Handle, View};
+use crate::tasks;
 
 const BLOB_BYTES: usize = 32 << 10;
 /// Each backup in progress keeps a view and a thread.
@@ -25,7 +26,8 @@ static BACKUPS: Semaphore = Semaphore::const_new(4);
 /// Whether this member has no leader, and too few connections to get one.
 fn is_cut_off(view: &View) -> bool {
     let voters = view.configured.voters;
-    view.leader.is_none() && 2 * voters.without(view.unreachable).len() <= voters.len()
+    let may_reach_quorum = 2 * voters.without(view.unreachable).len() > voters.len();
+    view.leader.is_none() && !may_reach_quorum
 }
 
 /// A snapshot with every acknowledged write. Without a quorum, it has this member's whole log
@@ -34,21 +36,16 @@ async fn take(handle: &Handle) -> Result<Snapshot, Error> {
     let has_quorum = tokio::select! {
         biased;
         read = handle.linearizable() => match read {
+            Ok(_) => true,
             Err(Error::Timeout) if handle.view().leader.is_none() => false,
-            read => read.map(|_| true)?,
+            Err(error) => return Err(error),
         },
         Ok(()) = handle.until(is_cut_off) => false,
     };
     if has_quorum {
-        return handle
-            .ask(|reply| Event::call(|node, _| drop(reply.send(Ok(node.snapshot())))))
-            .await;
+        return handle.with_node(|node, _| node.snapshot()).await;
     }
-    let parts = handle.ask(|reply| {
-        Event::call(|node, _| {
-            drop(reply.send(Ok((node.state().clone(), node.raft().log().clone()))))
-        })
-    });
+    let parts = handle.with_node(|node, _| (node.state().clone(), node.raft().log().clone()));
     let (state, log) = parts.await?;
     let last = log.last();
     if last.index == 0 {
@@ -60,8 +57,8 @@ async fn take(handle: &Handle) -> Result<Snapshot, Error> {
         last.index,
         last.term
     );
-    let whole = tokio::task::spawn_blocking(|| with_whole_log(state, log)).await;
-    whole.map_err(|_| Error::Stopped)?.map_err(|_| Error::Unreadable)
+    let whole = tasks::blocking(|| with_whole_log(state, log)).await;
+    whole.ok_or(Error::Stopped)?.map_err(|_| Error::Unreadable)
 }
 
 pub async fn snapshot(
@@ -86,8 +83,10 @@ pub async fn snapshot(
             .block_on(responses.send(response))
             .map_err(io::Error::other)
     };
-    let sent = tokio::task::spawn_blocking(move || send_backup(&snapshot.state, send)).await;
-    sent.ok().and_then(Result::ok).ok_or(Error::Stopped)
+    match tasks::blocking(move || send_backup(&snapshot.state, send)).await {
+        Some(Ok(())) => Ok(()),
+        Some(Err(_)) | None => Err(Error::Stopped),
+    }
 }
 
 /// Sends the database, and then its SHA-256. `send` also gets the number of bytes that remain.
@@ -99,18 +98,21 @@ fn send_backup(state: &State, send: impl Fn(&[u8], usize) -> io::Result<()>) -> 
     };
     let versions = || state.keys.versions();
     let layout = Layout::of(&head, versions())?;
-    let (mut remaining, mut hash) = (layout.bytes() as usize, Context::new(&SHA256));
+    let mut remaining = layout.bytes() as usize;
+    let mut hash = Context::new(&SHA256);
+    // Single pages are much smaller than a message should be, so they are collected.
     let mut unsent = Vec::new();
     etcd_file::write(&head, versions(), layout, |pages| {
         hash.update(pages);
-        pages.chunks(BLOB_BYTES).try_for_each(|piece| {
+        for piece in pages.chunks(BLOB_BYTES) {
             unsent.extend_from_slice(piece);
             remaining -= piece.len();
-            if unsent.len() < BLOB_BYTES && remaining > 0 {
-                return Ok(());
+            if unsent.len() >= BLOB_BYTES || remaining == 0 {
+                send(&unsent, remaining)?;
+                unsent.clear();
             }
-            send(&std::mem::take(&mut unsent), remaining)
-        })
+        }
+        Ok(())
     })?;
     send(hash.finish().as_ref(), 0)
 }

@@ -11,7 +11,10 @@ use laconic_raft::MemberSet;
 use super::access;
 use crate::flags::{Url, sorted};
 use crate::handle::{Handle, random};
-use crate::series;
+use crate::metrics::SERIES;
+
+/// Each handshake between members carries a member's URLs, so they are limited to this size.
+const MAX_URL_BYTES: usize = 4 << 10;
 
 fn members(handle: &Handle) -> MembersResponse {
     let mut members =
@@ -20,14 +23,13 @@ fn members(handle: &Handle) -> MembersResponse {
     MembersResponse { header: handle.header_at(0), members }
 }
 
+/// The peer URLs of a request, as the member list stores them.
 fn checked(urls: &[String]) -> Result<Vec<String>, Error> {
-    let parsed: Option<Vec<Url>> = urls.iter().map(|url| url.parse().ok()).collect();
-    // Each handshake between members carries these URLs.
-    let is_short = urls.iter().map(String::len).sum::<usize>() <= 4 << 10;
-    parsed
-        .filter(|urls| !urls.is_empty() && is_short)
-        .map(|urls| sorted(&urls))
-        .ok_or(Error::BadUrls)
+    if urls.is_empty() || urls.iter().map(String::len).sum::<usize>() > MAX_URL_BYTES {
+        return Err(Error::BadUrls);
+    }
+    let parsed: Result<Vec<Url>, _> = urls.iter().map(|url| url.parse()).collect();
+    Ok(sorted(&parsed.map_err(|_| Error::BadUrls)?))
 }
 
 /// A new member counts only after it has caught up, so adding one never costs the quorum.
@@ -35,8 +37,13 @@ pub async fn add(
     handle: Arc<Handle>,
     request: MemberAddRequest,
 ) -> Result<MemberAddResponse, Error> {
-    let (peer_urls, is_learner) = (checked(&request.peer_urls)?, request.is_learner);
-    let member = Member { id: random().max(1), peer_urls, is_learner, ..Member::default() };
+    let member = Member {
+        // 0 stands for no member in etcd's API.
+        id: random().max(1),
+        peer_urls: checked(&request.peer_urls)?,
+        is_learner: request.is_learner,
+        ..Member::default()
+    };
     access::write(&handle, Write::AddMember(member.clone())).await?;
     let MembersResponse { header, members } = members(&handle);
     Ok(MemberAddResponse { header, member: Some(member), members })
@@ -49,7 +56,8 @@ pub async fn remove(handle: Arc<Handle>, request: MemberId) -> Result<MembersRes
     if remaining.is_empty() {
         return Err(Error::NotEnoughStarted);
     }
-    if remaining.without(view.connected).len() * 2 >= remaining.len() {
+    let would_lose_quorum = remaining.without(view.connected).len() * 2 >= remaining.len();
+    if would_lose_quorum {
         return Err(Error::Unhealthy);
     }
     access::write(&handle, Write::RemoveMember(request.id)).await?;
@@ -88,7 +96,7 @@ pub async fn promote(handle: Arc<Handle>, request: MemberId) -> Result<MembersRe
         return Err(Error::LearnerNotReady);
     }
     access::write(&handle, Write::PromoteMember(request.id)).await?;
-    series::PROMOTIONS.add(1);
+    SERIES.promotions.increment(1);
     handle.until(|view| view.configured.voters.contains(rank)).await?;
     Ok(members(&handle))
 }

@@ -11,9 +11,10 @@ use laconic_mvcc::watch::Subscription;
 use tokio::sync::Notify;
 
 use super::access::{self, CREDENTIALS, Credentials};
-use super::call::{Requests, Responses};
+use super::stream::{Requests, Responses};
 use super::{kv, lease};
 use crate::handle::Handle;
+use crate::tasks;
 
 /// The lease of a candidate that brings none, in seconds.
 const DEFAULT_TTL: i64 = 60;
@@ -58,21 +59,25 @@ impl Queue {
 }
 
 /// Waits for changes of a range. Other commits do not wake it (rule R62).
-struct Changes(Subscription, Arc<Notify>);
+struct Changes {
+    subscription: Subscription,
+    woken: Arc<Notify>,
+}
 
 impl Changes {
     fn of(handle: &Handle, start: &Bytes, end: &Bytes) -> Changes {
         let woken = Arc::new(Notify::new());
         let waker = woken.clone();
-        Changes(handle.watch_index.subscribe(start, end, move || waker.notify_one()), woken)
+        let subscription = handle.watch_index.subscribe(start, end, move || waker.notify_one());
+        Changes { subscription, woken }
     }
 
     /// The first revision that may have changed the range since the last call.
     async fn next(&self) -> Revision {
         loop {
-            match self.0.take() {
+            match self.subscription.take() {
                 Some(first) => return first,
-                None => self.1.notified().await,
+                None => self.woken.notified().await,
             }
         }
     }
@@ -94,8 +99,13 @@ fn if_unchanged(candidate: &LeaderKey, request: Request) -> TxnRequest {
 }
 
 fn put(candidate: &LeaderKey, value: Bytes) -> TxnRequest {
-    let (key, lease) = (candidate.key.clone(), candidate.lease);
-    if_unchanged(candidate, Request::Put(PutRequest { key, value, lease, ..PutRequest::default() }))
+    let request = PutRequest {
+        key: candidate.key.clone(),
+        value,
+        lease: candidate.lease,
+        ..PutRequest::default()
+    };
+    if_unchanged(candidate, Request::Put(request))
 }
 
 fn delete(candidate: &LeaderKey) -> TxnRequest {
@@ -104,13 +114,33 @@ fn delete(candidate: &LeaderKey) -> TxnRequest {
 }
 
 /// Deletes a candidate's key if its client stops waiting.
-struct Withdrawal(Option<(Arc<Handle>, Credentials, TxnRequest)>);
+struct Withdrawal {
+    handle: Arc<Handle>,
+    credentials: Credentials,
+    /// `None` once the candidate no longer waits.
+    deletion: Option<TxnRequest>,
+}
+
+impl Withdrawal {
+    fn of(handle: &Arc<Handle>, candidate: &LeaderKey) -> Withdrawal {
+        let deletion = Some(delete(candidate));
+        Withdrawal { handle: handle.clone(), credentials: CREDENTIALS.get(), deletion }
+    }
+
+    fn cancel(mut self) {
+        self.deletion = None;
+    }
+}
 
 impl Drop for Withdrawal {
     fn drop(&mut self) {
-        if let Some((handle, credentials, request)) = self.0.take() {
-            tokio::spawn(CREDENTIALS.scope(credentials, kv::txn(handle, request)));
-        }
+        let Some(deletion) = self.deletion.take() else { return };
+        let delete = kv::txn(self.handle.clone(), deletion);
+        let delete = CREDENTIALS.scope(self.credentials.clone(), delete);
+        tasks::spawn(async move {
+            // If this fails, the key goes with its lease.
+            let _ = delete.await;
+        });
     }
 }
 
@@ -142,7 +172,8 @@ pub async fn campaign(
     let queue = Queue::of(&request.name);
     access::require(&handle, queue.need()).await?;
     let own = enqueue(&handle, request).await?;
-    let mut withdrawal = Withdrawal(Some((handle.clone(), CREDENTIALS.get(), delete(&own))));
+    let withdrawal = Withdrawal::of(&handle, &own);
+    // Each candidate waits only for the one before it, so a release wakes one and not all.
     loop {
         let Some(other) = queue.before(&handle.view().state.keys, own.create_revision) else {
             break;
@@ -153,7 +184,7 @@ pub async fn campaign(
         }
     }
     let keys = &handle.linearizable().await?.state.keys;
-    withdrawal.0 = None;
+    withdrawal.cancel();
     if !exists(keys, &own.key, own.create_revision) {
         return Err(Error::SessionExpired);
     }
@@ -177,7 +208,7 @@ pub async fn proclaim(
     let leader = request.leader.ok_or(Error::NoLeaderKey)?;
     let TxnResponse { header, succeeded, .. } =
         kv::txn(handle, put(&leader, request.value)).await?;
-    succeeded.then_some(HeaderResponse { header }).ok_or(Error::NotElected)
+    if succeeded { Ok(HeaderResponse { header }) } else { Err(Error::NotElected) }
 }
 
 pub async fn resign(
@@ -189,7 +220,8 @@ pub async fn resign(
 }
 
 pub async fn leader(handle: Arc<Handle>, name: Bytes) -> Result<LeaderResponse, Error> {
-    let (queue, state) = (Queue::of(&name), &handle.linearizable().await?.state);
+    let queue = Queue::of(&name);
+    let state = &handle.linearizable().await?.state;
     access::check(&handle, state, queue.need())?;
     let keys = &state.keys;
     let first = queue.first(keys, keys.revision())?.ok_or(Error::NoCandidate)?;
@@ -205,13 +237,15 @@ pub async fn observe(
     let Some(name) = requests.next().await else { return Ok(()) };
     let queue = Queue::of(&name);
     access::require(&handle, queue.need()).await?;
-    let mut rare_changes = handle.rare_changes.subscribe();
-    let (changes, mut sent) = (Changes::of(&handle, &queue.start, &queue.end), None);
+    let mut rare_changes = handle.subscribe_to_rare_changes();
+    let changes = Changes::of(&handle, &queue.start, &queue.end);
+    let mut sent = None;
     let mut seen = handle.linearizable().await?.state.keys.revision() - 1;
     loop {
         while seen == handle.view().state.keys.revision() {
             tokio::select! {
                 first = changes.next() => seen = seen.max(first - 1),
+                // The client may have lost its permission.
                 _ = rare_changes.changed() => break,
             }
         }

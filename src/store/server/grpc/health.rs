@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use laconic_mvcc::Error;
 
-use super::call::{Requests, Responses};
+use super::stream::{Requests, Responses};
 use crate::handle::Handle;
 
 const SERVING: u32 = 1;

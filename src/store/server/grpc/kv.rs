@@ -9,8 +9,9 @@ use laconic_mvcc::permissions::Need;
 use laconic_mvcc::state::{Outcome, State};
 
 use super::access;
+use crate::account;
 use crate::handle::Handle;
-use crate::{account, series};
+use crate::metrics::SERIES;
 
 /// Refuses a write of `bytes` that would exceed the quota, and raises the alarm.
 pub async fn check_quota(handle: &Handle, bytes: usize) -> Result<(), Error> {
@@ -23,8 +24,7 @@ pub async fn check_quota(handle: &Handle, bytes: usize) -> Result<(), Error> {
     if handle.view().state.size() + bytes as u64 <= handle.flags.quota() {
         return Ok(());
     }
-    let (action, member_id) = (alarm_action::ACTIVATE, handle.identity.member_id);
-    handle.write(Write::Alarm(AlarmRequest { action, member_id, alarm: alarm::NO_SPACE })).await?;
+    handle.write(handle.no_space_alarm()).await?;
     Err(Error::NoSpace)
 }
 
@@ -41,7 +41,7 @@ fn writes(request: &Request) -> bool {
 }
 
 pub fn only_reads(txn: &TxnRequest) -> bool {
-    !txn.success.iter().chain(&txn.failure).flat_map(|op| &op.request).any(writes)
+    !txn.operations().any(writes)
 }
 
 /// Refuses a write that would be too much for the other members (rule R56).
@@ -60,47 +60,72 @@ async fn execute(handle: &Handle, request: Request) -> Result<Response, Error> {
     request.check(handle.flags.max_txn_ops)?;
     account::update(|served| served.key = request.first_key().cloned().unwrap_or_default());
     if writes(&request) {
-        if request.encoded_len() > handle.flags.max_request_bytes as usize {
-            return Err(Error::TooLarge);
-        }
-        let caller = access::require(handle, Need::Keys(&request)).await?;
-        if request.has_put() {
-            series::count_put_bytes(&request);
-            check_quota(handle, request.encoded_len()).await?;
-        }
-        let request = check_cost(handle, request).await?;
-        let is_unchanged = account::changes_nothing(&request, &handle.view().state.keys);
-        let Outcome::Keys(response) =
-            access::write_as(handle, Write::Keys(request.into()), caller).await?
-        else {
-            unreachable!("a write of keys returns a response")
-        };
-        account::update(|served| match &response {
-            Response::DeleteRange(deletion) => served.keys = deletion.deleted as u64,
-            Response::Txn(txn) if !txn.succeeded => {}
-            _ => served.tally.unchanged = is_unchanged.into(),
-        });
-        return Ok(response);
+        write_keys(handle, request).await
+    } else {
+        read_keys(handle, request).await
     }
-    // A transaction with only comparisons is linearizable too.
+}
+
+async fn write_keys(handle: &Handle, request: Request) -> Result<Response, Error> {
+    // The order of these checks decides which error a client sees, so it is etcd's.
+    let bytes = request.encoded_len();
+    if bytes > handle.flags.max_request_bytes as usize {
+        return Err(Error::TooLarge);
+    }
+    let caller = access::require(handle, Need::Keys(&request)).await?;
+    // Deletions pass a full store, because they are the way out.
+    if request.has_put() {
+        SERIES.count_put_bytes(&request);
+        check_quota(handle, bytes).await?;
+    }
+    let request = check_cost(handle, request).await?;
+    let is_unchanged = account::changes_nothing(&request, &handle.view().state.keys);
+    let outcome = access::write_as(handle, Write::Keys(request.into()), caller).await?;
+    let Outcome::Keys(response) = outcome else {
+        unreachable!("a write of keys returns a response")
+    };
+    account::update(|served| match &response {
+        Response::DeleteRange(deletion) => served.keys = deletion.deleted as u64,
+        Response::Txn(txn) if !txn.succeeded => {}
+        _ => served.tally.unchanged = is_unchanged.into(),
+    });
+    Ok(response)
+}
+
+/// Whether this member may answer the read `request` without asking the leader.
+fn is_serializable(handle: &Handle, request: &Request) -> bool {
+    // A client may ask for a revision that it saw in a preview. The view must catch up first.
     let is_local = |range: &RangeRequest| range.serializable && !handle.is_ahead(range.revision);
-    let is_serializable = request.any(|_| true)
-        && !request.any(|part| matches!(part, Request::Range(range) if !is_local(range)));
-    if !is_serializable && handle.view().is_learner(handle.identity.member_id) {
-        return Err(Error::NotForLearner);
-    }
+    let needs_leader =
+        request.any(|part| matches!(part, Request::Range(range) if !is_local(range)));
+    // A transaction with only comparisons is linearizable too.
+    let has_operation = request.any(|_| true);
+    has_operation && !needs_leader
+}
+
+async fn read_keys(handle: &Handle, request: Request) -> Result<Response, Error> {
     let request = Arc::new(request);
-    let ahead = if is_serializable { None } else { handle.state_for(request.clone()).await? };
+    let ahead = if is_serializable(handle, &request) {
+        None
+    } else if handle.is_learner() {
+        return Err(Error::NotForLearner);
+    } else {
+        handle.state_for(request.clone()).await?
+    };
     let caller = access::require(handle, Need::Keys(&request)).await?;
     let is_one_key = matches!(&*request, Request::Range(range) if range.range_end.is_empty());
     let account = account::current();
     let read = move |state: &State| {
         let state = ahead.as_deref().unwrap_or(state);
+        // The state that is read may be newer than the one that was checked above.
         state.permit(caller.as_ref(), Need::Keys(&request))?;
         let response = state.read(&request)?;
-        account.inspect(|it| account::note_read(&mut it.served(), &request, &response));
+        if let Some(account) = account {
+            account::note_read(&mut account.served(), &request, &response);
+        }
         Ok(response)
     };
+    // One key is found more quickly than another thread is woken.
     if is_one_key { read(&handle.view().state) } else { handle.scan(read).await }
 }
 
@@ -108,7 +133,7 @@ macro_rules! method {
     ($name:ident, $variant:ident, $request:ty, $response:ty) => {
         pub async fn $name(handle: Arc<Handle>, request: $request) -> Result<$response, Error> {
             let answer = execute(&handle, Request::$variant(request)).await?;
-            series::count_operations(&answer);
+            SERIES.count_operations(&answer);
             let Response::$variant(mut response) = answer else {
                 unreachable!("a response has the type of its request")
             };
@@ -129,6 +154,7 @@ pub async fn compact(
     request: CompactionRequest,
 ) -> Result<HeaderResponse, Error> {
     let response = write(&handle, Write::Compact(request.revision)).await?;
+    // A large compaction can take longer than any request timeout.
     while handle.until(|view| !view.state.keys.is_compacting()).await == Err(Error::Timeout) {}
     Ok(response)
 }

@@ -10,11 +10,11 @@ use laconic_mvcc::permissions::Need;
 use tokio::sync::{Semaphore, mpsc};
 
 use super::access;
-use super::call::{Requests, Responses};
 use super::kv::{check_quota, write};
+use super::stream::{Requests, Responses};
 use crate::account;
-use crate::handle::{Event, Handle, random};
-use crate::series;
+use crate::handle::{Handle, random};
+use crate::metrics::SERIES;
 
 /// The shortest lease, in seconds. This is etcd's value with its default timers.
 const MIN_TTL: i64 = 2;
@@ -23,21 +23,28 @@ const MIN_TTL: i64 = 2;
 const MAX_RENEWALS: usize = 4_096;
 static RENEWALS: Semaphore = Semaphore::const_new(MAX_RENEWALS);
 
+/// A positive ID that always has 16 hexadecimal digits, like those of etcd.
+fn new_lease_id() -> i64 {
+    (random() >> 2 | 1 << 62) as i64
+}
+
 pub async fn grant(
     handle: Arc<Handle>,
     request: LeaseGrantRequest,
 ) -> Result<LeaseResponse, Error> {
     check_quota(&handle, 0).await?;
-    let id = if request.id == 0 { (random() >> 2 | 1 << 62) as i64 } else { request.id };
+    let id = if request.id == 0 { new_lease_id() } else { request.id };
     let ttl = request.ttl.max(MIN_TTL);
     let HeaderResponse { header } =
         write(&handle, Write::Grant(LeaseGrantRequest { ttl, id })).await?;
-    series::GRANTS.add(1);
+    SERIES.grants.increment(1);
     Ok(LeaseResponse { header, id, ttl })
 }
 
 pub async fn revoke(handle: Arc<Handle>, request: LeaseId) -> Result<HeaderResponse, Error> {
-    write(&handle, Write::Revoke(request.id)).await.inspect(|_| series::REVOCATIONS.add(1))
+    let response = write(&handle, Write::Revoke(request.id)).await?;
+    SERIES.revocations.increment(1);
+    Ok(response)
 }
 
 /// Starts each renewal when it arrives, and answers in order. A client renews all its leases on one
@@ -52,12 +59,14 @@ pub async fn keep_alive(
     let start = async move {
         while let Some(LeaseId { id }) = requests.next().await {
             access::require(&handle, Need::WriteLease(id)).await?;
-            series::RENEWALS.add(1);
-            let (handle, permit) = (handle.clone(), RENEWALS.acquire().await);
+            SERIES.renewals.increment(1);
+            let permit = RENEWALS.acquire().await;
+            let handle = handle.clone();
             // In a task of its own, it frees its permit even if the client reads no answers.
             let renew = async move {
+                let _permit = permit;
                 // Taken first, so that the lease was not revoked at or before this revision.
-                let (header, _permit) = (handle.header(), permit);
+                let header = handle.header();
                 let ttl = match handle.query(Query::Renew(id)).await? {
                     ReadResult::Renewed { ttl } => ttl,
                     // This is how etcd reports a missing lease.
@@ -76,7 +85,8 @@ pub async fn keep_alive(
         }
         Ok(())
     };
-    tokio::try_join!(start, answer).map(drop)
+    tokio::try_join!(start, answer)?;
+    Ok(())
 }
 
 pub async fn time_to_live(
@@ -88,12 +98,17 @@ pub async fn time_to_live(
     let state = &handle.view().state;
     access::check(&handle, state, if request.keys { Need::ReadLease(id) } else { Need::User })?;
     let header = handle.header_at(state.keys.revision());
-    let (Some(lease), ReadResult::Remaining { seconds: ttl }) = (state.leases.get(id), result)
-    else {
-        return Ok(LeaseTimeToLiveResponse { header, id, ttl: -1, ..Default::default() });
+    let missing =
+        LeaseTimeToLiveResponse { header: header.clone(), id, ttl: -1, ..Default::default() };
+    let ReadResult::Remaining { seconds: ttl } = result else { return Ok(missing) };
+    // The lease may have been revoked since the leader answered.
+    let Some(lease) = state.leases.get(id) else {
+        return Ok(missing);
     };
-    let keys = state.keys.of_lease(id, &[]).take_while(|_| request.keys);
-    let keys = keys.map(Bytes::copy_from_slice).collect();
+    let mut keys = Vec::new();
+    if request.keys {
+        keys.extend(state.keys.of_lease(id, &[]).map(Bytes::copy_from_slice));
+    }
     Ok(LeaseTimeToLiveResponse { header, id, ttl, granted_ttl: lease.ttl, keys })
 }
 
@@ -103,11 +118,8 @@ pub async fn list(handle: Arc<Handle>, (): ()) -> Result<LeaseLeasesResponse, Er
     let state = &handle.linearizable().await?.state;
     access::check(&handle, state, Need::ReadLeases)?;
     let leases = state.leases.clone();
-    let timed = handle.ask(|reply| {
-        Event::call(move |node, _| {
-            let timed = leases.iter().map(|lease| (node.lease_deadline(lease.id), lease));
-            drop(reply.send(Ok(Vec::from_iter(timed))));
-        })
+    let timed = handle.with_node(move |node, _| {
+        Vec::from_iter(leases.iter().map(|lease| (node.lease_deadline(lease.id), lease)))
     });
     let mut timed = timed.await?;
     timed.sort_by_key(|(deadline, lease)| (*deadline, lease.ttl, lease.granted));

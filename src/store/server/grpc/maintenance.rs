@@ -11,7 +11,7 @@ use laconic_raft::MemberSet;
 
 use super::access;
 use crate::flags::ETCD_VERSION;
-use crate::handle::{Event, Handle, Reply};
+use crate::handle::Handle;
 
 pub async fn alarm(handle: Arc<Handle>, request: AlarmRequest) -> Result<AlarmResponse, Error> {
     let alarms = if request.action == alarm_action::GET {
@@ -29,7 +29,10 @@ pub async fn alarm(handle: Arc<Handle>, request: AlarmRequest) -> Result<AlarmRe
 pub async fn status(handle: Arc<Handle>, (): ()) -> Result<StatusResponse, Error> {
     let view = handle.view();
     let leader = view.leader.and_then(|rank| view.state.members.slots.get(rank.rank()));
-    let mut errors = Vec::from_iter(leader.is_none().then(|| Error::NoLeader.to_string()));
+    let mut errors = Vec::new();
+    if leader.is_none() {
+        errors.push(Error::NoLeader.to_string());
+    }
     errors.extend(view.state.list_alarms().iter().map(|active| {
         let name = if active.alarm == alarm::NO_SPACE { "NOSPACE" } else { "CORRUPT" };
         format!("memberID:{} alarm:{name} ", active.member_id)
@@ -53,10 +56,8 @@ pub async fn status(handle: Arc<Handle>, (): ()) -> Result<StatusResponse, Error
 
 /// Frees this member's disk space of all that is compacted. Unlike in etcd, it blocks nothing.
 pub async fn defragment(handle: Arc<Handle>, (): ()) -> Result<(), Error> {
-    handle.send(Event::call(|node, _| node.request_save())).await;
-    let ask =
-        |reply: Reply<bool>| Event::call(|node, _| _ = reply.send(Ok(node.is_save_pending())));
-    while handle.ask(ask).await? {
+    handle.tell_node(|node, _| node.request_save()).await;
+    while handle.with_node(|node, _| node.is_save_pending()).await? {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     Ok(())
@@ -66,7 +67,8 @@ pub async fn hash(handle: Arc<Handle>, request: HashRequest) -> Result<HashRespo
     let own = handle.clone();
     handle
         .scan(move |state| {
-            let (keys, hash_revision) = (&state.keys, state.keys.resolve(request.revision)?);
+            let keys = &state.keys;
+            let hash_revision = keys.resolve(request.revision)?;
             let hash = (keys.digest_at(hash_revision) ^ hash_revision as u64) as u32;
             Ok(HashResponse {
                 header: own.header_at(keys.revision()),
@@ -83,13 +85,10 @@ pub async fn move_leader(handle: Arc<Handle>, request: MemberId) -> Result<(), E
         return Err(Error::NotLeader);
     }
     let view = handle.view();
-    let target = view
-        .state
-        .members
-        .find(request.id)
-        .ok()
-        .filter(|(rank, _)| view.configured.voters.contains(*rank));
-    let (rank, _) = target.ok_or(Error::BadTransferee)?;
-    handle.send(Event::call(move |node, now| node.hand_over(now, MemberSet::only(rank)))).await;
+    let (rank, _) = view.state.members.find(request.id).map_err(|_| Error::BadTransferee)?;
+    if !view.configured.voters.contains(rank) {
+        return Err(Error::BadTransferee);
+    }
+    handle.tell_node(move |node, now| node.hand_over(now, MemberSet::only(rank))).await;
     handle.until(|view| view.leader == Some(rank)).await
 }

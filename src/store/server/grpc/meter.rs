@@ -1,15 +1,17 @@
 //! The deadline of a call, and its metrics.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use hyper::HeaderMap;
-use metrics::{Counter, Histogram, counter, histogram};
+use laconic_instruments::metrics::Counter;
 use tokio::time::{Instant, timeout_at};
 use tonic::{Code, Status};
 
-use crate::exemplars;
+use crate::metrics::families::{CALL_SECONDS, CALLS_HANDLED, CALLS_STARTED};
+use crate::metrics::{self, Latency};
+use crate::tasks::locked;
 
 /// The value of `grpc-timeout`: a number and a unit. A malformed one counts as none.
 pub fn timeout_of(headers: &HeaderMap) -> Option<Duration> {
@@ -27,51 +29,76 @@ pub fn timeout_of(headers: &HeaderMap) -> Option<Duration> {
     unit.checked_mul(count.parse().ok()?)
 }
 
-const HANDLING: &str = "grpc_server_handling_seconds";
-
-/// The series of one method. Finding them by their labels would slow every call down.
-struct Series {
-    labels: Vec<(&'static str, String)>,
-    started: Counter,
-    succeeded: OnceLock<Counter>,
-    seconds: OnceLock<Histogram>,
+#[derive(Clone, Copy)]
+pub enum CallKind {
+    Unary,
+    Stream,
 }
 
-impl Series {
-    /// `path` is `/SERVICE/METHOD`, of a method that exists.
-    fn of(kind: &str, path: &str) -> Arc<Series> {
-        static ALL: Mutex<BTreeMap<String, Arc<Series>>> = Mutex::new(BTreeMap::new());
-        let mut all = ALL.lock().unwrap_or_else(PoisonError::into_inner);
+/// The series of one method. Finding them by their labels would slow every call down.
+struct MethodSeries {
+    kind: &'static str,
+    service: String,
+    method: String,
+    started: Counter,
+    /// These appear when the first call ends.
+    succeeded: OnceLock<Counter>,
+    seconds: OnceLock<Latency>,
+}
+
+impl MethodSeries {
+    /// `path` is `/SERVICE/METHOD`. The method must exist, or clients could add series without end.
+    fn of(kind: CallKind, path: &str) -> Arc<MethodSeries> {
+        static ALL: Mutex<BTreeMap<String, Arc<MethodSeries>>> = Mutex::new(BTreeMap::new());
+        let mut all = locked(&ALL);
         if let Some(series) = all.get(path) {
             return series.clone();
         }
+        let kind = match kind {
+            CallKind::Unary => "unary",
+            CallKind::Stream => "bidi_stream",
+        };
         let (service, method) = path.trim_start_matches('/').split_once('/').unwrap_or_default();
-        let labels = [("grpc_type", kind), ("grpc_service", service), ("grpc_method", method)];
-        let labels = Vec::from(labels.map(|(name, value)| (name, value.to_owned())));
-        let started = counter!("grpc_server_started_total", &labels);
-        let (succeeded, seconds) = Default::default();
-        let series = Arc::new(Series { labels, started, succeeded, seconds });
-        all.entry(path.to_owned()).or_insert(series).clone()
+        let series = Arc::new(MethodSeries {
+            kind,
+            service: service.to_owned(),
+            method: method.to_owned(),
+            started: metrics::counter(&CALLS_STARTED, &[kind, service, method]),
+            succeeded: OnceLock::new(),
+            seconds: OnceLock::new(),
+        });
+        all.insert(path.to_owned(), series.clone());
+        series
     }
 
-    fn handled(&self, code: String) -> Counter {
-        counter!("grpc_server_handled_total", &[&self.labels[..], &[("grpc_code", code)]].concat())
+    fn count_end(&self, code: Code, took: Duration) {
+        let MethodSeries { kind, service, method, .. } = self;
+        let seconds = || Latency(metrics::histogram(&CALL_SECONDS, &[kind, service, method]));
+        self.seconds.get_or_init(seconds).observe(took);
+        let handled = |code: &str| metrics::counter(&CALLS_HANDLED, &[kind, service, method, code]);
+        // The labels have Go's names of the codes. Only two differ from tonic's.
+        match code {
+            Code::Ok => self.succeeded.get_or_init(|| handled("OK")).increment(1),
+            Code::Cancelled => handled("Canceled").increment(1),
+            code => handled(&format!("{code:?}")).increment(1),
+        }
     }
 }
 
 /// Counts a call when it starts, and when it ends or is dropped.
 pub struct Meter {
-    series: Arc<Series>,
+    series: Arc<MethodSeries>,
     began: Instant,
     timeout: Option<Duration>,
-    code: Option<Code>,
+    /// A call that is dropped before its end was cancelled.
+    code: Code,
 }
 
 impl Meter {
-    pub fn start(kind: &str, path: &str, timeout: Option<Duration>) -> Meter {
-        let series = Series::of(kind, path);
+    pub fn start(kind: CallKind, path: &str, timeout: Option<Duration>) -> Meter {
+        let series = MethodSeries::of(kind, path);
         series.started.increment(1);
-        Meter { series, began: Instant::now(), timeout, code: None }
+        Meter { series, began: Instant::now(), timeout, code: Code::Cancelled }
     }
 
     /// Runs `call`, and drops it at the deadline.
@@ -85,26 +112,20 @@ impl Meter {
                 .unwrap_or_else(|_| Err(Status::deadline_exceeded("context deadline exceeded"))),
             None => call.await,
         };
-        self.code = Some(result.as_ref().map_or_else(Status::code, |_| Code::Ok));
+        self.code = result.as_ref().map_or_else(Status::code, |_| Code::Ok);
         result
     }
 }
 
 impl Drop for Meter {
     fn drop(&mut self) {
-        let (series, elapsed) = (&self.series, self.began.elapsed());
-        series.seconds.get_or_init(|| histogram!(HANDLING, &series.labels)).record(elapsed);
-        exemplars::note(HANDLING, &series.labels, elapsed);
+        let took = self.began.elapsed();
         // The client's timer started before ours, so it usually cancels the call first.
-        let has_timed_out = self.timeout.is_some_and(|timeout| elapsed >= timeout / 10 * 9);
+        let has_timed_out = self.timeout.is_some_and(|timeout| took >= timeout / 10 * 9);
         let code = match self.code {
-            Some(Code::Ok) => {
-                return series.succeeded.get_or_init(|| series.handled("OK".into())).increment(1);
-            }
-            None | Some(Code::Cancelled) if has_timed_out => "DeadlineExceeded".to_owned(),
-            None | Some(Code::Cancelled) => "Canceled".to_owned(),
-            Some(code) => format!("{code:?}"),
+            Code::Cancelled if has_timed_out => Code::DeadlineExceeded,
+            code => code,
         };
-        series.handled(code).increment(1);
+        self.series.count_end(code, took);
     }
 }

@@ -6,8 +6,8 @@ use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
 use prost::Message;
 
-use super::call::{Requests, Responses};
 use super::kv;
+use super::stream::{Requests, Responses};
 use crate::handle::Handle;
 
 /// The keys of the first chunk. Later chunks grow or shrink towards `--max-request-bytes`.
@@ -15,11 +15,17 @@ const FIRST_KEYS: usize = 10;
 
 fn check(request: &RangeRequest) -> Result<(), Error> {
     Request::Range(request.clone()).check(0)?;
-    let RangeRequest { min_mod_revision, max_mod_revision, .. } = *request;
-    let RangeRequest { min_create_revision, max_create_revision, .. } = *request;
-    if request.sort_target != sort_target::KEY || request.sort_order == sort_order::DESCEND {
+    let is_sorted =
+        request.sort_target != sort_target::KEY || request.sort_order == sort_order::DESCEND;
+    let filters = [
+        request.min_mod_revision,
+        request.max_mod_revision,
+        request.min_create_revision,
+        request.max_create_revision,
+    ];
+    if is_sorted {
         Err(Error::StreamIsSorted)
-    } else if min_mod_revision | max_mod_revision | min_create_revision | max_create_revision != 0 {
+    } else if filters.iter().any(|revision| *revision != 0) {
         Err(Error::StreamIsFiltered)
     } else {
         Ok(())
@@ -34,7 +40,10 @@ pub async fn range_stream(
     let Some(request) = requests.next().await else { return Ok(()) };
     check(&request)?;
     let mut left = if request.limit > 0 { request.limit as usize } else { usize::MAX };
-    let (mut part, mut keys, mut first) = (request, FIRST_KEYS, None);
+    let mut part = request;
+    let mut keys = FIRST_KEYS;
+    // The last chunk carries the header and the count of the first, which covers the whole range.
+    let mut first = None;
     loop {
         part.limit = keys.min(left) as i64;
         let RangeResponse { header, kvs, more, count } =
@@ -45,7 +54,9 @@ pub async fn range_stream(
             let range_response = RangeResponse { header, kvs, more, count };
             return responses.send(RangeStreamResponse { range_response }).await;
         };
-        (part.key, part.serializable) = ([&last.key, &[0][..]].concat().into(), true);
+        part.key = [&last.key, &[0][..]].concat().into();
+        // The first chunk has fixed the revision, so the others need not ask the leader again.
+        part.serializable = true;
         if part.revision <= 0 {
             part.revision = header.map_or(0, |header| header.revision);
         }

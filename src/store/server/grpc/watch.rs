@@ -4,64 +4,51 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use laconic_mvcc::Error;
-use laconic_mvcc::api::{Bytes, WatchRequest, WatchResponse};
+use laconic_mvcc::api::{Bytes, WatchCreateRequest, WatchRequest, WatchResponse};
 use laconic_mvcc::watch::{Watchers, refusal};
 use tokio::sync::{Notify, SemaphorePermit};
-use tokio::time::{Instant, MissedTickBehavior, interval_at};
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
-use super::call::{Requests, Responses};
-use super::watch_guard::{Guard, admit};
+use super::stream::{Requests, Responses};
+use super::watch_guard::{WatchGuard, admit};
+use crate::account;
 use crate::handle::Handle;
-use crate::{account, series};
+use crate::metrics::{SERIES, WatchStream};
 
-/// No view is held while this waits, so a client that never reads keeps no old state alive.
+/// Serves one stream. No view is held while it waits, so a client that never reads keeps no old
+/// state alive.
 pub async fn watch(
     handle: Arc<Handle>,
     mut requests: Requests<WatchRequest>,
     responses: Responses<WatchResponse>,
 ) -> Result<(), Error> {
-    let (woken, max_bytes) = (Arc::new(Notify::new()), handle.flags.max_request_bytes as usize);
-    let waker = woken.clone();
-    let mut watchers = Watchers::new(&handle.watch_index, max_bytes, move || waker.notify_one());
-    let (mut changes, mut permits) = (handle.rare_changes.subscribe(), Vec::new());
-    let mut is_sending = true;
-    let (mut guard, _counted) = (Guard::default(), series::WatchStream::open());
-    let period = match handle.flags.watch_progress_notify_interval {
-        Duration::ZERO => Duration::from_secs(600),
-        period => period.clamp(Duration::from_millis(100), Duration::from_secs(1 << 30)),
-    };
-    let mut ticks = interval_at(Instant::now() + period, period);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let _counted = WatchStream::open();
+    let woken = Arc::new(Notify::new());
+    let mut stream = StreamWatchers::new(&handle, woken.clone());
+    let mut rare_changes = handle.subscribe_to_rare_changes();
+    let mut ticks = progress_ticks(handle.flags.watch_progress_notify_interval);
+    // A client may close its side and still want events.
+    let mut is_client_sending = true;
     loop {
-        changes.mark_unchanged();
-        let mut ready = {
-            let state = &handle.view().state;
-            let mut ready = guard.revoke(&handle, state, &mut watchers);
-            ready.extend(watchers.poll(&state.keys)?);
-            ready
-        };
-        ready.iter().filter(|it| it.canceled).for_each(|ended| guard.remove(ended.watch_id));
-        permits.truncate(watchers.count());
+        rare_changes.mark_unchanged();
+        let mut ready = stream.poll()?;
         tokio::select! {
             biased;
-            request = requests.next(), if is_sending => {
-                if requests.has_failed() {
-                    return Ok(());
-                }
-                is_sending = request.is_some();
-                let request = request.unwrap_or_default();
-                let answer = on_request(&handle, &mut watchers, &mut guard, &mut permits, request);
-                ready.extend(answer.await);
-            }
-            _ = ticks.tick() => watchers.tick(),
+            request = requests.next(), if is_client_sending => match request {
+                Some(request) => ready.extend(stream.on_request(request).await),
+                None if requests.has_failed() => return Ok(()),
+                None => is_client_sending = false,
+            },
+            _ = ticks.tick() => stream.watchers.tick(),
+            // With responses to send, nothing below is waited for.
             () = std::future::ready(()), if !ready.is_empty() => {}
             () = woken.notified() => {}
-            _ = changes.changed() => {}
+            _ = rare_changes.changed() => {}
         }
         for response in &mut ready {
             handle.complete(&mut response.header);
             account::note_events(&response.events);
-            series::EVENTS.add(response.events.len() as u64);
+            SERIES.events.increment(response.events.len() as u64);
         }
         if !ready.is_empty() {
             responses.send_all(ready).await?;
@@ -69,38 +56,77 @@ pub async fn watch(
     }
 }
 
-async fn on_request<'a>(
+/// The times of progress notifications, with etcd's default and its lower limit.
+fn progress_ticks(flag: Duration) -> Interval {
+    let period = match flag {
+        Duration::ZERO => Duration::from_secs(600),
+        // The upper limit keeps the sum below from overflowing.
+        period => period.clamp(Duration::from_millis(100), Duration::from_secs(1 << 30)),
+    };
+    let mut ticks = interval_at(Instant::now() + period, period);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    ticks
+}
+
+/// The watchers of one stream, with their permissions and their places under `--max-watchers`.
+struct StreamWatchers<'a> {
     handle: &'a Handle,
-    watchers: &mut Watchers,
-    guard: &mut Guard,
-    permits: &mut Vec<SemaphorePermit<'a>>,
-    request: WatchRequest,
-) -> Option<WatchResponse> {
-    if request.progress.is_some() {
-        watchers.request_progress();
+    watchers: Watchers,
+    guard: WatchGuard,
+    permits: Vec<SemaphorePermit<'a>>,
+}
+
+impl<'a> StreamWatchers<'a> {
+    /// `woken` is notified when a watcher may have new events.
+    fn new(handle: &'a Handle, woken: Arc<Notify>) -> StreamWatchers<'a> {
+        let max_bytes = handle.flags.max_request_bytes as usize;
+        let watchers = Watchers::new(&handle.watch_index, max_bytes, move || woken.notify_one());
+        StreamWatchers { handle, watchers, guard: WatchGuard::default(), permits: Vec::new() }
     }
-    let Some(mut create) = request.create else {
+
+    /// The responses that are due in the current view.
+    fn poll(&mut self) -> Result<Vec<WatchResponse>, Error> {
+        let state = &self.handle.view().state;
+        // Permissions come first, so that no event is read from a state that forbids it.
+        let mut ready = self.guard.revoke(self.handle, state, &mut self.watchers);
+        ready.extend(self.watchers.poll(&state.keys)?);
+        for ended in ready.iter().filter(|response| response.canceled) {
+            self.guard.remove(ended.watch_id);
+        }
+        self.permits.truncate(self.watchers.count());
+        Ok(ready)
+    }
+
+    async fn on_request(&mut self, request: WatchRequest) -> Option<WatchResponse> {
+        if request.progress.is_some() {
+            self.watchers.request_progress();
+        }
+        if let Some(create) = request.create {
+            return Some(self.create(create).await);
+        }
         let id = request.cancel?.watch_id;
-        guard.remove(id);
-        return watchers.cancel(&handle.view().state.keys, id);
-    };
-    // These are slices that would keep the connection's whole buffer alive.
-    for bound in [&mut create.key, &mut create.range_end] {
-        *bound = Bytes::copy_from_slice(bound);
+        self.guard.remove(id);
+        self.watchers.cancel(&self.handle.view().state.keys, id)
     }
-    let admitted = admit(handle, &create).await;
-    let keys = &handle.view().state.keys;
-    let range = match admitted {
-        Ok(range) => range,
-        Err(reason) => return Some(refusal(keys, &reason)),
-    };
-    let Ok(permit) = handle.watchers.try_acquire() else {
-        return Some(refusal(keys, "too many watchers"));
-    };
-    permits.push(permit);
-    let created = watchers.create(keys, create);
-    if !created.canceled {
-        guard.add(created.watch_id, range);
+
+    async fn create(&mut self, mut request: WatchCreateRequest) -> WatchResponse {
+        // These are slices that would keep the connection's whole buffer alive.
+        request.key = Bytes::copy_from_slice(&request.key);
+        request.range_end = Bytes::copy_from_slice(&request.range_end);
+        let admitted = admit(self.handle, &request).await;
+        let keys = &self.handle.view().state.keys;
+        let range = match admitted {
+            Ok(range) => range,
+            Err(reason) => return refusal(keys, &reason),
+        };
+        let Some(permit) = self.handle.reserve_watcher() else {
+            return refusal(keys, "too many watchers");
+        };
+        self.permits.push(permit);
+        let created = self.watchers.create(keys, request);
+        if !created.canceled {
+            self.guard.add(created.watch_id, range);
+        }
+        created
     }
-    Some(created)
 }

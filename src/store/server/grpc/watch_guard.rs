@@ -11,15 +11,15 @@ use laconic_mvcc::state::{Auth, State};
 use laconic_mvcc::watch::Watchers;
 
 use super::access;
-use super::call::status;
+use super::errors::status;
 use crate::handle::Handle;
 
 /// A key and the end of its range.
-pub type Range = (Bytes, Bytes);
+pub type KeyRange = (Bytes, Bytes);
 
 #[derive(Default)]
-pub struct Guard {
-    ranges: BTreeMap<i64, Range>,
+pub struct WatchGuard {
+    ranges: BTreeMap<i64, KeyRange>,
     /// The users and roles under which all ranges were allowed.
     checked: Arc<Auth>,
 }
@@ -30,17 +30,18 @@ fn reason(error: Error) -> String {
 }
 
 /// The range of a new watcher, or the reason to refuse it.
-pub async fn admit(handle: &Handle, request: &WatchCreateRequest) -> Result<Range, String> {
+pub async fn admit(handle: &Handle, request: &WatchCreateRequest) -> Result<KeyRange, String> {
     if request.start_revision < 0 {
         return Err(Error::Compacted.to_string());
     }
+    // As in etcd, an empty key stands for the smallest one.
     let key = if request.key.is_empty() { Bytes::from_static(&[0]) } else { request.key.clone() };
     access::require(handle, Need::Read(&key, &request.range_end)).await.map_err(reason)?;
     Ok((key, request.range_end.clone()))
 }
 
-impl Guard {
-    pub fn add(&mut self, id: i64, range: Range) {
+impl WatchGuard {
+    pub fn add(&mut self, id: i64, range: KeyRange) {
         self.ranges.insert(id, range);
     }
 
@@ -59,11 +60,14 @@ impl Guard {
             return Vec::new();
         }
         self.checked = state.auth.clone();
-        let cancel = |(id, (key, end)): (&i64, &Range)| {
-            let denial = access::check_again(handle, state, Need::Read(key, end)).err()?;
-            let cancelled = watchers.cancel(&state.keys, *id)?;
-            Some(WatchResponse { cancel_reason: reason(denial), ..cancelled })
-        };
-        self.ranges.iter().filter_map(cancel).collect()
+        let mut responses = Vec::new();
+        for (id, (key, end)) in &self.ranges {
+            if let Err(denial) = access::check_again(handle, state, Need::Read(key, end))
+                && let Some(cancelled) = watchers.cancel(&state.keys, *id)
+            {
+                responses.push(WatchResponse { cancel_reason: reason(denial), ..cancelled });
+            }
+        }
+        responses
     }
 }

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use laconic_mvcc::command::{Command, Write};
-use laconic_mvcc::node::Node;
 use laconic_mvcc::state::{Members, Slot};
 use laconic_raft::Member;
 use prost::Message;
@@ -16,8 +15,9 @@ use tokio::task::JoinSet;
 
 use super::handshake::{Hello, dial};
 use crate::flags::Url;
-use crate::handle::{Event, Handle};
-use crate::listen::Caller;
+use crate::handle::Handle;
+use crate::listen::ConnectionInfo;
+use crate::tasks;
 use crate::tls::{Tls, is_valid_for};
 
 /// How long to wait for the other members' lists. The caller waits a little longer.
@@ -27,8 +27,9 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 pub async fn may_act_as(
     handle: &Handle,
     tls: Option<&Arc<Tls>>,
-    caller: &Caller,
-    (rank, claimed): (Member, &Slot),
+    caller: &ConnectionInfo,
+    rank: Member,
+    claimed: &Slot,
 ) -> bool {
     let (Some(tls), Some(certificate)) = (tls, &caller.certificate) else { return true };
     if handle.flags.peer_skip_client_san_verification {
@@ -36,13 +37,16 @@ pub async fn may_act_as(
     }
     let fits = |slot: &Slot| {
         let mut urls = slot.member.peer_urls.iter().flat_map(|url| url.parse());
-        (slot.since, slot.member.id) == (claimed.since, claimed.member.id)
-            && urls.any(|url: Url| is_valid_for(certificate, &url.host))
+        let is_same_member = slot.since == claimed.since && slot.member.id == claimed.member.id;
+        is_same_member && urls.any(|url: Url| is_valid_for(certificate, &url.host))
     };
     let is_listed = |members: &Members| members.slots.get(rank.rank()).is_some_and(fits);
     let view = handle.view();
+    if is_listed(&view.state.members) {
+        return true;
+    }
     // A new member's state is older than the list that it got when it joined.
-    if is_listed(&view.state.members) || (!view.is_ready && is_listed(&handle.identity.known)) {
+    if !view.is_ready && is_listed(&handle.identity.known) {
         return true;
     }
     // The caller may have joined or moved recently.
@@ -55,13 +59,24 @@ pub async fn may_act_as(
         return false;
     }
     // The caller may be the leader, so only a third member can confirm the change.
+    is_listed_elsewhere(handle, tls, &logged, is_listed).await
+}
+
+/// Asks all members that this one has heard of for their lists. Returns whether one `is_listed`.
+async fn is_listed_elsewhere(
+    handle: &Handle,
+    tls: &Arc<Tls>,
+    logged: &Members,
+    is_listed: impl Fn(&Members) -> bool,
+) -> bool {
     let slots = logged.slots.iter().chain(&handle.identity.known.slots);
     let mut urls: BTreeSet<String> = slots
-        .filter(|slot| slot.removed_at == 0 && slot.member.id != handle.identity.member_id)
+        .filter(|slot| !slot.is_removed() && slot.member.id != handle.identity.member_id)
         .flat_map(|slot| slot.member.peer_urls.clone())
         .collect();
     urls.extend(handle.flags.initial_cluster.iter().map(|(_, url)| url.to_string()));
     let mut answers = JoinSet::new();
+    // Only TLS proves who answers.
     for url in urls.into_iter().filter(|url| url.starts_with("https")) {
         let tls = tls.clone();
         answers.spawn(async move { dial(&[url], Some(&tls), &Hello::default()).await });
@@ -83,30 +98,38 @@ pub async fn may_act_as(
 /// The members after all entries of the log. After a restart, the last ones are not applied until a
 /// leader commits them again, and its election may need the caller.
 async fn logged_members(handle: &Handle) -> Option<Arc<Members>> {
-    let unapplied = |node: &Node| {
-        let (state, log) = (node.state().clone(), node.raft().log());
+    let unapplied = handle.with_node(|node, _| {
+        let state = node.state().clone();
+        let log = node.raft().log();
         let entries = log.range(state.index + 1, log.last_index());
         (state, entries)
-    };
-    let asked =
-        handle.ask(|reply| Event::call(move |node, _| drop(reply.send(Ok(unapplied(node))))));
-    let (mut state, entries) = asked.await.ok()?;
+    });
+    let (mut state, entries) = unapplied.await.ok()?;
     let replay = move || {
         for entry in entries.iter() {
             state.index += 1;
-            if let Ok(Command { write: Some(write), caller, .. }) = Command::decode(&*entry.command)
-                && let Write::AddMember(_)
-                | Write::UpdateMember(_)
-                | Write::RemoveMember(_)
-                | Write::PromoteMember(_)
-                | Write::Auth(_) = write
-                && state.permit(caller.as_deref(), write.need()).is_ok()
-            {
+            let Ok(Command { write: Some(write), caller, .. }) = Command::decode(&*entry.command)
+            else {
+                continue;
+            };
+            if affects_members(&write) && state.permit(caller.as_deref(), write.need()).is_ok() {
                 // A change that fails here fails on every member.
                 let _ = state.apply(write);
             }
         }
         state.members
     };
-    tokio::task::spawn_blocking(replay).await.ok()
+    tasks::blocking(replay).await
+}
+
+/// Whether `write` changes the members, or who may change them.
+const fn affects_members(write: &Write) -> bool {
+    matches!(
+        write,
+        Write::AddMember(_)
+            | Write::UpdateMember(_)
+            | Write::RemoveMember(_)
+            | Write::PromoteMember(_)
+            | Write::Auth(_)
+    )
 }

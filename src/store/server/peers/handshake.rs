@@ -14,6 +14,7 @@ use tokio::net::TcpStream;
 use crate::flags::Url;
 use crate::identity::Origin;
 use crate::listen::{Connection, tune};
+use crate::metrics::{self, families};
 use crate::tls::Tls;
 
 pub const MAGIC: &[u8; 15] = b"laconic peer 1\n";
@@ -22,6 +23,7 @@ pub const TOO_OLD: &str = "the cluster has users or roles, so every member needs
 const MAX_HELLO_BYTES: u32 = 1 << 20;
 const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// The caller's first message.
 #[derive(Clone, Message)]
 pub struct Hello {
     #[prost(fixed64, tag = "1")]
@@ -44,6 +46,7 @@ pub struct Hello {
     pub is_for_snapshot: bool,
 }
 
+/// The answer to a [`Hello`].
 #[derive(Clone, Message)]
 pub struct Welcome {
     /// Why the caller is rejected; empty if it is not.
@@ -120,15 +123,13 @@ async fn dial_one(
     let sent_at = Instant::now();
     stream.flush().await?;
     let welcome = Welcome::decode(&*read_message(&mut stream).await?)?;
-    if welcome.refusal.is_empty() {
-        if hello.slot.is_some() {
-            // A follower has no other exchange that times the link alone.
-            let id = format!("{:x}", hello.to);
-            metrics::histogram!("etcd_network_peer_round_trip_time_seconds", "To" => id)
-                .record(sent_at.elapsed());
-        }
-        Ok((stream, welcome))
-    } else {
-        Err(io::Error::other(welcome.refusal))
+    if !welcome.refusal.is_empty() {
+        return Err(io::Error::other(welcome.refusal));
     }
+    if hello.slot.is_some() {
+        // A follower has no other exchange that times the link alone.
+        let id = format!("{:x}", hello.to);
+        metrics::histogram(&families::ROUND_TRIP_SECONDS, &[&id]).observe(sent_at.elapsed());
+    }
+    Ok((stream, welcome))
 }

@@ -4,7 +4,7 @@ use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::time::Duration;
 
-use laconic_mvcc::frame::{Body, VERSION};
+use laconic_mvcc::frame::{Body, Frame, VERSION};
 use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::{Members, RANKS, Slot};
 use laconic_raft::Member;
@@ -17,39 +17,56 @@ use super::certificate::may_act_as;
 use super::handshake::{Hello, MAGIC, TOO_OLD, Welcome, read_message, write_message};
 use super::outbound::Peers;
 use super::wire::Receiver;
-use crate::handle::Event;
-use crate::listen::{Caller, Connection, HANDSHAKE_TIMEOUT, reject};
+use crate::handle::DriverEvent;
+use crate::listen::{Connection, ConnectionInfo, HANDSHAKE_TIMEOUT, Serve, reject};
+use crate::metrics::{self, Rejection, families};
+use crate::tasks;
 
 fn invalid(why: impl Into<String>) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, why.into())
 }
 
+/// What a member says to another that calls it.
+enum Admission {
+    Accepted,
+    Removed,
+    Refused(String),
+}
+
 impl Peers {
-    /// Serves a connection on a peer port.
-    pub async fn serve(self: Arc<Peers>, connection: Connection, caller: Caller) {
-        let mut stream = BufStream::new(connection);
-        let served = async {
-            match tokio::time::timeout(HANDSHAKE_TIMEOUT, self.greet(&mut stream, &caller))
-                .await??
-            {
-                Some(Hello { slot: Some(slot), rank, version, is_for_snapshot, .. }) => {
-                    let rank = Member(rank as u8);
-                    let is_main = version > 1 && !is_for_snapshot;
-                    let replaced =
-                        if is_main { self.replace_inbound(rank) } else { CancellationToken::new() };
-                    tokio::select! {
-                        ended = self.receive(Receiver::new(stream, version), rank, &slot) => ended,
-                        () = self.until_removed(rank, &slot) => Ok(()),
-                        () = replaced.cancelled() => Ok(()),
-                    }
-                }
-                _ => Ok(()),
-            }
-        };
-        if let Err(error) = served.await
+    /// What to run for each connection on a peer port.
+    pub fn service(self: &Arc<Peers>) -> Serve {
+        let peers = self.clone();
+        Arc::new(move |connection, caller| Box::pin(peers.clone().serve(connection, caller)))
+    }
+
+    async fn serve(self: Arc<Peers>, connection: Connection, caller: ConnectionInfo) {
+        // Other errors only mean that the connection has closed, and the caller reports those.
+        if let Err(error) = self.greet_and_receive(connection, &caller).await
             && error.kind() == ErrorKind::InvalidData
         {
-            reject("cluster", caller.address, error);
+            reject(Rejection::Cluster, caller.address, error);
+        }
+    }
+
+    async fn greet_and_receive(
+        &self,
+        connection: Connection,
+        caller: &ConnectionInfo,
+    ) -> io::Result<()> {
+        let mut stream = BufStream::new(connection);
+        let greeted = tokio::time::timeout(HANDSHAKE_TIMEOUT, self.greet(&mut stream, caller));
+        let Some(hello) = greeted.await?? else { return Ok(()) };
+        // A caller that is not a member yet has all that it wanted.
+        let Some(slot) = hello.slot else { return Ok(()) };
+        let rank = Member(hello.rank as u8);
+        // Version 1 does not say which connections carry a snapshot, so none replaces another.
+        let is_main = hello.version > 1 && !hello.is_for_snapshot;
+        let replaced = if is_main { self.replace_inbound(rank) } else { CancellationToken::new() };
+        tokio::select! {
+            ended = self.receive(Receiver::new(stream, hello.version), rank, &slot) => ended,
+            () = self.until_removed(rank, &slot) => Ok(()),
+            () = replaced.cancelled() => Ok(()),
         }
     }
 
@@ -64,7 +81,7 @@ impl Peers {
     async fn greet(
         &self,
         stream: &mut BufStream<Connection>,
-        caller: &Caller,
+        caller: &ConnectionInfo,
     ) -> io::Result<Option<Hello>> {
         let mut magic = [0; MAGIC.len()];
         stream.read_exact(&mut magic).await?;
@@ -72,88 +89,109 @@ impl Peers {
             return Err(invalid("it is not a Laconic member, and this is the peer port"));
         }
         let hello = Hello::decode(&*read_message(stream).await?)?;
-        let (identity, view, rank) =
-            (&self.handle.identity, self.handle.view(), Member(hello.rank as u8));
-        let (cluster_id, origin, version) =
-            (identity.cluster_id, identity.origin, hello.version.min(VERSION));
-        let mut welcome = Welcome { cluster_id, origin, version, ..Welcome::default() };
-        let conflict = origin.conflict(hello.origin);
-        match &hello.slot {
-            None => {
-                (welcome.initial, welcome.members) =
-                    (identity.initial.clone(), Members::clone(&view.state.members))
+        let identity = &self.handle.identity;
+        let mut welcome = Welcome {
+            cluster_id: identity.cluster_id,
+            origin: identity.origin,
+            version: hello.version.min(VERSION),
+            ..Welcome::default()
+        };
+        if let Some(slot) = &hello.slot {
+            match self.admit(&hello, slot, caller).await {
+                Admission::Accepted => {}
+                Admission::Removed => welcome.is_removed = true,
+                Admission::Refused(reason) => welcome.refusal = reason,
             }
-            Some(_) if hello.cluster_id != identity.cluster_id => {
-                welcome.refusal = format!(
-                    "a member of cluster {:x} called one of cluster {:x}",
-                    hello.cluster_id, identity.cluster_id
-                );
-            }
-            Some(_)
-                if hello.to != identity.member_id
-                    || hello.rank as usize >= RANKS
-                    || rank == identity.me() =>
-            {
-                welcome.refusal = format!(
-                    "a call for member {:x} reached member {:x}",
-                    hello.to, identity.member_id
-                );
-            }
-            // The members that `--force-new-cluster` has left out must not take this for a removal.
-            // They may have writes that the operator still wants.
-            Some(_) if conflict.is_some() => welcome.refusal.extend(conflict),
-            Some(slot) if view.is_removed(rank, slot.since) => welcome.is_removed = true,
-            Some(_) if version < 2 && view.state.auth.is_used() => welcome.refusal = TOO_OLD.into(),
-            Some(slot) => {
-                if !may_act_as(&self.handle, self.tls.as_ref(), caller, (rank, slot)).await {
-                    welcome.refusal = format!(
-                        "the certificate is not valid for a known peer URL of member {:x}",
-                        slot.member.id
-                    );
-                }
-            }
+        } else {
+            welcome.initial = identity.initial.clone();
+            welcome.members = Members::clone(&self.handle.view().state.members);
         }
         write_message(stream, &welcome.encode_to_vec()).await?;
         stream.flush().await?;
         if !welcome.refusal.is_empty() {
             return Err(invalid(welcome.refusal));
         }
-        Ok((!welcome.is_removed).then_some(hello))
+        Ok(if welcome.is_removed { None } else { Some(hello) })
+    }
+
+    /// Decides on a caller that claims to be the member in `slot`.
+    async fn admit(&self, hello: &Hello, slot: &Slot, caller: &ConnectionInfo) -> Admission {
+        let identity = &self.handle.identity;
+        if hello.cluster_id != identity.cluster_id {
+            return Admission::Refused(format!(
+                "a member of cluster {:x} called one of cluster {:x}",
+                hello.cluster_id, identity.cluster_id
+            ));
+        }
+        let is_other_rank = (hello.rank as usize) < RANKS && hello.rank != identity.rank;
+        if hello.to != identity.member_id || !is_other_rank {
+            return Admission::Refused(format!(
+                "a call for member {:x} reached member {:x}",
+                hello.to, identity.member_id
+            ));
+        }
+        // The members that `--force-new-cluster` has left out must not take this for a removal.
+        // They may have writes that the operator still wants.
+        if let Some(conflict) = identity.origin.conflict(hello.origin) {
+            return Admission::Refused(conflict.to_owned());
+        }
+        let rank = Member(hello.rank as u8);
+        if self.handle.view().is_removed(rank, slot.since) {
+            return Admission::Removed;
+        }
+        if hello.version < 2 && self.handle.has_users_or_roles() {
+            return Admission::Refused(TOO_OLD.to_owned());
+        }
+        if !may_act_as(&self.handle, self.tls.as_ref(), caller, rank, slot).await {
+            return Admission::Refused(format!(
+                "the certificate is not valid for a known peer URL of member {:x}",
+                slot.member.id
+            ));
+        }
+        Admission::Accepted
     }
 
     async fn receive(&self, mut input: Receiver, from: Member, slot: &Slot) -> io::Result<()> {
         self.on_hello(from, slot);
         let id = format!("{:x}", slot.member.id);
-        let received = metrics::counter!("etcd_network_peer_received_bytes_total", "From" => id);
+        let received = metrics::counter(&families::PEER_BYTES_RECEIVED, &[&id]);
         // A removed member learns of its removal when it connects again.
         while !self.handle.view().is_removed(from, slot.since) {
             let on_bytes = || {
                 // If the driver's queue is full, the next notice will do.
-                let notice = Event::call(move |node, now| node.on_bytes(now, from));
-                let _ = self.handle.events.try_send(notice);
+                self.handle.try_send(DriverEvent::call(move |node, now| node.on_bytes(now, from)));
             };
             let (frame, bytes) = input.next(on_bytes).await?;
             received.increment(bytes as u64);
             if frame.body == Body::Snapshot {
-                let (mut input, vault) = (Blocking(input.stream), self.handle.vault());
-                let decode = move || {
-                    Snapshot::decode(&mut input, vault.as_ref()).map(|snapshot| (snapshot, input.0))
-                };
-                let (snapshot, mut stream) =
-                    tokio::task::spawn_blocking(decode).await?.map_err(io::Error::other)?;
-                tracing::info!(index = snapshot.state.index, "received a snapshot");
-                self.handle
-                    .send(Event::call(move |node, now| {
-                        node.receive(now, from, frame, Some(snapshot))
-                    }))
-                    .await;
-                stream.write_u8(0).await?;
-                return stream.shutdown().await;
+                return self.receive_snapshot(input.into_stream(), from, frame).await;
             }
-            self.handle
-                .send(Event::call(move |node, now| node.receive(now, from, frame, None)))
-                .await;
+            self.handle.tell_node(move |node, now| node.receive(now, from, frame, None)).await;
         }
         Ok(())
+    }
+
+    /// Reads the snapshot that follows `frame`. It is the last thing on its connection.
+    async fn receive_snapshot(
+        &self,
+        stream: BufStream<Connection>,
+        from: Member,
+        frame: Frame,
+    ) -> io::Result<()> {
+        let values = self.handle.value_files();
+        let decoded = tasks::blocking(move || {
+            let mut input = Blocking(stream);
+            Snapshot::decode(&mut input, values.as_ref()).map(|snapshot| (snapshot, input.0))
+        });
+        let decoded = decoded.await.ok_or(ErrorKind::Interrupted)?;
+        // A damaged snapshot is not a stranger's connection, so the error gets another kind.
+        let (snapshot, mut stream) = decoded.map_err(io::Error::other)?;
+        tracing::info!(index = snapshot.state.index, "received a snapshot");
+        self.handle
+            .tell_node(move |node, now| node.receive(now, from, frame, Some(snapshot)))
+            .await;
+        // The sender waits for this byte before it reports the snapshot as sent.
+        stream.write_u8(0).await?;
+        stream.shutdown().await
     }
 }

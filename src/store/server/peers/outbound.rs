@@ -1,7 +1,7 @@
 //! The connections on which this member sends: one to each other member, and one for each snapshot.
 
 use std::io::{self, Write};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use laconic_mvcc::frame::VERSION;
@@ -9,7 +9,6 @@ use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::{Members, RANKS, Slot};
 use laconic_raft::Member;
 use laconic_store_budget::member_name;
-use metrics::counter;
 use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt, BufStream};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::time::timeout;
@@ -18,8 +17,10 @@ use tokio_util::sync::CancellationToken;
 use super::blocking::{Blocking, SILENCE_TIMEOUT};
 use super::handshake::{Hello, TOO_OLD, dial, write_message};
 use super::wire::{MAX_FRAME_BYTES, translate, watch_receipts};
-use crate::handle::{Event, Handle, LinkState};
+use crate::handle::{DriverEvent, Handle, LinkState};
 use crate::listen::Connection;
+use crate::metrics::{self, families};
+use crate::tasks::{self, locked};
 use crate::tls::Tls;
 
 /// The limits of the queue to one member. Further frames are dropped, and the core resends.
@@ -35,7 +36,8 @@ struct Queued {
     _room: OwnedSemaphorePermit,
 }
 
-struct Link {
+/// This member's side of its connections with one rank.
+struct PeerLink {
     /// The latest known member with this rank.
     slot: watch::Sender<Option<Slot>>,
     queue: mpsc::Sender<Queued>,
@@ -48,28 +50,46 @@ struct Link {
     inbound: Mutex<CancellationToken>,
 }
 
+impl PeerLink {
+    /// A link without a member, and the other end of its queue.
+    fn new() -> (PeerLink, mpsc::Receiver<Queued>) {
+        let (queue, queued) = mpsc::channel(QUEUE_FRAMES);
+        let link = PeerLink {
+            slot: watch::Sender::new(None),
+            queue,
+            room: Arc::new(Semaphore::new(QUEUE_BYTES as usize)),
+            is_up: Notify::new(),
+            doubt: Notify::new(),
+            inbound: Mutex::default(),
+        };
+        (link, queued)
+    }
+}
+
+/// What a connection carries.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Traffic {
+    Frames,
+    /// A snapshot has its own connection, so that heartbeats do not wait behind it.
+    Snapshot,
+}
+
 /// The links to all ranks.
 pub struct Peers {
     pub(super) handle: Arc<Handle>,
     pub(super) tls: Option<Arc<Tls>>,
-    links: Vec<Link>,
+    links: Vec<PeerLink>,
 }
 
 impl Peers {
     pub fn start(handle: Arc<Handle>, tls: Option<Arc<Tls>>) -> Arc<Peers> {
-        let link = |_| {
-            let (queue, queued) = mpsc::channel(QUEUE_FRAMES);
-            let room = Arc::new(Semaphore::new(QUEUE_BYTES as usize));
-            let (slot, (is_up, doubt, inbound)) = (watch::Sender::new(None), Default::default());
-            (Link { slot, queue, room, is_up, doubt, inbound }, queued)
-        };
-        let (links, queues): (Vec<_>, Vec<_>) = (0..RANKS).map(link).unzip();
+        let (links, queues): (Vec<_>, Vec<_>) = (0..RANKS).map(|_| PeerLink::new()).unzip();
         let peers = Arc::new(Peers { handle, tls, links });
         peers.learn(&peers.handle.identity.known);
         peers.learn(&peers.handle.view().state.members);
         for (rank, queued) in (0..).map(Member).zip(queues) {
             if rank != peers.handle.identity.me() {
-                tokio::spawn(peers.clone().keep_connected(rank, queued));
+                tasks::spawn(peers.clone().keep_connected(rank, queued));
             }
         }
         peers
@@ -77,14 +97,19 @@ impl Peers {
 
     /// Updates the members' addresses.
     pub fn learn(&self, members: &Members) {
-        members.ranked().for_each(|(rank, slot)| self.set_slot(rank, slot));
+        for (rank, slot) in members.ranked() {
+            self.set_slot(rank, slot);
+        }
     }
 
     /// A member has connected. Its own word counts, because this member's log may be far behind.
     pub(super) fn on_hello(&self, rank: Member, slot: &Slot) {
         let link = &self.links[rank.rank()];
         let is_newer = link.slot.borrow().as_ref().is_none_or(|known| known.since < slot.since);
-        if is_newer || (!self.handle.is_leader() && !self.handle.view().connected.contains(rank)) {
+        // A leader's list is current. A follower that cannot reach the member may have old URLs.
+        let may_have_moved =
+            !self.handle.is_leader() && !self.handle.view().connected.contains(rank);
+        if is_newer || may_have_moved {
             self.set_slot(rank, slot);
         }
         link.is_up.notify_one();
@@ -93,9 +118,9 @@ impl Peers {
     /// Closes the last connection from `rank`, which may be dead without closing by itself. Returns
     /// what will close the new one.
     pub(super) fn replace_inbound(&self, rank: Member) -> CancellationToken {
-        let inbound = self.links[rank.rank()].inbound.lock();
-        let mut inbound = inbound.unwrap_or_else(PoisonError::into_inner);
-        std::mem::take(&mut *inbound).cancel();
+        let mut inbound = locked(&self.links[rank.rank()].inbound);
+        inbound.cancel();
+        *inbound = CancellationToken::new();
         inbound.clone()
     }
 
@@ -108,7 +133,10 @@ impl Peers {
         self.links[rank.rank()].slot.send_if_modified(|known| {
             let is_news =
                 known.as_ref().is_none_or(|known| known.since <= slot.since && known != slot);
-            is_news.then(|| *known = Some(slot.clone())).is_some()
+            if is_news {
+                *known = Some(slot.clone());
+            }
+            is_news
         });
     }
 
@@ -116,6 +144,7 @@ impl Peers {
         self.links[rank.rank()].slot.borrow().clone()
     }
 
+    /// Queues a frame. If the queue is full, the frame is lost, as on any network.
     pub fn send(&self, to: Member, bytes: Vec<u8>) {
         let link = &self.links[to.rank()];
         if let Ok(_room) = link.room.clone().try_acquire_many_owned(bytes.len() as u32) {
@@ -127,9 +156,10 @@ impl Peers {
     async fn connect(
         &self,
         to: &Slot,
-        is_for_snapshot: bool,
+        traffic: Traffic,
     ) -> io::Result<(BufStream<Connection>, u32)> {
         let identity = &self.handle.identity;
+        // A new member's state does not list it yet.
         let own = self.slot(identity.me()).filter(|slot| slot.since == identity.since);
         let slot = own.or_else(|| identity.known.slots.get(identity.me().rank()).cloned());
         let hello = Hello {
@@ -139,44 +169,50 @@ impl Peers {
             slot,
             version: VERSION,
             origin: identity.origin,
-            is_for_snapshot,
+            is_for_snapshot: traffic == Traffic::Snapshot,
         };
         let (stream, welcome) = dial(&to.member.peer_urls, self.tls.as_deref(), &hello).await?;
         if welcome.is_removed {
-            self.handle.send(Event::Removed).await;
+            self.handle.send(DriverEvent::Removed).await;
             return Err(io::Error::other("it no longer accepts this member"));
         }
         // A member of version 1 does not check this.
         if let Some(conflict) = identity.origin.conflict(welcome.origin) {
             return Err(io::Error::other(conflict));
         }
-        if welcome.version < 2 && self.handle.view().state.auth.is_used() {
+        if welcome.version < 2 && self.handle.has_users_or_roles() {
             return Err(io::Error::other(TOO_OLD));
         }
         Ok((stream, welcome.version.max(1)))
     }
 
+    /// Whether this member should have a connection to the one in `slot`.
+    fn is_needed(&self, rank: Member, slot: &Slot) -> bool {
+        let view = self.handle.view();
+        // A member that is being removed counts until the core's configuration has dropped it.
+        let still_counts = !slot.is_removed() || view.configured.has(rank);
+        still_counts && !view.is_removed(rank, slot.since)
+    }
+
+    /// Connects to whichever member has `rank`, again and again.
     async fn keep_connected(self: Arc<Peers>, rank: Member, mut queued: mpsc::Receiver<Queued>) {
         let link = &self.links[rank.rank()];
-        let (mut slots, mut last_error) = (link.slot.subscribe(), String::new());
+        let mut slots = link.slot.subscribe();
+        // A member that stays down is reported once.
+        let mut last_error = None;
         loop {
-            let is_needed = |slot: &Slot| {
-                let view = self.handle.view();
-                !view.is_removed(rank, slot.since)
-                    && (slot.removed_at == 0 || view.configured.has(rank))
-            };
-            let Some(slot) = self.slot(rank).filter(is_needed) else {
+            let Some(slot) = self.slot(rank).filter(|slot| self.is_needed(rank, slot)) else {
                 let _ = slots.changed().await;
                 continue;
             };
             let id = format!("{:x}", slot.member.id);
             let name = member_name(&slot.member.name, slot.member.id);
-            let failures = counter!("etcd_network_peer_sent_failures_total", "To" => id.clone());
-            match self.connect(&slot, false).await {
+            let failures = metrics::counter(&families::PEER_FAILURES, &[&id]);
+            match self.connect(&slot, Traffic::Frames).await {
                 Ok((stream, version)) => {
                     tracing::info!("connected to member {name}");
-                    last_error.clear();
-                    self.handle.send(Event::Link(rank, LinkState::Open { version })).await;
+                    last_error = None;
+                    self.report(rank, LinkState::Open { version }).await;
                     let is_replaced = |now: &Option<Slot>| {
                         now.as_ref().is_some_and(|now| now.since != slot.since)
                     };
@@ -189,17 +225,20 @@ impl Peers {
                                 tracing::warn!("the connection to member {name} has gone silent");
                             }
                         }
-                        _ = pump(output, version, &mut queued, id.clone()) => {}
+                        _ = pump(output, version, &mut queued, &id) => {}
                         _ = slots.wait_for(is_replaced) => {}
                     }
-                    self.handle.send(Event::Link(rank, LinkState::Closed)).await;
+                    self.report(rank, LinkState::Closed).await;
                 }
                 Err(error) => {
                     failures.increment(1);
-                    if std::mem::replace(&mut last_error, error.to_string()) != last_error {
+                    let error = error.to_string();
+                    if last_error.as_ref() != Some(&error) {
                         tracing::warn!("cannot reach member {name}: {error}");
-                        self.handle.send(Event::Link(rank, LinkState::Unreachable)).await;
+                        self.report(rank, LinkState::Unreachable).await;
+                        last_error = Some(error);
                     }
+                    // A call from that member ends the wait early.
                     let _ = timeout(REDIAL_AFTER, link.is_up.notified()).await;
                 }
             }
@@ -208,27 +247,35 @@ impl Peers {
         }
     }
 
+    async fn report(&self, rank: Member, state: LinkState) {
+        self.handle.send(DriverEvent::Link(rank, state)).await;
+    }
+
+    /// Sends `frame` and then `snapshot`. The node learns when that has ended, however it went.
     pub async fn send_snapshot(
         self: Arc<Peers>,
         to: Member,
         frame: Vec<u8>,
         snapshot: Box<Snapshot>,
     ) {
-        let (slot, index) = (self.slot(to).unwrap_or_default(), snapshot.state.index);
-        let (id, name) =
-            (format!("{:x}", slot.member.id), member_name(&slot.member.name, slot.member.id));
-        let sent = counter!("etcd_network_peer_sent_bytes_total", "To" => id);
+        let slot = self.slot(to).unwrap_or_default();
+        let index = snapshot.state.index;
+        let name = member_name(&slot.member.name, slot.member.id);
+        let id = format!("{:x}", slot.member.id);
+        let sent = metrics::counter(&families::PEER_BYTES_SENT, &[&id]);
         let transfer = async {
-            let (mut stream, version) = self.connect(&slot, true).await?;
+            let (mut stream, version) = self.connect(&slot, Traffic::Snapshot).await?;
             write_message(&mut stream, &translate(frame, version).unwrap_or_default()).await?;
             let mut out = Blocking(stream);
             let encode = move || {
                 snapshot.encode(|piece| {
-                    out.write_all(piece).inspect(|()| sent.increment(piece.len() as u64))
+                    out.write_all(piece)?;
+                    sent.increment(piece.len() as u64);
+                    Ok::<(), io::Error>(())
                 })?;
                 out.flush().map(|()| out.0)
             };
-            let mut stream = tokio::task::spawn_blocking(encode).await??;
+            let mut stream = tasks::blocking(encode).await.ok_or(io::ErrorKind::Interrupted)??;
             // The last megabytes may still be in the kernels' buffers.
             timeout(2 * SILENCE_TIMEOUT, stream.read_u8()).await?
         };
@@ -236,7 +283,7 @@ impl Peers {
             Ok(_) => tracing::info!(index, "sent a snapshot to member {name}"),
             Err(error) => tracing::warn!("cannot send a snapshot to member {name}: {error}"),
         }
-        self.handle.send(Event::call(move |node, now| node.on_snapshot_sent(now, to, index))).await;
+        self.handle.tell_node(move |node, now| node.on_snapshot_sent(now, to, index)).await;
     }
 }
 
@@ -245,17 +292,17 @@ async fn pump(
     mut stream: impl AsyncWrite + Unpin,
     version: u32,
     queued: &mut mpsc::Receiver<Queued>,
-    id: String,
+    id: &str,
 ) -> io::Result<()> {
-    let (sent, opened) =
-        (counter!("etcd_network_peer_sent_bytes_total", "To" => id), Instant::now());
+    let sent = metrics::counter(&families::PEER_BYTES_SENT, &[id]);
+    let opened = Instant::now();
     while let Some(Queued { bytes, at, _room }) = queued.recv().await {
-        if at + STALE_AFTER > opened
-            && let Some(bytes) = translate(bytes, version)
-        {
+        let is_stale = at + STALE_AFTER <= opened;
+        if !is_stale && let Some(bytes) = translate(bytes, version) {
             write_message(&mut stream, &bytes).await?;
             sent.increment(bytes.len() as u64);
         }
+        // Frames that wait together share a packet.
         if queued.is_empty() {
             stream.flush().await?;
         }

@@ -29,7 +29,11 @@ pub fn translate(frame: Vec<u8>, version: u32) -> Option<Vec<u8>> {
     if version > 1 {
         return Some(frame);
     }
-    version_1::encode(&Frame::decode(&frame).filter(|_| !frame.is_empty())?)
+    // An empty frame asks for a receipt.
+    if frame.is_empty() {
+        return None;
+    }
+    version_1::encode(&Frame::decode(&frame)?)
 }
 
 /// Reads receipts until the connection closes or is found dead. After each `doubt`, it calls `ask`,
@@ -41,9 +45,15 @@ pub async fn watch_receipts(
     ask: impl Fn(),
 ) -> io::Result<()> {
     loop {
+        let doubted = async {
+            sleep(RECEIPT_PAUSE).await;
+            doubt.notified().await;
+        };
         tokio::select! {
-            receipt = input.read_u8() => drop(receipt?),
-            () = async { sleep(RECEIPT_PAUSE).await; doubt.notified().await }, if version > 1 => {
+            receipt = input.read_u8() => {
+                receipt?;
+            }
+            () = doubted, if version > 1 => {
                 ask();
                 timeout(RECEIPT_TIMEOUT, input.read_u8()).await??;
             }
@@ -53,16 +63,22 @@ pub async fn watch_receipts(
 
 /// The receiving end of a connection.
 pub struct Receiver {
-    pub stream: BufStream<Connection>,
+    stream: BufStream<Connection>,
     version: u32,
-    /// The bytes since the last receipt, and when the next may be sent.
+    /// The bytes since the last receipt.
     unconfirmed: usize,
+    /// When the next unrequested receipt may be sent.
     receipt_at: Instant,
 }
 
 impl Receiver {
     pub fn new(stream: BufStream<Connection>, version: u32) -> Receiver {
         Receiver { stream, version, unconfirmed: 0, receipt_at: Instant::now() }
+    }
+
+    /// The connection, for the snapshot that follows its frame.
+    pub fn into_stream(self) -> BufStream<Connection> {
+        self.stream
     }
 
     /// The next frame and its size. While a large one arrives, this calls `on_bytes` regularly.
@@ -75,7 +91,8 @@ impl Receiver {
                 _ => return Err(invalid("not the peer protocol of Laconic")),
             }
         };
-        let (mut bytes, mut filled) = (vec![0; length], 0);
+        let mut bytes = vec![0; length];
+        let mut filled = 0;
         let pause = Duration::from_micros(Node::BYTES_NOTICE.0);
         let mut notice_at = Instant::now() + pause;
         while filled < length {
@@ -83,7 +100,8 @@ impl Receiver {
             if count == 0 {
                 return Err(ErrorKind::UnexpectedEof.into());
             }
-            (filled, self.unconfirmed) = (filled + count, self.unconfirmed + count);
+            filled += count;
+            self.unconfirmed += count;
             let now = Instant::now();
             if self.unconfirmed >= RECEIPT_BYTES && now >= self.receipt_at {
                 self.send_receipt().await?;
@@ -99,7 +117,8 @@ impl Receiver {
     }
 
     async fn send_receipt(&mut self) -> io::Result<()> {
-        (self.unconfirmed, self.receipt_at) = (0, Instant::now() + RECEIPT_PAUSE);
+        self.unconfirmed = 0;
+        self.receipt_at = Instant::now() + RECEIPT_PAUSE;
         if self.version > 1 {
             self.stream.write_u8(0).await?;
         }

@@ -17,16 +17,21 @@ use tokio_rustls::rustls::{Error, SignatureAlgorithm, SignatureScheme};
 
 const P521_SCHEME: SignatureScheme = SignatureScheme::ECDSA_NISTP521_SHA512;
 
-/// A curve and a hash.
+/// ECDSA with one curve and one hash.
 #[derive(Debug)]
-struct Ecdsa(AlgorithmIdentifier, AlgorithmIdentifier, &'static digest::Algorithm);
+struct Ecdsa {
+    curve: AlgorithmIdentifier,
+    signature: AlgorithmIdentifier,
+    hash: &'static digest::Algorithm,
+}
 
+/// Those with SHA-512 come first, because they make up [`P521_SCHEME`].
 static ADDED: [Ecdsa; 5] = [
-    Ecdsa(alg_id::ECDSA_P521, alg_id::ECDSA_SHA512, &digest::SHA512),
-    Ecdsa(alg_id::ECDSA_P384, alg_id::ECDSA_SHA512, &digest::SHA512),
-    Ecdsa(alg_id::ECDSA_P256, alg_id::ECDSA_SHA512, &digest::SHA512),
-    Ecdsa(alg_id::ECDSA_P521, alg_id::ECDSA_SHA384, &digest::SHA384),
-    Ecdsa(alg_id::ECDSA_P521, alg_id::ECDSA_SHA256, &digest::SHA256),
+    Ecdsa { curve: alg_id::ECDSA_P521, signature: alg_id::ECDSA_SHA512, hash: &digest::SHA512 },
+    Ecdsa { curve: alg_id::ECDSA_P384, signature: alg_id::ECDSA_SHA512, hash: &digest::SHA512 },
+    Ecdsa { curve: alg_id::ECDSA_P256, signature: alg_id::ECDSA_SHA512, hash: &digest::SHA512 },
+    Ecdsa { curve: alg_id::ECDSA_P521, signature: alg_id::ECDSA_SHA384, hash: &digest::SHA384 },
+    Ecdsa { curve: alg_id::ECDSA_P521, signature: alg_id::ECDSA_SHA256, hash: &digest::SHA256 },
 ];
 
 impl SignatureVerificationAlgorithm for Ecdsa {
@@ -36,7 +41,7 @@ impl SignatureVerificationAlgorithm for Ecdsa {
         message: &[u8],
         signature: &[u8],
     ) -> Result<(), InvalidSignature> {
-        let hash = digest::digest(self.2, message);
+        let hash = digest::digest(self.hash, message);
         macro_rules! verify {
             ($curve:ident) => {
                 $curve::ecdsa::VerifyingKey::from_sec1_bytes(key).and_then(|key| {
@@ -45,9 +50,9 @@ impl SignatureVerificationAlgorithm for Ecdsa {
                 })
             };
         }
-        let verified = if self.0 == alg_id::ECDSA_P256 {
+        let verified = if self.curve == alg_id::ECDSA_P256 {
             verify!(p256)
-        } else if self.0 == alg_id::ECDSA_P384 {
+        } else if self.curve == alg_id::ECDSA_P384 {
             verify!(p384)
         } else {
             verify!(p521)
@@ -56,11 +61,11 @@ impl SignatureVerificationAlgorithm for Ecdsa {
     }
 
     fn public_key_alg_id(&self) -> AlgorithmIdentifier {
-        self.0
+        self.curve
     }
 
     fn signature_alg_id(&self) -> AlgorithmIdentifier {
-        self.1
+        self.signature
     }
 }
 
@@ -94,10 +99,11 @@ impl Signer for P521 {
     }
 }
 
+/// Loads the keys that ring knows, and those for P-521.
 #[derive(Debug)]
-struct Keys;
+struct KeyLoader;
 
-impl KeyProvider for Keys {
+impl KeyProvider for KeyLoader {
     fn load_private_key(&self, der: PrivateKeyDer<'static>) -> Result<Arc<dyn SigningKey>, Error> {
         crypto::ring::sign::any_supported_type(&der).or_else(|error| {
             let key = match &der {
@@ -114,12 +120,13 @@ pub fn provider() -> CryptoProvider {
     static PROVIDER: LazyLock<CryptoProvider> = LazyLock::new(|| {
         let usual = crypto::ring::default_provider();
         let WebPkiSupportedAlgorithms { all, mapping } = usual.signature_verification_algorithms;
+        // rustls wants static lists. They are leaked once for the whole process.
         let added = Vec::from_iter(ADDED.iter().map(|one| one as _)).leak();
         // TLS 1.3 uses only the first algorithm of a scheme. TLS 1.2 allows any curve.
         let mapping = [mapping, &[(P521_SCHEME, &added[..3])]].concat().leak();
         let all = [all, added].concat().leak();
         let signature_verification_algorithms = WebPkiSupportedAlgorithms { all, mapping };
-        CryptoProvider { signature_verification_algorithms, key_provider: &Keys, ..usual }
+        CryptoProvider { signature_verification_algorithms, key_provider: &KeyLoader, ..usual }
     });
     PROVIDER.clone()
 }

@@ -18,6 +18,7 @@ fn parts(der: &[u8]) -> Option<Vec<Vec<u8>>> {
 
 fn field(certificate: &CertificateDer, place: usize) -> Option<Vec<u8>> {
     let signed = parts(parts(certificate)?.first()?)?;
+    // Version 1 is the default, so such a certificate leaves the field out.
     let has_version = signed.first()?.first() == Some(&0xA0);
     signed.into_iter().nth(place + usize::from(has_version))
 }
@@ -34,6 +35,7 @@ pub fn common_name(certificate: &CertificateDer) -> Option<String> {
         let (kind, value) = yasna::parse_der(&attribute, |it| it.read_sequence(read)).ok()?;
         (*kind.components() == COMMON_NAME).then(|| String::from_utf8_lossy(value.value()).into())
     });
+    // Go takes the last of several names too, so both stores see the same user.
     names.next_back()
 }
 
@@ -42,7 +44,7 @@ pub fn key_info(certificate: &CertificateDer) -> Option<Vec<u8>> {
     field(certificate, KEY_INFO)
 }
 
-/// The same key without its algorithm.
+/// The key in `info` without its algorithm, which is the form that ring takes.
 pub fn bare_key(info: &[u8]) -> Option<Vec<u8>> {
     Some(yasna::parse_der(parts(info)?.get(1)?, |it| it.read_bitvec_bytes()).ok()?.0)
 }
@@ -52,6 +54,7 @@ pub fn fixed_width(signature: &[u8], width: usize) -> Option<Vec<u8>> {
     let mut both = Vec::new();
     for number in parts(signature)? {
         let number = yasna::parse_der(&number, |it| it.read_tagged_der()).ok()?;
+        // DER drops leading zeros, and adds one before a high bit.
         let padded = [&vec![0; width], number.value()].concat();
         both.extend(&padded[padded.len() - width..]);
     }

@@ -50,7 +50,8 @@ fn read(path: &Path) -> Result<Vec<u8>, Failure> {
 }
 
 pub fn signing_key(path: &Path) -> Result<Arc<dyn SigningKey>, Failure> {
-    let (text, file) = (read(path)?, path.display());
+    let text = read(path)?;
+    let file = path.display();
     let lines = String::from_utf8_lossy(&text);
     if lines.contains("BEGIN ENCRYPTED") || lines.contains("Proc-Type: 4,ENCRYPTED") {
         let advice = format!("decrypt it with `openssl pkey -in {file} -out plain.key`");

@@ -4,10 +4,12 @@ mod algorithms;
 pub mod der;
 mod files;
 mod suites;
+#[cfg(test)]
+mod tests;
 mod verify;
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::SystemTime;
 
 use ring::rand::SystemRandom;
@@ -22,6 +24,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::failure::Failure;
 use crate::flags::Flags;
+use crate::tasks::locked;
 use algorithms::provider;
 pub use files::signing_key;
 pub use verify::is_valid_for;
@@ -32,15 +35,18 @@ type Pair = (PathBuf, PathBuf);
 
 /// The settings for accepting and for opening connections.
 #[derive(Clone)]
-pub struct Loaded {
+pub struct TlsConfigs {
     pub acceptor: TlsAcceptor,
     pub connector: TlsConnector,
+    /// When each file was last changed before it was read.
     modified: Vec<Option<SystemTime>>,
 }
 
+/// What the flags say about one kind of connection.
 struct Sources {
-    /// `None`: the member makes its own certificate.
+    /// The member's certificate. Without one, `is_auto` lets the member make its own.
     own: Option<Pair>,
+    is_auto: bool,
     /// Another certificate for the connections that this member opens.
     calling: Option<Pair>,
     authorities: Option<PathBuf>,
@@ -52,7 +58,7 @@ struct Sources {
 /// The certificates for clients, or those for members.
 pub struct Tls {
     sources: Sources,
-    loaded: Mutex<Loaded>,
+    loaded: Mutex<TlsConfigs>,
 }
 
 impl Tls {
@@ -62,6 +68,7 @@ impl Tls {
         }
         let sources = Sources {
             own: flags.cert_file.clone().zip(flags.key_file.clone()),
+            is_auto: flags.auto_tls,
             calling: None,
             authorities: flags.trusted_ca_file.clone(),
             revoked: flags.client_crl_file.clone(),
@@ -71,7 +78,7 @@ impl Tls {
             },
             provider: suites::allowed(flags)?.into(),
         };
-        Tls::new(sources, flags.auto_tls, "--")
+        Tls::new(sources, "--")
     }
 
     pub fn for_peers(flags: &Flags) -> Result<Option<Arc<Tls>>, Failure> {
@@ -80,6 +87,7 @@ impl Tls {
         }
         let sources = Sources {
             own: flags.peer_cert_file.clone().zip(flags.peer_key_file.clone()),
+            is_auto: flags.peer_auto_tls,
             calling: flags.peer_client_cert_file.clone().zip(flags.peer_client_key_file.clone()),
             authorities: flags.peer_trusted_ca_file.clone(),
             revoked: flags.peer_crl_file.clone(),
@@ -89,17 +97,17 @@ impl Tls {
             },
             provider: suites::allowed(flags)?.into(),
         };
-        Tls::new(sources, flags.peer_auto_tls, "--peer-")
+        Tls::new(sources, "--peer-")
     }
 
-    /// The names of the flags start with `prefix`.
-    fn new(sources: Sources, is_auto: bool, prefix: &str) -> Result<Option<Arc<Tls>>, Failure> {
+    /// Loads `sources`; `None` if TLS is off. Messages name the flags that start with `prefix`.
+    fn new(sources: Sources, prefix: &str) -> Result<Option<Arc<Tls>>, Failure> {
         let restricts = sources.revoked.is_some() || !sources.allowed.is_everyone();
         if restricts && sources.authorities.is_none() {
             let cause = "must be set, or allowed names and revocation lists would have no effect";
             return Err(Failure::input(format!("{prefix}trusted-ca-file"), cause));
         }
-        match (&sources.own, is_auto) {
+        match (&sources.own, sources.is_auto) {
             (None, false) => return Ok(None),
             (None, true) => {
                 tracing::warn!("{prefix}auto-tls encrypts, but proves nobody's identity")
@@ -113,10 +121,11 @@ impl Tls {
     }
 
     /// The current settings. While the files are invalid, the previous ones stay in use.
-    pub fn current(&self) -> Loaded {
+    pub fn current(&self) -> TlsConfigs {
         let modified = self.sources.modified();
-        let mut loaded = self.loaded.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut loaded = locked(&self.loaded);
         if loaded.modified != modified {
+            // Invalid files are then reported once, and not at each connection.
             loaded.modified = modified;
             match self.sources.load() {
                 Ok(new) => *loaded = new,
@@ -133,7 +142,10 @@ pub fn connector(
     identity: Option<&Pair>,
 ) -> Result<Option<TlsConnector>, Failure> {
     let Some(authorities) = authorities else {
-        return identity.map_or(Ok(None), |_| Err(Failure::input("--cert", "needs --cacert")));
+        return match identity {
+            Some(_) => Err(Failure::input("--cert", "needs --cacert")),
+            None => Ok(None),
+        };
     };
     let verifier = Verifier::new(Some(Trust::load(authorities, None, Allowed::default())?));
     let identity = identity.map(|(chain, key)| files::identity(chain, key)).transpose()?;
@@ -177,8 +189,10 @@ impl Sources {
         all.map(|path| path.metadata().ok()?.modified().ok()).collect()
     }
 
-    fn load(&self) -> Result<Loaded, Failure> {
-        let (modified, read) = (self.modified(), |(chain, key): &Pair| files::identity(chain, key));
+    fn load(&self) -> Result<TlsConfigs, Failure> {
+        // The times are taken first, so that a change during the reading is noticed later.
+        let modified = self.modified();
+        let read = |(chain, key): &Pair| files::identity(chain, key);
         let own = match &self.own {
             Some(pair) => read(pair)?,
             None => {
@@ -195,9 +209,13 @@ impl Sources {
             .with_client_cert_verifier(verifier)
             .with_cert_resolver(Arc::new(SingleCertAndKey::from(own)));
         server.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-        (server.session_storage, server.send_tls13_tickets) =
-            (Arc::new(NoServerSessionStorage {}), 0);
-        let (acceptor, connector) = (Arc::new(server).into(), Arc::new(client).into());
-        Ok(Loaded { acceptor, connector, modified })
+        // A resumed session checks no certificate, so a revoked one would keep working.
+        server.session_storage = Arc::new(NoServerSessionStorage {});
+        server.send_tls13_tickets = 0;
+        Ok(TlsConfigs {
+            acceptor: Arc::new(server).into(),
+            connector: Arc::new(client).into(),
+            modified,
+        })
     }
 }

@@ -4,7 +4,7 @@ use tokio_rustls::rustls::crypto::CryptoProvider;
 
 use super::algorithms::provider;
 use crate::failure::Failure;
-use crate::flags::Flags;
+use crate::flags::{Flags, TlsVersion};
 
 /// Go knows these too, after `TLS_`. None has both forward secrecy and authenticated encryption.
 const WEAK: [&str; 16] = [
@@ -32,8 +32,11 @@ fn is_called(name: Option<&str>, listed: &str) -> bool {
     name == listed || (listed.ends_with("POLY1305") && name.strip_suffix("_SHA256") == Some(listed))
 }
 
+/// The algorithms, without the suites and versions that `flags` exclude.
 pub fn allowed(flags: &Flags) -> Result<CryptoProvider, Failure> {
-    let (mut provider, listed) = (provider(), &flags.cipher_suites);
+    let mut provider = provider();
+    let listed = &flags.cipher_suites;
+    // Hardening guides list weak suites too. They are accepted here, and never offered.
     let is_known = |listed: &&String| {
         provider.cipher_suites.iter().any(|suite| is_called(suite.suite().as_str(), listed))
             || listed.strip_prefix("TLS_").is_some_and(|rest| WEAK.contains(&rest))
@@ -45,11 +48,12 @@ pub fn allowed(flags: &Flags) -> Result<CryptoProvider, Failure> {
         return Err(Failure::input("--tls-max-version", "is below --tls-min-version"));
     }
     provider.cipher_suites.retain(|suite| {
+        // As in Go, the list does not restrict TLS 1.3.
         if suite.tls13().is_some() {
-            return flags.tls_max_version == "TLS1.3";
+            return flags.tls_max_version == TlsVersion::Tls13;
         }
         let is_listed = listed.iter().any(|listed| is_called(suite.suite().as_str(), listed));
-        flags.tls_min_version == "TLS1.2" && (is_listed || listed.is_empty())
+        flags.tls_min_version == TlsVersion::Tls12 && (is_listed || listed.is_empty())
     });
     if provider.cipher_suites.is_empty() {
         let cause = "lists no supported suite: add one with ECDHE, and GCM or CHACHA20";

@@ -23,8 +23,8 @@ use crate::failure::Failure;
 
 /// Whether `certificate` names `host`.
 pub fn is_valid_for(certificate: &CertificateDer, host: &str) -> bool {
-    let (parsed, name) = (ParsedCertificate::try_from(certificate), ServerName::try_from(host));
-    parsed.is_ok_and(|parsed| name.is_ok_and(|name| verify_server_name(&parsed, &name).is_ok()))
+    let Ok(parsed) = ParsedCertificate::try_from(certificate) else { return false };
+    ServerName::try_from(host).is_ok_and(|name| verify_server_name(&parsed, &name).is_ok())
 }
 
 /// What the other side's certificate must name. An empty list allows all.
@@ -40,10 +40,11 @@ impl Allowed {
     }
 
     fn check(&self, certificate: &CertificateDer) -> Result<(), Error> {
-        let is_named =
-            || common_name(certificate).is_some_and(|it| self.common_names.contains(&it));
-        let has_host = || self.hosts.iter().any(|host| is_valid_for(certificate, host));
-        if (self.common_names.is_empty() || is_named()) && (self.hosts.is_empty() || has_host()) {
+        let has_name = self.common_names.is_empty()
+            || common_name(certificate).is_some_and(|name| self.common_names.contains(&name));
+        let has_host =
+            self.hosts.is_empty() || self.hosts.iter().any(|host| is_valid_for(certificate, host));
+        if has_name && has_host {
             Ok(())
         } else {
             Err(Error::General("the certificate has none of the allowed names".into()))
@@ -62,9 +63,11 @@ pub struct Trust {
 
 impl Trust {
     pub fn load(path: &Path, revoked: Option<&Path>, allowed: Allowed) -> Result<Trust, Failure> {
-        let (authorities, mut roots) = (files::certificates(path)?, RootCertStore::empty());
+        let authorities = files::certificates(path)?;
+        let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(authorities.clone());
-        let (roots, provider) = (Arc::new(roots), Arc::new(provider()));
+        let roots = Arc::new(roots);
+        let provider = Arc::new(provider());
         let lists = revoked.map(files::revocations).transpose()?.unwrap_or_default();
         // As in etcd, an authority without a list has revoked nothing.
         let clients = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone());
@@ -72,7 +75,8 @@ impl Trust {
         let servers = WebPkiServerVerifier::builder_with_provider(roots, provider);
         let servers = servers.with_crls(lists).allow_unknown_revocation_status().build();
         let failed = |error| Failure::input(path.display(), error);
-        let (clients, servers) = (clients.map_err(failed)?, servers.map_err(failed)?);
+        let clients = clients.map_err(failed)?;
+        let servers = servers.map_err(failed)?;
         Ok(Trust { clients, servers, authorities, allowed })
     }
 
@@ -88,6 +92,7 @@ fn explained(error: Error) -> Error {
     files::advice(&error).map_or(error, Error::General)
 }
 
+/// Checks the other side's certificate, both of a client and of a server.
 #[derive(Debug)]
 pub struct Verifier {
     /// `None` under `--auto-tls`: clients need no certificate, and every server is accepted.

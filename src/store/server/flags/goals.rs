@@ -1,0 +1,71 @@
+//! Turns the flags about timing and reads into the node's settings.
+
+use std::time::Duration;
+
+use laconic_mvcc::control::Goals;
+use laconic_mvcc::node::Settings;
+use laconic_raft::Micros;
+use laconic_raft::tuning::Reads;
+
+use super::supported::{Flags, SNAPSHOT_COUNT};
+use crate::failure::Failure;
+
+/// A goal from its flag, or else from the profile.
+fn goal(flag: Option<Duration>, profile_ms: Option<u32>) -> Option<Micros> {
+    let flag = flag.map(|time| Micros(time.as_micros().try_into().unwrap_or(u64::MAX)));
+    flag.or(profile_ms.map(|millis| Micros::from_millis(millis.into())))
+}
+
+impl Flags {
+    /// The node's settings, if the flags are in range and do not contradict each other.
+    pub fn settings(&self) -> Result<Settings, Failure> {
+        // The timeout counts only if there is no failover goal.
+        let pinned_timeout = Micros::from_millis(self.election_timeout.unwrap_or_default());
+        let mut settings = Settings::with(self.goals()?, pinned_timeout);
+        let count = if self.snapshot_count == 0 { SNAPSHOT_COUNT } else { self.snapshot_count };
+        settings.snapshot_entries = count;
+        settings.kept_entries = settings.kept_entries.min(count);
+        let tuning = &mut settings.tuning;
+        if tuning.heartbeat_interval_us > tuning.election_timeout_min_us * 65 / 100 {
+            let rule = "must be at most 65 % of --election-timeout, or 43 % of --failover-goal";
+            return Err(Failure::input("--heartbeat-interval", rule));
+        }
+        tuning.reads = self.reads()?;
+        tuning.check().map_err(|violation| Failure::input("--election-timeout", violation))?;
+        Ok(settings)
+    }
+
+    fn goals(&self) -> Result<Goals, Failure> {
+        let profile = self.profile();
+        let failover =
+            goal(self.failover_goal, profile.failover_goal_ms).unwrap_or(Goals::FAILOVER);
+        if !(Micros::from_millis(200)..=Goals::MAX_FAILOVER).contains(&failover) {
+            return Err(Failure::input("--failover-goal", "must be from 200ms to 60s"));
+        }
+        let batch_wait = goal(self.batch_wait, profile.batch_wait_ms).unwrap_or_default();
+        if batch_wait > Micros::from_seconds(1) {
+            return Err(Failure::input("--batch-wait", "must be at most 1s"));
+        }
+        let is_pinned = self.election_timeout.is_some();
+        if is_pinned && self.failover_goal.is_some() {
+            let cause = "has no effect beside --election-timeout";
+            return Err(Failure::input("--failover-goal", cause));
+        }
+        Ok(Goals {
+            failover: if is_pinned { None } else { Some(failover) },
+            batch_wait,
+            heartbeat: self.heartbeat_interval.map(Micros::from_millis),
+        })
+    }
+
+    fn reads(&self) -> Result<Reads, Failure> {
+        match self.confirm_reads {
+            Some(true) if self.lease_reads => {
+                Err(Failure::input("--lease-reads", "contradicts --confirm-reads"))
+            }
+            Some(false) => Ok(Reads::Lease),
+            _ if self.lease_reads => Ok(Reads::Lease),
+            _ => Ok(Reads::Confirm),
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! The handler of each gRPC method. A new method also needs its permission in `access`, and its
+//! messages in the gateway's `schema.txt`.
+
+use super::{auth, backup, cluster, election, health, kv, lease, maintenance};
+use super::{range_stream, stream, unary, watch};
+
+/// How a method is served.
+pub enum Route {
+    Unary(unary::Start),
+    Stream(stream::Start),
+}
+
+/// The route of the method at `path`; `None` if Laconic does not have it.
+pub fn find(path: &str) -> Option<Route> {
+    use Route::{Stream, Unary};
+    Some(match path.strip_prefix("/etcdserverpb.").unwrap_or(path) {
+        "KV/Range" => Unary(|input| input.to_large(kv::range, |_| true)),
+        "KV/RangeStream" => Stream(|input| input.to(range_stream::range_stream)),
+        "KV/Put" => Unary(|input| input.to(kv::put)),
+        "KV/DeleteRange" => Unary(|input| input.to(kv::delete_range)),
+        "KV/Txn" => Unary(|input| input.to_large(kv::txn, kv::only_reads)),
+        "KV/Compact" => Unary(|input| input.to(kv::compact)),
+        "Watch/Watch" => Stream(|input| input.to(watch::watch)),
+        "Lease/LeaseGrant" => Unary(|input| input.to(lease::grant)),
+        "Lease/LeaseRevoke" => Unary(|input| input.to(lease::revoke)),
+        "Lease/LeaseKeepAlive" => Stream(|input| input.to(lease::keep_alive)),
+        "Lease/LeaseTimeToLive" => Unary(|input| input.to(lease::time_to_live)),
+        "Lease/LeaseLeases" => Unary(|input| input.to(lease::list)),
+        "Cluster/MemberAdd" => Unary(|input| input.to(cluster::add)),
+        "Cluster/MemberRemove" => Unary(|input| input.to(cluster::remove)),
+        "Cluster/MemberUpdate" => Unary(|input| input.to(cluster::update)),
+        "Cluster/MemberList" => Unary(|input| input.to(cluster::list)),
+        "Cluster/MemberPromote" => Unary(|input| input.to(cluster::promote)),
+        "Maintenance/Alarm" => Unary(|input| input.to(maintenance::alarm)),
+        "Maintenance/Status" => Unary(|input| input.to(maintenance::status)),
+        "Maintenance/Defragment" => Unary(|input| input.to(maintenance::defragment)),
+        "Maintenance/Hash" | "Maintenance/HashKV" => Unary(|input| input.to(maintenance::hash)),
+        "Maintenance/Snapshot" => Stream(|input| input.to(backup::snapshot)),
+        "Maintenance/MoveLeader" => Unary(|input| input.to(maintenance::move_leader)),
+        "/v3lockpb.Lock/Lock" => Unary(|input| input.to(election::lock)),
+        "/v3lockpb.Lock/Unlock" => Unary(|input| input.to(election::unlock)),
+        "/v3electionpb.Election/Campaign" => Unary(|input| input.to(election::campaign)),
+        "/v3electionpb.Election/Proclaim" => Unary(|input| input.to(election::proclaim)),
+        "/v3electionpb.Election/Leader" => Unary(|input| input.to(election::leader)),
+        "/v3electionpb.Election/Observe" => Stream(|input| input.to(election::observe)),
+        "/v3electionpb.Election/Resign" => Unary(|input| input.to(election::resign)),
+        "/grpc.health.v1.Health/Check" => Unary(|input| input.to(health::check)),
+        "/grpc.health.v1.Health/Watch" => Stream(|input| input.to(health::watch)),
+        "Auth/Authenticate" => Unary(|input| input.to(auth::authenticate)),
+        "Auth/AuthStatus" => Unary(|input| input.to(auth::status)),
+        "Auth/AuthEnable" => Unary(|input| input.to(auth::enable)),
+        "Auth/AuthDisable" => Unary(|input| input.to(auth::disable)),
+        "Auth/UserAdd" => Unary(|input| input.to(auth::add_user)),
+        "Auth/UserGet" => Unary(|input| input.to(auth::get_user)),
+        "Auth/UserList" => Unary(|input| input.to(auth::list_users)),
+        "Auth/UserDelete" => Unary(|input| input.to(auth::delete_user)),
+        "Auth/UserChangePassword" => Unary(|input| input.to(auth::change_password)),
+        "Auth/UserGrantRole" => Unary(|input| input.to(auth::grant_role)),
+        "Auth/UserRevokeRole" => Unary(|input| input.to(auth::revoke_role)),
+        "Auth/RoleAdd" => Unary(|input| input.to(auth::add_role)),
+        "Auth/RoleGet" => Unary(|input| input.to(auth::get_role)),
+        "Auth/RoleList" => Unary(|input| input.to(auth::list_roles)),
+        "Auth/RoleDelete" => Unary(|input| input.to(auth::delete_role)),
+        "Auth/RoleGrantPermission" => Unary(|input| input.to(auth::grant_permission)),
+        "Auth/RoleRevokePermission" => Unary(|input| input.to(auth::revoke_permission)),
+        _ => return None,
+    })
+}

@@ -1,0 +1,184 @@
+//! Calls with one request and one response.
+//!
+//! Only [`Input`] knows a method's message types. The rest is compiled once for all methods.
+
+use std::pin::pin;
+use std::sync::Arc;
+
+use http_body_util::BodyExt;
+use laconic_mvcc::Error;
+use prost::Message;
+use prost::bytes::Bytes;
+use tonic::body::Body;
+use tonic::server::ClientStreamingService;
+use tonic::{Code, Status, Streaming};
+
+use super::backlog::{Backlog, Reservation};
+use super::call::{Answer, Call};
+use super::codec::{AnyResponse, decode};
+use super::errors::{status, unreadable_request};
+use super::meter::CallKind;
+use super::retry::learner_code;
+use crate::account::Account;
+use crate::handle::Handle;
+use crate::metrics::SERIES;
+use crate::tasks::BoxFuture;
+
+/// Decodes a method's request, and returns its handler's future.
+pub type Start = fn(Input) -> Started;
+
+/// A handler that has not been polled yet, or the reason why its request is malformed.
+type Started = Result<BoxFuture<Result<Output, Error>>, Status>;
+
+/// A request that is not decoded yet.
+pub struct Input<'a> {
+    handle: &'a Arc<Handle>,
+    backlog: &'a Backlog,
+    message: Bytes,
+}
+
+/// A handler's response.
+pub struct Output {
+    response: AnyResponse,
+    bytes: usize,
+    reservation: Option<Reservation>,
+}
+
+impl Output {
+    fn new(response: impl Message + 'static, reservation: Option<Reservation>) -> Output {
+        let bytes = response.encoded_len();
+        Output { response: AnyResponse(Box::new(response)), bytes, reservation }
+    }
+}
+
+impl Input<'_> {
+    /// Passes the request to `handler`.
+    pub fn to<Q, R, F>(self, handler: fn(Arc<Handle>, Q) -> F) -> Started
+    where
+        Q: Message + Default + 'static,
+        R: Message + 'static,
+        F: Future<Output = Result<R, Error>> + Send + 'static,
+    {
+        let request = decode(self.message)?;
+        let handle = self.handle.clone();
+        Ok(Box::pin(async move { Ok(Output::new(handler(handle, request).await?, None)) }))
+    }
+
+    /// Passes the request to a `handler` whose response can be large. If the request only reads, it
+    /// can be repeated, so its response waits for room in the connection's backlog.
+    pub fn to_large<Q, R, F>(
+        self,
+        handler: fn(Arc<Handle>, Q) -> F,
+        only_reads: fn(&Q) -> bool,
+    ) -> Started
+    where
+        Q: Message + Default + Clone + 'static,
+        R: Message + 'static,
+        F: Future<Output = Result<R, Error>> + Send + 'static,
+    {
+        let request: Q = decode(self.message)?;
+        let handle = self.handle.clone();
+        let backlog = self.backlog.clone();
+        Ok(Box::pin(async move {
+            if !only_reads(&request) {
+                return Ok(Output::new(handler(handle, request).await?, None));
+            }
+            let read = || handler(handle.clone(), request.clone());
+            let (response, reservation) = backlog.fit(read).await?;
+            Ok(Output::new(response, reservation))
+        }))
+    }
+}
+
+/// Serves a unary call of the method that `start` begins.
+pub async fn serve(
+    call: Call,
+    start: Start,
+    backlog: &Backlog,
+    request: hyper::Request<Body>,
+) -> Answer {
+    let learner_code = learner_code(request.headers());
+    let unary = Unary { call: &call, start, backlog, learner_code };
+    // tonic's `unary` would read the request before the call's deadline and its metrics start.
+    let service = Service(|requests| unary.answer(requests));
+    let mut framing = call.framing();
+    // Each layer above would copy this large future.
+    let mut answer = Box::pin(framing.client_streaming(service, request)).await;
+    match answer.extensions_mut().remove::<Reservation>() {
+        Some(reservation) => keep_until_sent(answer, reservation, call.account().clone()),
+        None => answer,
+    }
+}
+
+struct Unary<'a> {
+    call: &'a Call,
+    start: Start,
+    backlog: &'a Backlog,
+    learner_code: Code,
+}
+
+type Response = Result<tonic::Response<AnyResponse>, Status>;
+
+impl Unary<'_> {
+    async fn answer(&self, requests: Streaming<Bytes>) -> Response {
+        let meter = self.call.meter(CallKind::Unary);
+        let output = meter.run(pin!(self.handle(requests))).await?;
+        SERIES.client_bytes_sent.increment(output.bytes as u64);
+        self.call.account().on_answered(output.bytes);
+        let mut response = tonic::Response::new(output.response);
+        if let Some(reservation) = output.reservation {
+            response.extensions_mut().insert(reservation);
+        }
+        Ok(response)
+    }
+
+    async fn handle(&self, mut requests: Streaming<Bytes>) -> Result<Output, Status> {
+        let message = requests.message().await.map_err(unreadable_request)?;
+        let message = message.ok_or_else(|| Status::internal("the request is missing"))?;
+        let input = Input { handle: self.call.handle(), backlog: self.backlog, message };
+        let handler = (self.start)(input)?;
+        requests.trailers().await?;
+        self.call.serve(handler).await.map_err(|error| match error {
+            Error::NotForLearner => Status::new(self.learner_code, error.to_string()),
+            _ => status(error),
+        })
+    }
+}
+
+/// A closure as the service that tonic calls.
+struct Service<A>(A);
+
+impl<A, F> ClientStreamingService<Bytes> for Service<A>
+where
+    A: Fn(Streaming<Bytes>) -> F,
+    F: Future<Output = Response>,
+{
+    type Response = AnyResponse;
+    type Future = F;
+
+    fn call(&mut self, request: tonic::Request<Streaming<Bytes>>) -> F {
+        (self.0)(request.into_inner())
+    }
+}
+
+/// A part of a large response. The connection drops it when it has sent its last byte.
+struct Unsent {
+    bytes: Bytes,
+    _reservation: Reservation,
+    _account: Arc<Account>,
+}
+
+impl AsRef<[u8]> for Unsent {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+/// Keeps the room in the backlog reserved, and the account open, until the client has the answer.
+fn keep_until_sent(answer: Answer, reservation: Reservation, account: Arc<Account>) -> Answer {
+    let attach = move |bytes| {
+        let unsent = Unsent { bytes, _reservation: reservation.clone(), _account: account.clone() };
+        Bytes::from_owner(unsent)
+    };
+    answer.map(|body| Body::new(body.map_frame(move |frame| frame.map_data(&attach))))
+}

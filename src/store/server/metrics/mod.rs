@@ -1,0 +1,14 @@
+//! The server's series in `/metrics`.
+//!
+//! Each belongs to one of the `families`, and is made by the exporter of `laconic_instruments`,
+//! like the series that are computed from records. `series` keeps those that requests change, and
+//! `scrape` sets the others and renders all.
+
+pub mod families;
+mod latency;
+mod scrape;
+mod series;
+
+pub use latency::{Latency, set_clock};
+pub use scrape::render;
+pub use series::{Rejection, SERIES, WatchStream, counter, gauge, histogram};

@@ -1,0 +1,180 @@
+//! Finds the server's series, and keeps those that requests change.
+
+use std::sync::LazyLock;
+
+use laconic_instruments::metrics::family::Family;
+use laconic_instruments::metrics::{Counter, Exporter, Gauge, MetricsHandle, SharedHistogram};
+use laconic_mvcc::api::{Request, Response};
+
+use super::families::*;
+use super::latency::Latency;
+
+/// A process runs one member, so all its threads share one exporter.
+static EXPORTER: LazyLock<Exporter> = LazyLock::new(Exporter::default);
+
+/// The series of `family` with these label `values`. Finding it takes a lock.
+pub fn counter(family: &Family, values: &[&str]) -> Counter {
+    EXPORTER.shared_counter(family, values)
+}
+
+/// The series of `family` with these label `values`. Finding it takes a lock.
+pub fn gauge(family: &Family, values: &[&str]) -> Gauge {
+    EXPORTER.gauge(family, values)
+}
+
+/// The series of `family` with these label `values`. Finding it takes a lock.
+pub fn histogram(family: &'static Family, values: &[&str]) -> SharedHistogram {
+    EXPORTER.shared_histogram(family, values)
+}
+
+/// All series that were found so far, and those in [`SERIES`].
+pub fn all() -> MetricsHandle {
+    LazyLock::force(&SERIES);
+    EXPORTER.handle()
+}
+
+/// The series that are changed without a lock. They exist from the first scrape, so that
+/// `increase()` sees their first event.
+pub static SERIES: LazyLock<Series> = LazyLock::new(Series::new);
+
+pub struct Series {
+    pub writes_at_leader: Counter,
+    pub writes_at_follower: Counter,
+    pub reads_at_leader: Counter,
+    pub reads_at_follower: Counter,
+    pub failed_writes: Counter,
+    pub leader_changes: Counter,
+    pub entry_syncs: Counter,
+    pub state_syncs: Counter,
+    pub snapshot_syncs: Counter,
+    pub catch_up_syncs: Counter,
+    pub sync_time: Latency,
+    pub apply_time: Latency,
+    pub client_bytes_sent: Counter,
+    pub client_bytes_received: Counter,
+    pub events: Counter,
+    pub grants: Counter,
+    pub revocations: Counter,
+    pub renewals: Counter,
+    pub promotions: Counter,
+    pub healthy: Counter,
+    pub unhealthy: Counter,
+    ranges: Counter,
+    puts: Counter,
+    deletions: Counter,
+    transactions: Counter,
+    put_bytes: Counter,
+    watch_streams: Gauge,
+}
+
+impl Series {
+    fn new() -> Series {
+        for reason in Rejection::ALL {
+            reason.counter().increment(0);
+        }
+        Series {
+            writes_at_leader: counter(&REQUESTS, &["write", "leader"]),
+            writes_at_follower: counter(&REQUESTS, &["write", "follower"]),
+            reads_at_leader: counter(&REQUESTS, &["read", "leader"]),
+            reads_at_follower: counter(&REQUESTS, &["read", "follower"]),
+            failed_writes: counter(&FAILED_WRITES, &[]),
+            leader_changes: counter(&LEADER_CHANGES, &[]),
+            entry_syncs: counter(&SYNCS, &["entries"]),
+            state_syncs: counter(&SYNCS, &["state"]),
+            snapshot_syncs: counter(&SYNCS, &["snapshot"]),
+            catch_up_syncs: counter(&SYNCS, &["catch_up"]),
+            sync_time: Latency(histogram(&SYNC_SECONDS, &[])),
+            apply_time: Latency(histogram(&APPLY_SECONDS, &[])),
+            client_bytes_sent: counter(&CLIENT_BYTES_SENT, &[]),
+            client_bytes_received: counter(&CLIENT_BYTES_RECEIVED, &[]),
+            events: counter(&EVENTS, &[]),
+            grants: counter(&GRANTS, &[]),
+            revocations: counter(&REVOCATIONS, &[]),
+            renewals: counter(&RENEWALS, &[]),
+            promotions: counter(&PROMOTIONS, &[]),
+            healthy: counter(&HEALTHY, &[]),
+            unhealthy: counter(&UNHEALTHY, &[]),
+            ranges: counter(&RANGES, &[]),
+            puts: counter(&PUTS, &[]),
+            deletions: counter(&DELETIONS, &[]),
+            transactions: counter(&TRANSACTIONS, &[]),
+            put_bytes: counter(&PUT_BYTES, &[]),
+            watch_streams: gauge(&WATCH_STREAMS, &[]),
+        }
+    }
+
+    /// Counts the operations that a request has carried out.
+    pub fn count_operations(&self, response: &Response) {
+        match response {
+            Response::Range(_) => self.ranges.increment(1),
+            Response::Put(_) => self.puts.increment(1),
+            Response::DeleteRange(_) => self.deletions.increment(1),
+            Response::Txn(txn) => {
+                self.transactions.increment(1);
+                for inner in txn.responses.iter().flat_map(|op| &op.response) {
+                    self.count_operations(inner);
+                }
+            }
+        }
+    }
+
+    /// Counts the keys and values that a write asks to put, in either branch.
+    pub fn count_put_bytes(&self, request: &Request) {
+        match request {
+            Request::Put(put) => self.put_bytes.increment((put.key.len() + put.value.len()) as u64),
+            Request::Txn(txn) => {
+                for inner in txn.operations() {
+                    self.count_put_bytes(inner);
+                }
+            }
+            Request::Range(_) | Request::DeleteRange(_) => {}
+        }
+    }
+}
+
+/// Why a connection was rejected.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Rejection {
+    /// Its TLS handshake failed, or the port has no TLS.
+    Tls,
+    /// It used no TLS on a port that needs it.
+    Plaintext,
+    /// It came to a peer port, but not from a member of this cluster.
+    Cluster,
+    /// There were too many connections.
+    Limit,
+}
+
+impl Rejection {
+    const ALL: [Rejection; 4] =
+        [Rejection::Tls, Rejection::Plaintext, Rejection::Cluster, Rejection::Limit];
+
+    pub const fn name(self) -> &'static str {
+        match self {
+            Rejection::Tls => "tls",
+            Rejection::Plaintext => "plaintext",
+            Rejection::Cluster => "cluster",
+            Rejection::Limit => "limit",
+        }
+    }
+
+    pub fn counter(self) -> Counter {
+        counter(&REJECTED, &[self.name()])
+    }
+}
+
+/// Counts a watch stream while it lives.
+pub struct WatchStream(());
+
+impl WatchStream {
+    pub fn open() -> WatchStream {
+        SERIES.watch_streams.increment(1);
+        WatchStream(())
+    }
+}
+
+impl Drop for WatchStream {
+    fn drop(&mut self) {
+        SERIES.watch_streams.decrement(1);
+    }
+}

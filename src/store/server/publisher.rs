@@ -1,0 +1,110 @@
+//! Shows the node's state to the other threads, as a series of immutable views.
+
+use std::sync::Arc;
+
+use laconic_mvcc::api::alarm;
+use laconic_mvcc::node::Node;
+use laconic_mvcc::state::State;
+use laconic_raft::Member;
+use tokio::sync::watch;
+
+use crate::handle::{Handle, LinkState, View};
+use crate::peers::Peers;
+use crate::tasks;
+
+/// Freeing this many keys takes longer than handing them to another thread.
+const MANY_KEYS: usize = 1_000;
+
+/// The only writer of a member's view. The driver owns it.
+pub struct Publisher {
+    views: watch::Sender<Arc<View>>,
+    handle: Arc<Handle>,
+    peers: Arc<Peers>,
+}
+
+impl Publisher {
+    pub fn new(
+        views: watch::Sender<Arc<View>>,
+        handle: Arc<Handle>,
+        peers: Arc<Peers>,
+    ) -> Publisher {
+        Publisher { views, handle, peers }
+    }
+
+    fn change(&self, change: impl FnOnce(&mut View)) {
+        self.views.send_modify(|view| change(Arc::make_mut(view)));
+    }
+
+    pub fn set_ready(&self) {
+        self.change(|view| view.is_ready = true);
+    }
+
+    pub fn set_link(&self, member: Member, state: LinkState) {
+        self.change(|view| match state {
+            LinkState::Open { version } => {
+                view.connected.insert(member);
+                view.unreachable.remove(member);
+                if version > 1 {
+                    view.not_upgraded.remove(member);
+                } else {
+                    view.not_upgraded.insert(member);
+                }
+            }
+            LinkState::Closed => view.connected.remove(member),
+            LinkState::Unreachable => view.unreachable.insert(member),
+        });
+    }
+
+    /// Publishes a new view if clients could see a difference, and wakes those that it concerns.
+    pub fn publish(&self, node: &Node) {
+        let old = self.handle.view();
+        let state = node.state();
+        let has_same_leader =
+            old.term == node.raft().term() && old.leader == node.raft().trusted_leader();
+        // A compaction changes the keys without an entry, step by step.
+        let has_same_state = old.state.index == state.index
+            && old.state.keys.history_from() == state.keys.history_from()
+            && old.state.keys.generation() == state.keys.generation();
+        if has_same_leader && has_same_state {
+            return;
+        }
+        self.views.send_replace(Arc::new(old.updated(node)));
+
+        self.wake_watchers(state);
+        let has_same_users = Arc::ptr_eq(&old.state.auth, &state.auth);
+        if !has_same_leader || !has_same_users {
+            self.handle.announce_rare_change();
+        }
+        if !Arc::ptr_eq(&old.state.members, &state.members) {
+            self.peers.learn(&state.members);
+            self.handle.profiler.learn(&state.members);
+        }
+        log_new_alarms(&old.state, state);
+
+        // The old view may be the last owner of what was replaced or deleted.
+        let was_rebuilt = old.state.keys.generation() != state.keys.generation();
+        let has_lost_many = old.state.keys.count() > state.keys.count() + MANY_KEYS;
+        if was_rebuilt || has_lost_many {
+            tasks::in_background(move || drop(old));
+        }
+    }
+
+    fn wake_watchers(&self, state: &State) {
+        let is_done = self.handle.watch_index.advance_if_quick(&state.keys);
+        if !is_done {
+            let handle = self.handle.clone();
+            tasks::in_background(move || handle.watch_index.advance(&handle.view().state.keys));
+        }
+    }
+}
+
+fn log_new_alarms(old: &State, new: &State) {
+    for (kind, text) in [
+        (alarm::NO_SPACE, "NOSPACE: the quota is exceeded, or a disk is nearly full"),
+        (alarm::CORRUPT, "CORRUPT: the members' states differ"),
+    ] {
+        if new.has_alarm(kind) && !old.has_alarm(kind) {
+            tracing::error!("alarm {text}");
+        }
+    }
+}

@@ -1,0 +1,42 @@
+//! Tasks and locks. The compiler copies much of tokio for each type of task, so most tasks are
+//! boxed and share one copy.
+
+use std::pin::Pin;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use tokio::runtime::Runtime;
+use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
+
+pub type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
+
+/// Locks `mutex`. A panic aborts a member, so no thread ever sees a change that was left half done.
+pub fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Runs `task` on the current runtime.
+pub fn spawn(task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
+    tokio::spawn(Box::pin(task) as BoxFuture<()>)
+}
+
+/// Runs `task` on `runtime`.
+pub fn spawn_on(runtime: &Runtime, task: impl Future<Output = ()> + Send + 'static) {
+    let _entered = runtime.enter();
+    spawn(task);
+}
+
+/// Runs `work` on a thread that may block, and does not wait for it.
+pub fn in_background(work: impl FnOnce() + Send + 'static) {
+    tokio::task::spawn_blocking(Box::new(work) as Box<dyn FnOnce() + Send>);
+}
+
+/// Runs `work` on a thread that may block. `None`: the runtime has stopped before `work` began.
+pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+    let (done, result) = oneshot::channel();
+    in_background(move || {
+        // This fails if the caller has stopped waiting.
+        let _ = done.send(work());
+    });
+    result.await.ok()
+}
