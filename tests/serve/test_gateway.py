@@ -137,6 +137,41 @@ def test_malformed_request_is_a_bad_request(lab: Lab, store: Store, body: str) -
     assert (status, answer["code"]) == (400, 3)
 
 
+@pytest.mark.parametrize(
+    ("fields", "count"),
+    [('"limit":1e18', 2), ('"limit":"1e0"', 1), ('"limit":1.0', 1), ('"sort_order":"UP"', 2)],
+)
+def test_unusual_spelling_is_accepted(lab: Lab, store: Store, fields: str, count: int) -> None:
+    member = lab.single(store=store)
+    for key in b"a", b"b":
+        member.client.put(key)
+    status, answer = post(
+        member.address, "kv/range", f'{{"key":"AA==","range_end":"AA==",{fields}}}'
+    )
+    assert status == 200, answer
+    assert [kv["key"] for kv in answer["kvs"]] == [text(b"a"), text(b"b")][:count]
+
+
+def test_unknown_filter_of_a_watch_is_ignored(lab: Lab, store: Store) -> None:
+    member = lab.single(store=store)
+    member.client.put(b"a")
+    create = KEY | {"start_revision": 1, "filters": ["UNKNOWN"]}
+    with request(member.address, "/v3/watch", {"create_request": create}) as response:
+        assert json.loads(response.readline())["result"]["created"]
+        assert len(json.loads(response.readline())["result"]["events"]) == 1
+
+
+def test_wrong_path_or_method_gets_an_error_in_json(lab: Lab, store: Store) -> None:
+    address = lab.single(store=store).address
+    status, answer = post(address, "kv/nothing", KEY)
+    assert (status, answer["code"], answer["message"]) == (404, 5, "Not Found")
+    with request(address, "/v3/kv/range", None, method="GET") as response:
+        assert response.status == (501 if store == "etcd" else 405)
+        assert response.headers["Content-Type"] == "application/json"
+        answer = json.loads(response.read())
+    assert (answer["code"], answer["message"]) == (12, "Method Not Allowed")
+
+
 def test_limits_and_accounts_are_those_of_grpc(lab: Lab) -> None:
     member = lab.single("--max-request-bytes=1000", "--max-txn-ops=2")
     assert post(member.address, "kv/put", KEY | {"value": text(bytes(900))})[0] == 200
