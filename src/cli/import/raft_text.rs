@@ -269,9 +269,8 @@ fn merge(
 ) -> Result<(), Failure> {
     let mut order = InOrder::default();
     let mut write = |mut message: SeenMessage| {
-        let since = |at: Micros| at.since(start);
-        message.at = since(message.at);
-        message.ended_at = message.ended_at.map(since);
+        message.at = message.at.since(start);
+        message.ended_at = message.ended_at.map(|at| at.since(start));
         let first = order.add(message.at, message);
         first.map_or(Ok(()), |message| writer.take_in(Line::Message(message)))
     };

@@ -32,9 +32,7 @@ fn alice() -> Caller {
 
 /// The state of a cluster with a key of its own.
 fn cluster() -> Auth {
-    let mut auth = Auth::default();
-    auth.token_key = super::new_key().unwrap();
-    auth
+    Auth { token_key: super::new_key().unwrap(), ..Auth::default() }
 }
 
 /// Every token that differs from `token` in one letter, or is a prefix of it.

@@ -37,7 +37,7 @@ type Handler<Q, R, F> = fn(Arc<Handle>, Requests<Q>, Responses<R>) -> F;
 
 impl Input {
     /// Passes the streams to `handler`. It is dropped when the client leaves.
-    pub fn to<Q, R, F>(self, handler: Handler<Q, R, F>) -> BoxFuture<Answer>
+    pub fn pass_to<Q, R, F>(self, handler: Handler<Q, R, F>) -> BoxFuture<Answer>
     where
         Q: Message + Default + 'static,
         R: Message + 'static,

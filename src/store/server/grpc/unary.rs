@@ -53,7 +53,7 @@ impl Output {
 
 impl Input<'_> {
     /// Passes the request to `handler`.
-    pub fn to<Q, R, F>(self, handler: fn(Arc<Handle>, Q) -> F) -> Started
+    pub fn pass_to<Q, R, F>(self, handler: fn(Arc<Handle>, Q) -> F) -> Started
     where
         Q: Message + Default + 'static,
         R: Message + 'static,
@@ -66,7 +66,7 @@ impl Input<'_> {
 
     /// Passes the request to a `handler` whose response can be large. If the request only reads, it
     /// can be repeated, so its response waits for room in the connection's backlog.
-    pub fn to_large<Q, R, F>(
+    pub fn pass_to_large<Q, R, F>(
         self,
         handler: fn(Arc<Handle>, Q) -> F,
         only_reads: fn(&Q) -> bool,
