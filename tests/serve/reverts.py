@@ -107,7 +107,8 @@ def main() -> int:
         file.write_text(text.replace(old, new.replace("OFF", switch)))
     (COPY / "src/store/sim/examples").mkdir(exist_ok=True)
     (COPY / "src/store/sim/examples/search.rs").write_text(SEARCH)
-    build = ["cargo", "build", "--quiet", "-p", "laconic-store-sim", "--example", "search"]
+    build = ["cargo", "build", "--quiet", "--profile", "test"]
+    build += ["-p", "laconic-store-sim", "--example", "search"]
     subprocess.run(build, cwd=COPY, env=os.environ | {"CARGO_TARGET_DIR": "."}, check=True)
     missed = 0
     for number, fault in enumerate(REVERTS):
