@@ -1,5 +1,6 @@
 //! Starts the jobs that apply committed entries, and takes their results. While a job is slow, a
-//! preview lets reads of other keys pass it (rule R64).
+//! *preview* lets reads of other keys pass it: a copy of the state that skips most of a large
+//! deletion (rule R64).
 
 use laconic_raft::{Index, Micros};
 
@@ -23,8 +24,9 @@ impl Node {
         let last = self.raft.commit().min(self.state.index + MAX_JOB_ENTRIES);
         let has_entries = last > self.state.index;
         // A job without entries still frees what is compacted.
-        let frees_memory = self.state.keys.needs_sweep() || self.now >= self.applier.deadline();
-        if !has_entries && !frees_memory {
+        let has_memory_to_free =
+            self.state.keys.needs_sweep() || self.now >= self.applier.deadline();
+        if !has_entries && !has_memory_to_free {
             return;
         }
         let entries = self.raft.log().range(self.state.index + 1, last);

@@ -1,7 +1,11 @@
-//! One member of the store. It does no I/O but this: a preview may read a value from its file.
+//! One member of the store.
 //!
 //! The caller passes in everything that has arrived, calls [`Node::turn`], and performs the
-//! returned actions. It reports back when a write, a save or an apply job has ended.
+//! returned actions. It reports back when a write, a save or an apply job has ended. The node does
+//! no I/O itself, except that it may read a value while it answers reads ahead of a slow job.
+//!
+//! Rules such as R45 are in `docs/rules.md`. An *incarnation* is one start of a member; released
+//! names call it a life.
 //!
 //! A [`Node`] is made of the types in `parts`. Each of them owns its state, and knows neither the
 //! node nor the other parts. The files here connect them to each other and to the Raft core. A
@@ -133,7 +137,8 @@ impl Node {
         self.check_own_write();
         self.tune();
         self.measures.count_idle_time(now, &self.raft, &self.settings);
-        // A wake can make this member the leader, and new proposals need another wake.
+        // The first wake can make this member the leader. The second pass then proposes the waiting
+        // writes, and its wake sends them. Anything further has a deadline, and gets the next turn.
         for _ in 0..2 {
             self.dispatch_requests();
             self.lead();

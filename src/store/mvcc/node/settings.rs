@@ -16,13 +16,14 @@ pub struct Settings {
     pub request_timeout: Micros,
     /// The shortest time between two commit notices to a follower whose clients are not waiting.
     pub notice_interval: Micros,
-    /// After this many entries a snapshot is saved, unless it would be much larger than they are.
+    /// This many new entries make a snapshot due, if the state file is not much larger than they.
     pub snapshot_entries: u64,
-    /// When the new entries have this size a snapshot is saved, unless it would be larger.
+    /// New entries of this size make a snapshot due. A larger state file raises it to its own size.
     pub snapshot_bytes: u64,
-    /// How many applied entries stay in memory for slow followers.
+    /// How many applied entries stay in memory for slow followers. The log grows to twice as many
+    /// before it drops any, and further while a follower is catching up.
     pub kept_entries: u64,
-    /// How large the applied entries in memory may be together.
+    /// The limit on the size of those entries, which works in the same way.
     pub kept_bytes: u64,
     /// The size of the unsynced or unapplied entries at which a member stops taking more.
     pub backlog_bytes: u64,

@@ -1,9 +1,9 @@
 //! Takes, sends and installs snapshots, and drops old entries from memory (rules R45 and R46).
 //!
-//! Taking a snapshot only clones the state, which takes constant time. It happens for three
-//! reasons, and only the first writes to this member's disk:
+//! Taking a snapshot only clones the state, which takes constant time. A member takes one for
+//! three reasons:
 //!
-//! - **To save it.** The `Saver` in `parts/saver.rs` decides when, and has its stages.
+//! - **To save it** on its own disk. `parts/saver.rs` decides when, and has the stages.
 //! - **To send it** to a follower that needs entries which this leader has dropped. It is taken
 //!   when the transfer begins, and is not the one on disk.
 //! - **For a backup.** The caller takes it with [`Node::snapshot`].
@@ -32,13 +32,14 @@ impl Node {
         Snapshot { base: self.raft.snapshot_base(self.state.index), state: self.state.clone() }
     }
 
-    /// Asks for a saved snapshot, which frees the disk space of all that is compacted. This is
-    /// etcd's defragmentation.
+    /// Asks for a saved snapshot that has none of what is compacted by now. This is etcd's
+    /// defragmentation. Like any save, it frees only the files that are less than half in use.
     pub fn request_save(&mut self) {
         self.saver.request(&self.state.keys);
     }
 
-    /// Whether a saved snapshot is requested or in progress.
+    /// Whether a saved snapshot is requested or in progress. This also turns false if the save
+    /// fails, or if a leader's snapshot takes its place.
     pub const fn is_save_pending(&self) -> bool {
         self.saver.is_pending()
     }
@@ -119,7 +120,8 @@ impl Node {
     pub(super) fn drop_old_entries(&mut self) {
         let log = self.raft.log();
         let last_droppable = |kept_entries, kept_bytes| {
-            log.back_from(self.state.index, kept_entries, kept_bytes) - 1
+            let first_kept = log.back_from(self.state.index, kept_entries, kept_bytes);
+            first_kept - 1
         };
         let kept_entries = self.settings.kept_entries;
         let kept_bytes = self.settings.kept_bytes;

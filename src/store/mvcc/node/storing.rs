@@ -70,8 +70,8 @@ impl Node {
         let unapplied = self.raft.log().encoded_bytes(self.state.index + 1, self.raft.commit());
         let has_backlog = unapplied > self.settings.backlog_bytes;
         // A new term or vote must never wait, or an election would.
-        let has_only_entries_to_sync = self.raft.synced_through().is_some();
-        has_backlog && has_only_entries_to_sync && self.is_unhurried_follower()
+        let has_synced_term_and_vote = self.raft.synced_through().is_some();
+        has_backlog && has_synced_term_and_vote && self.is_unhurried_follower()
     }
 
     /// Whether nothing waits for the unsynced entries. A follower outside the quorum then saves

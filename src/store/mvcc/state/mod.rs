@@ -161,6 +161,7 @@ impl State {
     ) -> Result<Outcome, ApplyError> {
         match write {
             Write::Keys(op) => {
+                // This is etcd's error for an empty operation.
                 let request = op.request.ok_or(Error::KeyNotFound)?;
                 return self.write_keys(&request, source, client);
             }
@@ -229,13 +230,14 @@ impl State {
         Ok(())
     }
 
-    /// Revokes a lease for a client. It deletes at most `max_keys` of the lease's keys.
+    /// Revokes a lease for a client. It deletes at most `max_keys` of the lease's keys. Only a
+    /// preview passes a limit, and it remembers that the other keys are really gone (rule R64).
     pub(crate) fn revoke(&mut self, id: i64, max_keys: usize) -> Result<(), Error> {
         self.alarms.check_corruption()?;
         self.delete_lease(id, max_keys)
     }
 
-    /// Revokes a lease that the leader saw run out. It deletes at most `max_keys` of its keys.
+    /// Revokes a lease that the leader saw run out. `max_keys` is as for [`State::revoke`].
     pub(crate) fn expire(&mut self, lease: Lease, max_keys: usize) -> Result<(), Error> {
         // A client may have revoked it meanwhile, and granted another with that ID (rule R50).
         if self.leases.get(lease.id) != Some(lease) {

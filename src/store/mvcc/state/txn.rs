@@ -93,6 +93,7 @@ impl<'a> Txn<'a> {
         })
     }
 
+    /// The keys before the request. Without a clone, this is called only before the first write.
     fn before(&self) -> &Keys {
         self.before.unwrap_or(self.keys)
     }

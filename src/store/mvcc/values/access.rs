@@ -31,6 +31,9 @@ pub struct Source {
 
 impl Source {
     /// Where `value` begins in the command; `None` if it comes from elsewhere.
+    ///
+    /// This compares addresses, so a value must never be copied between its decoding and its put.
+    /// A copy would stay correct, but the next snapshot would write it to disk a second time.
     fn offset_of(&self, value: &Bytes) -> Option<usize> {
         let is_inside = self.command.as_ptr_range().contains(&value.as_ptr());
         is_inside.then(|| value.as_ptr().addr() - self.command.as_ptr().addr())

@@ -30,7 +30,7 @@ pub struct ValueFiles {
 pub enum Removal {
     /// No unused file is left.
     Done,
-    /// An older view may still read the unused files, so nothing was deleted. Try again later.
+    /// A view may still read the unused files, so nothing was deleted. Try again later.
     HeldBack,
 }
 
@@ -134,9 +134,9 @@ impl ValueFiles {
         locked(&self.retention).set_unused(saved, files);
     }
 
-    /// Deletes the files that the last snapshot has made unused, unless an older view is still in
-    /// use. Call this after each snapshot, and again from time to time, because nothing signals the
-    /// end of a view. It may run beside the log's writes.
+    /// Deletes the files that the last snapshot has made unused, unless a view may still need them.
+    /// Call this after each snapshot, and again from time to time, because nothing signals the end
+    /// of a view. It may run beside the log's writes.
     ///
     /// # Errors
     /// Any I/O error. The next snapshot finds the remaining files again.

@@ -14,18 +14,29 @@
 //!
 //! # When a file is deleted
 //!
-//! Only a saved snapshot makes files unused. A compaction alone frees no disk space. A file is
-//! deleted when all of this is true (rule R60):
+//! Only a saved snapshot makes files unused. So a compaction frees disk space only through the
+//! snapshot that follows it, and `node/parts/saver.rs` decides when that is. A segment or a file of
+//! copies is deleted when all of this is true (rule R60):
 //!
 //! - The newest saved snapshot has no value in it.
 //! - The log does not need it: it is a file of copies, or that snapshot covers all its entries.
-//! - No older *view* is in use. A view is a clone of the state, as a long read or a backup holds
-//!   it. It may still read versions that the snapshot has dropped.
+//! - No *view* may need more than that snapshot. A view is a clone of the state, as a long read or
+//!   a backup holds it. An older view may read versions that the snapshot has dropped. A snapshot
+//!   that is arriving from the leader counts too, because its files are in no saved state yet. One
+//!   such view keeps all unused files.
 //!
 //! [`Disk::retire`](crate::disk::Disk::retire) finds the files that meet the first two conditions,
 //! and [`ValueFiles::remove_unused`] waits for the third. A start deletes them at once, because it
-//! has no views yet. Apart from that, only files of copies that were never used are deleted: those
-//! of a save or a transfer that has failed.
+//! has no views yet.
+//!
+//! Some files do not wait for any of this:
+//!
+//! - A save deletes the earlier *state files* as soon as its own is synced. A state file is the
+//!   saved snapshot itself. It has no values, so no view reads it.
+//! - A save that fails deletes its unfinished state file, and its unfinished file of copies. The
+//!   finished copies stay, because versions point to them already.
+//! - A transfer or a restore that fails deletes all its copies. But those of a complete snapshot
+//!   that the core declines stay until the next save or start.
 //!
 //! # The files of this module
 //!

@@ -8,6 +8,8 @@
 pub struct FileId(u32);
 
 impl FileId {
+    const MAX_NUMBER: u64 = u32::MAX as u64 / 2;
+
     pub const fn segment(number: u64) -> FileId {
         FileId(2 * number as u32)
     }
@@ -32,7 +34,7 @@ impl FileId {
     /// The file with this name; `None` for any other file in the folder.
     pub fn of(name: &str) -> Option<FileId> {
         let (kind, digits) = name.split_once('-')?;
-        let number = u64::from(digits.parse::<u32>().ok()?);
+        let number = digits.parse().ok().filter(|number| *number <= FileId::MAX_NUMBER)?;
         let file = match kind {
             "log" => FileId::segment(number),
             "values" => FileId::copies(number),
@@ -80,5 +82,19 @@ impl Place {
     /// Undoes [`Place::pack`].
     pub const fn unpack(number: u64) -> Option<Place> {
         if number == Place::NONE { None } else { Some(Place(number)) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_names_that_a_member_writes_are_its_files() {
+        assert_eq!(FileId::of("log-00000007"), Some(FileId::segment(7)));
+        assert_eq!(FileId::of("values-2147483647"), Some(FileId::copies(FileId::MAX_NUMBER)));
+        for name in ["log-7", "log-00000007.bak", "log-4000000000", "values-2147483648", "log-"] {
+            assert_eq!(FileId::of(name), None, "{name}");
+        }
     }
 }

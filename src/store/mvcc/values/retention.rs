@@ -1,19 +1,20 @@
-//! Keeps unused files while an older view of the state could still read them (rule R60).
+//! Keeps unused files while a view of the state could still read them (rule R60).
 //!
-//! Views are not tracked file by file. Each holds the [`Generation`] of its state, and a single
-//! view of an earlier generation keeps all unused files.
+//! Views are not tracked file by file. Each holds the [`Generation`] of its state. A single view
+//! keeps all unused files if it has had fewer sweeps than the saved state, or has another lineage.
 
 use std::sync::{Arc, Weak};
 
 use super::place::FileId;
 
-/// Tells which versions a state has dropped. States of one generation have dropped the same ones.
+/// How far a state has come in dropping compacted versions. Only a sweep drops a version that
+/// earlier views can read, so each sweep begins a new generation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Generation {
     /// A new lineage begins with each state that is read from a disk or received from a leader.
     /// States of different lineages have their values in different places.
     lineage: u64,
-    /// How often this lineage has dropped versions.
+    /// How many sweeps this lineage has had.
     sweeps: u64,
 }
 

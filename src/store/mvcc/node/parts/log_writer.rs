@@ -89,14 +89,16 @@ impl LogWriter {
 
     /// Whether all that `message` reveals about `raft` is synced.
     pub fn is_safe(&self, raft: &Raft, message: &Message) -> bool {
-        // This is `None` while the term or the vote is not synced.
         let synced = raft.synced_through();
+        let has_synced_term_and_vote = synced.is_some();
         match message {
             // A leader may send unsynced entries, because it does not count them yet (rule R35).
             Message::Append(append) => append.term <= self.synced_term,
-            Message::AppendReply(reply) if reply.refusal.is_none() => synced >= Some(reply.through),
+            Message::AppendReply(reply) if reply.refusal.is_none() => {
+                synced.is_some_and(|synced| synced >= reply.through)
+            }
             Message::AppendReply(_) | Message::PreVote(_) | Message::PreVoteReply(_) => {
-                synced.is_some()
+                has_synced_term_and_vote
             }
             Message::Vote(_) | Message::VoteReply(_) => raft.is_stored(),
         }

@@ -49,14 +49,17 @@ pub struct Saver {
     requested_for: Revision,
 }
 
-/// Whether no memory of the state is left for the history before `revision`. A snapshot keeps the
-/// files of all that its state can read, so until then it would not free that history.
+/// Whether the compaction at `revision` has ended, and no later one is still being swept.
+///
+/// A compaction drops versions from memory in steps (`state/keys/compaction.rs`). A snapshot keeps
+/// the file of every version that is still there, so an earlier one would not free them.
 fn is_swept(keys: &Keys, revision: Revision) -> bool {
     keys.history_from() >= revision && !keys.needs_sweep()
 }
 
 impl Saver {
-    /// Starts after the member has `replayed` these entries behind its state file.
+    /// Starts after the member has `replayed` these entries behind its state file. They count
+    /// towards the next snapshot. Garbage from before that state file does not.
     pub fn new(replayed: LogGrowth) -> Saver {
         Saver {
             stage: Stage::None,
@@ -106,19 +109,25 @@ impl Saver {
         let is_cheap = state_file_bytes <= new_bytes + CHEAP_BYTES;
         let has_long_log = has_many_entries && is_cheap;
 
-        // Compactions have left so much garbage in the files that it pays to free it.
+        // Compactions have dropped so much that it pays to free it. This is measured as the quota
+        // is, which adds a fixed size to each version, so it only estimates the bytes in the files.
         let garbage_bytes = keys.total_dropped_bytes() - self.totals.dropped_bytes;
-        let is_worth_freeing = garbage_bytes >= state_file_bytes
-            && garbage_bytes >= settings.snapshot_bytes / 2
-            && garbage_bytes >= keys.bytes() / 4;
-        let frees_garbage = is_worth_freeing && is_swept(keys, keys.compacted());
+        let pays_for_state_file = garbage_bytes >= state_file_bytes;
+        // Without these two, a small store would save after every compaction, and a large one
+        // would go through all its versions to find that hardly any file is half empty.
+        let is_large = garbage_bytes >= settings.snapshot_bytes / 2;
+        let is_large_share = garbage_bytes >= keys.bytes() / 4;
+        let is_worth_freeing = pays_for_state_file && is_large && is_large_share;
+        // A compaction ends a second after its entry. While they follow each other faster than
+        // that, only the growth of the log makes a snapshot due.
+        let has_garbage = is_worth_freeing && is_swept(keys, keys.compacted());
 
         // An operator has asked for one, or the last save has left garbage behind.
-        let serves_request = self.is_requested && is_swept(keys, self.requested_for);
+        let has_request = self.is_requested && is_swept(keys, self.requested_for);
 
         // A state file is named by its index, and 0 stands for none.
         let has_applied_entries = state.index > 0;
-        has_applied_entries && (has_large_log || has_long_log || frees_garbage || serves_request)
+        has_applied_entries && (has_large_log || has_long_log || has_garbage || has_request)
     }
 
     /// Keeps a snapshot that was just taken, until the log is synced up to it.
@@ -132,7 +141,8 @@ impl Saver {
     /// synced index, if the term and the vote are synced too.
     pub fn begin_save(&mut self, synced: Option<Index>) -> Option<Box<Snapshot>> {
         let Stage::WaitingForSync(snapshot) = &self.stage else { return None };
-        if synced < Some(snapshot.state.index) {
+        let is_synced = synced.is_some_and(|synced| synced >= snapshot.state.index);
+        if !is_synced {
             return None;
         }
         match std::mem::replace(&mut self.stage, Stage::Saving) {
@@ -141,10 +151,15 @@ impl Saver {
         }
     }
 
-    /// The save has ended. A failed one is not repeated: the next snapshot that is due replaces it.
+    /// The save has ended.
+    ///
+    /// A failed one is not repeated, and is forgotten: the counts and the request were reset when
+    /// the snapshot was taken. So the next one needs a whole new reason.
     pub fn end_save(&mut self, result: SaveResult) {
         assert!(matches!(self.stage, Stage::Saving), "only a save that has begun can end");
         self.stage = Stage::None;
+        // One save copies only a limited number of bytes out of half-empty files. It reports more
+        // to free only if it has emptied at least one of them.
         if result == SaveResult::MoreToFree {
             self.is_requested = true;
         }

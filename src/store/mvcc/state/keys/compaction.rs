@@ -4,8 +4,8 @@
 //!    earlier revisions fail.
 //! 2. [`Keys::release_history`] follows a second later. From then on, watchers that still need
 //!    earlier revisions are cancelled.
-//! 3. [`Keys::sweep`] frees the memory of what these two have hidden, a little after each apply
-//!    job. It does not wait for step 2 to drop the replaced versions.
+//! 3. [`Keys::sweep`] frees memory, a little at the end of each apply job. After step 1 it drops
+//!    the replaced versions, and after step 2 the old changes.
 //!
 //! None of them touches a file. The next snapshot frees the disk space: see [`crate::values`].
 
@@ -34,12 +34,13 @@ impl Keys {
         self.history_from = self.history_from.max(revision);
     }
 
-    /// Whether compacted versions still count towards [`Keys::bytes`].
+    /// Whether the sweep after step 1 is unfinished, so that compacted versions still count towards
+    /// [`Keys::bytes`].
     pub fn is_compacting(&self) -> bool {
         self.next_compacted_change().is_some()
     }
 
-    /// Whether hidden versions or changes are still in memory.
+    /// Whether either part of the sweep has work.
     pub fn needs_sweep(&self) -> bool {
         self.is_compacting() || self.has_released_change()
     }
