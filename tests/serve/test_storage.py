@@ -64,5 +64,7 @@ def test_r61_a_damaged_value_fails_its_read_and_can_be_replaced(lab: Lab) -> Non
     with fails("DATA_LOSS", "cannot read a value"):
         member.client.call("Range", key=b"00001")
     member.process.wait_for("log-00000001: cannot read the value at byte")
+    with fails("DATA_LOSS", "cannot read a value"):
+        list(member.client.call("Snapshot"))
     member.client.put(b"00001", value_of(1))
     assert_values(member, range(1, 100))

@@ -66,7 +66,10 @@ impl Copier {
 
     /// Adds the value of `version`. The version points to the copy when its file is finished.
     pub fn add(&mut self, version: &Version, value: &[u8]) -> io::Result<()> {
-        let file = self.unfinished.get_or_insert_with(|| Unfinished::new(self.files.next_copies()));
+        let file = match &mut self.unfinished {
+            Some(file) => file,
+            None => self.unfinished.insert(Unfinished::new(self.files.next_copies()?)),
+        };
         file.moves.push((version.clone(), Place::new(file.id, file.bytes())));
         file.buffer.extend(value);
         if file.bytes() >= FILE_SEGMENTS * self.files.segment_bytes() {

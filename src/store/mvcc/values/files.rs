@@ -78,9 +78,12 @@ impl ValueFiles {
     }
 
     /// A name for a new file of copies.
-    pub(super) fn next_copies(&self) -> FileId {
-        let last = self.last_copies.fetch_add(1, Ordering::Relaxed);
-        FileId::copies(last + 1)
+    pub(super) fn next_copies(&self) -> io::Result<FileId> {
+        let number = self.last_copies.fetch_add(1, Ordering::Relaxed) + 1;
+        if number > FileId::MAX_NUMBER {
+            return Err(io::Error::other("no number is left for a file of values"));
+        }
+        Ok(FileId::copies(number))
     }
 
     /// See [`Retention::begin_lineage`].

@@ -32,7 +32,8 @@
 //! Some files do not wait for any of this:
 //!
 //! - A save deletes the earlier *state files* as soon as its own is synced. A state file is the
-//!   saved snapshot itself. It has no values, so no view reads it.
+//!   saved snapshot itself. It has no values, so no view reads it. The log replaces its own small
+//!   `snapshot-N` file in the same way; that has only the terms of the dropped entries.
 //! - A save that fails deletes its unfinished state file, and its unfinished file of copies. The
 //!   finished copies stay, because versions point to them already.
 //! - A transfer or a restore that fails deletes all its copies. But those of a complete snapshot

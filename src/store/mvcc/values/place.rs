@@ -8,7 +8,7 @@
 pub struct FileId(u32);
 
 impl FileId {
-    const MAX_NUMBER: u64 = u32::MAX as u64 / 2;
+    pub const MAX_NUMBER: u64 = u32::MAX as u64 / 2;
 
     pub const fn segment(number: u64) -> FileId {
         FileId(2 * number as u32)

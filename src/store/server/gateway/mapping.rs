@@ -122,14 +122,18 @@ fn exact_integer(text: &str) -> Option<i128> {
     if !whole.ends_with(|letter: char| letter.is_ascii_digit()) {
         return None;
     }
-    let digits: i128 = format!("{whole}{fraction}").parse().ok()?;
-    let shift = exponent.parse::<i32>().ok()?.checked_sub(fraction.len().try_into().ok()?)?;
-    let scale = 10_i128.checked_pow(shift.unsigned_abs())?;
-    if shift >= 0 {
-        digits.checked_mul(scale)
-    } else {
-        (digits % scale == 0).then(|| digits / scale)
+    // Zeros at the end only move the point, so any number of them is fine.
+    let written = format!("{whole}{fraction}");
+    let significant = written.trim_end_matches('0');
+    let exponent = i64::from(exponent.parse::<i32>().ok()?);
+    if matches!(significant, "" | "-" | "+") {
+        return Some(0);
     }
+    let zeros = written.len() - significant.len();
+    let shift = exponent + zeros as i64 - fraction.len() as i64;
+    // The last digit is not zero, so a negative shift would leave a fraction.
+    let scale = 10_i128.checked_pow(shift.try_into().ok()?)?;
+    significant.parse::<i128>().ok()?.checked_mul(scale)
 }
 
 /// Appends the message `name` as JSON. `bytes` come from prost, which writes the fields in order

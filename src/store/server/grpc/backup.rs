@@ -81,10 +81,12 @@ pub async fn snapshot(
         };
         tokio::runtime::Handle::current()
             .block_on(responses.send(response))
-            .map_err(io::Error::other)
+            .map_err(|_| io::Error::from(io::ErrorKind::BrokenPipe))
     };
     match tasks::blocking(move || send_backup(&snapshot.state, send)).await {
         Some(Ok(())) => Ok(()),
+        // A client would repeat the call after `Stopped`, and meet the same value again.
+        Some(Err(error)) if error.kind() != io::ErrorKind::BrokenPipe => Err(Error::Unreadable),
         Some(Err(_)) | None => Err(Error::Stopped),
     }
 }
