@@ -5,7 +5,7 @@ import os
 import pytest
 
 from members import Lab, Member, assert_same_keys, found, run, until
-from rpc import fails
+from rpc import PATIENCE, fails
 
 VALUE_BYTES = 100_000
 
@@ -65,6 +65,6 @@ def test_r61_a_damaged_value_fails_its_read_and_can_be_replaced(lab: Lab) -> Non
         member.client.call("Range", key=b"00001")
     member.process.wait_for("log-00000001: cannot read the value at byte")
     with fails("DATA_LOSS", "cannot read a value"):
-        list(member.client.call("Snapshot"))
+        list(member.client.method("Snapshot")(iter([{}]), PATIENCE))
     member.client.put(b"00001", value_of(1))
     assert_values(member, range(1, 100))
