@@ -1,4 +1,4 @@
-"""Slow and silent links, and stalled disks. `src/store/sim/strain.rs` checks how long they take."""
+"""Slow and silent links, and stalled disks. `src/store/sim/conditions.rs` checks their delays."""
 
 import contextlib
 import os
