@@ -170,7 +170,8 @@ impl Node {
             }
             Event::SteppedDown { reason, .. } => {
                 self.leadership = Leadership::default();
-                self.measures.on_stepped_down(now, reason, self.is_stalled(now));
+                let is_stalled = self.is_stalled(now);
+                self.measures.evidence_mut().on_stepped_down(now, reason, is_stalled);
             }
             Event::LeaderHeard { leader, term } => self.on_new_leader(leader, term),
             Event::LeaderGivenUp { .. } => self.measures.evidence_mut().on_given_up(),

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use laconic_raft::tuning::Reads;
-use laconic_raft::{Deposed, Index, Member, Micros, Raft, Term};
+use laconic_raft::{Index, Member, Micros, Raft, Term};
 use laconic_wal::Written;
 
 use crate::frame::Body;
@@ -111,10 +111,6 @@ impl Measures {
 
     pub fn on_heavy_write(&mut self, now: Micros, heavy: Heavy) {
         self.heavy = Some((now, Arc::new(heavy)));
-    }
-
-    pub fn on_stepped_down(&mut self, now: Micros, reason: Deposed, is_stalled: bool) {
-        self.evidence.on_stepped_down(now, reason, is_stalled);
     }
 
     /// `leader` leads `term`. The oldest request here has waited for `longest_wait`.
