@@ -58,8 +58,9 @@ class Capture:
 
     def __enter__(self):
         ports = " or ".join(f"tcp port {port}" for port in self.ports)
-        # Else the kernel hands packets over by the second, and those of the last one are lost.
-        command = ["tcpdump", "-i", "lo", "--immediate-mode", "-U", "-B", "16384"]
+        # The buffer holds a whole capture, so a busy machine loses no packet. In immediate mode
+        # each packet would take 64 KiB of it.
+        command = ["tcpdump", "-i", "lo", "-U", "-B", "131072"]
         command += ["-w", str(self.path), ports]
         self.process = subprocess.Popen(command, stderr=subprocess.PIPE, text=True)
         while "listening on" not in self.process.stderr.readline():
@@ -67,9 +68,11 @@ class Capture:
         return self
 
     def __exit__(self, *_):
-        time.sleep(0.5)
+        # The kernel hands packets over once a second.
+        time.sleep(2.5)
         self.process.send_signal(signal.SIGINT)
-        self.process.communicate()
+        _, report = self.process.communicate()
+        assert "\n0 packets dropped by kernel" in report, report
 
 
 class Cluster:
