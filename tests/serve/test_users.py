@@ -151,12 +151,13 @@ def test_revoked_permission_ends_a_running_watch(root: Client, method: str, fiel
     assert ended.canceled and DENIED[1] in ended.cancel_reason
 
 
-def test_watch_from_before_authentication_ends(lab: Lab) -> None:
+def test_watch_from_before_authentication_must_be_resumed_with_a_user(lab: Lab) -> None:
     client = lab.single(CHEAP).client
     watch = Watch(client, **ALL)
     enable(client).put(b"a")
-    ended = watch.next()
-    assert ended.canceled and not ended.events
+    with fails("UNAVAILABLE", "authentication was turned on"):
+        watch.next()
+    assert NAMELESS[1] in Watch(client, **ALL).created.cancel_reason
 
 
 def test_locks_and_elections_need_their_keys(lab: Lab) -> None:

@@ -76,6 +76,12 @@ impl Decoded {
         Decoded::Write(write, command, Source { index, term: entry.term, command: bytes })
     }
 
+    /// Whether the check of its caller's permissions takes little time in `state`.
+    fn is_quick_to_permit(&self, state: &State) -> bool {
+        let Decoded::Write(write, command, _) = self else { return true };
+        state.permit_if_quick(command.caller.as_deref(), write.need()).is_some()
+    }
+
     /// Whether it can concern many keys, although it has few bytes.
     fn is_wide(&self) -> bool {
         match self {
@@ -154,7 +160,7 @@ impl ApplyJob {
             return false;
         }
         let decoded = self.decoded.insert(decode(state.index, &self.entries).collect());
-        !decoded.iter().any(Decoded::is_wide)
+        decoded.iter().all(|entry| !entry.is_wide() && entry.is_quick_to_permit(state))
     }
 
     /// Applies the entries, and frees some of what is compacted.

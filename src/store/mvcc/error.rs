@@ -159,6 +159,8 @@ pub enum Error {
     CannotSign,
     #[error("etcdserver: the first user or role needs all members to be running and upgraded")]
     NotUpgraded,
+    #[error("etcdserver: authentication was turned on; log in and open the stream again")]
+    AuthTurnedOn,
     #[error("RangeStream does not support custom sort orders")]
     StreamIsSorted,
     #[error("RangeStream does not support revision filters")]

@@ -23,6 +23,7 @@ pub mod disk;
 mod error;
 pub mod etcd_file;
 pub mod frame;
+mod key_range;
 mod list;
 mod lock;
 pub mod measure;

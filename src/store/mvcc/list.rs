@@ -4,8 +4,12 @@
 //! visiting it, and a search skips the parts whose marks are too low. The crates with shared trees
 //! offer neither.
 
+mod by_key;
+
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
+
+pub use by_key::{Keyed, Wanted};
 
 /// The most items of a leaf, and the most children of a branch.
 const WIDTH: usize = 32;
@@ -26,13 +30,20 @@ enum Content<T: Marked> {
     Branch(Vec<List<T>>),
 }
 
+#[derive(Clone, Debug)]
+struct Node<T: Marked> {
+    content: Content<T>,
+    /// The positions of its items, sorted by their keys. Only [`List::with_keys`] computes them.
+    order: OnceLock<Box<[u16]>>,
+}
+
 /// A list, or one node of its tree. A change copies only the shared nodes on its path.
 #[derive(Clone, Debug)]
 pub struct List<T: Marked> {
     len: usize,
     /// No item has a higher mark.
     mark: T::Mark,
-    content: Arc<Content<T>>,
+    node: Arc<Node<T>>,
 }
 
 impl<T: Marked> Default for List<T> {
@@ -75,14 +86,26 @@ fn insert_into<I>(items: &mut Vec<I>, at: usize, item: I) -> Option<Vec<I>> {
 
 impl<T: Marked> List<T> {
     fn of(content: Content<T>) -> List<T> {
-        let mut list = List { len: 0, mark: T::Mark::default(), content: Arc::new(content) };
+        let node = Arc::new(Node { content, order: OnceLock::new() });
+        let mut list = List { len: 0, mark: T::Mark::default(), node };
         list.summarise();
         list
     }
 
+    fn content(&self) -> &Content<T> {
+        &self.node.content
+    }
+
+    /// Copies the node if a clone shares it.
+    fn content_mut(&mut self) -> &mut Content<T> {
+        let node = Arc::make_mut(&mut self.node);
+        node.order.take();
+        &mut node.content
+    }
+
     /// Computes the length and the mark from the items or the children.
     fn summarise(&mut self) {
-        match &*self.content {
+        match &self.node.content {
             Content::Leaf(items) => {
                 self.len = items.len();
                 self.mark = items.iter().map(T::mark).max().unwrap_or_default();
@@ -96,7 +119,7 @@ impl<T: Marked> List<T> {
     }
 
     fn width(&self) -> usize {
-        match &*self.content {
+        match self.content() {
             Content::Leaf(items) => items.len(),
             Content::Branch(children) => children.len(),
         }
@@ -111,7 +134,7 @@ impl<T: Marked> List<T> {
     }
 
     pub fn get(&self, at: usize) -> Option<&T> {
-        match &*self.content {
+        match self.content() {
             Content::Leaf(items) => items.get(at),
             Content::Branch(children) => {
                 let (place, at) = child_at(children, at);
@@ -125,7 +148,7 @@ impl<T: Marked> List<T> {
     }
 
     pub fn last(&self) -> Option<&T> {
-        match &*self.content {
+        match self.content() {
             Content::Leaf(items) => items.last(),
             Content::Branch(children) => children.last()?.last(),
         }
@@ -140,7 +163,7 @@ impl<T: Marked> List<T> {
         let mut list = self;
         let mut skipped = 0;
         loop {
-            match &*list.content {
+            match list.content() {
                 Content::Leaf(items) => {
                     let at = items.partition_point(&is_before);
                     return (skipped + at, items.get(at));
@@ -169,7 +192,7 @@ impl<T: Marked> List<T> {
 
     /// Inserts `item`, which has this `mark`. Returns the upper part if this node had to be split.
     fn insert_below(&mut self, at: usize, mark: &T::Mark, item: T) -> Option<List<T>> {
-        let upper = match Arc::make_mut(&mut self.content) {
+        let upper = match self.content_mut() {
             Content::Leaf(items) => insert_into(items, at, item).map(Content::Leaf),
             Content::Branch(children) => {
                 let (place, at) = child_at(children, at);
@@ -195,7 +218,7 @@ impl<T: Marked> List<T> {
         if self.mark < mark {
             self.mark = mark;
         }
-        match Arc::make_mut(&mut self.content) {
+        match self.content_mut() {
             Content::Leaf(items) => std::mem::replace(&mut items[at], item),
             Content::Branch(children) => {
                 let (place, at) = child_at(children, at);
@@ -207,7 +230,7 @@ impl<T: Marked> List<T> {
     pub fn remove(&mut self, at: usize) -> T {
         let item = self.remove_below(at);
         // A root with one child is replaced by it, so the tree gets lower again.
-        while let Content::Branch(children) = &*self.content
+        while let Content::Branch(children) = self.content()
             && children.len() < 2
         {
             *self = children.first().cloned().unwrap_or_default();
@@ -216,7 +239,7 @@ impl<T: Marked> List<T> {
     }
 
     fn remove_below(&mut self, at: usize) -> T {
-        let item = match Arc::make_mut(&mut self.content) {
+        let item = match self.content_mut() {
             Content::Leaf(items) => items.remove(at),
             Content::Branch(children) => {
                 let (place, at) = child_at(children, at);
@@ -278,7 +301,7 @@ impl<T: Marked> List<T> {
         if !is_high(&self.mark) {
             return Step::Skip(self.len - at);
         }
-        match &*self.content {
+        match self.content() {
             Content::Leaf(items) => Step::Visit(&items[at..]),
             Content::Branch(children) => {
                 let (place, at) = child_at(children, at);
@@ -312,8 +335,8 @@ fn join_small<T: Marked>(children: &mut Vec<List<T>>, place: usize) {
     let Some(first) = pairs.find(|at| children.get(*at..at + 2).is_some_and(is_small)) else {
         return;
     };
-    let upper = Arc::unwrap_or_clone(children.remove(first + 1).content);
-    match (Arc::make_mut(&mut children[first].content), upper) {
+    let upper = Arc::unwrap_or_clone(children.remove(first + 1).node).content;
+    match (children[first].content_mut(), upper) {
         (Content::Leaf(items), Content::Leaf(upper)) => items.extend(upper),
         (Content::Branch(children), Content::Branch(upper)) => children.extend(upper),
         _ => unreachable!("all leaves have the same depth"),

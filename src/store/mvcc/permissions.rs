@@ -4,13 +4,20 @@
 //! applies. So no request can slip past a revocation that was acknowledged before it began
 //! (rule R63).
 
+use std::cell::Cell;
+use std::collections::BTreeSet;
+
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::api::permission::{READ, READ_WRITE, WRITE};
-use crate::api::{Permission, Request, User};
+use crate::api::{Request, User};
 use crate::command::{Caller, Write};
 use crate::error::Error;
-use crate::state::{Auth, ROOT, State, in_range};
+use crate::key_range::End;
+use crate::state::{Access, Auth, Coverage, ROOT, State, in_range};
+
+/// The most searches in a user's permissions that count as little work. The largest usual
+/// transaction needs fewer.
+const QUICK_STEPS: u64 = 1_000;
 
 /// What a request needs while authentication is on. The role `root` has all of it.
 #[derive(Clone, Copy)]
@@ -73,12 +80,36 @@ impl State {
     /// As in etcd.
     #[inline]
     pub fn permit(&self, caller: Option<&Caller>, need: Need) -> Result<(), Error> {
-        if self.auth.is_enabled { self.permit_user(caller, need) } else { Ok(()) }
+        let Some(user) = self.user_to_check(caller, need)? else { return Ok(()) };
+        let known = self.auth.known_coverage(user);
+        let coverage = known.unwrap_or_else(|| self.auth.compute_coverage(user));
+        Rights::new(self, coverage, u64::MAX).verdict(need)
     }
 
-    fn permit_user(&self, caller: Option<&Caller>, need: Need) -> Result<(), Error> {
-        if matches!(need, Need::Nothing) || caller.is_some_and(|caller| caller.is_member) {
-            return Ok(());
+    /// The result of [`State::permit`], if it takes little time (rule R69). It does not for a
+    /// user's first request after a change of users or roles, or for keys that need very many
+    /// different permissions.
+    pub fn permit_if_quick(
+        &self,
+        caller: Option<&Caller>,
+        need: Need,
+    ) -> Option<Result<(), Error>> {
+        let user = match self.user_to_check(caller, need) {
+            Ok(Some(user)) => user,
+            Ok(None) => return Some(Ok(())),
+            Err(error) => return Some(Err(error)),
+        };
+        let rights = Rights::new(self, self.auth.known_coverage(user)?, QUICK_STEPS);
+        let verdict = rights.verdict(need);
+        (rights.steps_left.get() > 0).then_some(verdict)
+    }
+
+    /// Checks who `caller` is. Returns its user if the rest depends on that user's permissions.
+    #[inline]
+    fn user_to_check(&self, caller: Option<&Caller>, need: Need) -> Result<Option<&User>, Error> {
+        let is_member = caller.is_some_and(|caller| caller.is_member);
+        if !self.auth.is_enabled || matches!(need, Need::Nothing) || is_member {
+            return Ok(None);
         }
         let caller = caller.filter(|caller| !caller.user.is_empty()).ok_or(Error::UserEmpty)?;
         let user = self.auth.users.get(&caller.user);
@@ -93,54 +124,63 @@ impl State {
             return Err(Error::OldAuthRevision);
         }
         match (user, need) {
-            (Some(user), _) if user.has_role(ROOT) || Rights::of(self, user).has(need) => Ok(()),
             // A trusted certificate is enough for this, as in etcd.
-            (None, Need::User) => Ok(()),
+            (_, Need::User) => Ok(None),
+            (Some(user), _) if user.has_role(ROOT) => Ok(None),
+            (Some(user), Need::Named(name)) if user.name == name => Ok(None),
+            (Some(user), Need::Role(role)) if user.has_role(role) => Ok(None),
+            (Some(_), Need::Root | Need::Named(_) | Need::Role(_)) => Err(Error::PermissionDenied),
+            (Some(user), _) => Ok(Some(user)),
             (None, Need::Root | Need::Named(_) | Need::Role(_)) => Err(Error::UserNotFound),
-            _ => Err(Error::PermissionDenied),
+            (None, _) => Err(Error::PermissionDenied),
         }
     }
 }
 
-/// The permissions of a user without the role `root`.
+/// One check of the permissions of a user without the role `root`.
 struct Rights<'a> {
     state: &'a State,
-    user: &'a User,
-    /// Those of all its roles, sorted by key.
-    permissions: Vec<&'a Permission>,
+    coverage: Coverage,
+    /// How many more searches it may make. Without any, it denies everything.
+    steps_left: Cell<u64>,
 }
 
 impl<'a> Rights<'a> {
-    fn of(state: &'a State, user: &'a User) -> Rights<'a> {
-        let roles = user.roles.iter().filter_map(|name| state.auth.roles.get(name));
-        let mut permissions = Vec::from_iter(roles.flat_map(|role| &role.permissions));
-        permissions.sort_by_key(|permission| &permission.key);
-        Rights { state, user, permissions }
+    const fn new(state: &'a State, coverage: Coverage, steps: u64) -> Rights<'a> {
+        Rights { state, coverage, steps_left: Cell::new(steps) }
     }
 
-    fn has(&self, need: Need) -> bool {
-        match need {
-            Need::Nothing | Need::User => true,
-            Need::Root => false,
-            Need::Named(name) => self.user.name == name,
-            Need::Role(role) => self.user.has_role(role),
-            Need::Keys(request) => self.allows(request, &mut Vec::new()),
-            Need::Read(key, end) => self.covers(READ, key, end),
-            Need::ReadLease(id) => self.covers_lease(READ, id),
-            Need::WriteLease(id) => self.covers_lease(WRITE, id),
-            Need::ReadLeases => {
-                self.state.leases.iter().all(|lease| self.covers_lease(READ, lease.id))
+    /// Uses up one step. Returns whether there was one.
+    fn take_step(&self) -> bool {
+        let left = self.steps_left.get();
+        self.steps_left.set(left.saturating_sub(1));
+        left > 0
+    }
+
+    fn verdict(&self, need: Need) -> Result<(), Error> {
+        let is_allowed = match need {
+            Need::Nothing | Need::User | Need::Root | Need::Named(_) | Need::Role(_) => {
+                unreachable!("only a need for keys depends on permissions")
             }
-        }
+            Need::Keys(request) => self.allows(request, &mut BTreeSet::new()),
+            Need::Read(key, end) => self.covers(Access::Read, key, end),
+            Need::ReadLease(id) => self.covers_lease(Access::Read, id),
+            Need::WriteLease(id) => self.covers_lease(Access::Write, id),
+            Need::ReadLeases => {
+                self.state.leases.iter().all(|lease| self.covers_lease(Access::Read, lease.id))
+            }
+        };
+        if is_allowed { Ok(()) } else { Err(Error::PermissionDenied) }
     }
 
     /// Whether every branch of `request` is allowed. `checked_leases` grows on the way.
-    fn allows(&self, request: &Request, checked_leases: &mut Vec<i64>) -> bool {
+    fn allows(&self, request: &Request, checked_leases: &mut BTreeSet<i64>) -> bool {
+        let may_read = |key, end| self.covers(Access::Read, key, end);
         let may_write = |key, end, returns_old: bool| {
-            self.covers(WRITE, key, end) && (!returns_old || self.covers(READ, key, end))
+            self.covers(Access::Write, key, end) && (!returns_old || may_read(key, end))
         };
         match request {
-            Request::Range(range) => self.covers(READ, &range.key, &range.range_end),
+            Request::Range(range) => may_read(&range.key, &range.range_end),
             Request::Put(put) => {
                 may_write(&put.key, &[], put.prev_kv) && self.may_attach(put.lease, checked_leases)
             }
@@ -148,7 +188,7 @@ impl<'a> Rights<'a> {
                 may_write(&delete.key, &delete.range_end, delete.prev_kv)
             }
             Request::Txn(txn) => {
-                txn.compare.iter().all(|one| self.covers(READ, &one.key, &one.range_end))
+                txn.compare.iter().all(|one| may_read(&one.key, &one.range_end))
                     && txn.operations().all(|request| self.allows(request, checked_leases))
             }
         }
@@ -156,36 +196,38 @@ impl<'a> Rights<'a> {
 
     /// Whether the user may attach a key to the lease `id`. A key on another user's lease would
     /// keep that user from revoking it. A lease may have many keys, so it is checked only once.
-    fn may_attach(&self, id: i64, checked_leases: &mut Vec<i64>) -> bool {
+    fn may_attach(&self, id: i64, checked_leases: &mut BTreeSet<i64>) -> bool {
         let has_no_lease = id == 0;
-        if has_no_lease || checked_leases.contains(&id) {
+        if has_no_lease || !checked_leases.insert(id) {
             return true;
         }
-        checked_leases.push(id);
-        self.covers_lease(WRITE, id)
+        self.covers_lease(Access::Write, id)
     }
 
-    fn covers_lease(&self, kind: i32, id: i64) -> bool {
-        self.state.keys.of_lease(id, &[]).all(|key| self.covers(kind, key, &[]))
-    }
-
-    /// Whether the permissions of this kind together leave no gap in the range.
-    fn covers(&self, kind: i32, key: &[u8], end: &[u8]) -> bool {
-        // All keys of the range before this one are covered.
-        let mut next = key.to_vec();
-        let is_of_kind = |given: &&&Permission| given.kind == kind || given.kind == READ_WRITE;
-        for given in self.permissions.iter().filter(is_of_kind) {
-            if !in_range(&next, &given.key, &given.range_end) {
-                continue;
+    /// Whether all keys of a lease are allowed. It looks at one key in each allowed range.
+    fn covers_lease(&self, access: Access, id: i64) -> bool {
+        // All keys of the lease before this one are allowed.
+        let mut next: &[u8] = &[];
+        while self.take_step() {
+            let Some(key) = self.state.keys.of_lease(id, next).next() else { return true };
+            match self.coverage.reach(access, key) {
+                None => return false,
+                Some(End::Unbounded) => return true,
+                Some(End::Before(end)) => next = end,
             }
-            next = match &given.range_end[..] {
-                [0] => return true,
-                // The key that follows a single key has one more zero byte.
-                [] => [&given.key, &[0][..]].concat(),
-                range_end => range_end.to_vec(),
-            };
-            if !in_range(&next, key, end) {
-                return true;
+        }
+        false
+    }
+
+    /// Whether the user's permissions together leave no gap in the range.
+    fn covers(&self, access: Access, key: &[u8], end: &[u8]) -> bool {
+        // All keys of the range before this one are allowed.
+        let mut next = key;
+        while self.take_step() {
+            match self.coverage.reach(access, next) {
+                None => return false,
+                Some(End::Before(reached)) if in_range(reached, key, end) => next = reached,
+                Some(_) => return true,
             }
         }
         false

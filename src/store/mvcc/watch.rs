@@ -2,17 +2,21 @@
 //!
 //! A watcher is only a position in the history, and the stream pulls its next response when the
 //! client has room for it. So a slow client costs no memory, and nothing can overtake an event.
-//! The [`WatchIndex`] tells a stream which of its watchers have events, and in which revisions.
+//! The [`WatchIndex`] tells a stream which of its watchers have events, and from which revision on.
+//! The history then finds the events of one range without reading those of the others.
 
-use std::collections::BTreeMap;
+use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
+use std::sync::Arc;
 
 use prost::Message;
 
-use crate::api::{Event, ResponseHeader, WatchCreateRequest, WatchResponse, filter};
+use crate::api::{Bytes, Event, ResponseHeader, WatchCreateRequest, WatchResponse, filter};
 use crate::error::Error;
+use crate::key_range::KeyRange;
 use crate::state::{Change, Keys, Revision, in_range};
-use crate::watch_index::{Due, Owner, Span};
+use crate::watch_index::{Hit, Listener, Trigger};
 pub use crate::watch_index::{Subscription, WatchIndex};
 
 /// The ID in a response that concerns no single watcher.
@@ -24,10 +28,29 @@ const RESPONSE_BYTES: usize = 256 << 10;
 const RESPONSE_REVISIONS: usize = 1_000;
 /// What a response costs towards that size, besides its events.
 const HEADER_BYTES: usize = 64;
+/// A poll is quick if at most this many watchers have news, and each is at most this many changes
+/// behind.
+const QUICK_WATCHERS: usize = 256;
+const QUICK_CHANGES: usize = 256;
+
+/// The revisions in which a watcher may have events.
+#[derive(Clone, Copy, Debug)]
+struct Span {
+    first: Revision,
+    last: Revision,
+}
+
+impl Span {
+    /// No revisions. A watcher with this span is polled only for its progress notification.
+    const EMPTY: Span = Span { first: Revision::MAX, last: 0 };
+}
 
 #[derive(Debug)]
 struct Watcher {
     request: WatchCreateRequest,
+    range: Arc<KeyRange>,
+    /// Its latest trigger in the index.
+    trigger: Trigger,
     /// The first revision whose events it may still get.
     next: Revision,
     /// The compacted revision at its creation. Nothing before it may be sent.
@@ -41,19 +64,34 @@ struct Watcher {
 /// The watchers of one stream.
 pub struct Watchers {
     index: WatchIndex,
-    /// The stream's number in the index.
-    stream: u64,
-    /// The watchers that may have something to send.
-    due: Due,
+    listener: Arc<Listener>,
+    /// The fired triggers that are not set again yet.
+    hits: Vec<Hit>,
+    /// The watchers that may have something to send, by ID.
+    due: BTreeMap<i64, Span>,
     watchers: BTreeMap<i64, Watcher>,
+    /// The first revision and the ID of each watcher.
+    starts: BTreeSet<(Revision, i64)>,
     /// Where the search for a free ID begins.
     next_id: i64,
     /// The watcher that was served last. The next search starts after it, so that a busy watcher
     /// cannot starve the others.
     served: i64,
-    /// Whether a progress request is unanswered.
-    owes_progress: bool,
+    /// The revision at the time of an unanswered progress request.
+    progress_wanted: Option<Revision>,
+    /// Whether the next poll schedules the periodic notifications.
+    has_ticked: bool,
     fragment_bytes: usize,
+    steps: Cell<u64>,
+}
+
+/// What one poll reads.
+#[derive(Clone, Copy)]
+struct Reading<'a> {
+    keys: &'a Keys,
+    /// The last revision that both `keys` and the index have. Nothing later is sent.
+    through: Revision,
+    steps: &'a Cell<u64>,
 }
 
 fn response(watch_id: i64, revision: Revision) -> WatchResponse {
@@ -78,22 +116,27 @@ impl Watchers {
     pub fn new(
         index: &WatchIndex,
         fragment_bytes: usize,
-        wake: impl Fn() + Send + 'static,
+        wake: impl Fn() + Send + Sync + 'static,
     ) -> Watchers {
         Watchers {
-            stream: index.lock().open(Box::new(wake)),
             index: index.clone(),
-            due: Due::new(),
+            listener: Listener::new(wake),
+            hits: Vec::new(),
+            due: BTreeMap::new(),
             watchers: BTreeMap::new(),
+            starts: BTreeSet::new(),
             next_id: 0,
             served: 0,
-            owes_progress: false,
+            progress_wanted: None,
+            has_ticked: false,
             fragment_bytes,
+            steps: Cell::new(0),
         }
     }
 
-    const fn owner(&self, id: i64) -> Owner {
-        Owner { stream: self.stream, id }
+    /// How much of the history its polls have looked at: see [`Keys::history_of`].
+    pub fn steps(&self) -> u64 {
+        self.steps.get()
     }
 
     /// The number of watchers.
@@ -116,15 +159,16 @@ impl Watchers {
             return refusal(keys, "mvcc: duplicate watch ID provided on the WatchStream");
         }
         let id = request.watch_id;
-        let watcher = Watcher::new(keys, request);
-        let mut index = self.index.lock();
-        index.advance(keys);
-        index.add(self.owner(id), &watcher.request.key, &watcher.request.range_end);
-        // The index notes only later changes. So all earlier ones that it wants must be looked at.
-        if watcher.next <= index.through() {
-            self.due.insert(id, Span { first: watcher.next, last: index.through() });
+        // As in etcd, a watcher without a start gets what happens after its creation.
+        if request.start_revision == 0 {
+            request.start_revision = keys.revision() + 1;
         }
-        self.watchers.insert(id, watcher);
+        let first = request.start_revision;
+        let range = Arc::new(KeyRange::new(&request.key, &request.range_end));
+        let trigger = self.index.set(&self.listener, id, &range);
+        self.add_due(id, Span { first, last: trigger.after });
+        self.starts.insert((first, id));
+        self.watchers.insert(id, Watcher::new(request, range, trigger, keys.compacted()));
         WatchResponse { created: true, ..response(id, keys.revision()) }
     }
 
@@ -141,40 +185,67 @@ impl Watchers {
     /// Cancels a watcher. An unknown ID gets no response.
     pub fn cancel(&mut self, keys: &Keys, id: i64) -> Option<WatchResponse> {
         let watcher = self.watchers.remove(&id)?;
-        self.index.lock().remove(self.owner(id), &watcher.request.key);
+        self.index.remove(watcher.trigger, &watcher.range);
+        self.starts.remove(&(watcher.request.start_revision, id));
         self.due.remove(&id);
         Some(WatchResponse { canceled: true, ..response(id, keys.revision()) })
     }
 
-    /// Asks for a progress notification. It follows all events up to the current revision.
-    pub fn request_progress(&mut self) {
-        self.owes_progress = true;
+    /// The ID, the key and the range's end of each watcher.
+    pub fn ranges(&self) -> impl Iterator<Item = (i64, &Bytes, &Bytes)> {
+        self.watchers.iter().map(|(id, it)| (*id, &it.request.key, &it.request.range_end))
+    }
+
+    /// Asks for a progress notification. It follows all events up to the revision of `keys`.
+    pub fn request_progress(&mut self, keys: &Keys) {
+        self.progress_wanted = Some(keys.revision());
     }
 
     /// Schedules a notification for each idle watcher that asked for periodic ones.
-    pub fn tick(&mut self) {
-        for (id, watcher) in &mut self.watchers {
-            watcher.owes_progress = watcher.request.progress_notify && !watcher.is_active;
-            watcher.is_active = false;
-            if watcher.owes_progress {
-                self.due.entry(*id).or_insert(Span::EMPTY);
-            }
-        }
+    pub const fn tick(&mut self) {
+        self.has_ticked = true;
     }
 
-    /// The next responses, in fragments where a watcher asked for them. Empty: all are up to date.
+    /// The next responses, in fragments where a watcher asked for them. Empty: all are up to date,
+    /// or wait for the index.
     ///
     /// # Errors
     /// If a value cannot be read. The client should go on at another member.
     pub fn poll(&mut self, keys: &Keys) -> Result<Vec<WatchResponse>, Error> {
-        self.collect_due(keys);
+        let through = self.collect_hits(keys);
+        self.respond(keys, through)
+    }
+
+    /// The result of [`Watchers::poll`], if it takes little time (rule R62).
+    pub fn poll_if_quick(&mut self, keys: &Keys) -> Option<Result<Vec<WatchResponse>, Error>> {
+        let through = self.collect_hits(keys);
+        let ticking = if self.has_ticked { self.watchers.len() } else { 0 };
+        // A watcher that is still due catches up, and may read old values from the disk.
+        if !self.due.is_empty() || self.hits.len() + ticking > QUICK_WATCHERS {
+            return None;
+        }
+        let oldest = self.hits.iter().map(|hit| hit.first).min();
+        let is_far_behind = oldest.is_some_and(|first| keys.changes_since(first) > QUICK_CHANGES);
+        (!is_far_behind).then(|| self.respond(keys, through))
+    }
+
+    /// Takes the stream's new hits. Returns the last revision that they and `keys` both cover.
+    fn collect_hits(&mut self, keys: &Keys) -> Revision {
+        // This comes first, so that no hit up to it can be missing.
+        let noted = self.index.noted();
+        self.hits.append(&mut self.listener.take_hits());
+        noted.min(keys.revision())
+    }
+
+    fn respond(&mut self, keys: &Keys, through: Revision) -> Result<Vec<WatchResponse>, Error> {
+        self.schedule();
         let mut responses = Vec::new();
         let mut bytes = 0;
         // Each watcher gets at most one response in a call.
         for _ in 0..self.due.len() {
             let Some((id, span)) = self.next_due() else { break };
             let watcher = self.watchers.get_mut(&id).expect("a watcher that is due exists");
-            let response = watcher.poll(keys, span)?;
+            let response = watcher.poll(Reading { keys, through, steps: &self.steps }, span)?;
             let may_split = watcher.request.fragment;
             self.served = id;
             if watcher.next > span.last {
@@ -196,29 +267,61 @@ impl Watchers {
                 break;
             }
         }
-        if responses.is_empty() && self.owes_progress {
-            self.owes_progress = false;
-            // A client resumes after the notified revision, so that must not precede a watcher's
-            // start. As in etcd, the request then stays unanswered.
-            let has_started = |watcher: &Watcher| watcher.next <= keys.revision() + 1;
-            if self.watchers.values().all(has_started) {
-                responses.push(response(NO_WATCH, keys.revision()));
-            }
+        if responses.is_empty() {
+            responses.extend(self.progress(keys, through));
+        }
+        let has_work_left = !self.due.is_empty() || self.progress_wanted.is_some();
+        if responses.is_empty() && has_work_left {
+            self.index.wake_after(through, &self.listener);
         }
         Ok(responses)
     }
 
-    /// Takes over what the index has noted for this stream.
-    fn collect_due(&mut self, keys: &Keys) {
-        let mut index = self.index.lock();
-        index.advance(keys);
-        for (id, span) in index.take_due(self.stream) {
-            self.due.entry(id).or_insert(Span::EMPTY).extend(span);
+    /// Makes the watchers due that have a hit or a periodic notification.
+    fn schedule(&mut self) {
+        for Hit { id, serial, first } in std::mem::take(&mut self.hits) {
+            // The watcher may be cancelled, and another may have its ID.
+            let watcher = self.watchers.get_mut(&id).filter(|it| it.trigger.serial == serial);
+            let Some(watcher) = watcher else { continue };
+            watcher.trigger = self.index.set(&self.listener, id, &watcher.range);
+            let span = Span { first: first.max(watcher.next), last: watcher.trigger.after };
+            self.add_due(id, span);
         }
-        // Another stream has seen newer keys than these, so this one must be polled again.
-        if index.through() > keys.revision() && !self.due.is_empty() {
-            index.wake(self.stream);
+        if std::mem::take(&mut self.has_ticked) {
+            for (id, watcher) in &mut self.watchers {
+                watcher.owes_progress = watcher.request.progress_notify && !watcher.is_active;
+                watcher.is_active = false;
+                if watcher.owes_progress {
+                    self.due.entry(*id).or_insert(Span::EMPTY);
+                }
+            }
         }
+    }
+
+    /// Adds a span that ends after all earlier ones of this watcher.
+    fn add_due(&mut self, id: i64, later: Span) {
+        if later.first <= later.last {
+            let span = self.due.entry(id).or_insert(Span::EMPTY);
+            span.first = span.first.min(later.first);
+            span.last = later.last;
+        }
+    }
+
+    /// The answer to a progress request, once all events up to `through` are sent.
+    fn progress(&mut self, keys: &Keys, through: Revision) -> Option<WatchResponse> {
+        // A client resumes after the notified revision, so that must not precede a watcher's start.
+        let before_latest_start = self.starts.last().map_or(0, |(first, _)| first - 1);
+        let wanted = self.progress_wanted?.max(before_latest_start);
+        if before_latest_start > keys.revision() {
+            // As in etcd, the request then stays unanswered.
+            self.progress_wanted = None;
+            return None;
+        }
+        if through < wanted {
+            return None;
+        }
+        self.progress_wanted = None;
+        Some(response(NO_WATCH, through))
     }
 
     /// The watcher whose turn it is.
@@ -231,25 +334,26 @@ impl Watchers {
 
 impl Drop for Watchers {
     fn drop(&mut self) {
-        let mut index = self.index.lock();
-        for (id, watcher) in &self.watchers {
-            index.remove(self.owner(*id), &watcher.request.key);
+        for watcher in self.watchers.values() {
+            self.index.remove(watcher.trigger, &watcher.range);
         }
-        index.close(self.stream);
     }
 }
 
 impl Watcher {
-    fn new(keys: &Keys, request: WatchCreateRequest) -> Watcher {
-        // As in etcd, a watcher without a start gets what happens after its creation.
-        let next =
-            if request.start_revision == 0 { keys.revision() + 1 } else { request.start_revision };
-        let compacted = keys.compacted();
-        Watcher { request, next, compacted, is_active: false, owes_progress: false }
+    const fn new(
+        request: WatchCreateRequest,
+        range: Arc<KeyRange>,
+        trigger: Trigger,
+        compacted: Revision,
+    ) -> Watcher {
+        let next = request.start_revision;
+        Watcher { request, range, trigger, next, compacted, is_active: false, owes_progress: false }
     }
 
     /// Its next response. It has no events outside `span`.
-    fn poll(&mut self, keys: &Keys, span: Span) -> Result<Option<WatchResponse>, Error> {
+    fn poll(&mut self, reading: Reading, span: Span) -> Result<Option<WatchResponse>, Error> {
+        let keys = reading.keys;
         let id = self.request.watch_id;
         let span = Span { first: span.first.max(self.next), ..span };
         let oldest = self.compacted.max(keys.history_from());
@@ -258,11 +362,11 @@ impl Watcher {
             let compact_revision = keys.compacted();
             return Ok(Some(WatchResponse { canceled: true, compact_revision, ..response(id, 0) }));
         }
-        let events = self.take_events(keys, span, oldest)?;
+        let events = self.take_events(reading, span, oldest)?;
         if !events.is_empty() {
             self.is_active = true;
         }
-        let is_up_to_date = self.next == keys.revision() + 1;
+        let is_up_to_date = self.next == reading.through + 1;
         let notifies = self.owes_progress && is_up_to_date;
         self.owes_progress = false;
         if events.is_empty() && !notifies {
@@ -276,15 +380,18 @@ impl Watcher {
     /// versions before the revision `oldest` are compacted.
     fn take_events(
         &mut self,
-        keys: &Keys,
+        reading: Reading,
         span: Span,
         oldest: Revision,
     ) -> Result<Vec<Event>, Error> {
+        let Reading { keys, through, steps } = reading;
+        let WatchCreateRequest { key, range_end, .. } = &self.request;
+        let wanted = span.first..=span.last.min(through);
         let mut events = Vec::new();
         let mut bytes = 0;
         let mut revisions = 0;
         let mut newest = 0;
-        for change in keys.history(span.first).take_while(|change| change.revision() <= span.last) {
+        for change in keys.history_of(key, range_end, wanted, steps) {
             let is_new_revision = change.revision() > newest;
             let is_full = bytes >= RESPONSE_BYTES || revisions == RESPONSE_REVISIONS;
             if is_new_revision && is_full {
@@ -300,17 +407,14 @@ impl Watcher {
             bytes += event.encoded_len();
             events.push(event);
         }
-        // The index has noted nothing else for it, so it is up to date with all of `keys`.
-        self.next = self.next.max(keys.revision() + 1);
+        // The index has noted nothing else for it, so it is up to date.
+        self.next = self.next.max(through + 1);
         Ok(events)
     }
 
     /// The event for `change`, if it wants one. `has_old`: the previous version is not compacted.
     fn event(&self, keys: &Keys, change: &Change, has_old: bool) -> Result<Option<Event>, Error> {
         let request = &self.request;
-        if !in_range(change.new.key(), &request.key, &request.range_end) {
-            return Ok(None);
-        }
         let numbers = change.new.numbers();
         let is_delete = numbers.is_deletion();
         let hiding_filter = if is_delete { filter::NO_DELETE } else { filter::NO_PUT };

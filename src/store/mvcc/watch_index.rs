@@ -1,93 +1,89 @@
 //! Finds the watchers that a change concerns, so that the others cost nothing (rule R62).
 //!
-//! It notes only the first and the last such revision of each watcher. The stream reads the events
-//! from the history when its client has room for them.
+//! A watcher sets a *trigger* for its range. The first change in that range fires the trigger and
+//! removes it. The stream sets the next one when its client has room, and reads the events from
+//! the history. So a watcher costs the index one step for each response, however many changes that
+//! response has, and nothing while its client does not read.
+//!
+//! Streams only leave their triggers in an inbox. They never wait for [`WatchIndex::advance`],
+//! which takes long after a large deletion.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
 
 use crate::api::Bytes;
+use crate::key_range::{End, KeyRange};
 use crate::list::{List, Marked};
 use crate::lock::locked;
 use crate::state::{Keys, Revision};
 
-/// The most changes that the core's thread notes by itself.
-const QUICK_CHANGES: usize = 1_000;
-/// The ID of a subscription, which is the only watcher of its stream.
-const SUBSCRIBER: i64 = 0;
+/// The most changes, new triggers and fired triggers that count as little work, each.
+const QUICK_STEPS: usize = 128;
 
-/// The revisions in which a watcher may have events.
+/// Tells a trigger from all others of its index.
+pub(crate) type Serial = u64;
+
+/// A trigger that has fired.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Span {
-    pub first: Revision,
-    pub last: Revision,
-}
-
-impl Span {
-    /// No revisions. A watcher with this span is polled only for its progress notification.
-    pub const EMPTY: Span = Span { first: Revision::MAX, last: 0 };
-
-    /// Adds the revisions of a span that was noted afterwards.
-    pub fn extend(&mut self, later: Span) {
-        self.first = self.first.min(later.first);
-        self.last = later.last;
-    }
-}
-
-/// The watchers of one stream that may have something to send, by ID.
-pub(crate) type Due = BTreeMap<i64, Span>;
-
-/// Names a watcher.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Owner {
-    pub stream: u64,
-    /// Its ID in that stream.
+pub(crate) struct Hit {
+    /// The ID of its watcher.
     pub id: i64,
+    pub serial: Serial,
+    /// No change in its range came before this revision.
+    pub first: Revision,
 }
 
-/// Where a range ends. A range that reaches further sorts later.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum End {
-    Before(Bytes),
-    Unbounded,
+/// Receives the hits of one stream.
+pub(crate) struct Listener {
+    hits: Mutex<Vec<Hit>>,
+    wake: Box<dyn Fn() + Send + Sync>,
 }
 
-impl Default for End {
-    /// The lowest end, as the mark of an empty list.
-    fn default() -> End {
-        End::Before(Bytes::new())
+impl Listener {
+    pub fn new(wake: impl Fn() + Send + Sync + 'static) -> Arc<Listener> {
+        Arc::new(Listener { hits: Mutex::default(), wake: Box::new(wake) })
+    }
+
+    /// The hits since the last call.
+    pub fn take_hits(&self) -> Vec<Hit> {
+        std::mem::take(&mut locked(&self.hits))
     }
 }
 
-impl End {
-    /// The end of a range as etcd writes it.
-    fn of(start: &Bytes, end: &Bytes) -> End {
-        match &**end {
-            // The key that follows a single key has one more zero byte.
-            [] => End::Before([&**start, &[0]].concat().into()),
-            [0] => End::Unbounded,
-            _ => End::Before(end.clone()),
-        }
-    }
-
-    fn is_after(&self, key: &[u8]) -> bool {
-        match self {
-            End::Before(end) => key < &**end,
-            End::Unbounded => true,
-        }
-    }
+/// Who is told when a trigger fires.
+struct Owner {
+    listener: Arc<Listener>,
+    id: i64,
 }
 
-/// The range of one watcher.
-#[derive(Clone, Debug)]
-struct Interval {
-    start: Bytes,
-    end: End,
-    owner: Owner,
+/// A trigger as its owner knows it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Trigger {
+    pub serial: Serial,
+    /// It fires for the changes after this revision. The owner must look for earlier ones itself.
+    pub after: Revision,
 }
 
-/// A search for a key skips the intervals that end before it.
-impl Marked for Interval {
+enum Edit {
+    Set(Arc<KeyRange>, Owner),
+    Remove(Arc<KeyRange>),
+}
+
+/// What the streams and the index tell each other. Each use takes a moment.
+#[derive(Default)]
+struct Inbox {
+    edits: BTreeMap<Serial, Edit>,
+    last_serial: Serial,
+    /// The index has taken the edits for all changes up to this revision.
+    claimed: Revision,
+    /// It has fired the triggers for all changes up to this one.
+    noted: Revision,
+    /// The streams to wake when `noted` grows.
+    waiting: Vec<Arc<Listener>>,
+}
+
+/// A search for a key skips the ranges that end before it.
+impl Marked for Arc<KeyRange> {
     type Mark = End;
 
     fn mark(&self) -> End {
@@ -95,51 +91,86 @@ impl Marked for Interval {
     }
 }
 
-struct Stream {
-    due: Due,
-    wake: Box<dyn Fn() + Send>,
-}
-
-impl Stream {
-    fn note(&mut self, id: i64, span: Span) {
-        // One call is enough until the stream has taken what is due.
-        if self.due.is_empty() {
-            (self.wake)();
-        }
-        self.due.entry(id).or_insert(Span::EMPTY).extend(span);
-    }
+/// The triggers that are set. Those with the same range share one entry.
+#[derive(Default)]
+struct Triggers {
+    /// The keys of `owners`, in the same order.
+    ranges: List<Arc<KeyRange>>,
+    owners: BTreeMap<Arc<KeyRange>, BTreeMap<Serial, Owner>>,
+    /// The streams that have new hits. They are woken when all hits of a revision are there.
+    to_wake: Vec<Arc<Listener>>,
+    steps: u64,
 }
 
 #[derive(Default)]
-pub(crate) struct Index {
-    /// By start and owner.
-    intervals: List<Interval>,
-    streams: BTreeMap<u64, Stream>,
-    last_stream: u64,
-    /// All changes up to this revision are noted.
-    through: Revision,
+struct Shared {
+    inbox: Mutex<Inbox>,
+    triggers: Mutex<Triggers>,
 }
 
-/// The watchers of all streams of one member. Clones share them.
+/// The triggers of all streams of one member. Clones share them.
 #[derive(Clone, Default)]
-pub struct WatchIndex(Arc<Mutex<Index>>);
+pub struct WatchIndex(Arc<Shared>);
 
 impl WatchIndex {
-    /// Wakes the streams that have events in the new revisions of `keys`.
+    /// Wakes the streams that have events in the new revisions of `keys`. They get no event of a
+    /// revision before this call. An older view changes nothing.
     pub fn advance(&self, keys: &Keys) {
-        self.lock().advance(keys);
+        let mut triggers = locked(&self.0.triggers);
+        let Some(first) = self.claim(&mut triggers, keys) else { return };
+        triggers.fire_for(keys, first);
+        self.finish(&mut triggers, keys);
     }
 
     /// Does what [`WatchIndex::advance`] does, if that needs no wait and takes little time. Returns
     /// whether it did.
     pub fn advance_if_quick(&self, keys: &Keys) -> bool {
-        let Ok(mut index) = self.0.try_lock() else { return false };
-        let has_watchers = !index.intervals.is_empty();
-        if has_watchers && keys.history(index.through + 1).nth(QUICK_CHANGES).is_some() {
+        let Ok(mut triggers) = self.0.triggers.try_lock() else { return false };
+        let inbox = locked(&self.0.inbox);
+        let has_much_mail = inbox.edits.len() > QUICK_STEPS || inbox.waiting.len() > QUICK_STEPS;
+        drop(inbox);
+        if has_much_mail {
             return false;
         }
-        index.advance(keys);
+        let Some(first) = self.claim(&mut triggers, keys) else { return true };
+        let Some(found) = triggers.find_few(keys, first) else { return false };
+        for (range, revision) in found {
+            triggers.fire(&range, revision);
+        }
+        self.finish(&mut triggers, keys);
         true
+    }
+
+    /// Takes the edits for the changes in `keys`. Returns the first new revision, if there is one.
+    fn claim(&self, triggers: &mut Triggers, keys: &Keys) -> Option<Revision> {
+        let mut inbox = locked(&self.0.inbox);
+        let first = inbox.noted + 1;
+        if first > keys.revision() {
+            return None;
+        }
+        inbox.claimed = inbox.claimed.max(keys.revision());
+        let edits = std::mem::take(&mut inbox.edits);
+        drop(inbox);
+        for (serial, edit) in edits {
+            triggers.edit(serial, edit);
+        }
+        Some(first)
+    }
+
+    fn finish(&self, triggers: &mut Triggers, keys: &Keys) {
+        let mut inbox = locked(&self.0.inbox);
+        inbox.noted = keys.revision();
+        let waiting = std::mem::take(&mut inbox.waiting);
+        drop(inbox);
+        for listener in std::mem::take(&mut triggers.to_wake).into_iter().chain(waiting) {
+            (listener.wake)();
+        }
+    }
+
+    /// How many changes it has looked up, and how many triggers it has fired. It waits for
+    /// [`WatchIndex::advance`].
+    pub fn steps(&self) -> u64 {
+        locked(&self.0.triggers).steps
     }
 
     /// Calls `wake` when a key in the range changes. [`Subscription::take`] lets it do so again.
@@ -147,127 +178,168 @@ impl WatchIndex {
         &self,
         start: &Bytes,
         end: &Bytes,
-        wake: impl Fn() + Send + 'static,
+        wake: impl Fn() + Send + Sync + 'static,
     ) -> Subscription {
-        let mut index = self.lock();
-        let owner = Owner { stream: index.open(Box::new(wake)), id: SUBSCRIBER };
-        index.add(owner, start, end);
-        Subscription { index: self.clone(), owner, start: start.clone() }
+        let listener = Listener::new(wake);
+        let range = Arc::new(KeyRange::new(start, end));
+        let trigger = self.set(&listener, SUBSCRIBER, &range);
+        Subscription { index: self.clone(), listener, range, trigger }
     }
 
-    pub(crate) fn lock(&self) -> MutexGuard<'_, Index> {
-        locked(&self.0)
+    /// The listeners have the hits of all changes up to this revision.
+    pub(crate) fn noted(&self) -> Revision {
+        locked(&self.0.inbox).noted
+    }
+
+    /// Wakes `listener` as soon as [`WatchIndex::noted`] exceeds `revision`.
+    pub(crate) fn wake_after(&self, revision: Revision, listener: &Arc<Listener>) {
+        let mut inbox = locked(&self.0.inbox);
+        if inbox.noted > revision {
+            (listener.wake)();
+        } else {
+            inbox.waiting.push(listener.clone());
+        }
+    }
+
+    /// Sets a trigger for the watcher `id` of `listener`.
+    pub(crate) fn set(&self, listener: &Arc<Listener>, id: i64, range: &Arc<KeyRange>) -> Trigger {
+        let edit = Edit::Set(range.clone(), Owner { listener: listener.clone(), id });
+        let mut inbox = locked(&self.0.inbox);
+        inbox.last_serial += 1;
+        let serial = inbox.last_serial;
+        inbox.edits.insert(serial, edit);
+        Trigger { serial, after: inbox.claimed }
+    }
+
+    /// Removes a trigger, which may have fired already.
+    pub(crate) fn remove(&self, trigger: Trigger, range: &Arc<KeyRange>) {
+        let mut inbox = locked(&self.0.inbox);
+        let was_still_here = inbox.edits.remove(&trigger.serial).is_some();
+        if !was_still_here {
+            inbox.edits.insert(trigger.serial, Edit::Remove(range.clone()));
+        }
     }
 }
+
+/// The ID of a subscription, which is the only watcher of its listener.
+const SUBSCRIBER: i64 = 0;
 
 /// A watcher that needs no events.
 pub struct Subscription {
     index: WatchIndex,
-    owner: Owner,
-    start: Bytes,
+    listener: Arc<Listener>,
+    range: Arc<KeyRange>,
+    trigger: Trigger,
 }
 
 impl Subscription {
-    /// The first revision that may have changed its range since the last call.
-    pub fn take(&self) -> Option<Revision> {
-        let due = self.index.lock().take_due(self.owner.stream);
-        due.get(&SUBSCRIBER).map(|span| span.first)
+    /// The first revision that may have changed its range, if there is one. The caller must then
+    /// look at the latest view, because only changes after that one wake it again.
+    pub fn take(&mut self) -> Option<Revision> {
+        let hit = self.listener.take_hits().pop()?;
+        self.trigger = self.index.set(&self.listener, SUBSCRIBER, &self.range);
+        Some(hit.first)
     }
 }
 
 impl Drop for Subscription {
     fn drop(&mut self) {
-        let mut index = self.index.lock();
-        index.remove(self.owner, &self.start);
-        index.close(self.owner.stream);
+        self.index.remove(self.trigger, &self.range);
     }
 }
 
-impl Index {
-    /// The last revision whose changes are noted.
-    pub const fn through(&self) -> Revision {
-        self.through
+impl Triggers {
+    fn position(&self, range: &KeyRange) -> usize {
+        let (position, _) = self.ranges.search(|other| **other < *range);
+        position
     }
 
-    /// Notes the changes that `keys` has after that revision. An older view changes nothing.
-    pub fn advance(&mut self, keys: &Keys) {
-        let new = Span { first: self.through + 1, last: keys.revision() };
-        if new.first > new.last {
-            return;
-        }
-        self.through = new.last;
-        if self.intervals.is_empty() {
-            return;
-        }
-        let mut note = |owner: Owner, span| {
-            let stream = self.streams.get_mut(&owner.stream).expect("a watcher's stream is open");
-            stream.note(owner.id, span);
-        };
-        if new.first < keys.history_from() {
-            // A snapshot has skipped changes, and any watcher may have missed one.
-            for interval in self.intervals.iter() {
-                note(interval.owner, new);
+    fn edit(&mut self, serial: Serial, edit: Edit) {
+        match edit {
+            Edit::Set(range, owner) => {
+                if !self.owners.contains_key(&range) {
+                    self.ranges.insert(self.position(&range), range.clone());
+                }
+                self.owners.entry(range).or_default().insert(serial, owner);
             }
-            return;
-        }
-        for change in keys.history(new.first) {
-            let key = change.new.key();
-            let (begun, _) = self.intervals.search(|interval| *interval.start <= *key);
-            for interval in self.intervals.marked(0..begun, |end| end.is_after(key)) {
-                if interval.end.is_after(key) {
-                    note(
-                        interval.owner,
-                        Span { first: change.revision(), last: change.revision() },
-                    );
+            Edit::Remove(range) => {
+                let Some(owners) = self.owners.get_mut(&range) else { return };
+                owners.remove(&serial);
+                if owners.is_empty() {
+                    self.take(&range);
                 }
             }
         }
     }
 
-    /// Adds a stream. `wake` is called when it gets something to do.
-    pub fn open(&mut self, wake: Box<dyn Fn() + Send>) -> u64 {
-        self.last_stream += 1;
-        self.streams.insert(self.last_stream, Stream { due: Due::new(), wake });
-        self.last_stream
+    /// Removes and returns all triggers for exactly this range.
+    fn take(&mut self, range: &Arc<KeyRange>) -> BTreeMap<Serial, Owner> {
+        let Some(owners) = self.owners.remove(range) else { return BTreeMap::new() };
+        let removed = self.ranges.remove(self.position(range));
+        assert_eq!(removed, *range, "another range is removed");
+        owners
     }
 
-    /// Removes a stream. Its watchers must be removed first.
-    pub fn close(&mut self, stream: u64) {
-        self.streams.remove(&stream);
-    }
-
-    pub fn wake(&self, stream: u64) {
-        if let Some(stream) = self.streams.get(&stream) {
-            (stream.wake)();
+    fn fire(&mut self, range: &Arc<KeyRange>, first: Revision) {
+        for (serial, Owner { listener, id }) in self.take(range) {
+            self.steps += 1;
+            locked(&listener.hits).push(Hit { id, serial, first });
+            let is_listed = self.to_wake.last().is_some_and(|last| Arc::ptr_eq(last, &listener));
+            if !is_listed {
+                self.to_wake.push(listener);
+            }
         }
     }
 
-    /// Takes what was noted for a stream since the last call.
-    pub fn take_due(&mut self, stream: u64) -> Due {
-        match self.streams.get_mut(&stream) {
-            Some(stream) => std::mem::take(&mut stream.due),
-            None => Due::new(),
+    /// The ranges that have `key`.
+    fn around<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = &'a Arc<KeyRange>> {
+        let (begun, _) = self.ranges.search(|range| *range.start <= *key);
+        let candidates = self.ranges.marked(0..begun, |end| end.is_after(key));
+        candidates.filter(|range| range.end.is_after(key))
+    }
+
+    /// Fires the triggers for the changes from the revision `first` on.
+    fn fire_for(&mut self, keys: &Keys, first: Revision) {
+        if first < keys.history_from() {
+            // A snapshot has skipped changes, and any watcher may have missed one.
+            while let Some(range) = self.ranges.last().cloned() {
+                self.fire(&range, first);
+            }
+        }
+        for change in keys.history(first) {
+            if self.ranges.is_empty() {
+                break;
+            }
+            self.steps += 1;
+            for range in Vec::from_iter(self.around(change.new.key()).cloned()) {
+                self.fire(&range, change.revision());
+            }
         }
     }
 
-    fn position(&self, start: &Bytes, owner: Owner) -> usize {
-        let is_before = |other: &Interval| (&other.start, other.owner) < (start, owner);
-        let (position, _) = self.intervals.search(is_before);
-        position
-    }
-
-    /// Adds a watcher for a range as etcd writes it.
-    pub fn add(&mut self, owner: Owner, start: &Bytes, end: &Bytes) {
-        let interval = Interval { start: start.clone(), end: End::of(start, end), owner };
-        self.intervals.insert(self.position(start, owner), interval);
-    }
-
-    /// Removes the watcher whose range begins at `start`.
-    pub fn remove(&mut self, owner: Owner, start: &Bytes) {
-        let removed = self.intervals.remove(self.position(start, owner));
-        assert_eq!(removed.owner, owner, "another watcher is removed");
-        if let Some(stream) = self.streams.get_mut(&owner.stream) {
-            stream.due.remove(&owner.id);
+    /// The ranges that [`Triggers::fire_for`] would fire, each with its revision. `None` if there
+    /// are many changes or many triggers.
+    fn find_few(&self, keys: &Keys, first: Revision) -> Option<Vec<(Arc<KeyRange>, Revision)>> {
+        let mut found = Vec::<(Arc<KeyRange>, Revision)>::new();
+        if self.ranges.is_empty() {
+            return Some(found);
         }
+        if first < keys.history_from() || keys.changes_since(first) > QUICK_STEPS {
+            return None;
+        }
+        let mut fired = 0;
+        for change in keys.history(first) {
+            for range in self.around(change.new.key()) {
+                if found.iter().any(|(earlier, _)| Arc::ptr_eq(earlier, range)) {
+                    continue;
+                }
+                fired += self.owners[range].len();
+                if fired > QUICK_STEPS {
+                    return None;
+                }
+                found.push((range.clone(), change.revision()));
+            }
+        }
+        Some(found)
     }
 }

@@ -1,6 +1,7 @@
 //! Shows the node's state to the other threads, as a series of immutable views.
 
 use std::sync::Arc;
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
 use laconic_mvcc::api::alarm;
 use laconic_mvcc::node::Node;
@@ -20,6 +21,8 @@ pub struct Publisher {
     views: watch::Sender<Arc<View>>,
     handle: Arc<Handle>,
     peers: Arc<Peers>,
+    /// Rings for the thread that runs [`wake_streams`].
+    bell: SyncSender<()>,
 }
 
 impl Publisher {
@@ -28,7 +31,12 @@ impl Publisher {
         handle: Arc<Handle>,
         peers: Arc<Peers>,
     ) -> Publisher {
-        Publisher { views, handle, peers }
+        let (bell, rung) = sync_channel(1);
+        let own = handle.clone();
+        let first = handle.view();
+        handle.watch_index.advance(&first.state.keys);
+        tasks::in_background(move || wake_streams(&own, first, &rung));
+        Publisher { views, handle, peers, bell }
     }
 
     fn change(&self, change: impl FnOnce(&mut View)) {
@@ -70,10 +78,11 @@ impl Publisher {
         }
         self.views.send_replace(Arc::new(old.updated(node)));
 
-        self.wake_watchers(state);
+        let has_woken_watchers = self.handle.watch_index.advance_if_quick(&state.keys);
         let has_same_users = Arc::ptr_eq(&old.state.auth, &state.auth);
-        if !has_same_leader || !has_same_users {
-            self.handle.announce_rare_change();
+        if !has_woken_watchers || !has_same_leader || !has_same_users {
+            // If this fails, the bell has rung already, and the thread will see the new view.
+            let _ = self.bell.try_send(());
         }
         if !Arc::ptr_eq(&old.state.members, &state.members) {
             self.peers.learn(&state.members);
@@ -88,13 +97,23 @@ impl Publisher {
             tasks::in_background(move || drop(old));
         }
     }
+}
 
-    fn wake_watchers(&self, state: &State) {
-        let is_done = self.handle.watch_index.advance_if_quick(&state.keys);
-        if !is_done {
-            let handle = self.handle.clone();
-            tasks::in_background(move || handle.watch_index.advance(&handle.view().state.keys));
+/// Wakes the streams that the latest view concerns, whenever the bell has `rung`. There may be
+/// thousands, so the core's thread must not do it.
+fn wake_streams(handle: &Handle, first: Arc<View>, rung: &Receiver<()>) {
+    let mut leadership = (first.term, first.leader);
+    // As the last owner of earlier users and roles, this thread also frees them.
+    let mut auth = first.state.auth.clone();
+    drop(first);
+    while rung.recv().is_ok() {
+        let view = handle.view();
+        if leadership != (view.term, view.leader) || !Arc::ptr_eq(&auth, &view.state.auth) {
+            leadership = (view.term, view.leader);
+            auth = view.state.auth.clone();
+            handle.announce_rare_change();
         }
+        handle.watch_index.advance(&view.state.keys);
     }
 }
 

@@ -5,8 +5,11 @@ use std::pin::Pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use tokio::runtime::Runtime;
-use tokio::sync::oneshot;
+use tokio::sync::{Semaphore, oneshot};
 use tokio::task::JoinHandle;
+
+/// Looking at this many keys or watchers is quicker than handing them to another thread.
+pub const FEW_ITEMS: usize = 1_000;
 
 pub type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
@@ -39,4 +42,17 @@ pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stat
         let _ = done.send(work());
     });
     result.await.ok()
+}
+
+/// Runs `work`, which may take long, in the current task. Another thread serves the other clients
+/// meanwhile. Only a task of the clients' runtime may call this.
+pub async fn aside<T>(work: impl FnOnce() -> T) -> T {
+    static THREADS: Semaphore = Semaphore::const_new(8);
+    let _permit = THREADS.acquire().await;
+    tokio::task::block_in_place(work)
+}
+
+/// Runs `work`, which looks at this many `items`: at once if they are few, and else [`aside`].
+pub async fn aside_if_many<T>(items: usize, work: impl FnOnce() -> T) -> T {
+    if items <= FEW_ITEMS { work() } else { Box::pin(aside(work)).await }
 }

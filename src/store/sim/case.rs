@@ -187,6 +187,7 @@ impl Case {
             if let Some(condition) = self.condition {
                 condition.check(cluster);
             }
+            cluster.check_crowd();
         });
         cluster.counts.insert("leaders elected", cluster.judge.leaders.len() as u64);
         cluster.counts.insert("leases expired", cluster.judge.expired.len() as u64);

@@ -7,6 +7,7 @@
 //!   of users.
 //! - `judge` and `watching` compare the answers with `model` and `model_users`. A violation is a
 //!   panic.
+//! - `crowd` counts what many watchers and many permissions cost.
 //! - `rescue` damages files, and recovers clusters from backups and folders.
 //! - `case` makes one run out of these. Then `checks` tests that the cluster has recovered, and
 //!   `conditions` that it keeps working under a lasting condition.
@@ -18,6 +19,7 @@ mod cases;
 mod checks;
 mod cluster;
 mod conditions;
+mod crowd;
 mod engine;
 mod faults;
 mod judge;

@@ -54,12 +54,13 @@ impl Users {
     pub fn of(auth: &Auth) -> Users {
         let mut users =
             Users { is_enabled: auth.is_enabled, changes: auth.changes, ..Users::default() };
-        for (name, user) in &auth.users {
+        for user in auth.users.values() {
             let roles = user.roles.iter().cloned().collect();
-            users.accounts.insert(name.clone(), Account { password: user.password.clone(), roles });
+            let account = Account { password: user.password.clone(), roles };
+            users.accounts.insert(user.name.clone(), account);
         }
-        for (name, role) in &auth.roles {
-            let permissions = users.roles.entry(name.clone()).or_default();
+        for role in auth.roles.values() {
+            let permissions = users.roles.entry(role.name.clone()).or_default();
             for given in &role.permissions {
                 permissions.insert((given.key.clone(), given.range_end.clone()), given.kind);
             }

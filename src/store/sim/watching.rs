@@ -29,7 +29,8 @@ impl Watch {
             assert!(!watchers.create(keys, self.request.clone()).canceled, "a watch is refused");
             (server, watchers)
         });
-        watchers.request_progress();
+        index.advance(keys);
+        watchers.request_progress(keys);
         let mut count = 0;
         while let Some(response) = watchers.poll(keys).expect("all values are there").pop() {
             if response.canceled {

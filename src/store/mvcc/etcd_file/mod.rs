@@ -205,11 +205,11 @@ impl<R: Read + Seek> Database<R> {
         }
         for (_, value) in self.all("authUsers")? {
             let user: User = decode(value)?;
-            head.auth.users.insert(user.name.clone(), user);
+            head.auth.users.insert(user);
         }
         for (_, value) in self.all("authRoles")? {
             let role: Role = decode(value)?;
-            head.auth.roles.insert(role.name.clone(), role);
+            head.auth.roles.insert(role);
         }
         Ok(head)
     }

@@ -1,10 +1,15 @@
 //! Users and roles, and how they change. `permissions` decides what they allow.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
-use prost::Message;
+use prost::bytes::{Buf, BufMut};
+use prost::encoding::{DecodeContext, WireType};
+use prost::{DecodeError, Message};
 
+use super::coverage::{Coverage, Coverages};
 use super::keys::in_range;
+use super::table::Table;
 use crate::api::{Bytes, GrantPermissionRequest, Permission, Role, User, UserRoleRequest};
 use crate::command::AuthChange;
 use crate::error::Error;
@@ -12,24 +17,95 @@ use crate::error::Error;
 /// The role that may do everything, and the user that must have it while authentication is on.
 pub const ROOT: &str = "root";
 
-/// The users and roles of a cluster. It is stored on disk, so field numbers must never change.
-#[derive(Clone, PartialEq, Message)]
+/// The users and roles of a cluster. A clone takes constant time.
+#[derive(Clone, Default)]
 pub struct Auth {
     /// Whether clients must say who they are.
-    #[prost(bool, tag = "1")]
     pub is_enabled: bool,
     /// The number of changes. etcd's auth revision is one more.
-    #[prost(uint64, tag = "2")]
     pub changes: u64,
     /// The users by name.
-    #[prost(btree_map = "string, message", tag = "3")]
-    pub users: BTreeMap<String, User>,
+    pub users: Table<User>,
     /// The roles by name.
-    #[prost(btree_map = "string, message", tag = "4")]
-    pub roles: BTreeMap<String, Role>,
+    pub roles: Table<Role>,
     /// The key that signs simple tokens. It is empty until the first login, and in no backup.
-    #[prost(bytes = "bytes", tag = "5")]
     pub token_key: Bytes,
+    coverages: Coverages,
+}
+
+/// An [`Auth`] as it is stored on disk, so field numbers must never change.
+#[derive(PartialEq, Message)]
+struct Stored {
+    #[prost(bool, tag = "1")]
+    is_enabled: bool,
+    #[prost(uint64, tag = "2")]
+    changes: u64,
+    #[prost(btree_map = "string, message", tag = "3")]
+    users: BTreeMap<String, User>,
+    #[prost(btree_map = "string, message", tag = "4")]
+    roles: BTreeMap<String, Role>,
+    #[prost(bytes = "bytes", tag = "5")]
+    token_key: Bytes,
+}
+
+impl Stored {
+    fn without_tables(auth: &Auth) -> Stored {
+        let Auth { is_enabled, changes, .. } = *auth;
+        Stored { is_enabled, changes, token_key: auth.token_key.clone(), ..Stored::default() }
+    }
+
+    fn of(auth: &Auth) -> Stored {
+        Stored {
+            users: auth.users.values().map(|user| (user.name.clone(), user.clone())).collect(),
+            roles: auth.roles.values().map(|role| (role.name.clone(), role.clone())).collect(),
+            ..Stored::without_tables(auth)
+        }
+    }
+}
+
+impl Message for Auth {
+    fn encode_raw(&self, out: &mut impl BufMut) {
+        Stored::of(self).encode_raw(out);
+    }
+
+    fn merge_field(
+        &mut self,
+        tag: u32,
+        wire_type: WireType,
+        input: &mut impl Buf,
+        context: DecodeContext,
+    ) -> Result<(), DecodeError> {
+        let mut stored = Stored::without_tables(self);
+        stored.merge_field(tag, wire_type, input, context)?;
+        self.is_enabled = stored.is_enabled;
+        self.changes = stored.changes;
+        self.token_key = stored.token_key;
+        stored.users.into_values().for_each(|user| self.users.insert(user));
+        stored.roles.into_values().for_each(|role| self.roles.insert(role));
+        Ok(())
+    }
+
+    fn encoded_len(&self) -> usize {
+        Stored::of(self).encoded_len()
+    }
+
+    fn clear(&mut self) {
+        *self = Auth::default();
+    }
+}
+
+impl PartialEq for Auth {
+    fn eq(&self, other: &Auth) -> bool {
+        Stored::without_tables(self) == Stored::without_tables(other)
+            && self.users == other.users
+            && self.roles == other.roles
+    }
+}
+
+impl fmt::Debug for Auth {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        Stored::of(self).fmt(out)
+    }
 }
 
 impl User {
@@ -72,12 +148,24 @@ impl Auth {
         *self != Auth::default()
     }
 
-    fn user(&mut self, name: &str) -> Result<&mut User, Error> {
-        self.users.get_mut(name).ok_or(Error::UserNotFound)
+    /// What `user` may read and write, if that has been computed since the last change.
+    pub(crate) fn known_coverage(&self, user: &User) -> Option<Coverage> {
+        self.coverages.get(user)
     }
 
-    fn role(&mut self, name: &str) -> Result<&mut Role, Error> {
-        self.roles.get_mut(name).ok_or(Error::RoleNotFound)
+    /// Computes what `user` may read and write. That takes as long as it has permissions.
+    pub(crate) fn compute_coverage(&self, user: &User) -> Coverage {
+        self.coverages.compute(user, &self.roles)
+    }
+
+    /// A copy of a user, to change and insert again.
+    fn user(&self, name: &str) -> Result<User, Error> {
+        self.users.get(name).cloned().ok_or(Error::UserNotFound)
+    }
+
+    /// A copy of a role, to change and insert again.
+    fn role(&self, name: &str) -> Result<Role, Error> {
+        self.roles.get(name).cloned().ok_or(Error::RoleNotFound)
     }
 
     /// Refuses a change that `takes_root_away` while authentication is on. Nobody could manage the
@@ -94,13 +182,11 @@ impl Auth {
             AuthChange::Enable(false) if !self.is_enabled => return Ok(()),
             AuthChange::TokenKey(key) => return self.set_token_key(key),
             AuthChange::GrantRole(UserRoleRequest { user, role }) => {
-                let exists = role == ROOT || self.roles.contains_key(&role);
-                let roles = &mut self.user(&user)?.roles;
-                require(exists, Error::RoleNotFound)?;
-                match roles.binary_search(&role) {
-                    Ok(_) => return Ok(()),
-                    Err(position) => roles.insert(position, role),
-                }
+                let mut user = self.user(&user)?;
+                require(role == ROOT || self.roles.get(&role).is_some(), Error::RoleNotFound)?;
+                let Err(position) = user.roles.binary_search(&role) else { return Ok(()) };
+                user.roles.insert(position, role);
+                self.users.insert(user);
             }
             AuthChange::Enable(false) => {
                 self.is_enabled = false;
@@ -109,43 +195,52 @@ impl Auth {
             }
             AuthChange::AddUser(user) => {
                 require(!user.name.is_empty(), Error::UserEmpty)?;
-                require(!self.users.contains_key(&user.name), Error::UserExists)?;
-                self.users.insert(user.name.clone(), user);
+                require(self.users.get(&user.name).is_none(), Error::UserExists)?;
+                self.users.insert(user);
             }
             AuthChange::DeleteUser(name) => {
                 self.protect_root(name == ROOT)?;
-                self.users.remove(&name).ok_or(Error::UserNotFound)?;
+                require(self.users.remove(&name), Error::UserNotFound)?;
             }
             AuthChange::SetPassword(User { name, password, .. }) => {
                 let user = self.user(&name)?;
                 if user.has_password() {
-                    user.password = password;
+                    self.users.insert(User { password, ..user });
                 }
             }
             AuthChange::RevokeRole(UserRoleRequest { user, role }) => {
                 self.protect_root(user == ROOT && role == ROOT)?;
-                remove(&mut self.user(&user)?.roles, |own| *own == role, Error::RoleNotGranted)?;
+                let mut user = self.user(&user)?;
+                remove(&mut user.roles, |own| *own == role, Error::RoleNotGranted)?;
+                self.users.insert(user);
             }
             AuthChange::AddRole(name) => {
                 require(!name.is_empty(), Error::RoleEmpty)?;
-                require(!self.roles.contains_key(&name), Error::RoleExists)?;
-                self.roles.insert(name.clone(), Role { name, permissions: Vec::new() });
+                require(self.roles.get(&name).is_none(), Error::RoleExists)?;
+                self.roles.insert(Role { name, permissions: Vec::new() });
             }
-            AuthChange::DeleteRole(name) => {
-                self.protect_root(name == ROOT)?;
-                self.roles.remove(&name).ok_or(Error::RoleNotFound)?;
-                for user in self.users.values_mut() {
-                    user.roles.retain(|own| *own != name);
-                }
-            }
+            AuthChange::DeleteRole(name) => self.delete_role(&name)?,
             AuthChange::GrantPermission(request) => self.grant(request)?,
             AuthChange::RevokePermission(request) => {
-                let permissions = &mut self.role(&request.role)?.permissions;
+                let mut role = self.role(&request.role)?;
                 let is_named = |old: &Permission| old.has_range(&request.key, &request.range_end);
-                remove(permissions, is_named, Error::PermissionNotGranted)?;
+                remove(&mut role.permissions, is_named, Error::PermissionNotGranted)?;
+                self.roles.insert(role);
             }
         }
+        self.coverages = Coverages::default();
         self.changes = self.changes.saturating_add(1);
+        Ok(())
+    }
+
+    fn delete_role(&mut self, name: &str) -> Result<(), Error> {
+        self.protect_root(name == ROOT)?;
+        require(self.roles.remove(name), Error::RoleNotFound)?;
+        let holders = self.users.values().filter(|user| user.has_role(name));
+        for mut user in Vec::from_iter(holders.cloned()) {
+            user.roles.retain(|own| own != name);
+            self.users.insert(user);
+        }
         Ok(())
     }
 
@@ -169,7 +264,8 @@ impl Auth {
         let new = request.permission.ok_or(Error::PermissionNotGiven)?;
         let is_range = !new.key.is_empty() && in_range(&new.key, &new.key, &new.range_end);
         require(is_range, Error::InvalidAuthChange)?;
-        let all = &mut self.role(&request.role)?.permissions;
+        let mut role = self.role(&request.role)?;
+        let all = &mut role.permissions;
         if let Some(old) = all.iter_mut().find(|old| old.has_range(&new.key, &new.range_end)) {
             old.kind = new.kind;
         } else {
@@ -177,6 +273,7 @@ impl Auth {
             let position = all.partition_point(|old| old.key <= new.key);
             all.insert(position, new);
         }
+        self.roles.insert(role);
         Ok(())
     }
 }

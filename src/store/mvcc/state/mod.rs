@@ -6,17 +6,20 @@
 //!
 //! - `keys` has the versions of the keys, and drops them after a compaction.
 //! - `txn` runs puts, deletions and transactions, `range` runs reads, and `read_limit` bounds both.
-//! - `leases`, `alarms`, `members` and `auth` are the small parts.
+//! - `leases`, `alarms`, `members` and `auth` are the small parts. `table` and `coverage` serve
+//!   `auth`.
 //! - `restorer` builds the keys from a snapshot.
 
 mod alarms;
 mod auth;
+mod coverage;
 mod keys;
 mod leases;
 mod members;
 mod range;
 mod read_limit;
 mod restorer;
+mod table;
 mod txn;
 
 use std::sync::Arc;
@@ -26,11 +29,13 @@ use laconic_raft::Index;
 pub use crate::values::{Revision, Source, Version};
 pub use alarms::Alarms;
 pub use auth::{Auth, ROOT};
+pub(crate) use coverage::{Access, Coverage};
 pub use keys::{Change, Keys, NEVER_COMPACTED, in_range};
 pub use leases::Leases;
 pub use members::{MAX_MEMBERS, Members, RANKS, Slot};
 pub(crate) use restorer::MAX_NUMBER;
 pub use restorer::Restorer;
+pub use table::{Named, Table};
 pub use txn::Client;
 pub(crate) use txn::looks_back;
 

@@ -32,7 +32,9 @@ fn alice() -> Caller {
 
 /// The state of a cluster with a key of its own.
 fn cluster() -> Auth {
-    Auth { token_key: super::new_key().unwrap(), ..Auth::default() }
+    let mut auth = Auth::default();
+    auth.token_key = super::new_key().unwrap();
+    auth
 }
 
 /// Every token that differs from `token` in one letter, or is a prefix of it.

@@ -13,6 +13,7 @@ use laconic_mvcc::permissions::Need;
 use laconic_mvcc::state::{Outcome, State};
 
 use crate::handle::Handle;
+use crate::tasks;
 
 tokio::task_local! {
     /// The credentials of the call that this task serves.
@@ -77,13 +78,31 @@ pub fn need_of(path: &str) -> Need<'static> {
     }
 }
 
-/// Checks the current call against `state`. Returns its caller, if authentication is on.
+/// Checks the current call against `state`. Returns its caller, if authentication is on. A need for
+/// keys or leases can take long to check, and belongs to [`check_keys`].
 pub fn check(handle: &Handle, state: &State, need: Need) -> Result<Option<Caller>, Error> {
     if !state.auth.is_enabled || matches!(need, Need::Nothing) {
         return Ok(None);
     }
     let caller = current_caller(handle, state)?;
     state.permit(caller.as_ref(), need)?;
+    Ok(caller)
+}
+
+/// Does what [`check`] does, without delaying other clients (rule R69).
+pub async fn check_keys(
+    handle: &Handle,
+    state: &State,
+    need: Need<'_>,
+) -> Result<Option<Caller>, Error> {
+    if !state.auth.is_enabled {
+        return Ok(None);
+    }
+    let caller = current_caller(handle, state)?;
+    match state.permit_if_quick(caller.as_ref(), need) {
+        Some(verdict) => verdict?,
+        None => Box::pin(tasks::aside(|| state.permit(caller.as_ref(), need))).await?,
+    }
     Ok(caller)
 }
 
@@ -94,13 +113,17 @@ fn current_caller(handle: &Handle, state: &State) -> Result<Option<Caller>, Erro
 
 /// Checks a stream that has passed before against `state`. Only its user's permissions count, so a
 /// new password does not end it.
+///
+/// A stream from before authentication was turned on has no valid token, because none could be
+/// issued. It gets an error after which clients log in and resume it.
 pub fn check_again(handle: &Handle, state: &State, need: Need) -> Result<(), Error> {
     if !state.auth.is_enabled {
         return Ok(());
     }
-    let caller = current_caller(handle, state)?;
-    let named = caller.map(|caller| Caller { user: caller.user, ..Caller::default() });
-    state.permit(named.as_ref(), need)
+    let Ok(Some(Caller { user, .. })) = current_caller(handle, state) else {
+        return Err(Error::AuthTurnedOn);
+    };
+    state.permit(Some(&Caller { user, ..Caller::default() }), need)
 }
 
 /// Waits for the latest changes. Without a leader it returns at once: the operator must still be
@@ -122,13 +145,13 @@ pub async fn require(handle: &Handle, need: Need<'_>) -> Result<Option<Caller>, 
     if matches!(need, Need::Nothing) || !handle.is_auth_enabled() {
         return Ok(None);
     }
-    let checked = check(handle, &handle.view().state, need);
+    let checked = check_keys(handle, &handle.view().state, need).await;
     if checked.is_ok() {
         return checked;
     }
     // Without the box, this rare step would enlarge the future of every call.
     match Box::pin(catch_up(handle)).await {
-        Ok(()) => check(handle, &handle.view().state, need),
+        Ok(()) => check_keys(handle, &handle.view().state, need).await,
         Err(_) => checked,
     }
 }
@@ -151,7 +174,7 @@ pub async fn write_as(
     match (handle.write_as(write, caller).await, copy) {
         // Authentication was turned on just before the write, which therefore had no effect.
         (Err(Error::UserEmpty), Some(write)) => {
-            let caller = check(handle, &handle.view().state, write.need())?;
+            let caller = check_keys(handle, &handle.view().state, write.need()).await?;
             Box::pin(handle.write_as(*write, Some(caller.ok_or(Error::UserEmpty)?))).await
         }
         (result, _) => result,

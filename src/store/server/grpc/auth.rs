@@ -158,11 +158,11 @@ pub async fn get_role(handle: Arc<Handle>, request: Name) -> Result<RoleGetRespo
 }
 
 pub async fn list_users(handle: Arc<Handle>, (): ()) -> Result<NamesResponse, Error> {
-    let names = read(&handle, Need::Root).await?.users.keys().cloned().collect();
+    let names = read(&handle, Need::Root).await?.users.values().map(|it| it.name.clone()).collect();
     Ok(NamesResponse { header: handle.header(), names })
 }
 
 pub async fn list_roles(handle: Arc<Handle>, (): ()) -> Result<NamesResponse, Error> {
-    let names = read(&handle, Need::Root).await?.roles.keys().cloned().collect();
+    let names = read(&handle, Need::Root).await?.roles.values().map(|it| it.name.clone()).collect();
     Ok(NamesResponse { header: handle.header(), names })
 }

@@ -1,12 +1,13 @@
 //! The Lock and Election services. They use the same keys as etcd's client library: each candidate
 //! puts `NAME/LEASE`, and the oldest of these keys wins.
 
+use std::cell::Cell;
 use std::sync::Arc;
 
 use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
 use laconic_mvcc::permissions::Need;
-use laconic_mvcc::state::{Keys, Revision, in_range};
+use laconic_mvcc::state::{Keys, Revision, Version};
 use laconic_mvcc::watch::Subscription;
 use tokio::sync::Notify;
 
@@ -35,26 +36,53 @@ impl Queue {
         Need::Read(&self.start, &self.end)
     }
 
-    fn first(&self, keys: &Keys, revision: Revision) -> Result<Option<KeyValue>, Error> {
-        let all = keys.range(&self.start, &self.end, revision);
-        all.min_by_key(|version| version.create_revision()).map(|it| keys.load(it)).transpose()
+    /// The candidate at `revision` that has the lowest `rank`. Those without one do not count.
+    async fn lowest(
+        &self,
+        keys: &Keys,
+        revision: Revision,
+        rank: impl Fn(&Version) -> Option<Revision>,
+    ) -> Option<Version> {
+        let all = || keys.range(&self.start, &self.end, revision);
+        let count = all().take(tasks::FEW_ITEMS + 1).count();
+        let ranked = || all().filter_map(|version| Some((rank(version)?, version)));
+        let lowest = || ranked().min_by_key(|(rank, _)| *rank).map(|(_, version)| version.clone());
+        tasks::aside_if_many(count, lowest).await
+    }
+
+    async fn first(&self, keys: &Keys, revision: Revision) -> Result<Option<KeyValue>, Error> {
+        let oldest = self.lowest(keys, revision, |version| Some(version.create_revision())).await;
+        oldest.map(|version| keys.load(&version)).transpose()
     }
 
     /// The candidate just before the one that was created at `revision`.
-    fn before(&self, keys: &Keys, revision: Revision) -> Option<KeyValue> {
-        let all = keys.range(&self.start, &self.end, keys.revision());
-        let older = all.filter(|version| version.create_revision() < revision);
-        older.max_by_key(|version| version.create_revision()).map(|it| it.with_value(Bytes::new()))
+    async fn before(&self, keys: &Keys, revision: Revision) -> Option<Version> {
+        let distance =
+            |other: &Version| Some(revision - other.create_revision()).filter(|it| *it > 0);
+        self.lowest(keys, keys.revision(), distance).await
     }
 
-    /// The first readable revision after `seen` at which the queue may differ, or the current one.
-    fn next_change(&self, keys: &Keys, seen: Revision) -> Revision {
+    /// The first readable revision after `seen` at which another key than `leader` may lead, or its
+    /// value may differ. Later candidates never pass the leader, so their changes do not count.
+    async fn next_change(
+        &self,
+        keys: &Keys,
+        seen: Revision,
+        leader: Option<&KeyValue>,
+    ) -> Option<Revision> {
         if seen < keys.compacted() {
-            return keys.compacted();
+            return Some(keys.compacted());
         }
-        let found =
-            keys.history(seen + 1).find(|it| in_range(it.new.key(), &self.start, &self.end));
-        found.map_or(keys.revision(), |change| change.new.revision())
+        let (start, end): (&[u8], &[u8]) = match leader {
+            Some(leader) => (&leader.key, &[]),
+            None => (&self.start, &self.end),
+        };
+        let search = || {
+            let steps = Cell::new(0);
+            let next = keys.history_of(start, end, seen + 1..=keys.revision(), &steps).next();
+            next.map(|change| change.revision())
+        };
+        tasks::aside_if_many(keys.changes_since(seen + 1), search).await
     }
 }
 
@@ -73,7 +101,7 @@ impl Changes {
     }
 
     /// The first revision that may have changed the range since the last call.
-    async fn next(&self) -> Revision {
+    async fn next(&mut self) -> Revision {
         loop {
             match self.subscription.take() {
                 Some(first) => return first,
@@ -175,11 +203,12 @@ pub async fn campaign(
     let withdrawal = Withdrawal::of(&handle, &own);
     // Each candidate waits only for the one before it, so a release wakes one and not all.
     loop {
-        let Some(other) = queue.before(&handle.view().state.keys, own.create_revision) else {
+        let Some(other) = queue.before(&handle.view().state.keys, own.create_revision).await else {
             break;
         };
-        let changes = Changes::of(&handle, &other.key, &Bytes::new());
-        while exists(&handle.view().state.keys, &other.key, other.create_revision) {
+        let key = Bytes::copy_from_slice(other.key());
+        let mut changes = Changes::of(&handle, &key, &Bytes::new());
+        while exists(&handle.view().state.keys, &key, other.create_revision()) {
             changes.next().await;
         }
     }
@@ -222,9 +251,9 @@ pub async fn resign(
 pub async fn leader(handle: Arc<Handle>, name: Bytes) -> Result<LeaderResponse, Error> {
     let queue = Queue::of(&name);
     let state = &handle.linearizable().await?.state;
-    access::check(&handle, state, queue.need())?;
+    access::check_keys(&handle, state, queue.need()).await?;
     let keys = &state.keys;
-    let first = queue.first(keys, keys.revision())?.ok_or(Error::NoCandidate)?;
+    let first = queue.first(keys, keys.revision()).await?.ok_or(Error::NoCandidate)?;
     Ok(LeaderResponse { header: handle.header_at(keys.revision()), kv: Some(first) })
 }
 
@@ -238,26 +267,35 @@ pub async fn observe(
     let queue = Queue::of(&name);
     access::require(&handle, queue.need()).await?;
     let mut rare_changes = handle.subscribe_to_rare_changes();
-    let changes = Changes::of(&handle, &queue.start, &queue.end);
+    let mut changes = Changes::of(&handle, &queue.start, &queue.end);
+    let (mut seen, mut leader) = {
+        let state = &handle.linearizable().await?.state;
+        access::check_again(&handle, state, queue.need())?;
+        let revision = state.keys.revision();
+        (revision, queue.first(&state.keys, revision).await?)
+    };
     let mut sent = None;
-    let mut seen = handle.linearizable().await?.state.keys.revision() - 1;
     loop {
-        while seen == handle.view().state.keys.revision() {
+        if leader.is_some() && leader != sent {
+            sent.clone_from(&leader);
+            let response = LeaderResponse { header: handle.header_at(seen), kv: leader.clone() };
+            responses.send(response).await?;
+        }
+        if seen == handle.view().state.keys.revision() {
             tokio::select! {
                 first = changes.next() => seen = seen.max(first - 1),
                 // The client may have lost its permission.
-                _ = rare_changes.changed() => break,
+                _ = rare_changes.changed() => {}
             }
         }
-        let kv = {
-            let view = handle.view();
-            access::check_again(&handle, &view.state, queue.need())?;
-            seen = queue.next_change(&view.state.keys, seen);
-            queue.first(&view.state.keys, seen)?
-        };
-        if kv.is_some() && kv != sent {
-            sent.clone_from(&kv);
-            responses.send(LeaderResponse { header: handle.header_at(seen), kv }).await?;
+        let state = &handle.view().state;
+        access::check_again(&handle, state, queue.need())?;
+        match queue.next_change(&state.keys, seen, leader.as_ref()).await {
+            Some(revision) => {
+                seen = revision;
+                leader = queue.first(&state.keys, seen).await?;
+            }
+            None => seen = state.keys.revision(),
         }
     }
 }

@@ -50,6 +50,7 @@ pub fn status(error: Error) -> Status {
         | Error::NoLeader
         | Error::Timeout
         | Error::Stopped
+        | Error::AuthTurnedOn
         | Error::Unhealthy => Code::Unavailable,
         Error::PermissionDenied => Code::PermissionDenied,
         Error::InvalidToken => Code::Unauthenticated,

@@ -12,9 +12,9 @@ use tokio::sync::{Semaphore, mpsc};
 use super::access;
 use super::kv::{check_quota, write};
 use super::stream::{Requests, Responses};
-use crate::account;
 use crate::handle::{Handle, random};
 use crate::metrics::SERIES;
+use crate::{account, tasks};
 
 /// The shortest lease, in seconds. This is etcd's value with its default timers.
 const MIN_TTL: i64 = 2;
@@ -96,7 +96,8 @@ pub async fn time_to_live(
     let id = request.id;
     let result = handle.query(Query::Remaining(id)).await?;
     let state = &handle.view().state;
-    access::check(&handle, state, if request.keys { Need::ReadLease(id) } else { Need::User })?;
+    let need = if request.keys { Need::ReadLease(id) } else { Need::User };
+    access::check_keys(&handle, state, need).await?;
     let header = handle.header_at(state.keys.revision());
     let missing =
         LeaseTimeToLiveResponse { header: header.clone(), id, ttl: -1, ..Default::default() };
@@ -107,7 +108,9 @@ pub async fn time_to_live(
     };
     let mut keys = Vec::new();
     if request.keys {
-        keys.extend(state.keys.of_lease(id, &[]).map(Bytes::copy_from_slice));
+        let own = || state.keys.of_lease(id, &[]);
+        let count = own().take(tasks::FEW_ITEMS + 1).count();
+        keys = tasks::aside_if_many(count, || own().map(Bytes::copy_from_slice).collect()).await;
     }
     Ok(LeaseTimeToLiveResponse { header, id, ttl, granted_ttl: lease.ttl, keys })
 }
@@ -116,13 +119,21 @@ pub async fn time_to_live(
 /// follower sorts by the time to live, and then by age.
 pub async fn list(handle: Arc<Handle>, (): ()) -> Result<LeaseLeasesResponse, Error> {
     let state = &handle.linearizable().await?.state;
-    access::check(&handle, state, Need::ReadLeases)?;
-    let leases = state.leases.clone();
-    let timed = handle.with_node(move |node, _| {
-        Vec::from_iter(leases.iter().map(|lease| (node.lease_deadline(lease.id), lease)))
+    access::check_keys(&handle, state, Need::ReadLeases).await?;
+    let mut timed = Vec::with_capacity(state.leases.len());
+    let mut unasked = state.leases.iter().peekable();
+    // The core's thread gets a few at a time, so that its other work passes in between.
+    while unasked.peek().is_some() {
+        let part = Vec::from_iter(unasked.by_ref().take(tasks::FEW_ITEMS));
+        let part = handle.with_node(move |node, _| {
+            Vec::from_iter(part.into_iter().map(|lease| (node.lease_deadline(lease.id), lease)))
+        });
+        timed.extend(part.await?);
+    }
+    let sorted = tasks::aside_if_many(timed.len(), || {
+        timed.sort_by_key(|(deadline, lease)| (*deadline, lease.ttl, lease.granted));
+        timed.into_iter().map(|(_, lease)| LeaseId { id: lease.id }).collect()
     });
-    let mut timed = timed.await?;
-    timed.sort_by_key(|(deadline, lease)| (*deadline, lease.ttl, lease.granted));
-    let leases = timed.into_iter().map(|(_, lease)| LeaseId { id: lease.id }).collect();
+    let leases = sorted.await;
     Ok(LeaseLeasesResponse { header: handle.header(), leases })
 }

@@ -11,9 +11,9 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
 use super::stream::{Requests, Responses};
 use super::watch_guard::{WatchGuard, admit};
-use crate::account;
 use crate::handle::Handle;
 use crate::metrics::{SERIES, WatchStream};
+use crate::{account, tasks};
 
 /// Serves one stream. No view is held while it waits, so a client that never reads keeps no old
 /// state alive.
@@ -31,7 +31,7 @@ pub async fn watch(
     let mut is_client_sending = true;
     loop {
         rare_changes.mark_unchanged();
-        let mut ready = stream.poll()?;
+        let mut ready = stream.poll().await?;
         tokio::select! {
             biased;
             request = requests.next(), if is_client_sending => match request {
@@ -81,31 +81,41 @@ impl<'a> StreamWatchers<'a> {
     fn new(handle: &'a Handle, woken: Arc<Notify>) -> StreamWatchers<'a> {
         let max_bytes = handle.flags.max_request_bytes as usize;
         let watchers = Watchers::new(&handle.watch_index, max_bytes, move || woken.notify_one());
-        StreamWatchers { handle, watchers, guard: WatchGuard::default(), permits: Vec::new() }
+        let guard = WatchGuard::new(&handle.view().state);
+        StreamWatchers { handle, watchers, guard, permits: Vec::new() }
     }
 
     /// The responses that are due in the current view.
-    fn poll(&mut self) -> Result<Vec<WatchResponse>, Error> {
+    async fn poll(&mut self) -> Result<Vec<WatchResponse>, Error> {
+        let ready = match self.poll_if_quick() {
+            Some(ready) => ready,
+            None => Box::pin(tasks::aside(|| self.poll_slowly())).await,
+        };
+        self.permits.truncate(self.watchers.count());
+        ready
+    }
+
+    fn poll_if_quick(&mut self) -> Option<Result<Vec<WatchResponse>, Error>> {
+        let state = &self.handle.view().state;
+        if self.guard.has_checked(state) { self.watchers.poll_if_quick(&state.keys) } else { None }
+    }
+
+    fn poll_slowly(&mut self) -> Result<Vec<WatchResponse>, Error> {
         let state = &self.handle.view().state;
         // Permissions come first, so that no event is read from a state that forbids it.
-        let mut ready = self.guard.revoke(self.handle, state, &mut self.watchers);
+        let mut ready = self.guard.revoke(self.handle, state, &mut self.watchers)?;
         ready.extend(self.watchers.poll(&state.keys)?);
-        for ended in ready.iter().filter(|response| response.canceled) {
-            self.guard.remove(ended.watch_id);
-        }
-        self.permits.truncate(self.watchers.count());
         Ok(ready)
     }
 
     async fn on_request(&mut self, request: WatchRequest) -> Option<WatchResponse> {
         if request.progress.is_some() {
-            self.watchers.request_progress();
+            self.watchers.request_progress(&self.handle.view().state.keys);
         }
         if let Some(create) = request.create {
             return Some(self.create(create).await);
         }
         let id = request.cancel?.watch_id;
-        self.guard.remove(id);
         self.watchers.cancel(&self.handle.view().state.keys, id)
     }
 
@@ -115,18 +125,23 @@ impl<'a> StreamWatchers<'a> {
         request.range_end = Bytes::copy_from_slice(&request.range_end);
         let admitted = admit(self.handle, &request).await;
         let keys = &self.handle.view().state.keys;
-        let range = match admitted {
-            Ok(range) => range,
-            Err(reason) => return refusal(keys, &reason),
-        };
+        if let Err(reason) = admitted {
+            return refusal(keys, &reason);
+        }
         let Some(permit) = self.handle.reserve_watcher() else {
             return refusal(keys, "too many watchers");
         };
         self.permits.push(permit);
-        let created = self.watchers.create(keys, request);
-        if !created.canceled {
-            self.guard.add(created.watch_id, range);
+        self.watchers.create(keys, request)
+    }
+}
+
+impl Drop for StreamWatchers<'_> {
+    fn drop(&mut self) {
+        if self.watchers.count() > tasks::FEW_ITEMS {
+            let none = Watchers::new(&self.handle.watch_index, 0, || ());
+            let many = std::mem::replace(&mut self.watchers, none);
+            tasks::in_background(move || drop(many));
         }
-        created
     }
 }

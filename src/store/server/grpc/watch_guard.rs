@@ -1,7 +1,6 @@
 //! The permissions of one stream's watchers. They are checked at creation, and again in each state
 //! with other users or roles, before any event is read from it.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use laconic_mvcc::Error;
@@ -14,13 +13,8 @@ use super::access;
 use super::errors::status;
 use crate::handle::Handle;
 
-/// A key and the end of its range.
-pub type KeyRange = (Bytes, Bytes);
-
-#[derive(Default)]
 pub struct WatchGuard {
-    ranges: BTreeMap<i64, KeyRange>,
-    /// The users and roles under which all ranges were allowed.
+    /// The users and roles under which all watchers were allowed.
     checked: Arc<Auth>,
 }
 
@@ -29,45 +23,53 @@ fn reason(error: Error) -> String {
     format!("rpc error: code = {:?} desc = {error}", status(error).code())
 }
 
-/// The range of a new watcher, or the reason to refuse it.
-pub async fn admit(handle: &Handle, request: &WatchCreateRequest) -> Result<KeyRange, String> {
+/// Checks a new watcher. The error is the reason to refuse it.
+pub async fn admit(handle: &Handle, request: &WatchCreateRequest) -> Result<(), String> {
     if request.start_revision < 0 {
         return Err(Error::Compacted.to_string());
     }
     // As in etcd, an empty key stands for the smallest one.
     let key = if request.key.is_empty() { Bytes::from_static(&[0]) } else { request.key.clone() };
     access::require(handle, Need::Read(&key, &request.range_end)).await.map_err(reason)?;
-    Ok((key, request.range_end.clone()))
+    Ok(())
 }
 
 impl WatchGuard {
-    pub fn add(&mut self, id: i64, range: KeyRange) {
-        self.ranges.insert(id, range);
+    /// The guard of a stream that opens in `state`.
+    pub fn new(state: &State) -> WatchGuard {
+        WatchGuard { checked: state.auth.clone() }
     }
 
-    pub fn remove(&mut self, id: i64) {
-        self.ranges.remove(&id);
+    /// Whether [`WatchGuard::revoke`] has nothing to do in `state`.
+    pub fn has_checked(&self, state: &State) -> bool {
+        Arc::ptr_eq(&self.checked, &state.auth)
     }
 
-    /// Cancels the watchers that `state` no longer allows.
+    /// Cancels the watchers that `state` no longer allows. That can take long.
+    ///
+    /// # Errors
+    /// If the client must open a new stream.
     pub fn revoke(
         &mut self,
         handle: &Handle,
         state: &State,
         watchers: &mut Watchers,
-    ) -> Vec<WatchResponse> {
-        if Arc::ptr_eq(&self.checked, &state.auth) {
-            return Vec::new();
+    ) -> Result<Vec<WatchResponse>, Error> {
+        if self.has_checked(state) {
+            return Ok(Vec::new());
         }
-        self.checked = state.auth.clone();
-        let mut responses = Vec::new();
-        for (id, (key, end)) in &self.ranges {
-            if let Err(denial) = access::check_again(handle, state, Need::Read(key, end))
-                && let Some(cancelled) = watchers.cancel(&state.keys, *id)
-            {
-                responses.push(WatchResponse { cancel_reason: reason(denial), ..cancelled });
-            }
+        let before = std::mem::replace(&mut self.checked, state.auth.clone());
+        if !before.is_enabled {
+            access::check_again(handle, state, Need::User)?;
         }
-        responses
+        let denied = Vec::from_iter(watchers.ranges().filter_map(|(id, key, end)| {
+            let denial = access::check_again(handle, state, Need::Read(key, end)).err()?;
+            Some((id, denial))
+        }));
+        let cancel = |(id, denial)| {
+            let cancelled = watchers.cancel(&state.keys, id)?;
+            Some(WatchResponse { cancel_reason: reason(denial), ..cancelled })
+        };
+        Ok(denied.into_iter().filter_map(cancel).collect())
     }
 }

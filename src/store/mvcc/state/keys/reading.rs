@@ -1,12 +1,13 @@
 //! Finds keys, as they are now or as they were at an earlier revision.
 
+use std::cell::Cell;
 use std::io;
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 
 use super::{Change, Keys, in_range, quota_bytes};
 use crate::api::{Bytes, KeyValue};
 use crate::error::{Error, Fatal};
-use crate::list::{List, Marked};
+use crate::list::{Keyed, List, Marked, Wanted};
 use crate::values::{Revision, Version};
 
 /// The positions in `list` of the keys in a range ([`in_range`]).
@@ -14,6 +15,12 @@ fn span<T: Marked>(list: &List<T>, key: fn(&T) -> &[u8], start: &[u8], end: &[u8
     let (first, _) = list.search(|item| key(item) < start);
     let (last, _) = list.search(|item| key(item) < start || in_range(key(item), start, end));
     first..last
+}
+
+impl Keyed for Change {
+    fn key(&self) -> &[u8] {
+        self.new.key()
+    }
 }
 
 impl Keys {
@@ -141,8 +148,32 @@ impl Keys {
 
     /// The changes from revision `first` on.
     pub fn history(&self, first: Revision) -> impl Iterator<Item = &Change> {
-        let (position, _) = self.history.search(|change| change.revision() < first);
-        self.history.iter_from(position)
+        self.history.iter_from(self.changes_before(first))
+    }
+
+    /// The changes of a range ([`in_range`]) in these `revisions`. It skips nearly all changes of
+    /// other keys, and adds those that it looks at to `steps`.
+    pub fn history_of<'a>(
+        &'a self,
+        start: &'a [u8],
+        end: &'a [u8],
+        revisions: RangeInclusive<Revision>,
+        steps: &'a Cell<u64>,
+    ) -> impl Iterator<Item = &'a Change> {
+        let (first, last) = revisions.into_inner();
+        let positions = self.changes_before(first)..self.changes_before(last.saturating_add(1));
+        let contains = move |key: &[u8]| in_range(key, start, end);
+        self.history.with_keys(positions, Wanted { start, contains, steps })
+    }
+
+    /// The number of changes from the revision `first` on.
+    pub fn changes_since(&self, first: Revision) -> usize {
+        self.history.len() - self.changes_before(first)
+    }
+
+    fn changes_before(&self, revision: Revision) -> usize {
+        let (position, _) = self.history.search(|change| change.revision() < revision);
+        position
     }
 
     /// The versions that count for the quota, each with its size and whether it is current.

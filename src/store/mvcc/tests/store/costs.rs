@@ -23,6 +23,12 @@ fn filled(keys: usize) -> State {
     state
 }
 
+fn index_at(state: &State) -> WatchIndex {
+    let index = WatchIndex::default();
+    index.advance(&state.keys);
+    index
+}
+
 #[test]
 fn a_count_looks_only_at_the_keys_that_changed_after_its_revision() {
     let mut state = filled(5_000);
@@ -38,7 +44,7 @@ fn a_count_looks_only_at_the_keys_that_changed_after_its_revision() {
 #[test]
 fn r62_a_put_wakes_only_the_streams_that_watch_its_key() {
     let mut state = filled(1);
-    let index = WatchIndex::default();
+    let index = index_at(&state);
     let woken = Arc::<AtomicUsize>::default();
     let stream = |(number, range_end): (usize, Bytes)| {
         let woken = woken.clone();
@@ -60,10 +66,11 @@ fn r62_a_put_wakes_only_the_streams_that_watch_its_key() {
 #[test]
 fn r62_a_lock_is_woken_only_by_the_key_that_it_waits_for() {
     let mut state = filled(1);
-    let index = WatchIndex::default();
+    let index = index_at(&state);
     let woken = Arc::<AtomicUsize>::default();
     let counter = woken.clone();
-    let waiter = index.subscribe(&key(7), &Bytes::new(), move || _ = counter.fetch_add(1, Relaxed));
+    let wake = move || _ = counter.fetch_add(1, Relaxed);
+    let mut waiter = index.subscribe(&key(7), &Bytes::new(), wake);
     let mut woken_after = |number| {
         put(&mut state, number);
         index.advance(&state.keys);
@@ -80,14 +87,74 @@ fn r62_a_lock_is_woken_only_by_the_key_that_it_waits_for() {
 #[test]
 fn r62_an_idle_watcher_outlasts_a_compaction() {
     let mut state = filled(1);
-    let mut stream = Watchers::new(&WatchIndex::default(), 1 << 20, || ());
+    let index = index_at(&state);
+    let mut stream = Watchers::new(&index, 1 << 20, || ());
     stream.create(&state.keys, WatchCreateRequest { key: key(7), ..Default::default() });
     [1, 2, 3].into_iter().for_each(|number| put(&mut state, number));
+    index.advance(&state.keys);
     assert_eq!(stream.poll(&state.keys), Ok(Vec::new()));
     state.apply(Write::Compact(5)).unwrap();
     state.keys.release_history(5);
     put(&mut state, 7);
+    index.advance(&state.keys);
     assert_eq!(stream.poll(&state.keys).unwrap()[0].events.len(), 1);
+}
+
+#[test]
+fn r62_a_watcher_costs_what_it_receives_also_from_the_past() {
+    let mut state = filled(50_000);
+    let index = index_at(&state);
+    let mut stream = Watchers::new(&index, 1 << 20, || ());
+    for start_revision in [0, 1] {
+        for number in (0..50_000).step_by(500) {
+            let range_end = key(number + 3);
+            let key = key(number);
+            let request = WatchCreateRequest { key, range_end, start_revision, ..<_>::default() };
+            stream.create(&state.keys, request);
+        }
+    }
+    let all = DeleteRangeRequest { key: key(0), range_end: "\0".into(), prev_kv: false };
+    state.apply(Write::Keys(Request::DeleteRange(all).into())).unwrap();
+    assert!(!index.advance_if_quick(&state.keys));
+    index.advance(&state.keys);
+    assert!(stream.poll_if_quick(&state.keys).is_none());
+    let responses = stream.poll(&state.keys).unwrap();
+    assert_eq!(responses.iter().map(|response| response.events.len()).sum::<usize>(), 900);
+    assert!(stream.steps() < 200 * 250, "{} steps", stream.steps());
+}
+
+#[test]
+fn r62_watchers_that_do_not_read_cost_later_writes_nothing() {
+    let mut state = filled(1);
+    let index = index_at(&state);
+    let mut stream = Watchers::new(&index, 1 << 20, || ());
+    for _ in 0..1_000 {
+        stream.create(&state.keys, WatchCreateRequest { key: key(7), ..Default::default() });
+    }
+    let mut is_quick = || {
+        put(&mut state, 7);
+        let is_quick = index.advance_if_quick(&state.keys);
+        index.advance(&state.keys);
+        is_quick
+    };
+    assert_eq!([is_quick(), is_quick(), is_quick()], [false, true, true]);
+}
+
+#[test]
+fn r62_a_stream_sends_nothing_that_the_index_has_not_reached() {
+    let mut state = filled(1);
+    let index = index_at(&state);
+    let woken = Arc::<AtomicUsize>::default();
+    let counter = woken.clone();
+    let mut stream = Watchers::new(&index, 1 << 20, move || _ = counter.fetch_add(1, Relaxed));
+    stream.create(&state.keys, WatchCreateRequest { key: key(7), ..Default::default() });
+    put(&mut state, 8);
+    stream.request_progress(&state.keys);
+    assert_eq!(stream.poll(&state.keys), Ok(Vec::new()));
+    index.advance(&state.keys);
+    assert_eq!(woken.load(Relaxed), 1);
+    let progress = stream.poll(&state.keys).unwrap().remove(0);
+    assert_eq!(progress.header.unwrap().revision, state.keys.revision());
 }
 
 #[test]

@@ -5,7 +5,7 @@ use laconic_mvcc::api::*;
 use laconic_mvcc::command::Write;
 use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::{Members, Outcome, State};
-use laconic_mvcc::watch::{NO_WATCH, Watchers};
+use laconic_mvcc::watch::{NO_WATCH, WatchIndex, Watchers};
 
 fn put(key: &'static str, bytes: usize) -> Request {
     Request::Put(PutRequest { key: key.into(), value: vec![0; bytes].into(), ..Default::default() })
@@ -52,18 +52,33 @@ fn range(state: &State, revision: i64, limit: i64) -> RangeResponse {
     range
 }
 
-fn watch(state: &State, start_revision: i64) -> Watchers {
-    let mut watchers = Watchers::new(&Default::default(), 1 << 20, || ());
+/// One watcher, and the index of its member.
+struct Watch {
+    watchers: Watchers,
+    index: WatchIndex,
+}
+
+impl Watch {
+    fn poll(&mut self, state: &State) -> WatchResponse {
+        self.index.advance(&state.keys);
+        self.watchers.poll(&state.keys).unwrap().remove(0)
+    }
+}
+
+fn watch(state: &State, start_revision: i64) -> Watch {
+    let index = WatchIndex::default();
+    index.advance(&state.keys);
+    let mut watchers = Watchers::new(&index, 1 << 20, || ());
     let key = "a".into();
     let range_end = "z".into();
     let request = WatchCreateRequest { key, range_end, start_revision, ..Default::default() };
     watchers.create(&state.keys, request);
-    watchers
+    Watch { watchers, index }
 }
 
 /// The revisions of the events in the next response.
-fn next(watchers: &mut Watchers, state: &State) -> Vec<i64> {
-    let events = watchers.poll(&state.keys).unwrap().remove(0).events;
+fn next(watch: &mut Watch, state: &State) -> Vec<i64> {
+    let events = watch.poll(state).events;
     events.into_iter().map(|event| event.kv.unwrap().mod_revision).collect()
 }
 
@@ -120,20 +135,21 @@ fn a_watch_that_fell_behind_a_compaction_is_told_where_to_resume() {
     let [recent, later @ ..] = compacted(5);
     assert_eq!(next(&mut watch(&state(), 4), &recent), [4, 5, 6]);
     for later in later {
-        let mut watchers = watch(&state(), 4);
-        let response = watchers.poll(&later.keys).unwrap().remove(0);
-        assert_eq!((response.canceled, response.compact_revision, watchers.count()), (true, 5, 0));
+        let mut watch = watch(&state(), 4);
+        let response = watch.poll(&later);
+        let left = watch.watchers.count();
+        assert_eq!((response.canceled, response.compact_revision, left), (true, 5, 0));
     }
 }
 
 #[test]
 fn a_progress_notification_does_not_overtake_an_event() {
     let mut state = state();
-    let mut watchers = watch(&state, 0);
-    watchers.request_progress();
+    let mut watch = watch(&state, 0);
+    watch.watchers.request_progress(&state.keys);
     apply(&mut state, put("a", 1)).unwrap();
-    assert_eq!(next(&mut watchers, &state), [7]);
-    let progress = watchers.poll(&state.keys).unwrap().remove(0);
+    assert_eq!(next(&mut watch, &state), [7]);
+    let progress = watch.poll(&state);
     assert_eq!((progress.watch_id, progress.header.unwrap().revision), (NO_WATCH, 7));
 }
 

@@ -79,3 +79,32 @@ fn a_range_is_allowed_exactly_if_each_of_its_keys_is() {
         }
     }
 }
+
+#[test]
+fn r69_a_check_takes_few_steps_however_many_keys_and_permissions_there_are() {
+    let mut state = allowing(&[("z/", "z0")]);
+    state.apply(Write::Grant(LeaseGrantRequest { id: 1, ttl: 10 })).unwrap();
+    let put = |state: &mut State, key: String| {
+        let put = PutRequest { key: key.into(), lease: 1, ..PutRequest::default() };
+        state.apply(Write::Keys(Request::Put(put).into())).unwrap();
+    };
+    for number in 0..2_000 {
+        put(&mut state, format!("z/{number}"));
+        let key = format!("tenant{number}").into();
+        let permission = Some(Permission { kind: permission::WRITE, key, range_end: "".into() });
+        let grant = GrantPermissionRequest { role: "app".into(), permission };
+        state.apply(AuthChange::GrantPermission(grant).into()).unwrap();
+    }
+    let app = caller("app");
+    let quickly = |state: &State| state.permit_if_quick(app.as_ref(), Need::WriteLease(1));
+    assert_eq!(quickly(&state), None, "the permissions are not merged yet");
+    assert_eq!(state.permit(app.as_ref(), Need::WriteLease(1)), Ok(()));
+    assert_eq!(quickly(&state), Some(Ok(())));
+
+    // Each of these keys needs another permission, so the check must leave the core's thread.
+    (0..2_000).for_each(|number| put(&mut state, format!("tenant{number}")));
+    assert_eq!(quickly(&state), None);
+    assert_eq!(state.permit(app.as_ref(), Need::WriteLease(1)), Ok(()));
+    put(&mut state, "tenant999x".into());
+    assert!(state.permit(app.as_ref(), Need::WriteLease(1)).is_err());
+}

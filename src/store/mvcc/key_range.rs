@@ -1,0 +1,46 @@
+//! Ranges of keys with an explicit end, which can be compared and merged.
+
+use crate::api::Bytes;
+
+/// Where a range ends. A range that reaches further sorts later.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum End {
+    Before(Bytes),
+    Unbounded,
+}
+
+impl Default for End {
+    /// The lowest end, as the mark of an empty list.
+    fn default() -> End {
+        End::Before(Bytes::new())
+    }
+}
+
+impl End {
+    pub fn is_after(&self, key: &[u8]) -> bool {
+        match self {
+            End::Before(end) => key < &**end,
+            End::Unbounded => true,
+        }
+    }
+}
+
+/// The keys from `start` up to `end`.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct KeyRange {
+    pub start: Bytes,
+    pub end: End,
+}
+
+impl KeyRange {
+    /// A range as etcd writes it: see [`in_range`](crate::state::in_range).
+    pub fn new(start: &Bytes, end: &Bytes) -> KeyRange {
+        let end = match &**end {
+            // The key that follows a single key has one more zero byte.
+            [] => End::Before([&**start, &[0]].concat().into()),
+            [0] => End::Unbounded,
+            _ => End::Before(end.clone()),
+        };
+        KeyRange { start: start.clone(), end }
+    }
+}

@@ -1,0 +1,113 @@
+//! The keys that each user may read and write, in a form that a check can search (rule R69).
+//!
+//! It is computed at a user's first request after a change of users or roles, and shared by all
+//! views with the same users and roles.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use super::table::Table;
+use crate::api::permission::{READ, READ_WRITE, WRITE};
+use crate::api::{Permission, Role, User};
+use crate::key_range::{End, KeyRange};
+use crate::lock::locked;
+
+/// A role with more permissions is merged once for all its users. Smaller ones are merged for each
+/// user, so that a check need not search each of many roles.
+const SMALL_ROLE: usize = 64;
+
+/// What a permission allows.
+#[derive(Clone, Copy)]
+pub enum Access {
+    Read,
+    Write,
+}
+
+/// Some permissions, as sorted ranges that do not touch each other.
+struct Merged {
+    readable: Vec<KeyRange>,
+    writable: Vec<KeyRange>,
+}
+
+fn merge(permissions: &[&Permission], kind: i32) -> Vec<KeyRange> {
+    let of_kind = permissions.iter().filter(|one| one.kind == kind || one.kind == READ_WRITE);
+    let mut ranges = Vec::from_iter(of_kind.map(|one| KeyRange::new(&one.key, &one.range_end)));
+    ranges.retain(|range| range.end.is_after(&range.start));
+    ranges.sort();
+    ranges.dedup_by(|next, earlier| {
+        let has_gap = matches!(&earlier.end, End::Before(end) if *end < next.start);
+        if !has_gap && earlier.end < next.end {
+            earlier.end = next.end.clone();
+        }
+        !has_gap
+    });
+    ranges
+}
+
+impl Merged {
+    fn of<'a>(roles: impl IntoIterator<Item = &'a Role>) -> Arc<Merged> {
+        let all = Vec::from_iter(roles.into_iter().flat_map(|role| &role.permissions));
+        Arc::new(Merged { readable: merge(&all, READ), writable: merge(&all, WRITE) })
+    }
+
+    fn reach(&self, access: Access, key: &[u8]) -> Option<&End> {
+        let ranges = match access {
+            Access::Read => &self.readable,
+            Access::Write => &self.writable,
+        };
+        let begun = ranges.partition_point(|range| *range.start <= *key);
+        ranges[..begun].last().map(|range| &range.end).filter(|end| end.is_after(key))
+    }
+}
+
+/// The permissions of one user.
+#[derive(Clone)]
+pub struct Coverage(Arc<[Arc<Merged>]>);
+
+impl Coverage {
+    /// The end of an allowed range that has `key`; `None` if `key` is not allowed.
+    pub fn reach(&self, access: Access, key: &[u8]) -> Option<&End> {
+        self.0.iter().filter_map(|merged| merged.reach(access, key)).max()
+    }
+}
+
+/// What has been computed for one set of users and roles. Its locks are held only for a look-up.
+#[derive(Default)]
+pub struct Coverages {
+    users: Mutex<BTreeMap<String, Coverage>>,
+    large_roles: Mutex<BTreeMap<String, Arc<Merged>>>,
+}
+
+/// Users and roles are cloned to be changed, so the clone starts empty.
+impl Clone for Coverages {
+    fn clone(&self) -> Coverages {
+        Coverages::default()
+    }
+}
+
+impl Coverages {
+    /// The coverage of `user`, if it has been computed.
+    pub fn get(&self, user: &User) -> Option<Coverage> {
+        locked(&self.users).get(&user.name).cloned()
+    }
+
+    /// Computes the coverage of `user`, and keeps it.
+    pub fn compute(&self, user: &User, roles: &Table<Role>) -> Coverage {
+        let own = user.roles.iter().filter_map(|name| roles.get(name));
+        let (small, large): (Vec<_>, Vec<_>) =
+            own.partition(|role| role.permissions.len() <= SMALL_ROLE);
+        let large = large.into_iter().map(|role| self.of_large_role(role));
+        let coverage = Coverage(large.chain([Merged::of(small)]).collect());
+        locked(&self.users).insert(user.name.clone(), coverage.clone());
+        coverage
+    }
+
+    fn of_large_role(&self, role: &Role) -> Arc<Merged> {
+        if let Some(merged) = locked(&self.large_roles).get(&role.name) {
+            return merged.clone();
+        }
+        let merged = Merged::of([role]);
+        locked(&self.large_roles).insert(role.name.clone(), merged.clone());
+        merged
+    }
+}
