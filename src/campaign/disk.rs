@@ -146,6 +146,12 @@ impl Disk {
         }
     }
 
+    /// The size of all files.
+    pub(crate) fn bytes(&self) -> u64 {
+        let files = self.names.values().filter_map(|file| self.files.get(file));
+        files.map(|file| file.content.len() as u64).sum()
+    }
+
     pub(crate) fn content(&mut self, name: &str) -> io::Result<&[u8]> {
         self.file(name).map(|file| &*file.content)
     }

@@ -14,16 +14,25 @@ pub struct SharedFiles {
     disk: Arc<Mutex<Disk>>,
     /// How many more changes succeed.
     left: Arc<AtomicU64>,
+    /// The most bytes that the files may have together.
+    capacity: Arc<AtomicU64>,
+    uses: Arc<AtomicU64>,
 }
 
 impl SharedFiles {
     /// An empty disk that does not fail yet.
     pub fn new(seed: u64) -> SharedFiles {
-        SharedFiles { disk: Arc::new(Disk::new(seed, 0).into()), left: Arc::new(u64::MAX.into()) }
+        SharedFiles {
+            disk: Arc::new(Disk::new(seed, 0).into()),
+            left: Arc::new(u64::MAX.into()),
+            capacity: Arc::new(u64::MAX.into()),
+            uses: Arc::default(),
+        }
     }
 
     /// The disk itself, for crashes and damage.
     pub fn disk(&self) -> MutexGuard<'_, Disk> {
+        self.uses.fetch_add(1, Relaxed);
         self.disk.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -37,9 +46,26 @@ impl SharedFiles {
         self.left.store(changes, Relaxed);
     }
 
-    /// Whether the next write fails.
+    /// How often anything has touched the disk.
+    pub fn uses(&self) -> u64 {
+        self.uses.load(Relaxed)
+    }
+
+    /// Limits the size of all files together.
+    pub fn set_capacity(&self, bytes: u64) {
+        self.capacity.store(bytes, Relaxed);
+    }
+
+    /// Whether the next write may fail.
     pub fn is_failing(&self) -> bool {
-        self.left() == 0 || self.disk().is_full
+        self.left() == 0 || self.disk().is_full || self.capacity.load(Relaxed) < u64::MAX
+    }
+
+    /// Fails if the file `name` has no room to grow to `end`.
+    fn check_room(&self, name: &str, end: usize) -> io::Result<()> {
+        let free = self.room()?.free;
+        let fits = free == u64::MAX || end as u64 <= free + self.size(name).unwrap_or(0);
+        if fits { Ok(()) } else { Err(io::ErrorKind::StorageFull.into()) }
     }
 
     /// The names that start with `prefix`.
@@ -64,6 +90,13 @@ impl ReadAt for OpenFile {
         buffer.copy_from_slice(part.ok_or(io::ErrorKind::UnexpectedEof)?);
         Ok(())
     }
+
+    /// It has no cache.
+    fn read_cached(&self, _: u64, _: &mut [u8]) -> bool {
+        false
+    }
+
+    fn uncache(&self, _: u64, _: u64) {}
 }
 
 impl Volume for SharedFiles {
@@ -83,9 +116,11 @@ impl Volume for SharedFiles {
         Ok(self.disk().content(name)?.len() as u64)
     }
 
-    /// It always reports room, as if another program filled it just before each write.
+    /// A disk that `is_full` still reports room, as if another program filled it before each write.
     fn room(&self) -> io::Result<Room> {
-        Ok(Room { free: u64::MAX, size: u64::MAX })
+        let size = self.capacity.load(Relaxed);
+        let used = if size == u64::MAX { 0 } else { self.disk().bytes() };
+        Ok(Room { free: size.saturating_sub(used), size })
     }
 
     fn path_of(&self, name: &str) -> String {
@@ -103,10 +138,12 @@ impl Files for SharedFiles {
     }
 
     fn create(&mut self, name: &str, bytes: usize) -> io::Result<()> {
+        self.check_room(name, bytes)?;
         self.change()?.create(name, bytes)
     }
 
     fn write(&mut self, name: &str, at: usize, bytes: &[u8]) -> io::Result<()> {
+        self.check_room(name, at + bytes.len())?;
         self.change()?.write(name, at, bytes)
     }
 

@@ -13,11 +13,14 @@ pub const READ_ANSWER: (Kind, Why) = (Kind::AppendReply, Why::Own(Cause::Confirm
 pub const SNAPSHOT: (Kind, Why) = (Kind::AppendReply, Why::Own(Cause::CatchUp));
 /// A member hears another, but cannot answer yet.
 pub const ALIVE: (Kind, Why) = (Kind::AppendReply, Why::Own(Cause::Heartbeat));
+/// A member asks for copies of what its disk has lost, or sends such copies.
+pub const REPAIR: (Kind, Why) = (Kind::AppendReply, Why::Relay(Cause::CatchUp));
 /// The leader says what is committed. On the wire this is an append.
 const COMMIT_NOTICE: (Kind, Why) = (Kind::Append, Why::Own(Cause::Commit));
 
 /// The messages that only the store sends.
-pub const OF_STORE: [(Kind, Why); 5] = [FORWARD, READ_REQUEST, READ_ANSWER, SNAPSHOT, ALIVE];
+pub const OF_STORE: [(Kind, Why); 6] =
+    [FORWARD, READ_REQUEST, READ_ANSWER, SNAPSHOT, ALIVE, REPAIR];
 
 /// The name of a message's type, for all that people read.
 pub fn type_name(kind: Kind, why: Why) -> &'static str {
@@ -27,6 +30,7 @@ pub fn type_name(kind: Kind, why: Why) -> &'static str {
         READ_ANSWER => "read_answer",
         SNAPSHOT => "snapshot",
         ALIVE => "alive",
+        REPAIR => "repair",
         COMMIT_NOTICE => "commit_notice",
         _ => kind.name(),
     }

@@ -282,6 +282,26 @@ impl<F: Files> Store<F> {
         self.last
     }
 
+    /// The size of the current segment.
+    pub const fn segment_size(&self) -> usize {
+        self.size
+    }
+
+    /// How many more bytes of batches fit into the current segment.
+    pub const fn room_in_segment(&self) -> usize {
+        self.size.saturating_sub(self.end + batch::CLOSING_BYTES)
+    }
+
+    /// Goes on in a new segment, so that a snapshot can replace the current one.
+    ///
+    /// # Errors
+    /// Any I/O error. Then this store must not be used again.
+    pub fn end_segment(&mut self) -> Result<(), StoreError> {
+        self.begin_segment(0)?;
+        self.write(&self.state.clone())?;
+        self.sync()
+    }
+
     /// Sets the least size of the next segments.
     pub const fn set_segment_bytes(&mut self, bytes: usize) {
         self.segment_bytes = bytes;

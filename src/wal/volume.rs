@@ -1,13 +1,18 @@
 //! A folder for several threads, which read parts of its files while others are written.
 
 use std::fs::File;
-use std::io;
+use std::io::{self, IoSliceMut};
+use std::num::NonZeroU64;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
+use rustix::fs::{Advice, fadvise};
+use rustix::io::{ReadWriteFlags, preadv2};
 use rustix::process::{Resource, getrlimit};
 
 use super::files::{Files, Folder, Room};
+
+const PAGE_BYTES: u64 = 4_096;
 
 /// A file that is open for reading.
 pub trait ReadAt: Send + Sync {
@@ -16,6 +21,12 @@ pub trait ReadAt: Send + Sync {
     /// # Errors
     /// Any I/O error, or if the file is too short.
     fn read_at(&self, at: u64, buffer: &mut [u8]) -> io::Result<()>;
+
+    /// Like `read_at`, but never waits for the disk. Returns whether it has filled `buffer`.
+    fn read_cached(&self, at: u64, buffer: &mut [u8]) -> bool;
+
+    /// Asks that the next read of these `bytes` comes from the disk, and not from a cache.
+    fn uncache(&self, at: u64, bytes: u64);
 }
 
 /// A folder for several threads. Each method can fail with any I/O error.
@@ -43,6 +54,19 @@ pub trait Volume: Send + Sync {
 impl ReadAt for File {
     fn read_at(&self, at: u64, buffer: &mut [u8]) -> io::Result<()> {
         self.read_exact_at(buffer, at)
+    }
+
+    fn read_cached(&self, at: u64, buffer: &mut [u8]) -> bool {
+        let length = buffer.len();
+        preadv2(self, &mut [IoSliceMut::new(buffer)], at, ReadWriteFlags::NOWAIT) == Ok(length)
+    }
+
+    fn uncache(&self, at: u64, bytes: u64) {
+        // The kernel drops only whole pages.
+        let first = at - at % PAGE_BYTES;
+        let length = (at + bytes).next_multiple_of(PAGE_BYTES) - first;
+        // It is only advice.
+        let _ = fadvise(self, first, NonZeroU64::new(length), Advice::DontNeed);
     }
 }
 

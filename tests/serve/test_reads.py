@@ -5,7 +5,7 @@ import signal
 import pytest
 
 from members import Lab, Member, until
-from rpc import PATIENCE, Fields, fails
+from rpc import PATIENCE, fails
 
 SENT = "laconic_messages_sent_total"
 
@@ -49,23 +49,14 @@ def test_waiting_reads_share_their_confirmations(lab: Lab, at: str) -> None:
     assert 2 <= sent(members) - messages < 50
 
 
-@pytest.mark.parametrize("method", ["DeleteRange", "LeaseRevoke"])
-def test_r64_reads_of_other_keys_pass_a_large_deletion(lab: Lab, method: str) -> None:
-    member = lab.single("--max-txn-ops=2000")
-    client, doomed = member.client, {"key": b"k", "range_end": b"l"}
-    lease = client.put_leased(b"k", 600)
-    for first in range(0, 100_000, 2_000):
-        puts = [{"key": b"k%d" % n, "lease": lease} for n in range(first, first + 2_000)]
-        client.call("Txn", success=[{"request_put": put} for put in puts])
-    revision = client.put(b"other", b"1") + 1
-
+def test_no_answer_is_ahead_of_the_member(lab: Lab) -> None:
+    """A read waits for a slow deletion, so that the member's revision never goes back."""
+    member = lab.single()
+    client = member.client
+    revision = client.put(b"k1") + 1
     with member.process.thread_stopped("apply"):
-        fields: Fields = {"ID": lease} if method == "LeaseRevoke" else doomed
-        deletion = client.method(method).future(fields, PATIENCE)
-        until(lambda: client.call("Range", key=b"other").header.revision == revision)
-        assert client.get(b"other", revision=revision, serializable=True) == b"1"
-        applied = client.call("Range", key=b"other", serializable=True).header.revision
-        assert (applied, deletion.done()) == (revision - 1, False)
-        count = client.method("Range").future(doomed | {"count_only": True}, PATIENCE)
-    assert count.result().count == 0
+        deletion = client.method("DeleteRange").future({"key": b"k", "range_end": b"l"}, PATIENCE)
+        with fails("DEADLINE_EXCEEDED", ""):
+            until(lambda: client.call("Range", timeout=1, key=b"other").header.revision == revision)
+        assert client.call("Status").header.revision == revision - 1
     assert deletion.result().header.revision == revision

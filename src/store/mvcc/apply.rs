@@ -9,10 +9,10 @@ use prost::Message;
 
 use crate::api::Bytes;
 use crate::command::{Command, Origin, RequestId, Write};
-use crate::error::{ApplyError, Error, Fatal};
+use crate::error::{ApplyError, Blocked, Error};
 use crate::measure::Heavy;
-use crate::state::{Client, Outcome, Revision, State};
-use crate::values::Source;
+use crate::state::{Client, OnLoss, Outcome, Revision, State};
+use crate::values::{Source, Version};
 
 /// How many recent digests are kept to compare with those of other members.
 const MAX_DIGESTS: usize = 4_096;
@@ -31,10 +31,17 @@ pub(crate) struct Digests {
     /// Of consecutive indices, newest first.
     latest: VecDeque<u64>,
     newest_index: Index,
+    /// Whether a version has a digest without its value. An earlier start of this member may have
+    /// had the value, so its commands can name other digests.
+    has_lost_value: bool,
 }
 
 impl Digests {
     fn push(&mut self, state: &State) {
+        // A blocked entry is begun again.
+        if !self.latest.is_empty() && state.index == self.newest_index {
+            return;
+        }
         let follows = self.latest.is_empty() || state.index == self.newest_index + 1;
         assert!(follows, "the digests skip an index");
         self.latest.truncate(MAX_DIGESTS - 1);
@@ -44,7 +51,11 @@ impl Digests {
 
     /// Whether the origin of `command` had other keys than this member at the same index. That is
     /// unknown, and so false, if the index is too old.
-    fn contradict(&self, command: &Command) -> bool {
+    fn contradict(&self, command: &Command, me: Option<Origin>) -> bool {
+        let is_own_rank = me.is_some_and(|me| command.origin == u32::from(me.member.0));
+        if is_own_rank && self.has_lost_value {
+            return false;
+        }
         let Some(age) = self.newest_index.checked_sub(command.seen_index) else { return false };
         self.latest.get(age as usize).is_some_and(|own| *own != command.seen_digest)
     }
@@ -53,7 +64,7 @@ impl Digests {
 /// A decoded log entry.
 #[derive(Debug)]
 #[expect(clippy::large_enum_variant, reason = "nearly all are writes, and a box would slow them")]
-pub(crate) enum Decoded {
+enum Decoded {
     /// An entry of the core: a leader's first, or a configuration. It only takes an index.
     Internal,
     /// A command that this version cannot read. Other members may apply it.
@@ -64,7 +75,7 @@ pub(crate) enum Decoded {
 
 impl Decoded {
     /// Decodes the `entry` at `index`.
-    pub fn of(index: Index, entry: &Entry) -> Decoded {
+    fn of(index: Index, entry: &Entry) -> Decoded {
         if entry.command.is_empty() || Configuration::decode(&entry.command).is_some() {
             return Decoded::Internal;
         }
@@ -82,13 +93,12 @@ impl Decoded {
         state.permit_if_quick(command.caller.as_deref(), write.need()).is_some()
     }
 
-    /// Whether it can concern many keys, although it has few bytes.
-    fn is_wide(&self) -> bool {
+    /// Whether it can concern many keys or wait for the disk, although it has few bytes.
+    fn may_be_slow(&self) -> bool {
         match self {
-            Decoded::Write(Write::Keys(op), ..) => op
-                .request
-                .as_ref()
-                .is_some_and(|request| request.has_wide_read() || request.has_wide_delete()),
+            Decoded::Write(Write::Keys(op), ..) => op.request.as_ref().is_some_and(|request| {
+                request.has_wide_read() || request.has_wide_delete() || request.needs_values()
+            }),
             Decoded::Write(..) => true,
             Decoded::Internal | Decoded::Unknown => false,
         }
@@ -134,6 +144,10 @@ pub struct Applied {
     pub(crate) has_diverged: bool,
     /// The last heavy write.
     pub(crate) heavy: Option<Heavy>,
+    /// The version whose value the next entry needs. The job has ended before that entry.
+    pub(crate) blocked: Option<Version>,
+    /// The entries up to this index do without values that cannot be read.
+    goes_on_through: Index,
 }
 
 impl ApplyJob {
@@ -149,8 +163,15 @@ impl ApplyJob {
         self
     }
 
-    /// Whether running the job is surely quicker than passing it to another thread. This may decode
-    /// the entries, and keeps the result for [`ApplyJob::run`].
+    /// Makes the first entry do without the value that it needs, because no member has that.
+    pub(crate) fn despite_loss(mut self) -> ApplyJob {
+        self.applied.goes_on_through = self.applied.state.index + 1;
+        self
+    }
+
+    /// Whether running the job is surely quicker than passing it to another thread. Such a job never
+    /// touches the disk (rule R64). This may decode the entries, and keeps the result for
+    /// [`ApplyJob::run`].
     pub fn is_quick(&mut self) -> bool {
         let state = &self.applied.state;
         let bytes: usize = self.entries.iter().map(|entry| entry.command.len()).sum();
@@ -160,20 +181,18 @@ impl ApplyJob {
             return false;
         }
         let decoded = self.decoded.insert(decode(state.index, &self.entries).collect());
-        decoded.iter().all(|entry| !entry.is_wide() && entry.is_quick_to_permit(state))
+        decoded.iter().all(|entry| !entry.may_be_slow() && entry.is_quick_to_permit(state))
     }
 
-    /// Applies the entries, and frees some of what is compacted.
-    ///
-    /// # Errors
-    /// If the member cannot go on.
-    pub fn run(self) -> Result<Applied, Fatal> {
+    /// Applies the entries, and frees some of what is compacted. It stops before an entry that
+    /// needs a damaged value.
+    pub fn run(self) -> Applied {
         let ApplyJob { mut applied, entries, decoded, release } = self;
         let first_index = applied.state.index;
         let changes_before = applied.state.keys.changes();
         match decoded {
-            Some(decoded) => applied.apply_all(decoded)?,
-            None => applied.apply_all(decode(first_index, &entries))?,
+            Some(decoded) => applied.apply_all(decoded),
+            None => applied.apply_all(decode(first_index, &entries)),
         }
 
         let State { keys, index, .. } = &mut applied.state;
@@ -185,7 +204,7 @@ impl ApplyJob {
         keys.sweep(MIN_SWEEP_STEPS + 2 * new_changes);
         keys.values_mut().settle(*index);
         keys.assert_consistent();
-        Ok(applied)
+        applied
     }
 }
 
@@ -199,29 +218,36 @@ impl Applied {
             leases: Vec::new(),
             has_diverged: false,
             heavy: None,
+            blocked: None,
+            goes_on_through: 0,
         }
     }
 
-    fn apply_all(&mut self, entries: impl IntoIterator<Item = Decoded>) -> Result<(), Fatal> {
+    fn apply_all(&mut self, entries: impl IntoIterator<Item = Decoded>) {
         for entry in entries {
             self.digests.push(&self.state);
             self.state.index += 1;
             match entry {
                 Decoded::Internal => {}
                 Decoded::Unknown => self.has_diverged = true,
-                Decoded::Write(write, command, source) => self.apply(write, &command, source)?,
+                Decoded::Write(write, command, source) => {
+                    if let Err(Blocked(version, _)) = self.apply(write, &command, source) {
+                        self.state.index -= 1;
+                        self.blocked = Some(version);
+                        return;
+                    }
+                }
             }
         }
-        Ok(())
     }
 
-    fn apply(&mut self, write: Write, command: &Command, source: Source) -> Result<(), Fatal> {
+    fn apply(&mut self, write: Write, command: &Command, source: Source) -> Result<(), Blocked> {
         assert_eq!(source.index, self.state.index, "an entry is applied at the wrong index");
         // Members of `3281029` skipped such an entry, so its replay must skip it too.
         if !command.is_deep && write.is_deep() {
             return Ok(());
         }
-        if self.digests.contradict(command) {
+        if self.digests.contradict(command, self.me) {
             self.has_diverged = true;
         }
         let is_own = self.me.is_some_and(|me| command.is_from(me));
@@ -244,7 +270,7 @@ impl Applied {
         command: &Command,
         source: Source,
         client: Client,
-    ) -> Result<Result<Outcome, Error>, Fatal> {
+    ) -> Result<Result<Outcome, Error>, Blocked> {
         if let Some(id) = write.lease_id() {
             self.leases.push(id);
         }
@@ -253,10 +279,16 @@ impl Applied {
         let bytes = source.command.len() as u64;
         let keys_before = self.state.keys.count();
 
-        let result = match self.state.apply_entry(write, source, client) {
-            Ok(outcome) => Ok(outcome),
+        let goes_on = self.state.index <= self.goes_on_through;
+        let on_loss = if goes_on { OnLoss::GoOn } else { OnLoss::Wait };
+        let result = match self.state.apply_entry(write, source, client, on_loss) {
+            Ok(outcome) => {
+                self.digests.has_lost_value |= goes_on;
+                Ok(outcome)
+            }
             Err(ApplyError::Client(error)) => Err(error),
-            Err(ApplyError::Fatal(fatal)) => return Err(fatal),
+            Err(ApplyError::Blocked(_)) if goes_on => Err(Error::Unreadable),
+            Err(ApplyError::Blocked(blocked)) => return Err(blocked),
         };
 
         let keys = keys_before.abs_diff(self.state.keys.count()) as u64;
@@ -276,13 +308,11 @@ impl Applied {
 }
 
 /// The state after `entries`, which follow `state`. It frees nothing, so the member's own state can
-/// go on beside it.
-///
-/// # Errors
-/// If an entry depends on a value that cannot be read.
-pub fn replay(state: State, entries: Arc<[Entry]>) -> Result<State, Fatal> {
+/// go on beside it. It serves where no other member can help, so an entry does without a value that
+/// cannot be read.
+pub fn replay(state: State, entries: Arc<[Entry]>) -> State {
     let decoded = decode(state.index, &entries);
-    let mut applied = Applied::new(state);
-    applied.apply_all(decoded)?;
-    Ok(applied.state)
+    let mut applied = Applied { goes_on_through: Index::MAX, ..Applied::new(state) };
+    applied.apply_all(decoded);
+    applied.state
 }

@@ -1,34 +1,49 @@
-//! The two kinds of error. An [`Error`] goes to one client, and the member goes on. After a
-//! [`Fatal`] one, the member must stop.
+//! Why a request fails, and why an entry cannot be applied yet.
 
-/// Why a member must stop: it cannot apply an entry that the others can. Going on would give it a
-/// different state.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Fatal {
-    /// The effect of an entry depends on a value that is damaged, or whose disk fails (rule R61).
-    /// The text names the file and the cause.
-    #[error("{0}")]
-    UnreadableValue(String),
-}
+use crate::values::{Unavailable, Version};
+
+/// The effect of an entry depends on the value of this version, which cannot be read. The other
+/// members may be able to, so this one must wait for its repair (rule R61).
+#[derive(Clone, Debug)]
+pub struct Blocked(pub Version, pub Unavailable);
 
 /// Why a write has no outcome.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug)]
 pub enum ApplyError {
     /// The write's client gets this error.
-    #[error(transparent)]
-    Client(#[from] Error),
-    /// The member must stop.
-    #[error(transparent)]
-    Fatal(#[from] Fatal),
+    Client(Error),
+    /// The write has changed nothing, and must be applied again.
+    Blocked(Blocked),
+}
+
+impl From<Error> for ApplyError {
+    fn from(error: Error) -> ApplyError {
+        ApplyError::Client(error)
+    }
+}
+
+impl From<Blocked> for ApplyError {
+    fn from(blocked: Blocked) -> ApplyError {
+        ApplyError::Blocked(blocked)
+    }
 }
 
 impl ApplyError {
     /// The error of a request that ran on a view. No other member runs it, so only its client
     /// suffers from a value that cannot be read.
-    pub(crate) fn on_a_view(self) -> Error {
+    pub fn on_a_view(self) -> Error {
         match self {
             ApplyError::Client(error) => error,
-            ApplyError::Fatal(Fatal::UnreadableValue(_)) => Error::Unreadable,
+            ApplyError::Blocked(Blocked(_, unavailable)) => unavailable.into(),
+        }
+    }
+}
+
+impl From<Unavailable> for Error {
+    fn from(unavailable: Unavailable) -> Error {
+        match unavailable {
+            Unavailable::Repairing => Error::Repairing,
+            Unavailable::Lost => Error::Unreadable,
         }
     }
 }
@@ -117,6 +132,18 @@ pub enum Error {
     NoLeaderKey,
     #[error("etcdserver: this member cannot read a value from its disk")]
     Unreadable,
+    #[error("etcdserver: this member is repairing a damaged value")]
+    Repairing,
+    #[error("etcdserver: the write took effect, but a value of its response cannot be read")]
+    ResponseUnreadable,
+    #[error("etcdserver: the disk is too full to clean up: remove other files from it")]
+    NoRoomToCleanUp,
+    #[error("etcdserver: a backup, a transfer or a long read still needs the old files")]
+    FilesInUse,
+    #[error("etcdserver: the disk failed during the clean-up: see the member's log")]
+    CleanUpFailed,
+    #[error("etcdserver: the backup was ended, because its reader has stopped")]
+    BackupStalled,
     #[error("etcdserver: root user does not exist")]
     RootUserMissing,
     #[error("etcdserver: root user does not have root role")]

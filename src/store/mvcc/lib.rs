@@ -2,11 +2,11 @@
 //! core, it reads no clock, opens no socket and starts no thread. It reaches files only through the
 //! traits of [`laconic_wal`]. So the server and the simulator run the same code.
 //!
-//! - [`api`] has the messages of etcd's v3 API, and [`Error`] its errors. A member's own
-//!   errors are [`Fatal`].
+//! - [`api`] has the messages of etcd's v3 API, and [`Error`] its errors.
 //! - [`command`] defines the log entries, and [`state`] applies them. A copy of the state is a
 //!   cheap, immutable view.
-//! - [`values`] finds the values, which stay on disk.
+//! - [`values`] finds the values, which stay on disk. [`repair`] looks for damaged ones, and for
+//!   copies of them.
 //! - [`watch`] reads events from such views, and [`permissions`] checks requests against them.
 //! - [`node`] is one member. It turns requests and messages into actions for its caller.
 //! - [`control`] tunes it to the operator's goals, and [`measure`] explains its costs and delays.
@@ -29,8 +29,8 @@ mod lock;
 pub mod measure;
 pub mod node;
 pub mod permissions;
-mod preview;
 pub mod recovery;
+pub mod repair;
 mod request;
 pub mod snapshot;
 pub mod state;
@@ -38,4 +38,4 @@ pub mod values;
 pub mod watch;
 mod watch_index;
 
-pub use error::{ApplyError, Error, Fatal};
+pub use error::Error;

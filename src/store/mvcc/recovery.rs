@@ -11,19 +11,15 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::apply::replay;
 use crate::disk::{Disk, Recovered, WriteJob, empty_write};
-use crate::error::Fatal;
 use crate::snapshot::Snapshot;
 use crate::state::{Members, State};
 
 /// `state` after all later entries of `log`. Without a quorum a member cannot tell which of them
 /// were acknowledged, so it keeps all.
-///
-/// # Errors
-/// If an entry depends on a value that cannot be read.
-pub fn with_whole_log(state: State, mut log: Log) -> Result<Snapshot, Fatal> {
+pub fn with_whole_log(state: State, mut log: Log) -> Snapshot {
     let entries = log.range(state.index + 1, log.last_index());
     log.clean(log.last_index(), |_| false);
-    Ok(Snapshot { base: log, state: replay(state, entries)? })
+    Snapshot { base: log, state: replay(state, entries) }
 }
 
 /// The keys, leases, users and roles of `backup`, as the first snapshot of a cluster of `members`.

@@ -19,6 +19,14 @@ impl TxnRequest {
     }
 }
 
+impl Compare {
+    /// Whether it needs the bytes of values. Their digests can only tell whether they are equal.
+    pub const fn orders_values(&self) -> bool {
+        let is_order = matches!(self.result, compare_result::GREATER | compare_result::LESS);
+        self.target == compare_target::VALUE && is_order
+    }
+}
+
 fn fail_if(is_wrong: bool, error: Error) -> Result<(), Error> {
     if is_wrong { Err(error) } else { Ok(()) }
 }
@@ -64,6 +72,19 @@ impl Request {
                     || txn.operations().any(Request::has_wide_read)
             }
             Request::Put(_) | Request::DeleteRange(_) => false,
+        }
+    }
+
+    /// Whether applying it may read values, which can mean waiting for the disk.
+    pub fn needs_values(&self) -> bool {
+        match self {
+            Request::Range(range) => range.sort_target == sort_target::VALUE,
+            Request::Put(put) => put.ignore_value,
+            Request::DeleteRange(_) => false,
+            Request::Txn(txn) => {
+                txn.compare.iter().any(Compare::orders_values)
+                    || txn.operations().any(Request::needs_values)
+            }
         }
     }
 

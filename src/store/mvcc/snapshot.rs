@@ -1,7 +1,9 @@
 //! The whole state as a stream of bytes, for followers, and in the backups of `3281029`.
 //!
-//! Its chunks are protobuf messages: a head, and then the versions with their values.
+//! Its chunks are protobuf messages: a head, and then the versions with their values. Since version
+//! 3 of the peer protocol, a value that the sender cannot read is left out. The receiver repairs it.
 
+use std::collections::BTreeSet;
 use std::io::{self, Read};
 use std::sync::Arc;
 
@@ -9,11 +11,11 @@ use laconic_raft::log::Log;
 use laconic_raft::{Entry, Index};
 use prost::Message;
 
-use crate::api::{AlarmMember, KeyValue};
+use crate::api::{AlarmMember, Bytes, KeyValue};
 use crate::chunks::{self, Chunks, Magic, invalid};
 use crate::command::Lease;
 use crate::state::{Auth, MAX_NUMBER, Members, RANKS, Restorer, State};
-use crate::values::ValueFiles;
+use crate::values::{FileId, Numbers, Pinned, ValueFiles, Version};
 
 pub(crate) const MAGIC: &Magic = b"laconic state 1\n";
 
@@ -59,8 +61,47 @@ struct Head {
 /// Every further chunk.
 #[derive(Clone, PartialEq, Message)]
 struct Versions {
-    #[prost(message, repeated, tag = "1")]
-    versions: Vec<KeyValue>,
+    #[prost(bytes = "bytes", repeated, tag = "1")]
+    versions: Vec<Bytes>,
+}
+
+/// The fields that follow those of a [`KeyValue`] if its value is left out.
+#[derive(Clone, Copy, PartialEq, Message)]
+struct LeftOut {
+    #[prost(uint64, tag = "14")]
+    value_bytes: u64,
+    #[prost(fixed64, tag = "15")]
+    digest: u64,
+}
+
+/// Appends `version` to the repeated field of [`Versions`]. `whole` has its value, if that is known.
+fn encode_version(version: &Version, whole: Option<KeyValue>, body: &mut Vec<u8>) {
+    if let Some(whole) = whole {
+        return prost::encoding::message::encode(1, &whole, body);
+    }
+    let mut fields = version.with_value(Bytes::new()).encode_to_vec();
+    let left_out = LeftOut { value_bytes: version.numbers().value_bytes, digest: version.digest() };
+    fields.extend(left_out.encode_to_vec());
+    prost::encoding::bytes::encode(1, &fields, body);
+}
+
+fn decode_version(fields: Bytes, keys: &mut Restorer) -> io::Result<()> {
+    let LeftOut { value_bytes, digest } = LeftOut::decode(&*fields)?;
+    let whole = KeyValue::decode(fields)?;
+    if value_bytes == 0 {
+        return keys.add(whole);
+    }
+    if value_bytes > u64::from(u32::MAX) {
+        return Err(invalid("the snapshot has a value of an impossible size"));
+    }
+    let numbers = Numbers { value_bytes, ..Numbers::of(&whole) };
+    keys.add_without_value(Version::new(&whole.key, whole.mod_revision, numbers, digest, None))
+}
+
+impl Pinned for Snapshot {
+    fn files(&self) -> BTreeSet<FileId> {
+        self.state.keys.usage().into_keys().collect()
+    }
 }
 
 impl Snapshot {
@@ -69,17 +110,42 @@ impl Snapshot {
         self.base.cleaned().map(|(through, entry)| (through, entry.clone())).collect()
     }
 
+    /// Makes this snapshot keep only the files that have its values (rule R60). That costs each
+    /// clean-up a pass over its versions, so it suits a snapshot whose reader may be slow. A clone
+    /// of the result keeps no files.
+    pub fn pin(mut self) -> Arc<Snapshot> {
+        let Some(storage) = self.state.keys.values_mut().storage_mut() else { return self.into() };
+        let files = storage.files().clone();
+        let _generation = storage.untrack();
+        let pinned = Arc::new(self);
+        let view: Arc<dyn Pinned> = pinned.clone();
+        files.pin(Arc::downgrade(&view));
+        pinned
+    }
+
     /// Passes the encoding to `out`, piece by piece.
     ///
     /// # Errors
     /// The first error of `out`, or if a value cannot be read.
     pub fn encode(&self, out: impl FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
-        let encode = |version: io::Result<KeyValue>, body: &mut Vec<u8>| {
-            // This appends to the repeated field of `Versions`, without collecting them first.
-            prost::encoding::message::encode(1, &version?, body);
+        let load = |version: &_| self.state.keys.load(version).map(Some).map_err(io::Error::other);
+        self.encode_with(load, out)
+    }
+
+    /// Like [`Snapshot::encode`], but `load` reads each value. If it has none, that is left out.
+    ///
+    /// # Errors
+    /// The first error of `load` or `out`.
+    pub fn encode_with(
+        &self,
+        mut load: impl FnMut(&Version) -> io::Result<Option<KeyValue>>,
+        out: impl FnMut(&[u8]) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let encode = |version, body: &mut Vec<u8>| {
+            encode_version(version, load(version)?, body);
             Ok(())
         };
-        chunks::write(MAGIC, &self.head(), self.state.keys.versions(), encode, out)
+        chunks::write(MAGIC, &self.head(), self.state.keys.in_order(), encode, out)
     }
 
     /// The first chunk.
@@ -122,7 +188,8 @@ impl Snapshot {
         files: Option<&Arc<ValueFiles>>,
     ) -> io::Result<Snapshot> {
         Snapshot::read(&mut chunks, files, |body, keys| {
-            Versions::decode(body)?.versions.into_iter().try_for_each(|version| keys.add(version))
+            let versions = Versions::decode(body)?.versions;
+            versions.into_iter().try_for_each(|fields| decode_version(fields, keys))
         })
     }
 

@@ -12,10 +12,12 @@ use std::sync::Arc;
 
 use prost::Message;
 
-use crate::api::{Bytes, Event, ResponseHeader, WatchCreateRequest, WatchResponse, filter};
+use crate::api::{
+    Bytes, Event, KeyValue, ResponseHeader, WatchCreateRequest, WatchResponse, filter,
+};
 use crate::error::Error;
 use crate::key_range::KeyRange;
-use crate::state::{Change, Keys, Revision, in_range};
+use crate::state::{Change, Keys, Revision, Version, in_range};
 use crate::watch_index::{Hit, Listener, Trigger};
 pub use crate::watch_index::{Subscription, WatchIndex};
 
@@ -91,6 +93,7 @@ struct Reading<'a> {
     keys: &'a Keys,
     /// The last revision that both `keys` and the index have. Nothing later is sent.
     through: Revision,
+    patience: Patience,
     steps: &'a Cell<u64>,
 }
 
@@ -210,14 +213,14 @@ impl Watchers {
     /// or wait for the index.
     ///
     /// # Errors
-    /// If a value cannot be read. The client should go on at another member.
+    /// [`Error::Repairing`], if the next event has a damaged value. A later call goes on from there.
     pub fn poll(&mut self, keys: &Keys) -> Result<Vec<WatchResponse>, Error> {
         let through = self.collect_hits(keys);
-        self.respond(keys, through)
+        self.respond(keys, through, Patience::WaitForDisk)
     }
 
     /// The result of [`Watchers::poll`], if it takes little time (rule R62).
-    pub fn poll_if_quick(&mut self, keys: &Keys) -> Option<Result<Vec<WatchResponse>, Error>> {
+    pub fn poll_if_quick(&mut self, keys: &Keys) -> Option<Vec<WatchResponse>> {
         let through = self.collect_hits(keys);
         let ticking = if self.has_ticked { self.watchers.len() } else { 0 };
         // A watcher that is still due catches up, and may read old values from the disk.
@@ -226,7 +229,7 @@ impl Watchers {
         }
         let oldest = self.hits.iter().map(|hit| hit.first).min();
         let is_far_behind = oldest.is_some_and(|first| keys.changes_since(first) > QUICK_CHANGES);
-        (!is_far_behind).then(|| self.respond(keys, through))
+        if is_far_behind { None } else { self.respond(keys, through, Patience::None).ok() }
     }
 
     /// Takes the stream's new hits. Returns the last revision that they and `keys` both cover.
@@ -237,7 +240,12 @@ impl Watchers {
         noted.min(keys.revision())
     }
 
-    fn respond(&mut self, keys: &Keys, through: Revision) -> Result<Vec<WatchResponse>, Error> {
+    fn respond(
+        &mut self,
+        keys: &Keys,
+        through: Revision,
+        patience: Patience,
+    ) -> Result<Vec<WatchResponse>, Error> {
         self.schedule();
         let mut responses = Vec::new();
         let mut bytes = 0;
@@ -245,7 +253,17 @@ impl Watchers {
         for _ in 0..self.due.len() {
             let Some((id, span)) = self.next_due() else { break };
             let watcher = self.watchers.get_mut(&id).expect("a watcher that is due exists");
-            let response = watcher.poll(Reading { keys, through, steps: &self.steps }, span)?;
+            let reading = Reading { keys, through, patience, steps: &self.steps };
+            let response = match watcher.poll(reading, span) {
+                Ok(response) => response,
+                Err(Error::Repairing) if responses.is_empty() => return Err(Error::Repairing),
+                Err(Error::Repairing) => break,
+                // The other watchers of the stream go on.
+                Err(error) => {
+                    let cancel_reason = error.to_string();
+                    Some(WatchResponse { canceled: true, cancel_reason, ..response(id, through) })
+                }
+            };
             let may_split = watcher.request.fragment;
             self.served = id;
             if watcher.next > span.last {
@@ -332,6 +350,23 @@ impl Watchers {
     }
 }
 
+/// Whether a poll may wait for values.
+#[derive(Clone, Copy)]
+enum Patience {
+    /// A value that is not at hand counts as being repaired.
+    None,
+    WaitForDisk,
+}
+
+impl Reading<'_> {
+    fn load(&self, version: &Version) -> Result<KeyValue, Error> {
+        match self.patience {
+            Patience::None => self.keys.load_if_quick(version).ok_or(Error::Repairing),
+            Patience::WaitForDisk => self.keys.load(version),
+        }
+    }
+}
+
 impl Drop for Watchers {
     fn drop(&mut self) {
         for watcher in self.watchers.values() {
@@ -384,7 +419,7 @@ impl Watcher {
         span: Span,
         oldest: Revision,
     ) -> Result<Vec<Event>, Error> {
-        let Reading { keys, through, steps } = reading;
+        let Reading { keys, through, steps, .. } = reading;
         let WatchCreateRequest { key, range_end, .. } = &self.request;
         let wanted = span.first..=span.last.min(through);
         let mut events = Vec::new();
@@ -399,7 +434,7 @@ impl Watcher {
                 return Ok(events);
             }
             let has_old = change.revision() > oldest;
-            let Some(event) = self.event(keys, change, has_old)? else { continue };
+            let Some(event) = self.event(reading, change, has_old)? else { continue };
             if is_new_revision {
                 newest = change.revision();
                 revisions += 1;
@@ -413,7 +448,12 @@ impl Watcher {
     }
 
     /// The event for `change`, if it wants one. `has_old`: the previous version is not compacted.
-    fn event(&self, keys: &Keys, change: &Change, has_old: bool) -> Result<Option<Event>, Error> {
+    fn event(
+        &self,
+        reading: Reading,
+        change: &Change,
+        has_old: bool,
+    ) -> Result<Option<Event>, Error> {
         let request = &self.request;
         let numbers = change.new.numbers();
         let is_delete = numbers.is_deletion();
@@ -424,9 +464,13 @@ impl Watcher {
         // A transaction can delete a key and create it again. The new key has no previous version.
         let is_creation = numbers.version == 1;
         let shows_old = request.prev_kv && has_old && !is_creation;
-        let kv = Some(keys.load(&change.new)?);
+        let kv = Some(reading.load(&change.new)?);
         let prev_kv = match &change.old {
-            Some(old) if shows_old => Some(keys.load(old)?),
+            Some(old) if shows_old => match reading.load(old) {
+                // Replacing a lost value must not end the watchers of its key.
+                Err(Error::Unreadable) => None,
+                loaded => Some(loaded?),
+            },
             _ => None,
         };
         Ok(Some(Event { is_delete, kv, prev_kv }))

@@ -137,7 +137,6 @@ async fn force_new_cluster(
 ) -> Result<(), Failure> {
     let refused = |cause| Failure::input("--force-new-cluster", cause);
     let whole = recovery::with_whole_log(recovered.state.clone(), recovered.stored.log.clone());
-    let whole = whole.map_err(|error| Failure::environment("--force-new-cluster", error))?;
     let alone = recovery::alone(whole, identity.member_id, recovered.stored.term)
         .ok_or_else(|| refused("this member has not received the log: use another member"))?;
     let index = alone.state.index;

@@ -19,9 +19,9 @@ use crate::handle::{DriverChannels, DriverEvent, Handle, LinkState};
 use crate::observe::Instruments;
 use crate::peers::Peers;
 use crate::publisher::Publisher;
-use crate::tasks;
 use crate::waiting::Waiting;
 use crate::workers::{self, Workers};
+use crate::{damage, tasks};
 
 /// The most events in one turn.
 const TURN_EVENTS: usize = 256;
@@ -221,10 +221,6 @@ impl Driver {
                 let id = self.node.query(now, query);
                 self.waiting.add_read(id, waiter);
             }
-            DriverEvent::ReadKeys(request, waiter) => {
-                let id = self.node.read_keys(now, request);
-                self.waiting.add_key_read(id, waiter);
-            }
             DriverEvent::Call(call) => call(&mut self.node, now),
             DriverEvent::Link(member, state) => self.on_link(now, member, state),
             DriverEvent::Ready => self.publisher.set_ready(),
@@ -269,13 +265,12 @@ impl Driver {
                 tasks::spawn(self.peers.clone().send_snapshot(to, frame, snapshot));
             }
             Action::Write(job) => self.workers.write(job),
-            Action::Save(snapshot) => self.workers.save(snapshot),
+            Action::Save(job) => self.workers.save(job),
+            Action::Repair(job) => self.workers.repair(job),
+            Action::Damage(event) => damage::report(event, &self.node.state().members),
             Action::Apply(job) => self.apply(job),
             Action::Written(id, result, timeline) => self.waiting.on_written(id, result, timeline),
             Action::Read(id, result, timeline) => self.waiting.on_read(id, result, timeline),
-            Action::ReadAhead(id, state, timeline) => {
-                self.waiting.on_read_ahead(id, state, timeline);
-            }
             Action::Record(record) => self.record(record),
             Action::Adjusted(adjustment) => self.on_adjusted(adjustment),
             Action::LeaderChanged(change) => {

@@ -1,12 +1,11 @@
 //! How other threads reach the driver.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use laconic_instruments::metrics::MetricsHandle;
 use laconic_mvcc::Error;
-use laconic_mvcc::api::{AlarmRequest, Request, ResponseHeader, alarm, alarm_action};
+use laconic_mvcc::api::{AlarmRequest, ResponseHeader, alarm, alarm_action};
 use laconic_mvcc::command::{Caller, Write};
 use laconic_mvcc::frame::{Query, ReadResult};
 use laconic_mvcc::measure::Timeline;
@@ -156,8 +155,6 @@ pub enum DriverEvent {
     Read(Waiter<ReadResult>),
     /// Ask the leader about a lease or a member.
     Query(Query, Waiter<ReadResult>),
-    /// A linearizable read. The reply is a state to read from, or `None` to read from the view.
-    ReadKeys(Arc<Request>, Waiter<Option<Box<State>>>),
     Call(NodeCall),
     Link(Member, LinkState),
     /// This member has caught up, and may serve clients.
@@ -196,8 +193,6 @@ pub struct Handle {
     events: mpsc::Sender<DriverEvent>,
     views: watch::Receiver<Arc<View>>,
     rare_changes: watch::Sender<()>,
-    /// The highest revision that a read has seen before the view had it (rule R64).
-    shown_ahead: AtomicI64,
     request_timeout: Duration,
     /// Room for watchers.
     watchers: Semaphore,
@@ -229,7 +224,6 @@ impl Handle {
             events: event_sender,
             views: views.subscribe(),
             rare_changes: watch::Sender::new(()),
-            shown_ahead: AtomicI64::new(0),
             request_timeout,
             watchers: Semaphore::new(flags.max_watchers as usize),
             scans: Arc::new(Semaphore::new(CONCURRENT_SCANS)),
@@ -362,21 +356,9 @@ impl Handle {
         Ok(self.view())
     }
 
-    /// Waits until `request` can be read linearizably. Returns the state to read it from, or `None`
-    /// if the view is recent enough.
-    pub async fn state_for(&self, request: Arc<Request>) -> Result<Option<Box<State>>, Error> {
-        let ahead =
-            self.ask(|reply| DriverEvent::ReadKeys(request, Waiter::current(reply))).await?;
-        if let Some(state) = &ahead {
-            self.shown_ahead.fetch_max(state.keys.revision(), Ordering::SeqCst);
-        }
-        Ok(ahead)
-    }
-
-    /// Whether a preview has reached `revision`, but the view has not yet.
-    pub fn is_ahead(&self, revision: i64) -> bool {
-        let was_shown = (1..=self.shown_ahead.load(Ordering::SeqCst)).contains(&revision);
-        was_shown && revision > self.views.borrow().state.keys.revision()
+    /// How long a request may wait.
+    pub const fn request_timeout(&self) -> Duration {
+        self.request_timeout
     }
 
     /// Waits for a view that satisfies `test`, at most for the request timeout.

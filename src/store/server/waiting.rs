@@ -6,7 +6,7 @@ use laconic_mvcc::Error;
 use laconic_mvcc::frame::ReadResult;
 use laconic_mvcc::measure::Timeline;
 use laconic_mvcc::node::RequestId;
-use laconic_mvcc::state::{Outcome, State};
+use laconic_mvcc::state::Outcome;
 
 use crate::handle::Waiter;
 use crate::metrics::SERIES;
@@ -16,7 +16,6 @@ use crate::metrics::SERIES;
 pub struct Waiting {
     writes: HashMap<RequestId, Waiter<Outcome>>,
     reads: HashMap<RequestId, Waiter<ReadResult>>,
-    key_reads: HashMap<RequestId, Waiter<Option<Box<State>>>>,
 }
 
 fn add<T>(waiters: &mut HashMap<RequestId, Waiter<T>>, id: RequestId, waiter: Waiter<T>) {
@@ -31,10 +30,6 @@ impl Waiting {
 
     pub fn add_read(&mut self, id: RequestId, waiter: Waiter<ReadResult>) {
         add(&mut self.reads, id, waiter);
-    }
-
-    pub fn add_key_read(&mut self, id: RequestId, waiter: Waiter<Option<Box<State>>>) {
-        add(&mut self.key_reads, id, waiter);
     }
 
     pub fn write_count(&self) -> usize {
@@ -69,17 +64,8 @@ impl Waiting {
         result: Result<ReadResult, Error>,
         timeline: Timeline,
     ) {
-        if let Some(waiter) = self.key_reads.remove(&id) {
-            waiter.answer_read(result.map(|_| None), timeline);
-        } else if let Some(waiter) = self.reads.remove(&id) {
+        if let Some(waiter) = self.reads.remove(&id) {
             waiter.answer_read(result, timeline);
-        }
-    }
-
-    /// Answers a read with a `state` that is newer than the view.
-    pub fn on_read_ahead(&mut self, id: RequestId, state: Box<State>, timeline: Timeline) {
-        if let Some(waiter) = self.key_reads.remove(&id) {
-            waiter.answer_read(Ok(Some(state)), timeline);
         }
     }
 }

@@ -1,21 +1,20 @@
-//! The threads that write to the disk and apply entries, so that neither delays the core.
+//! The threads that use the disk and apply entries, so that neither delays the core.
 
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use laconic_mvcc::Fatal;
 use laconic_mvcc::api::alarm;
-use laconic_mvcc::disk::{self, Disk, SaveResult, Saved, WriteJob};
+use laconic_mvcc::disk::{Disk, SaveJob, SaveResult, Saved, WriteJob};
 use laconic_mvcc::node::{Applied, ApplyJob};
-use laconic_mvcc::snapshot::Snapshot;
-use laconic_mvcc::values::ValueFiles;
+use laconic_mvcc::repair::RepairJob;
+use laconic_mvcc::values::{Removal, ValueFiles};
 use laconic_raft::Micros;
 use laconic_wal::{Folder, StoreError, Written};
 use tokio::sync::oneshot;
 
-use crate::failure::{Failure, REPLACE};
+use crate::failure::Failure;
 use crate::handle::{DriverEvent, Handle};
 use crate::metrics::SERIES;
 
@@ -24,6 +23,9 @@ const SLOW_WRITE: Duration = Duration::from_secs(1);
 
 /// How often the files that an old view still needs are looked at again.
 const REMOVAL_PAUSE: Duration = Duration::from_secs(1);
+/// A save waits this long for the views that keep its unused files, and looks that often.
+const REMOVAL_PATIENCE: Duration = Duration::from_secs(3);
+const SHORT_REMOVAL_PAUSE: Duration = Duration::from_millis(10);
 /// The free space is checked after this many bytes.
 const CHECKED_BYTES: usize = 256 << 10;
 /// Puts are refused when a disk has less free than this, and less than an eighth. The rest is for
@@ -33,7 +35,7 @@ const RESERVED_BYTES: u64 = 128 << 20;
 enum LogJob {
     Write(Box<WriteJob>),
     /// Give up the files that a saved snapshot replaces.
-    Retire(Arc<Snapshot>, Saved, Sender<Result<(), StoreError>>),
+    Retire(Arc<SaveJob>, Saved, Sender<Result<SaveResult, StoreError>>),
     /// Make the last write, because the member stops.
     Seal(oneshot::Sender<Result<(), StoreError>>),
 }
@@ -41,7 +43,8 @@ enum LogJob {
 /// The queue of each thread. The node has at most one job of each kind in progress.
 pub struct Workers {
     log: Sender<LogJob>,
-    save: Sender<Box<Snapshot>>,
+    save: Sender<Box<SaveJob>>,
+    repair: Sender<Box<RepairJob>>,
     apply: Sender<Box<ApplyJob>>,
 }
 
@@ -55,12 +58,9 @@ fn spawn<J: Send + 'static>(
 }
 
 /// The event that ends an apply job, which `began` then.
-pub fn applied(result: Result<Applied, Fatal>, began: Instant) -> DriverEvent {
+pub fn applied(applied: Applied, began: Instant) -> DriverEvent {
     SERIES.apply_time.observe(began.elapsed());
-    match result {
-        Ok(applied) => DriverEvent::call(move |node, now| node.on_applied(now, applied)),
-        Err(error) => DriverEvent::Stop(Err(Failure::environment(error, REPLACE))),
-    }
+    DriverEvent::call(move |node, now| node.on_applied(now, applied))
 }
 
 /// Raises the alarm if the disk is nearly full. That stops all puts, so a member does not raise it
@@ -68,7 +68,10 @@ pub fn applied(result: Result<Applied, Fatal>, began: Instant) -> DriverEvent {
 fn check_room(folder: &Folder, handle: &Handle) {
     let Ok(room) = folder.room() else { return };
     let view = handle.view();
-    let is_nearly_full = room.free < RESERVED_BYTES.min(room.size / 8);
+    let least = RESERVED_BYTES.min(room.size / 8);
+    // A clean-up in progress will give back what it has taken.
+    let borrowed = view.state.keys.files().map_or(0, |files| files.borrowed_bytes());
+    let is_nearly_full = room.free + borrowed.min(least / 2) < least;
     if !is_nearly_full || view.state.has_alarm(alarm::NO_SPACE) {
         return;
     }
@@ -126,10 +129,14 @@ fn keep_log(mut disk: Disk<Folder>, jobs: Receiver<LogJob>, handle: &Handle) {
                 // This fails if the driver has given up waiting.
                 let _ = done.send(disk.seal());
             }
-            LogJob::Retire(snapshot, saved, done) => {
-                let retired = disk.retire(&snapshot, &saved);
+            LogJob::Retire(job, saved, done) => {
+                if let Err(error) = disk.leave_damaged_segment(&saved) {
+                    handle.blocking_send(DriverEvent::Stop(Err(error.into())));
+                    return;
+                }
+                let retired = disk.retire(&job.snapshot, &saved);
                 // Freeing a large state takes time, so the other thread must hold it last.
-                drop(snapshot);
+                drop(job);
                 let _ = done.send(retired);
             }
         }
@@ -140,42 +147,63 @@ fn keep_log(mut disk: Disk<Folder>, jobs: Receiver<LogJob>, handle: &Handle) {
     }
 }
 
-fn save(snapshot: Arc<Snapshot>, log: &Sender<LogJob>) -> Result<SaveResult, StoreError> {
-    let saved = disk::save(&snapshot)?;
+fn save(job: Arc<SaveJob>, log: &Sender<LogJob>) -> Result<SaveResult, StoreError> {
+    let saved = job.run()?;
     SERIES.snapshot_syncs.increment(1);
-    tracing::info!(index = snapshot.state.index, bytes = saved.bytes, "saved a snapshot");
-    let result = saved.result;
+    tracing::info!(index = job.snapshot.state.index, bytes = saved.bytes, "saved a snapshot");
     // Only the log's thread changes the log's files. If it has stopped, so does the member.
     let (done, retired) = channel();
-    let _ = log.send(LogJob::Retire(snapshot.clone(), saved, done));
-    retired.recv().unwrap_or(Ok(())).map(|()| result)
+    let _ = log.send(LogJob::Retire(job.clone(), saved, done));
+    let result = retired.recv().unwrap_or(Ok(SaveResult::Failed))?;
+    if result == SaveResult::NoRoom {
+        tracing::warn!("the disk is too full to clean up: remove other files from it");
+    }
+    Ok(result)
 }
 
-fn clean_up(values: &ValueFiles) {
-    if let Err(error) = values.remove_unused() {
-        tracing::warn!("cannot remove an unused file: {error}");
-    }
-    if let Some(failure) = values.take_failure() {
-        tracing::error!("{failure}: {REPLACE}");
-    }
-}
-
-fn keep_snapshots(jobs: &Receiver<Box<Snapshot>>, log: &Sender<LogJob>, handle: &Handle) {
+/// Removes the unused files. It waits for the views that keep them, but only with this `patience`.
+fn remove_unused(values: &ValueFiles, patience: Duration) -> Option<Removal> {
+    let until = Instant::now() + patience;
     loop {
-        let saved = match jobs.recv_timeout(REMOVAL_PAUSE) {
-            Ok(snapshot) => Some(save(snapshot.into(), log).unwrap_or_else(|error| {
-                tracing::warn!("{error}; the log keeps growing until the next snapshot");
-                SaveResult::Failed
-            })),
-            Err(RecvTimeoutError::Timeout) => None,
+        match values.remove_unused() {
+            Ok(Removal::HeldBack) if Instant::now() < until => thread::sleep(SHORT_REMOVAL_PAUSE),
+            Ok(removal) => return Some(removal),
+            Err(error) => {
+                tracing::warn!("cannot remove an unused file: {error}");
+                return None;
+            }
+        }
+    }
+}
+
+fn keep_snapshots(jobs: &Receiver<Box<SaveJob>>, log: &Sender<LogJob>, handle: &Handle) {
+    let values = handle.value_files().expect("a member's state has files");
+    loop {
+        let job = match jobs.recv_timeout(REMOVAL_PAUSE) {
+            Ok(job) => job,
+            Err(RecvTimeoutError::Timeout) => {
+                remove_unused(&values, Duration::ZERO);
+                continue;
+            }
             Err(RecvTimeoutError::Disconnected) => return,
         };
-        if let Some(values) = handle.value_files() {
-            clean_up(&values);
-        }
-        if let Some(result) = saved {
-            handle.blocking_send(DriverEvent::call(move |node, _| node.on_saved(result)));
-        }
+        let result = save(job.into(), log).unwrap_or_else(|error| {
+            tracing::warn!("cannot save a snapshot: {error}");
+            SaveResult::of_error(&error)
+        });
+        let (result, removal) = match remove_unused(&values, REMOVAL_PATIENCE) {
+            Some(removal) => (result, removal),
+            None => (SaveResult::Failed, Removal::Done),
+        };
+        handle
+            .blocking_send(DriverEvent::call(move |node, now| node.on_saved(now, result, removal)));
+    }
+}
+
+fn keep_repairing(jobs: Receiver<Box<RepairJob>>, handle: &Handle) {
+    for job in jobs {
+        let result = job.run();
+        handle.blocking_send(DriverEvent::call(move |node, now| node.on_repair_done(now, result)));
     }
 }
 
@@ -202,15 +230,21 @@ impl Workers {
         let save = spawn("snapshot", move |jobs| keep_snapshots(&jobs, &retire, &own))?;
         let own = handle.clone();
         let apply = spawn("apply", move |jobs| keep_applying(jobs, &own))?;
-        Ok(Workers { log, save, apply })
+        let own = handle.clone();
+        let repair = spawn("repair", move |jobs| keep_repairing(jobs, &own))?;
+        Ok(Workers { log, save, repair, apply })
     }
 
     pub fn write(&self, job: Box<WriteJob>) {
         queue(&self.log, LogJob::Write(job));
     }
 
-    pub fn save(&self, snapshot: Box<Snapshot>) {
-        queue(&self.save, snapshot);
+    pub fn save(&self, job: Box<SaveJob>) {
+        queue(&self.save, job);
+    }
+
+    pub fn repair(&self, job: Box<RepairJob>) {
+        queue(&self.repair, job);
     }
 
     pub fn apply(&self, job: Box<ApplyJob>) {

@@ -6,10 +6,10 @@ use laconic_mvcc::node::Settings;
 use laconic_raft::Micros;
 use laconic_raft::tuning::Reads;
 
-use crate::checks;
 use crate::cluster::{Cluster, Counts, Setup};
 use crate::conditions::Condition;
 use crate::faults::LONGEST_FAULT;
+use crate::{checks, rot, space};
 
 const FAULTS_END: Micros = Micros::from_seconds(30);
 /// A longer gap between events means that there are none.
@@ -164,6 +164,9 @@ impl Case {
 
     fn cluster(&self) -> Cluster {
         let mut cluster = Cluster::new(self.seed, self.setup.clone());
+        // A read comes from the cache, from a network volume, or from a busy disk.
+        let read_times = [0, 2_000, 50_000].map(Micros);
+        cluster.read_time = read_times[RandomStream::new(self.seed, "reads", 0).below(3) as usize];
         let watch_gap = Micros::from_millis(300);
         let operator_gap = Micros::from_millis(500);
         cluster.repeat(self.request_gap, FAULTS_END, Cluster::send_requests);
@@ -188,6 +191,9 @@ impl Case {
                 condition.check(cluster);
             }
             cluster.check_crowd();
+            checks::calm_down(cluster);
+            space::check(cluster);
+            rot::check(cluster);
         });
         cluster.counts.insert("leaders elected", cluster.judge.leaders.len() as u64);
         cluster.counts.insert("leases expired", cluster.judge.expired.len() as u64);

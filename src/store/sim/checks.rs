@@ -23,11 +23,23 @@ pub fn after_faults(cluster: &mut Cluster) {
     cluster.run_for(RECOVERY + Micros::from_seconds(LONGEST_TTL));
     check_recovery(cluster);
     cluster.reopen_unused_connections();
+    cluster.read_time = Micros(0);
     cluster.setup.bandwidth = u64::MAX;
     cluster.setup.max_value_bytes = 0;
     check_rest(cluster);
     check_speed(cluster);
     check_space(cluster);
+}
+
+/// Ends what a lasting condition has left, so that further checks meet fast machines.
+pub fn calm_down(cluster: &mut Cluster) {
+    cluster.setup = Setup::calm(cluster.setup.members, cluster.setup.settings.clone());
+    cluster.patience = Micros::NEVER;
+    for host in &mut cluster.hosts {
+        host.distance = Micros(0);
+        host.install_time = Micros(0);
+    }
+    cluster.run_for(Micros::from_seconds(2));
 }
 
 fn check_recovery(cluster: &mut Cluster) {
@@ -96,6 +108,7 @@ fn check_space(cluster: &mut Cluster) {
     }
     cluster.run_for(Micros::from_seconds(1));
     for host in hosts {
+        cluster.check_folder(host, 200, 0);
         let is_synced = cluster.process(host).synced.index == cluster.judge.commit();
         assert!(is_synced, "a member has not synced what it served a second ago");
         let Host { process: Some(process), files, .. } = &cluster.hosts[host] else { continue };

@@ -160,6 +160,8 @@ pub struct Cluster {
     pub blocked: BTreeMap<(usize, usize), Micros>,
     /// Until then, frames get lost and disks fail in the middle of a snapshot.
     pub flaky_until: Micros,
+    /// The time that one read from a disk takes.
+    pub read_time: Micros,
     /// The host that the operator is removing.
     pub leaving: Option<usize>,
     /// The highest index that any member has written to its disk.

@@ -24,6 +24,7 @@ impl Cluster {
             hosts: Vec::new(),
             blocked: Default::default(),
             flaky_until: Micros(0),
+            read_time: Micros(0),
             leaving: None,
             highest_written: 0,
             has_users: false,

@@ -12,7 +12,7 @@ use laconic_mvcc::command::{Caller, Command, Lease, NO_REQUEST, Write};
 use laconic_mvcc::frame::{Query, ReadResult};
 use laconic_mvcc::node::RequestId;
 use laconic_mvcc::permissions::Need;
-use laconic_mvcc::state::{Members, Outcome, State};
+use laconic_mvcc::state::{Members, Outcome, State, Version};
 use laconic_raft::{Configuration, Entry, Index, Member, Micros, Raft, Term};
 use prost::Message;
 
@@ -81,6 +81,8 @@ pub struct Judge {
     pub drift: u64,
     /// Whether a test has made the states differ.
     pub expects_divergence: bool,
+    /// Whether values on the disks may be damaged.
+    pub expects_damage: bool,
     /// When each lease expired, by the index of its grant.
     pub expired: BTreeMap<Index, Micros>,
     /// Until when each lease must last.
@@ -174,8 +176,15 @@ impl Judge {
         let point = &self.model.points[state.index as usize];
         let keys = &state.keys;
         let has_keys_of = |at: i64| {
-            let expected = self.model.keys[at as usize].values().cloned().map(Ok);
-            keys.range(&[], &[0], at).map(|version| keys.load(version)).eq(expected)
+            let model = &self.model.keys[at as usize];
+            // A read would start a repair, and the member is to find the damage itself.
+            let load = |version: &Version| match model.get(version.key()) {
+                Some(right) if self.expects_damage && version.has_value(&right.value) => {
+                    Ok(version.with_value(right.value.clone()))
+                }
+                _ => keys.load(version),
+            };
+            keys.range(&[], &[0], at).map(load).eq(model.values().cloned().map(Ok))
         };
         let is_equal = (keys.revision(), keys.compacted()) == (point.revision, point.compacted)
             && has_keys_of(point.revision)

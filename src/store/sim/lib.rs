@@ -10,7 +10,8 @@
 //! - `crowd` counts what many watchers and many permissions cost.
 //! - `rescue` damages files, and recovers clusters from backups and folders.
 //! - `case` makes one run out of these. Then `checks` tests that the cluster has recovered, and
-//!   `conditions` that it keeps working under a lasting condition.
+//!   `conditions` that it keeps working under a lasting condition. `space` fills and empties the
+//!   store, and `rot` damages its values.
 //! - `replay` runs given requests without faults, and counts their costs.
 
 mod case;
@@ -30,6 +31,8 @@ mod operator;
 mod process;
 mod replay;
 mod rescue;
+mod rot;
+mod space;
 mod users;
 mod watching;
 mod workload;

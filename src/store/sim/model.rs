@@ -37,6 +37,8 @@ fn holds(keys: &Map, compare: &Compare) -> bool {
     let order = match compare.target {
         compare_target::VERSION => found.version.cmp(&compare.version),
         compare_target::CREATE => found.create_revision.cmp(&compare.create_revision),
+        compare_target::VALUE if found.version == 0 => return false,
+        compare_target::VALUE => found.value.cmp(&compare.value),
         _ => found.mod_revision.cmp(&compare.mod_revision),
     };
     [order.is_eq(), order.is_gt(), order.is_lt(), order.is_ne()][compare.result as usize]
@@ -72,7 +74,7 @@ impl Model {
         }
         let done = Outcome::Done(point.revision);
         self.points.push(point);
-        Some(result?.map(|response| response.map_or(done, Outcome::Keys)))
+        Some(result?.map(|response| response.map_or(done, |it| Outcome::Keys(it.into()))))
     }
 
     fn change(

@@ -3,6 +3,9 @@
 
 use std::io;
 
+use std::sync::Arc;
+
+use laconic_mvcc::Error;
 use laconic_mvcc::frame::{Body, Frame};
 use laconic_mvcc::node::Node;
 use laconic_mvcc::snapshot::Snapshot;
@@ -21,7 +24,9 @@ const CHECK_TIMEOUT: Micros = Micros::from_seconds(3);
 
 pub fn encoded(snapshot: &Snapshot) -> Vec<u8> {
     let mut bytes = Vec::new();
-    snapshot.encode(|piece| io::Write::write_all(&mut bytes, piece)).expect("all values are there");
+    let load = |version: &_| Ok(snapshot.state.keys.load(version).ok());
+    let encoded = snapshot.encode_with(load, |piece| io::Write::write_all(&mut bytes, piece));
+    encoded.expect("memory has room");
     bytes
 }
 
@@ -274,13 +279,19 @@ impl Cluster {
         host: usize,
         rank: Member,
         frame: Vec<u8>,
-        snapshot: &Snapshot,
+        snapshot: Arc<Snapshot>,
+        attempts: u32,
     ) {
+        let keys = &snapshot.state.keys;
+        let is_repairing = |version| keys.load(version) == Err(Error::Repairing);
+        let must_wait = self.judge.expects_damage && keys.in_order().any(is_repairing);
+        if let Some(left) = attempts.checked_sub(1).filter(|_| must_wait) {
+            let again = move |it: &mut Cluster| it.send_snapshot(host, rank, frame, snapshot, left);
+            return self.after_repair(host, again);
+        }
         let is_slow = self.now < self.flaky_until && self.one_in(2);
-        let bytes = encoded(snapshot);
+        let bytes = encoded(&snapshot);
         let index = snapshot.state.index;
-        // The server reads the values while it sends, so they must last until the end.
-        let view = snapshot.state.keys.clone();
         let end = self.now
             + self.sending_time(bytes.len())
             + self.about(if is_slow { STALE_AFTER } else { Micros(self.setup.latency.0 * 8) });
@@ -296,8 +307,10 @@ impl Cluster {
         }
         self.count("snapshots sent");
         self.at_host(host, end + self.setup.latency, move |cluster| {
+            // The server reads the values while it sends, so they must last until the end.
+            let is_whole = || snapshot.state.keys.versions().all(|version| version.is_ok());
             assert!(
-                view.versions().all(|version| version.is_ok()),
+                cluster.judge.expects_damage || is_whole(),
                 "a file is removed under its reader"
             );
             cluster.input(host, |node, now| node.on_snapshot_sent(now, rank, index));

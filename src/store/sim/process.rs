@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use laconic_campaign::SharedFiles;
 use laconic_mvcc::Error;
-use laconic_mvcc::disk::{self, Disk, Recovered, SaveResult, WriteJob};
+use laconic_mvcc::disk::{Disk, Recovered, SaveJob, SaveResult, WriteJob};
 use laconic_mvcc::frame::ReadResult;
 use laconic_mvcc::measure::Timeline;
-use laconic_mvcc::node::{Action, Node, RequestId};
-use laconic_mvcc::snapshot::Snapshot;
-use laconic_mvcc::state::{Outcome, ROOT};
+use laconic_mvcc::node::{Action, ApplyJob, Node, RequestId};
+use laconic_mvcc::repair::{DamageEvent, RepairJob};
+use laconic_mvcc::state::{Outcome, ROOT, State};
 use laconic_mvcc::values::{Removal, ValueFiles};
 use laconic_raft::{Event, Index, Micros};
 use laconic_records::Fact;
@@ -24,6 +24,12 @@ const RESTART_AFTER: Micros = Micros::from_millis(300);
 /// Inputs that arrive within this time share a turn.
 const TURN: Micros = Micros(20);
 const REMOVAL_PAUSE: Micros = Micros::from_millis(300);
+/// A save waits this often for the views that keep its unused files.
+const REMOVAL_ATTEMPTS: u32 = 10;
+/// A reader waits this long for a repair, and this often.
+pub const REPAIR_PAUSE: Micros = Micros::from_millis(200);
+pub const REPAIR_ATTEMPTS: u32 = 30;
+const ON_CORE: &str = "the core's thread waits for the disk (rule R64)";
 const MAX_BUSY_TURNS: u32 = 1_000;
 
 pub fn value_files(files: &SharedFiles) -> Arc<ValueFiles> {
@@ -123,9 +129,12 @@ impl Cluster {
     pub fn input<T>(&mut self, host: usize, call: impl FnOnce(&mut Node, Micros) -> T) -> T {
         let clock = self.clock(host);
         let soon = self.now + TURN;
+        let uses = self.hosts[host].files.uses();
         let process = self.process(host);
         process.turn_at = process.turn_at.min(soon);
-        call(&mut process.node, clock)
+        let result = call(&mut process.node, clock);
+        assert_eq!(self.hosts[host].files.uses(), uses, "{ON_CORE}");
+        result
     }
 
     /// Sends a request to `host` that needs no permission.
@@ -141,7 +150,7 @@ impl Cluster {
                     Sender::Member => node.write(now, write.clone()),
                     Sender::Client(caller) => node.write_as(now, write.clone(), caller.clone()),
                 },
-                Call::Read(request) => node.read_keys(now, request.clone().into()),
+                Call::Read(_) => node.read(now),
                 Call::Query(query) => node.query(now, *query),
             });
             cluster.note(host, format_args!("request {id} of {sender:?}: {call:?}"));
@@ -160,8 +169,12 @@ impl Cluster {
 
     pub fn turn(&mut self, host: usize) {
         let clock = self.clock(host);
-        let Host { process: Some(process), rate, .. } = &mut self.hosts[host] else { return };
+        let Host { process: Some(process), rate, files, .. } = &mut self.hosts[host] else {
+            return;
+        };
+        let uses = files.uses();
         let actions = process.node.turn(clock);
+        assert_eq!(files.uses(), uses, "{ON_CORE}");
         let wait = process.node.deadline().since(clock).min(Micros::from_seconds(60));
         process.turn_at = self.now + Micros((wait.0 * 1_000).div_ceil(*rate));
         process.busy_turns = if wait.0 == 0 { process.busy_turns + 1 } else { 0 };
@@ -192,18 +205,13 @@ impl Cluster {
             Action::Send(to, bytes) => self.send(host, to, bytes),
             Action::CheckConnection(to) => self.check_connection(host, to),
             Action::SendSnapshot(to, frame, snapshot) => {
-                self.send_snapshot(host, to, frame, &snapshot)
+                self.send_snapshot(host, to, frame, snapshot.pin(), REPAIR_ATTEMPTS);
             }
             Action::Write(job) => self.write(host, *job),
-            Action::Save(snapshot) => self.save(host, *snapshot),
-            Action::Apply(job) => {
-                let begin = self.now.max(self.hosts[host].applies_from);
-                let end = begin + self.about(self.setup.apply);
-                self.at_host(host, end, move |cluster| {
-                    let applied = job.run().expect("every value can be read");
-                    cluster.input(host, |node, now| node.on_applied(now, applied));
-                });
-            }
+            Action::Save(job) => self.save(host, *job),
+            Action::Apply(job) => self.apply(host, *job),
+            Action::Repair(job) => self.repair(host, *job),
+            Action::Damage(event) => self.on_damage(host, &event),
             Action::Written(id, result, timeline) => {
                 if let Some(asked) =
                     self.answered(host, id, result.clone().map(|_| Reply::Written), timeline)
@@ -211,21 +219,15 @@ impl Cluster {
                     let origin = self.hosts[host].rank.0.into();
                     let incarnation = self.process(host).incarnation;
                     let name = RequestName { origin, incarnation, request: id };
-                    self.judge.check_write(name, &asked, &result);
                     self.count_permission(host, &asked.sender, &result);
+                    self.check_write(host, name, asked, result, REPAIR_ATTEMPTS);
                 }
             }
             Action::Read(id, result, timeline) => {
                 if let Some(asked) = self.answered(host, id, result.map(Reply::Read), timeline) {
                     let state = self.node(host).state().clone();
-                    self.judge.check_read(&asked, &state, result.expect("a read only times out"));
-                }
-            }
-            Action::ReadAhead(id, state, timeline) => {
-                self.count("reads that passed a deletion");
-                let result = ReadResult::Confirmed;
-                if let Some(asked) = self.answered(host, id, Ok(Reply::Read(result)), timeline) {
-                    self.judge.check_read(&asked, &state, result);
+                    let result = result.expect("a read only times out");
+                    self.check_read(host, asked, state, result, REPAIR_ATTEMPTS);
                 }
             }
             Action::Record(record) => {
@@ -241,6 +243,93 @@ impl Cluster {
                 self.note(host, format_args!("{adjustment:?}"));
             }
             Action::LeaderChanged(change) => self.changes.push(change),
+        }
+    }
+
+    /// As in the server, a quick job runs on the core's thread, and any other on its own.
+    fn apply(&mut self, host: usize, mut job: ApplyJob) {
+        let applies_from = self.hosts[host].applies_from;
+        let is_quick = job.is_quick();
+        let time = if is_quick { Micros(0) } else { self.about(self.setup.apply) };
+        self.at_host(host, self.now.max(applies_from) + time, move |cluster| {
+            let (applied, waited) = cluster.reading(host, || job.run());
+            assert!(!is_quick || waited.is_none(), "{ON_CORE}");
+            cluster.at_host(host, cluster.now + waited.unwrap_or_default(), move |cluster| {
+                cluster.input(host, |node, now| node.on_applied(now, applied));
+            });
+        });
+    }
+
+    fn repair(&mut self, host: usize, job: RepairJob) {
+        let (result, waited) = self.reading(host, || job.run());
+        self.at_host(host, self.now + waited.unwrap_or_default(), move |cluster| {
+            cluster.input(host, |node, now| node.on_repair_done(now, result));
+        });
+    }
+
+    /// Runs `work`. Returns its result, and how long it has waited if it has used the disk.
+    fn reading<T>(&self, host: usize, work: impl FnOnce() -> T) -> (T, Option<Micros>) {
+        let before = self.hosts[host].files.uses();
+        let result = work();
+        let uses = self.hosts[host].files.uses() - before;
+        (result, (uses > 0).then_some(Micros(uses * self.read_time.0)))
+    }
+
+    fn on_damage(&mut self, host: usize, event: &DamageEvent) {
+        self.note(host, format_args!("{event:?}"));
+        assert!(self.judge.expects_damage, "a sound disk counts as damaged: {event:?}");
+        self.count(match event {
+            DamageEvent::Found(_) => "damaged files found",
+            DamageEvent::Repaired { .. } => "repairs of values",
+            DamageEvent::Lost { .. } => "values without a copy",
+            DamageEvent::AppliedWithout { .. } => "entries applied without their value",
+            DamageEvent::TookState { .. } => "states taken",
+        });
+    }
+
+    /// Repeats `read` after a pause, because a value is being repaired.
+    pub fn after_repair(&mut self, host: usize, read: impl FnOnce(&mut Cluster) + 'static) {
+        assert!(self.judge.expects_damage, "a sound value cannot be read");
+        self.input(host, |_, _| {});
+        self.at_host(host, self.now + REPAIR_PAUSE, read);
+    }
+
+    /// Reads the values of a write's response, as the client's own thread does, and checks it.
+    fn check_write(
+        &mut self,
+        host: usize,
+        name: RequestName,
+        asked: Asked,
+        mut result: Result<Outcome, Error>,
+        attempts: u32,
+    ) {
+        let is_complete = match &mut result {
+            Ok(Outcome::Keys(draft)) => draft.read().is_ok(),
+            _ => true,
+        };
+        if is_complete {
+            self.judge.check_write(name, &asked, &result);
+        } else if let Some(left) = attempts.checked_sub(1) {
+            self.after_repair(host, move |it| it.check_write(host, name, asked, result, left));
+        }
+    }
+
+    fn check_read(
+        &mut self,
+        host: usize,
+        asked: Asked,
+        state: State,
+        result: ReadResult,
+        attempts: u32,
+    ) {
+        let is_damaged =
+            |request| matches!(state.read(request), Err(Error::Repairing | Error::Unreadable));
+        let must_wait =
+            self.judge.expects_damage && matches!(&asked.call, Call::Read(it) if is_damaged(it));
+        if !must_wait {
+            self.judge.check_read(&asked, &state, result);
+        } else if let Some(left) = attempts.checked_sub(1) {
+            self.after_repair(host, move |it| it.check_read(host, asked, state, result, left));
         }
     }
 
@@ -324,33 +413,52 @@ impl Cluster {
         });
     }
 
-    fn save(&mut self, host: usize, snapshot: Snapshot) {
+    fn save(&mut self, host: usize, job: SaveJob) {
+        self.count("saves begun");
         let end = self.now + self.about(Micros(self.setup.sync.0 * 4));
         self.at_host(host, end, move |cluster| {
             cluster.maybe_break_disk(host);
-            let saved = disk::save(&snapshot);
-            cluster.note(host, format_args!("saves state {}: {saved:?}", snapshot.state.index));
+            let saved = job.run();
+            cluster.note(host, format_args!("saves state {}: {saved:?}", job.snapshot.state.index));
             let (_, end) = cluster.log_job(host);
             cluster.at_host(host, end, move |cluster| {
                 let disk = &mut cluster.process(host).disk;
-                let result = match saved {
-                    Ok(saved) if disk.retire(&snapshot, &saved).is_ok() => saved.result,
-                    _ => SaveResult::Failed,
-                };
-                if result != SaveResult::Failed {
+                if let Ok(Err(error)) = saved.as_ref().map(|it| disk.leave_damaged_segment(it)) {
+                    return cluster.on_disk_error(host, &error);
+                }
+                let retired = saved.and_then(|saved| disk.retire(&job.snapshot, &saved));
+                if retired.is_ok() {
                     cluster.count("snapshots saved");
                 }
-                drop(snapshot);
-                cluster.remove_unused(host);
-                cluster.input(host, |node, _| node.on_saved(result));
+                drop(job);
+                let result = retired.unwrap_or_else(|error| SaveResult::of_error(&error));
+                cluster.end_save(host, result, REMOVAL_ATTEMPTS);
             });
         });
     }
 
+    /// Removes the unused files, and reports the save. It waits a little for the views.
+    fn end_save(&mut self, host: usize, result: SaveResult, attempts: u32) {
+        let (result, removal) = match self.try_removal(host) {
+            Some(Removal::HeldBack) if attempts > 0 => {
+                let again =
+                    move |cluster: &mut Cluster| cluster.end_save(host, result, attempts - 1);
+                return self.at_host(host, self.now + REMOVAL_PAUSE, again);
+            }
+            Some(removal) => (result, removal),
+            None => (SaveResult::Failed, Removal::Done),
+        };
+        self.input(host, |node, now| node.on_saved(now, result, removal));
+        self.remove_unused(host);
+    }
+
+    fn try_removal(&self, host: usize) -> Option<Removal> {
+        self.node(host).state().keys.files().expect("a member has files").remove_unused().ok()
+    }
+
     /// Removes the files that no view needs, as soon as possible.
     fn remove_unused(&mut self, host: usize) {
-        let files = self.node(host).state().keys.files().expect("a member has files");
-        if matches!(files.remove_unused(), Ok(Removal::HeldBack)) {
+        if self.try_removal(host).is_some_and(|removal| removal != Removal::Done) {
             self.count("removals that wait for a view");
             self.at_host(host, self.now + REMOVAL_PAUSE, move |cluster| {
                 cluster.remove_unused(host)

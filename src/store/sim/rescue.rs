@@ -4,6 +4,7 @@ use laconic_campaign::SharedFiles;
 use laconic_mvcc::disk::{self, Disk, Recovered};
 use laconic_mvcc::recovery;
 use laconic_mvcc::snapshot::Snapshot;
+use laconic_mvcc::state::State;
 use laconic_raft::log::Log;
 use laconic_raft::{Index, Micros};
 use laconic_wal::{Files, StoreError};
@@ -31,6 +32,15 @@ impl Cluster {
         let opened = self.open(host);
         self.hosts[host].files = own;
         opened
+    }
+
+    /// The state that `host` would reach from its files alone, if it lost its power now.
+    pub fn state_after_power_loss(&mut self, host: usize) -> State {
+        let files = self.copy_files(host);
+        files.disk().crash();
+        let (_, recovered) =
+            self.open_copy(host, &files).expect("a power loss leaves usable files");
+        recovery::with_whole_log(recovered.state, recovered.stored.log).state
     }
 
     /// A cluster that has not started yet. Its history is the committed log up to `applied`, and
@@ -62,7 +72,7 @@ impl Cluster {
         }
         let members = if self.one_in(4) { 3 } else { 1 };
         let next = self.successor(members, state.index, &log);
-        let file = encoded(&recovery::with_whole_log(state, log).expect("all values are there"));
+        let file = encoded(&recovery::with_whole_log(state, log));
         for host in &next.hosts {
             let backup = Snapshot::decode(&*file, Some(&value_files(&host.files)));
             let backup = backup.expect("a backup is valid").state;
@@ -84,7 +94,6 @@ impl Cluster {
             opened => opened.expect("a power loss leaves usable files"),
         };
         let whole = recovery::with_whole_log(recovered.state.clone(), recovered.stored.log.clone());
-        let whole = whole.expect("all values are there");
         let term = recovered.stored.term;
         let Some(alone) = recovery::alone(whole, self.hosts[host].id, term) else { return };
         let mut next = self.successor(1, recovered.state.index, &recovered.stored.log);

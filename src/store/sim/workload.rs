@@ -140,11 +140,12 @@ impl Cluster {
     fn transaction(&mut self) -> Request {
         let compare = Compare {
             result: self.number(4) as i32,
-            target: self.number(3) as i32,
+            target: self.number(4) as i32,
             key: self.key(),
             version: self.number(3),
             create_revision: self.revision(),
             mod_revision: self.revision(),
+            value: self.number(100_000).to_string().into(),
             ..Compare::default()
         };
         let [success, failure] = [3, 2].map(|length| {

@@ -5,14 +5,21 @@
 //!
 //! - `opening` reads the files at a start.
 //! - `writing` writes the log, and finds the files that a snapshot has replaced.
-//! - `saving` writes a snapshot, in the format of `state_file`.
+//! - `saving` writes a snapshot, in the format of `state_file`. `cleaning` chooses the files that
+//!   it empties.
+//! - `checking` reads the state file and the log again, for the scrub.
 
+mod checking;
+mod cleaning;
 mod opening;
 mod saving;
 mod state_file;
 mod writing;
 
+pub(crate) use checking::check_files;
+pub(crate) use cleaning::Purpose;
 pub use opening::{LogGrowth, Recovered};
-pub use saving::{SaveResult, Saved, save};
+pub(crate) use saving::versions_in;
+pub use saving::{SaveJob, SaveResult, Saved, save};
 pub(crate) use writing::empty_write;
 pub use writing::{Disk, WriteJob};

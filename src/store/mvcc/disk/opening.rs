@@ -1,7 +1,6 @@
 //! Reads a member's files at its start: the newest state file, and then the log.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::sync::Arc;
 
 use laconic_raft::log::Log;
@@ -13,10 +12,9 @@ use super::saving::storage;
 use super::state_file;
 use super::writing::{Disk, failed, note_positions};
 use crate::apply::ApplyJob;
-use crate::error::Fatal;
 use crate::snapshot::Snapshot;
 use crate::state::{Keys, Members, NEVER_COMPACTED, RANKS, State};
-use crate::values::{FileId, ValueFiles};
+use crate::values::{FileId, Storage, ValueFiles};
 
 /// A start keeps as much of the applied log in memory as this many of the smallest segments.
 const KEPT_SEGMENTS: u64 = 4;
@@ -56,8 +54,9 @@ pub struct Recovered {
 
 /// Applies the log while it is read. So a start needs no memory for the whole log.
 struct Replay {
-    /// The error ends the replay. The log is still read to its end.
-    state: Result<State, Fatal>,
+    state: State,
+    /// Whether the next entry needs a damaged value. The member goes on from there once it runs.
+    is_blocked: bool,
     replayed: LogGrowth,
     kept_bytes: u64,
 }
@@ -65,11 +64,11 @@ struct Replay {
 impl Replay {
     /// Applies what `stored` knows to be committed, and drops most of that from its log.
     fn catch_up(&mut self, stored: &mut Stored) {
-        let Ok(state) = &mut self.state else { return };
+        let state = &mut self.state;
         let log = &mut stored.log;
         let has_news = state.index < stored.commit;
         let has_entries = log.cleaned_through() <= state.index && stored.commit <= log.last_index();
-        if !has_news || !has_entries {
+        if !has_news || !has_entries || self.is_blocked {
             return;
         }
         let entries = log.range(state.index + 1, stored.commit);
@@ -78,9 +77,11 @@ impl Replay {
         let state = std::mem::replace(state, State::new(Members::default()));
         // No watcher exists yet, so the compacted history need not stay.
         let release = Some(state.keys.compacted());
-        self.state = ApplyJob::new(state, entries, release).run().map(|applied| applied.state);
-        if log.encoded_bytes(log.cleaned_through() + 1, stored.commit) > 2 * self.kept_bytes {
-            let first_kept = log.back_from(stored.commit, u64::MAX, self.kept_bytes);
+        let applied = ApplyJob::new(state, entries, release).run();
+        self.is_blocked = applied.blocked.is_some();
+        self.state = applied.state;
+        if log.encoded_bytes(log.cleaned_through() + 1, self.state.index) > 2 * self.kept_bytes {
+            let first_kept = log.back_from(self.state.index, u64::MAX, self.kept_bytes);
             log.clean(first_kept - 1, |_| false);
         }
     }
@@ -106,23 +107,17 @@ fn read_state(
     Ok((Snapshot { base: Log::default(), state }, BTreeMap::new()))
 }
 
-/// Checks that each file has at least the length in `needed` (rule R60).
-fn check_lengths(values: &ValueFiles, needed: &BTreeMap<FileId, u64>) -> Result<(), StoreError> {
-    for (id, &length) in needed {
-        let file = values.volume().path_of(&id.name());
-        match values.volume().size(&id.name()) {
-            Ok(size) if size >= length => {}
-            Ok(size) => {
-                let found = size as usize;
-                return Err(StoreError::Shortened { file, found, made: length as usize });
-            }
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                return Err(StoreError::Missing { file });
-            }
-            Err(source) => return Err(StoreError::System { file, source }),
-        }
+/// Reports each file that is shorter than `needed`. Its values are repaired once the member runs.
+fn check_lengths(storage: &Storage, needed: &BTreeMap<FileId, u64>) {
+    let volume = storage.files().volume();
+    for (&id, &length) in needed {
+        let cause = match volume.size(&id.name()) {
+            Ok(size) if size >= length => continue,
+            Ok(size) => format!("it has {size} bytes, but its values end at byte {length}"),
+            Err(error) => error.to_string(),
+        };
+        storage.damage().condemn(id, format!("{}: {cause}", volume.path_of(&id.name())));
     }
-    Ok(())
 }
 
 impl<F: Files> Disk<F> {
@@ -141,7 +136,7 @@ impl<F: Files> Disk<F> {
         id: u64,
     ) -> Result<(Disk<F>, Recovered), StoreError> {
         let (snapshot, lengths) = read_state(&mut folder, values, initial)?;
-        check_lengths(values, &lengths)?;
+        check_lengths(storage(&snapshot), &lengths);
         let positions = storage(&snapshot).positions().clone();
         let rows = snapshot.rows();
         let Snapshot { base, state } = snapshot;
@@ -149,7 +144,8 @@ impl<F: Files> Disk<F> {
         let last = base.last();
 
         let kept_bytes = KEPT_SEGMENTS * values.segment_bytes() as u64;
-        let mut replay = Replay { state: Ok(state), replayed: LogGrowth::default(), kept_bytes };
+        let mut replay =
+            Replay { state, is_blocked: false, replayed: LogGrowth::default(), kept_bytes };
         let on_batch = |stored: &mut Stored, at, batch: &Unstored| {
             note_positions(&positions, at, batch);
             // Otherwise this is a log that the snapshot was about to replace.
@@ -161,8 +157,7 @@ impl<F: Files> Disk<F> {
         let joined_in = (since > 0).then_some(since);
         let (mut log, opened) =
             Store::open_keeping(folder, &owner, (id, joined_in), values.segment_bytes(), on_batch)?;
-        let state =
-            replay.state.map_err(|fatal| failed(log.files(), "", io::Error::other(fatal)))?;
+        let state = replay.state;
 
         let mut stored = Stored { begun_with: initial.slots.len(), ..opened.stored };
         if state.index < stored.log.cleaned_through() {

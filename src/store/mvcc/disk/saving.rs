@@ -1,32 +1,52 @@
-//! Saves a state, and empties the files that are mostly garbage on the way.
-//!
-//! A file is *sparse* when less than half of it is in use, and only then is it emptied. So each
-//! copied byte frees at least two, and the bytes written do not depend on the size of the state.
+//! Saves a state. On the way it stores the repaired values, and empties the files that `cleaning`
+//! has chosen.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 
 use laconic_wal::StoreError;
 
+use super::cleaning::{Candidates, Purpose};
 use super::state_file;
+use crate::api::Bytes;
 use crate::snapshot::Snapshot;
 use crate::state::Keys;
-use crate::values::{Copier, FileId, Place, Storage, ValueFiles, Version};
+use crate::values::{Copier, FileId, Place, Storage, Version};
 
-/// One save copies as much as this many of the smallest segments, or four times the state file.
-const COPIED_SEGMENTS: u64 = 256;
-/// A save leaves the log room for this many of the smallest segments.
+/// A save leaves the log room for this many of the smallest segments, before it copies anything.
 const SPARE_SEGMENTS: u64 = 2;
+
+/// A snapshot to save.
+#[derive(Clone, Debug)]
+pub struct SaveJob {
+    /// The snapshot.
+    pub snapshot: Snapshot,
+    pub(crate) purpose: Purpose,
+}
 
 /// How a save has ended, for the member that asked for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SaveResult {
     /// The snapshot is saved, and another would free no more space.
     Done,
-    /// The snapshot is saved, but it had time or room to empty only some of the sparse files.
+    /// The snapshot is saved, and another will free more.
     MoreToFree,
+    /// The disk has too little room to empty any file, or even for the snapshot.
+    NoRoom,
     /// The earlier snapshot and the log remain in use.
     Failed,
+}
+
+impl SaveResult {
+    /// The result of a save that has failed with `error`.
+    pub fn of_error(error: &StoreError) -> SaveResult {
+        match error {
+            StoreError::System { source, .. } if source.kind() == ErrorKind::StorageFull => {
+                SaveResult::NoRoom
+            }
+            _ => SaveResult::Failed,
+        }
+    }
 }
 
 /// What [`save`] has written.
@@ -34,18 +54,11 @@ pub enum SaveResult {
 pub struct Saved {
     /// The size of the state file and the copies.
     pub bytes: usize,
-    /// What to tell the member, once the older files are retired.
-    pub result: SaveResult,
+    pub(super) result: SaveResult,
     /// The files that the state needs.
     pub(super) used: BTreeSet<FileId>,
-}
-
-/// A file that is mostly garbage. The emptiest sorts first, because it frees most for its cost.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Sparse {
-    used_per_mille: u64,
-    used_bytes: u64,
-    file: FileId,
+    /// The condemned files from which nothing more can be rescued.
+    pub(super) rescued: BTreeSet<FileId>,
 }
 
 pub(super) fn storage(snapshot: &Snapshot) -> &Storage {
@@ -58,115 +71,125 @@ pub(super) fn storage(snapshot: &Snapshot) -> &Storage {
 /// # Errors
 /// Any I/O error, or too little space. The other files remain valid.
 pub fn save(snapshot: &Snapshot) -> Result<Saved, StoreError> {
-    write_files(snapshot).map_err(|source| {
-        let name = state_file::name(snapshot.state.index);
-        StoreError::System { file: storage(snapshot).files().volume().path_of(&name), source }
-    })
+    save_for(snapshot, Purpose::ShortenLog)
 }
 
-fn write_files(snapshot: &Snapshot) -> io::Result<Saved> {
+impl SaveJob {
+    /// See [`save`].
+    ///
+    /// # Errors
+    /// As there.
+    pub fn run(&self) -> Result<Saved, StoreError> {
+        save_for(&self.snapshot, self.purpose)
+    }
+}
+
+fn save_for(snapshot: &Snapshot, purpose: Purpose) -> Result<Saved, StoreError> {
     let storage = storage(snapshot);
     let files = storage.files();
-    let mut saved = copy_values(storage, &snapshot.state.keys)?;
-    saved.bytes += state_file::write(files, snapshot)?;
+    let failed =
+        |name: &str, source| StoreError::System { file: files.volume().path_of(name), source };
+    let copied = copy_values(storage, &snapshot.state.keys, purpose);
+    let mut saved = copied.map_err(|source| failed("", source))?;
+    let written = state_file::write(files, snapshot);
+    saved.bytes +=
+        written.map_err(|source| failed(&state_file::name(snapshot.state.index), source))?;
     // Retiring would remove the older state files too. But that takes time, which the log's thread
     // does not have.
-    let mut folder = files.volume().files()?;
-    for name in folder.names()? {
-        if state_file::index_of(&name).is_some_and(|index| index < snapshot.state.index) {
-            let _ = folder.remove(&name);
-        }
-    }
+    state_file::remove_before(files, snapshot.state.index).map_err(|source| failed("", source))?;
     Ok(saved)
 }
 
-/// Copies the values that are only in memory, and those in sparse files.
-fn copy_values(storage: &Storage, keys: &Keys) -> io::Result<Saved> {
+fn size_of_all(values: &[(Version, Bytes)]) -> u64 {
+    values.iter().map(|(_, value)| value.len() as u64).sum()
+}
+
+/// Copies the values that are only in memory, and those in the files that it empties.
+fn copy_values(storage: &Storage, keys: &Keys, purpose: Purpose) -> io::Result<Saved> {
     let files = storage.files();
     let segment_bytes = files.segment_bytes() as u64;
     let unplaced = keys.values().locate_all();
-    let unplaced_bytes: u64 = unplaced.iter().map(|version| version.numbers().value_bytes).sum();
+    let repaired = storage.damage().repaired();
+    let condemned = storage.damage().condemned();
+    let usage = keys.usage();
+    let candidates = Candidates::find(files, &usage, &condemned, purpose)?;
 
-    let needed = unplaced_bytes + keys.state_file_bytes() + SPARE_SEGMENTS * segment_bytes;
-    let room = files.volume().room()?.free.checked_sub(needed).ok_or(ErrorKind::StorageFull)?;
-    // The limit keeps one save short. It grows with the state file, which each save writes anew.
-    let max_copied = (COPIED_SEGMENTS * segment_bytes).max(4 * keys.state_file_bytes());
-    let usage = usage(keys);
-    let sparse = sparse_files(files, &usage)?;
-    let emptied = first_that_fit(&sparse, room.min(max_copied));
-    // If not even one file fits, another save would do no better.
-    let has_more = !emptied.is_empty() && emptied.len() < sparse.len();
+    let from_memory = size_of_all(&unplaced) + size_of_all(&repaired);
+    let needed = from_memory + keys.state_file_bytes();
+    let spare = SPARE_SEGMENTS * segment_bytes;
+    let free = files.make_room(needed + spare + candidates.least_room())?;
+    let Some(room) = free.checked_sub(needed) else {
+        let text = format!("a snapshot needs {needed} bytes, and the disk has only {free} free");
+        return Err(io::Error::new(ErrorKind::StorageFull, text));
+    };
+    let plan = candidates.plan(room.saturating_sub(spare), segment_bytes, keys.state_file_bytes());
+    files.set_borrowed_bytes(needed + plan.bytes);
 
-    let moved = versions_in(keys, &emptied);
     let mut copier = Copier::new(files)?;
-    for version in &unplaced {
-        copier.add(version, &keys.values().read(version)?)?;
+    for (version, value) in unplaced.iter().chain(&repaired) {
+        copier.add([version], value)?;
     }
-    let mut moved_bytes = 0;
-    let mut value = Vec::new();
-    for (place, version) in moved {
-        // A damaged value is copied too. It keeps its checksum, and must not stop all clean-ups.
-        value.resize(version.numbers().value_bytes as usize, 0);
-        files.read(place, &mut value).map_err(|error| files.note_failure(place, &error))?;
-        copier.add(version, &value)?;
-        moved_bytes += value.len();
-    }
+    let repaired_names = BTreeSet::from_iter(repaired.iter().map(|(version, _)| version.digest()));
+    let mut moved = versions_in(keys, &plan.files);
+    moved.retain(|(_, version)| !repaired_names.contains(&version.digest()));
+    let (moved_bytes, unreadable) = move_values(storage, &moved, &mut copier)?;
     copier.finish_file()?;
+    storage.damage().on_stored(&repaired);
 
+    // Each further save must free at least one file, so the clean-up ends.
+    let emptied = &plan.files - &unreadable;
+    let has_freed = emptied.iter().any(|file| candidates.is_worthwhile(*file));
+    let result = match (plan.is_partial, has_freed) {
+        (false, _) => SaveResult::Done,
+        (true, true) => SaveResult::MoreToFree,
+        (true, false) => SaveResult::NoRoom,
+    };
+    let is_rescued = |file: &FileId| plan.files.contains(file) || !usage.contains_key(file);
+    let rescued = condemned.into_iter().filter(is_rescued).collect();
     let kept = usage.into_keys().filter(|file| !emptied.contains(file));
-    Ok(Saved {
-        bytes: unplaced_bytes as usize + moved_bytes,
-        result: if has_more { SaveResult::MoreToFree } else { SaveResult::Done },
-        used: kept.chain(copier.finished().iter().copied()).collect(),
-    })
+    let used = kept.chain(copier.finished().iter().copied()).collect();
+    Ok(Saved { bytes: from_memory as usize + moved_bytes, result, used, rescued })
 }
 
-/// How many bytes of each file the versions need.
-fn usage(keys: &Keys) -> BTreeMap<FileId, u64> {
-    let mut used = BTreeMap::new();
-    for version in keys.readable() {
-        if let Some(place) = version.place() {
-            *used.entry(place.file()).or_default() += version.numbers().value_bytes;
+/// Copies the values of `moved`. Returns their size, and the files that have kept unreadable ones.
+fn move_values(
+    storage: &Storage,
+    moved: &[(Place, &Version)],
+    copier: &mut Copier,
+) -> io::Result<(usize, BTreeSet<FileId>)> {
+    let mut moved_bytes = 0;
+    let mut unreadable = BTreeSet::new();
+    let mut value = Vec::new();
+    for sharing in moved.chunk_by(|(one, _), (other, _)| one == other) {
+        let (place, first) = sharing[0];
+        let versions = sharing.iter().map(|(_, version)| *version);
+        value.resize(first.numbers().value_bytes as usize, 0);
+        let read = storage.files().read(place, &mut value);
+        let error = match &read {
+            Ok(()) if first.has_value(&value) => None,
+            Ok(()) => Some(storage.finding(place, &"it is damaged")),
+            Err(error) => Some(storage.finding(place, error)),
+        };
+        if let Some(finding) = error {
+            versions.clone().for_each(|version| storage.report(version, Some(finding.clone())));
+        }
+        if read.is_ok() {
+            // Even damaged bytes are copied, so that their file can go. The checksum stays.
+            copier.add(versions, &value)?;
+            moved_bytes += value.len();
+        } else {
+            // The error may pass, and this may be the last copy.
+            unreadable.insert(place.file());
         }
     }
-    used
-}
-
-/// The sparse files, the emptiest first.
-fn sparse_files(files: &ValueFiles, usage: &BTreeMap<FileId, u64>) -> io::Result<Vec<Sparse>> {
-    // The rest of the last segment is no garbage: it has entries that follow this state.
-    let last_segment = usage.keys().copied().rfind(|file| file.is_segment());
-    // Very small files count as sparse, or there would be more and more of them.
-    let min_size = files.segment_bytes() as u64 / 4;
-    let mut sparse = Vec::new();
-    for (&file, &used_bytes) in usage {
-        if Some(file) == last_segment {
-            continue;
-        }
-        let size = files.volume().size(&file.name())?.max(min_size);
-        if 2 * used_bytes < size {
-            sparse.push(Sparse { used_per_mille: used_bytes * 1_000 / size, used_bytes, file });
-        }
-    }
-    sparse.sort_unstable();
-    Ok(sparse)
-}
-
-/// The first of the `sparse` files, as long as their values fit into `room`.
-fn first_that_fit(sparse: &[Sparse], mut room: u64) -> BTreeSet<FileId> {
-    let mut chosen = BTreeSet::new();
-    for candidate in sparse {
-        if candidate.used_bytes > room {
-            break;
-        }
-        room -= candidate.used_bytes;
-        chosen.insert(candidate.file);
-    }
-    chosen
+    Ok((moved_bytes, unreadable))
 }
 
 /// The versions whose values are in `files`, in the order in which a disk reads them fastest.
-fn versions_in<'a>(keys: &'a Keys, files: &BTreeSet<FileId>) -> Vec<(Place, &'a Version)> {
+pub(crate) fn versions_in<'a>(
+    keys: &'a Keys,
+    files: &BTreeSet<FileId>,
+) -> Vec<(Place, &'a Version)> {
     let mut found = Vec::new();
     if files.is_empty() {
         return found;
@@ -179,7 +202,5 @@ fn versions_in<'a>(keys: &'a Keys, files: &BTreeSet<FileId>) -> Vec<(Place, &'a 
         }
     }
     found.sort_unstable_by_key(|(place, _)| *place);
-    // The keys can list a version twice.
-    found.dedup_by_key(|(place, _)| *place);
     found
 }

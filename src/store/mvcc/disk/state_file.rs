@@ -50,15 +50,11 @@ const fn unzigzag(number: u64) -> i64 {
 }
 
 impl Last {
-    fn encode(&mut self, version: &Version, out: &mut Vec<u8>) -> io::Result<()> {
+    fn encode(&mut self, version: &Version, out: &mut Vec<u8>) {
         let key = version.key();
         let revision = version.revision();
         let numbers = version.numbers();
-        let place = version.place();
-        if place.is_none() && numbers.value_bytes > 0 {
-            return Err(io::Error::other("a value is not written"));
-        }
-        let place = Place::pack(place) as i64;
+        let place = Place::pack(version.place()) as i64;
         let shared = key.iter().zip(&self.key).take_while(|(one, other)| one == other).count();
         for number in [
             shared as u64,
@@ -78,7 +74,6 @@ impl Last {
         self.key.extend(&key[shared..]);
         self.revision = revision;
         self.place = place;
-        Ok(())
     }
 
     /// Takes the next version from `input`; `None` if it is cut off. The numbers wrap, so that a
@@ -107,7 +102,8 @@ impl Last {
     }
 }
 
-/// Writes and syncs the file, and returns its size. All values must have their places.
+/// Writes and syncs the file, and returns its size. All values must have their places, unless
+/// they are lost.
 pub fn write(values: &ValueFiles, snapshot: &Snapshot) -> io::Result<usize> {
     let name = name(snapshot.state.index);
     let unfinished = format!("{name}{UNFINISHED}");
@@ -118,6 +114,17 @@ pub fn write(values: &ValueFiles, snapshot: &Snapshot) -> io::Result<usize> {
         let _ = folder.remove(&unfinished);
     }
     written
+}
+
+/// Removes the state files before `index`. One that stays is removed after the next save.
+pub fn remove_before(values: &ValueFiles, index: Index) -> io::Result<()> {
+    let mut folder = values.volume().files()?;
+    for name in folder.names()? {
+        if index_of(&name).is_some_and(|other| other < index) {
+            let _ = folder.remove(&name);
+        }
+    }
+    Ok(())
 }
 
 /// Gives the file its `name` only when it is complete, so that a start never finds a part of one.
@@ -131,7 +138,10 @@ fn write_and_rename(
     let keys = &snapshot.state.keys;
     let versions = keys.base().chain(keys.uncompacted());
     let mut last = Last::default();
-    let encode = |version, out: &mut _| last.encode(version, out);
+    let encode = |version, out: &mut _| {
+        last.encode(version, out);
+        Ok(())
+    };
     let mut size = 0;
     let append = |piece: &[u8]| {
         let at = size;
@@ -165,6 +175,19 @@ impl Read for Reader {
     }
 }
 
+/// Reads the state file `name` from the disk itself, and checks its checksums.
+pub fn check(values: &ValueFiles, name: &str) -> io::Result<()> {
+    let file = values.volume().open(name)?;
+    let size = values.volume().size(name)?;
+    file.uncache(0, size);
+    let mut chunks = Chunks::open(Reader { file, at: 0, size })?;
+    if chunks.magic != MAGIC {
+        return Err(invalid("not a state file of this version"));
+    }
+    while chunks.next()?.is_some() {}
+    Ok(())
+}
+
 /// Reads the state at `index`. Also returns how long each file with its values must be.
 pub fn read(
     values: &Arc<ValueFiles>,
@@ -191,7 +214,7 @@ pub fn read(
                 let length = lengths.entry(place.file()).or_default();
                 *length = end.max(*length);
             }
-            keys.add_placed(version)?;
+            keys.add_without_value(version)?;
         }
         Ok(())
     };

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use laconic_raft::{Incarnation, Index, Stored, Unstored};
 use laconic_wal::{Files, Store, StoreError, command_offsets};
 
-use super::saving::{Saved, save, storage};
+use super::saving::{SaveResult, Saved, save, storage};
 use super::state_file::{self, PREFIX, UNFINISHED};
 use crate::snapshot::Snapshot;
 use crate::values::{FileId, LogPositions, Place, ValueFiles};
@@ -16,6 +16,10 @@ use crate::values::{FileId, LogPositions, Place, ValueFiles};
 const MAX_GROWTH: usize = 16;
 /// Segments grow by the least size for each so many files, so that a large store has few.
 const FILES_PER_GROWTH: usize = 4;
+
+/// More than a batch takes besides its commands, and more than each entry adds to that.
+const BATCH_OVERHEAD_BYTES: usize = 512;
+const ENTRY_OVERHEAD_BYTES: usize = 32;
 
 /// One write and its sync.
 #[derive(Clone, Debug)]
@@ -105,6 +109,8 @@ impl<F: Files> Disk<F> {
         })?;
         let unused = disk.unused_files(used)?;
         disk.remove(|name| FileId::of(name).is_some_and(|file| unused.contains(&file)))?;
+        values.restore_reserve();
+        disk.measure()?;
         Ok(disk)
     }
 
@@ -117,14 +123,40 @@ impl<F: Files> Disk<F> {
             Some(snapshot) => self.install(snapshot)?,
             None => 0,
         };
-        let growth = (self.count.now(&self.log) / FILES_PER_GROWTH).clamp(1, MAX_GROWTH);
-        self.log.set_segment_bytes(growth * self.values.segment_bytes());
+        self.plan_segment(&job.unstored)?;
         self.log.set_lives(&job.incarnations);
         let after = job.unstored.after + job.unstored.entries.len() as Index;
         self.last_write = Unstored { after, entries: Arc::default(), ..job.unstored };
+        let (_, segment_before) = self.log.segments();
         let log_bytes = self.log.write(&job.unstored)?;
+        let (_, segment) = self.log.segments();
+        if segment != segment_before {
+            self.values.count_added(self.log.segment_size() as u64);
+        }
         note_positions(&self.positions, self.log.last_batch(), &job.unstored);
         Ok(snapshot_bytes + log_bytes)
+    }
+
+    /// Chooses the size of the next segment, and makes room for it, if `batch` may need one.
+    fn plan_segment(&mut self, batch: &Unstored) -> Result<(), StoreError> {
+        let entries = batch.entries.iter().map(|entry| entry.command.len() + ENTRY_OVERHEAD_BYTES);
+        let bytes = BATCH_OVERHEAD_BYTES + entries.sum::<usize>();
+        if bytes <= self.log.room_in_segment() {
+            return Ok(());
+        }
+        let smallest = self.values.segment_bytes();
+        let free = self.values.make_room((bytes + smallest) as u64);
+        let free = free.map_err(|source| failed(self.log.files(), "", source))?;
+        // On a disk that is nearly full, a large segment would take the room of the clean-up.
+        let most = (free / smallest as u64 / MAX_GROWTH as u64).min(MAX_GROWTH as u64) as usize;
+        let growth = (self.count.now(&self.log) / FILES_PER_GROWTH).min(most).max(1);
+        self.log.set_segment_bytes(growth * smallest);
+        Ok(())
+    }
+
+    fn measure(&mut self) -> Result<(), StoreError> {
+        let measured = self.values.measure(self.saved_index, &state_file::name(self.saved_index));
+        measured.map_err(|source| failed(self.log.files(), "", source))
     }
 
     /// Saves a snapshot, and then replaces the whole log with it (rule R46). Returns its size.
@@ -160,43 +192,69 @@ impl<F: Files> Disk<F> {
     ///
     /// # Errors
     /// Any I/O error. The files remain valid.
-    pub fn retire(&mut self, snapshot: &Snapshot, saved: &Saved) -> Result<(), StoreError> {
+    pub fn retire(&mut self, snapshot: &Snapshot, saved: &Saved) -> Result<SaveResult, StoreError> {
         // An earlier save may have failed to remove its file.
         self.remove(|name| name.starts_with(PREFIX) && name.ends_with(UNFINISHED))?;
         self.give_up_replaced_files(snapshot, saved)
+    }
+
+    /// Ends the log's last segment if the `saved` snapshot has found it damaged, so that the next
+    /// snapshot can replace it. Call this before [`Disk::retire`]. No write may be in progress.
+    ///
+    /// # Errors
+    /// Any I/O error. The member must then stop.
+    pub fn leave_damaged_segment(&mut self, saved: &Saved) -> Result<(), StoreError> {
+        let (_, last) = self.log.segments();
+        let smallest = self.values.segment_bytes();
+        let has_room =
+            || self.values.make_room(smallest as u64).is_ok_and(|it| it >= smallest as u64);
+        if saved.rescued.contains(&FileId::segment(last)) && has_room() {
+            self.log.set_segment_bytes(smallest);
+            self.log.end_segment()?;
+        }
+        Ok(())
     }
 
     fn give_up_replaced_files(
         &mut self,
         snapshot: &Snapshot,
         saved: &Saved,
-    ) -> Result<(), StoreError> {
+    ) -> Result<SaveResult, StoreError> {
+        let mut has_more = false;
         // A leader's snapshot may have been installed while this one was being saved.
         let is_newest = snapshot.state.index >= self.saved_index;
         if is_newest {
             self.saved_index = snapshot.state.index;
-            let generation = storage(snapshot).generation();
+            let storage = storage(snapshot);
             // The last list may name files of this snapshot, if it was arriving when that was made.
             // So the list must go now, even if a step below fails.
-            self.values.set_unused(generation, Vec::new());
+            self.values.clear_unused();
             if let Some(front) = self.log.snapshot(snapshot.rows()) {
                 front.write(self.log.files())?;
                 self.log.retire(&front)?;
             }
             let unused = self.unused_files(&saved.used)?;
-            self.values.set_unused(generation, unused);
+            let revision = snapshot.state.keys.revision();
+            self.values.set_unused(storage.generation(), revision, unused);
             self.count = FileCount::new(saved.used.len(), &self.log);
+            has_more = saved.rescued.iter().any(|file| self.is_in_log(*file));
+            storage.damage().on_emptied(saved.rescued.iter().copied());
         }
         let newest = self.saved_index;
-        self.remove(|name| state_file::index_of(name).is_some_and(|index| index < newest))
+        self.remove(|name| state_file::index_of(name).is_some_and(|index| index < newest))?;
+        self.measure()?;
+        Ok(if has_more { SaveResult::MoreToFree } else { saved.result })
+    }
+
+    fn is_in_log(&self, file: FileId) -> bool {
+        let (first_segment, _) = self.log.segments();
+        file.is_segment() && file.number() >= first_segment
     }
 
     /// The files that neither the log needs, nor a state whose values are in `used`.
     fn unused_files(&mut self, used: &BTreeSet<FileId>) -> Result<Vec<FileId>, StoreError> {
         let all = self.values.list().map_err(|source| failed(self.log.files(), "", source))?;
-        let (first_segment, _) = self.log.segments();
-        let is_in_log = |file: &FileId| file.is_segment() && file.number() >= first_segment;
-        Ok(all.difference(used).copied().filter(|file| !is_in_log(file)).collect())
+        Ok(all.difference(used).copied().filter(|file| !self.is_in_log(*file)).collect())
     }
 
     fn remove(&mut self, is_obsolete: impl Fn(&str) -> bool) -> Result<(), StoreError> {

@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
-use laconic_raft::{Cause, Kind, Message as RaftMessage, Term, Why};
+use laconic_raft::{Cause, Index, Kind, Message as RaftMessage, Term, Why};
 use laconic_records::message_type;
 use prost::{Message, Oneof};
+
+use super::repair::{Copies, Fetch};
 
 /// A question for the leader. It is answered only after the leader has confirmed its role.
 #[derive(Clone, Copy, PartialEq, Eq, Oneof)]
@@ -115,9 +117,22 @@ pub enum Body {
     Snapshot,
     /// The sender hears the receiver, but cannot answer yet (rule R53).
     Alive,
+    /// A request for copies of damaged values.
+    Fetch(Fetch),
+    /// Its answer.
+    Copies(Copies),
+    /// A request for the receiver's state, if that has applied the log up to this index.
+    WantState(Index),
+    /// Its answer: a snapshot follows, from a member that need not be the leader.
+    State,
 }
 
 impl Body {
+    /// Whether a snapshot follows the frame.
+    pub const fn has_snapshot(&self) -> bool {
+        matches!(self, Body::Snapshot | Body::State)
+    }
+
     /// How records show the message.
     pub fn kind_and_why(&self) -> (Kind, Why) {
         match self {
@@ -125,7 +140,8 @@ impl Body {
             Body::Forward(_) => message_type::FORWARD,
             Body::Ask(_) => message_type::READ_REQUEST,
             Body::Answer(_) => message_type::READ_ANSWER,
-            Body::Snapshot => message_type::SNAPSHOT,
+            Body::Snapshot | Body::State => message_type::SNAPSHOT,
+            Body::Fetch(_) | Body::Copies(_) | Body::WantState(_) => message_type::REPAIR,
             Body::Alive => message_type::ALIVE,
         }
     }

@@ -11,6 +11,7 @@ use laconic_raft::{Cause, Entry, Kind, Member, MemberSet, Message as RaftMessage
 use prost::Message;
 
 use super::body::{Answer, Ask, Body, Frame};
+use super::repair::{Copies, Fetch};
 use crate::state::RANKS;
 
 /// The values of [`Fields::kind`] that follow those of the core's messages.
@@ -19,6 +20,11 @@ pub(super) const ASK: u32 = 17;
 pub(super) const ANSWER: u32 = 18;
 pub(super) const SNAPSHOT: u32 = 19;
 pub(super) const ALIVE: u32 = 20;
+/// These came with version 3.
+const FETCH: u32 = 21;
+const COPIES: u32 = 22;
+const WANT_STATE: u32 = 23;
+const STATE: u32 = 24;
 
 /// The fields of all kinds of frames. Those that a kind does not use are zero, and take no bytes.
 #[derive(Clone, PartialEq, Message)]
@@ -77,6 +83,22 @@ pub(super) struct Fields {
     pub ask: Option<Ask>,
     #[prost(message, optional, tag = "24")]
     pub answer: Option<Answer>,
+    #[prost(message, optional, tag = "40")]
+    pub fetch: Option<Fetch>,
+    #[prost(message, optional, tag = "41")]
+    pub copies: Option<Copies>,
+}
+
+/// Reads a frame's kind, and skips its other fields.
+#[derive(Clone, PartialEq, Message)]
+struct OnlyKind {
+    #[prost(uint32, tag = "3")]
+    kind: u32,
+}
+
+/// Whether only members that repair each other can read this encoded frame.
+pub fn needs_repairs(frame: &[u8]) -> bool {
+    OnlyKind::decode(frame).is_ok_and(|OnlyKind { kind }| kind >= FETCH)
 }
 
 fn member(rank: u32) -> Option<Member> {
@@ -104,6 +126,10 @@ impl Fields {
             Body::Answer(answer) => Fields { kind: ANSWER, answer: Some(*answer), ..head },
             Body::Snapshot => Fields { kind: SNAPSHOT, ..head },
             Body::Alive => Fields { kind: ALIVE, ..head },
+            Body::Fetch(fetch) => Fields { kind: FETCH, fetch: Some(fetch.clone()), ..head },
+            Body::Copies(copies) => Fields { kind: COPIES, copies: Some(copies.clone()), ..head },
+            Body::WantState(index) => Fields { kind: WANT_STATE, index: *index, ..head },
+            Body::State => Fields { kind: STATE, ..head },
         }
     }
 
@@ -164,6 +190,10 @@ impl Fields {
             ANSWER => Body::Answer(self.answer?),
             SNAPSHOT => Body::Snapshot,
             ALIVE => Body::Alive,
+            FETCH => Body::Fetch(self.fetch?),
+            COPIES => Body::Copies(self.copies?),
+            WANT_STATE => Body::WantState(self.index),
+            STATE => Body::State,
             _ if commands.len() != self.terms.len() => return None,
             _ => {
                 let entries = self.terms.iter().zip(commands);

@@ -1,11 +1,16 @@
-//! The messages between members: their types in `body`, and their encoding in `encoding`.
-//! [`version_1`] is the encoding of members that are not upgraded yet.
+//! The messages between members: their types in `body` and `repair`, and their encoding in
+//! `encoding`. [`version_1`] is the encoding of members that are not upgraded yet.
 
 mod body;
 mod encoding;
+mod repair;
 pub mod version_1;
 
 pub use body::{Answer, Ask, Body, Frame, Query, ReadResult};
+pub use encoding::needs_repairs;
+pub use repair::{Copies, Copy, Fetch, Wanted};
 
 /// The version of the peer protocol. Two members use the lower of their versions.
-pub const VERSION: u32 = 2;
+pub const VERSION: u32 = 3;
+/// The first version in which members repair each other.
+pub const REPAIRS_SINCE: u32 = 3;

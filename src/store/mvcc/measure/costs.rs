@@ -35,7 +35,8 @@ impl Purpose {
         match body {
             Body::Forward(_) => Purpose::Forward,
             Body::Ask(_) | Body::Answer(_) => Purpose::Ask,
-            Body::Snapshot => Purpose::CatchUp,
+            Body::Snapshot | Body::State => Purpose::CatchUp,
+            Body::Fetch(_) | Body::Copies(_) | Body::WantState(_) => Purpose::CatchUp,
             Body::Alive => Purpose::Heartbeat,
             Body::Raft(message) => match message.why().cause() {
                 Cause::Replicate => Purpose::Write,

@@ -7,17 +7,18 @@ use serde::{Deserialize, Serialize};
 use crate::apply::ApplyJob;
 use crate::command::RequestId;
 use crate::control::{Delays, Plan};
-use crate::disk::WriteJob;
+use crate::disk::{SaveJob, WriteJob};
 use crate::error::Error;
 use crate::frame::ReadResult;
 use crate::measure::{LeaderChange, Timeline};
+use crate::repair::{DamageEvent, RepairJob};
 use crate::snapshot::Snapshot;
-use crate::state::{Outcome, State};
+use crate::state::Outcome;
 
 /// Something that the caller of a [`Node`](super::Node) must do.
 ///
-/// At most one write, one save and one apply job are in progress at a time. The three may run
-/// beside each other, and beside the node.
+/// At most one write, one save, one apply job and one repair job are in progress at a time. They may
+/// run beside each other, and beside the node.
 #[derive(Debug)]
 pub enum Action {
     /// Send an encoded frame.
@@ -29,26 +30,29 @@ pub enum Action {
     SendSnapshot(Member, Vec<u8>, Box<Snapshot>),
     /// Write and sync, then call [`on_written`](super::Node::on_written).
     Write(Box<WriteJob>),
-    /// Save a snapshot, and delete the files that it replaces. That takes three calls:
-    /// [`save`](crate::disk::save), [`Disk::retire`](crate::disk::Disk::retire) and
+    /// Save a snapshot, and delete the files that it replaces. That takes four calls:
+    /// [`SaveJob::run`], [`Disk::leave_damaged_segment`](crate::disk::Disk::leave_damaged_segment),
+    /// [`Disk::retire`](crate::disk::Disk::retire) and
     /// [`ValueFiles::remove_unused`](crate::values::ValueFiles::remove_unused). Then call
     /// [`on_saved`](super::Node::on_saved), even on failure.
-    Save(Box<Snapshot>),
+    Save(Box<SaveJob>),
+    /// Run the job on a thread that may wait for the disk, then call
+    /// [`on_repair_done`](super::Node::on_repair_done).
+    Repair(Box<RepairJob>),
     /// Run the job, then call [`on_applied`](super::Node::on_applied).
     Apply(Box<ApplyJob>),
     /// Answer the client of a write.
     Written(RequestId, Result<Outcome, Error>, Timeline),
     /// Answer the client of a read or a query. The node's state is now recent enough for it.
     Read(RequestId, Result<ReadResult, Error>, Timeline),
-    /// Answer a read of keys from this state, before the node's own is recent enough. It answers no
-    /// other request (rule R64).
-    ReadAhead(RequestId, Box<State>, Timeline),
     /// Record a fact.
     Record(Record),
     /// Tell the operator what the controller has changed.
     Adjusted(Adjustment),
     /// Tell the operator about a change of leader.
     LeaderChanged(LeaderChange),
+    /// Tell the operator about damage to this member's files.
+    Damage(DamageEvent),
 }
 
 /// A decision of the controller.

@@ -1,6 +1,4 @@
-//! Starts the jobs that apply committed entries, and takes their results. While a job is slow, a
-//! *preview* lets reads of other keys pass it: a copy of the state that skips most of a large
-//! deletion (rule R64).
+//! Starts the jobs that apply committed entries, and takes their results.
 
 use laconic_raft::{Index, Micros};
 
@@ -10,7 +8,6 @@ use super::clients::Ending;
 use crate::api::{AlarmRequest, alarm, alarm_action};
 use crate::apply::{Applied, OwnResult};
 use crate::command::Write;
-use crate::preview::Preview;
 
 /// The most entries in one job. Its clients are answered only at its end.
 const MAX_JOB_ENTRIES: Index = 1_000;
@@ -18,7 +15,7 @@ const MAX_JOB_ENTRIES: Index = 1_000;
 impl Node {
     /// Starts the next job, if there is work and none is running.
     pub(super) fn start_apply_job(&mut self) {
-        if self.applier.is_busy() {
+        if !self.applier.is_ready(self.now) {
             return;
         }
         let last = self.raft.commit().min(self.state.index + MAX_JOB_ENTRIES);
@@ -30,7 +27,6 @@ impl Node {
             return;
         }
         let entries = self.raft.log().range(self.state.index + 1, last);
-        self.saver.count(&entries);
         let job = self.applier.begin(self.now, self.origin, self.state.clone(), entries);
         self.outbox.push(Action::Apply(Box::new(job)));
     }
@@ -45,7 +41,11 @@ impl Node {
             "a revision goes back"
         );
         let term_before = self.applied_term();
+        self.saver.count(&self.raft.log().range(self.state.index + 1, applied.state.index));
         self.state = applied.state;
+        if let Some(version) = applied.blocked {
+            self.on_blocked(version);
+        }
 
         if let Some(heavy) = applied.heavy {
             self.measures.on_heavy_write(now, heavy);
@@ -80,36 +80,5 @@ impl Node {
             AlarmRequest { action: alarm_action::ACTIVATE, member_id: 0, alarm: alarm::CORRUPT };
         let id = self.write(self.now, Write::Alarm(request));
         self.applier.on_alarm_requested(id);
-    }
-
-    /// When to start a preview. Only a read that waits for the running job needs one.
-    pub(super) fn preview_deadline(&self) -> Micros {
-        if self.requests.has_confirmed_reads() {
-            self.applier.preview_due_at()
-        } else {
-            Micros::NEVER
-        }
-    }
-
-    /// Ends the reads that a preview can answer.
-    pub(super) fn finish_reads_ahead(&mut self) {
-        if !self.requests.has_confirmed_reads() {
-            return;
-        }
-        let committed_after = |index| self.raft.log().range(index + 1, self.raft.commit());
-        if self.now >= self.applier.preview_due_at() {
-            let unapplied = committed_after(self.state.index);
-            self.applier.set_preview(Preview::new(self.state.clone(), &unapplied));
-        }
-        let Some(preview) = self.applier.preview_mut() else { return };
-        if preview.can_advance() {
-            preview.advance(&committed_after(preview.index()));
-        }
-        let answer = |keys: &_| preview.state_for(keys).map(|state| Box::new(state.clone()));
-        for (id, state) in self.requests.take_reads_of_keys(preview.index(), answer) {
-            if let Some((_, timeline)) = self.finish(id, Ending::Read) {
-                self.outbox.push(Action::ReadAhead(id, state, timeline));
-            }
-        }
     }
 }

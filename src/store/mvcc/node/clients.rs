@@ -10,7 +10,6 @@ use super::Node;
 use super::action::Action;
 use super::names::{client_address, request_number};
 use super::parts::{Dispatch, Ended, Work};
-use crate::api::Request;
 use crate::command::{Caller, Command, RequestId, Write};
 use crate::error::Error;
 use crate::frame::{Answer, Body, Query};
@@ -43,13 +42,7 @@ impl Node {
 
     /// Starts a linearizable read of any part of the state. It ends with an [`Action::Read`].
     pub fn read(&mut self, now: Micros) -> RequestId {
-        self.start(now, Work::Read(None))
-    }
-
-    /// Starts a linearizable read for `request` alone. It ends with an [`Action::Read`] or an
-    /// [`Action::ReadAhead`].
-    pub fn read_keys(&mut self, now: Micros, request: Arc<Request>) -> RequestId {
-        self.start(now, Work::Read(Some(request)))
+        self.start(now, Work::Read)
     }
 
     /// Starts a question to the leader. It ends with an [`Action::Read`].
@@ -161,7 +154,7 @@ impl Node {
         let Some((work, timeline)) = self.finish(id, Ending::Failed) else { return };
         self.outbox.push(match work {
             Work::Write(_) => Action::Written(id, Err(error), timeline),
-            Work::Read(_) | Work::Query(_) => Action::Read(id, Err(error), timeline),
+            Work::Read | Work::Query(_) => Action::Read(id, Err(error), timeline),
         });
     }
 

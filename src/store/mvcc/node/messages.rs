@@ -58,6 +58,10 @@ impl Node {
             (Body::Ask(ask), _) if is_leader => self.on_ask(from, term, ask),
             (Body::Answer(answer), _) => self.on_answer(answer),
             (Body::Snapshot, Some(snapshot)) => self.install(term, snapshot),
+            (Body::Fetch(fetch), _) => self.repairs.on_question(from, fetch),
+            (Body::Copies(copies), _) => self.on_copies(from, copies),
+            (Body::WantState(index), _) => self.send_state(from, index),
+            (Body::State, Some(snapshot)) => self.take_state(from, term, snapshot),
             (Body::Alive, _) if is_same_term => {
                 self.drive(|raft, out| raft.on_alive(now, from, out));
             }
@@ -90,6 +94,7 @@ impl Node {
     pub fn on_connected(&mut self, now: Micros, member: Member) {
         self.now = now;
         self.timers.forget_rounds(MemberSet::only(member));
+        self.repairs.hurry_retry(now);
         self.drive(|raft, out| raft.probe(now, member, out));
     }
 

@@ -1,8 +1,8 @@
 //! One member of the store.
 //!
 //! The caller passes in everything that has arrived, calls [`Node::turn`], and performs the
-//! returned actions. It reports back when a write, a save or an apply job has ended. The node does
-//! no I/O itself, except that it may read a value while it answers reads ahead of a slow job.
+//! returned actions. It reports back when a write, a save or a job has ended. The node does
+//! no I/O itself (rule R64).
 //!
 //! Rules such as R45 are in `docs/rules.md`. An *incarnation* is one start of a member; released
 //! names call it a life.
@@ -21,6 +21,7 @@
 //! - `messages` receives and sends frames, and calls the core.
 //! - `leading` has a leader's other duties: reads, leases, membership and handing over.
 //! - `snapshots` takes, sends and installs snapshots, and drops old entries.
+//! - `repairing` fetches copies of damaged values, and runs the scrub.
 //! - `tuning` runs the controller.
 
 mod action;
@@ -31,6 +32,7 @@ mod messages;
 mod names;
 mod parts;
 mod proposing;
+mod repairing;
 mod settings;
 mod snapshots;
 mod storing;
@@ -50,7 +52,9 @@ use crate::control::Timers;
 use crate::disk::Recovered;
 use crate::measure::Costs;
 use crate::state::{RANKS, State};
-use parts::{Applier, Leadership, LogWriter, Measures, Outbox, Requests, Saver, Transfers};
+use parts::{
+    Applier, Leadership, LogWriter, Measures, Outbox, Repairs, Requests, Saver, Scrub, Transfers,
+};
 
 /// One member of the store.
 #[derive(Debug)]
@@ -69,6 +73,8 @@ pub struct Node {
     applier: Applier,
     saver: Saver,
     transfers: Transfers,
+    repairs: Repairs,
+    scrub: Scrub,
     /// It is empty unless this member leads, and begins anew with each term.
     leadership: Leadership,
     timers: Timers,
@@ -92,6 +98,7 @@ impl Node {
         let mut outbox = Outbox::new(origin);
         let term = raft.term();
         outbox.record(now, Fact::Began { life: incarnation, term, last: raft.log().last_index() });
+        let scrub = Scrub::new(now, settings.scrub_period, &state.keys, seed);
         Node {
             origin,
             settings,
@@ -104,6 +111,8 @@ impl Node {
             applier: Applier::default(),
             saver: Saver::new(replayed),
             transfers: Transfers::new(now),
+            repairs: Repairs::new(seed),
+            scrub,
             leadership: Leadership::default(),
             timers: Timers::default(),
             measures: Measures::default(),
@@ -147,13 +156,13 @@ impl Node {
             }
         }
         self.send_notices();
+        self.repair();
         // A snapshot is taken before the next job starts, and before the decision to sync.
         self.take_snapshot_if_due();
         self.sync();
         self.save_snapshot_if_synced();
         self.start_apply_job();
         self.finish_reads();
-        self.finish_reads_ahead();
         self.assert_invariants();
         self.outbox.take_actions()
     }
@@ -166,7 +175,8 @@ impl Node {
             self.writer.deadline(),
             self.stall_deadline(),
             self.applier.deadline(),
-            self.preview_deadline(),
+            self.saver.deadline(self.now),
+            self.repair_deadline(),
         ];
         deadlines.into_iter().fold(self.raft.deadline(), Micros::min)
     }
@@ -180,7 +190,8 @@ impl Node {
         let may_have_work = self.raft.is_leader();
         assert!(may_have_work || self.leadership.is_idle(), "a follower has a leader's work");
         let has_unapplied = applied < self.raft.commit();
-        assert!(!has_unapplied || self.applier.is_busy(), "nothing applies the committed entries");
+        let is_applying = self.applier.is_busy() || self.applier.is_blocked();
+        assert!(!has_unapplied || is_applying, "nothing applies the committed entries");
         self.requests.assert_consistent();
     }
 

@@ -27,6 +27,8 @@ pub struct Settings {
     pub kept_bytes: u64,
     /// The size of the unsynced or unapplied entries at which a member stops taking more.
     pub backlog_bytes: u64,
+    /// The time in which the scrub reads all that the member has stored.
+    pub scrub_period: Micros,
 }
 
 impl Settings {
@@ -80,6 +82,7 @@ impl Settings {
             kept_entries: 5_000,
             kept_bytes: 8 << 20,
             backlog_bytes: 32 << 20,
+            scrub_period: Micros::from_seconds(7 * 24 * 3_600),
         }
     }
 

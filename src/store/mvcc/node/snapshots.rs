@@ -5,7 +5,8 @@
 //!
 //! - **To save it** on its own disk. `parts/saver.rs` decides when, and has the stages.
 //! - **To send it** to a follower that needs entries which this leader has dropped. It is taken
-//!   when the transfer begins, and is not the one on disk.
+//!   when the transfer begins, and is not the one on disk. Any member also sends one to a member
+//!   that asks for it, because of damage.
 //! - **For a backup.** The caller takes it with [`Node::snapshot`].
 //!
 //! A follower *installs* a snapshot that it receives: it replaces its state and its log, and saves
@@ -18,10 +19,14 @@ use laconic_raft::{Index, Member, MemberSet, Micros, Term};
 
 use super::Node;
 use super::action::Action;
+use super::parts::Transfer;
 use crate::disk::SaveResult;
 use crate::error::Error;
 use crate::frame::Body;
+use crate::repair::DamageEvent;
 use crate::snapshot::Snapshot;
+use crate::state::State;
+use crate::values::Removal;
 
 /// What the log in memory may keep for a follower, unless the state is very small or very large.
 const CATCH_UP_BYTES: u64 = 128 << 20;
@@ -32,35 +37,37 @@ impl Node {
         Snapshot { base: self.raft.snapshot_base(self.state.index), state: self.state.clone() }
     }
 
-    /// Asks for a saved snapshot that has none of what is compacted by now. This is etcd's
-    /// defragmentation. Like any save, it frees only the files that are less than half in use.
-    pub fn request_save(&mut self) {
-        self.saver.request(&self.state.keys);
+    /// Frees the disk space of all that is compacted by now. This is etcd's defragmentation.
+    pub fn defragment(&mut self) {
+        self.saver.request_defragmentation(&self.state.keys);
     }
 
-    /// Whether a saved snapshot is requested or in progress. This also turns false if the save
-    /// fails, or if a leader's snapshot takes its place.
-    pub const fn is_save_pending(&self) -> bool {
-        self.saver.is_pending()
+    /// How the last [`Node::defragment`] has ended; `None` while it goes on.
+    pub fn defragmented(&self) -> Option<Result<(), Error>> {
+        self.saver.defragmented()
     }
 
     pub(super) fn take_snapshot_if_due(&mut self) {
-        // A running job has entries that are counted already, but are not in the state yet. It may
-        // also be giving values their places.
-        if !self.applier.is_busy() && self.saver.is_due(&self.state, &self.settings) {
-            self.saver.on_taken(self.snapshot());
+        self.saver.check_folder(&self.state);
+        // A running job may be giving values their places.
+        if self.applier.is_busy() {
+            return;
+        }
+        if let Some(purpose) = self.saver.due_for(self.now, &self.state, &self.settings) {
+            self.saver.on_taken(self.snapshot(), purpose);
         }
     }
 
     pub(super) fn save_snapshot_if_synced(&mut self) {
-        if let Some(snapshot) = self.saver.begin_save(self.raft.synced_through()) {
-            self.outbox.push(Action::Save(snapshot));
+        if let Some(job) = self.saver.begin_save(self.raft.synced_through()) {
+            self.outbox.push(Action::Save(job));
         }
     }
 
-    /// The last [`Action::Save`] has ended.
-    pub fn on_saved(&mut self, result: SaveResult) {
-        self.saver.end_save(result);
+    /// The last [`Action::Save`] has ended, and this `removal` has followed it.
+    pub fn on_saved(&mut self, now: Micros, result: SaveResult, removal: Removal) {
+        self.now = now;
+        self.saver.end_save(now, &self.state, result, removal);
     }
 
     /// The followers that need a snapshot, and to which none is on its way.
@@ -73,10 +80,26 @@ impl Node {
             return;
         }
         for member in self.followers_without_snapshot().iter() {
-            self.transfers.begin(member);
-            let frame = self.encode_frame(member, Body::Snapshot);
-            self.outbox.push(Action::SendSnapshot(member, frame, Box::new(self.snapshot())));
+            self.send_snapshot(member, Transfer::CatchUp);
         }
+    }
+
+    /// Sends `member` this state, if it has applied the log up to `index`.
+    pub(super) fn send_state(&mut self, member: Member, index: Index) {
+        let is_wanted = self.state.index >= index.max(1);
+        if is_wanted && !self.transfers.receivers().contains(member) {
+            self.send_snapshot(member, Transfer::Repair);
+        }
+    }
+
+    fn send_snapshot(&mut self, member: Member, transfer: Transfer) {
+        self.transfers.begin(member, transfer);
+        let body = match transfer {
+            Transfer::CatchUp => Body::Snapshot,
+            Transfer::Repair => Body::State,
+        };
+        let frame = self.encode_frame(member, body);
+        self.outbox.push(Action::SendSnapshot(member, frame, Box::new(self.snapshot())));
     }
 
     /// When the next transfer can begin, if a follower waits for one.
@@ -91,9 +114,11 @@ impl Node {
     /// The transfer of the snapshot at `index` to `member` has ended, with or without success.
     pub fn on_snapshot_sent(&mut self, now: Micros, member: Member, index: Index) {
         self.now = now;
-        self.transfers.end(member, now + self.settings.tuning.election_timeout_min());
-        // The follower's answer to the next append shows whether it has the snapshot.
-        self.drive(|raft, out| raft.resume_after(now, member, index, out));
+        let pause_until = now + self.settings.tuning.election_timeout_min();
+        if self.transfers.end(member, pause_until) == Transfer::CatchUp {
+            // The follower's answer to the next append shows whether it has the snapshot.
+            self.drive(|raft, out| raft.resume_after(now, member, index, out));
+        }
     }
 
     /// Handles a snapshot from the leader of `term`.
@@ -101,14 +126,42 @@ impl Node {
         let now = self.now;
         // The core declines a snapshot that is outdated, or whose entries it has (rule R46).
         let replaces_log = self.drive(|raft, out| raft.install(now, term, &snapshot.base, out));
-        if !replaces_log {
+        if replaces_log {
+            self.replace_state(snapshot.state.clone());
+            self.writer.store_next(snapshot);
+        }
+    }
+
+    /// Handles the state that `from` has sent in `term`, because an entry is blocked here.
+    pub(super) fn take_state(&mut self, from: Member, term: Term, snapshot: Snapshot) {
+        let mut state = snapshot.state.clone();
+        let is_from_leader = term == self.raft.term() && self.raft.leader() == Some(from);
+        if is_from_leader {
+            // This commits the log that far, or else replaces it.
+            self.install(term, snapshot);
+        }
+        let is_within_log = (self.state.index + 1..=self.raft.commit()).contains(&state.index);
+        if !is_within_log {
             return;
         }
-        assert!(snapshot.state.index > self.state.index, "a snapshot takes the state back");
-        self.state = snapshot.state.clone();
+        let earlier = self.state.keys.values().storage().expect("a member's state has files");
+        let storage = state.keys.values_mut().storage_mut().expect("a received state has files");
+        storage.continue_log_of(earlier);
+        let leases = self.state.leases.iter().chain(state.leases.iter());
+        let lease_ids = Vec::from_iter(leases.map(|lease| lease.id));
+        self.replace_state(state);
+        // The old state and the log stay valid on disk until then.
+        self.saver.request_soon(&self.state.keys);
+        self.leadership.leases.on_applied(self.now, &self.state, &lease_ids);
+        self.outbox.push(Action::Damage(DamageEvent::TookState { from: from.0 }));
+    }
+
+    fn replace_state(&mut self, state: State) {
+        assert!(state.index > self.state.index, "a snapshot takes the state back");
+        self.state = state;
         self.applier.on_install();
         self.saver.on_install(&self.state.keys);
-        self.writer.store_next(snapshot);
+        self.repairs.on_install();
         // The snapshot may contain these writes, so they must not be repeated (rule R49).
         for id in self.requests.sent_writes() {
             self.fail(id, Error::Timeout);

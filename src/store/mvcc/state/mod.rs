@@ -8,6 +8,7 @@
 //! - `txn` runs puts, deletions and transactions, `range` runs reads, and `read_limit` bounds both.
 //! - `leases`, `alarms`, `members` and `auth` are the small parts. `table` and `coverage` serve
 //!   `auth`.
+//! - `unread` leaves the values of a response on disk, for the client's own thread.
 //! - `restorer` builds the keys from a snapshot.
 
 mod alarms;
@@ -21,12 +22,13 @@ mod read_limit;
 mod restorer;
 mod table;
 mod txn;
+mod unread;
 
 use std::sync::Arc;
 
 use laconic_raft::Index;
 
-pub use crate::values::{Revision, Source, Version};
+pub use crate::values::{Revision, Version};
 pub use alarms::Alarms;
 pub use auth::{Auth, ROOT};
 pub(crate) use coverage::{Access, Coverage};
@@ -36,14 +38,16 @@ pub use members::{MAX_MEMBERS, Members, RANKS, Slot};
 pub(crate) use restorer::MAX_NUMBER;
 pub use restorer::Restorer;
 pub use table::{Named, Table};
-pub use txn::Client;
-pub(crate) use txn::looks_back;
+pub(crate) use txn::{Client, OnLoss};
+pub use unread::Draft;
 
 use crate::api::{AlarmMember, Bytes, Request, Response, alarm};
 use crate::command::{Lease, Write};
 use crate::error::{ApplyError, Error};
+use crate::values::Source;
 use read_limit::ReadLimit;
-use txn::{Answer, Txn};
+use txn::{Answer, Txn, looks_back};
+use unread::Loader;
 
 /// What a lease or a member costs towards the quota.
 const ITEM_BYTES: u64 = 128;
@@ -71,7 +75,7 @@ pub struct State {
 #[derive(Clone, Debug, PartialEq)]
 pub enum Outcome {
     /// The response to a [`Write::Keys`] whose client waits at this member.
-    Keys(Response),
+    Keys(Draft),
     /// The alarms that [`Write::Alarm`] listed or changed.
     Alarms(Vec<AlarmMember>),
     /// Any other write succeeded, and left this revision.
@@ -94,7 +98,7 @@ impl State {
     /// The size that counts towards the quota, in bytes.
     pub fn size(&self) -> u64 {
         let items = self.leases.len() + self.members.slots.len();
-        self.keys.bytes() + items as u64 * ITEM_BYTES
+        self.keys.bytes() + self.keys.deletion_bytes() + items as u64 * ITEM_BYTES
     }
 
     /// Whether any member has raised an alarm of this type.
@@ -107,25 +111,57 @@ impl State {
         self.alarms.list(alarm::NONE)
     }
 
-    /// Answers a request that writes nothing.
+    /// Answers a request that writes nothing. This may wait for the disk.
+    ///
+    /// # Errors
+    /// As in etcd, or if a value is damaged.
+    pub fn read(&self, request: &Request) -> Result<Response, Error> {
+        self.answer(request, Loader::eager(ReadLimit::of(&self.keys))).map(Draft::into_response)
+    }
+
+    /// Answers a request that writes nothing, but leaves the values that are not in memory unread.
+    /// It waits for the disk only if the request [needs values](Request::needs_values).
     ///
     /// # Errors
     /// As in etcd.
-    pub fn read(&self, request: &Request) -> Result<Response, Error> {
+    pub fn draft(&self, request: &Request) -> Result<Draft, Error> {
+        self.answer(request, Loader::lazy(ReadLimit::of(&self.keys)))
+    }
+
+    fn answer(&self, request: &Request, mut loader: Loader) -> Result<Draft, Error> {
         // The ranges are counted while they run. The comparisons must be counted before.
         ReadLimit::of(&self.keys).estimate(&self.keys, request, &|_, _| Ok(()))?;
         self.alarms.check_corruption()?;
         if let Request::Range(request) = request {
-            let mut limit = ReadLimit::of(&self.keys);
-            return range::read(&self.keys, request, &mut limit).map(Response::Range);
+            let response = range::read(&self.keys, request, &mut loader)?;
+            return Ok(loader.finish(&self.keys, Response::Range(response)));
         }
         let mut keys = self.keys.clone();
-        let txn = Txn::new(&mut keys, None, &self.leases, Client::Here);
+        let txn = Txn::new(&mut keys, None, &self.leases, Some(loader), OnLoss::Wait);
         match txn.run(request).map_err(ApplyError::on_a_view)? {
-            Answer::Built(response) => Ok(response),
+            Answer::Built(draft) => Ok(draft),
             Answer::Failed(error) => Err(error),
             Answer::Unwanted => unreachable!("the client of a read is here"),
         }
+    }
+
+    /// The versions whose values decide what the write `request` does, and are not in memory.
+    pub fn values_on_disk(&self, request: &Request) -> Vec<Version> {
+        let keys = &self.keys;
+        let mut found = Vec::new();
+        match request {
+            Request::Put(put) if put.ignore_value => found.extend(keys.get(&put.key).cloned()),
+            Request::Txn(txn) => {
+                for compare in txn.compare.iter().filter(|compare| compare.orders_values()) {
+                    let compared = keys.range(&compare.key, &compare.range_end, keys.revision());
+                    found.extend(compared.cloned());
+                }
+                found.extend(txn.operations().flat_map(|inner| self.values_on_disk(inner)));
+            }
+            Request::Put(_) | Request::Range(_) | Request::DeleteRange(_) => {}
+        }
+        found.retain(|version| keys.values().in_memory(version).is_none());
+        found
     }
 
     /// Checks that a write would not read too much if it ran now (rule R56).
@@ -135,7 +171,10 @@ impl State {
     pub fn check_cost(&self, request: &Request) -> Result<(), Error> {
         let try_range = |request: &Request, limit: &mut ReadLimit| {
             let Request::Range(request) = request else { return Ok(()) };
-            match range::read(&self.keys, request, limit) {
+            let mut loader = Loader::lazy(*limit);
+            let read = range::read(&self.keys, request, &mut loader);
+            *limit = loader.limit;
+            match read {
                 Err(Error::ReadsTooMuch) => Err(Error::ReadsTooMuch),
                 // Other errors depend on the state in which the write will run.
                 _ => Ok(()),
@@ -147,28 +186,29 @@ impl State {
     /// Applies a write that is in no log, to see on a view what it would do.
     ///
     /// # Errors
-    /// As in etcd. A view is not the member's state, so no error is fatal.
+    /// As in etcd, or if a value is damaged.
     pub fn apply(&mut self, write: Write) -> Result<Outcome, Error> {
-        self.apply_entry(write, Source::default(), Client::Here).map_err(ApplyError::on_a_view)
+        let applied = self.apply_entry(write, Source::default(), Client::Here, OnLoss::Wait);
+        applied.map_err(ApplyError::on_a_view)
     }
 
     /// Applies the write of the entry at `self.index`. It was decoded from `source`.
     ///
     /// # Errors
-    /// A client's error is as in etcd, and the write has changed nothing. The exceptions are
-    /// [`Error::ResponseTooLarge`] and [`Error::Unreadable`]: the write has happened, and only its
-    /// response has failed. After a fatal error, this state must not be used.
-    pub fn apply_entry(
+    /// A client's error is as in etcd. After any error the write has changed nothing, except after
+    /// [`Error::ResponseTooLarge`] and [`Error::ResponseUnreadable`].
+    pub(crate) fn apply_entry(
         &mut self,
         write: Write,
         source: Source,
         client: Client,
+        on_loss: OnLoss,
     ) -> Result<Outcome, ApplyError> {
         match write {
             Write::Keys(op) => {
                 // This is etcd's error for an empty operation.
                 let request = op.request.ok_or(Error::KeyNotFound)?;
-                return self.write_keys(&request, source, client);
+                return self.write_keys(&request, source, client, on_loss);
             }
             Write::Alarm(request) => return Ok(Outcome::Alarms(self.alarms.apply(&request))),
             Write::Compact(revision) => {
@@ -178,8 +218,11 @@ impl State {
             Write::Grant(request) => {
                 self.grant(Lease { id: request.id, ttl: request.ttl, granted: self.index })?;
             }
-            Write::Revoke(id) => self.revoke(id, usize::MAX)?,
-            Write::Expire(lease) => self.expire(lease, usize::MAX)?,
+            Write::Revoke(id) => {
+                self.alarms.check_corruption()?;
+                self.delete_lease(id)?;
+            }
+            Write::Expire(lease) => self.expire(lease)?,
             Write::AddMember(member) => Arc::make_mut(&mut self.members).add(member)?,
             Write::UpdateMember(member) => Arc::make_mut(&mut self.members).update(member)?,
             Write::RemoveMember(id) => Arc::make_mut(&mut self.members).remove(id, self.index)?,
@@ -197,6 +240,7 @@ impl State {
         request: &Request,
         source: Source,
         client: Client,
+        on_loss: OnLoss,
     ) -> Result<Outcome, ApplyError> {
         self.alarms.check_corruption()?;
         if request.has_put() {
@@ -204,7 +248,9 @@ impl State {
         }
         // While a clone exists, each change copies its nodes. So most requests do without one.
         let before = looks_back(request).then(|| self.keys.clone());
-        let result = Txn::new(&mut self.keys, before.as_ref(), &self.leases, client).run(request);
+        let loader = (client == Client::Here).then(|| Loader::lazy(ReadLimit::of(&self.keys)));
+        let txn = Txn::new(&mut self.keys, before.as_ref(), &self.leases, loader, on_loss);
+        let result = txn.run(request);
         if result.is_err() {
             if let Some(before) = before {
                 self.keys = before;
@@ -214,10 +260,13 @@ impl State {
         let answer = result?;
         self.keys.close_revision(source);
         match answer {
-            Answer::Built(response) => Ok(Outcome::Keys(response)),
+            Answer::Built(draft) => Ok(Outcome::Keys(draft)),
             Answer::Unwanted => Ok(Outcome::Done(self.keys.revision())),
             // The client must not take this for a refusal, and repeat the write.
             Answer::Failed(Error::ReadsTooMuch) => Err(Error::ResponseTooLarge.into()),
+            Answer::Failed(Error::Repairing | Error::Unreadable) => {
+                Err(Error::ResponseUnreadable.into())
+            }
             Answer::Failed(error) => Err(error.into()),
         }
     }
@@ -235,25 +284,18 @@ impl State {
         Ok(())
     }
 
-    /// Revokes a lease for a client. It deletes at most `max_keys` of the lease's keys. Only a
-    /// preview passes a limit, and it remembers that the other keys are really gone (rule R64).
-    pub(crate) fn revoke(&mut self, id: i64, max_keys: usize) -> Result<(), Error> {
-        self.alarms.check_corruption()?;
-        self.delete_lease(id, max_keys)
-    }
-
-    /// Revokes a lease that the leader saw run out. `max_keys` is as for [`State::revoke`].
-    pub(crate) fn expire(&mut self, lease: Lease, max_keys: usize) -> Result<(), Error> {
+    /// Revokes a lease that the leader saw run out.
+    fn expire(&mut self, lease: Lease) -> Result<(), Error> {
         // A client may have revoked it meanwhile, and granted another with that ID (rule R50).
         if self.leases.get(lease.id) != Some(lease) {
             return Err(Error::LeaseNotFound);
         }
-        self.delete_lease(lease.id, max_keys)
+        self.delete_lease(lease.id)
     }
 
-    fn delete_lease(&mut self, id: i64, max_keys: usize) -> Result<(), Error> {
+    fn delete_lease(&mut self, id: i64) -> Result<(), Error> {
         self.leases.remove(id).ok_or(Error::LeaseNotFound)?;
-        let keys = self.keys.of_lease(id, &[]).take(max_keys);
+        let keys = self.keys.of_lease(id, &[]);
         for key in Vec::from_iter(keys.map(Bytes::copy_from_slice)) {
             self.keys.delete(key);
         }

@@ -2,6 +2,7 @@
 
 use super::keys::Keys;
 use super::read_limit::ReadLimit;
+use super::unread::Loader;
 use crate::api::{
     Bytes, KeyValue, RangeRequest, RangeResponse, ResponseHeader, sort_order, sort_target,
 };
@@ -53,18 +54,18 @@ impl RangeRequest {
 pub(super) fn read(
     keys: &Keys,
     request: &RangeRequest,
-    limit: &mut ReadLimit,
+    loader: &mut Loader,
 ) -> Result<RangeResponse, Error> {
     let revision = keys.resolve(request.revision)?;
-    let (mut found, count) = find(keys, request, revision, limit)?;
+    let (mut found, count) = find(keys, request, revision, &mut loader.limit)?;
     if request.needs_sorting() {
-        found = sorted(keys, found, request, *limit)?;
+        found = sorted(keys, found, request, loader.limit)?;
     }
     let more = found.len() > request.max_keys();
     found.truncate(request.max_keys());
     let mut kvs = Vec::with_capacity(found.len());
     for version in found {
-        kvs.push(load(keys, version, request, limit)?);
+        kvs.push(load(keys, version, request, loader)?);
     }
     Ok(RangeResponse { header: header(keys), kvs, more, count: count as i64 })
 }
@@ -101,12 +102,12 @@ fn load(
     keys: &Keys,
     version: &Version,
     request: &RangeRequest,
-    limit: &mut ReadLimit,
+    loader: &mut Loader,
 ) -> Result<KeyValue, Error> {
     if !request.keys_only {
-        return limit.load(keys, version);
+        return loader.load(keys, version);
     }
-    let mut found = limit.load_key(version)?;
+    let mut found = loader.load_key(version)?;
     // etcd 3.7 answers from its index, which has no leases, unless it must read values to sort.
     if request.sort_target != sort_target::VALUE {
         found.lease = 0;
@@ -128,15 +129,16 @@ fn sorted<'a>(
     keys: &Keys,
     found: Vec<&'a Version>,
     request: &RangeRequest,
-    mut limit: ReadLimit,
+    limit: ReadLimit,
 ) -> Result<Vec<&'a Version>, Error> {
+    let mut loader = Loader::eager(limit);
     let mut keyed = Vec::with_capacity(found.len());
     for (position, version) in found.into_iter().enumerate() {
         let sort_key = match request.sort_target {
             sort_target::VERSION => SortKey::Number(version.numbers().version),
             sort_target::CREATE => SortKey::Number(version.create_revision()),
             sort_target::MOD => SortKey::Number(version.revision()),
-            sort_target::VALUE => SortKey::Value(limit.load(keys, version)?.value),
+            sort_target::VALUE => SortKey::Value(loader.load(keys, version)?.value),
             _ => SortKey::Number(position as i64),
         };
         keyed.push((sort_key, version));

@@ -2,9 +2,8 @@
 //! times, and every member evaluates its comparisons (rule R56).
 
 use super::keys::{Keys, OVERHEAD_BYTES};
-use crate::api::{Bytes, KeyValue, Request};
+use crate::api::Request;
 use crate::error::Error;
-use crate::values::Version;
 
 /// How much a request may return beyond the size of the store.
 const SPARE_BYTES: u64 = 64 << 20;
@@ -33,19 +32,8 @@ impl ReadLimit {
         Ok(())
     }
 
-    /// Counts `version` and reads its value, for a response.
-    pub fn load(&mut self, keys: &Keys, version: &Version) -> Result<KeyValue, Error> {
-        self.spend(version.key().len() as u64 + version.numbers().value_bytes)?;
-        keys.load(version)
-    }
-
-    /// Counts `version` for a response that leaves its value out.
-    pub fn load_key(&mut self, version: &Version) -> Result<KeyValue, Error> {
-        self.spend(version.key().len() as u64)?;
-        Ok(version.with_value(Bytes::new()))
-    }
-
-    fn spend(&mut self, bytes: u64) -> Result<(), Error> {
+    /// Counts one version, of which the response has this many `bytes`.
+    pub fn spend(&mut self, bytes: u64) -> Result<(), Error> {
         self.bytes = self.bytes.checked_sub(bytes + RETURNED_BYTES).ok_or(Error::ReadsTooMuch)?;
         Ok(())
     }

@@ -43,19 +43,24 @@ impl Restorer {
     /// Any I/O error, or if the version is out of order.
     pub fn add(&mut self, whole: KeyValue) -> io::Result<()> {
         let version = Version::of(&whole);
-        self.add_placed(version.clone())?;
+        self.insert(version.clone())?;
         if whole.value.is_empty() {
             return Ok(());
         }
         match &mut self.copier {
-            Some(copier) => copier.add(&version, &whole.value)?,
+            Some(copier) => copier.add([&version], &whole.value)?,
             None => self.keys.values_mut().keep_unplaced(&version, whole.value),
         }
         Ok(())
     }
 
-    /// Adds the next version, whose value is in a file already.
-    pub(crate) fn add_placed(&mut self, version: Version) -> io::Result<()> {
+    /// Adds the next version without its value. That is in a file already, or must be repaired.
+    pub(crate) fn add_without_value(&mut self, version: Version) -> io::Result<()> {
+        self.keys.report_if_missing(&version);
+        self.insert(version)
+    }
+
+    fn insert(&mut self, version: Version) -> io::Result<()> {
         let keys = &mut self.keys;
         let revision = version.revision();
         if revision > keys.next_revision() {

@@ -8,9 +8,9 @@ use std::cmp::Ordering;
 use super::keys::Keys;
 use super::leases::Leases;
 use super::range::{self, header};
-use super::read_limit::ReadLimit;
+use super::unread::{Draft, Loader};
 use crate::api::*;
-use crate::error::{ApplyError, Error, Fatal};
+use crate::error::{ApplyError, Blocked, Error};
 use crate::values::Version;
 
 /// Where the client of a write waits.
@@ -22,9 +22,19 @@ pub enum Client {
     Elsewhere,
 }
 
+/// What a write does if its effect depends on a value that cannot be read (rule R61).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OnLoss {
+    /// It is blocked, because another member may have the value.
+    Wait,
+    /// No member has it. A put that keeps the value takes effect, and keeps it lost. A transaction
+    /// that compares its order fails.
+    GoOn,
+}
+
 /// What became of the response to a request that has taken effect.
 pub(super) enum Answer {
-    Built(Response),
+    Built(Draft),
     /// The client is elsewhere.
     Unwanted,
     /// It is too large, or has a value that this member cannot read.
@@ -33,7 +43,7 @@ pub(super) enum Answer {
 
 /// How far the response has come.
 enum Responding {
-    Within(ReadLimit),
+    Within(Loader),
     Unwanted,
     Failed(Error),
 }
@@ -46,6 +56,7 @@ pub(super) struct Txn<'a> {
     before: Option<&'a Keys>,
     leases: &'a Leases,
     responding: Responding,
+    on_loss: OnLoss,
 }
 
 /// Whether `request` may need the earlier state after a write: to compare, or to fail and undo it.
@@ -68,18 +79,17 @@ fn branch(txn: &TxnRequest, succeeded: bool) -> impl Iterator<Item = &Request> {
 }
 
 impl<'a> Txn<'a> {
-    /// A request that writes and [`looks_back`] needs a clone of `keys` as `before`.
+    /// A request that writes and [`looks_back`] needs a clone of `keys` as `before`. Without a
+    /// `loader`, no response is built.
     pub fn new(
         keys: &'a mut Keys,
         before: Option<&'a Keys>,
         leases: &'a Leases,
-        client: Client,
+        loader: Option<Loader>,
+        on_loss: OnLoss,
     ) -> Txn<'a> {
-        let responding = match client {
-            Client::Here => Responding::Within(ReadLimit::of(keys)),
-            Client::Elsewhere => Responding::Unwanted,
-        };
-        Txn { keys, before, leases, responding }
+        let responding = loader.map_or(Responding::Unwanted, Responding::Within);
+        Txn { keys, before, leases, responding, on_loss }
     }
 
     /// Runs a request. After an error, the caller must go back to `before`, if that is set.
@@ -87,7 +97,7 @@ impl<'a> Txn<'a> {
         self.check(request)?;
         let response = self.execute(request)?;
         Ok(match self.responding {
-            Responding::Within(_) => Answer::Built(response),
+            Responding::Within(loader) => Answer::Built(loader.finish(self.keys, response)),
             Responding::Unwanted => Answer::Unwanted,
             Responding::Failed(error) => Answer::Failed(error),
         })
@@ -101,10 +111,10 @@ impl<'a> Txn<'a> {
     /// Builds a part of the response, unless that is unwanted or has failed.
     fn respond<T>(
         &mut self,
-        build: impl FnOnce(&Keys, &mut ReadLimit) -> Result<T, Error>,
+        build: impl FnOnce(&Keys, &mut Loader) -> Result<T, Error>,
     ) -> Option<T> {
-        let Responding::Within(limit) = &mut self.responding else { return None };
-        match build(self.keys, limit) {
+        let Responding::Within(loader) = &mut self.responding else { return None };
+        match build(self.keys, loader) {
             Ok(part) => Some(part),
             Err(error) => {
                 self.responding = Responding::Failed(error);
@@ -114,7 +124,7 @@ impl<'a> Txn<'a> {
     }
 
     /// Whether all comparisons of `txn` hold.
-    fn succeeds(&self, txn: &TxnRequest) -> Result<bool, Fatal> {
+    fn succeeds(&self, txn: &TxnRequest) -> Result<bool, Blocked> {
         for compare in &txn.compare {
             if !holds(self.before(), compare)? {
                 return Ok(false);
@@ -176,7 +186,7 @@ impl<'a> Txn<'a> {
     }
 
     fn range(&mut self, request: &RangeRequest) -> RangeResponse {
-        self.respond(|keys, limit| range::read(keys, request, limit)).unwrap_or_default()
+        self.respond(|keys, loader| range::read(keys, request, loader)).unwrap_or_default()
     }
 
     fn put(&mut self, put: &PutRequest) -> Result<PutResponse, ApplyError> {
@@ -193,20 +203,29 @@ impl<'a> Txn<'a> {
             let numbers = old.numbers();
             new.create_revision = numbers.create_revision;
             new.version = numbers.version + 1;
-            if put.ignore_value {
-                new.value = self.keys.required_value(old)?;
-            }
             if put.ignore_lease {
                 new.lease = numbers.lease;
             }
         } else if put.ignore_value || put.ignore_lease {
             return Err(Error::KeyNotFound.into());
         }
-        let prev_kv = match self.keys.set(new) {
-            Some(old) if put.prev_kv => self.respond(|keys, limit| limit.load(keys, &old)),
+        let old = if put.ignore_value { self.keep_value(new)? } else { self.keys.set(new) };
+        let prev_kv = match old {
+            Some(old) if put.prev_kv => self.respond(|keys, loader| loader.load(keys, &old)),
             _ => None,
         };
         Ok(PutResponse { header: header(self.keys), prev_kv })
+    }
+
+    /// Stores `new` with the current value of its key, which must exist. Returns the old version.
+    fn keep_value(&mut self, new: KeyValue) -> Result<Option<Version>, Blocked> {
+        let old = self.keys.get(&new.key).expect("the caller has found the key").clone();
+        // The digest of the new version covers its value.
+        match self.keys.required_value(&old) {
+            Ok(value) => Ok(self.keys.set_same(KeyValue { value, ..new }, &old)),
+            Err(_) if self.on_loss == OnLoss::GoOn => Ok(self.keys.set_lost(&new, &old)),
+            Err(blocked) => Err(blocked),
+        }
     }
 
     fn delete(&mut self, request: &DeleteRangeRequest) -> DeleteRangeResponse {
@@ -216,7 +235,7 @@ impl<'a> Txn<'a> {
         for old in &found {
             self.keys.delete(Bytes::copy_from_slice(old.key()));
             if request.prev_kv
-                && let Some(previous) = self.respond(|keys, limit| limit.load(keys, old))
+                && let Some(previous) = self.respond(|keys, loader| loader.load(keys, old))
             {
                 prev_kvs.push(previous);
             }
@@ -226,7 +245,7 @@ impl<'a> Txn<'a> {
 }
 
 /// Whether `compare` holds for every key in its range. An empty range counts as one missing key.
-fn holds(keys: &Keys, compare: &Compare) -> Result<bool, Fatal> {
+fn holds(keys: &Keys, compare: &Compare) -> Result<bool, Blocked> {
     let mut found = keys.range(&compare.key, &compare.range_end, keys.revision()).peekable();
     if found.peek().is_none() {
         return holds_for(keys, compare, None);
@@ -241,7 +260,7 @@ fn holds(keys: &Keys, compare: &Compare) -> Result<bool, Fatal> {
 
 /// Whether `compare` holds for one key. As in etcd, a missing key has zeros, and fails every
 /// comparison of its value. An unknown target counts as equal, and an unknown operator holds.
-fn holds_for(keys: &Keys, compare: &Compare, found: Option<&Version>) -> Result<bool, Fatal> {
+fn holds_for(keys: &Keys, compare: &Compare, found: Option<&Version>) -> Result<bool, Blocked> {
     let numbers = found.map(Version::numbers).unwrap_or_default();
     let order = match compare.target {
         compare_target::VERSION => numbers.version.cmp(&compare.version),
@@ -249,7 +268,12 @@ fn holds_for(keys: &Keys, compare: &Compare, found: Option<&Version>) -> Result<
         compare_target::MOD => found.map_or(0, Version::revision).cmp(&compare.mod_revision),
         compare_target::LEASE => numbers.lease.cmp(&compare.lease),
         compare_target::VALUE => match found {
-            Some(version) => keys.required_value(version)?.cmp(&compare.value),
+            Some(version) if compare.orders_values() => {
+                keys.required_value(version)?.cmp(&compare.value)
+            }
+            // The digest tells whether they are equal, so the disk is not needed (rule R64).
+            Some(version) if version.has_value(&compare.value) => Ordering::Equal,
+            Some(_) => Ordering::Greater,
             None => return Ok(false),
         },
         _ => Ordering::Equal,

@@ -3,14 +3,14 @@
 //! A member may apply an entry before its own log has it. So a new value stays in memory until its
 //! place is known, and then for as long as it is among the latest.
 
-use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
 use laconic_raft::{Index, Term};
 
+use super::damage::Unavailable;
 use super::files::ValueFiles;
 use super::positions::LogPositions;
-use super::retention::Generation;
+use super::storage::Storage;
 use super::version::{Revision, Version};
 use crate::api::Bytes;
 use crate::list::{List, Marked};
@@ -86,7 +86,10 @@ impl Marked for Arc<CachedRevision> {
 impl CachedRevision {
     /// Its memory. The values keep their whole command alive.
     fn bytes(&self) -> usize {
-        self.source.command.len() + self.values.len() * CACHE_OVERHEAD_BYTES
+        let values = self.values.iter().map(|cached| &cached.value);
+        let others = values.filter(|value| self.source.offset_of(value).is_none());
+        let other_bytes: usize = others.map(Bytes::len).sum();
+        self.source.command.len() + other_bytes + self.values.len() * CACHE_OVERHEAD_BYTES
     }
 
     /// Gives the values their places in the log, if that has written their entry. Returns whether
@@ -102,30 +105,6 @@ impl CachedRevision {
             }
         }
         true
-    }
-}
-
-/// What a state needs to find its values on disk.
-#[derive(Clone, Debug)]
-pub struct Storage {
-    files: Arc<ValueFiles>,
-    positions: Arc<LogPositions>,
-    /// While any clone of the state holds this, the files that it may read are not deleted.
-    generation: Arc<Generation>,
-}
-
-impl Storage {
-    pub const fn files(&self) -> &Arc<ValueFiles> {
-        &self.files
-    }
-
-    /// Where the log must note its writes for this state and its successors.
-    pub const fn positions(&self) -> &Arc<LogPositions> {
-        &self.positions
-    }
-
-    pub fn generation(&self) -> Generation {
-        *self.generation
     }
 }
 
@@ -145,7 +124,8 @@ pub struct Values {
     /// Their memory.
     located_bytes: usize,
     /// The evicted values that no entry has, by revision and key. A put with `ignore_value` makes
-    /// one. They stay here until the next snapshot has copied them to a file.
+    /// one if the old value has no place to share yet. They stay here until the next snapshot has
+    /// copied them to a file.
     unplaced: List<Cached>,
     total_unplaced_bytes: u64,
 }
@@ -153,17 +133,22 @@ pub struct Values {
 impl Values {
     /// The values of a new lineage of states, which will be in `files`.
     pub fn on_disk(files: &Arc<ValueFiles>) -> Values {
-        let storage = Storage {
-            files: files.clone(),
-            positions: Arc::default(),
-            generation: files.begin_lineage(),
-        };
-        Values { storage: Some(storage), ..Values::default() }
+        Values { storage: Some(Storage::new(files)), ..Values::default() }
     }
 
     /// `None` if all values stay in memory.
     pub const fn storage(&self) -> Option<&Storage> {
         self.storage.as_ref()
+    }
+
+    pub const fn storage_mut(&mut self) -> Option<&mut Storage> {
+        self.storage.as_mut()
+    }
+
+    /// The memory of its values. This looks at each of them.
+    pub fn memory_bytes(&self) -> usize {
+        let recent = self.recent.iter().flat_map(|revision| &revision.values);
+        recent.chain(self.unplaced.iter()).map(|cached| cached.value.len()).sum()
     }
 
     /// The size of all values that have ever had to wait in memory for a snapshot. It only grows.
@@ -176,6 +161,15 @@ impl Values {
         // An empty value needs neither memory nor a place.
         if !value.is_empty() {
             self.in_progress.push(Cached { version: version.clone(), value });
+        }
+    }
+
+    /// Adds a version of the revision in progress that has the same `value` as `old`.
+    pub fn add_same(&mut self, version: &Version, value: Bytes, old: &Version) {
+        let files = self.storage.as_ref().map(Storage::files);
+        match files.and_then(|files| files.share_place(old, version.revision())) {
+            Some(place) => version.settle_at(place),
+            None => self.add(version, value),
         }
     }
 
@@ -197,17 +191,17 @@ impl Values {
         self.unplaced.insert(at, Cached { version: version.clone(), value });
     }
 
-    /// Prepares a save: gives a place to every value that the log has. Returns the versions that
-    /// still have none, whose values the save must copy.
-    pub fn locate_all(&self) -> Vec<Version> {
+    /// Prepares a save: gives a place to every value that the log has. Returns those that still
+    /// have none, which the save must copy.
+    pub fn locate_all(&self) -> Vec<(Version, Bytes)> {
         if let Some(storage) = &self.storage {
             for revision in self.recent.iter() {
-                revision.locate(&storage.positions);
+                revision.locate(storage.positions());
             }
         }
         let recent = self.recent.iter().flat_map(|revision| &revision.values);
         let unplaced = self.unplaced.iter().chain(recent).filter(|cached| !cached.has_place());
-        unplaced.map(|cached| cached.version.clone()).collect()
+        unplaced.map(|cached| (cached.version.clone(), cached.value.clone())).collect()
     }
 
     /// Gives new values their places, and frees the memory of the oldest. Call this between two
@@ -219,16 +213,16 @@ impl Values {
         // The log writes in order, so the first entry that it lacks ends the search.
         let mut first_awaited = applied + 1;
         for revision in self.recent.iter_from(self.located) {
-            if !revision.locate(&storage.positions) {
+            if !revision.locate(storage.positions()) {
                 first_awaited = revision.source.index;
                 break;
             }
             self.located += 1;
             self.located_bytes += revision.bytes();
         }
-        storage.positions.forget_before(first_awaited);
+        storage.positions().forget_before(first_awaited);
 
-        let max_bytes = CACHE_SEGMENTS * storage.files.segment_bytes();
+        let max_bytes = CACHE_SEGMENTS * storage.files().segment_bytes();
         while self.located_bytes > max_bytes {
             self.evict_oldest_revision();
         }
@@ -251,29 +245,31 @@ impl Values {
         }
     }
 
-    /// The state has dropped versions. Its earlier clones may still read them, so it now belongs
-    /// to a later generation than they do.
+    /// See [`Storage::next_generation`].
     pub fn next_generation(&mut self) {
         if let Some(storage) = &mut self.storage {
-            storage.generation = storage.files.after_sweep(*storage.generation);
+            storage.next_generation();
         }
     }
 
-    /// The value of `version`. Bytes from a file are checked (rule R61).
-    pub fn read(&self, version: &Version) -> io::Result<Bytes> {
-        let length = version.numbers().value_bytes as usize;
-        if length == 0 {
-            return Ok(Bytes::new());
+    /// The value of `version`, unless only a file has it.
+    pub fn in_memory(&self, version: &Version) -> Option<Bytes> {
+        if version.numbers().value_bytes == 0 {
+            return Some(Bytes::new());
         }
         let cached = self
             .find_recent(version)
             .or_else(|| self.find_unplaced(version))
             .or_else(|| self.find_in_progress(version));
-        if let Some(cached) = cached {
-            return Ok(cached.value.clone());
+        Some(cached?.value.clone())
+    }
+
+    /// The value of `version`. This may wait for the disk.
+    pub fn read(&self, version: &Version) -> Result<Bytes, Unavailable> {
+        match self.in_memory(version) {
+            Some(value) => Ok(value),
+            None => self.storage.as_ref().ok_or(Unavailable::Lost)?.read(version),
         }
-        let storage = self.storage.as_ref().ok_or(ErrorKind::NotFound)?;
-        read_file(&storage.files, version, length)
     }
 
     fn find_recent(&self, version: &Version) -> Option<&Cached> {
@@ -298,24 +294,5 @@ impl Values {
             return None;
         }
         self.in_progress.iter().find(|cached| cached.belongs_to(version))
-    }
-}
-
-/// Reads and checks the value of `version`, which has this `length`.
-fn read_file(files: &ValueFiles, version: &Version, length: usize) -> io::Result<Bytes> {
-    let mut value = vec![0; length];
-    loop {
-        let place = version.place().ok_or(ErrorKind::NotFound)?;
-        let error = match files.read(place, &mut value) {
-            Ok(()) if version.has_value(&value) => return Ok(value.into()),
-            Ok(()) => io::Error::new(ErrorKind::InvalidData, "it is damaged"),
-            Err(error) => error,
-        };
-        // A save may have moved the value and deleted its old file since the place was read.
-        // Then the next attempt finds it.
-        let has_moved = version.place() != Some(place);
-        if !has_moved {
-            return Err(files.note_failure(place, &error));
-        }
     }
 }

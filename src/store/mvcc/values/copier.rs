@@ -64,13 +64,19 @@ impl Copier {
         Ok(Copier { files: files.clone(), folder, unfinished: None, finished: Vec::new() })
     }
 
-    /// Adds the value of `version`. The version points to the copy when its file is finished.
-    pub fn add(&mut self, version: &Version, value: &[u8]) -> io::Result<()> {
+    /// Adds the `value` that these `versions` share. They point to the copy when its file is
+    /// finished.
+    pub fn add<'a>(
+        &mut self,
+        versions: impl IntoIterator<Item = &'a Version>,
+        value: &[u8],
+    ) -> io::Result<()> {
         let file = match &mut self.unfinished {
             Some(file) => file,
             None => self.unfinished.insert(Unfinished::new(self.files.next_copies()?)),
         };
-        file.moves.push((version.clone(), Place::new(file.id, file.bytes())));
+        let place = Place::new(file.id, file.bytes());
+        file.moves.extend(versions.into_iter().map(|version| (version.clone(), place)));
         file.buffer.extend(value);
         if file.bytes() >= FILE_SEGMENTS * self.files.segment_bytes() {
             self.finish_file()
@@ -91,6 +97,7 @@ impl Copier {
         for (version, place) in &file.moves {
             version.move_to(*place);
         }
+        self.files.count_added(file.written as u64);
         self.finished.push(file.id);
         self.unfinished = None;
         Ok(())

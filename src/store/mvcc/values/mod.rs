@@ -6,7 +6,8 @@
 //! 1. A put makes a [`Version`]. The value stays in memory, because a member may apply an entry
 //!    before its own log has it.
 //! 2. The log writes the entry into a *segment* (`log-N`), and notes where in `LogPositions`.
-//!    After the next apply job the version has its place, and the value may leave memory.
+//!    After the next apply job the version has its place, and the value may leave memory. A put
+//!    with `ignore_value` has no value in its entry, so its version shares the old one's place.
 //! 3. A newer version replaces it, and a compaction drops it. Its bytes are now garbage, but they
 //!    stay in their file. Files are only ever deleted whole.
 //! 4. A snapshot is saved. If less than half of a file is still in use, the save first copies the
@@ -20,10 +21,10 @@
 //!
 //! - The newest saved snapshot has no value in it.
 //! - The log does not need it: it is a file of copies, or that snapshot covers all its entries.
-//! - No *view* may need more than that snapshot. A view is a clone of the state, as a long read or
-//!   a backup holds it. An older view may read versions that the snapshot has dropped. A snapshot
-//!   that is arriving from the leader counts too, because its files are in no saved state yet. One
-//!   such view keeps all unused files.
+//! - No *view* may need more than that snapshot. A view is a clone of the state, as a long read
+//!   holds it. An older view may read versions that the snapshot has dropped. A snapshot that is
+//!   arriving from the leader counts too, because its files are in no saved state yet. One such
+//!   view keeps all unused files. A backup or a transfer is *pinned*, and keeps only its own.
 //!
 //! [`Disk::retire`](crate::disk::Disk::retire) finds the files that meet the first two conditions,
 //! and [`ValueFiles::remove_unused`] waits for the third. A start deletes them at once, because it
@@ -42,25 +43,32 @@
 //! # The files of this module
 //!
 //! - `place` and `version` have the small types that memory is full of.
-//! - `access` reads the values of one state, from memory or from a file.
+//! - `access` keeps the newest values of one state in memory, and `storage` reads the others.
+//! - `damage` has the values that could not be read, until they are repaired.
 //! - `positions` passes the places of new entries from the log's thread to the state.
 //! - `files` opens, reads and deletes the files, and `retention` decides when they may go.
-//! - `copier` writes the files of copies.
+//! - `copier` writes the files of copies, and `reserve` holds space for that.
 
 mod access;
 mod copier;
+mod damage;
 mod files;
 mod place;
 mod positions;
+mod reserve;
 mod retention;
+mod storage;
 mod version;
 
-pub use access::Source;
-pub(crate) use access::{Storage, Values};
+pub(crate) use access::{Source, Values};
 pub(crate) use copier::Copier;
+pub use damage::Unavailable;
+pub(crate) use damage::{Backlog, Damage};
 pub use files::{Removal, ValueFiles};
 pub(crate) use place::{FileId, Place};
 pub(crate) use positions::LogPositions;
 pub use retention::Generation;
+pub(crate) use retention::Pinned;
+pub(crate) use storage::Storage;
 pub(crate) use version::Numbers;
 pub use version::{Revision, Version};

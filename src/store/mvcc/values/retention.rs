@@ -1,11 +1,15 @@
 //! Keeps unused files while a view of the state could still read them (rule R60).
 //!
-//! Views are not tracked file by file. Each holds the [`Generation`] of its state. A single view
-//! keeps all unused files if it has had fewer sweeps than the saved state, or has another lineage.
+//! Most views are short, and are not tracked file by file. Each holds the [`Generation`] of its
+//! state. It keeps all unused files if it has had fewer sweeps than the saved state, or has another
+//! lineage. A view that can last, such as a backup, is *pinned* instead: it keeps only its own files.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
 use std::sync::{Arc, Weak};
 
-use super::place::FileId;
+use super::place::{FileId, Place};
+use super::version::{Revision, Version};
 
 /// How far a state has come in dropping compacted versions. Only a sweep drops a version that
 /// earlier views can read, so each sweep begins a new generation.
@@ -25,11 +29,20 @@ impl Generation {
     }
 }
 
-/// The files that a saved snapshot does not need, and the generation of its state.
+/// A view that can last.
+pub trait Pinned: Debug + Send + Sync {
+    /// The files with its values. This looks at all its versions.
+    fn files(&self) -> BTreeSet<FileId>;
+}
+
+/// The files that a saved snapshot does not need.
 #[derive(Debug)]
-struct Unused {
-    saved: Generation,
-    files: Vec<FileId>,
+pub struct Unused {
+    /// The generation of that snapshot.
+    pub saved: Generation,
+    pub files: Vec<FileId>,
+    /// The pinned views that were found to need all of these files; empty if none was asked.
+    pub holders: Vec<Weak<dyn Pinned>>,
 }
 
 /// The unused files, and the views that keep them.
@@ -38,6 +51,10 @@ pub struct Retention {
     last_lineage: u64,
     /// A view holds its generation in an `Arc`. So it is in use while that can be upgraded.
     generations: Vec<Weak<Generation>>,
+    pinned: Vec<Weak<dyn Pinned>>,
+    /// The files in which a new version has taken over the place of an old one, each with the
+    /// latest such revision. An earlier snapshot does not know that they are in use.
+    shared: BTreeMap<FileId, Revision>,
     unused: Option<Unused>,
 }
 
@@ -60,29 +77,72 @@ impl Retention {
         generation
     }
 
-    /// A state of the generation `saved` is on disk, and needs none of these `files`. They replace
-    /// the earlier list: each snapshot lists all unused files again.
-    pub fn set_unused(&mut self, saved: Generation, files: Vec<FileId>) {
-        self.unused = (!files.is_empty()).then_some(Unused { saved, files });
+    pub fn pin(&mut self, view: Weak<dyn Pinned>) {
+        self.pinned.retain(|held| held.strong_count() > 0);
+        self.pinned.push(view);
     }
 
-    /// Whether there are unused files that a view may still read.
+    pub fn pinned(&self) -> Vec<Arc<dyn Pinned>> {
+        self.pinned.iter().filter_map(Weak::upgrade).collect()
+    }
+
+    /// The place of `old`, for a version of `revision` that has the same value.
+    pub fn share_place(&mut self, old: &Version, revision: Revision) -> Option<Place> {
+        let place = old.place()?;
+        let latest = self.shared.entry(place.file()).or_default();
+        *latest = revision.max(*latest);
+        Some(place)
+    }
+
+    /// A state of the generation `saved` at `revision` is on disk, and needs none of these `files`.
+    /// They replace the earlier list: each snapshot lists all unused files again.
+    pub fn set_unused(&mut self, saved: Generation, revision: Revision, mut files: Vec<FileId>) {
+        self.shared.retain(|_, latest| *latest > revision);
+        // The snapshot has moved all its values out of the others, so no version can share them.
+        files.retain(|file| !self.shared.contains_key(file));
+        self.unused = (!files.is_empty()).then_some(Unused { saved, files, holders: Vec::new() });
+    }
+
+    /// Forgets the unused files, until the next snapshot lists them again.
+    pub fn clear_unused(&mut self) {
+        self.unused = None;
+    }
+
+    /// The unused files that are still there.
+    pub fn unused(&self) -> &[FileId] {
+        self.unused.as_ref().map_or(&[], |unused| &unused.files)
+    }
+
+    /// Whether there are unused files that a view without a pin may still read.
     pub fn is_held_back(&self) -> bool {
         let Some(unused) = &self.unused else { return false };
         let mut in_use = self.generations.iter().filter_map(Weak::upgrade);
         in_use.any(|generation| generation.may_need_more_than(unused.saved))
     }
 
-    /// Takes the unused files for deletion. No view may need them.
-    pub fn take_unused(&mut self) -> Vec<FileId> {
+    /// Whether all unused files are known to be needed by pinned views that still exist.
+    pub fn is_pinned(&self) -> bool {
+        let Some(Unused { holders, .. }) = &self.unused else { return false };
+        !holders.is_empty() && holders.iter().all(|view| view.strong_count() > 0)
+    }
+
+    /// Takes the unused files. Only pinned views may need them.
+    pub fn take_unused(&mut self) -> Option<Unused> {
         assert!(!self.is_held_back(), "a file would be deleted under its reader");
-        self.unused.take().map_or_else(Vec::new, |unused| unused.files)
+        self.unused.take()
+    }
+
+    /// Puts back the files that pinned views need.
+    pub fn keep_unused(&mut self, unused: Unused) {
+        assert!(self.unused.is_none(), "an outdated list of unused files replaces a newer one");
+        self.unused = Some(unused);
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::values::version::Numbers;
 
     const FILES: [FileId; 2] = [FileId::segment(1), FileId::copies(1)];
 
@@ -92,13 +152,13 @@ mod tests {
         let view = retention.begin_lineage();
         let saved = retention.after_sweep(*view);
         let _newer_view = retention.after_sweep(*saved);
-        retention.set_unused(*saved, FILES.into());
+        retention.set_unused(*saved, 1, FILES.into());
         assert!(retention.is_held_back());
 
         drop(view);
         assert!(!retention.is_held_back());
-        assert_eq!(retention.take_unused(), FILES);
-        assert_eq!(retention.take_unused(), []);
+        assert_eq!(retention.take_unused().unwrap().files, FILES);
+        assert!(retention.take_unused().is_none());
     }
 
     #[test]
@@ -106,7 +166,19 @@ mod tests {
         let mut retention = Retention::default();
         let saved = retention.begin_lineage();
         let _arriving = retention.begin_lineage();
-        retention.set_unused(*saved, FILES.into());
+        retention.set_unused(*saved, 1, FILES.into());
         assert!(retention.is_held_back());
+    }
+
+    #[test]
+    fn r60_a_file_stays_for_a_later_version_that_shares_a_place_in_it() {
+        let mut retention = Retention::default();
+        let saved = retention.begin_lineage();
+        let old = Version::new(b"key", 2, Numbers::default(), 0, Some(Place::new(FILES[0], 100)));
+        retention.share_place(&old, 8);
+        retention.set_unused(*saved, 7, FILES.into());
+        assert_eq!(retention.unused(), [FILES[1]]);
+        retention.set_unused(*saved, 8, FILES.into());
+        assert_eq!(retention.unused(), FILES);
     }
 }

@@ -26,6 +26,15 @@ pub struct Numbers {
 }
 
 impl Numbers {
+    pub fn of(whole: &KeyValue) -> Numbers {
+        Numbers {
+            create_revision: whole.create_revision,
+            version: whole.version,
+            lease: whole.lease,
+            value_bytes: whole.value.len() as u64,
+        }
+    }
+
     pub const fn is_deletion(&self) -> bool {
         self.version == 0
     }
@@ -60,13 +69,17 @@ fn digest_of(key: &[u8], revision: Revision, numbers: Numbers, value: &[u8]) -> 
 impl Version {
     /// The version that `whole` describes. Its value has no place yet.
     pub(crate) fn of(whole: &KeyValue) -> Version {
-        let numbers = Numbers {
-            create_revision: whole.create_revision,
-            version: whole.version,
-            lease: whole.lease,
-            value_bytes: whole.value.len() as u64,
-        };
+        let numbers = Numbers::of(whole);
         let digest = digest_of(&whole.key, whole.mod_revision, numbers, &whole.value);
+        Version::new(&whole.key, whole.mod_revision, numbers, digest, None)
+    }
+
+    /// The version that `whole` describes, but with the value of `old`, which is lost. No value
+    /// matches its digest, and all members that make it get the same one.
+    pub(crate) fn with_lost_value(whole: &KeyValue, old: &Version) -> Version {
+        let value_bytes = old.numbers().value_bytes;
+        let numbers = Numbers { value_bytes, ..Numbers::of(whole) };
+        let digest = digest_of(&whole.key, whole.mod_revision, numbers, &[]) ^ old.digest();
         Version::new(&whole.key, whole.mod_revision, numbers, digest, None)
     }
 
@@ -142,7 +155,7 @@ impl Version {
             && digest_of(self.key(), self.revision(), numbers, value) == self.digest()
     }
 
-    /// Where its value is; `None` if that is empty or not written yet.
+    /// Where its value is; `None` if that is empty, not written yet, or has arrived as lost.
     pub(crate) fn place(&self) -> Option<Place> {
         Place::unpack(self.header().place.load(Ordering::Acquire))
     }
@@ -157,6 +170,11 @@ impl Version {
         let packed = Place::pack(Some(place));
         let own = &self.header().place;
         let _ = own.compare_exchange(Place::NONE, packed, Ordering::AcqRel, Ordering::Acquire);
+    }
+
+    /// Whether it has another clone.
+    pub(super) fn is_shared(&self) -> bool {
+        ThinArc::strong_count(&self.0) > 1
     }
 
     /// The version as the API shows it.

@@ -10,6 +10,8 @@ use laconic_raft::tuning::Reads;
 use super::supported::{Flags, SNAPSHOT_COUNT};
 use crate::failure::Failure;
 
+const MAX_SCRUB_PERIOD: Micros = Micros::from_seconds(365 * 24 * 3_600);
+
 /// A goal from its flag, or else from the profile.
 fn goal(flag: Option<Duration>, profile_ms: Option<u32>) -> Option<Micros> {
     let flag = flag.map(|time| Micros(time.as_micros().try_into().unwrap_or(u64::MAX)));
@@ -25,6 +27,10 @@ impl Flags {
         let count = if self.snapshot_count == 0 { SNAPSHOT_COUNT } else { self.snapshot_count };
         settings.snapshot_entries = count;
         settings.kept_entries = settings.kept_entries.min(count);
+        settings.scrub_period = goal(self.scrub_period, None).unwrap_or(settings.scrub_period);
+        if !(Micros::from_seconds(1)..=MAX_SCRUB_PERIOD).contains(&settings.scrub_period) {
+            return Err(Failure::input("--scrub-period", "must be from 1s to 8760h"));
+        }
         let tuning = &mut settings.tuning;
         if tuning.heartbeat_interval_us > tuning.election_timeout_min_us * 65 / 100 {
             let rule = "must be at most 65 % of --election-timeout, or 43 % of --failover-goal";

@@ -229,6 +229,13 @@ pub struct Flags {
     /// Replace a dead leader within this time [default: 3s]
     #[arg(long, value_name = "TIME", value_parser = goal, help_heading = "Laconic only")]
     pub failover_goal: Option<Duration>,
+    /// Read all stored data once in this time, to find damage early [default: 168h]
+    #[arg(long, value_name = "TIME", value_parser = goal, help_heading = "Laconic only")]
+    pub scrub_period: Option<Duration>,
+    /// Let a backup leave out the keys whose values no member can read, instead of failing
+    #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t)]
+    #[arg(value_parser = BoolishValueParser::new(), help_heading = "Laconic only")]
+    pub backup_without_lost_values: bool,
     /// Let a write wait this long to share its messages and its sync with others [default: 0]
     #[arg(long, value_name = "TIME", value_parser = goal, help_heading = "Laconic only")]
     pub batch_wait: Option<Duration>,

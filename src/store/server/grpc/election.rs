@@ -15,7 +15,7 @@ use super::access::{self, CREDENTIALS, Credentials};
 use super::stream::{Requests, Responses};
 use super::{kv, lease};
 use crate::handle::Handle;
-use crate::tasks;
+use crate::{reading, tasks};
 
 /// The lease of a candidate that brings none, in seconds.
 const DEFAULT_TTL: i64 = 60;
@@ -50,9 +50,15 @@ impl Queue {
         tasks::aside_if_many(count, lowest).await
     }
 
-    async fn first(&self, keys: &Keys, revision: Revision) -> Result<Option<KeyValue>, Error> {
+    async fn first(
+        &self,
+        handle: &Handle,
+        keys: &Keys,
+        revision: Revision,
+    ) -> Result<Option<KeyValue>, Error> {
         let oldest = self.lowest(keys, revision, |version| Some(version.create_revision())).await;
-        oldest.map(|version| keys.load(&version)).transpose()
+        let Some(version) = oldest else { return Ok(None) };
+        reading::load(handle, keys, &version).await.map(Some)
     }
 
     /// The candidate just before the one that was created at `revision`.
@@ -253,7 +259,7 @@ pub async fn leader(handle: Arc<Handle>, name: Bytes) -> Result<LeaderResponse, 
     let state = &handle.linearizable().await?.state;
     access::check_keys(&handle, state, queue.need()).await?;
     let keys = &state.keys;
-    let first = queue.first(keys, keys.revision()).await?.ok_or(Error::NoCandidate)?;
+    let first = queue.first(&handle, keys, keys.revision()).await?.ok_or(Error::NoCandidate)?;
     Ok(LeaderResponse { header: handle.header_at(keys.revision()), kv: Some(first) })
 }
 
@@ -272,7 +278,7 @@ pub async fn observe(
         let state = &handle.linearizable().await?.state;
         access::check_again(&handle, state, queue.need())?;
         let revision = state.keys.revision();
-        (revision, queue.first(&state.keys, revision).await?)
+        (revision, queue.first(&handle, &state.keys, revision).await?)
     };
     let mut sent = None;
     loop {
@@ -293,7 +299,7 @@ pub async fn observe(
         match queue.next_change(&state.keys, seen, leader.as_ref()).await {
             Some(revision) => {
                 seen = revision;
-                leader = queue.first(&state.keys, seen).await?;
+                leader = queue.first(&handle, &state.keys, seen).await?;
             }
             None => seen = state.keys.revision(),
         }

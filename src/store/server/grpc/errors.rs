@@ -23,6 +23,7 @@ pub fn status(error: Error) -> Status {
         | Error::BadUrls => Code::InvalidArgument,
         Error::Compacted | Error::FutureRevision | Error::TtlTooLarge => Code::OutOfRange,
         Error::NoSpace
+        | Error::NoRoomToCleanUp
         | Error::ReadsTooMuch
         | Error::ResponseTooLarge
         | Error::TooManyRequests
@@ -44,18 +45,22 @@ pub fn status(error: Error) -> Status {
         | Error::RoleNotGranted
         | Error::PermissionNotGranted
         | Error::AuthNotEnabled
+        | Error::FilesInUse
         | Error::NotUpgraded
         | Error::BadTransferee => Code::FailedPrecondition,
         Error::NotForLearner
         | Error::NoLeader
         | Error::Timeout
+        | Error::Repairing
         | Error::Stopped
         | Error::AuthTurnedOn
         | Error::Unhealthy => Code::Unavailable,
         Error::PermissionDenied => Code::PermissionDenied,
         Error::InvalidToken => Code::Unauthenticated,
         Error::StreamIsSorted | Error::StreamIsFiltered => Code::Unimplemented,
-        Error::Corrupt | Error::Unreadable => Code::DataLoss,
+        Error::Corrupt | Error::Unreadable | Error::ResponseUnreadable => Code::DataLoss,
+        Error::CleanUpFailed => Code::Internal,
+        Error::BackupStalled => Code::Aborted,
         Error::SessionNotFound
         | Error::SessionExpired
         | Error::NotElected

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
-use laconic_mvcc::command::Write;
+use laconic_mvcc::command::{Caller, Write};
 use laconic_mvcc::permissions::Need;
 use laconic_mvcc::state::{Outcome, State};
 
@@ -12,6 +12,7 @@ use super::access;
 use crate::account;
 use crate::handle::Handle;
 use crate::metrics::SERIES;
+use crate::reading::{self, Patience};
 
 /// Refuses a write of `bytes` that would exceed the quota, and raises the alarm.
 pub async fn check_quota(handle: &Handle, bytes: usize) -> Result<(), Error> {
@@ -80,10 +81,16 @@ async fn write_keys(handle: &Handle, request: Request) -> Result<Response, Error
     }
     let request = check_cost(handle, request).await?;
     let is_unchanged = account::changes_nothing(&request, &handle.view().state.keys);
-    let outcome = access::write_as(handle, Write::Keys(request.into()), caller).await?;
-    let Outcome::Keys(response) = outcome else {
-        unreachable!("a write of keys returns a response")
+    let dependencies = if request.needs_values() {
+        Box::pin(reading::check_dependencies(handle, &request)).await?
+    } else {
+        None
     };
+    let outcome = access::write_as(handle, Write::Keys(request.into()), caller).await?;
+    drop(dependencies);
+    let Outcome::Keys(draft) = outcome else { unreachable!("a write of keys returns a response") };
+    // The client must not take this for a refusal, and repeat the write.
+    let response = reading::complete(handle, draft).await.map_err(|_| Error::ResponseUnreadable)?;
     account::update(|served| match &response {
         Response::DeleteRange(deletion) => served.keys = deletion.deleted as u64,
         Response::Txn(txn) if !txn.succeeded => {}
@@ -93,40 +100,60 @@ async fn write_keys(handle: &Handle, request: Request) -> Result<Response, Error
 }
 
 /// Whether this member may answer the read `request` without asking the leader.
-fn is_serializable(handle: &Handle, request: &Request) -> bool {
-    // A client may ask for a revision that it saw in a preview. The view must catch up first.
-    let is_local = |range: &RangeRequest| range.serializable && !handle.is_ahead(range.revision);
-    let needs_leader =
-        request.any(|part| matches!(part, Request::Range(range) if !is_local(range)));
+fn is_serializable(request: &Request) -> bool {
+    let needs_leader = request.any(|part| matches!(part, Request::Range(it) if !it.serializable));
     // A transaction with only comparisons is linearizable too.
     let has_operation = request.any(|_| true);
     has_operation && !needs_leader
 }
 
 async fn read_keys(handle: &Handle, request: Request) -> Result<Response, Error> {
-    let request = Arc::new(request);
-    let ahead = if is_serializable(handle, &request) {
-        None
-    } else if handle.is_learner() {
-        return Err(Error::NotForLearner);
-    } else {
-        handle.state_for(request.clone()).await?
-    };
+    if !is_serializable(&request) {
+        if handle.is_learner() {
+            return Err(Error::NotForLearner);
+        }
+        handle.linearizable().await?;
+    }
     let caller = access::require(handle, Need::Keys(&request)).await?;
-    let is_one_key = matches!(&*request, Request::Range(range) if range.range_end.is_empty());
-    let account = account::current();
-    let read = move |state: &State| {
-        let state = ahead.as_deref().unwrap_or(state);
+    let is_one_key = matches!(&request, Request::Range(range) if range.range_end.is_empty());
+    // One key is found more quickly than another thread is woken.
+    if !is_one_key || request.needs_values() {
+        return Box::pin(scan_keys(handle, request, caller)).await;
+    }
+    let draft = {
+        let state = &handle.view().state;
         // The state that is read may be newer than the one that was checked above.
         state.permit(caller.as_ref(), Need::Keys(&request))?;
+        state.draft(&request)?
+    };
+    let response = reading::complete(handle, draft).await?;
+    account::update(|served| account::note_read(served, &request, &response));
+    Ok(response)
+}
+
+/// Answers a read that may take long.
+async fn scan_keys(
+    handle: &Handle,
+    request: Request,
+    caller: Option<Caller>,
+) -> Result<Response, Error> {
+    let account = account::current();
+    let request = Arc::new(request);
+    let read = move |state: &State| {
+        state.permit(caller.as_ref(), Need::Keys(&request))?;
         let response = state.read(&request)?;
-        if let Some(account) = account {
+        if let Some(account) = &account {
             account::note_read(&mut account.served(), &request, &response);
         }
         Ok(response)
     };
-    // One key is found more quickly than another thread is woken.
-    if is_one_key { read(&handle.view().state) } else { handle.scan(read).await }
+    let mut patience = Patience::new(handle);
+    loop {
+        let response = handle.scan(read.clone()).await;
+        if !patience.waits_after(response.as_ref().err().copied()).await {
+            return response;
+        }
+    }
 }
 
 macro_rules! method {

@@ -77,7 +77,7 @@ pub async fn keep_alive(
             let renewal = tokio::spawn(account.beside("keep-alive").run(renew));
             started.send(renewal).await.map_err(|_| Error::Stopped)?;
         }
-        Ok(())
+        Ok::<(), Error>(())
     };
     let answer = async {
         while let Some(renewal) = unanswered.recv().await {

@@ -6,12 +6,17 @@ use std::time::Duration;
 use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::Write;
-use laconic_mvcc::state::Outcome;
+use laconic_mvcc::permissions::Need;
+use laconic_mvcc::state::{Outcome, State, Version};
 use laconic_raft::MemberSet;
 
 use super::access;
+use crate::damage;
 use crate::flags::ETCD_VERSION;
 use crate::handle::Handle;
+
+/// The most lost keys that a status names. The log has all.
+const MAX_LOST_KEYS: usize = 100;
 
 pub async fn alarm(handle: Arc<Handle>, request: AlarmRequest) -> Result<AlarmResponse, Error> {
     let alarms = if request.action == alarm_action::GET {
@@ -26,6 +31,21 @@ pub async fn alarm(handle: Arc<Handle>, request: AlarmRequest) -> Result<AlarmRe
     Ok(AlarmResponse { header: handle.header(), alarms })
 }
 
+/// A line for each current key whose value is lost, as far as the caller may read it.
+fn lost_keys(handle: &Handle, state: &State) -> Vec<String> {
+    let is_current = |version: &&Version| {
+        state.keys.get(version.key()).is_some_and(|now| now.revision() == version.revision())
+    };
+    let may_read =
+        |version: &&Version| access::check(handle, state, Need::Read(version.key(), &[])).is_ok();
+    let lost = state.keys.lost();
+    let named = lost.iter().filter(is_current).filter(may_read).take(MAX_LOST_KEYS);
+    let line = |version: &Version| {
+        format!("the value of the key {} is lost: put or delete it", damage::show(version.key()))
+    };
+    named.map(line).collect()
+}
+
 pub async fn status(handle: Arc<Handle>, (): ()) -> Result<StatusResponse, Error> {
     let view = handle.view();
     let leader = view.leader.and_then(|rank| view.state.members.slots.get(rank.rank()));
@@ -37,6 +57,7 @@ pub async fn status(handle: Arc<Handle>, (): ()) -> Result<StatusResponse, Error
         let name = if active.alarm == alarm::NO_SPACE { "NOSPACE" } else { "CORRUPT" };
         format!("memberID:{} alarm:{name} ", active.member_id)
     }));
+    errors.extend(lost_keys(&handle, &view.state));
     Ok(StatusResponse {
         header: handle.header_at(view.state.keys.revision()),
         version: ETCD_VERSION.to_owned(),
@@ -56,11 +77,13 @@ pub async fn status(handle: Arc<Handle>, (): ()) -> Result<StatusResponse, Error
 
 /// Frees this member's disk space of all that is compacted. Unlike in etcd, it blocks nothing.
 pub async fn defragment(handle: Arc<Handle>, (): ()) -> Result<(), Error> {
-    handle.tell_node(|node, _| node.request_save()).await;
-    while handle.with_node(|node, _| node.is_save_pending()).await? {
+    handle.tell_node(|node, _| node.defragment()).await;
+    loop {
+        if let Some(result) = handle.with_node(|node, _| node.defragmented()).await? {
+            return result;
+        }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    Ok(())
 }
 
 pub async fn hash(handle: Arc<Handle>, request: HashRequest) -> Result<HashResponse, Error> {

@@ -13,6 +13,7 @@ use super::stream::{Requests, Responses};
 use super::watch_guard::{WatchGuard, admit};
 use crate::handle::Handle;
 use crate::metrics::{SERIES, WatchStream};
+use crate::reading::Patience;
 use crate::{account, tasks};
 
 /// Serves one stream. No view is held while it waits, so a client that never reads keeps no old
@@ -88,14 +89,24 @@ impl<'a> StreamWatchers<'a> {
     /// The responses that are due in the current view.
     async fn poll(&mut self) -> Result<Vec<WatchResponse>, Error> {
         let ready = match self.poll_if_quick() {
-            Some(ready) => ready,
-            None => Box::pin(tasks::aside(|| self.poll_slowly())).await,
+            Some(ready) => Ok(ready),
+            None => Box::pin(self.poll_patiently()).await,
         };
         self.permits.truncate(self.watchers.count());
         ready
     }
 
-    fn poll_if_quick(&mut self) -> Option<Result<Vec<WatchResponse>, Error>> {
+    async fn poll_patiently(&mut self) -> Result<Vec<WatchResponse>, Error> {
+        let mut patience = Patience::new(self.handle);
+        loop {
+            let ready = tasks::aside(|| self.poll_slowly()).await;
+            if !patience.waits_after(ready.as_ref().err().copied()).await {
+                return ready;
+            }
+        }
+    }
+
+    fn poll_if_quick(&mut self) -> Option<Vec<WatchResponse>> {
         let state = &self.handle.view().state;
         if self.guard.has_checked(state) { self.watchers.poll_if_quick(&state.keys) } else { None }
     }
@@ -103,9 +114,9 @@ impl<'a> StreamWatchers<'a> {
     fn poll_slowly(&mut self) -> Result<Vec<WatchResponse>, Error> {
         let state = &self.handle.view().state;
         // Permissions come first, so that no event is read from a state that forbids it.
-        let mut ready = self.guard.revoke(self.handle, state, &mut self.watchers)?;
-        ready.extend(self.watchers.poll(&state.keys)?);
-        Ok(ready)
+        let revoked = self.guard.revoke(self.handle, state, &mut self.watchers)?;
+        // A poll can fail, and must not take these with it. The next one follows at once.
+        if revoked.is_empty() { self.watchers.poll(&state.keys) } else { Ok(revoked) }
     }
 
     async fn on_request(&mut self, request: WatchRequest) -> Option<WatchResponse> {

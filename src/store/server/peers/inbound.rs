@@ -4,7 +4,7 @@ use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::time::Duration;
 
-use laconic_mvcc::frame::{Body, Frame, VERSION};
+use laconic_mvcc::frame::{Frame, VERSION};
 use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::{Members, RANKS, Slot};
 use laconic_raft::Member;
@@ -163,7 +163,7 @@ impl Peers {
             };
             let (frame, bytes) = input.next(on_bytes).await?;
             received.increment(bytes as u64);
-            if frame.body == Body::Snapshot {
+            if frame.body.has_snapshot() {
                 return self.receive_snapshot(input.into_stream(), from, frame).await;
             }
             self.handle.tell_node(move |node, now| node.receive(now, from, frame, None)).await;

@@ -4,7 +4,7 @@ use std::io::{self, Write};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use laconic_mvcc::frame::VERSION;
+use laconic_mvcc::frame::{REPAIRS_SINCE, VERSION};
 use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::{Members, RANKS, Slot};
 use laconic_raft::Member;
@@ -20,6 +20,7 @@ use super::wire::{MAX_FRAME_BYTES, translate, watch_receipts};
 use crate::handle::{DriverEvent, Handle, LinkState};
 use crate::listen::Connection;
 use crate::metrics::{self, families};
+use crate::reading::Patience;
 use crate::tasks::{self, locked};
 use crate::tls::Tls;
 
@@ -259,6 +260,8 @@ impl Peers {
         snapshot: Box<Snapshot>,
     ) {
         let slot = self.slot(to).unwrap_or_default();
+        let snapshot = snapshot.pin();
+        let handle = self.handle.clone();
         let index = snapshot.state.index;
         let name = member_name(&slot.member.name, slot.member.id);
         let id = format!("{:x}", slot.member.id);
@@ -268,7 +271,14 @@ impl Peers {
             write_message(&mut stream, &translate(frame, version).unwrap_or_default()).await?;
             let mut out = Blocking(stream);
             let encode = move || {
-                snapshot.encode(|piece| {
+                // All values share one patience, or the receiver would stop waiting.
+                let mut patience = Patience::new(&handle);
+                let load = |wanted: &_| match patience.load(&snapshot.state.keys, wanted) {
+                    Ok(whole) => Ok(Some(whole)),
+                    Err(_) if version >= REPAIRS_SINCE => Ok(None),
+                    Err(error) => Err(io::Error::other(error)),
+                };
+                snapshot.encode_with(load, |piece| {
                     out.write_all(piece)?;
                     sent.increment(piece.len() as u64);
                     Ok::<(), io::Error>(())

@@ -7,7 +7,7 @@
 use std::io::{self, ErrorKind};
 use std::time::Duration;
 
-use laconic_mvcc::frame::{Frame, version_1};
+use laconic_mvcc::frame::{Frame, REPAIRS_SINCE, needs_repairs, version_1};
 use laconic_mvcc::node::Node;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, BufStream};
 use tokio::sync::Notify;
@@ -26,6 +26,9 @@ const RECEIPT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// An encoded frame for a member that speaks `version`; `None` if that version has no such frame.
 pub fn translate(frame: Vec<u8>, version: u32) -> Option<Vec<u8>> {
+    if version < REPAIRS_SINCE && needs_repairs(&frame) {
+        return None;
+    }
     if version > 1 {
         return Some(frame);
     }

@@ -3,8 +3,8 @@
 mod costs;
 mod explaining;
 mod leases;
-mod previews;
 mod recovery;
+mod repairs;
 mod requests;
 mod script;
 mod seeds;

@@ -16,7 +16,7 @@ fn r57_a_backup_of_a_restarted_survivor_has_all_that_it_served() {
         hosts.into_iter().filter(|other| *other != host).for_each(|other| cluster.retire(other));
         cluster.run_for(seconds(1));
         let node = cluster.node(host);
-        let backup = with_whole_log(node.state().clone(), node.raft().log().clone()).unwrap();
+        let backup = with_whole_log(node.state().clone(), node.raft().log().clone());
         assert_eq!(backup.state.keys.revision(), 7);
         cluster.back_up_and_restore(host);
         cluster.force_new_cluster(host);
@@ -33,14 +33,14 @@ fn r57_a_crash_while_a_cluster_is_forced_loses_nothing() {
         let files = cluster.hosts[survivor].files.clone();
         let (mut disk, mut found) = cluster.open(survivor).unwrap();
         files.fail_after(changes);
-        let whole = with_whole_log(found.state.clone(), found.stored.log.clone()).unwrap();
+        let whole = with_whole_log(found.state.clone(), found.stored.log.clone());
         let is_done =
             start_from(alone(whole, id, found.stored.term).unwrap(), &mut disk, &mut found).is_ok();
         assert!(is_done || changes < 29);
         cluster.crash(survivor, true, MOMENT);
         let (_, found) = cluster.open(survivor).unwrap();
         let voters = found.stored.log.members().map_or(3, |members| members.voters.len());
-        let state = with_whole_log(found.state, found.stored.log).unwrap().state;
+        let state = with_whole_log(found.state, found.stored.log).state;
         assert_eq!((state.keys.revision(), state.members.current().count()), (14, voters));
         assert!(voters == 1 || !is_done);
     }

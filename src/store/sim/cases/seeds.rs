@@ -7,7 +7,7 @@ fn random_clusters_survive_random_faults() {
     let run = |seed| Case::draw(seed).run().unwrap_or_else(|one| panic!("seed {seed}: {one:?}"));
     let runs: Vec<_> = (1..=20).map(run).collect();
     let of_faults = ["snapshots installed", "leases expired", "ranks reused", "strains"];
-    let of_reads = ["watch events", "reads that passed a deletion"];
+    let of_reads = ["watch events", "repairs of values", "stopped backups", "nearly full disks"];
     let of_users = ["writes of users allowed", "writes of users denied", "tokens refused"];
     for name in of_faults.into_iter().chain(of_reads).chain(of_users) {
         assert!(runs.iter().any(|counts| counts.get(name) > Some(&0)), "no {name}");

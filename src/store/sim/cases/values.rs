@@ -1,13 +1,9 @@
-//! Values on disk: their clean-up, their checksums, and the state files of `3281029`.
+//! Values on disk: their clean-up, and the state files of `3281029`.
 
-use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
-use laconic_mvcc::command::{Command, Write};
-use laconic_mvcc::node::replay;
+use laconic_mvcc::command::Write;
 use laconic_mvcc::state::Keys;
-use laconic_raft::Entry;
 use laconic_wal::{Files, Volume};
-use prost::Message;
 
 use super::script::{MOMENT, seconds, short_log, started_with};
 use crate::cluster::Cluster;
@@ -30,11 +26,6 @@ impl Cluster {
     fn compact_all(&mut self, host: usize) {
         self.call(host, Call::Write(Write::Compact(self.revision_at(host)))).unwrap();
         self.run_for(seconds(2));
-    }
-
-    fn disk_bytes(&self, host: usize) -> u64 {
-        let files = &self.hosts[host].files;
-        files.list("").iter().map(|name| files.size(name).unwrap()).sum()
     }
 }
 
@@ -72,13 +63,13 @@ fn r60_a_file_stays_until_no_older_view_can_read_it() {
     cluster.call(only, Call::Write(Write::Keys(Request::DeleteRange(all).into()))).unwrap();
     cluster.puts(only, 1);
     cluster.compact_all(only);
-    cluster.input(only, |node, _| node.request_save());
+    cluster.input(only, |node, _| node.defragment());
     cluster.run_for(seconds(2));
     assert_eq!(all_of(&view), before);
-    let held = cluster.disk_bytes(only);
+    let held = cluster.folder_bytes(only);
     drop(view);
     cluster.run_for(seconds(1));
-    assert!(cluster.disk_bytes(only) < held / 3, "{:?}", cluster.hosts[only].files.list(""));
+    assert!(cluster.folder_bytes(only) < held / 3, "{:?}", cluster.hosts[only].files.list(""));
 }
 
 #[test]
@@ -87,52 +78,17 @@ fn r60_a_crash_or_an_error_in_a_clean_up_loses_nothing() {
     for changes in 0..80 {
         let mut cluster = with_garbage(changes);
         let before = all_of(&cluster.node(0).state().keys);
-        let bytes = cluster.disk_bytes(0);
+        let bytes = cluster.folder_bytes(0);
         cluster.hosts[0].files.fail_after(changes / 2);
-        cluster.input(0, |node, _| node.request_save());
+        cluster.input(0, |node, _| node.defragment());
         cluster.run_for(seconds(1));
         assert_eq!(all_of(&cluster.node(0).state().keys), before);
         cluster.crash(0, changes % 2 == 0, MOMENT);
         cluster.run_for(seconds(3));
         assert_eq!(all_of(&cluster.node(0).state().keys), before);
-        cleaned += usize::from(cluster.disk_bytes(0) < bytes * 3 / 4);
+        cleaned += usize::from(cluster.folder_bytes(0) < bytes * 3 / 4);
     }
     assert!((10..75).contains(&cleaned), "{cleaned} clean-ups ended");
-}
-
-#[test]
-fn r61_a_damaged_value_is_never_served_or_applied() {
-    let (mut cluster, [only]) = started_with(0, short_log);
-    cluster.fill(only, 1..=100);
-    let mut files = cluster.hosts[only].files.clone();
-    let name = files.list("log-").remove(0);
-    let at = files.read(&name).unwrap().windows(20).position(|it| it == [1; 20]).unwrap();
-    files.write(&name, at + 10, &[3]).unwrap();
-    let state = cluster.node(only).state().clone();
-    let get = |key| Request::Range(RangeRequest { key: vec![key].into(), ..Default::default() });
-    assert_eq!((state.read(&get(1)), state.read(&get(2)).is_ok()), (Err(Error::Unreadable), true));
-    assert!(state.keys.versions().any(|it| it.is_err_and(|it| it.to_string().contains(&name))));
-    let put = |ignore_value| {
-        let put = PutRequest { key: "\x01".into(), ignore_value, prev_kv: true, ..<_>::default() };
-        let write = Some(Write::Keys(Request::Put(put).into()));
-        let command = Command { write, ..Command::default() }.encode_to_vec().into();
-        replay(state.clone(), [Entry { term: 1, command }].into())
-    };
-    assert!(put(true).unwrap_err().to_string().contains(&name));
-    assert!(put(false).unwrap().read(&get(1)).is_ok());
-}
-
-#[test]
-fn r60_a_missing_or_short_file_of_values_prevents_the_start() {
-    let (mut cluster, [only]) = started_with(0, short_log);
-    cluster.fill(only, 1..=100);
-    cluster.retire(only);
-    let mut files = cluster.hosts[only].files.clone();
-    let name = files.list("log-").remove(0);
-    files.create(&name, 200).unwrap();
-    assert!(cluster.open(only).unwrap_err().to_string().contains(&name));
-    files.remove(&name).unwrap();
-    assert!(cluster.open(only).unwrap_err().to_string().contains(&name));
 }
 
 #[test]
@@ -165,7 +121,7 @@ fn later_compactions_do_not_delay_a_requested_snapshot() {
         cluster.puts(only, 1);
         cluster.call(only, Call::Write(Write::Compact(cluster.revision_at(only)))).unwrap();
         if round == 1 {
-            cluster.input(only, |node, _| node.request_save());
+            cluster.input(only, |node, _| node.defragment());
         }
     }
     assert_eq!(cluster.counted("snapshots saved"), 1);

@@ -6,22 +6,26 @@ use laconic_raft::{Entry, Micros};
 
 use crate::apply::{Applied, ApplyJob, Digests};
 use crate::command::{Origin, RequestId};
-use crate::preview::Preview;
-use crate::state::{Keys, Revision, State};
+use crate::state::{Keys, Revision, State, Version};
 
 /// How long watchers can still read the history that a compaction has dropped.
 const HISTORY_GRACE: Micros = Micros::from_seconds(1);
-/// A preview applies entries a second time, so it starts only when a job has taken this long.
-const PREVIEW_AFTER: Micros = Micros::from_millis(2);
 
 /// A job that the caller is running.
 #[derive(Debug)]
 struct Running {
-    since: Micros,
-    /// Set once the job keeps reads waiting (rule R64).
-    preview: Option<Preview>,
     /// Whether a leader's snapshot has replaced the state that the job began with.
     is_obsolete: bool,
+}
+
+/// The next entry needs a value that could not be read (rule R61).
+#[derive(Debug)]
+struct Blocked {
+    version: Version,
+    /// When the entry is tried again.
+    until: Micros,
+    /// Whether it then does without the value.
+    goes_on: bool,
 }
 
 /// A plan to free the history before a compacted revision.
@@ -35,6 +39,7 @@ struct Release {
 #[derive(Debug, Default)]
 pub struct Applier {
     running: Option<Running>,
+    blocked: Option<Blocked>,
     /// A running job has these, and leaves none here.
     digests: Digests,
     release: Option<Release>,
@@ -47,12 +52,45 @@ impl Applier {
         self.running.is_some()
     }
 
-    /// When a job is due even without new entries, to free history.
+    /// Whether a job has stopped before the next entry, and no other has begun since.
+    pub const fn is_blocked(&self) -> bool {
+        self.blocked.is_some()
+    }
+
+    /// Whether a job may begin.
+    pub fn is_ready(&self, now: Micros) -> bool {
+        !self.is_busy() && self.blocked.as_ref().is_none_or(|blocked| now >= blocked.until)
+    }
+
+    /// When a job is due even without new entries: to try a blocked one again, or to free history.
     pub fn deadline(&self) -> Micros {
-        match self.release {
-            Some(release) if !self.is_busy() => release.at,
+        match (&self.blocked, self.release) {
+            (Some(blocked), _) => blocked.until,
+            (None, Some(release)) if !self.is_busy() => release.at,
             _ => Micros::NEVER,
         }
+    }
+
+    /// The next entry needs the value of `version`. It waits `until` then, or for a repair.
+    pub fn block(&mut self, version: Version, until: Micros) {
+        self.blocked = Some(Blocked { version, until, goes_on: false });
+    }
+
+    pub fn is_blocked_by(&self, version: &Version) -> bool {
+        self.blocked.as_ref().is_some_and(|blocked| blocked.version.digest() == version.digest())
+    }
+
+    /// Lets the next job try the blocked entry at once, if there is one.
+    pub const fn retry_blocked(&mut self) {
+        if let Some(blocked) = &mut self.blocked {
+            blocked.until = Micros(0);
+        }
+    }
+
+    /// Lets the next job apply the blocked entry without its value.
+    pub fn go_on_despite_loss(&mut self) {
+        self.blocked.as_mut().expect("an entry is blocked").goes_on = true;
+        self.retry_blocked();
     }
 
     /// Makes a job for the `entries` that follow `state`, at the member `me`.
@@ -64,11 +102,13 @@ impl Applier {
         entries: Arc<[Entry]>,
     ) -> ApplyJob {
         assert!(!self.is_busy(), "two apply jobs are in progress");
-        self.running = Some(Running { since: now, preview: None, is_obsolete: false });
+        self.running = Some(Running { is_obsolete: false });
         let release = self.release.take_if(|release| now >= release.at);
         let digests = std::mem::take(&mut self.digests);
         let job = ApplyJob::new(state, entries, release.map(|release| release.revision));
-        job.for_clients(me, digests)
+        let job = job.for_clients(me, digests);
+        let goes_on = self.blocked.take().is_some_and(|blocked| blocked.goes_on);
+        if goes_on { job.despite_loss() } else { job }
     }
 
     /// Ends the running job. Returns its result, unless that is obsolete.
@@ -92,28 +132,11 @@ impl Applier {
     pub fn on_install(&mut self) {
         self.digests = Digests::default();
         self.release = None;
+        self.blocked = None;
         // The job cannot be stopped, so the next one still waits for it.
         if let Some(running) = &mut self.running {
             running.is_obsolete = true;
-            running.preview = None;
         }
-    }
-
-    /// When the running job has taken long enough for a preview, unless it has one.
-    pub fn preview_due_at(&self) -> Micros {
-        match &self.running {
-            Some(Running { since, preview: None, .. }) => *since + PREVIEW_AFTER,
-            _ => Micros::NEVER,
-        }
-    }
-
-    /// Keeps `preview` until the running job ends.
-    pub fn set_preview(&mut self, preview: Preview) {
-        self.running.as_mut().expect("a preview needs a running job").preview = Some(preview);
-    }
-
-    pub fn preview_mut(&mut self) -> Option<&mut Preview> {
-        self.running.as_mut()?.preview.as_mut()
     }
 
     pub const fn alarm_request(&self) -> Option<RequestId> {

@@ -9,7 +9,6 @@ use std::sync::Arc;
 
 use laconic_raft::{Index, Micros, Term};
 
-use crate::api::Request;
 use crate::command::RequestId;
 use crate::frame::{Answer, Ask, Query, ReadResult};
 use crate::measure::{Agreement, Awaited, Progress};
@@ -24,8 +23,8 @@ const MAX_PENDING_BYTES: usize = 64 << 20;
 pub enum Work {
     /// A write, as its encoded command.
     Write(Arc<[u8]>),
-    /// A linearizable read. If its keys are known, a preview may answer it (rule R64).
-    Read(Option<Arc<Request>>),
+    /// A linearizable read.
+    Read,
     /// A question that only the leader can answer.
     Query(Query),
 }
@@ -39,7 +38,7 @@ impl Work {
     fn is_asked_by(&self, ask: &Ask) -> bool {
         match self {
             Work::Write(_) => false,
-            Work::Read(_) => ask.query.is_none(),
+            Work::Read => ask.query.is_none(),
             Work::Query(query) => ask.query == Some(*query),
         }
     }
@@ -154,7 +153,7 @@ impl Requests {
         let ask = |request, query| Ask { incarnation: to.incarnation, request, query };
         for id in std::mem::take(&mut self.unsent) {
             let Some(pending) = self.pending.get_mut(&id) else { continue };
-            if to.holds_reads && matches!(pending.work, Work::Read(_)) {
+            if to.holds_reads && matches!(pending.work, Work::Read) {
                 self.unsent.push(id);
                 continue;
             }
@@ -165,7 +164,7 @@ impl Requests {
             pending.progress.left_at = if stays_queued { None } else { Some(to.now) };
             match &pending.work {
                 Work::Write(command) => outgoing.commands.push(command.clone()),
-                Work::Read(_) => newest_read = newest_read.max(Some(id)),
+                Work::Read => newest_read = newest_read.max(Some(id)),
                 Work::Query(query) => outgoing.asks.push(ask(id, Some(*query))),
             }
         }
@@ -213,11 +212,6 @@ impl Requests {
         }
     }
 
-    /// Whether a confirmed read waits for entries to be applied.
-    pub fn has_confirmed_reads(&self) -> bool {
-        !self.confirmed.is_empty()
-    }
-
     /// Takes the next confirmed read for which the state at `applied` is recent enough.
     pub fn pop_ready_read(&mut self, applied: Index) -> Option<(RequestId, ReadResult)> {
         let first = self.confirmed.first_entry()?;
@@ -226,27 +220,6 @@ impl Requests {
             return None;
         }
         Some((id, first.remove()))
-    }
-
-    /// Takes the confirmed reads of keys that need no entry after `index`, and for which `answer`
-    /// has something.
-    pub fn take_reads_of_keys<T>(
-        &mut self,
-        index: Index,
-        answer: impl Fn(&Request) -> Option<T>,
-    ) -> Vec<(RequestId, T)> {
-        let mut answered = Vec::new();
-        for (&(needed_index, id), _) in self.confirmed.range(..=(index, RequestId::MAX)) {
-            if let Some(Pending { work: Work::Read(Some(keys)), .. }) = self.pending.get(&id)
-                && let Some(found) = answer(keys)
-            {
-                answered.push((needed_index, id, found));
-            }
-        }
-        for (needed_index, id, _) in &answered {
-            self.confirmed.remove(&(*needed_index, *id));
-        }
-        answered.into_iter().map(|(_, id, found)| (id, found)).collect()
     }
 
     /// Keeps the list of confirmed reads from growing while nothing is applied.

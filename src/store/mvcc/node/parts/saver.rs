@@ -5,17 +5,26 @@
 //! Its cost grows with the number of keys. So a snapshot is due only when it gains about as much
 //! as it costs, and the bytes that a put causes do not depend on the size of the store.
 
-use laconic_raft::{Entry, Index};
+use laconic_raft::{Entry, Index, Micros};
 
-use crate::disk::{LogGrowth, SaveResult};
+use crate::disk::{LogGrowth, Purpose, SaveJob, SaveResult};
+use crate::error::Error;
 use crate::node::settings::Settings;
 use crate::snapshot::Snapshot;
 use crate::state::{Keys, Revision, State};
+use crate::values::{Generation, Removal};
 
 /// A state file that exceeds the new entries by at most this much is still cheap.
 const CHEAP_BYTES: u64 = 1 << 20;
 /// What a lease takes in a state file.
 const LEASE_BYTES: u64 = 20;
+/// What a folder may have beyond a multiple of the store's size, in the smallest segments. The
+/// reserve and the log's last segment take up to 28 of them (rule R65).
+const SLACK_SEGMENTS: u64 = 32;
+/// The time between two clean-ups that the member decides on itself. It doubles after each that
+/// fails, up to the longest.
+const SHORTEST_PAUSE: Micros = Micros::from_seconds(1);
+const LONGEST_PAUSE: Micros = Micros::from_seconds(300);
 
 /// The life of a snapshot. It goes through these stages in order, and only one exists at a time.
 #[derive(Debug)]
@@ -24,16 +33,24 @@ enum Stage {
     None,
     /// It is taken, but the log is not synced up to its index. The state file will point to values
     /// in the log, so it must not reach the disk before they do (rule R60).
-    WaitingForSync(Box<Snapshot>),
-    /// The caller is saving it, and retiring the files that it replaces.
-    Saving,
+    WaitingForSync(Box<SaveJob>),
+    /// The caller is saving it, and removing the files that it replaces.
+    Saving(Purpose),
 }
 
-/// The running totals of the keys when the last snapshot was taken.
-#[derive(Clone, Copy, Debug, Default)]
-struct Totals {
-    dropped_bytes: u64,
-    unplaced_bytes: u64,
+/// A wish for a snapshot that frees space.
+#[derive(Clone, Copy, Debug)]
+struct Request {
+    purpose: Purpose,
+    /// The snapshot must free what was compacted up to here. Later compactions do not delay it.
+    compacted: Revision,
+}
+
+/// Tells a state from every other, as far as its files are concerned.
+type Mark = (Index, Option<Generation>);
+
+fn mark_of(state: &State) -> Mark {
+    (state.index, state.keys.generation())
 }
 
 /// This member's own snapshots.
@@ -42,11 +59,17 @@ pub struct Saver {
     stage: Stage,
     /// The entries that were applied since the last snapshot was taken.
     growth: LogGrowth,
-    totals: Totals,
-    /// Whether an operator or the last save has asked for a snapshot.
-    is_requested: bool,
-    /// The compacted revision at the operator's last request. That snapshot must free it.
-    requested_for: Revision,
+    /// The state's running total of values without a place, at that time.
+    unplaced_bytes: u64,
+    request: Option<Request>,
+    /// The state of the last clean-up, unless that has failed. Another would achieve nothing.
+    cleaned: Option<Mark>,
+    /// No requested snapshot is taken before this time.
+    paused_until: Micros,
+    /// The pause after the next failure.
+    next_pause: Micros,
+    /// How the last defragmentation has ended.
+    defragmented: Result<(), Error>,
 }
 
 /// Whether the compaction at `revision` has ended, and no later one is still being swept.
@@ -57,131 +80,198 @@ fn is_swept(keys: &Keys, revision: Revision) -> bool {
     keys.history_from() >= revision && !keys.needs_sweep()
 }
 
+/// Whether the folder and `kept_bytes` exceed the slack plus this `percent` of the store's size.
+fn exceeds(state: &State, percent: u64, kept_bytes: u64) -> bool {
+    let Some(files) = state.keys.files() else { return false };
+    let limit = state.size() * percent / 100 + SLACK_SEGMENTS * files.segment_bytes() as u64;
+    files.folder_bytes() + kept_bytes > limit
+}
+
 impl Saver {
     /// Starts after the member has `replayed` these entries behind its state file. They count
-    /// towards the next snapshot. Garbage from before that state file does not.
+    /// towards the next snapshot.
     pub fn new(replayed: LogGrowth) -> Saver {
         Saver {
             stage: Stage::None,
             growth: replayed,
-            totals: Totals::default(),
-            is_requested: false,
-            requested_for: 0,
+            unplaced_bytes: 0,
+            request: None,
+            cleaned: None,
+            paused_until: Micros(0),
+            next_pause: SHORTEST_PAUSE + SHORTEST_PAUSE,
+            defragmented: Ok(()),
         }
     }
 
-    /// Counts entries that an apply job is about to add to the state.
+    /// Counts entries that were added to the state.
     pub fn count(&mut self, entries: &[Entry]) {
         self.growth.add(entries);
     }
 
-    /// Asks for a snapshot that frees all that `keys` has compacted by now.
-    pub fn request(&mut self, keys: &Keys) {
-        self.is_requested = true;
-        self.requested_for = keys.compacted();
+    /// An operator asks for a snapshot that frees all that `keys` has compacted by now.
+    pub fn request_defragmentation(&mut self, keys: &Keys) {
+        self.request = Some(Request { purpose: Purpose::Defragment, compacted: keys.compacted() });
+        self.paused_until = Micros(0);
     }
 
-    /// Whether a snapshot is requested, or on its way to the disk.
-    pub const fn is_pending(&self) -> bool {
-        self.is_requested || !matches!(self.stage, Stage::None)
+    /// Asks for a clean-up, unless one is on its way.
+    pub fn request_clean_up(&mut self, keys: &Keys) {
+        if self.request.is_none() && matches!(self.stage, Stage::None) {
+            self.request = Some(Request { purpose: Purpose::CleanUp, compacted: keys.compacted() });
+        }
+    }
+
+    /// Asks for a clean-up if the folder has outgrown `state`. The size is measured, so it does not
+    /// matter how the garbage came about.
+    pub fn check_folder(&mut self, state: &State) {
+        if self.cleaned != Some(mark_of(state)) && exceeds(state, 200, 0) {
+            self.request_clean_up(&state.keys);
+        }
+    }
+
+    /// How the last defragmentation has ended; `None` while one is requested or in progress.
+    pub fn defragmented(&self) -> Option<Result<(), Error>> {
+        let purposes = [self.request.map(|request| request.purpose), self.purpose()];
+        (!purposes.contains(&Some(Purpose::Defragment))).then_some(self.defragmented)
+    }
+
+    fn purpose(&self) -> Option<Purpose> {
+        match &self.stage {
+            Stage::None => None,
+            Stage::WaitingForSync(job) => Some(job.purpose),
+            Stage::Saving(purpose) => Some(*purpose),
+        }
     }
 
     pub const fn is_waiting_for_sync(&self) -> bool {
         matches!(self.stage, Stage::WaitingForSync(_))
     }
 
-    /// Whether to take a snapshot of `state`. No timer makes one due, so an idle member takes none.
-    pub fn is_due(&self, state: &State, settings: &Settings) -> bool {
-        if !matches!(self.stage, Stage::None) {
-            return false;
+    /// When a request stops waiting for the end of a pause.
+    pub fn deadline(&self, now: Micros) -> Micros {
+        let is_paused = self.request.is_some() && now < self.paused_until;
+        if is_paused { self.paused_until } else { Micros::NEVER }
+    }
+
+    /// Why a snapshot of `state` is due, if one is. An idle member with a tidy folder takes none.
+    pub fn due_for(&self, now: Micros, state: &State, settings: &Settings) -> Option<Purpose> {
+        // A state file is named by its index, and 0 stands for none.
+        if !matches!(self.stage, Stage::None) || state.index == 0 {
+            return None;
         }
         let keys = &state.keys;
+        if let Some(request) = self.request
+            && now >= self.paused_until
+            && is_swept(keys, request.compacted)
+        {
+            return Some(request.purpose);
+        }
         let state_file_bytes = keys.state_file_bytes() + state.leases.len() as u64 * LEASE_BYTES;
 
         // The next start would replay too many bytes. Values that wait in memory for a snapshot
         // count too, or small puts with `ignore_value` could fill the memory.
-        let unplaced_bytes = keys.values().total_unplaced_bytes() - self.totals.unplaced_bytes;
+        let unplaced_bytes = keys.values().total_unplaced_bytes() - self.unplaced_bytes;
         let new_bytes = self.growth.bytes + unplaced_bytes;
         let has_large_log = new_bytes >= settings.snapshot_bytes.max(state_file_bytes);
 
         // The next start would replay too many entries, and a snapshot is cheap.
         let has_many_entries = self.growth.entries >= settings.snapshot_entries.max(1);
         let is_cheap = state_file_bytes <= new_bytes + CHEAP_BYTES;
-        let has_long_log = has_many_entries && is_cheap;
-
-        // Compactions have dropped so much that it pays to free it. This is measured as the quota
-        // is, which adds a fixed size to each version, so it only estimates the bytes in the files.
-        let garbage_bytes = keys.total_dropped_bytes() - self.totals.dropped_bytes;
-        let pays_for_state_file = garbage_bytes >= state_file_bytes;
-        // Without these two, a small store would save after every compaction, and a large one
-        // would go through all its versions to find that hardly any file is half empty.
-        let is_large = garbage_bytes >= settings.snapshot_bytes / 2;
-        let is_large_share = garbage_bytes >= keys.bytes() / 4;
-        let is_worth_freeing = pays_for_state_file && is_large && is_large_share;
-        // A compaction ends a second after its entry. While they follow each other faster than
-        // that, only the growth of the log makes a snapshot due.
-        let has_garbage = is_worth_freeing && is_swept(keys, keys.compacted());
-
-        // An operator has asked for one, or the last save has left garbage behind.
-        let has_request = self.is_requested && is_swept(keys, self.requested_for);
-
-        // A state file is named by its index, and 0 stands for none.
-        let has_applied_entries = state.index > 0;
-        has_applied_entries && (has_large_log || has_long_log || has_garbage || has_request)
+        (has_large_log || (has_many_entries && is_cheap)).then_some(Purpose::ShortenLog)
     }
 
     /// Keeps a snapshot that was just taken, until the log is synced up to it.
-    pub fn on_taken(&mut self, snapshot: Snapshot) {
+    pub fn on_taken(&mut self, snapshot: Snapshot, purpose: Purpose) {
         assert!(matches!(self.stage, Stage::None), "two snapshots are on their way to the disk");
         self.count_from(&snapshot.state.keys);
-        self.stage = Stage::WaitingForSync(Box::new(snapshot));
+        if purpose != Purpose::ShortenLog {
+            self.request = None;
+            self.cleaned = Some(mark_of(&snapshot.state));
+        }
+        self.stage = Stage::WaitingForSync(Box::new(SaveJob { snapshot, purpose }));
     }
 
     /// Returns the snapshot for saving, once the log is synced up to it. `synced` is the last
     /// synced index, if the term and the vote are synced too.
-    pub fn begin_save(&mut self, synced: Option<Index>) -> Option<Box<Snapshot>> {
-        let Stage::WaitingForSync(snapshot) = &self.stage else { return None };
-        let is_synced = synced.is_some_and(|synced| synced >= snapshot.state.index);
+    pub fn begin_save(&mut self, synced: Option<Index>) -> Option<Box<SaveJob>> {
+        let Stage::WaitingForSync(job) = &self.stage else { return None };
+        let is_synced = synced.is_some_and(|synced| synced >= job.snapshot.state.index);
         if !is_synced {
             return None;
         }
-        match std::mem::replace(&mut self.stage, Stage::Saving) {
-            Stage::WaitingForSync(snapshot) => Some(snapshot),
-            Stage::None | Stage::Saving => unreachable!("the stage was just checked"),
+        let saving = Stage::Saving(job.purpose);
+        match std::mem::replace(&mut self.stage, saving) {
+            Stage::WaitingForSync(job) => Some(job),
+            Stage::None | Stage::Saving(_) => unreachable!("the stage was just checked"),
         }
     }
 
-    /// The save has ended.
-    ///
-    /// A failed one is not repeated, and is forgotten: the counts and the request were reset when
-    /// the snapshot was taken. So the next one needs a whole new reason.
-    pub fn end_save(&mut self, result: SaveResult) {
-        assert!(matches!(self.stage, Stage::Saving), "only a save that has begun can end");
-        self.stage = Stage::None;
-        // One save copies only a limited number of bytes out of half-empty files. It reports more
-        // to free only if it has emptied at least one of them.
-        if result == SaveResult::MoreToFree {
-            self.is_requested = true;
+    /// The save has ended, and so has the `removal` of its unused files. `state` is the current one.
+    pub fn end_save(&mut self, now: Micros, state: &State, result: SaveResult, removal: Removal) {
+        let Stage::Saving(purpose) = std::mem::replace(&mut self.stage, Stage::None) else {
+            unreachable!("only a save that has begun can end")
+        };
+        // Copying more while the old files stay would only fill the disk.
+        if result == SaveResult::MoreToFree && removal != Removal::HeldBack {
+            return self.repeat(purpose.max(Purpose::CleanUp), state.keys.history_from());
+        }
+        if purpose == Purpose::Defragment {
+            self.defragmented = verdict(state, result, removal);
+        }
+        let pause = if result == SaveResult::Done {
+            self.next_pause = SHORTEST_PAUSE + SHORTEST_PAUSE;
+            SHORTEST_PAUSE
+        } else {
+            self.cleaned = None;
+            let pause = self.next_pause;
+            self.next_pause = (pause + pause).min(LONGEST_PAUSE);
+            pause
+        };
+        // An operator waits for an answer.
+        if self.defragmented().is_some() {
+            self.paused_until = now + pause;
         }
     }
 
-    /// A leader's snapshot with these `keys` has replaced the state and the log. The log's next
-    /// write saves it, so it counts as the last snapshot. A save in progress just runs to its end.
+    /// Asks for another snapshot at once.
+    fn repeat(&mut self, purpose: Purpose, compacted: Revision) {
+        let other = self.request.filter(|other| other.purpose >= purpose);
+        self.request = Some(other.unwrap_or(Request { purpose, compacted }));
+        self.paused_until = Micros(0);
+    }
+
+    /// Another member's state with these `keys` has replaced the own. A save in progress just runs
+    /// to its end.
     pub fn on_install(&mut self, keys: &Keys) {
-        // The new log will never be synced up to a snapshot of the old one.
-        if self.is_waiting_for_sync() {
+        // The log may never be synced up to a snapshot of the old state.
+        if let Stage::WaitingForSync(job) = &self.stage {
+            if job.purpose != Purpose::ShortenLog {
+                self.repeat(job.purpose, keys.history_from());
+            }
             self.stage = Stage::None;
         }
         self.count_from(keys);
     }
 
-    /// Counts towards the next snapshot from one with these `keys`. That also ends a request.
+    /// Asks for a snapshot of a state that has replaced the own, and that no write of the log saves.
+    pub fn request_soon(&mut self, keys: &Keys) {
+        self.repeat(Purpose::CleanUp, keys.history_from());
+    }
+
+    /// Counts towards the next snapshot from one with these `keys`.
     fn count_from(&mut self, keys: &Keys) {
         self.growth = LogGrowth::default();
-        self.totals = Totals {
-            dropped_bytes: keys.total_dropped_bytes(),
-            unplaced_bytes: keys.values().total_unplaced_bytes(),
-        };
-        self.is_requested = false;
+        self.unplaced_bytes = keys.values().total_unplaced_bytes();
+    }
+}
+
+/// What an operator learns of the last save of a defragmentation.
+fn verdict(state: &State, result: SaveResult, removal: Removal) -> Result<(), Error> {
+    match (result, removal) {
+        (SaveResult::Failed, _) => Err(Error::CleanUpFailed),
+        (_, Removal::HeldBack) => Err(Error::FilesInUse),
+        (_, Removal::Pinned { bytes }) if exceeds(state, 120, bytes) => Err(Error::FilesInUse),
+        (SaveResult::NoRoom, _) => Err(Error::NoRoomToCleanUp),
+        (SaveResult::Done | SaveResult::MoreToFree, _) => Ok(()),
     }
 }

@@ -3,10 +3,21 @@
 
 use laconic_raft::{Member, MemberSet, Micros};
 
-/// The transfers of snapshots to followers.
+/// Why a member gets a snapshot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Transfer {
+    /// It needs entries that this leader has dropped.
+    CatchUp,
+    /// It has asked for a state, because its own is damaged.
+    Repair,
+}
+
+/// The transfers of snapshots to other members.
 #[derive(Debug)]
 pub struct Transfers {
     receivers: MemberSet,
+    /// Those of them that get a [`Transfer::Repair`].
+    repaired: MemberSet,
     /// No transfer begins before this time. Otherwise one that keeps failing would take all of the
     /// leader's time, and so would one whose follower has not answered yet.
     paused_until: Micros,
@@ -14,7 +25,7 @@ pub struct Transfers {
 
 impl Transfers {
     pub const fn new(now: Micros) -> Transfers {
-        Transfers { receivers: MemberSet::EMPTY, paused_until: now }
+        Transfers { receivers: MemberSet::EMPTY, repaired: MemberSet::EMPTY, paused_until: now }
     }
 
     /// The followers to which a snapshot is on its way.
@@ -26,15 +37,21 @@ impl Transfers {
         self.paused_until
     }
 
-    pub fn begin(&mut self, to: Member) {
+    pub fn begin(&mut self, to: Member, transfer: Transfer) {
         assert!(!self.receivers.contains(to), "a follower gets two snapshots at once");
         self.receivers.insert(to);
+        if transfer == Transfer::Repair {
+            self.repaired.insert(to);
+        }
     }
 
     /// The transfer to a follower has ended, with or without success.
-    pub fn end(&mut self, to: Member, pause_until: Micros) {
+    pub fn end(&mut self, to: Member, pause_until: Micros) -> Transfer {
         assert!(self.receivers.contains(to), "only a transfer that has begun can end");
         self.receivers.remove(to);
         self.paused_until = pause_until;
+        let was_repair = self.repaired.contains(to);
+        self.repaired.remove(to);
+        if was_repair { Transfer::Repair } else { Transfer::CatchUp }
     }
 }

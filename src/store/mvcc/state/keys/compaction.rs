@@ -9,9 +9,16 @@
 //!
 //! None of them touches a file. The next snapshot frees the disk space: see [`crate::values`].
 
-use super::{Change, Keys};
+use super::{Change, Keys, record_bytes};
 use crate::error::Error;
 use crate::values::Revision;
+
+impl Change {
+    /// What it takes in a state file if it is a deletion, or else 0.
+    fn deletion_bytes(&self) -> u64 {
+        if self.new.numbers().is_deletion() { record_bytes(&self.new) } else { 0 }
+    }
+}
 
 impl Keys {
     /// Hides the versions that were replaced at or before `revision`.
@@ -31,7 +38,11 @@ impl Keys {
     /// a watcher which is only a moment behind is not cancelled.
     pub fn release_history(&mut self, revision: Revision) {
         assert!(revision <= self.compacted, "history is released before its compaction");
-        self.history_from = self.history_from.max(revision);
+        if revision > self.history_from {
+            self.history_from = revision;
+            // The previous values of that revision's changes are now out of reach.
+            self.values.next_generation();
+        }
     }
 
     /// Whether the sweep after step 1 is unfinished, so that compacted versions still count towards
@@ -53,14 +64,18 @@ impl Keys {
         for _ in 0..steps {
             // The history tells which versions to drop, so it must go last.
             if let Some(change) = self.next_compacted_change() {
+                let deletion_bytes = change.deletion_bytes();
                 if let Some(position) = self.position_replaced_by(change) {
                     let old = self.replaced.remove(position);
                     self.count_dropped(&old.version);
                 }
+                self.deletion_bytes += deletion_bytes;
                 self.swept += 1;
             } else if self.has_released_change() {
                 assert!(self.swept > 0, "a change is dropped before the version that it replaced");
-                self.history.remove(0);
+                let deletion_bytes = self.history.remove(0).deletion_bytes();
+                self.deletion_bytes -= deletion_bytes;
+                self.state_file_bytes -= deletion_bytes;
                 self.swept -= 1;
             } else {
                 break;

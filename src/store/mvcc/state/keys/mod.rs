@@ -11,7 +11,7 @@ mod writing;
 use std::sync::Arc;
 
 use crate::list::{List, Marked};
-use crate::values::{Generation, Revision, ValueFiles, Values, Version};
+use crate::values::{Damage, Generation, Revision, ValueFiles, Values, Version};
 
 /// What a version costs towards the quota besides its key and value. It covers the version's
 /// memory, and its framing in the log and in snapshots.
@@ -96,7 +96,7 @@ pub struct Keys {
 
     bytes: u64,
     state_file_bytes: u64,
-    total_dropped_bytes: u64,
+    deletion_bytes: u64,
     /// The wrapping sum of the digests of `live`. A sum needs no pass over the other keys.
     live_digest: u64,
 }
@@ -104,6 +104,11 @@ pub struct Keys {
 /// What `version` costs towards the quota.
 fn quota_bytes(version: &Version) -> u64 {
     version.key().len() as u64 + version.numbers().value_bytes + OVERHEAD_BYTES
+}
+
+/// About what `version` takes in a state file.
+fn record_bytes(version: &Version) -> u64 {
+    version.key().len() as u64 + RECORD_BYTES
 }
 
 impl Keys {
@@ -124,7 +129,7 @@ impl Keys {
             swept: 0,
             bytes: 0,
             state_file_bytes: 0,
-            total_dropped_bytes: 0,
+            deletion_bytes: 0,
             live_digest: 0,
         }
     }
@@ -179,9 +184,20 @@ impl Keys {
         self.state_file_bytes
     }
 
-    /// The size of all versions that this state and its ancestors have dropped. It only grows.
-    pub(crate) const fn total_dropped_bytes(&self) -> u64 {
-        self.total_dropped_bytes
+    /// The size of the compacted deletions that watchers can still get. Those of the compacted
+    /// revision stay until the next compaction. No version counts for them any more.
+    pub(crate) const fn deletion_bytes(&self) -> u64 {
+        self.deletion_bytes
+    }
+
+    /// The memory of the values that are not only on disk. This looks at each of them.
+    pub fn value_memory_bytes(&self) -> usize {
+        self.values.memory_bytes()
+    }
+
+    /// The values that could not be read, unless all are in memory.
+    pub(crate) fn damage(&self) -> Option<&Damage> {
+        Some(self.values.storage()?.damage())
     }
 
     /// The number of live keys.
@@ -211,7 +227,7 @@ impl Keys {
     /// Counts a version that is now stored.
     fn count_added(&mut self, version: &Version) {
         self.bytes += quota_bytes(version);
-        self.state_file_bytes += version.key().len() as u64 + RECORD_BYTES;
+        self.state_file_bytes += record_bytes(version);
     }
 
     /// Counts a version that is no longer stored.
@@ -219,8 +235,7 @@ impl Keys {
         let bytes = quota_bytes(version);
         assert!(bytes <= self.bytes, "a version is dropped twice");
         self.bytes -= bytes;
-        self.state_file_bytes -= version.key().len() as u64 + RECORD_BYTES;
-        self.total_dropped_bytes += bytes;
+        self.state_file_bytes -= record_bytes(version);
     }
 
     /// Checks what must hold between two entries, in constant time.

@@ -1,14 +1,15 @@
 //! Finds keys, as they are now or as they were at an earlier revision.
 
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::io;
 use std::ops::{Range, RangeInclusive};
 
 use super::{Change, Keys, in_range, quota_bytes};
 use crate::api::{Bytes, KeyValue};
-use crate::error::{Error, Fatal};
+use crate::error::{Blocked, Error};
 use crate::list::{Keyed, List, Marked, Wanted};
-use crate::values::{Revision, Version};
+use crate::values::{Damage, FileId, Revision, Version};
 
 /// The positions in `list` of the keys in a range ([`in_range`]).
 fn span<T: Marked>(list: &List<T>, key: fn(&T) -> &[u8], start: &[u8], end: &[u8]) -> Range<usize> {
@@ -33,19 +34,57 @@ impl Keys {
     /// One of this state's versions with its value, for a client.
     ///
     /// # Errors
-    /// If the value is damaged, or the disk fails. Only this client's request fails.
+    /// [`Error::Repairing`] or [`Error::Unreadable`], if the value is damaged or the disk fails.
     pub fn load(&self, version: &Version) -> Result<KeyValue, Error> {
-        let value = self.values.read(version).map_err(|_| Error::Unreadable)?;
-        Ok(version.with_value(value))
+        Ok(version.with_value(self.values.read(version)?))
+    }
+
+    /// Like [`Keys::load`], unless that would wait for the disk.
+    pub fn load_if_quick(&self, version: &Version) -> Option<KeyValue> {
+        let from_cache = || self.values.storage()?.read_cached(version);
+        Some(version.with_value(self.values.in_memory(version).or_else(from_cache)?))
+    }
+
+    /// The uncompacted versions of which no member has sent a good copy, oldest first.
+    pub fn lost(&self) -> Vec<Version> {
+        let mut lost = self.damage().map(Damage::lost).unwrap_or_default();
+        lost.retain(|version| {
+            let revision = version.revision().max(self.compacted);
+            self.range(version.key(), &[], revision).any(|it| it.digest() == version.digest())
+        });
+        lost
     }
 
     /// A value on which the effect of a write depends.
-    ///
-    /// # Errors
-    /// If it is damaged, or the disk fails. The other members can read it and apply the write, so
-    /// this one cannot go on (rule R61).
-    pub(crate) fn required_value(&self, version: &Version) -> Result<Bytes, Fatal> {
-        self.values.read(version).map_err(|error| Fatal::UnreadableValue(error.to_string()))
+    pub(crate) fn required_value(&self, version: &Version) -> Result<Bytes, Blocked> {
+        self.values.read(version).map_err(|unavailable| Blocked(version.clone(), unavailable))
+    }
+
+    /// The version of `key` from `revision` that has this `digest`, if it is still stored.
+    pub(crate) fn find(&self, key: &[u8], revision: Revision, digest: u64) -> Option<&Version> {
+        let is_wanted = |version: &&Version| version.digest() == digest;
+        self.range(key, &[], revision).find(is_wanted).or_else(|| {
+            // Only the history has a version that is compacted, or that its transaction replaced.
+            let changes = self.history(revision).take_while(|change| change.revision() == revision);
+            changes.map(|change| &change.new).find(is_wanted)
+        })
+    }
+
+    /// The key at this `position` among the current ones.
+    pub(crate) fn key_at(&self, position: usize) -> Option<&[u8]> {
+        self.live.get(position).map(Version::key)
+    }
+
+    /// All stored versions of `count` current keys from `start` on, and of the deleted keys between
+    /// them. Also the next key, unless there is none.
+    pub(crate) fn slice(&self, start: &[u8], count: usize) -> (Vec<&Version>, Option<&[u8]>) {
+        let (first, _) = self.live.search(|version| version.key() < start);
+        let next = self.key_at(first + count);
+        let end = next.unwrap_or(&[0]);
+        let replaced =
+            self.replaced.range(span(&self.replaced, |old| old.version.key(), start, end));
+        let live = self.live.iter_from(first).take(count);
+        (live.chain(replaced.map(|old| &old.version)).collect(), next)
     }
 
     /// The keys attached to `lease`, in order, from `start` on.
@@ -187,13 +226,26 @@ impl Keys {
     /// files that have their values.
     pub(crate) fn readable(&self) -> impl Iterator<Item = &Version> {
         let stored = self.stored().map(|(version, ..)| version);
-        // These are compacted, but the history still offers them as previous values.
-        let swept = self.history.range(0..self.swept).flat_map(|change| &change.old);
+        // These are compacted, but the history still offers them as previous values. As in etcd,
+        // the changes of its first revision come without them.
+        let offers_old = |change: &&Change| change.revision() > self.history_from;
+        let swept = self.history.range(0..self.swept).filter(offers_old).flat_map(|it| &it.old);
         // The oldest revision of the history may be partly dropped. So its versions are taken from
         // both sides, and can come twice.
         let oldest = self.history.first().map_or(Revision::MAX, Change::revision);
         let older = stored.chain(swept).filter(move |version| version.revision() <= oldest);
         older.chain(self.history.iter().map(|change| &change.new))
+    }
+
+    /// How many bytes of each file the readable versions need.
+    pub(crate) fn usage(&self) -> BTreeMap<FileId, u64> {
+        let mut used = BTreeMap::new();
+        for version in self.readable() {
+            if let Some(place) = version.place() {
+                *used.entry(place.file()).or_default() += version.numbers().value_bytes;
+            }
+        }
+        used
     }
 
     /// The first part of a snapshot: the versions from before the compacted revision that were
@@ -210,10 +262,14 @@ impl Keys {
 
     /// All versions by revision, from which a [`Restorer`](crate::state::Restorer) rebuilds this
     /// state.
-    pub fn versions(&self) -> impl Iterator<Item = io::Result<KeyValue>> {
+    pub fn in_order(&self) -> impl Iterator<Item = &Version> {
         let mut base = Vec::from_iter(self.base());
         base.sort_by_key(|version| version.revision());
-        let all = base.into_iter().chain(self.uncompacted());
-        all.map(|version| Ok(version.with_value(self.values.read(version)?)))
+        base.into_iter().chain(self.uncompacted())
+    }
+
+    /// [`Keys::in_order`] with the values.
+    pub fn versions(&self) -> impl Iterator<Item = io::Result<KeyValue>> {
+        self.in_order().map(|version| self.load(version).map_err(io::Error::other))
     }
 }

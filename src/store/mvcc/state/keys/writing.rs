@@ -1,7 +1,7 @@
 //! Adds versions. All changes of one log entry get one revision, which stays open until the entry
 //! is applied.
 
-use super::{Change, Keys, Replaced};
+use super::{Change, Keys, Replaced, record_bytes};
 use crate::api::{Bytes, KeyValue};
 use crate::values::{Source, Version};
 
@@ -12,6 +12,29 @@ impl Keys {
         let version = Version::of(&new);
         self.values.add(&version, new.value);
         self.insert(version)
+    }
+
+    /// Stores a version that has the same value as `old`, which it replaces.
+    pub(crate) fn set_same(&mut self, new: KeyValue, old: &Version) -> Option<Version> {
+        assert_eq!(new.mod_revision, self.next_revision(), "a write has the wrong revision");
+        let version = Version::of(&new);
+        self.values.add_same(&version, new.value, old);
+        self.insert(version)
+    }
+
+    /// Stores a version that would have the same value as `old`, if that were not lost.
+    pub(crate) fn set_lost(&mut self, new: &KeyValue, old: &Version) -> Option<Version> {
+        let version = Version::with_lost_value(new, old);
+        self.report_if_missing(&version);
+        self.insert(version)
+    }
+
+    /// Starts the repair of a version that comes without its value, and without a place.
+    pub(in crate::state) fn report_if_missing(&self, version: &Version) {
+        let is_missing = version.place().is_none() && version.numbers().value_bytes > 0;
+        if let Some(storage) = self.values.storage().filter(|_| is_missing) {
+            storage.report(version, None);
+        }
     }
 
     /// Deletes `key`, which must exist.
@@ -46,6 +69,9 @@ impl Keys {
             if kept.is_none() && self.is_open {
                 let (_, earlier) = self.find_replaced(new.key(), new.revision());
                 kept = earlier.cloned();
+            }
+            if numbers.is_deletion() {
+                self.state_file_bytes += record_bytes(&new);
             }
             self.history.push(Change { old: kept, new });
             self.is_open = true;

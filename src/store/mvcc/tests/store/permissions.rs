@@ -16,7 +16,7 @@ fn apply(state: State, user: Option<Caller>, write: impl Into<Write>) -> State {
     let write = Some(write.into());
     let caller = user.map(Box::new);
     let command = Command { write, caller, ..Command::default() }.encode_to_vec().into();
-    replay(state, [Entry { term: 1, command }].into()).unwrap()
+    replay(state, [Entry { term: 1, command }].into())
 }
 
 /// Authentication is on, and the user `app` may read and write these ranges.

@@ -6,7 +6,7 @@ use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::{Command, Write};
 use laconic_mvcc::node::replay;
-use laconic_mvcc::state::{Client, Members, Source, State};
+use laconic_mvcc::state::{Members, State};
 use laconic_raft::Entry;
 use prost::Message;
 
@@ -32,7 +32,7 @@ fn revision_after(request: Request, is_deep: bool) -> i64 {
     let command =
         Command { write: Some(Write::Keys(request.into())), is_deep, ..Command::default() };
     let entries = Arc::from([Entry { term: 1, command: command.encode_to_vec().into() }]);
-    replay(State::new(Members::default()), entries).unwrap().keys.revision()
+    replay(State::new(Members::default()), entries).keys.revision()
 }
 
 fn filled(keys: usize, bytes: usize) -> State {
@@ -86,7 +86,8 @@ fn r56_a_transaction_that_returns_the_store_many_times_is_refused() {
     let mut asked = state.clone();
     let mut other = state;
     assert_eq!(asked.apply(Write::Keys(write.clone().into())), Err(Error::ResponseTooLarge));
-    other.apply_entry(Write::Keys(write.into()), Source::default(), Client::Elsewhere).unwrap();
+    let command = Command { write: Some(Write::Keys(write.into())), ..Command::default() };
+    let other = replay(other, [Entry { term: 1, command: command.encode_to_vec().into() }].into());
     assert_eq!((asked.keys.revision(), asked.keys.digest()), (3, other.keys.digest()));
 }
 

@@ -1,0 +1,29 @@
+//! Checks the files that only a start reads: the state file and the log.
+
+use laconic_raft::Member;
+
+use super::state_file;
+use crate::values::{Storage, ValueFiles};
+
+/// Why the current state file cannot be read, if it cannot.
+fn state_file_finding(files: &ValueFiles) -> Option<String> {
+    let index = files.saved_index()?;
+    let name = state_file::name(index);
+    let error = state_file::check(files, &name).err()?;
+    // A save may just have replaced it.
+    let names = files.volume().files().and_then(|mut folder| folder.names()).ok()?;
+    let is_replaced = names.iter().any(|other| state_file::index_of(other) > Some(index));
+    (!is_replaced).then(|| format!("{}: {error}", files.volume().path_of(&name)))
+}
+
+/// Reads these files of the member with rank `me`, and reports what is damaged.
+pub(crate) fn check_files(storage: &Storage, _me: Member) {
+    let files = storage.files();
+    let Some(finding) = state_file_finding(files) else { return };
+    // The memory has all that those files have. A save that replaces the log's last segment
+    // replaces them all.
+    let all = files.list().unwrap_or_default();
+    if let Some(last_segment) = all.into_iter().rfind(|file| file.is_segment()) {
+        storage.damage().condemn(last_segment, finding);
+    }
+}

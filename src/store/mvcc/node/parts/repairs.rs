@@ -1,0 +1,144 @@
+//! The requests for copies of damaged values: this member's own, and those of the others.
+
+use std::collections::BTreeMap;
+
+use laconic_raft::{Index, Member, MemberSet, Micros};
+
+use crate::frame::{Fetch, Wanted};
+use crate::values::Version;
+
+/// The time until lost values are asked for again. It doubles each time, up to the longest.
+const FIRST_RETRY: Micros = Micros::from_seconds(10);
+const LONGEST_RETRY: Micros = Micros::from_seconds(3_600);
+
+/// One question to all other members.
+#[derive(Debug)]
+pub struct Round {
+    number: u64,
+    pub versions: Vec<Version>,
+    /// The members that have not answered.
+    pub silent: MemberSet,
+    /// The members that have, each with the last entry that it has applied.
+    pub answers: Vec<(Member, Index)>,
+    /// When it ends without the silent ones.
+    until: Micros,
+}
+
+/// What is in progress to repair values.
+#[derive(Debug)]
+pub struct Repairs {
+    round: Option<Round>,
+    last_round: u64,
+    /// When the lost values are asked for again, and the pause after that.
+    retry_at: Micros,
+    retry_pause: Micros,
+    /// The latest question of each other member, until a job reads its values.
+    questions: BTreeMap<Member, Fetch>,
+    is_job_running: bool,
+}
+
+impl Repairs {
+    /// An earlier start had other rounds, so `seed` must differ from its own.
+    pub const fn new(seed: u64) -> Repairs {
+        Repairs {
+            round: None,
+            last_round: seed / 2,
+            retry_at: Micros::NEVER,
+            retry_pause: FIRST_RETRY,
+            questions: BTreeMap::new(),
+            is_job_running: false,
+        }
+    }
+
+    pub const fn has_round(&self) -> bool {
+        self.round.is_some()
+    }
+
+    /// Begins a round, and returns what to send to the `others`.
+    pub fn begin_round(
+        &mut self,
+        versions: Vec<Version>,
+        others: MemberSet,
+        until: Micros,
+    ) -> Fetch {
+        assert!(!self.has_round(), "two rounds are in progress");
+        self.last_round += 1;
+        let number = self.last_round;
+        let fetch = Fetch { round: number, wanted: versions.iter().map(Wanted::of).collect() };
+        self.round = Some(Round { number, versions, silent: others, answers: Vec::new(), until });
+        fetch
+    }
+
+    /// Notes that `from` has answered the round `number`, and had applied the log up to `applied`.
+    pub fn on_answer(&mut self, from: Member, number: u64, applied: Index) {
+        let Some(round) = self.round.as_mut().filter(|round| round.number == number) else {
+            return;
+        };
+        if round.silent.contains(from) {
+            round.silent.remove(from);
+            round.answers.push((from, applied));
+        }
+    }
+
+    /// Takes the round if it is over. `is_open` tells whether a version still needs a copy.
+    pub fn end_round(&mut self, now: Micros, is_open: impl Fn(&Version) -> bool) -> Option<Round> {
+        self.round.take_if(|round| {
+            round.silent.is_empty() || now >= round.until || !round.versions.iter().any(is_open)
+        })
+    }
+
+    /// Forgets the round, because its versions belong to a state that was replaced.
+    pub fn on_install(&mut self) {
+        self.round = None;
+    }
+
+    /// A value is lost, so it must be asked for again later.
+    pub fn plan_retry(&mut self, now: Micros) {
+        self.retry_at = self.retry_at.min(now + self.retry_pause);
+    }
+
+    /// Brings the next retry forward, because a member has come back.
+    pub fn hurry_retry(&mut self, now: Micros) {
+        self.retry_pause = FIRST_RETRY;
+        if self.retry_at != Micros::NEVER {
+            self.retry_at = now;
+        }
+    }
+
+    /// Whether the lost values are to be asked for now. It is true only once for each plan.
+    pub fn take_retry(&mut self, now: Micros) -> bool {
+        if now < self.retry_at {
+            return false;
+        }
+        self.retry_at = Micros::NEVER;
+        self.retry_pause = (self.retry_pause + self.retry_pause).min(LONGEST_RETRY);
+        true
+    }
+
+    pub fn on_question(&mut self, from: Member, fetch: Fetch) {
+        self.questions.insert(from, fetch);
+    }
+
+    pub fn take_question(&mut self) -> Option<(Member, Fetch)> {
+        self.questions.pop_first()
+    }
+
+    pub const fn is_job_running(&self) -> bool {
+        self.is_job_running
+    }
+
+    pub fn begin_job(&mut self) {
+        assert!(!self.is_job_running, "two repair jobs are in progress");
+        self.is_job_running = true;
+    }
+
+    pub fn end_job(&mut self) {
+        assert!(self.is_job_running, "only a job that has begun can end");
+        self.is_job_running = false;
+    }
+
+    /// When the round ends at the latest, or a retry begins.
+    pub fn deadline(&self) -> Micros {
+        self.round.as_ref().map_or(Micros::NEVER, |round| round.until).min(self.retry_at)
+    }
+}

@@ -1,0 +1,58 @@
+//! Paces the scrub, which finds damage before a client does (rule R61).
+
+use laconic_raft::Micros;
+
+use crate::api::Bytes;
+use crate::repair::ScrubStep;
+use crate::state::Keys;
+
+/// One pass has this many steps, unless they would follow each other too quickly.
+const MAX_STEPS: u64 = 1_000;
+const SHORTEST_PAUSE: Micros = Micros::from_millis(100);
+
+/// Where the scrub is, and when it goes on.
+#[derive(Debug)]
+pub struct Scrub {
+    /// The number of steps in a pass, and the time between two.
+    steps: u64,
+    pause: Micros,
+    due_at: Micros,
+    /// The number of the next step within its pass.
+    step: u64,
+    /// The key at which it begins.
+    start: Bytes,
+}
+
+impl Scrub {
+    /// A scrub of `keys` that takes `period`. It begins at a place that `seed` chooses, so that a
+    /// member which restarts often still reads everything in time.
+    pub fn new(now: Micros, period: Micros, keys: &Keys, seed: u64) -> Scrub {
+        let steps = (period.0 / SHORTEST_PAUSE.0).clamp(1, MAX_STEPS);
+        let pause = Micros(period.0 / steps);
+        let position = seed.checked_rem(keys.count() as u64).unwrap_or(0);
+        let start = Bytes::copy_from_slice(keys.key_at(position as usize).unwrap_or_default());
+        Scrub { steps, pause, due_at: now + pause, step: seed % steps, start }
+    }
+
+    pub const fn deadline(&self) -> Micros {
+        self.due_at
+    }
+
+    /// The next step through `keys`, if it is due.
+    pub fn take_step(&mut self, now: Micros, keys: &Keys) -> Option<ScrubStep> {
+        if now < self.due_at {
+            return None;
+        }
+        self.due_at = now + self.pause;
+        self.step = (self.step + 1) % self.steps;
+        Some(ScrubStep {
+            start: self.start.clone(),
+            keys: keys.count().div_ceil(self.steps as usize).max(1),
+            checks_files: self.step == 0,
+        })
+    }
+
+    pub fn continue_at(&mut self, key: Bytes) {
+        self.start = key;
+    }
+}

@@ -1,0 +1,139 @@
+//! The parts of a repair that read the disk, and so run on a thread of their own (rule R61).
+
+use std::collections::BTreeSet;
+
+use laconic_raft::Member;
+
+use crate::api::Bytes;
+use crate::disk::{check_files, versions_in};
+use crate::frame::{Copies, Copy, Fetch};
+use crate::state::{Revision, State};
+use crate::values::{FileId, Storage, Version};
+
+/// What the operator must learn about this member's disk.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum DamageEvent {
+    /// A file is damaged. The text names it, and says how.
+    Found(String),
+    /// Another member has sent good copies.
+    Repaired {
+        /// Its rank.
+        from: u8,
+        /// How many values.
+        values: u64,
+    },
+    /// No member that answered has the value of this version.
+    Lost {
+        /// Its key.
+        key: Vec<u8>,
+        /// Its revision.
+        revision: Revision,
+    },
+    /// An entry is applied without a lost value that it depends on.
+    AppliedWithout {
+        /// The entry.
+        index: u64,
+        /// The key of the value.
+        key: Vec<u8>,
+    },
+    /// An entry needs a value that nobody has any more, so another member's state is taken.
+    TookState {
+        /// Its rank.
+        from: u8,
+    },
+}
+
+/// One step of the scrub, which reads all that a member has stored.
+#[derive(Clone, Debug)]
+pub(crate) struct ScrubStep {
+    pub start: Bytes,
+    pub keys: usize,
+    /// Whether to check the state file and the log too.
+    pub checks_files: bool,
+}
+
+#[derive(Debug)]
+pub(crate) enum Task {
+    /// Read the values that another member has asked for.
+    Serve(Member, Fetch),
+    /// Check all values in these damaged files.
+    Check(BTreeSet<FileId>),
+    Scrub(ScrubStep),
+}
+
+/// Values to read.
+#[derive(Debug)]
+pub struct RepairJob {
+    pub(crate) me: Member,
+    pub(crate) state: State,
+    pub(crate) task: Task,
+}
+
+/// The result of a [`RepairJob`]. The damage that it has found is reported already.
+#[derive(Debug)]
+pub struct RepairResult(pub(crate) Finished);
+
+#[derive(Debug)]
+pub(crate) enum Finished {
+    Served(Member, Copies),
+    Checked,
+    /// The next step begins at this key.
+    Scrubbed(Bytes),
+}
+
+impl RepairJob {
+    /// Does the job. It writes nothing.
+    pub fn run(self) -> RepairResult {
+        let keys = &self.state.keys;
+        let storage = keys.values().storage().expect("a member's state has files");
+        RepairResult(match &self.task {
+            Task::Serve(member, fetch) => Finished::Served(*member, self.copies_for(fetch)),
+            Task::Check(files) => {
+                for (_, version) in versions_in(keys, files) {
+                    storage.check(version);
+                }
+                Finished::Checked
+            }
+            Task::Scrub(step) => Finished::Scrubbed(self.scrub(storage, step)),
+        })
+    }
+
+    fn copies_for(&self, fetch: &Fetch) -> Copies {
+        let keys = &self.state.keys;
+        let copies = fetch.wanted.iter().filter_map(|wanted| {
+            let version = keys.find(&wanted.key, wanted.revision, wanted.digest)?;
+            let value = keys.values().read(version).ok()?;
+            Some(Copy { revision: wanted.revision, digest: wanted.digest, value })
+        });
+        Copies { round: fetch.round, applied: self.state.index, copies: copies.collect() }
+    }
+
+    /// Returns the key at which the next step begins.
+    fn scrub(&self, storage: &Storage, step: &ScrubStep) -> Bytes {
+        let (versions, next) = self.state.keys.slice(&step.start, step.keys);
+        let files = versions.iter().filter_map(|version| Some(version.place()?.file()));
+        // A deleted file can still be read while it is open, but not after the next start.
+        for file in BTreeSet::from_iter(files) {
+            let volume = storage.files().volume();
+            let is_used = |version: &&Version| is_in(version, file);
+            if let Err(error) = volume.size(&file.name())
+                && versions.iter().any(is_used)
+            {
+                let finding = format!("{}: {error}", volume.path_of(&file.name()));
+                storage.damage().condemn(file, finding);
+            }
+        }
+        for version in versions {
+            storage.check(version);
+        }
+        if step.checks_files {
+            check_files(storage, self.me);
+        }
+        Bytes::copy_from_slice(next.unwrap_or_default())
+    }
+}
+
+/// Whether the value of `version` is in `file`. A save may move it at any time.
+fn is_in(version: &Version, file: FileId) -> bool {
+    version.place().is_some_and(|place| place.file() == file)
+}

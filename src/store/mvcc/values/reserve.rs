@@ -1,0 +1,40 @@
+//! The file `reserve`. It has only zeros, and holds space for the day on which the disk is full.
+//! Deleting it then makes room to log a deletion, and to clean up (rule R65).
+
+use std::io;
+
+use laconic_wal::Volume;
+
+pub const NAME: &str = "reserve";
+/// Its size, in multiples of the smallest segment. Half of the largest file of values fits into it,
+/// and so do a few segments and a small state file.
+const SEGMENTS: usize = 12;
+/// It is made only where this many times its size is free, so that it never fills a disk itself.
+const MIN_FREE_FACTOR: u64 = 3;
+
+/// Makes the reserve, if it is missing and the disk has room.
+pub fn restore(volume: &dyn Volume, segment_bytes: usize) -> io::Result<()> {
+    let bytes = SEGMENTS * segment_bytes;
+    let is_whole = volume.size(NAME).is_ok_and(|size| size == bytes as u64);
+    if is_whole || volume.room()?.free < MIN_FREE_FACTOR * bytes as u64 {
+        return Ok(());
+    }
+    volume.files()?.create(NAME, bytes)
+}
+
+/// Gives up the reserve if less than `needed` bytes are free. Returns how many are free then.
+pub fn make_room(volume: &dyn Volume, needed: u64) -> io::Result<u64> {
+    let free = volume.room()?.free;
+    if free >= needed || volume.size(NAME).is_err() {
+        return Ok(free);
+    }
+    let mut folder = volume.files()?;
+    match folder.remove(NAME) {
+        // Another thread has needed it too.
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+        removed => removed?,
+    }
+    // A file system with a journal reuses the space only once the removal is synced.
+    folder.sync_folder()?;
+    Ok(volume.room()?.free)
+}

@@ -1,0 +1,122 @@
+//! A state's way to its values on disk. Every value from there is checked (rule R61).
+
+use std::fmt::Display;
+use std::sync::Arc;
+
+use super::damage::{Damage, Unavailable, Urgency};
+use super::files::ValueFiles;
+use super::place::{FileId, Place};
+use super::positions::LogPositions;
+use super::retention::Generation;
+use super::version::Version;
+use crate::api::Bytes;
+
+/// What a state needs to find its values on disk.
+#[derive(Clone, Debug)]
+pub struct Storage {
+    files: Arc<ValueFiles>,
+    positions: Arc<LogPositions>,
+    damage: Arc<Damage>,
+    /// While any clone of the state holds this, the files that it may read are not deleted.
+    generation: Arc<Generation>,
+}
+
+impl Storage {
+    /// The storage of a new lineage of states.
+    pub(super) fn new(files: &Arc<ValueFiles>) -> Storage {
+        Storage {
+            files: files.clone(),
+            positions: Arc::default(),
+            damage: Arc::default(),
+            generation: files.begin_lineage(),
+        }
+    }
+
+    pub const fn files(&self) -> &Arc<ValueFiles> {
+        &self.files
+    }
+
+    /// Where the log must note its writes for this state and its successors.
+    pub const fn positions(&self) -> &Arc<LogPositions> {
+        &self.positions
+    }
+
+    pub fn damage(&self) -> &Damage {
+        &self.damage
+    }
+
+    pub fn generation(&self) -> Generation {
+        *self.generation
+    }
+
+    /// The state has dropped versions. Its earlier clones may still read them, so it now belongs
+    /// to a later generation than they do.
+    pub(super) fn next_generation(&mut self) {
+        self.generation = self.files.after_sweep(*self.generation);
+    }
+
+    /// Stops keeping files by generation. Returns what keeps them until the caller drops it.
+    pub fn untrack(&mut self) -> Arc<Generation> {
+        let untracked = Arc::new(*self.generation);
+        std::mem::replace(&mut self.generation, untracked)
+    }
+
+    /// This state takes the place of one with the storage `earlier`, and goes on with its log.
+    pub fn continue_log_of(&mut self, earlier: &Storage) {
+        self.positions = earlier.positions.clone();
+    }
+
+    /// The value of `version`, for someone who waits for it. A failure starts its repair.
+    pub fn read(&self, version: &Version) -> Result<Bytes, Unavailable> {
+        self.read_checked(version)
+            .or_else(|finding| self.damage.report(version, finding, Urgency::Awaited))
+    }
+
+    /// The value of `version`, if the operating system has it in memory.
+    pub fn read_cached(&self, version: &Version) -> Option<Bytes> {
+        let mut value = vec![0; version.numbers().value_bytes as usize];
+        let is_read = self.files.read_cached(version.place()?, &mut value);
+        (is_read && version.has_value(&value)).then(|| value.into())
+    }
+
+    /// Reads `version` from the disk itself, and starts its repair if that fails.
+    pub fn check(&self, version: &Version) {
+        let Some(place) = version.place() else { return };
+        self.files.uncache(place, version.numbers().value_bytes);
+        match self.read_checked(version) {
+            Ok(_) => self.damage.on_sound(version),
+            Err(finding) => self.report(version, finding),
+        }
+    }
+
+    /// Starts the repair of a value that nobody waits for. See [`Damage::report`].
+    pub fn report(&self, version: &Version, finding: Option<(FileId, String)>) {
+        // The value itself is not needed here.
+        let _ = self.damage.report(version, finding, Urgency::Background);
+    }
+
+    /// Describes the failure to read the value at `place`.
+    pub fn finding(&self, place: Place, error: &dyn Display) -> (FileId, String) {
+        let path = self.files.volume().path_of(&place.file().name());
+        (place.file(), format!("{path}: cannot read the value at byte {}: {error}", place.offset()))
+    }
+
+    /// The error is `None` if no file has the value.
+    fn read_checked(&self, version: &Version) -> Result<Bytes, Option<(FileId, String)>> {
+        let mut value = vec![0; version.numbers().value_bytes as usize];
+        loop {
+            let place = version.place().ok_or(None)?;
+            let error = match self.files.read(place, &mut value) {
+                Ok(()) if version.has_value(&value) => return Ok(value.into()),
+                Ok(()) => "it is damaged".to_owned(),
+                Err(error) => error.to_string(),
+            };
+            // A save may have moved the value and deleted its old file since the place was read.
+            // Then the next attempt finds it.
+            let has_moved = version.place() != Some(place);
+            if !has_moved {
+                return Err(Some(self.finding(place, &error)));
+            }
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! Tells the operator about damage to this member's files (rule R61).
+
+use laconic_mvcc::repair::DamageEvent;
+use laconic_mvcc::state::Members;
+use laconic_raft::Member;
+
+use crate::account::name_of;
+use crate::metrics::SERIES;
+
+/// A key is cut after this many bytes in a message.
+const SHOWN_KEY_BYTES: usize = 256;
+
+/// A key as text that cannot break a line or a terminal.
+pub fn show(key: &[u8]) -> String {
+    let shown = key[..key.len().min(SHOWN_KEY_BYTES)].escape_ascii();
+    let rest = if key.len() > SHOWN_KEY_BYTES { "..." } else { "" };
+    format!("\"{shown}{rest}\"")
+}
+
+/// Logs and counts `event`.
+pub fn report(event: DamageEvent, members: &Members) {
+    let name = |rank| name_of(members, Member(rank));
+    match event {
+        DamageEvent::Found(finding) => {
+            SERIES.damaged_files.increment(1);
+            tracing::error!("{finding}; repairing it");
+        }
+        DamageEvent::Repaired { from, values } => {
+            SERIES.repaired_values.increment(values);
+            tracing::warn!(values, "repaired damaged values from member {}", name(from));
+        }
+        DamageEvent::Lost { key, revision } => tracing::error!(
+            "the value of the key {} at revision {revision} is lost: no member that answered has a \
+             good copy. Put or delete the key",
+            show(&key)
+        ),
+        DamageEvent::AppliedWithout { index, key } => tracing::error!(
+            "the entry {index} depends on the lost value of the key {}, and is applied without it",
+            show(&key)
+        ),
+        DamageEvent::TookState { from } => {
+            SERIES.repaired_states.increment(1);
+            tracing::warn!("took the state of member {} in place of a damaged one", name(from));
+        }
+    }
+}

@@ -1,0 +1,150 @@
+//! Checks that a member's disk and memory follow its data (rules R65 and R66).
+
+use laconic_mvcc::api::*;
+use laconic_mvcc::command::Write;
+use laconic_raft::Micros;
+use laconic_wal::Volume;
+
+use crate::cluster::Cluster;
+use crate::judge::Call;
+use crate::process::SEGMENT_BYTES;
+
+/// The server's slack of 40 MiB, as the simulator scales it.
+const SLACK_BYTES: u64 = 40 * SEGMENT_BYTES as u64;
+/// The server's cache of values.
+const CACHE_BYTES: usize = 4 * SEGMENT_BYTES;
+/// One filling is a few times the slack. Each batch has a key of every group.
+const BATCHES: u8 = 12;
+const GROUPS: u8 = 8;
+const VALUE_BYTES: usize = 4_000;
+/// The time in which a member applies and syncs a write, and cleans up after it.
+const SETTLING: Micros = Micros::from_seconds(4);
+
+fn key(group: u8, batch: u8) -> Bytes {
+    vec![b's', group, batch].into()
+}
+
+impl Cluster {
+    /// The size of all files of `host`.
+    pub fn folder_bytes(&self, host: usize) -> u64 {
+        let files = &self.hosts[host].files;
+        files.list("").iter().flat_map(|name| files.size(name)).sum()
+    }
+
+    /// Checks that the folder of `host` has at most this `percent` of the store, the slack, and
+    /// `kept_bytes`.
+    pub fn check_folder(&self, host: usize, percent: u64, kept_bytes: u64) {
+        let store = self.node(host).state().size();
+        let folder = self.folder_bytes(host);
+        assert!(
+            folder <= store * percent / 100 + SLACK_BYTES + kept_bytes,
+            "a folder is too large for its store: {folder} bytes for {store}: {:?}",
+            self.hosts[host].files.list("")
+        );
+    }
+
+    /// Makes a write at `host` that must succeed.
+    pub fn must_write(&mut self, host: usize, write: Write) {
+        let answer = self.call(host, Call::Write(write));
+        assert!(answer.is_ok(), "a write fails in a healthy cluster: {answer:?}");
+    }
+
+    /// Makes a transaction of `puts` at `host`.
+    pub fn must_put(&mut self, host: usize, puts: impl Iterator<Item = PutRequest>) {
+        let success = puts.map(|put| Request::Put(put).into()).collect();
+        let txn = Request::Txn(TxnRequest { success, ..TxnRequest::default() });
+        self.must_write(host, Write::Keys(txn.into()));
+    }
+
+    /// Compacts all history.
+    pub fn must_compact(&mut self, host: usize) {
+        let latest = self.judge.model.latest();
+        if latest.compacted < latest.revision {
+            self.must_write(host, Write::Compact(latest.revision));
+        }
+    }
+
+    /// Defragments `host`, and returns its answer.
+    pub fn defragment(&mut self, host: usize) -> Result<(), laconic_mvcc::Error> {
+        self.input(host, |node, _| node.defragment());
+        let result = |cluster: &Cluster| cluster.node(host).defragmented();
+        self.run_until(Micros::from_seconds(30), |cluster| result(cluster).is_some());
+        result(self).expect("a defragmentation never ends")
+    }
+
+    fn fill_groups(&mut self, host: usize, byte: u8) {
+        let value = Bytes::from(vec![byte; VALUE_BYTES]);
+        for batch in 0..BATCHES {
+            let put = |group| PutRequest {
+                key: key(group, batch),
+                value: value.clone(),
+                ..PutRequest::default()
+            };
+            self.must_put(host, (0..GROUPS).map(put));
+        }
+    }
+
+    /// Touches a few groups with `ignore_value`, which must not pull their values into memory.
+    fn check_memory(&mut self, host: usize) {
+        let keys = (0..BATCHES / 2).flat_map(|batch| (0..3).map(move |group| key(group, batch)));
+        let put = |key| PutRequest { key, ignore_value: true, ..PutRequest::default() };
+        self.must_put(host, keys.map(put));
+        let memory = self.node(host).state().keys.value_memory_bytes();
+        let newest = usize::from(GROUPS) * VALUE_BYTES;
+        assert!(memory <= CACHE_BYTES + newest, "values take {memory} bytes of memory");
+    }
+
+    /// Deletes most keys or all, and compacts at that very revision.
+    fn delete_groups(&mut self, host: usize) {
+        let first = [0, 1, 3][self.random.below(3) as usize];
+        let deletion =
+            DeleteRangeRequest { key: key(first, 0), range_end: "t".into(), prev_kv: false };
+        self.must_write(host, Write::Keys(Request::DeleteRange(deletion).into()));
+        self.must_compact(host);
+        self.run_for(SETTLING);
+    }
+}
+
+/// Makes much garbage, perhaps beside a stopped backup or on a nearly full disk. All members must
+/// free it by themselves, and then rest.
+pub fn check(cluster: &mut Cluster) {
+    let host = cluster.any_running().expect("a member runs");
+    cluster.fill_groups(host, 1);
+    cluster.run_for(Micros::from_seconds(1));
+    cluster.check_memory(host);
+
+    let mut backup = None;
+    let mut kept_bytes = 0;
+    if cluster.one_in(4) {
+        cluster.count("stopped backups");
+        backup = Some(cluster.node(host).snapshot().pin());
+        // Values that leave a sparse file go to a new one, which the backup may then keep.
+        kept_bytes = cluster.folder_bytes(host) * 3 / 2;
+        for byte in 2..5 {
+            cluster.fill_groups(host, byte);
+            cluster.must_compact(host);
+        }
+    } else if cluster.one_in(2) {
+        cluster.count("nearly full disks");
+        cluster.run_for(Micros::from_seconds(2));
+        let free = cluster.random.below(3 * SEGMENT_BYTES as u64);
+        cluster.hosts[host].files.set_capacity(cluster.folder_bytes(host) + free);
+    }
+    let errors = cluster.counted("disk errors");
+    cluster.delete_groups(host);
+    assert_eq!(cluster.counted("disk errors"), errors, "a clean-up fills the disk");
+    for other in cluster.running() {
+        cluster.check_folder(other, 200, if other == host { kept_bytes } else { 0 });
+    }
+    let saves = cluster.counted("saves begun");
+    cluster.run_for(SETTLING);
+    assert_eq!(cluster.counted("saves begun"), saves, "an idle member keeps saving snapshots");
+
+    if let Some(backup) = backup {
+        let is_whole = backup.state.keys.versions().all(|version| version.is_ok());
+        assert!(is_whole, "a file is removed under a backup");
+    }
+    assert_eq!(cluster.defragment(host), Ok(()), "a defragmentation fails");
+    cluster.check_folder(host, 120, 0);
+    cluster.hosts[host].files.set_capacity(u64::MAX);
+}
