@@ -250,7 +250,8 @@ impl Cluster {
     fn apply(&mut self, host: usize, mut job: ApplyJob) {
         let applies_from = self.hosts[host].applies_from;
         let is_quick = job.is_quick();
-        let time = if is_quick { Micros(0) } else { self.about(self.setup.apply) };
+        let drawn = self.about(self.setup.apply);
+        let time = if is_quick { Micros(0) } else { drawn };
         self.at_host(host, self.now.max(applies_from) + time, move |cluster| {
             let (applied, waited) = cluster.reading(host, || job.run());
             assert!(!is_quick || waited.is_none(), "{ON_CORE}");

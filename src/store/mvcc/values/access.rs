@@ -166,8 +166,9 @@ impl Values {
 
     /// Adds a version of the revision in progress that has the same `value` as `old`.
     pub fn add_same(&mut self, version: &Version, value: Bytes, old: &Version) {
-        let files = self.storage.as_ref().map(Storage::files);
-        match files.and_then(|files| files.share_place(old, version.revision())) {
+        // A repaired value still has its damaged place.
+        let storage = self.storage.as_ref().filter(|storage| !storage.damage().is_repaired(old));
+        match storage.and_then(|storage| storage.files().share_place(old, version.revision())) {
             Some(place) => version.settle_at(place),
             None => self.add(version, value),
         }

@@ -164,6 +164,11 @@ impl Damage {
         true
     }
 
+    /// Whether the good copy of `version` is only in memory.
+    pub fn is_repaired(&self, version: &Version) -> bool {
+        locked(&self.0).repaired.contains_key(&name_of(version))
+    }
+
     /// Whether `version` is neither repaired nor given up.
     pub fn is_wanted(&self, version: &Version) -> bool {
         let name = name_of(version);

@@ -84,10 +84,9 @@ fn r56_a_transaction_that_returns_the_store_many_times_is_refused() {
     assert_eq!(state.check_cost(&write), Err(Error::ReadsTooMuch));
     // The store may grow between that check and the write's turn.
     let mut asked = state.clone();
-    let mut other = state;
     assert_eq!(asked.apply(Write::Keys(write.clone().into())), Err(Error::ResponseTooLarge));
     let command = Command { write: Some(Write::Keys(write.into())), ..Command::default() };
-    let other = replay(other, [Entry { term: 1, command: command.encode_to_vec().into() }].into());
+    let other = replay(state, [Entry { term: 1, command: command.encode_to_vec().into() }].into());
     assert_eq!((asked.keys.revision(), asked.keys.digest()), (3, other.keys.digest()));
 }
 
