@@ -156,3 +156,25 @@ groups:
           runbook_url: docs/runbooks.md#laconicdisknearlyfull
           __dashboardUid__: laconic-cluster
           __panelId__: '39'
+      - alert: LaconicRepeatedDamage
+        expr: round(increase(laconic_damaged_files_total[7d])) > 1
+        for: 5s
+        labels: { severity: warning }
+        annotations:
+          summary: >-
+            Cluster {{ $labels.cluster }}: the disk of member {{ $labels.member }} has damaged
+            {{ $value }} files in a week
+          runbook_url: docs/runbooks.md#laconicrepeateddamage
+          __dashboardUid__: laconic-cluster
+          __panelId__: '40'
+      - alert: LaconicLostValues
+        expr: laconic_lost_values > 0
+        for: 5s
+        labels: { severity: critical }
+        annotations:
+          summary: >-
+            Cluster {{ $labels.cluster }}: member {{ $labels.member }} cannot repair {{ $value }}
+            values
+          runbook_url: docs/runbooks.md#laconiclostvalues
+          __dashboardUid__: laconic-cluster
+          __panelId__: '41'

@@ -668,3 +668,36 @@ tests:
               __dashboardUid__: 'laconic-cluster'
               __panelId__: '39'
       - { alertname: LaconicDiskNearlyFull, eval_time: 4m, exp_alerts: [] }
+
+  - name: 'one disk damages a file, and another damages two and loses values'
+    interval: 15s
+    input_series:
+      - series: 'laconic_damaged_files_total{job="laconic",cluster="j",member="a"}'
+        values: 0x20 1x60
+      - series: 'laconic_damaged_files_total{job="laconic",cluster="j",member="b"}'
+        values: 0x20 1x10 2x50
+      - series: 'laconic_lost_values{job="laconic",cluster="j",member="a"}'
+        values: 0x20 1x4 0x56
+      - series: 'laconic_lost_values{job="laconic",cluster="j",member="b"}'
+        values: 0x30 3x50
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: LaconicRepeatedDamage
+        exp_alerts:
+          - exp_labels: { severity: "warning", job: "laconic", cluster: "j", member: "b" }
+            exp_annotations:
+              summary: 'Cluster j: the disk of member b has damaged 2 files in a week'
+              runbook_url: 'docs/runbooks.md#laconicrepeateddamage'
+              __dashboardUid__: 'laconic-cluster'
+              __panelId__: '40'
+      - { alertname: LaconicRepeatedDamage, eval_time: 7m, exp_alerts: [] }
+      - eval_time: 15m
+        alertname: LaconicLostValues
+        exp_alerts:
+          - exp_labels: { severity: "critical", job: "laconic", cluster: "j", member: "b" }
+            exp_annotations:
+              summary: 'Cluster j: member b cannot repair 3 values'
+              runbook_url: 'docs/runbooks.md#laconiclostvalues'
+              __dashboardUid__: 'laconic-cluster'
+              __panelId__: '41'
+      - { alertname: LaconicLostValues, eval_time: 7m, exp_alerts: [] }

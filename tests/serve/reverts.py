@@ -81,6 +81,52 @@ REVERTS = {
         "if has_no_lease ||",
         "if OFF || has_no_lease ||",
     ),
+    "a compaction at the revision of a deletion frees nothing": (
+        "store/mvcc/state/keys/reading.rs",
+        "change.revision() > self.history_from;",
+        "OFF || change.revision() > self.history_from;",
+    ),
+    "a stopped backup keeps every later file": (
+        "store/mvcc/snapshot.rs",
+        "let _generation = storage.untrack();",
+        "let _generation = (!OFF).then(|| storage.untrack());",
+    ),
+    "a full disk has no room for the clean-up": (
+        "store/mvcc/values/reserve.rs",
+        "if is_whole ||",
+        "if OFF || is_whole ||",
+    ),
+    "garbage waits for the log to grow": (
+        "store/mvcc/node/parts/saver.rs",
+        "if self.cleaned != Some(mark_of(state))",
+        "if !OFF && self.cleaned != Some(mark_of(state))",
+    ),
+    "an idle member saves snapshots without end": (
+        "store/mvcc/disk/saving.rs",
+        "        (false, _) => SaveResult::Done,",
+        "(false, _) if OFF && purpose == Purpose::CleanUp => SaveResult::MoreToFree,"
+        "(false, _) => SaveResult::Done,",
+    ),
+    "the core's thread reads values from the disk": (
+        "store/mvcc/apply.rs",
+        "|| request.needs_values()",
+        "|| (!OFF && request.needs_values())",
+    ),
+    "ignore_value pulls values into memory": (
+        "store/mvcc/values/access.rs",
+        "|storage| !storage.damage().is_repaired(old)",
+        "|storage| !OFF && !storage.damage().is_repaired(old)",
+    ),
+    "a damaged value is never fetched": (
+        "store/mvcc/node/repairing.rs",
+        "for member in others.iter() {",
+        "for member in others.iter().filter(|_| !OFF) {",
+    ),
+    "an entry waits for ever for a value that the others have dropped": (
+        "store/mvcc/node/snapshots.rs",
+        "if is_wanted &&",
+        "if !OFF && is_wanted &&",
+    ),
 }
 """The fault, and the file with the text that `OFF` disables."""
 

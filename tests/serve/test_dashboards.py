@@ -225,6 +225,8 @@ def test_every_panel_shows_what_the_records_and_the_budget_say(lab: Lab) -> None
     within(board, "Sync time, 99th percentile", quantiles(times, **dict.fromkeys(since, 0.99)))
     disk = os.statvfs(lab.folder)
     check(board, "Free disk space", each(lambda _: disk.f_bavail / disk.f_blocks), 0.05)
+    for title in "Damaged files in a week", "Lost values":
+        check(board, title, each(lambda _: 0), 0)
 
     # The leader.
     board, records = "replica", own[leader]
@@ -280,6 +282,8 @@ def test_every_panel_shows_what_the_records_and_the_budget_say(lab: Lab) -> None
         "TelemetryCost": {"": (max(costs.values()),) * 2},
         "SlowDisk": {member.name: sync_time(member) for member in members},
         "DiskNearlyFull": {it.name: near(disk.f_bavail / disk.f_blocks, 0.05) for it in members},
+        "RepeatedDamage": {member.name: (0, 0) for member in members},
+        "LostValues": {member.name: (0, 0) for member in members},
     }
     for alert, expected in alerts.items():
         series = prometheus.measured(f"Laconic{alert}", at)

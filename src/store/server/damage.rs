@@ -5,7 +5,7 @@ use laconic_mvcc::state::Members;
 use laconic_raft::Member;
 
 use crate::account::name_of;
-use crate::metrics::SERIES;
+use crate::metrics::{DiskFigures, SERIES};
 
 /// A key is cut after this many bytes in a message.
 const SHOWN_KEY_BYTES: usize = 256;
@@ -22,7 +22,7 @@ pub fn report(event: DamageEvent, members: &Members) {
     let name = |rank| name_of(members, Member(rank));
     match event {
         DamageEvent::Found(finding) => {
-            SERIES.damaged_files.increment(1);
+            DiskFigures::count_damaged_file();
             tracing::error!("{finding}; repairing it");
         }
         DamageEvent::Repaired { from, values } => {

@@ -73,12 +73,12 @@ impl Driver {
     pub fn new(
         node: Node,
         clock: MonotonicClock,
-        mut disk: Disk<Folder>,
+        disk: Disk<Folder>,
         handle: Arc<Handle>,
         channels: DriverChannels,
         peers: Arc<Peers>,
     ) -> Result<Driver, Failure> {
-        let instruments = Instruments::open(&handle, clock, disk.files().beside()?);
+        let instruments = Instruments::open(&handle, clock);
         Ok(Driver {
             node,
             clock,

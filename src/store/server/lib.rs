@@ -32,6 +32,7 @@ mod handle;
 mod identity;
 mod lag;
 mod listen;
+mod log_queue;
 mod logging;
 mod metrics;
 mod observe;

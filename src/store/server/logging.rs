@@ -4,7 +4,6 @@ use std::fmt;
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::fd::AsFd;
-use std::sync::Mutex;
 use std::time::SystemTime;
 
 use serde_json::{Map, Value};
@@ -16,13 +15,14 @@ use tracing_subscriber::prelude::*;
 
 use crate::failure::Failure;
 use crate::flags::{Flags, LogFormat, Logger};
+use crate::log_queue::LogQueue;
 use crate::spans;
 
 /// The places in `--log-outputs`. One that fails does not stop the others, or the member.
 struct Outputs(Vec<File>);
 
 impl Outputs {
-    fn open(flags: &Flags) -> Result<Mutex<Outputs>, Failure> {
+    fn open(flags: &Flags) -> Result<Outputs, Failure> {
         let open = |name: &String| {
             let file = match name.as_str() {
                 // Under systemd, the journal reads standard error.
@@ -34,25 +34,18 @@ impl Outputs {
             };
             file.map_err(|error| Failure::input(format!("--log-outputs {name}"), error))
         };
-        Ok(Outputs(flags.log_outputs.iter().map(open).collect::<Result<_, _>>()?).into())
+        Ok(Outputs(flags.log_outputs.iter().map(open).collect::<Result<_, _>>()?))
     }
-}
 
-impl Write for Outputs {
-    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+    fn write(&mut self, lines: &[u8]) {
         for file in &mut self.0 {
             // There is nowhere to report a log that cannot be written.
-            let _ = file.write_all(line);
+            let _ = file.write_all(lines);
         }
-        Ok(line.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
     }
 }
 
-struct JsonLines(Mutex<Outputs>);
+struct JsonLines(LogQueue);
 
 impl<S: Subscriber> Layer<S> for JsonLines {
     fn on_event(&self, event: &Event, _: Context<S>) {
@@ -68,9 +61,7 @@ impl<S: Subscriber> Layer<S> for JsonLines {
         let now = humantime::format_rfc3339_micros(SystemTime::now());
         line.insert("ts".into(), now.to_string().into());
         line.insert("level".into(), event.metadata().level().as_str().to_lowercase().into());
-        if let Ok(mut outputs) = self.0.lock() {
-            let _ = outputs.write(format!("{}\n", Value::Object(line)).as_bytes());
-        }
+        self.0.push(format!("{}\n", Value::Object(line)).as_bytes());
     }
 }
 
@@ -78,15 +69,17 @@ impl<S: Subscriber> Layer<S> for JsonLines {
 pub fn start(flags: &Flags) -> Result<(), Failure> {
     // etcd's levels `panic` and `fatal` have no counterpart.
     let level = flags.log_level.parse().unwrap_or(Level::ERROR);
-    let outputs = Outputs::open(flags)?;
+    let mut outputs = Outputs::open(flags)?;
+    let queue = LogQueue::start(move |lines| outputs.write(lines));
+    let queue = queue.map_err(|error| Failure::environment("cannot start a thread", error))?;
     let format = flags.log_format.unwrap_or(match flags.logger {
         Logger::Zap => LogFormat::Json,
         Logger::Capnslog => LogFormat::Console,
     });
     let lines = match format {
-        LogFormat::Json => JsonLines(outputs).boxed(),
+        LogFormat::Json => JsonLines(queue).boxed(),
         LogFormat::Console => {
-            let text = tracing_subscriber::fmt::layer().with_writer(outputs);
+            let text = tracing_subscriber::fmt::layer().with_writer(move || queue.clone());
             text.with_ansi(false).with_target(false).log_internal_errors(false).boxed()
         }
     };

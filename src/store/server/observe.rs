@@ -13,20 +13,18 @@ use laconic_raft::{Event, Member, Micros, To};
 use laconic_records::{Fact, Membership, MonotonicClock, OperationKind, Record, Sink};
 use laconic_store_budget::{printable, with_names};
 use laconic_util::private;
-use laconic_wal::Folder;
 use tokio::sync::watch;
 
 use crate::account::name_of;
 use crate::flags::Flags;
 use crate::handle::{Handle, Status, View};
 use crate::lag::Lags;
-use crate::metrics::{self, SERIES, families};
+use crate::metrics::{self, DiskFigures, SERIES, families};
 
 /// The black box, the record file and the metrics of one member. The driver owns them.
 pub struct Instruments {
     ranks: Membership,
     sinks: Sinks<MetricsSink>,
-    folder: Folder,
     flags: Arc<Flags>,
     views: watch::Receiver<Arc<View>>,
     lags: Lags,
@@ -102,7 +100,7 @@ fn keep_previous(folder: &Path, source: Member, extension: &str) {
 }
 
 impl Instruments {
-    pub fn open(handle: &Handle, clock: MonotonicClock, folder: Folder) -> Instruments {
+    pub fn open(handle: &Handle, clock: MonotonicClock) -> Instruments {
         metrics::set_clock(clock);
         let source = handle.identity.me();
         let out = handle.flags.out.as_deref();
@@ -123,7 +121,6 @@ impl Instruments {
         Instruments {
             ranks,
             sinks,
-            folder,
             flags: handle.flags.clone(),
             views: handle.subscribe_to_views(),
             lags: Lags::default(),
@@ -205,9 +202,12 @@ impl Instruments {
         let ranks = state.members.current().map(|(rank, _)| rank);
         sink.publish_names(ranks.map(|rank| (rank, name_of(&state.members, rank))));
         sink.process_gauges().publish();
-        if let Ok(room) = self.folder.room() {
+        let disk = DiskFigures::get();
+        if let Some(room) = disk.room {
             sink.publish_room(room.free, room.size);
         }
+        sink.publish_measured(&family::DAMAGED_FILES, &[], disk.damaged_files);
+        sink.publish_measured(&family::LOST_VALUES, &[], disk.lost_values);
         for (peer, lag) in self.lags.of(raft) {
             sink.publish_measured(&family::PEER_LAG, &[&peer.to_string()], lag);
         }

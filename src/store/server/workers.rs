@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 
 use crate::failure::Failure;
 use crate::handle::{DriverEvent, Handle};
-use crate::metrics::SERIES;
+use crate::metrics::{DiskFigures, SERIES};
 
 /// A write that takes this long is logged.
 const SLOW_WRITE: Duration = Duration::from_secs(1);
@@ -179,6 +179,8 @@ fn remove_unused(values: &ValueFiles, patience: Duration) -> Option<Removal> {
 fn keep_snapshots(jobs: &Receiver<Box<SaveJob>>, log: &Sender<LogJob>, handle: &Handle) {
     let values = handle.value_files().expect("a member's state has files");
     loop {
+        let lost_values = handle.view().state.keys.lost().len() as u64;
+        DiskFigures::set_measured(values.room().ok(), lost_values);
         let job = match jobs.recv_timeout(REMOVAL_PAUSE) {
             Ok(job) => job,
             Err(RecvTimeoutError::Timeout) => {

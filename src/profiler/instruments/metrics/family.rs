@@ -224,6 +224,10 @@ families! {
         Always &[], "Fewest bytes that the cluster must send for those writes.";
     MINIMUM_STORED_BYTES: Counter "laconic_minimum_stored_bytes_total" ["bytes"] {}
         Always &[], "Fewest bytes that the cluster must store for those writes.";
+    DAMAGED_FILES: Counter "laconic_damaged_files_total" [""] {}
+        Always &[], "Files in which this member has found damage.";
+    LOST_VALUES: Gauge "laconic_lost_values" [""] {}
+        Always &[], "Damaged values of which no other member has sent a good copy.";
 }
 
 families! {

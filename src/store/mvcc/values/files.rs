@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, Weak};
 use std::{fmt, io};
 
 use laconic_raft::Index;
-use laconic_wal::{ReadAt, Volume};
+use laconic_wal::{ReadAt, Room, Volume};
 
 use super::place::{FileId, Place};
 use super::reserve;
@@ -177,6 +177,14 @@ impl ValueFiles {
 
     pub(crate) fn set_borrowed_bytes(&self, bytes: u64) {
         self.borrowed_bytes.store(bytes, Ordering::Relaxed);
+    }
+
+    /// How much room the disk has.
+    ///
+    /// # Errors
+    /// Any I/O error.
+    pub fn room(&self) -> io::Result<Room> {
+        self.volume.room()
     }
 
     /// Gives up the reserve if less than `needed` bytes are free. Returns how many are free then.

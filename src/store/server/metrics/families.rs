@@ -32,12 +32,8 @@ pub const REQUESTS: Family = counter(
 );
 pub const SYNCS: Family =
     counter("laconic_syncs_total", &["cause"], "Writes that were synced to disk, by cause.");
-pub const DAMAGED_FILES: Family =
-    counter("laconic_damaged_files_total", &[], "Files in which this member has found damage.");
 pub const REPAIRS: Family =
     counter("laconic_repairs_total", &["kind"], "Repairs of this member's data, by kind.");
-pub const LOST_VALUES: Family =
-    gauge("laconic_lost_values", &[], "Damaged values of which no member has sent a good copy.");
 pub const FOLDER_BYTES: Family =
     gauge("laconic_folder_bytes", &[], "The size of the files that this member needs.");
 pub const REJECTED: Family = counter(

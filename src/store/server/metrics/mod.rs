@@ -4,11 +4,13 @@
 //! like the series that are computed from records. `series` keeps those that requests change, and
 //! `scrape` sets the others and renders all.
 
+mod disk;
 pub mod families;
 mod latency;
 mod scrape;
 mod series;
 
+pub use disk::DiskFigures;
 pub use latency::{Latency, set_clock};
 pub use scrape::render;
 pub use series::{Rejection, SERIES, WatchStream, counter, gauge, histogram};

@@ -25,7 +25,6 @@ fn set_state(handle: &Handle) {
         (&SIZE, state.size()),
         (&SIZE_IN_USE, state.size()),
         (&FOLDER_BYTES, state.keys.files().map_or(0, |files| files.folder_bytes())),
-        (&LOST_VALUES, state.keys.lost().len() as u64),
         (&KEYS, state.keys.count() as u64),
         (&REVISION, state.keys.revision() as u64),
         // A history that was never compacted has a negative number.

@@ -180,3 +180,19 @@ fn r61_a_lost_value_blocks_neither_a_follower_nor_a_clean_up() {
     cluster.run_for(seconds(2));
     assert!(cluster.lost_keys(late).is_empty());
 }
+
+/// The simulator fails a run in which the core's thread touches the disk.
+#[test]
+fn r64_slow_reads_delay_only_the_requests_that_need_them() {
+    let (mut cluster, [leader, ..]) = started::<3>();
+    cluster.store_cold_values();
+    cluster.read_time = seconds(3);
+    cluster.patience = MOMENT;
+    let previous = PutRequest { key: "r2".into(), prev_kv: true, ..PutRequest::default() };
+    cluster.must_write(leader, replace_if("r1", compare_result::EQUAL));
+    cluster.must_put(leader, [previous].into_iter());
+
+    cluster.patience = seconds(5);
+    cluster.must_write(leader, touch("r3"));
+    assert_eq!(cluster.judge.leaders.len(), 1);
+}

@@ -1,5 +1,6 @@
 //! Values on disk: their clean-up, and the state files of `3281029`.
 
+use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::Write;
 use laconic_mvcc::state::Keys;
@@ -9,6 +10,7 @@ use super::script::{MOMENT, seconds, short_log, started_with};
 use crate::cluster::Cluster;
 use crate::judge::Call;
 use crate::network::encoded;
+use crate::space;
 
 const VALUE_BYTES: usize = 1_000;
 
@@ -125,4 +127,62 @@ fn later_compactions_do_not_delay_a_requested_snapshot() {
         }
     }
     assert_eq!(cluster.counted("snapshots saved"), 1);
+}
+
+#[test]
+fn r65_garbage_is_freed_on_a_full_disk_and_beside_a_stopped_backup() {
+    let mut counts = [0; 2];
+    for seed in 0..16 {
+        let (mut cluster, _) = started_with::<3>(seed, |_| {});
+        space::check(&mut cluster);
+        counts[0] += cluster.counted("nearly full disks");
+        counts[1] += cluster.counted("stopped backups");
+    }
+    assert!(counts.iter().all(|count| *count > 0), "{counts:?}");
+}
+
+#[test]
+fn r65_garbage_from_before_a_restart_is_freed() {
+    let (mut cluster, [only]) = started_with(0, |_| {});
+    for _ in 0..3 {
+        cluster.fill(only, 1..=200);
+    }
+    cluster.call(only, Call::Write(Write::Compact(cluster.revision_at(only)))).unwrap();
+    cluster.crash(only, false, MOMENT);
+    cluster.run_for(seconds(5));
+    cluster.check_folder(only, 200, 0);
+}
+
+#[test]
+fn r65_a_clean_up_without_room_pauses_and_says_so() {
+    let (mut cluster, [only]) = started_with(0, |_| {});
+    for _ in 0..4 {
+        cluster.fill(only, 1..=200);
+    }
+    let mut files = cluster.hosts[only].files.clone();
+    files.remove("reserve").unwrap();
+    cluster.call(only, Call::Write(Write::Compact(cluster.revision_at(only)))).unwrap();
+    files.set_capacity(cluster.folder_bytes(only));
+    cluster.run_for(seconds(60));
+    assert!(cluster.counted("saves begun") < 8);
+    assert_eq!(cluster.defragment(only), Err(Error::NoRoomToCleanUp));
+
+    files.set_capacity(u64::MAX);
+    cluster.run_for(seconds(300));
+    cluster.check_folder(only, 200, 0);
+}
+
+#[test]
+fn r66_a_put_that_keeps_its_value_copies_nothing() {
+    let (mut cluster, [only]) = started_with(0, |_| {});
+    cluster.fill(only, 1..=100);
+    let before = cluster.folder_bytes(only);
+    let put = |key| PutRequest { key: vec![key].into(), ignore_value: true, ..Default::default() };
+    cluster.must_put(only, (1..=100).map(put));
+    assert!(cluster.node(only).state().keys.value_memory_bytes() < 20 * VALUE_BYTES);
+    let all = all_of(&cluster.node(only).state().keys);
+    cluster.crash(only, true, MOMENT);
+    cluster.run_for(seconds(5));
+    assert_eq!(all_of(&cluster.node(only).state().keys), all);
+    assert!(cluster.folder_bytes(only) < before + 20 * VALUE_BYTES as u64);
 }

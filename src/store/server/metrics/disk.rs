@@ -1,0 +1,36 @@
+//! The figures about a member's disk. The driver publishes them with the member's labels, but must
+//! not ask the disk itself (rule R64). So other threads keep them up to date.
+
+use std::sync::Mutex;
+
+use laconic_wal::Room;
+
+use crate::tasks::locked;
+
+/// What was last measured.
+#[derive(Clone, Copy, Default)]
+pub struct DiskFigures {
+    pub room: Option<Room>,
+    pub lost_values: u64,
+    /// Since the start of the process, including what that start has found.
+    pub damaged_files: u64,
+}
+
+static FIGURES: Mutex<DiskFigures> =
+    Mutex::new(DiskFigures { room: None, lost_values: 0, damaged_files: 0 });
+
+impl DiskFigures {
+    pub fn get() -> DiskFigures {
+        *locked(&FIGURES)
+    }
+
+    pub fn set_measured(room: Option<Room>, lost_values: u64) {
+        let mut figures = locked(&FIGURES);
+        figures.room = room;
+        figures.lost_values = lost_values;
+    }
+
+    pub fn count_damaged_file() {
+        locked(&FIGURES).damaged_files += 1;
+    }
+}
