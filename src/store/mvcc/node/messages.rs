@@ -94,7 +94,7 @@ impl Node {
     pub fn on_connected(&mut self, now: Micros, member: Member) {
         self.now = now;
         self.timers.forget_rounds(MemberSet::only(member));
-        self.repairs.hurry_retry(now);
+        self.ask_again(member);
         self.drive(|raft, out| raft.probe(now, member, out));
     }
 

@@ -113,6 +113,14 @@ impl Node {
         }
     }
 
+    /// `member` can be reached again. It may have missed the last question.
+    pub(super) fn ask_again(&mut self, member: Member) {
+        self.repairs.hurry_retry(self.now);
+        if let Some(fetch) = self.repairs.open_question(member) {
+            self.send(member, Body::Fetch(fetch));
+        }
+    }
+
     /// Takes the values that `from` has sent. Each is checked, so even a late answer is good.
     pub(super) fn on_copies(&mut self, from: Member, answer: Copies) {
         self.repairs.on_answer(from, answer.round, answer.applied);
@@ -132,6 +140,10 @@ impl Node {
         let damage = self.state.keys.damage().expect("a member's state has files");
         let is_open = |version: &Version| damage.is_wanted(version);
         let Some(round) = self.repairs.end_round(self.now, is_open) else { return };
+        // A member that is cut off has learnt nothing, and asks again.
+        if round.answers.is_empty() && !round.silent.is_empty() {
+            return;
+        }
         for version in &round.versions {
             if !self.damage().is_wanted(version) {
                 continue;

@@ -8,7 +8,7 @@ use crate::frame::{Fetch, Wanted};
 use crate::values::Version;
 
 /// The time until lost values are asked for again. It doubles each time, up to the longest.
-const FIRST_RETRY: Micros = Micros::from_seconds(10);
+const FIRST_RETRY: Micros = Micros::from_seconds(2);
 const LONGEST_RETRY: Micros = Micros::from_seconds(3_600);
 
 /// One question to all other members.
@@ -22,6 +22,12 @@ pub struct Round {
     pub answers: Vec<(Member, Index)>,
     /// When it ends without the silent ones.
     until: Micros,
+}
+
+impl Round {
+    fn fetch(&self) -> Fetch {
+        Fetch { round: self.number, wanted: self.versions.iter().map(Wanted::of).collect() }
+    }
 }
 
 /// What is in progress to repair values.
@@ -64,9 +70,14 @@ impl Repairs {
         assert!(!self.has_round(), "two rounds are in progress");
         self.last_round += 1;
         let number = self.last_round;
-        let fetch = Fetch { round: number, wanted: versions.iter().map(Wanted::of).collect() };
-        self.round = Some(Round { number, versions, silent: others, answers: Vec::new(), until });
-        fetch
+        self.round
+            .insert(Round { number, versions, silent: others, answers: Vec::new(), until })
+            .fetch()
+    }
+
+    /// The question that `member` has not answered yet.
+    pub fn open_question(&self, member: Member) -> Option<Fetch> {
+        self.round.as_ref().filter(|round| round.silent.contains(member)).map(Round::fetch)
     }
 
     /// Notes that `from` has answered the round `number`, and had applied the log up to `applied`.
