@@ -15,7 +15,7 @@ use crate::values::{FileId, Storage, Version};
 pub enum DamageEvent {
     /// A file is damaged. The text names it, and says how.
     Found(String),
-    /// Another member has sent good copies.
+    /// A member has had good copies. It is this one if they were in its memory.
     Repaired {
         /// Its rank.
         from: u8,

@@ -42,13 +42,18 @@ pub fn replace_if(key: &str, result: i32) -> Write {
 }
 
 impl Cluster {
-    /// Puts the [`KEYS`]. Afterwards no member has them in memory, or in its log.
-    pub fn store_cold_values(&mut self) {
-        let host = self.leader().expect("a healthy cluster has a leader");
+    /// Puts the [`KEYS`].
+    pub fn put_marked_values(&mut self, host: usize) {
         for key in KEYS {
             let put = PutRequest { key: key.into(), value: value_of(key), ..PutRequest::default() };
             self.must_put(host, [put].into_iter());
         }
+    }
+
+    /// Puts the [`KEYS`]. Afterwards no member has them in memory, or in its log.
+    pub fn store_cold_values(&mut self) {
+        let host = self.leader().expect("a healthy cluster has a leader");
+        self.put_marked_values(host);
         // Each of these is larger than any segment and than the cache, so it ends both.
         for _ in 0..2 {
             self.run_for(Micros::from_seconds(1));
@@ -73,7 +78,7 @@ impl Cluster {
         let value = value_of(key);
         let names = files.list("log-").into_iter().chain(files.list("values-"));
         names.into_iter().find_map(|name| {
-            let at = files.read(&name).ok()?.windows(value.len()).position(|part| part == value)?;
+            let at = memchr::memmem::find(&files.read(&name).ok()?, &value)?;
             Some((name, at))
         })
     }

@@ -32,6 +32,7 @@ impl Node {
         let notices = followers.iter().map(|follower| leadership.notices.due_at(follower));
         let deadlines = [
             leadership.leases.deadline(),
+            if leadership.leases.is_starting() { self.now } else { Micros::NEVER },
             leadership.proposals.batch_due_at().unwrap_or(Micros::NEVER),
             leadership.handover.map_or(Micros::NEVER, |handover| handover.until),
             self.transfer_deadline(),
@@ -131,7 +132,7 @@ impl Node {
         let leases = &mut self.leadership.leases;
         if !leases.is_started() && has_applied_own_term {
             // Clients could not renew without a leader, and need time to find this one (rule R50).
-            leases.start(&self.state.leases, self.now + self.settings.patience());
+            leases.start_more(&self.state.leases, self.now + self.settings.patience());
         }
         if self.now >= leases.deadline() {
             leases.begin_expiry();

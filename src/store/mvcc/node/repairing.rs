@@ -14,7 +14,7 @@ use laconic_raft::{Index, Member, MemberSet, Micros};
 use super::Node;
 use super::action::Action;
 use super::parts::Round;
-use crate::frame::{Body, Copies};
+use crate::frame::{Body, Copies, Copy};
 use crate::repair::{DamageEvent, Finished, RepairJob, RepairResult, Task};
 use crate::values::{Backlog, Damage, Version};
 
@@ -99,12 +99,25 @@ impl Node {
     fn begin_round(&mut self) {
         let max_bytes = ROUND_SEGMENTS * self.segment_bytes();
         let mut bytes = 0;
-        let versions = self.damage().wanted(|version| {
+        let mut versions = self.damage().wanted(|version| {
             let has_room = bytes < max_bytes;
             bytes += version.key().len() + version.numbers().value_bytes as usize;
             bytes += ROUND_OVERHEAD_BYTES;
             has_room
         });
+        // The newest values are still in memory, and a member that is alone has no other copy.
+        let values = self.state.keys.values();
+        let copy_of = |version: &Version| {
+            let value = values.in_memory(version)?;
+            Some(Copy { revision: version.revision(), digest: version.digest(), value })
+        };
+        let own = Vec::from_iter(versions.iter().filter_map(copy_of));
+        self.take_copies(self.origin.member, own);
+        versions.retain(|version| self.damage().is_wanted(version));
+        if versions.is_empty() {
+            return;
+        }
+
         let others = self.other_members();
         let until = self.now + self.settings.tuning.election_timeout_min();
         let fetch = self.repairs.begin_round(versions, others, until);
@@ -124,8 +137,12 @@ impl Node {
     /// Takes the values that `from` has sent. Each is checked, so even a late answer is good.
     pub(super) fn on_copies(&mut self, from: Member, answer: Copies) {
         self.repairs.on_answer(from, answer.round, answer.applied);
+        self.take_copies(from, answer.copies);
+    }
+
+    fn take_copies(&mut self, from: Member, copies: Vec<Copy>) {
         let mut values = 0;
-        for copy in answer.copies {
+        for copy in copies {
             if self.damage().repair(copy.revision, copy.digest, copy.value) {
                 values += 1;
             }

@@ -35,6 +35,12 @@ impl Leases {
         self.0.iter().copied()
     }
 
+    /// The leases from this ID on.
+    pub(crate) fn iter_from(&self, id: i64) -> impl Iterator<Item = Lease> {
+        let (position, _) = self.find(id);
+        self.0.iter_from(position).copied()
+    }
+
     /// Where the lease with this ID is or would be, and that lease.
     fn find(&self, id: i64) -> (usize, Option<Lease>) {
         let (position, next) = self.0.search(|lease| lease.id < id);

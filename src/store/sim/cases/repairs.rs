@@ -87,6 +87,17 @@ fn r61_the_scrub_replaces_a_damaged_state_file_or_log() {
 }
 
 #[test]
+fn r61_a_lone_member_repairs_a_new_value_from_its_memory() {
+    let (mut cluster, [only]) = started_with(0, |it| it.scrub_period = seconds(2));
+    cluster.judge.expects_damage = true;
+    cluster.put_marked_values(only);
+    cluster.flip_value(only, "r1");
+    cluster.run_for(seconds(6));
+    assert_eq!(cluster.counted("repairs of values"), 1);
+    cluster.check_files_are_whole();
+}
+
+#[test]
 fn r61_an_entry_waits_for_the_repair_of_its_value() {
     for write in [touch("r1"), replace_if("r1", compare_result::LESS)] {
         let (mut cluster, [leader, damaged, _]) = started();

@@ -17,11 +17,24 @@ pub enum Timer {
     Expired,
 }
 
+/// The most timers that start in one turn. A million would delay the heartbeats (rule R64).
+const STARTS_IN_A_TURN: usize = 10_000;
+
+/// How far a new leader has come with starting the timers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Start {
+    /// The term's first entry is not applied yet, so the state may lack leases.
+    #[default]
+    NotBegun,
+    /// The leases from this ID on may still lack their timers.
+    From(i64),
+    Done,
+}
+
 /// When each lease runs out.
 #[derive(Debug, Default)]
 pub struct LeaseTimers {
-    /// False until the term's first entry is applied. Before that, the state may lack leases.
-    is_started: bool,
+    start: Start,
     timers: BTreeMap<i64, (Lease, Timer)>,
     /// The running timers, the earliest first.
     deadlines: BTreeSet<(Micros, i64)>,
@@ -32,17 +45,26 @@ pub struct LeaseTimers {
 }
 
 impl LeaseTimers {
-    pub const fn is_started(&self) -> bool {
-        self.is_started
+    /// Whether every lease has its timer.
+    pub fn is_started(&self) -> bool {
+        self.start == Start::Done
     }
 
-    /// Gives all `leases` their full time, counted from `start`.
-    pub fn start(&mut self, leases: &Leases, start: Micros) {
-        assert!(!self.is_started, "the timers of the leases start twice in a term");
-        self.is_started = true;
-        for lease in leases.iter() {
-            self.restart(lease, start);
+    /// Gives the next of `leases` their full time, counted from `start`.
+    pub fn start_more(&mut self, leases: &Leases, start: Micros) {
+        let first = match self.start {
+            Start::NotBegun => i64::MIN,
+            Start::From(id) => id,
+            Start::Done => unreachable!("the timers of the leases start twice in a term"),
+        };
+        let mut rest = leases.iter_from(first);
+        for lease in rest.by_ref().take(STARTS_IN_A_TURN) {
+            // One that was granted meanwhile has its timer, and may have run out already.
+            if self.get(lease.id).is_none() {
+                self.restart(lease, start);
+            }
         }
+        self.start = rest.next().map_or(Start::Done, |next| Start::From(next.id));
     }
 
     /// Gives `lease` its full time, counted from `start`.
@@ -78,7 +100,7 @@ impl LeaseTimers {
     /// Follows an apply job, which has led to `state` and may have `changed` these leases.
     pub fn on_applied(&mut self, now: Micros, state: &State, changed: &[i64]) {
         self.revocations.retain(|_, index| *index > state.index);
-        if !self.is_started {
+        if self.start == Start::NotBegun {
             return;
         }
         for &id in changed {
@@ -90,6 +112,11 @@ impl LeaseTimers {
                 None => self.remove(id),
             }
         }
+    }
+
+    /// Whether some timers have started, and others not yet.
+    pub const fn is_starting(&self) -> bool {
+        matches!(self.start, Start::From(_))
     }
 
     /// When to begin the next expiry.
@@ -122,5 +149,22 @@ impl LeaseTimers {
             expired.push(*lease);
         }
         expired
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn r64_a_new_leader_starts_many_timers_in_several_turns() {
+        let ids = -15_000..10_000;
+        let leases: Leases = ids.clone().map(|id| Lease { id, ttl: 5, granted: 1 }).collect();
+        let mut timers = LeaseTimers::default();
+        for _ in 0..3 {
+            assert!(!timers.is_started());
+            timers.start_more(&leases, Micros(0));
+        }
+        assert!(timers.is_started() && ids.into_iter().all(|id| timers.get(id).is_some()));
     }
 }
