@@ -6,6 +6,7 @@ use super::event::{Event, Output, To};
 use super::fingerprint::Incidental;
 use super::incarnation::Incarnations;
 use super::log::Log;
+use super::loss::Integrity;
 use super::mark::{Mark, Marks};
 use super::message::{AppendReply, Message, PreVote, Repeated};
 use super::policy::Policies;
@@ -98,6 +99,8 @@ pub(super) struct Core {
     pub asks_at: Micros,
     /// This member's incarnation, and the latest known incarnations of the others (rule R43).
     pub incarnations: Incarnations,
+    /// Whether the log has lost entries to damage (rule R67).
+    pub integrity: Integrity,
     /// The last non-member that asked for a vote. A new leader notifies it of its removal (rule
     /// R41).
     pub outsider: Option<Member>,

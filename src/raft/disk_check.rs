@@ -5,6 +5,7 @@
 use super::core::{Context, Core};
 use super::event::{Output, To};
 use super::incarnation::{Incarnation, Incarnations, Objection};
+use super::loss::{Integrity, Loss};
 use super::message::{Cause, Message, PreVote, Why};
 use super::question::Question;
 use super::types::{Member, Micros};
@@ -80,13 +81,23 @@ pub(super) fn on_heard(context: &mut Context<'_>, from: Member, message: &Messag
 }
 
 /// Handles an objection to this member's disk. A joining member expects to lack the log until it is
-/// readmitted (rule R39).
+/// readmitted (rule R39), and a damaged one until it has recovered (rule R67).
 pub(super) fn on_objection(context: &mut Context<'_>, from: Member, objection: Objection) {
     let core = &mut context.core;
     let Incarnation { number: own, mark } = core.incarnations.own;
     let known = match objection {
         Objection::Used { incarnation, asked } => (asked == mark).then_some(incarnation),
-        Objection::Held(index) => (core.log.last_index() < index && core.may_vote()).then_some(own),
+        Objection::Held(index) if core.log.last_index() >= index => None,
+        Objection::Held(_) => match core.integrity {
+            Integrity::Whole => core.may_vote().then_some(own),
+            Integrity::Torn => {
+                let through = Loss::end_of_term(core.term);
+                core.begin_recovery(Loss { through, fragments: Vec::new() });
+                core.store_loss();
+                None
+            }
+            Integrity::Lost { .. } => None,
+        },
     };
     if let Some(incarnation) = known.filter(|_| own > 0) {
         core.incarnations.outdated.get_or_insert((from, incarnation));

@@ -38,6 +38,10 @@ fn postpone(core: &mut Core, now: Micros) -> bool {
 /// can forbid its candidacy too (rule R7).
 pub(super) fn begin(role: &mut Role, context: &mut Context<'_>) {
     let Context { core, now, .. } = context;
+    if core.loss().is_some() {
+        // It could not send the entries that it has lost (rule R67).
+        return core.reset_election(*now);
+    }
     if !core.may_lead() {
         // With a new disk it may lack entries that it acknowledged, so it waits until it is
         // readmitted (rule R39).
@@ -243,8 +247,8 @@ pub(super) fn on_pre_vote(
     let ahead = request.term > core.term;
     let up_to_date = !is_behind(core, request.last);
     let is_election = !matches!(role, Role::Leader(_)) && request.cause != Cause::Inquiry;
-    if is_election && !core.may_vote() {
-        // Stay silent (rule R39). A refusal would suggest that a leader or a better candidate
+    if is_election && !core.may_answer_candidate(request.last) {
+        // Stay silent (rules R39, R67). A refusal would suggest that a leader or a better candidate
         // exists.
         return Disposition::Stale;
     }
@@ -351,7 +355,7 @@ pub(super) fn note_outsider(role: &mut Role, core: &mut Core, from: Member) {
 /// RequestVote (§5.2, §5.4.1). The promise and the term have been checked.
 pub(super) fn on_vote(context: &mut Context<'_>, from: Member, request: Vote) -> Disposition {
     let core = &mut context.core;
-    if !core.may_vote() {
+    if !core.may_answer_candidate(request.last) {
         return Disposition::Stale;
     }
     let free = core.voted_for.is_none_or(|candidate| candidate == from);

@@ -31,7 +31,7 @@ pub(super) fn on_append(context: &mut Context<'_>, mut append: Append) -> Dispos
         // (rule R31).
         core.promise(core.heard_at, append.promise);
     }
-    if core.may_vote() {
+    if core.is_counted() {
         append.accepted.insert(core.me);
         note_hops(core, &append);
     }

@@ -6,7 +6,7 @@ use super::election;
 use super::event::{Disposition, Event};
 use super::mark::Mark;
 use super::message::{Cause, Message, PreVote, PreVoteReply};
-use super::question::Question;
+use super::question::{LossReport, Question};
 use super::role::Role;
 use super::tuning::{Control, MIN_INQUIRY_TIMEOUT, NOT_WATCHING, inquiries_take, inquiry_gap};
 use super::types::{Member, Micros};
@@ -19,6 +19,10 @@ pub(super) fn on_pre_vote(
     from: Member,
     request: PreVote,
 ) -> Disposition {
+    if let Some(report) = LossReport::decode(request.question) {
+        let Role::Leader(leader) = role else { return Disposition::Stale };
+        return leader.on_loss_report(context, from, report);
+    }
     let core = &context.core;
     if matches!(request.asks(), Some(Question::Started(new)) if new != core.incarnations.of(from)) {
         // The objection was sent already (rule R43). A second reply would look like an approval.

@@ -19,6 +19,7 @@ mod lease;
 mod limits;
 mod lingering;
 pub mod log;
+mod loss;
 mod managed;
 mod mark;
 mod membership;
@@ -43,6 +44,8 @@ pub use event::{Deposed, Disposition, Event, Handled, Input, Output, Ticket, To}
 pub use incarnation::Incarnation;
 pub use limits::{choices_of, limits_of};
 pub use lingering::{LingerRule, Lingering};
+#[doc(hidden)]
+pub use loss::{Fragment, Loss};
 pub use mark::{Mark, Marks};
 pub use message::{Cause, Form, Kind, Message, Why};
 pub use status::{FollowerStatus, RoleName, Status};

@@ -43,7 +43,8 @@ pub struct Leg {
 /// A follower as its leader sees it.
 #[derive(Clone, Debug, Default, Hash)]
 pub struct Progress {
-    /// The follower's log agrees with the leader's up to this index. It only rises (rule R13).
+    /// The follower's log agrees with the leader's up to this index. It only rises (rule R13),
+    /// unless the follower reports a loss (rule R67).
     pub matched: Index,
     /// First entry not sent to the follower yet.
     pub next: Index,
@@ -106,6 +107,19 @@ impl Progress {
     /// For a follower that a new leader knows nothing about; `next` is a guess.
     pub fn new(next: Index, now: Micros) -> Progress {
         Progress { next, addressed_at: now, ..Progress::default() }
+    }
+
+    /// Forgets all that is known of the follower's log, and ignores the answers to the rounds
+    /// before `round`. `next` is a guess.
+    pub fn forget_log(&mut self, next: Index, round: Round) {
+        self.matched = 0;
+        self.next = next;
+        self.probing = true;
+        self.needs_snapshot = false;
+        self.counts_from = round;
+        self.settled_round = round;
+        self.awaiting = None;
+        self.stream.restart();
     }
 
     /// Whether the follower can be counted on for a quorum.

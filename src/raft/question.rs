@@ -8,6 +8,9 @@ use super::types::{MAX_RANKS, Member};
 
 const JOIN: u64 = 1 << 32;
 const REMOVE: u64 = 1 << 33;
+const LOST: u64 = 1 << 61;
+const LOSS_ANSWERED: u64 = LOST + (1 << 60);
+const LOSS_MARKS: u64 = 1 << 28;
 const STARTED: u64 = 1 << 62;
 const MARKS: u64 = 1 << 30;
 
@@ -55,6 +58,40 @@ impl Question {
                 Some(Question::Started(Incarnation { number, mark: (field % MARKS) as u32 }))
             }
         }
+    }
+}
+
+/// My log has lost entries. Forget what I have acknowledged (rule R67). It is not a [`Question`],
+/// because the library promises that type's variants.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LossReport {
+    /// The incarnation in which the sender joined.
+    pub joined_in: u32,
+    /// Tells the answer from one that was meant for an earlier process.
+    mark: u64,
+}
+
+impl LossReport {
+    /// The report of a member that runs as `incarnation`.
+    pub const fn new(joined_in: u32, incarnation: Incarnation) -> LossReport {
+        LossReport { joined_in, mark: incarnation.mark as u64 % LOSS_MARKS }
+    }
+
+    /// The value of the `question` field.
+    pub const fn encode(self) -> u64 {
+        LOST + self.joined_in as u64 * LOSS_MARKS + self.mark
+    }
+
+    /// The value of that field in the leader's answer. It differs from the report, which a leader
+    /// of an earlier version echoes without understanding it.
+    pub const fn encode_answer(self) -> u64 {
+        self.encode() - LOST + LOSS_ANSWERED
+    }
+
+    /// Decodes the `question` field; `None` if it is no report.
+    pub fn decode(field: u64) -> Option<LossReport> {
+        let joined_in = u32::try_from(field.checked_sub(LOST)? / LOSS_MARKS).ok()?;
+        Some(LossReport { joined_in, mark: field % LOSS_MARKS })
     }
 }
 

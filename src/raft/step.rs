@@ -8,6 +8,7 @@ use super::fingerprint::Incidental;
 use super::incarnation::{Incarnations, Objection};
 use super::leader::Leader;
 use super::log::Log;
+use super::loss::Integrity;
 use super::mark::{Mark, Marks};
 use super::message::{Append, Cause, Message};
 use super::plausible::is_plausible;
@@ -17,7 +18,7 @@ use super::role::Role;
 use super::status::{FollowerStatus, RoleName, Status};
 use super::tuning::Tuning;
 use super::types::{Index, Member, MemberSet, Micros, Round, Term};
-use super::{coverage, disk_check, election, follower, inquiry, joining};
+use super::{coverage, disk_check, election, follower, inquiry, joining, loss};
 
 /// A member of a Raft cluster: the protocol's state, and nothing else.
 ///
@@ -74,6 +75,7 @@ impl Raft {
             joined_in: 0,
             asks_at: Micros::NEVER,
             incarnations: Incarnations::default(),
+            integrity: Integrity::Whole,
             outsider: None,
             policies: Policies::SELF_CONTAINED,
             promotes: None,
@@ -458,7 +460,9 @@ fn on_append(role: &mut Role, context: &mut Context<'_>, mut append: Append) -> 
     }
     // After a transfer the sender has stepped down, so it needs no reply.
     append.wants_answer &= transfer.is_none();
+    loss::on_append(context, &append);
     let disposition = follower::on_append(context, append);
+    loss::on_log_grown(context);
     if let Some(transfer) = transfer {
         follower::on_transfer(context, transfer);
     }

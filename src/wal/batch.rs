@@ -15,12 +15,19 @@
 //! An optional trailer follows at a multiple of 8. It has a flag (1 if the log continues in the
 //! next segment) and the number of known incarnations. Then comes each member's incarnation number
 //! and mark (4 bytes each), by rank.
+//!
+//! In a log that can be repaired, every batch that does not close its segment has that trailer, and
+//! two more parts. While the log lacks entries, the first is the term and index of its loss (rule
+//! R67). The last 8 bytes are the [`Locator`] of all between them and byte 80.
 
 use std::ops::Range;
 use std::sync::Arc;
 
+use laconic_raft::message::Position;
 use laconic_raft::{Entry, Incarnation, MAX_RANKS, Member, Micros, Unstored};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::mending::{self, Correction, Locator};
 
 /// Batches begin at multiples of this.
 pub const ALIGNED_BYTES: usize = 8;
@@ -34,8 +41,17 @@ pub const ZEROS: Range<usize> = 76..80;
 pub const CLOSING_BYTES: usize = MIN_BYTES + 16;
 /// Most bytes that incarnations take.
 pub const MAX_INCARNATIONS_BYTES: usize = 16 + 8 * MAX_RANKS;
+/// A locator does not cover the ends of a batch, so each bit of this many bytes is tried there.
+const TRIED_BYTES: usize = CLOSING_BYTES;
 /// The vote of a replica that has not voted.
 const NOBODY: u64 = u64::MAX;
+
+/// What a batch of a log that can be repaired has besides.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Extension {
+    /// As in [`laconic_raft::Loss`], while the log lacks entries.
+    pub lost_through: Option<Position>,
+}
 
 /// The content of one write.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,6 +68,8 @@ pub struct Batch {
     pub incarnations: Arc<[Incarnation]>,
     /// Whether it is the last of its segment, and the next one is there.
     pub closes: bool,
+    /// `None` in a closing batch, in a replica's log, and in logs of earlier versions.
+    pub extension: Option<Extension>,
     /// Its checksum, when it was read.
     pub checksum: u64,
 }
@@ -77,7 +95,7 @@ impl Batch {
             bytes.extend(&command[..]);
         }
         bytes.resize(bytes.len().next_multiple_of(ALIGNED_BYTES), 0);
-        if self.closes || !incarnations.is_empty() {
+        if self.closes || !incarnations.is_empty() || self.extension.is_some() {
             let words = [u64::from(self.closes), incarnations.len() as u64];
             words.iter().for_each(|word| bytes.extend(word.to_le_bytes()));
             for number in
@@ -85,6 +103,13 @@ impl Batch {
             {
                 bytes.extend(number.to_le_bytes());
             }
+        }
+        if let Some(Extension { lost_through }) = self.extension {
+            if let Some(Position { term, index }) = lost_through {
+                bytes.extend(term.to_le_bytes());
+                bytes.extend(index.to_le_bytes());
+            }
+            bytes.extend(Locator::of(&bytes[MIN_BYTES..]).encode());
         }
         let length = bytes.len() as u32;
         bytes[LENGTH].copy_from_slice(&length.to_le_bytes());
@@ -112,9 +137,24 @@ fn word(bytes: &[u8], place: usize) -> u64 {
 
 /// The bytes of the batch that `bytes` begin with, if it is whole.
 fn whole(bytes: &[u8], id: u64) -> Option<&[u8]> {
-    let length = word(bytes, 3) as u32 as usize;
-    let batch = bytes.get(..length).filter(|batch| batch.len() >= MIN_BYTES)?;
+    let batch = bytes.get(..stated_length(bytes)).filter(|batch| batch.len() >= MIN_BYTES)?;
     (word(batch, 0) == xxh3_64_with_seed(&batch[8..], id)).then_some(batch)
+}
+
+fn stated_length(bytes: &[u8]) -> usize {
+    word(bytes, 3) as u32 as usize
+}
+
+/// The change of one byte that makes `bytes` begin with a whole batch, if one is found. It leaves
+/// them as they are.
+pub fn correction(bytes: &mut [u8], id: u64) -> Option<Correction> {
+    let length = stated_length(bytes).min(bytes.len());
+    let located = bytes.get(MIN_BYTES..length).and_then(Locator::correction);
+    let located = located.map(|found| found.moved_by(MIN_BYTES));
+    let front = mending::bit_flips(0..MIN_BYTES.min(bytes.len()));
+    let back = mending::bit_flips(length.saturating_sub(TRIED_BYTES)..length);
+    let candidates = located.into_iter().chain(front).chain(back);
+    mending::first_that_works(bytes, candidates, |bytes| whole(bytes, id).is_some())
 }
 
 /// Whether `bytes` begin with a batch of the store `id` that is whole and has this number or a
@@ -128,8 +168,15 @@ pub fn is_later(bytes: &[u8], id: u64, number: u64) -> bool {
 /// Decodes the batch at the start of `bytes` and returns it with its length. It must belong to
 /// store `id`, have this `number`, and follow the checksum `before`.
 pub fn decode(bytes: &[u8], id: u64, number: u64, before: u64) -> Option<(Batch, usize)> {
-    let batch =
-        whole(bytes, id).filter(|batch| (word(batch, 1), word(batch, 2)) == (number, before))?;
+    let follows = (word(bytes, 1), word(bytes, 2)) == (number, before);
+    if follows { decode_any(bytes, id) } else { None }
+}
+
+/// Decodes the batch of store `id` at the start of `bytes`, and returns it with its length.
+pub fn decode_any(bytes: &[u8], id: u64) -> Option<(Batch, usize)> {
+    let batch = whole(bytes, id)?;
+    let number = word(batch, 1);
+    let before = word(batch, 2);
     let incarnation = (word(batch, 3) >> 32) as u32;
     let checksum = word(batch, 0);
     let [term, voted, promise, commit, after, count] = std::array::from_fn(|n| word(batch, n + 4));
@@ -148,15 +195,21 @@ pub fn decode(bytes: &[u8], id: u64, number: u64, before: u64) -> Option<(Batch,
         number: incarnation as u32,
         mark: (incarnation >> 32) as u32,
     };
-    let incarnations =
-        (0..word(rest, 1) as usize).map(|member| unpack(word(rest, member + 2))).collect();
+    let extension_at = 2 + word(rest, 1) as usize;
+    let incarnations = (2..extension_at).map(|place| unpack(word(rest, place))).collect();
+    let lost = Position { term: word(rest, extension_at), index: word(rest, extension_at + 1) };
+    let extension = match (rest.len() / 8).saturating_sub(extension_at) {
+        0 => None,
+        1 => Some(Extension { lost_through: None }),
+        _ => Some(Extension { lost_through: Some(lost) }),
+    };
     let closes = word(rest, 0) == 1;
     let entries = entries.into();
     let voted_for = (voted != NOBODY).then_some(Member(voted as u8));
     let longest_promise = Micros(promise);
     let unstored = Unstored { term, voted_for, longest_promise, commit, after, entries };
     Some((
-        Batch { incarnation, number, before, unstored, incarnations, closes, checksum },
+        Batch { incarnation, number, before, unstored, incarnations, closes, extension, checksum },
         batch.len(),
     ))
 }

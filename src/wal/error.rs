@@ -3,6 +3,7 @@
 use std::io;
 
 use laconic_records::Address;
+use rustix::io::Errno;
 
 use super::owner::Owner;
 
@@ -96,6 +97,15 @@ pub enum StoreError {
         /// The expected owner.
         expected: Owner,
     },
+}
+
+/// Whether a failed read means that the file is damaged or gone, and not that the system is short
+/// of something.
+pub fn is_damage(error: &io::Error) -> bool {
+    use io::ErrorKind::{InvalidData, IsADirectory, NotFound, UnexpectedEof};
+    // File systems report their own failed checksums as `EBADMSG`.
+    let is_unreadable = matches!(Errno::from_io_error(error), Some(Errno::IO | Errno::BADMSG));
+    is_unreadable || matches!(error.kind(), InvalidData | IsADirectory | NotFound | UnexpectedEof)
 }
 
 impl StoreError {

@@ -5,6 +5,8 @@
 //! - [`Store`]: batches in segments, written in turn and read again at a start (`reading`);
 //! - `batch`: a batch as bytes; `segment`: a segment's header; `torn`: what a power loss can do;
 //! - [`Snapshot`]: replaces the first segments after the log was cleaned (rule R37);
+//! - [`Salvage`]: what is left of a damaged log, and a new log from it (rule R67). `mending`
+//!   corrects one damaged byte, `term_file` outlives the log's end, and `aside` keeps the evidence;
 //! - [`Files`]: the file system operations. [`Folder`] is the real implementation, with direct I/O
 //!   in `blocks`. The simulator has one that loses everything a crash may lose.
 //!
@@ -14,7 +16,7 @@
 //! only the last batch. Each batch contains the checksum of the previous one.
 //!
 //! A last batch that lacks sectors is *torn*. It was never acknowledged, so it is overwritten. Any
-//! other bad batch is corruption: the replica changes nothing and does not start (rule R55).
+//! other bad batch is corruption: the store changes nothing and does not open (rule R55).
 //!
 //! A new segment reads as zeros, and is synced before its first batch. Then a last batch *closes*
 //! the previous segment. This distinguishes a deleted or truncated newest segment from one that a
@@ -23,14 +25,20 @@
 //! After a failed sync the disk's content is unknown, and a second sync may wrongly succeed. So the
 //! store is never used again.
 
+pub mod aside;
 mod batch;
 mod blocks;
+mod checking;
 mod error;
 mod files;
+pub mod mending;
 mod owner;
 mod reading;
+mod rebuilding;
+mod salvage;
 mod segment;
 mod snapshot;
+mod term_file;
 #[cfg(test)]
 mod tests;
 mod torn;
@@ -41,14 +49,19 @@ use std::sync::Arc;
 
 use laconic_raft::{Entry, Incarnation, Index, Micros, Stored, Term, Unstored};
 
-use batch::Batch;
+use batch::{Batch, Extension};
 use segment::Header;
+use term_file::TermFile;
 
 pub use batch::command_offsets;
-pub use error::StoreError;
+pub use checking::check_log;
+pub use error::{StoreError, is_damage};
 pub use files::{Files, Folder, Room, syncs};
 pub use owner::Owner;
+pub use rebuilding::Rebuilt;
+pub use salvage::Salvage;
 pub use snapshot::Snapshot;
+pub use term_file::{NAME as TERM_FILE, restore_term_file};
 pub use volume::{ReadAt, Volume, max_open_files};
 
 /// Bytes of a segment. One that has no room for a batch is followed by another.
@@ -100,8 +113,14 @@ pub struct Store<F> {
     written_incarnations: Arc<[Incarnation]>,
     /// The segments that are needed, oldest first, each with the last index written into it.
     segments: Vec<(u64, Index)>,
-    /// Whether the caller removes the earlier ones.
+    /// Whether the caller removes the earlier ones. Only such a log can be repaired.
     keeps_segments: bool,
+    /// The extension of the last batch that was read, and then of the batches to write.
+    extension: Option<Extension>,
+    /// What the term file has, once this start has written it.
+    term_file: Option<TermFile>,
+    /// Whether this start has found the term file damaged or missing.
+    had_bad_term_file: bool,
 }
 
 impl<F: Files> Store<F> {
@@ -135,17 +154,17 @@ impl<F: Files> Store<F> {
         Store::open_with(files, owner, identity, segment_bytes, Some(&mut on_batch))
     }
 
-    fn open_with(
+    /// A store that has read nothing yet.
+    fn unread(
         files: F,
         owner: &Owner,
         (id, joins_in): (u64, Option<u32>),
         segment_bytes: usize,
-        on_batch: OnBatch<'_>,
-    ) -> Result<(Store<F>, Opened), StoreError> {
+    ) -> Store<F> {
         let joined_in = joins_in.unwrap_or(0);
         let first = (1, 0);
         let header = Header { owner: owner.clone(), id, segment: 0, first, joined_in, size: 0 };
-        let mut store = Store {
+        Store {
             files,
             header,
             segment_bytes,
@@ -160,9 +179,27 @@ impl<F: Files> Store<F> {
             incarnations: Arc::default(),
             written_incarnations: Arc::default(),
             segments: Vec::new(),
-            keeps_segments: on_batch.is_some(),
-        };
+            keeps_segments: false,
+            extension: None,
+            term_file: None,
+            had_bad_term_file: false,
+        }
+    }
+
+    fn open_with(
+        files: F,
+        owner: &Owner,
+        identity: (u64, Option<u32>),
+        segment_bytes: usize,
+        on_batch: OnBatch<'_>,
+    ) -> Result<(Store<F>, Opened), StoreError> {
+        let mut store = Store::unread(files, owner, identity, segment_bytes);
+        store.keeps_segments = on_batch.is_some();
         let (mut stored, torn) = store.read(on_batch)?;
+        if store.keeps_segments {
+            store.check_term_file()?;
+            store.extension.get_or_insert(Extension { lost_through: None });
+        }
         stored.joined_in = store.header.joined_in;
         let begun_with = store.header.owner.ids().len();
         let count = owner.ids().len();
@@ -197,6 +234,9 @@ impl<F: Files> Store<F> {
         // Sync the new incarnation before the replica sends anything.
         store.write(&state_of(&stored))?;
         store.sync()?;
+        if store.keeps_segments {
+            store.begin_term_file()?;
+        }
         let incarnation = store.incarnation;
         Ok((store, Opened { stored, life: incarnation, torn }))
     }
@@ -322,6 +362,7 @@ impl<F: Files> Store<F> {
     /// # Errors
     /// Any I/O error. Then this store must not be used again.
     pub fn write(&mut self, unstored: &Unstored) -> Result<usize, StoreError> {
+        self.update_term_file(unstored)?;
         let mut encoded = std::mem::take(&mut self.encoded);
         let mut checksum = self.encode(unstored, false, &mut encoded);
         if self.end + encoded.len() + batch::CLOSING_BYTES > self.size {
@@ -361,6 +402,7 @@ impl<F: Files> Store<F> {
             unstored: unstored.clone(),
             incarnations,
             closes,
+            extension: self.extension.filter(|_| !closes),
             checksum: 0,
         };
         batch.encode(self.header.id, encoded, |bytes| torn::state_zeros(bytes, self.end))
@@ -404,13 +446,25 @@ impl<F: Files> Store<F> {
         });
         made.map_err(|source| self.failed(&name, source))?;
         if !closing.is_empty() {
-            self.overwrite(current, end, &closing)?;
-            self.sync_segment(current)?;
+            self.close_segment(current, end, &closing)?;
         }
         self.size = size;
         self.end = segment::HEADER_BYTES;
         self.segments.push((self.header.segment, 0));
         Ok(())
+    }
+
+    /// Writes the `closing` batch. A log that can be repaired goes on if the segment was deleted
+    /// under it: its entries are still in memory, and the next start or snapshot deals with the gap.
+    fn close_segment(&mut self, segment: u64, at: usize, closing: &[u8]) -> Result<(), StoreError> {
+        match self.overwrite(segment, at, closing).and_then(|()| self.sync_segment(segment)) {
+            Err(StoreError::System { source, .. })
+                if self.keeps_segments && source.kind() == io::ErrorKind::NotFound =>
+            {
+                Ok(())
+            }
+            closed => closed,
+        }
     }
 
     fn failed(&self, name: &str, source: io::Error) -> StoreError {

@@ -51,7 +51,8 @@ impl<F: Files> Store<F> {
             if *segment != expected {
                 return Err(StoreError::Missing { file: path });
             }
-            let content = self.files.read(&name).map_err(|source| self.failed(&name, source))?;
+            let read = self.files.read(&name);
+            let mut content = read.map_err(|source| self.failed(&name, source))?;
             let is_last = segments.last() == Some(segment);
             let has_batches = content.iter().skip(segment::HEADER_BYTES).any(|byte| *byte != 0);
             let may_be_new = !is_closed && (expected > first || first == 1);
@@ -75,6 +76,9 @@ impl<F: Files> Store<F> {
                 if !batch.incarnations.is_empty() {
                     self.written_incarnations = batch.incarnations;
                 }
+                if !batch.closes {
+                    self.extension = batch.extension;
+                }
                 self.incarnation = batch.incarnation;
                 self.before = batch.checksum;
                 self.last = (expected, self.end);
@@ -86,9 +90,7 @@ impl<F: Files> Store<F> {
             }
             // Check the whole rest, because any part of a torn batch may have reached the disk.
             let is_clean = content.iter().skip(self.end).all(|byte| *byte == 0);
-            if !is_clean
-                && (self.has_later(&content) || !torn::is_torn(&content, self.end, self.header.id))
-            {
+            if !is_clean && !self.is_torn(&mut content) {
                 return Err(StoreError::Damaged { file: path, at: self.end });
             }
             torn = (!is_clean).then_some((path, self.end));
@@ -135,6 +137,16 @@ impl<F: Files> Store<F> {
     fn find(&self, content: &[u8]) -> Option<(Batch, usize)> {
         let rest = content.get(self.end..).unwrap_or_default();
         batch::decode(rest, self.header.id, self.number, self.before)
+    }
+
+    /// Whether only a power loss explains the bytes at the current position.
+    fn is_torn(&self, content: &mut [u8]) -> bool {
+        let id = self.header.id;
+        if self.has_later(content) || !torn::is_torn(content, self.end, id) {
+            return false;
+        }
+        // One flipped bit can look like a tear. A batch that can be corrected must not be dropped.
+        !self.keeps_segments || batch::correction(&mut content[self.end..], id).is_none()
     }
 
     /// Whether a valid batch exists anywhere after the current position.

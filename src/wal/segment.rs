@@ -67,8 +67,7 @@ impl Header {
         let Some(header) = content.get(..HEADER_BYTES) else {
             return Ok(None);
         };
-        let checksum = xxh3_64(&header[..HEADER_BYTES - 8]);
-        if !header.starts_with(MAGIC) || word(HEADER_BYTES - 8) != checksum {
+        if !is_whole(header) {
             return Ok(None);
         }
         let version = word(8) as u32;
@@ -91,6 +90,13 @@ impl Header {
         let size = (word(96) >> 32) as u32;
         Ok(Some(Header { owner: found, id, segment, first, joined_in, size }))
     }
+}
+
+/// Whether `content` begins with an undamaged header.
+pub fn is_whole(content: &[u8]) -> bool {
+    let Some(header) = content.get(..HEADER_BYTES) else { return false };
+    let (fields, checksum) = header.split_at(HEADER_BYTES - 8);
+    fields.starts_with(MAGIC) && checksum == xxh3_64(fields).to_le_bytes()
 }
 
 /// The file name of a segment.

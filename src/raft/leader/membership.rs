@@ -1,4 +1,5 @@
-//! How a leader adds members (rules R39, R40), removes them (R41) and transfers leadership (R38).
+//! How a leader adds members (rules R39, R40), removes them (R41), refills a damaged one (R67) and
+//! transfers leadership (R38).
 
 use super::{AppendPlan, Leader};
 use crate::configuration::Configuration;
@@ -8,6 +9,7 @@ use crate::lease::Lease;
 use crate::mark::Mark;
 use crate::message::{Cause, Position, Route, Transfer};
 use crate::progress::{Progress, SentRound};
+use crate::question::LossReport;
 use crate::types::{Index, Member, MemberSet, Micros};
 
 /// After this many consecutive timeouts a learner is suspected and probed less often.
@@ -28,6 +30,34 @@ impl Leader {
             self.progress[member.rank()] = Progress { counts_from, ..progress };
             self.configure(context, &next);
         }
+    }
+
+    /// Forgets which entries `member` has acknowledged, because it has lost some. The answer names
+    /// the last entry that it can have had from this leader.
+    pub fn on_loss_report(
+        &mut self,
+        context: &mut Context<'_>,
+        member: Member,
+        report: LossReport,
+    ) -> Disposition {
+        // The rank may still belong to the sender's predecessor, for which it must not count.
+        let (_, members) = context.core.configuration(Index::MAX);
+        if members.since(member) != report.joined_in {
+            return Disposition::Stale;
+        }
+        let last = self.batched_through;
+        self.progress[member.rank()].forget_log(last + 1, self.rounds.newest + 1);
+        let plan = AppendPlan {
+            route: Route::direct(member),
+            first: last + 1,
+            last,
+            cause: Cause::Inquiry,
+            wants_answer: true,
+            question: report.encode_answer(),
+        };
+        self.send_append(context, plan);
+        self.maybe_widen(context);
+        Disposition::Accepted
     }
 
     /// The latest configuration and its index, if it may be changed now. The term's first entry and

@@ -80,6 +80,7 @@ pub fn start_from<F: Files>(
 ) -> Result<(), StoreError> {
     let last = snapshot.base.last();
     recovered.state = snapshot.state.clone();
+    recovered.loss = None;
     let stored = &mut recovered.stored;
     stored.term = last.term;
     stored.voted_for = None;
@@ -89,6 +90,7 @@ pub fn start_from<F: Files>(
         snapshot: Some(snapshot),
         unstored: empty_write(stored),
         incarnations: recovered.incarnations.clone(),
+        lost_through: None,
     })?;
     disk.sync()
 }

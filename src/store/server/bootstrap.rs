@@ -2,6 +2,7 @@
 
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 
 use laconic_mvcc::disk::{self, Disk, Recovered};
 use laconic_mvcc::recovery;
@@ -15,8 +16,8 @@ use crate::founding::new_identity;
 use crate::handle::random;
 use crate::identity::{self, Identity, Origin, write_file};
 use crate::peers::{Hello, dial};
-use crate::restore;
 use crate::tls::Tls;
+use crate::{rebuild, restore};
 
 const SEGMENT_BYTES: usize = 1 << 20;
 /// etcd keeps its data in a folder of this name. It cannot start if a file has the name.
@@ -25,18 +26,49 @@ const ETCD_STOPPER: &[u8] =
     b"This is a data folder of Laconic. etcd would serve an empty store here, \
 and this file stops it.\n";
 
-/// Opens the member's folder, and at its first start finds its identity. A member that has lost
-/// part of its data is refused, because it may have voted or acknowledged entries.
+/// Opens the member's folder, and repairs it if it is damaged. At a first start it finds the
+/// member's identity.
 pub async fn open(
     flags: &Flags,
     tls: Option<&Tls>,
 ) -> Result<(Identity, Disk<Folder>, Recovered), Failure> {
     let path = flags.folder();
     let failed = |error| Failure::environment(path.display(), error);
-    let lost = |what| Failure::environment(path.display(), format!("{what}: {REPLACE}"));
     let mut folder = Folder::take(&path)?;
-    let known = Identity::read(&mut folder)?;
-    if known.is_none() && path.join(ETCD_DATA).is_dir() {
+    let mut repairs = Vec::new();
+    let known = Identity::read(&mut folder, &mut repairs)?;
+    let values = ValueFiles::open(folder.beside()?, SEGMENT_BYTES).map_err(failed)?;
+    let Some(mut identity) = known else { return first_start(flags, tls, folder, &values).await };
+
+    keep_etcd_out(&mut folder, &path).map_err(failed)?;
+    if flags.restore.is_some() {
+        tracing::warn!("--restore is ignored: {} has data", path.display());
+    }
+    let (mut disk, mut recovered) = rebuild::open(flags, tls, &identity, &folder, &values).await?;
+    if let Some((file, at)) = &recovered.torn {
+        tracing::warn!("{file}: dropped the incomplete write at byte {at}, as after a power loss");
+    }
+    recovered.repairs.append(&mut repairs);
+    for repair in &recovered.repairs {
+        tracing::warn!("{repair}; repairing it");
+    }
+    if flags.force_new_cluster {
+        force_new_cluster(&mut identity, &mut disk, &mut recovered, tls).await?;
+    }
+    Ok((identity, disk, recovered))
+}
+
+/// Starts on a folder without an identity. One with a used log is refused, because nothing shows
+/// which cluster that belongs to.
+async fn first_start(
+    flags: &Flags,
+    tls: Option<&Tls>,
+    mut folder: Folder,
+    values: &Arc<ValueFiles>,
+) -> Result<(Identity, Disk<Folder>, Recovered), Failure> {
+    let path = flags.folder();
+    let failed = |error| Failure::environment(path.display(), error);
+    if path.join(ETCD_DATA).is_dir() {
         return Err(Failure::input(
             path.display(),
             "has the data of etcd: use another --data-dir, and --restore with a file from \
@@ -44,40 +76,20 @@ pub async fn open(
         ));
     }
     let has_log = folder.names().map_err(failed)?.iter().any(|name| name.starts_with("log-"));
-    if known.is_some() && !has_log {
-        return Err(lost("the log is missing"));
-    }
-    let values = ValueFiles::open(folder.beside()?, SEGMENT_BYTES).map_err(failed)?;
-    let backup = if known.is_none() { restore::first_state(flags, &values)? } else { None };
-    let mut identity = match &known {
-        Some(identity) => identity.clone(),
-        None => new_identity(flags, tls, origin_of(backup.as_ref())).await?,
-    };
+    let backup = restore::first_state(flags, values)?;
+    let identity = new_identity(flags, tls, origin_of(backup.as_ref())).await?;
     keep_etcd_out(&mut folder, &path).map_err(failed)?;
-    if has_log && flags.restore.is_some() {
-        tracing::warn!("--restore is ignored: {} has data", path.display());
-    }
     if let Some(state) = backup.filter(|_| !has_log) {
         disk::save(&recovery::restored(state, &identity.initial))?;
     }
     let Identity { since, ref initial, .. } = identity;
-    let (mut disk, mut recovered) =
-        Disk::open(folder, &values, identity.me(), since, initial, random())?;
-    if let Some((file, at)) = &recovered.torn {
-        tracing::warn!("{file}: dropped the incomplete write at byte {at}, as after a power loss");
+    let (mut disk, recovered) =
+        Disk::open(folder, values, identity.me(), since, initial, random())?;
+    if !is_first_start(flags, &identity, &recovered) {
+        let cause = format!("the file {} is missing: {REPLACE}", identity::FILE);
+        return Err(Failure::environment(path.display(), cause));
     }
-    if known.is_none() {
-        if !is_first_start(flags, &identity, &recovered) {
-            return Err(lost(&format!("the file {} is missing", identity::FILE)));
-        }
-        identity.write(disk.files()).map_err(failed)?;
-    } else if recovered.incarnation == since.max(1) {
-        // Opening has made a new log in place of an emptied one. The next start must fail too.
-        disk.files().remove("log-00000001").map_err(failed)?;
-        return Err(lost("the log is empty"));
-    } else if flags.force_new_cluster {
-        force_new_cluster(&mut identity, &mut disk, &mut recovered, tls).await?;
-    }
+    identity.write(disk.files()).map_err(failed)?;
     Ok((identity, disk, recovered))
 }
 
@@ -144,7 +156,7 @@ async fn force_new_cluster(
     let others = Vec::from_iter(slots.filter(|slot| slot.removed_at == index));
     let configured = recovered.stored.log.members();
     let is_only_voter = configured.is_none_or(|all| all.voters.len() == 1);
-    if others.is_empty() && is_only_voter {
+    if others.is_empty() && is_only_voter && recovered.loss.is_none() {
         tracing::warn!("--force-new-cluster has nothing to do: remove it before you add members");
         return Ok(());
     }
@@ -159,6 +171,9 @@ async fn force_new_cluster(
          another may have had more. Remove the flag before you add members",
         index - 1
     );
+    if recovered.loss.is_some() {
+        tracing::warn!("--force-new-cluster gives up the entries that this member's log has lost");
+    }
     identity.origin.forced = random().max(1);
     let written = identity.write(disk.files());
     written.map_err(|error| Failure::environment(disk.files().name(), error))?;

@@ -1,10 +1,11 @@
-//! A member's identity, and its file in the data folder.
+//! A member's identity, and its two files in the data folder.
 
 use std::io::{self, ErrorKind};
 
+use laconic_mvcc::disk::Repair;
 use laconic_mvcc::state::Members;
 use laconic_raft::Member;
-use laconic_wal::{Files, Folder};
+use laconic_wal::{Files, Folder, TERM_FILE, aside, is_damage, mending};
 use prost::Message;
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 
@@ -12,6 +13,8 @@ use crate::failure::{Failure, REPLACE};
 
 /// The file has the magic line, a checksum and a protobuf message.
 pub const FILE: &str = "identity";
+/// No other member can say which cluster a folder belongs to, so the folder has that twice.
+const COPY: &str = "identity.copy";
 const MAGIC: &[u8] = b"laconic member 1\n";
 
 /// An ID from the hash of `bytes`. etcd derives the IDs of a new cluster in this way too.
@@ -79,22 +82,100 @@ impl Identity {
         Member(self.rank as u8)
     }
 
-    /// The identity that is stored in `folder`; `None` if there is none yet.
-    pub fn read(folder: &mut Folder) -> Result<Option<Identity>, Failure> {
-        let bytes = match folder.read(FILE) {
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-            read => read.map_err(|error| Failure::environment(folder.path(FILE), error))?,
+    /// The identity that is stored in `folder`; `None` if there is none yet. It repairs either file
+    /// from the other, and adds that to `repairs`.
+    pub fn read(
+        folder: &mut Folder,
+        repairs: &mut Vec<Repair>,
+    ) -> Result<Option<Identity>, Failure> {
+        let path = folder.name();
+        let failed = |error| Failure::environment(&path, error);
+        let found = [Found::in_file(folder, FILE)?, Found::in_file(folder, COPY)?];
+        let Some(identity) = found.iter().find_map(Found::identity) else {
+            if found.iter().all(|one| matches!(one, Found::Missing)) {
+                return Ok(None);
+            }
+            return Err(Failure::environment(folder.path(FILE), format!("damaged: {REPLACE}")));
         };
-        let parts = bytes.strip_prefix(MAGIC).and_then(<[u8]>::split_first_chunk);
-        let whole = parts.filter(|(checksum, body)| **checksum == id_of(body).to_be_bytes());
-        let identity = whole.and_then(|(_, body)| Identity::decode(body).ok());
-        let damaged = || Failure::environment(folder.path(FILE), format!("damaged: {REPLACE}"));
-        identity.map(Some).ok_or_else(damaged)
+        // Earlier versions wrote neither the copy nor the term file.
+        let has_had_copy = folder.names().map_err(failed)?.iter().any(|name| name == TERM_FILE);
+        for (name, found) in [FILE, COPY].into_iter().zip(found) {
+            let problem = match found {
+                Found::Whole(stored) if stored == identity => continue,
+                // A crash came between the two writes of a change.
+                Found::Whole(_) => None,
+                Found::Missing => (name == FILE || has_had_copy).then_some("missing"),
+                Found::Damaged(content) => {
+                    // A readable file may be the only source, so it stays until it is replaced.
+                    let kept = if content.is_empty() {
+                        aside::keep(folder, name)
+                    } else {
+                        aside::keep_copy(folder, name, &content)
+                    };
+                    kept.map_err(failed)?;
+                    Some("damaged")
+                }
+            };
+            write_file(folder, name, &identity.to_file()).map_err(failed)?;
+            let line = problem.map(|problem| format!("{}: {problem}", folder.path(name)));
+            repairs.extend(line.map(Repair::Identity));
+        }
+        Ok(Some(identity))
     }
 
     pub fn write(&self, folder: &mut Folder) -> io::Result<()> {
+        write_file(folder, FILE, &self.to_file())?;
+        write_file(folder, COPY, &self.to_file())
+    }
+
+    fn to_file(&self) -> Vec<u8> {
         let body = self.encode_to_vec();
-        write_file(folder, FILE, &[MAGIC, &id_of(&body).to_be_bytes(), &body].concat())
+        [MAGIC, &id_of(&body).to_be_bytes(), &body].concat()
+    }
+
+    /// `None` if `content` is damaged.
+    fn from_file(content: &[u8]) -> Option<Identity> {
+        let (checksum, body) = content.strip_prefix(MAGIC)?.split_first_chunk()?;
+        Identity::decode(body).ok().filter(|_| *checksum == id_of(body).to_be_bytes())
+    }
+}
+
+/// What one of the two files has.
+enum Found {
+    Whole(Identity),
+    Missing,
+    /// Its content, which is empty if it cannot be read.
+    Damaged(Vec<u8>),
+}
+
+impl Found {
+    /// A longer file is not searched for a flipped bit, which would take seconds.
+    const MAX_TRIED_BYTES: usize = 8 << 10;
+
+    fn in_file(folder: &mut Folder, name: &str) -> Result<Found, Failure> {
+        match folder.read(name) {
+            Ok(content) => {
+                Ok(Identity::from_file(&content).map_or(Found::Damaged(content), Found::Whole))
+            }
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Found::Missing),
+            Err(error) if is_damage(&error) => Ok(Found::Damaged(Vec::new())),
+            Err(error) => Err(Failure::environment(folder.path(name), error)),
+        }
+    }
+
+    /// Its identity, if at most one bit is flipped (rule R68).
+    fn identity(&self) -> Option<Identity> {
+        match self {
+            Found::Whole(identity) => Some(identity.clone()),
+            Found::Damaged(content) if content.len() <= Found::MAX_TRIED_BYTES => {
+                let mut content = content.clone();
+                let flips = mending::bit_flips(0..content.len());
+                let is_whole = |content: &[u8]| Identity::from_file(content).is_some();
+                mending::first_that_works(&mut content, flips, is_whole)?.apply(&mut content);
+                Identity::from_file(&content)
+            }
+            Found::Damaged(_) | Found::Missing => None,
+        }
     }
 }
 

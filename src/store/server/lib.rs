@@ -40,6 +40,7 @@ mod pages;
 mod peers;
 mod publisher;
 mod reading;
+mod rebuild;
 mod remote;
 mod restore;
 mod serve;

@@ -27,7 +27,7 @@ use crate::handle::{DriverEvent, Handle, View, random};
 use crate::listen::Port;
 use crate::peers::Peers;
 use crate::tls::Tls;
-use crate::{bootstrap, explain, listen, logging, stop, tasks};
+use crate::{bootstrap, explain, listen, logging, rebuild, stop, tasks};
 
 /// The most connections on the peer ports, and on the metrics ports.
 const OTHER_CONNECTIONS: usize = 128;
@@ -138,6 +138,7 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
     if let Some(retention) = retention {
         tasks::spawn(retention.enforce(handle.clone()));
     }
+    tasks::spawn(rebuild::report(handle.clone()));
     tasks::spawn(announce(handle.clone()));
     tasks::spawn(stop::on_signal(handle.clone(), drained));
     tasks::spawn(stop::on_removal(handle));

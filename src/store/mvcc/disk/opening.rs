@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use laconic_raft::log::Log;
-use laconic_raft::{Entry, Incarnation, Member, Stored, Unstored};
+use laconic_raft::{Entry, Incarnation, Loss, Member, Stored, Unstored};
 use laconic_records::Membership;
 use laconic_wal::{Files, Owner, Store, StoreError};
 
+use super::repair::{self, Repair};
 use super::saving::storage;
 use super::state_file;
 use super::writing::{Disk, failed, note_positions};
@@ -50,6 +51,10 @@ pub struct Recovered {
     pub incarnations: Arc<[Incarnation]>,
     /// The file and offset of an incomplete last write, which was dropped.
     pub torn: Option<(String, usize)>,
+    /// What the log has lost to damage, and has not got back yet (rule R67).
+    pub loss: Option<Loss>,
+    /// The damage that this start has found.
+    pub repairs: Vec<Repair>,
 }
 
 /// Applies the log while it is read. So a start needs no memory for the whole log.
@@ -89,7 +94,7 @@ impl Replay {
 
 /// Reads the newest state file. Also returns how long each file with its values must be. A member
 /// without a state file begins with the `initial` members and no keys.
-fn read_state(
+pub(super) fn read_state(
     folder: &mut impl Files,
     values: &Arc<ValueFiles>,
     initial: &Members,
@@ -177,7 +182,16 @@ impl<F: Files> Disk<F> {
         stored.commit = stored.commit.max(state.index);
 
         let incarnations = log.lives();
-        let used = lengths.into_keys().collect();
+        let loss = log.read_loss();
+        let replaced = log.replaced_term_file();
+        let repairs = replaced.map(|file| Repair::Log(format!("{file}: damaged or missing")));
+        let used = if loss.is_some() {
+            // Any file may have the last copy of something.
+            values.list()
+        } else {
+            repair::tidy(values).map(|()| lengths.into_keys().collect())
+        };
+        let used = used.map_err(|source| failed(log.files(), "", source))?;
         let disk = Disk::resume(log, &stored, values, positions, saved_index, &used)?;
         let recovered = Recovered {
             stored,
@@ -186,6 +200,8 @@ impl<F: Files> Disk<F> {
             incarnation: opened.life,
             incarnations,
             torn: opened.torn,
+            loss,
+            repairs: Vec::from_iter(repairs),
         };
         Ok((disk, recovered))
     }

@@ -3,13 +3,15 @@
 //! It has the chunks and the head of a [`Snapshot`]. Each version follows as varints: how much its
 //! key shares with the last one, the length of the rest, its revision, the age of its key, its
 //! version, lease, length and place. The revision and the place are differences to the last ones.
-//! Then come its digest (8 bytes) and the rest of its key.
+//! Then come its digest (8 bytes) and the rest of its key. The file ends with the [`Locator`] of
+//! all its bytes, which only a repair reads.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read};
 use std::sync::Arc;
 
 use laconic_raft::Index;
+use laconic_wal::mending::Locator;
 use laconic_wal::{Files, ReadAt};
 use prost::encoding::{decode_varint, encode_varint};
 
@@ -143,7 +145,9 @@ fn write_and_rename(
         Ok(())
     };
     let mut size = 0;
+    let mut locator = Locator::default();
     let append = |piece: &[u8]| {
+        locator.add(piece);
         let at = size;
         size += piece.len();
         folder.write(unfinished, at, piece)?;
@@ -153,10 +157,12 @@ fn write_and_rename(
         Ok(())
     };
     chunks::write(MAGIC, &snapshot.head(), versions, encode, append)?;
+    let locator = locator.encode();
+    folder.write(unfinished, size, &locator)?;
     folder.sync(unfinished)?;
     folder.rename(unfinished, name)?;
     folder.sync_folder()?;
-    Ok(size)
+    Ok(size + locator.len())
 }
 
 /// Reads a file from front to back.

@@ -4,9 +4,11 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
+use laconic_raft::message::Position;
 use laconic_raft::{Incarnation, Index, Stored, Unstored};
 use laconic_wal::{Files, Store, StoreError, command_offsets};
 
+use super::repair;
 use super::saving::{SaveResult, Saved, save, storage};
 use super::state_file::{self, PREFIX, UNFINISHED};
 use crate::snapshot::Snapshot;
@@ -30,6 +32,8 @@ pub struct WriteJob {
     pub unstored: Unstored,
     /// The latest known incarnation of each member.
     pub incarnations: Arc<[Incarnation]>,
+    /// The position that the log must reach, while it has lost entries (rule R67).
+    pub lost_through: Option<Position>,
 }
 
 /// Estimates the number of files, without listing the folder for each write.
@@ -127,11 +131,18 @@ impl<F: Files> Disk<F> {
         self.log.set_lives(&job.incarnations);
         let after = job.unstored.after + job.unstored.entries.len() as Index;
         self.last_write = Unstored { after, entries: Arc::default(), ..job.unstored };
+        let ends_recovery = self.log.lost_through().is_some() && job.lost_through.is_none();
+        self.log.set_lost_through(job.lost_through);
         let (_, segment_before) = self.log.segments();
         let log_bytes = self.log.write(&job.unstored)?;
         let (_, segment) = self.log.segments();
         if segment != segment_before {
             self.values.count_added(self.log.segment_size() as u64);
+        }
+        if ends_recovery {
+            // What was kept for the recovery may go only when its end is durable.
+            self.log.sync()?;
+            repair::tidy(&self.values).map_err(|source| failed(self.log.files(), "", source))?;
         }
         note_positions(&self.positions, self.log.last_batch(), &job.unstored);
         Ok(snapshot_bytes + log_bytes)
@@ -184,7 +195,8 @@ impl<F: Files> Disk<F> {
     /// Any I/O error.
     pub fn seal(&mut self) -> Result<(), StoreError> {
         self.log.write(&self.last_write)?;
-        self.log.sync()
+        self.log.sync()?;
+        self.log.note_end()
     }
 
     /// Gives up the files that the `saved` snapshot replaces. [`ValueFiles::remove_unused`] then

@@ -95,6 +95,11 @@ impl Node {
         let mut raft = Raft::restore(me, RANKS, settings.first_tuning(), seed, now, stored);
         raft.check_disk(incarnation, seed, incarnations);
         raft.manage();
+        if let Some(loss) = recovered.loss {
+            raft.recover_from(loss);
+        } else if recovered.torn.is_some() {
+            raft.doubt_last_write();
+        }
         let mut outbox = Outbox::new(origin);
         let term = raft.term();
         outbox.record(now, Fact::Began { life: incarnation, term, last: raft.log().last_index() });

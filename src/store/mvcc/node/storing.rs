@@ -59,7 +59,9 @@ impl Node {
         }
         if let Some(unstored) = self.raft.take_unstored() {
             let snapshot = self.writer.begin_write(self.now, &unstored);
-            let job = WriteJob { snapshot, unstored, incarnations: self.raft.lives().clone() };
+            let incarnations = self.raft.lives().clone();
+            let lost_through = self.raft.loss().map(|loss| loss.through);
+            let job = WriteJob { snapshot, unstored, incarnations, lost_through };
             self.outbox.push(Action::Write(Box::new(job)));
         }
     }

@@ -6,6 +6,7 @@
 use std::io::{self, ErrorKind};
 use std::time::{Duration, Instant};
 
+use laconic_mvcc::disk::Recollection;
 use laconic_mvcc::state::{Members, Slot};
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufStream};
@@ -66,6 +67,12 @@ pub struct Welcome {
     pub version: u32,
     #[prost(message, required, tag = "7")]
     pub origin: Origin,
+    /// The ID of the member that answers.
+    #[prost(fixed64, tag = "20")]
+    pub member_id: u64,
+    /// What it knows about the caller's rank, for a caller that only wants the `Welcome`.
+    #[prost(message, optional, tag = "21")]
+    pub recollection: Option<Recollection>,
 }
 
 pub async fn write_message(out: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> io::Result<()> {

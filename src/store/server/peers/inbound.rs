@@ -4,6 +4,7 @@ use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::time::Duration;
 
+use laconic_mvcc::disk::Recollection;
 use laconic_mvcc::frame::{Frame, VERSION};
 use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::{Members, RANKS, Slot};
@@ -92,6 +93,7 @@ impl Peers {
         let identity = &self.handle.identity;
         let mut welcome = Welcome {
             cluster_id: identity.cluster_id,
+            member_id: identity.member_id,
             origin: identity.origin,
             version: hello.version.min(VERSION),
             ..Welcome::default()
@@ -105,6 +107,9 @@ impl Peers {
         } else {
             welcome.initial = identity.initial.clone();
             welcome.members = Members::clone(&self.handle.view().state.members);
+            let rank = Member(hello.rank as u8);
+            let known = self.handle.with_node(move |node, _| Recollection::of(node.raft(), rank));
+            welcome.recollection = known.await.ok();
         }
         write_message(stream, &welcome.encode_to_vec()).await?;
         stream.flush().await?;

@@ -1,0 +1,75 @@
+//! Checks the log of a running member.
+
+use std::io;
+
+use laconic_raft::{Stored, Unstored};
+
+use super::{Files, Owner, Store, StoreError, Volume};
+
+/// Checks the snapshot and the segments that the log of `owner` needs. It writes nothing, and may
+/// run beside the log's writes. Damage to the very last batch can pass for a write in progress.
+///
+/// # Errors
+/// The first damage, or any I/O error.
+pub fn check_log(volume: &dyn Volume, owner: &Owner) -> Result<(), StoreError> {
+    let mut found = read(volume, owner);
+    // A write or a snapshot can make one pass see a state that never existed. Damage stays put.
+    while let Err(earlier) = found {
+        found = read(volume, owner);
+        if found.as_ref().is_err_and(|error| error.to_string() == earlier.to_string()) {
+            break;
+        }
+    }
+    found
+}
+
+fn read(volume: &dyn Volume, owner: &Owner) -> Result<(), StoreError> {
+    let failed = |source| StoreError::System { file: volume.path_of(""), source };
+    let mut store = Store::unread(volume.files().map_err(failed)?, owner, (0, None), 0);
+    let mut drop_commands = |stored: &mut Stored, _: (u64, usize), _: &Unstored| {
+        stored.log.clean(stored.commit, |_| false);
+    };
+    store.read(Some(&mut drop_commands))?;
+    if store.segments.is_empty() {
+        return Err(StoreError::Missing { file: volume.path_of(&super::segment::name(1)) });
+    }
+    Ok(())
+}
+
+impl Files for Box<dyn Files> {
+    fn names(&mut self) -> io::Result<Vec<String>> {
+        (**self).names()
+    }
+
+    fn read(&mut self, name: &str) -> io::Result<Vec<u8>> {
+        (**self).read(name)
+    }
+
+    fn create(&mut self, name: &str, bytes: usize) -> io::Result<()> {
+        (**self).create(name, bytes)
+    }
+
+    fn write(&mut self, name: &str, at: usize, bytes: &[u8]) -> io::Result<()> {
+        (**self).write(name, at, bytes)
+    }
+
+    fn rename(&mut self, from: &str, to: &str) -> io::Result<()> {
+        (**self).rename(from, to)
+    }
+
+    fn remove(&mut self, name: &str) -> io::Result<()> {
+        (**self).remove(name)
+    }
+
+    fn sync(&mut self, name: &str) -> io::Result<()> {
+        (**self).sync(name)
+    }
+
+    fn sync_folder(&mut self) -> io::Result<()> {
+        (**self).sync_folder()
+    }
+
+    fn path(&self, name: &str) -> String {
+        (**self).path(name)
+    }
+}

@@ -1,0 +1,140 @@
+//! Corrects one damaged byte, which needs no other copy (rule R68).
+//!
+//! A checksum only shows that something is wrong. In a few bytes, each bit can be tried. A long
+//! text has a [`Locator`], which points at the byte. The checksum then decides.
+
+use std::io;
+use std::ops::Range;
+
+use super::Files;
+
+/// The bits of a locator that hold the plain sum. They tell apart all changes of one byte.
+const SUM_BITS: u32 = 16;
+
+/// A change of one byte.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Correction {
+    /// The offset of the byte.
+    at: usize,
+    /// The bits to flip.
+    bits: u8,
+}
+
+impl Correction {
+    /// Makes the change, or undoes it.
+    pub const fn apply(self, bytes: &mut [u8]) {
+        bytes[self.at] ^= self.bits;
+    }
+
+    /// Writes its byte of `content` into the file `name`, and syncs that.
+    ///
+    /// # Errors
+    /// Any I/O error.
+    pub fn store(self, files: &mut dyn Files, name: &str, content: &[u8]) -> io::Result<()> {
+        files.write(name, self.at, &content[self.at..=self.at])?;
+        files.sync(name)
+    }
+
+    /// This change in a text that has `offset` more bytes at its front.
+    pub(crate) const fn moved_by(self, offset: usize) -> Correction {
+        Correction { at: self.at + offset, bits: self.bits }
+    }
+}
+
+/// Every change of one bit in `range`.
+pub fn bit_flips(range: Range<usize>) -> impl Iterator<Item = Correction> {
+    range.flat_map(|at| (0..u8::BITS).map(move |bit| Correction { at, bits: 1 << bit }))
+}
+
+/// The first of `candidates` that makes `bytes` whole. It leaves them as they are.
+pub fn first_that_works(
+    bytes: &mut [u8],
+    candidates: impl IntoIterator<Item = Correction>,
+    is_whole: impl Fn(&[u8]) -> bool,
+) -> Option<Correction> {
+    candidates.into_iter().find(|candidate| {
+        candidate.apply(bytes);
+        let works = is_whole(bytes);
+        candidate.apply(bytes);
+        works
+    })
+}
+
+/// Fletcher's two sums: of the bytes, and of each byte times its distance from the end. A changed
+/// byte changes the second sum by that distance times the change of the first.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Locator {
+    sum: u64,
+    weighted: u64,
+}
+
+impl Locator {
+    /// The locator of `bytes`.
+    pub fn of(bytes: &[u8]) -> Locator {
+        let mut locator = Locator::default();
+        locator.add(bytes);
+        locator
+    }
+
+    /// Continues the text with `bytes`.
+    pub fn add(&mut self, bytes: &[u8]) {
+        // Within a short block no sum overflows, so the compiler can use vector instructions.
+        for block in bytes.chunks(256) {
+            let length = block.len() as u32;
+            let mut sum = 0_u32;
+            let mut weighted = 0_u32;
+            for (place, byte) in block.iter().enumerate() {
+                let distance = length.wrapping_sub(place as u32);
+                sum = sum.wrapping_add(u32::from(*byte));
+                weighted = weighted.wrapping_add(u32::from(*byte).wrapping_mul(distance));
+            }
+            let of_earlier = self.sum.wrapping_mul(length.into());
+            self.weighted = self.weighted.wrapping_add(of_earlier).wrapping_add(weighted.into());
+            self.sum = self.sum.wrapping_add(sum.into());
+        }
+    }
+
+    /// The 8 bytes that follow the text.
+    pub const fn encode(self) -> [u8; 8] {
+        (self.weighted << SUM_BITS | self.sum as u16 as u64).to_le_bytes()
+    }
+
+    /// The change that makes a text agree with the locator at its end, if one byte explains the
+    /// difference. Other damage can look the same, so a checksum must confirm it.
+    pub fn correction(bytes: &[u8]) -> Option<Correction> {
+        let (text, stated) = bytes.split_last_chunk()?;
+        let stated = u64::from_le_bytes(*stated);
+        let found = Locator::of(text);
+        let change = i64::from((stated as u16).wrapping_sub(found.sum as u16) as i16);
+        let weighted_change = (stated >> SUM_BITS).wrapping_sub(found.weighted);
+        // The shifts extend the sign of the bits that were stored.
+        let weighted_change = ((weighted_change << SUM_BITS) as i64) >> SUM_BITS;
+        let distance = usize::try_from(weighted_change.checked_div(change)?).ok()?;
+        let at = text.len().checked_sub(distance)?;
+        let damaged = *text.get(at)?;
+        let right = u8::try_from(i64::from(damaged) + change).ok()?;
+        Some(Correction { at, bits: damaged ^ right })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn r68_a_locator_finds_any_change_of_any_byte() {
+        let text = Vec::from_iter((0..700_u32).map(|place| (place * place / 3) as u8));
+        let mut locator = Locator::of(&text[..301]);
+        locator.add(&text[301..]);
+        let whole = [&text[..], &locator.encode()].concat();
+        assert_eq!(Locator::correction(&whole), None);
+        for at in 0..text.len() {
+            for bits in [1, 0x80, 0x5A, 0xFF] {
+                let damage = Correction { at, bits };
+                let mut damaged = whole.clone();
+                damage.apply(&mut damaged);
+                assert_eq!(Locator::correction(&damaged), Some(damage));
+            }
+        }
+    }
+}

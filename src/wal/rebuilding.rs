@@ -1,0 +1,242 @@
+//! Makes a new log from what is left of a damaged one (rule R67).
+//!
+//! The new log is one segment and its snapshot, with a number beyond all others. The snapshot is
+//! written last, and makes the earlier segments obsolete. Until then a start finds the same damage
+//! again.
+
+use std::sync::Arc;
+
+use laconic_raft::log::Log;
+use laconic_raft::message::Position;
+use laconic_raft::{Fragment, Incarnation, Index, Loss, Stored, Unstored};
+
+use super::batch::{self, Batch, Extension};
+use super::salvage::{Salvage, failed, read_fragments};
+use super::segment::{self, HEADER_BYTES, Header};
+use super::{Files, Owner, Snapshot, Store, StoreError, aside, state_of, torn};
+
+/// A log that is ready to replace a damaged one.
+#[derive(Debug)]
+pub struct Rebuilt {
+    owner: Owner,
+    id: u64,
+    /// The state, with the entries up to the first gap.
+    stored: Stored,
+    incarnation: u32,
+    incarnations: Arc<[Incarnation]>,
+    loss: Option<Loss>,
+    /// The highest number of a segment or a snapshot.
+    last_number: u64,
+}
+
+/// The log that each unbroken run of `batches` had written at its end.
+fn fragments_of(batches: &[Batch]) -> Vec<Fragment> {
+    let mut fragments: Vec<Fragment> = Vec::new();
+    let mut before = None;
+    for batch in batches {
+        let Unstored { after, commit, ref entries, .. } = batch.unstored;
+        let follows = before.replace(batch.checksum) == Some(batch.before);
+        // A batch skips entries where a snapshot was installed.
+        match fragments.last_mut().filter(|last| follows && after <= last.last_index()) {
+            Some(last) => {
+                last.entries.truncate(after.saturating_sub(last.after) as usize);
+                last.after = last.after.min(after);
+                last.entries.extend_from_slice(entries);
+                last.commit = commit;
+            }
+            None => fragments.push(Fragment { after, entries: entries.to_vec(), commit }),
+        }
+    }
+    fragments
+}
+
+/// Appends `fragment` to the committed log in `stored`. Returns false if there is a gap between
+/// them. A fragment that the log contains or contradicts is obsolete, and leaves no gap.
+fn append(stored: &mut Stored, fragment: &Fragment) -> bool {
+    let Some(rest) = fragment.continuing(&stored.log, stored.commit) else {
+        return fragment.after < stored.log.last_index();
+    };
+    for entry in rest {
+        stored.log.push(entry.clone());
+    }
+    stored.commit = stored.commit.max(fragment.commit.min(stored.log.last_index()));
+    true
+}
+
+impl Salvage {
+    /// The log that continues `base`, the rows of the member's state. `None` if both the end of the
+    /// log and the term file are lost, so that the member cannot know what it has promised.
+    pub fn rebuild(self, base: Log, joined_in: u32) -> Option<Rebuilt> {
+        let mut stored = Stored { joined_in, ..Stored::of_cleaned(base) };
+        let (incarnation, mut lost_through) = self.restore_term(&mut stored)?;
+
+        let mut fragments = fragments_of(&self.batches);
+        let newest = fragments.pop();
+        fragments.extend(self.earlier);
+        // The lost batches may have replaced any entry that was not committed.
+        fragments.iter_mut().for_each(Fragment::keep_committed);
+        fragments.retain(|fragment| !fragment.entries.is_empty());
+        fragments.sort_by_key(|fragment| fragment.after);
+        fragments.retain(|fragment| !append(&mut stored, fragment));
+        if let Some(newest) = newest.filter(|newest| !append(&mut stored, newest)) {
+            let term = newest.entries.last().map_or(stored.term, |entry| entry.term);
+            lost_through = lost_through.max(Position { term, index: newest.last_index() });
+            fragments.push(newest);
+        }
+
+        let has_loss = stored.log.last() < lost_through;
+        let mut incarnations = self.batches.into_iter().map(|batch| batch.incarnations);
+        Some(Rebuilt {
+            owner: self.owner,
+            id: self.id,
+            stored,
+            incarnation,
+            incarnations: incarnations.rfind(|known| !known.is_empty()).unwrap_or_default(),
+            loss: has_loss.then_some(Loss { through: lost_through, fragments }),
+            last_number: self.last_number,
+        })
+    }
+
+    /// Sets the term, the vote and the promise. Returns the last incarnation, and a position that
+    /// the log must reach even if it has no gap.
+    fn restore_term(&self, stored: &mut Stored) -> Option<(u32, Position)> {
+        let last = self.batches.last();
+        if let Some(last) = last.filter(|_| self.has_end) {
+            stored.term = last.unstored.term;
+            stored.voted_for = last.unstored.voted_for;
+            stored.longest_promise = last.unstored.longest_promise;
+            let extension = self.batches.iter().rfind(|batch| !batch.closes)?.extension;
+            let earlier_loss = extension.and_then(|extension| extension.lost_through);
+            return Some((last.incarnation, earlier_loss.unwrap_or_default()));
+        }
+        // An earlier version may have run since the file was written.
+        let is_current = |incarnation| last.is_none_or(|last| last.incarnation <= incarnation);
+        let file = self.term_file.filter(|file| is_current(file.incarnation))?;
+        stored.term = file.term;
+        // It may have voted, so it gives no other member a vote in this term.
+        stored.voted_for = Some(self.owner.member());
+        stored.longest_promise = file.longest_promise;
+        // A member in term 0 has had no leader, and so no entries.
+        Some((file.incarnation, if file.term > 0 { file.end } else { Position::default() }))
+    }
+}
+
+impl Rebuilt {
+    /// The last index that the log has.
+    pub fn last_index(&self) -> Index {
+        self.stored.log.last_index()
+    }
+
+    /// Whether the log lacks entries that the damaged one may have had.
+    pub const fn has_loss(&self) -> bool {
+        self.loss.is_some()
+    }
+
+    /// Replaces the damaged log. The new segment gets a number above `used`, and at least
+    /// `segment_bytes`. A crash leaves either log.
+    ///
+    /// # Errors
+    /// Any I/O error.
+    pub fn write(
+        &self,
+        files: &mut Box<dyn Files>,
+        used: u64,
+        segment_bytes: usize,
+    ) -> Result<(), StoreError> {
+        if let Some(loss) = &self.loss {
+            let written = aside::replace(files, aside::FRAGMENTS, &self.encode_fragments(loss));
+            written.map_err(|source| failed(files, aside::FRAGMENTS, source))?;
+        }
+        let mut content = self.encode_batches(segment_bytes as u64);
+        content.resize(segment_bytes.max(content.len() + batch::CLOSING_BYTES), 0);
+        let header = Header {
+            owner: self.owner.clone(),
+            id: self.id,
+            // One number is left out, so that the damaged log cannot seem to continue here.
+            segment: self.last_number.max(used) + 2,
+            first: (1, 0),
+            joined_in: self.stored.joined_in,
+            size: content.len() as u32,
+        };
+        content[..HEADER_BYTES].copy_from_slice(&header.encode());
+        let name = segment::name(header.segment);
+        aside::replace(files, &name, &content).map_err(|source| failed(files, &name, source))?;
+        let rows = self.stored.log.cleaned().map(|(through, entry)| (through, entry.clone()));
+        Snapshot { header, rows: rows.collect() }.write(files)?;
+        Ok(())
+    }
+
+    /// A batch that stores `unstored`, as the first of a log.
+    fn first_batch(&self, unstored: Unstored) -> Batch {
+        Batch {
+            incarnation: self.incarnation,
+            number: 1,
+            before: 0,
+            unstored,
+            incarnations: self.incarnations.clone(),
+            closes: false,
+            extension: Some(Extension { lost_through: self.loss.as_ref().map(|it| it.through) }),
+            checksum: 0,
+        }
+    }
+
+    fn encode_fragments(&self, loss: &Loss) -> Vec<u8> {
+        let mut content = Vec::new();
+        let mut encoded = Vec::new();
+        for Fragment { after, entries, commit } in &loss.fragments {
+            let state = state_of(&self.stored);
+            let entries = entries[..].into();
+            let unstored = Unstored { commit: *commit, after: *after, entries, ..state };
+            self.first_batch(unstored).encode(self.id, &mut encoded, |_| {});
+            content.extend(&encoded);
+        }
+        content
+    }
+
+    /// Room for a header, and then the log in batches of about `batch_bytes`. The last batch has no
+    /// entries, so damage to an entry cannot look like a torn write.
+    fn encode_batches(&self, batch_bytes: u64) -> Vec<u8> {
+        let log = &self.stored.log;
+        let mut content = vec![0; HEADER_BYTES];
+        let mut encoded = Vec::new();
+        let mut batch = self.first_batch(state_of(&self.stored));
+        let mut after = log.cleaned_through();
+        loop {
+            let is_last = after == log.last_index();
+            let last =
+                if is_last { after } else { log.cut(after + 1, log.last_index(), batch_bytes) };
+            batch.unstored.after = after;
+            batch.unstored.entries = log.range(after + 1, last);
+            batch.unstored.commit = self.stored.commit.min(last);
+            let at = content.len();
+            batch.before = batch.encode(self.id, &mut encoded, |it| torn::state_zeros(it, at));
+            batch.number += 1;
+            content.extend(&encoded);
+            if is_last {
+                return content;
+            }
+            after = last;
+        }
+    }
+}
+
+impl<F: Files> Store<F> {
+    /// The position that the log must reach, while it lacks entries.
+    #[doc(hidden)]
+    pub fn lost_through(&self) -> Option<Position> {
+        self.extension?.lost_through
+    }
+
+    /// Sets that position, which the next write stores.
+    #[doc(hidden)]
+    pub const fn set_lost_through(&mut self, lost_through: Option<Position>) {
+        self.extension = Some(Extension { lost_through });
+    }
+
+    /// What the log lacks, with the entries that its repair has kept.
+    #[doc(hidden)]
+    pub fn read_loss(&mut self) -> Option<Loss> {
+        let through = self.lost_through()?;
+        Some(Loss { through, fragments: read_fragments(&mut self.files, self.header.id) })
+    }
+}

@@ -1,0 +1,268 @@
+//! Reads what is left of a damaged log (rule R67).
+//!
+//! Each batch has its own checksum and names the one before it. So the batches behind a damaged
+//! place can be found, and each unbroken run of them gives a fragment of the log.
+
+use std::io;
+
+use laconic_raft::{Fragment, Index};
+
+use super::batch::{self, Batch};
+use super::mending::{self, Correction};
+use super::segment::{self, HEADER_BYTES, Header};
+use super::term_file::TermFile;
+use super::{Files, Owner, StoreError, aside, is_damage, snapshot, torn};
+
+/// What follows the last readable batch of a segment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Rest {
+    /// Zeros, or a torn batch: nothing was acknowledged there.
+    Unused,
+    /// Damage, or the end of a shortened file.
+    Unknown,
+}
+
+/// The readable part of one segment.
+struct Scanned {
+    number: u64,
+    batches: Vec<Batch>,
+    rest: Rest,
+}
+
+/// What is left of a damaged log.
+#[derive(Debug)]
+pub struct Salvage {
+    pub(super) owner: Owner,
+    pub(super) id: u64,
+    /// The readable batches, oldest first.
+    pub(super) batches: Vec<Batch>,
+    /// Whether the last of them is the last that was synced.
+    pub(super) has_end: bool,
+    pub(super) term_file: Option<TermFile>,
+    /// The highest number of a segment or a snapshot.
+    pub(super) last_number: u64,
+    /// The readable entries that an earlier repair has left.
+    pub(super) earlier: Vec<Fragment>,
+}
+
+impl Salvage {
+    /// Reads the log of `owner`, as far back as the entries after `covered` need. It corrects
+    /// single damaged bytes in place, and keeps a copy of each damaged file. `None` if nothing
+    /// shows that there ever was a log.
+    ///
+    /// # Errors
+    /// If the files belong to another member, or any I/O error that is no damage.
+    pub fn read(
+        files: &mut dyn Files,
+        owner: &Owner,
+        covered: Index,
+    ) -> Result<Option<Salvage>, StoreError> {
+        let names = files.names().map_err(|source| failed(files, "", source))?;
+        let front = names.iter().filter_map(|name| snapshot::number(name)).max();
+        let mut numbers = Vec::from_iter(names.iter().filter_map(|name| segment::number(name)));
+        numbers.sort_unstable();
+        let last_number = numbers.last().copied().max(front).unwrap_or(0);
+        numbers.retain(|number| Some(*number) >= front);
+
+        let term_file = TermFile::read(files);
+        let mut scanner = Scanner { files, owner, id: term_file.map(|file| file.id) };
+        if let Some(number) = front {
+            scanner.check_snapshot(number)?;
+        }
+        let mut newest_first = Vec::new();
+        for number in numbers.into_iter().rev() {
+            let scanned = scanner.scan(number)?;
+            // Such a batch replaces all that earlier ones have beyond `covered`.
+            let is_far_enough = scanned.batches.iter().any(|one| one.unstored.after < covered);
+            newest_first.push(scanned);
+            if is_far_enough {
+                break;
+            }
+        }
+        let Some(id) = scanner.id else { return Ok(None) };
+        let has_end = has_end(&newest_first, term_file);
+        let batches = Vec::from_iter(newest_first.into_iter().rev().flat_map(|one| one.batches));
+        if batches.is_empty() && term_file.is_none() {
+            return Ok(None);
+        }
+        let earlier = read_fragments(files, id);
+        let owner = owner.clone();
+        Ok(Some(Salvage { owner, id, batches, has_end, term_file, last_number, earlier }))
+    }
+
+    /// Whether the term file or any batch shows that `owner` has had a log. Otherwise a log that
+    /// has lost everything would open as a new one.
+    ///
+    /// # Errors
+    /// See [`Salvage::read`].
+    pub fn finds_log(files: &mut dyn Files, owner: &Owner) -> Result<bool, StoreError> {
+        Ok(TermFile::read(files).is_some() || Salvage::read(files, owner, Index::MAX)?.is_some())
+    }
+
+    /// Whether the member has ever heard of another.
+    pub fn has_peers(&self) -> bool {
+        let is_in_log = self.batches.iter().any(|batch| !batch.incarnations.is_empty());
+        is_in_log || self.term_file.is_some_and(|file| file.has_peers)
+    }
+}
+
+pub(super) fn failed(files: &dyn Files, name: &str, source: io::Error) -> StoreError {
+    StoreError::System { file: files.path(name), source }
+}
+
+/// The fragments in the file that a repair has written. Damage there only loses a shortcut.
+pub(super) fn read_fragments(files: &mut dyn Files, id: u64) -> Vec<Fragment> {
+    let content = files.read(aside::FRAGMENTS).unwrap_or_default();
+    let mut rest = &content[..];
+    let mut fragments = Vec::new();
+    while let Some((Batch { unstored, .. }, length)) = batch::decode_any(rest, id) {
+        let entries = unstored.entries.to_vec();
+        fragments.push(Fragment { after: unstored.after, entries, commit: unstored.commit });
+        rest = &rest[length..];
+    }
+    fragments
+}
+
+/// Whether the last readable batch is certainly the last that was synced (rules R44 and R55).
+fn has_end(newest_first: &[Scanned], term_file: Option<TermFile>) -> bool {
+    let Some(place) = newest_first.iter().position(|one| !one.batches.is_empty()) else {
+        return false;
+    };
+    let (later, own) = (&newest_first[..place], &newest_first[place]);
+    let Some(last) = own.batches.last() else { return false };
+    let has_all_starts = term_file.is_none_or(|file| file.incarnation <= last.incarnation);
+    let is_at_end = if last.closes {
+        matches!(later, [next] if next.number == own.number + 1 && next.rest == Rest::Unused)
+    } else {
+        // A crash may have left the next segment half-made, but no batch goes there before this
+        // one is closed.
+        own.rest == Rest::Unused && later.iter().all(|next| next.number == own.number + 1)
+    };
+    has_all_starts && is_at_end
+}
+
+fn is_zero(bytes: &[u8]) -> bool {
+    bytes.iter().all(|byte| *byte == 0)
+}
+
+/// Reads single files.
+struct Scanner<'a> {
+    files: &'a mut dyn Files,
+    owner: &'a Owner,
+    /// The seed of the checksums, once a file has shown it.
+    id: Option<u64>,
+}
+
+impl Scanner<'_> {
+    /// The content of a file; `None` if the disk cannot read it.
+    fn read(&mut self, name: &str) -> Result<Option<Vec<u8>>, StoreError> {
+        match self.files.read(name) {
+            Ok(content) => Ok(Some(content)),
+            // It could not be removed like a file.
+            Err(error) if error.kind() == io::ErrorKind::IsADirectory => {
+                let kept = aside::keep(self.files, name);
+                kept.map(|()| None).map_err(|source| failed(self.files, name, source))
+            }
+            Err(error) if is_damage(&error) => Ok(None),
+            Err(source) => Err(failed(self.files, name, source)),
+        }
+    }
+
+    /// The header of the file `name`, if it is whole.
+    fn header(&mut self, name: &str, content: &[u8]) -> Result<Option<Header>, StoreError> {
+        let header = Header::decode(&self.files.path(name), content, self.owner)?;
+        self.id = self.id.or(header.as_ref().map(|header| header.id));
+        Ok(header)
+    }
+
+    /// Keeps a copy of the snapshot if it is damaged. The state file has the same rows.
+    fn check_snapshot(&mut self, number: u64) -> Result<(), StoreError> {
+        let name = snapshot::name(number);
+        let Some(content) = self.read(&name)? else { return Ok(()) };
+        let header = self.header(&name, &content)?;
+        if header.and_then(|header| snapshot::decode(&content, header.id)).is_some() {
+            return Ok(());
+        }
+        let kept = aside::keep_copy(self.files, &name, &content);
+        kept.map_err(|source| failed(self.files, &name, source))
+    }
+
+    fn scan(&mut self, number: u64) -> Result<Scanned, StoreError> {
+        let name = segment::name(number);
+        let nothing = Scanned { number, batches: Vec::new(), rest: Rest::Unknown };
+        let Some(found) = self.read(&name)? else { return Ok(nothing) };
+        let mut content = found.clone();
+        let mut corrections = Vec::new();
+        if content.len() >= HEADER_BYTES && !segment::is_whole(&content) {
+            let flips = mending::bit_flips(0..HEADER_BYTES);
+            corrections.extend(mending::first_that_works(&mut content, flips, segment::is_whole));
+            corrections.iter().for_each(|correction| correction.apply(&mut content));
+        }
+        let header = self.header(&name, &content)?;
+        let Some(id) = self.id else { return Ok(nothing) };
+        let search = Search::run(&mut content, id);
+        corrections.extend(search.corrections);
+
+        let has_size = header.is_some_and(|header| content.len() >= header.size as usize);
+        let is_damaged = !has_size || search.has_skipped || !corrections.is_empty();
+        if is_damaged {
+            let kept = aside::keep_copy(self.files, &name, &found);
+            kept.map_err(|source| failed(self.files, &name, source))?;
+        }
+        // The file is corrected too, because the state may have values there.
+        for correction in corrections {
+            let stored = correction.store(self.files, &name, &content);
+            stored.map_err(|source| failed(self.files, &name, source))?;
+        }
+        let rest = search.rest;
+        Ok(Scanned { number, batches: search.batches, rest })
+    }
+}
+
+/// The result of a search for the batches of one segment.
+struct Search {
+    batches: Vec<Batch>,
+    corrections: Vec<Correction>,
+    /// Whether there are bytes that are neither zeros nor part of a batch.
+    has_skipped: bool,
+    rest: Rest,
+}
+
+impl Search {
+    /// Finds all batches in `content`, and corrects those with one damaged byte.
+    fn run(content: &mut [u8], id: u64) -> Search {
+        let mut search = Search {
+            batches: Vec::new(),
+            corrections: Vec::new(),
+            has_skipped: false,
+            rest: Rest::Unknown,
+        };
+        let mut at = HEADER_BYTES;
+        while at < content.len() {
+            if let Some((batch, length)) = batch::decode_any(&content[at..], id) {
+                search.batches.push(batch);
+                at += length;
+            } else if is_zero(&content[at..]) {
+                break;
+            } else if let Some(correction) = batch::correction(&mut content[at..], id) {
+                correction.apply(&mut content[at..]);
+                search.corrections.push(correction.moved_by(at));
+            } else {
+                search.has_skipped = true;
+                let mut places = (at..content.len()).step_by(batch::ALIGNED_BYTES).skip(1);
+                let Some(next) = places.find(|next| batch::is_later(&content[*next..], id, 1))
+                else {
+                    break;
+                };
+                at = next;
+            }
+        }
+        // A batch begins with its checksum, so this many zeros show that none was there.
+        let rest = content.get(at..).unwrap_or_default();
+        let is_unwritten = rest.len() >= batch::MIN_BYTES && is_zero(rest);
+        if is_unwritten || torn::is_torn(content, at, id) {
+            search.rest = Rest::Unused;
+        }
+        search
+    }
+}
