@@ -404,7 +404,7 @@ impl Context<'_> {
         if through <= self.core.commit {
             return false;
         }
-        let was_joining = self.core.policies.caller_decides_members() && !self.core.may_vote();
+        let was_joining = !self.core.may_vote();
         self.core.commit = through;
         if was_joining && self.core.may_vote() {
             // Its reply lets the leader promote it. A voter that forgot its admission in a restart

@@ -86,7 +86,8 @@ pub struct Progress {
     pub awaiting: Option<Awaiting>,
     /// Estimated loss on the way there and back, for status and metrics.
     pub loss: Incidental<Loss>,
-    /// The connection, if the leader is managed. The model checker's logs never fill its window.
+    /// What is on its way to the follower. Only a managed leader has a window, and the model
+    /// checker's logs never fill it.
     pub stream: Incidental<Stream>,
 }
 

@@ -13,7 +13,8 @@ use crate::solo::Solo;
 pub struct Durable {
     /// The replica.
     pub solo: Solo,
-    disk: Stored,
+    /// What its disk has.
+    pub disk: Stored,
     life: u32,
     lives: Arc<[Life]>,
 }

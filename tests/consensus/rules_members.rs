@@ -115,6 +115,47 @@ fn r40_a_learner_counts_when_it_holds_the_log() {
     assert_eq!(decided_by(&solo, 0b101), 1);
 }
 
+/// A voter that forgot its readmission in a restart would never vote again.
+#[test]
+fn r40_a_learner_stores_that_it_is_readmitted_before_it_answers() {
+    let mut durable =
+        Durable::finding(each_answered(), Stored { joined_in: 1, ..Stored::default() });
+    let entry =
+        Entry { term: 1, command: Configuration::first(3).taking_in(Member(0), 1).encode() };
+    let first = Append { entries: [entry].into(), ..append(1, 1, (0, 0), &[1]) };
+    durable.solo.hear(1, Message::Append(first.clone()));
+    durable.store();
+    let told = Append { round: first.round + 1, commit: 1, ..first };
+    assert!(durable.solo.hear(1, Message::Append(told)).is_empty());
+    assert_eq!(reply(&durable.store()).through, 1);
+    assert_eq!(durable.disk.commit, 1);
+}
+
+#[test]
+fn r40_a_learner_counts_only_after_it_has_confirmed_its_readmission() {
+    let mut solo = Solo::new(3, each_answered());
+    solo.lead_all();
+    let mut sent = solo.hear_from_incarnation(1, 2, take_me_in());
+    sent.extend(solo.wait(ms(1)));
+    let entry = solo.raft().log().last_index();
+    // The answers to its next requests bring it the entry, but not its commit.
+    let mut asked = solo.hear_from_incarnation(1, 2, take_me_in());
+    asked.extend(solo.hear_from_incarnation(1, 2, take_me_in()));
+    let [first, late] = &to(&asked, 1)[..] else { panic!("{asked:?}") };
+    assert_eq!((late.through(), late.wants_answer), (entry, true));
+    solo.hear_from_incarnation(1, 2, held(first));
+    for append in to(&sent, 2) {
+        solo.hear(2, accepted(&append, append.through()));
+    }
+    assert_eq!(solo.raft().commit(), entry);
+    // The only append with the commit is lost.
+    solo.hear_from_incarnation(1, 2, take_me_in());
+    let sent = solo.hear_from_incarnation(1, 2, held(late));
+    assert_eq!(decided_by(&solo, 0b111), 0);
+    solo.hear_from_incarnation(1, 2, held(&to(&sent, 1)[0]));
+    assert_eq!(decided_by(&solo, 0b111), 1);
+}
+
 /// Observers must know the current voters.
 #[test]
 fn r40_a_change_that_another_leader_undoes_is_told() {

@@ -101,11 +101,11 @@ impl Leader {
             let sent = progress.next;
             let was_asked = progress.awaiting.is_some();
             moved |= progress.accept(round, through, context.now);
+            progress.stream.on_accepted(round.number, through);
             if context.core.policies.has_streams() {
                 // What is not acknowledged yet is still on its way, or waits for a sync.
                 progress.next = progress.next.max(sent);
                 let is_last = was_asked && progress.awaiting.is_none();
-                progress.stream.on_accepted(round.number, through);
                 progress.stream.on_acknowledged(progress.matched, is_last);
             }
             if was_suspect && !progress.suspect {

@@ -159,8 +159,8 @@ impl Leader {
         // A voter must be able to vote, which requires knowing that its readmission is committed.
         let lag = context.core.tuning.lag_most_entries;
         let is_ready = progress.knows(index) && progress.matched + lag >= self.batched_through;
-        let is_admitted =
-            !context.core.policies.has_streams() || progress.stream.known_commit >= index;
+        // Only its answer shows that it has stored that knowledge (rule R40).
+        let is_admitted = progress.stream.known_commit >= index;
         if is_ready && is_admitted && context.core.may_promote(member, found) {
             self.promote(context, &found.taken_in());
         } else {

@@ -200,8 +200,8 @@ impl Leader {
             if core.policies.has_streams() {
                 let bytes = if first <= last { core.log.encoded_bytes(first, last) } else { 0 };
                 progress.stream.on_sent(last, bytes, awaited);
-                progress.stream.told.get_or_insert((round, core.commit));
             }
+            progress.stream.told.get_or_insert((round, core.commit));
             if first <= progress.next.max(core.snapshot_through() + 1) {
                 progress.next = progress.next.max(last + 1);
             }
