@@ -137,6 +137,19 @@ def test_member_moves_to_another_peer_url(lab: Lab) -> None:
     assert_same_keys([follower, moved])
 
 
+def test_move_that_is_only_in_the_unapplied_log_survives_a_restart_of_all(lab: Lab) -> None:
+    """A member stores the commit of an entry only with its next write."""
+    leader, moved = members = lab.cluster(size=2)
+    url = Member(lab).peer_url
+    leader.client.call("MemberUpdate", ID=moved.id(), peerURLs=[url])
+    for member in members:
+        member.process.kill()
+    leader.start()
+    moved.start(f"--listen-peer-urls={url}", f"--initial-advertise-peer-urls={url}")
+    assert_same_keys(members)
+    assert "change the flags back" not in moved.process.log()
+
+
 def test_leadership_moves_on_request_and_on_sigterm(lab: Lab) -> None:
     leader, target, other = members = lab.cluster()
     with fails("FAILED_PRECONDITION", "not leader"):

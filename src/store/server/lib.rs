@@ -2,7 +2,7 @@
 //!
 //! - `flags` reads etcd's flags, `bootstrap` opens the member's folder, and `serve` starts it.
 //!   At the first start, `founding` gives it an `identity`, and `restore` can give it data.
-//!   `stop` ends it.
+//!   At a later one, `rebuild` deals with damaged files. `stop` ends it.
 //! - `driver` runs the member's `Node` on a thread that it shares only with `peers`. It answers
 //!   the clients that are `waiting`, and its `publisher` shows them each new state. `workers` write
 //!   to the disk and apply entries on their own threads.

@@ -8,6 +8,7 @@ use laconic_mvcc::Error;
 use laconic_mvcc::api::Member;
 use laconic_mvcc::command::Write;
 use laconic_mvcc::node::Node;
+use laconic_mvcc::state::Members;
 use laconic_records::MonotonicClock;
 use laconic_store_budget::folder;
 use laconic_util::supervision::Notice;
@@ -25,7 +26,7 @@ use crate::failure::Failure;
 use crate::flags::{self, Flags, Invocation, sorted};
 use crate::handle::{DriverEvent, Handle, View, random};
 use crate::listen::Port;
-use crate::peers::Peers;
+use crate::peers::{Peers, Unapplied};
 use crate::tls::Tls;
 use crate::{bootstrap, explain, listen, logging, rebuild, stop, tasks};
 
@@ -122,8 +123,9 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
     let elected_by = Instant::now() + 2 * election_timeout;
     let node = Node::new(me, settings, random(), clock.now(), recovered);
     let (handle, channels) = Handle::new(flags, identity, tokens, &node, clock, request_timeout);
-    check_peer_urls(&handle);
-    let peers = Peers::start(handle.clone(), peer_tls);
+    let logged = Unapplied::of(&node).members();
+    check_peer_urls(&handle, &logged);
+    let peers = Peers::start(handle.clone(), peer_tls, &logged);
     let driver = Driver::new(node, clock, disk, handle.clone(), channels, peers.clone())?;
     for path in handle.flags.out.iter().chain(&handle.flags.black_box) {
         folder::restrict(path);
@@ -146,10 +148,9 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
 }
 
 /// The other members call the stored URLs, so a change of the flags alone cuts this one off.
-fn check_peer_urls(handle: &Handle) {
-    let view = handle.view();
+fn check_peer_urls(handle: &Handle, logged: &Members) {
     let id = handle.identity.member_id;
-    let found = view.state.members.find(id).or_else(|_| handle.identity.known.find(id));
+    let found = logged.find(id).or_else(|_| handle.identity.known.find(id));
     let Ok((_, Member { peer_urls: stored, .. })) = found else { return };
     if let Some(given) = handle.flags.moved_peer_urls(stored) {
         tracing::warn!(

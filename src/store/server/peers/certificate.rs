@@ -7,13 +7,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use laconic_mvcc::command::{Command, Write};
 use laconic_mvcc::state::{Members, Slot};
 use laconic_raft::Member;
-use prost::Message;
 use tokio::task::JoinSet;
 
 use super::handshake::{Hello, dial};
+use super::logged::Unapplied;
 use crate::flags::Url;
 use crate::handle::Handle;
 use crate::listen::ConnectionInfo;
@@ -95,41 +94,7 @@ async fn is_listed_elsewhere(
     tokio::time::timeout(ASK_TIMEOUT, confirmed).await.unwrap_or(false)
 }
 
-/// The members after all entries of the log. After a restart, the last ones are not applied until a
-/// leader commits them again, and its election may need the caller.
 async fn logged_members(handle: &Handle) -> Option<Arc<Members>> {
-    let unapplied = handle.with_node(|node, _| {
-        let state = node.state().clone();
-        let log = node.raft().log();
-        let entries = log.range(state.index + 1, log.last_index());
-        (state, entries)
-    });
-    let (mut state, entries) = unapplied.await.ok()?;
-    let replay = move || {
-        for entry in entries.iter() {
-            state.index += 1;
-            let Ok(Command { write: Some(write), caller, .. }) = Command::decode(&*entry.command)
-            else {
-                continue;
-            };
-            if affects_members(&write) && state.permit(caller.as_deref(), write.need()).is_ok() {
-                // A change that fails here fails on every member.
-                let _ = state.apply(write);
-            }
-        }
-        state.members
-    };
-    tasks::blocking(replay).await
-}
-
-/// Whether `write` changes the members, or who may change them.
-const fn affects_members(write: &Write) -> bool {
-    matches!(
-        write,
-        Write::AddMember(_)
-            | Write::UpdateMember(_)
-            | Write::RemoveMember(_)
-            | Write::PromoteMember(_)
-            | Write::Auth(_)
-    )
+    let unapplied = handle.with_node(|node, _| Unapplied::of(node)).await.ok()?;
+    tasks::blocking(move || unapplied.members()).await
 }

@@ -4,8 +4,10 @@ mod blocking;
 mod certificate;
 mod handshake;
 mod inbound;
+mod logged;
 mod outbound;
 mod wire;
 
 pub use handshake::{Hello, Welcome, dial};
+pub use logged::Unapplied;
 pub use outbound::Peers;

@@ -30,6 +30,8 @@ const QUEUE_BYTES: u32 = MAX_FRAME_BYTES;
 /// A frame that has waited this long for a connection is dropped.
 const STALE_AFTER: Duration = Duration::from_secs(2);
 const REDIAL_AFTER: Duration = Duration::from_millis(500);
+/// How many other URLs of a member are tried after those that it has named last.
+const MAX_EARLIER_URLS: usize = 8;
 
 struct Queued {
     bytes: Vec<u8>,
@@ -83,11 +85,15 @@ pub struct Peers {
 }
 
 impl Peers {
-    pub fn start(handle: Arc<Handle>, tls: Option<Arc<Tls>>) -> Arc<Peers> {
+    /// Starts to connect. `logged` are the members after the whole log, committed or not.
+    pub fn start(handle: Arc<Handle>, tls: Option<Arc<Tls>>, logged: &Members) -> Arc<Peers> {
         let (links, queues): (Vec<_>, Vec<_>) = (0..RANKS).map(|_| PeerLink::new()).unzip();
         let peers = Arc::new(Peers { handle, tls, links });
         peers.learn(&peers.handle.identity.known);
         peers.learn(&peers.handle.view().state.members);
+        for (rank, slot) in logged.ranked() {
+            peers.add_urls(rank, slot);
+        }
         for (rank, queued) in (0..).map(Member).zip(queues) {
             if rank != peers.handle.identity.me() {
                 tasks::spawn(peers.clone().keep_connected(rank, queued));
@@ -110,8 +116,10 @@ impl Peers {
         // A leader's list is current. A follower that cannot reach the member may have old URLs.
         let may_have_moved =
             !self.handle.is_leader() && !self.handle.view().connected.contains(rank);
-        if is_newer || may_have_moved {
+        if is_newer {
             self.set_slot(rank, slot);
+        } else if may_have_moved {
+            self.add_urls(rank, slot);
         }
         link.is_up.notify_one();
     }
@@ -139,6 +147,20 @@ impl Peers {
             }
             is_news
         });
+    }
+
+    /// Tries the URLs in `slot` first, if it is the known member of `rank`. Until the state shows
+    /// which URLs are current, the known ones stay too.
+    fn add_urls(&self, rank: Member, slot: &Slot) {
+        let Some(mut known) = self.slot(rank) else { return };
+        if known.member.id != slot.member.id {
+            return;
+        }
+        let urls = &mut known.member.peer_urls;
+        urls.retain(|url| !slot.member.peer_urls.contains(url));
+        urls.truncate(MAX_EARLIER_URLS);
+        urls.splice(..0, slot.member.peer_urls.iter().cloned());
+        self.set_slot(rank, &known);
     }
 
     fn slot(&self, rank: Member) -> Option<Slot> {
