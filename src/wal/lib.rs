@@ -6,7 +6,7 @@
 //! - `batch`: a batch as bytes; `segment`: a segment's header; `torn`: what a power loss can do;
 //! - [`Snapshot`]: replaces the first segments after the log was cleaned (rule R37);
 //! - [`Salvage`]: what is left of a damaged log, and a new log from it (rule R67). `mending`
-//!   corrects one damaged byte, `term_file` outlives the log's end, and `aside` keeps the evidence;
+//!   corrects a flipped bit, `term_file` outlives the log's end, and `aside` keeps the evidence;
 //! - [`Files`]: the file system operations. [`Folder`] is the real implementation, with direct I/O
 //!   in `blocks`. The simulator has one that loses everything a crash may lose.
 //!
@@ -41,6 +41,8 @@ mod snapshot;
 mod term_file;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod tests_repair;
 mod torn;
 mod volume;
 

@@ -1,7 +1,7 @@
-//! Corrects one damaged byte, which needs no other copy (rule R68).
+//! Corrects one flipped bit, which needs no other copy (rule R68).
 //!
 //! A checksum only shows that something is wrong. In a few bytes, each bit can be tried. A long
-//! text has a [`Locator`], which points at the byte. The checksum then decides.
+//! text has a [`Locator`], which points at one damaged byte. The checksum then decides.
 
 use std::io;
 use std::ops::Range;

@@ -11,7 +11,7 @@ use laconic_records::{Address, Membership};
 
 use super::*;
 
-fn owner(me: u16) -> Owner {
+pub fn owner(me: u16) -> Owner {
     let others: Vec<Address> = (0..3).filter(|id| *id != me).map(Address).collect();
     Owner::of(&Membership::new(Address(me), &others).unwrap())
 }
@@ -21,7 +21,7 @@ fn open(folder: &Path) -> Result<(Store<Folder>, Opened), StoreError> {
 }
 
 /// Entry `index` of `term`, after which the log ends.
-fn entry(index: u64, term: u64) -> Unstored {
+pub fn entry(index: u64, term: u64) -> Unstored {
     let command = Arc::from(vec![index as u8; 100 + index as usize % 5]);
     Unstored {
         term,
@@ -34,7 +34,7 @@ fn entry(index: u64, term: u64) -> Unstored {
 }
 
 /// Stores `entries` in turn, and returns what should be found then.
-fn fill(store: &mut Store<Folder>, entries: impl IntoIterator<Item = Unstored>) -> Stored {
+pub fn fill(store: &mut Store<Folder>, entries: impl IntoIterator<Item = Unstored>) -> Stored {
     let mut expected = Stored::default();
     for unstored in entries {
         expected.take_in(&unstored);

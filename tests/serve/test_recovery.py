@@ -1,5 +1,6 @@
 """Lost quorums, damaged files, and etcd on the wrong folder."""
 
+import shutil
 import signal
 import stat
 
@@ -110,15 +111,20 @@ def test_etcd_cannot_start_on_the_folder(lab: Lab) -> None:
 
 
 @pytest.mark.parametrize("how", [signal.SIGKILL, signal.SIGTERM])
-def test_flipped_bit_in_the_last_write_is_damage(lab: Lab, how: int) -> None:
+def test_flipped_bit_in_the_last_write_is_corrected_and_not_dropped(lab: Lab, how: int) -> None:
     member = lab.single()
     member.client.put(b"a", b"acknowledged" * 200)
     stop(member, how=how)
     log = member.folder / "log-00000001"
     whole = log.read_bytes()
     log.write_bytes(whole.replace(b"acknowledged", b"acknowledgee", 1))
-    refusal = run(*member.command, status=4)
-    assert f"{log}: damaged at byte" in refusal and "member remove" in refusal
+    shutil.copytree(member.folder, copy := lab.folder / "copy")
+    member.restart()
+    assert member.client.get(b"a") == b"acknowledged" * 200
+    assert f"{log}: damaged at byte" in member.process.log()
+    stop(member)
+    shutil.rmtree(member.folder)
+    copy.rename(member.folder)
     # A lost sector looks like a power loss, unless the member stopped cleanly.
     sector = whole.index(b"acknowledged") // 512 * 512 + 512
     log.write_bytes(whole[:sector] + bytes(512) + whole[sector + 512 :])
@@ -129,14 +135,16 @@ def test_flipped_bit_in_the_last_write_is_damage(lab: Lab, how: int) -> None:
         assert "dropped the incomplete write" in member.process.log()
 
 
-def test_deleted_snapshot_file_is_damage(lab: Lab) -> None:
+def test_deleted_snapshot_file_is_made_again(lab: Lab) -> None:
     source = lab.single()
     source.client.put(b"a")
     member = lab.single(backup_of(source))
     member.client.put(b"later")
     stop(member)
     (member.folder / "snapshot-00000001").unlink()
-    assert "snapshot-00000001: missing" in run(*member.command, status=4)
+    member.restart()
+    assert "snapshot-00000001: missing" in member.process.log()
+    assert count(member) == 2
 
 
 def test_data_is_private_in_a_public_folder(lab: Lab) -> None:

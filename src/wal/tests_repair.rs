@@ -1,0 +1,139 @@
+//! Logs that are damaged, and rebuilt from what is left (rules R67 and R68).
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use laconic_raft::log::Log;
+use laconic_raft::message::Position;
+use laconic_raft::{Loss, Member};
+
+use super::tests::{entry, fill, owner};
+use super::*;
+
+const ENTRIES: Index = 60;
+const TERM: Term = 3;
+
+fn open(folder: &Path) -> Result<(Store<Folder>, Opened), StoreError> {
+    Store::open_keeping(Folder::take(folder)?, &owner(1), (77, None), 4_096, |_, _, _| {})
+}
+
+/// A folder with a log in several segments, its open store, and what that has.
+fn filled() -> (tempfile::TempDir, Store<Folder>, Stored) {
+    let folder = tempfile::tempdir().unwrap();
+    let (mut store, _) = open(folder.path()).unwrap();
+    let stored = fill(&mut store, (1..=ENTRIES).map(|index| entry(index, TERM)));
+    (folder, store, stored)
+}
+
+/// Rebuilds a log that does not open. Returns what it then has, and what it lacks.
+fn rebuilt(folder: &Path) -> (Opened, Option<Loss>) {
+    assert!(open(folder).unwrap_err().is_loss());
+    let mut files: Box<dyn Files> = Box::new(Folder::take(folder).unwrap());
+    let salvage = Salvage::read(&mut files, &owner(1), 0).unwrap().unwrap();
+    salvage.rebuild(Log::default(), 0).unwrap().write(&mut files, 0, 4_096).unwrap();
+    drop(files);
+    let (mut store, opened) = open(folder).unwrap();
+    (opened, store.read_loss())
+}
+
+fn segment_path(folder: &Path, number: u64) -> PathBuf {
+    folder.join(segment::name(number))
+}
+
+#[test]
+fn r68_any_flipped_bit_of_a_batch_is_corrected() {
+    let (folder, store, _) = filled();
+    let (segment, at) = store.last_batch();
+    let mut batch = fs::read(segment_path(folder.path(), segment)).unwrap().split_off(at);
+    for flip in mending::bit_flips(0..store.end - at) {
+        flip.apply(&mut batch);
+        assert_eq!(batch::correction(&mut batch, store.header.id), Some(flip));
+        flip.apply(&mut batch);
+    }
+}
+
+#[test]
+fn r68_a_flipped_bit_in_each_segment_loses_nothing_and_is_kept_aside() {
+    for (at, bits) in [(20, 4), (130, 1), (400, 0x80), (700, 0x10)] {
+        let (folder, store, stored) = filled();
+        let (_, last) = store.segments();
+        drop(store);
+        let damage = |number| {
+            let mut content = fs::read(segment_path(folder.path(), number)).unwrap();
+            content[at] ^= bits;
+            fs::write(segment_path(folder.path(), number), &content).unwrap();
+            content
+        };
+        let damaged = Vec::from_iter((1..=last).map(damage));
+        let (opened, loss) = rebuilt(folder.path());
+        assert!((opened.stored, opened.life, loss) == (stored, 2, None), "at {at}");
+        assert_eq!(fs::read(folder.path().join("damaged-log-00000001")).unwrap(), damaged[0]);
+    }
+}
+
+#[test]
+fn r67_a_gap_keeps_the_vote_the_last_position_and_the_entries_behind_it() {
+    let (folder, store, stored) = filled();
+    drop(store);
+    fs::remove_file(segment_path(folder.path(), 2)).unwrap();
+    let (opened, loss) = rebuilt(folder.path());
+    let Loss { through, fragments } = loss.clone().unwrap();
+    assert_eq!((through, opened.stored.voted_for), (stored.log.last(), stored.voted_for));
+    let readable = opened.stored.log.last_index();
+    assert_eq!(opened.stored.log.range(1, readable), stored.log.range(1, readable));
+    assert!(0 < readable && readable < fragments[0].after);
+    assert_eq!(fragments[0].entries, *stored.log.range(fragments[0].after + 1, ENTRIES));
+    assert_eq!(open(folder.path()).unwrap().0.read_loss(), loss, "a restart forgets nothing");
+}
+
+#[test]
+fn r67_a_log_without_its_end_keeps_its_term_and_votes_no_more_in_it() {
+    for (is_clean_stop, has_first_segment) in [(false, true), (true, true), (false, false)] {
+        let (folder, mut store, stored) = filled();
+        if is_clean_stop {
+            store.note_end().unwrap();
+        }
+        let (_, last) = store.segments();
+        drop(store);
+        for number in if has_first_segment { 2 } else { 1 }..=last {
+            fs::remove_file(segment_path(folder.path(), number)).unwrap();
+        }
+        let (Opened { stored: found, life, .. }, loss) = rebuilt(folder.path());
+        let index = if is_clean_stop { ENTRIES } else { Index::MAX };
+        assert_eq!(loss.unwrap().through, Position { term: TERM, index });
+        assert_eq!((found.term, found.voted_for, life), (TERM, Some(Member(1)), 2));
+        assert_eq!(found.longest_promise, stored.longest_promise);
+    }
+}
+
+#[test]
+fn r67_a_log_without_its_end_and_its_term_file_is_not_rebuilt() {
+    let (folder, store, _) = filled();
+    let (_, last) = store.segments();
+    drop(store);
+    fs::remove_file(segment_path(folder.path(), last)).unwrap();
+    fs::remove_file(folder.path().join(TERM_FILE)).unwrap();
+    let salvage = Salvage::read(&mut Folder::take(folder.path()).unwrap(), &owner(1), 0);
+    assert!(salvage.unwrap().unwrap().rebuild(Log::default(), 0).is_none());
+}
+
+#[test]
+fn the_check_of_a_running_log_finds_damage_and_changes_nothing() {
+    let (folder, mut store, _) = filled();
+    let volume = store.files().beside().unwrap();
+    std::thread::scope(|scope| {
+        let writer = scope.spawn(|| {
+            fill(&mut store, (ENTRIES + 1..4 * ENTRIES).map(|index| entry(index, TERM)));
+        });
+        while !writer.is_finished() {
+            check_log(&volume, &owner(1)).unwrap();
+        }
+    });
+    let file = segment_path(folder.path(), 2);
+    let mut content = fs::read(&file).unwrap();
+    content[1_000] ^= 1;
+    fs::write(&file, &content).unwrap();
+    let found = check_log(&volume, &owner(1)).unwrap_err().to_string();
+    assert!(found.contains("log-00000002: damaged at byte"), "{found}");
+    assert_eq!(fs::read(&file).unwrap(), content);
+}
