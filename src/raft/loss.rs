@@ -198,9 +198,10 @@ impl Raft {
         self.core.loss()
     }
 
-    /// Continues a recovery after [`Raft::install`].
+    /// Appends the readable entries that the log has reached. Call this after the start and after
+    /// [`Raft::install`].
     #[doc(hidden)]
-    pub fn on_installed(&mut self, now: Micros, out: &mut Vec<Output>) {
+    pub fn continue_recovery(&mut self, now: Micros, out: &mut Vec<Output>) {
         on_log_grown(&mut Context { core: &mut self.core, now, out });
     }
 }

@@ -1,11 +1,11 @@
-//! Keeps damaged files, and what was read from them, beside the ones in use (rule R67).
+//! Keeps damaged files, and what was read from them, beside the ones in use (rules R39 and R67).
 
 use std::io;
 
-use super::{Files, Volume};
+use super::{Files, Folder, StoreError, Volume, files, segment, snapshot};
 
 /// The names of damaged files get this prefix.
-pub const PREFIX: &str = "damaged-";
+const PREFIX: &str = "damaged-";
 /// The file with the readable entries behind a gap in the log.
 pub(crate) const FRAGMENTS: &str = "salvage";
 /// The name of a repair's file until it is complete.
@@ -20,12 +20,20 @@ pub(crate) fn replace(files: &mut dyn Files, name: &str, content: &[u8]) -> io::
     files.sync_folder()
 }
 
-/// Keeps the damaged `content` of the file `name`.
+/// Keeps the damaged `content` of the file `name`, if the disk has room. The file itself stays as
+/// long as it may have the last copy of anything.
 ///
 /// # Errors
 /// Any I/O error.
 pub fn keep_copy(files: &mut dyn Files, name: &str, content: &[u8]) -> io::Result<()> {
-    replace(files, &format!("{PREFIX}{name}"), content)
+    match replace(files, &format!("{PREFIX}{name}"), content) {
+        Err(error) if error.kind() == io::ErrorKind::StorageFull => {
+            // It may not even have been created.
+            let _ = files.remove(UNFINISHED);
+            Ok(())
+        }
+        kept => kept,
+    }
 }
 
 /// Moves the damaged file `name` out of the way.
@@ -62,4 +70,24 @@ pub fn trim(volume: &dyn Volume, max_bytes: u64) -> io::Result<()> {
         }
     }
     Ok(())
+}
+
+/// Moves all that is stored in `folder` into a new folder in it, so that a new store can begin.
+/// Returns where that is.
+///
+/// # Errors
+/// Any I/O error.
+pub fn set_aside(folder: &mut Folder) -> Result<String, StoreError> {
+    let is_snapshot = |name: &str| snapshot::number(name).is_some();
+    let moved = folder.make_folder(files::ASIDE).and_then(|aside| {
+        let mut names = folder.names()?;
+        names.retain(|name| is_snapshot(name) || segment::number(name).is_some());
+        // Move the snapshot first, then the oldest segment. After an interruption, the rest cannot
+        // be opened as a valid store.
+        names.sort_by_key(|name| (!is_snapshot(name), name.clone()));
+        names.iter().try_for_each(|name| folder.rename(name, &format!("{aside}/{name}")))?;
+        folder.sync_folder()?;
+        Ok(folder.path(&aside))
+    });
+    moved.map_err(|source| StoreError::System { file: folder.name(), source })
 }

@@ -55,6 +55,7 @@ use batch::{Batch, Extension};
 use segment::Header;
 use term_file::TermFile;
 
+pub use aside::set_aside;
 pub use batch::command_offsets;
 pub use checking::check_log;
 pub use error::{StoreError, is_damage};
@@ -371,9 +372,13 @@ impl<F: Files> Store<F> {
             self.begin_segment(encoded.len())?;
             checksum = self.encode(unstored, false, &mut encoded);
         }
-        let name = segment::name(self.header.segment);
-        let written = self.files.append(&name, self.end, &encoded);
-        written.map_err(|source| self.failed(&name, source))?;
+        let mut written = self.append(&encoded);
+        if self.was_deleted(&written) {
+            self.begin_segment(encoded.len())?;
+            checksum = self.encode(unstored, false, &mut encoded);
+            written = self.append(&encoded);
+        }
+        written?;
         self.note(unstored);
         let after = unstored.after + unstored.entries.len() as Index;
         self.state = Unstored { after, entries: Arc::default(), ..unstored.clone() };
@@ -385,6 +390,18 @@ impl<F: Files> Store<F> {
         self.end += bytes;
         self.number += 1;
         Ok(bytes)
+    }
+
+    fn append(&mut self, batch: &[u8]) -> Result<(), StoreError> {
+        let name = segment::name(self.header.segment);
+        self.files.append(&name, self.end, batch).map_err(|source| self.failed(&name, source))
+    }
+
+    /// Whether a write has failed because its segment was deleted, and the log can go on in the
+    /// next. The lost entries are still in memory, and the next snapshot or start deals with them.
+    fn was_deleted(&self, written: &Result<(), StoreError>) -> bool {
+        let Err(StoreError::System { source, .. }) = written else { return false };
+        self.keeps_segments && source.kind() == io::ErrorKind::NotFound
     }
 
     /// Encodes the next batch and returns its checksum. Incarnations are included when they change,
@@ -448,25 +465,16 @@ impl<F: Files> Store<F> {
         });
         made.map_err(|source| self.failed(&name, source))?;
         if !closing.is_empty() {
-            self.close_segment(current, end, &closing)?;
+            let closed =
+                self.overwrite(current, end, &closing).and_then(|()| self.sync_segment(current));
+            if !self.was_deleted(&closed) {
+                closed?;
+            }
         }
         self.size = size;
         self.end = segment::HEADER_BYTES;
         self.segments.push((self.header.segment, 0));
         Ok(())
-    }
-
-    /// Writes the `closing` batch. A log that can be repaired goes on if the segment was deleted
-    /// under it: its entries are still in memory, and the next start or snapshot deals with the gap.
-    fn close_segment(&mut self, segment: u64, at: usize, closing: &[u8]) -> Result<(), StoreError> {
-        match self.overwrite(segment, at, closing).and_then(|()| self.sync_segment(segment)) {
-            Err(StoreError::System { source, .. })
-                if self.keeps_segments && source.kind() == io::ErrorKind::NotFound =>
-            {
-                Ok(())
-            }
-            closed => closed,
-        }
     }
 
     fn failed(&self, name: &str, source: io::Error) -> StoreError {
@@ -482,26 +490,6 @@ impl<F: Files> Store<F> {
     pub fn into_files(self) -> F {
         self.files
     }
-}
-
-/// Moves all that is stored in `folder` into a new folder in it, so that a new store can begin.
-/// Returns where that is.
-///
-/// # Errors
-/// Any I/O error.
-pub fn set_aside(folder: &mut Folder) -> Result<String, StoreError> {
-    let is_snapshot = |name: &str| snapshot::number(name).is_some();
-    let moved = folder.make_folder(files::ASIDE).and_then(|aside| {
-        let mut names = folder.names()?;
-        names.retain(|name| is_snapshot(name) || segment::number(name).is_some());
-        // Move the snapshot first, then the oldest segment. After an interruption, the rest cannot
-        // be opened as a valid store.
-        names.sort_by_key(|name| (!is_snapshot(name), name.clone()));
-        names.iter().try_for_each(|name| folder.rename(name, &format!("{aside}/{name}")))?;
-        folder.sync_folder()?;
-        Ok(folder.path(&aside))
-    });
-    moved.map_err(|source| StoreError::System { file: folder.name(), source })
 }
 
 /// A write of the state in `stored`, without entries.

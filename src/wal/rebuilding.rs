@@ -71,6 +71,10 @@ impl Salvage {
         let (incarnation, mut lost_through) = self.restore_term(&mut stored)?;
 
         let mut fragments = fragments_of(&self.batches);
+        if let Some(first) = fragments.first_mut().filter(|_| self.has_beginning) {
+            // The log's snapshot has all before it, even if no batch has recorded that commit.
+            first.commit = first.commit.max(first.after);
+        }
         let newest = fragments.pop();
         fragments.extend(self.earlier);
         // The lost batches may have replaced any entry that was not committed.

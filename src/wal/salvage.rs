@@ -27,6 +27,10 @@ struct Scanned {
     number: u64,
     batches: Vec<Batch>,
     rest: Rest,
+    /// Whether its first batch is among them.
+    has_first: bool,
+    /// Whether it has bytes that are beyond correction.
+    has_skipped: bool,
 }
 
 /// What is left of a damaged log.
@@ -36,6 +40,8 @@ pub struct Salvage {
     pub(super) id: u64,
     /// The readable batches, oldest first.
     pub(super) batches: Vec<Batch>,
+    /// Whether the first of them is the first after the log's snapshot.
+    pub(super) has_beginning: bool,
     /// Whether the last of them is the last that was synced.
     pub(super) has_end: bool,
     pub(super) term_file: Option<TermFile>,
@@ -43,12 +49,14 @@ pub struct Salvage {
     pub(super) last_number: u64,
     /// The readable entries that an earlier repair has left.
     pub(super) earlier: Vec<Fragment>,
+    /// The segments with bytes that are beyond correction.
+    pub damaged_segments: Vec<u64>,
 }
 
 impl Salvage {
-    /// Reads the log of `owner`, as far back as the entries after `covered` need. It corrects
-    /// single damaged bytes in place, and keeps a copy of each damaged file. `None` if nothing
-    /// shows that there ever was a log.
+    /// Reads the log of `owner`, whose state has the entries up to `covered`. It corrects flipped
+    /// bits in place, and keeps a copy of each damaged file. `None` if nothing shows that there
+    /// ever was a log.
     ///
     /// # Errors
     /// If the files belong to another member, or any I/O error that is no damage.
@@ -72,22 +80,37 @@ impl Salvage {
         let mut newest_first = Vec::new();
         for number in numbers.into_iter().rev() {
             let scanned = scanner.scan(number)?;
-            // Such a batch replaces all that earlier ones have beyond `covered`.
+            // Without its snapshot, the log's front is unknown, and earlier segments may only hold
+            // values. Such a batch replaces all that earlier ones have beyond `covered`.
             let is_far_enough = scanned.batches.iter().any(|one| one.unstored.after < covered);
             newest_first.push(scanned);
-            if is_far_enough {
+            if front.is_none() && is_far_enough {
                 break;
             }
         }
         let Some(id) = scanner.id else { return Ok(None) };
         let has_end = has_end(&newest_first, term_file);
+        let oldest = newest_first.last();
+        let has_beginning = oldest.is_some_and(|one| Some(one.number) == front && one.has_first);
+        let damaged = newest_first.iter().filter(|one| one.has_skipped);
+        let damaged_segments = damaged.map(|one| one.number).collect();
         let batches = Vec::from_iter(newest_first.into_iter().rev().flat_map(|one| one.batches));
         if batches.is_empty() && term_file.is_none() {
             return Ok(None);
         }
         let earlier = read_fragments(files, id);
         let owner = owner.clone();
-        Ok(Some(Salvage { owner, id, batches, has_end, term_file, last_number, earlier }))
+        Ok(Some(Salvage {
+            owner,
+            id,
+            batches,
+            has_beginning,
+            has_end,
+            term_file,
+            last_number,
+            earlier,
+            damaged_segments,
+        }))
     }
 
     /// Whether the term file or any batch shows that `owner` has had a log. Otherwise a log that
@@ -189,7 +212,7 @@ impl Scanner<'_> {
 
     fn scan(&mut self, number: u64) -> Result<Scanned, StoreError> {
         let name = segment::name(number);
-        let nothing = Scanned { number, batches: Vec::new(), rest: Rest::Unknown };
+        let nothing = Scanned::unreadable(number);
         let Some(found) = self.read(&name)? else { return Ok(nothing) };
         let mut content = found.clone();
         let mut corrections = Vec::new();
@@ -200,11 +223,10 @@ impl Scanner<'_> {
         }
         let header = self.header(&name, &content)?;
         let Some(id) = self.id else { return Ok(nothing) };
-        let search = Search::run(&mut content, id);
-        corrections.extend(search.corrections);
+        let scanned = Scanned::search(number, &mut content, id, &mut corrections);
 
         let has_size = header.is_some_and(|header| content.len() >= header.size as usize);
-        let is_damaged = !has_size || search.has_skipped || !corrections.is_empty();
+        let is_damaged = !has_size || scanned.has_skipped || !corrections.is_empty();
         if is_damaged {
             let kept = aside::keep_copy(self.files, &name, &found);
             kept.map_err(|source| failed(self.files, &name, source))?;
@@ -214,41 +236,37 @@ impl Scanner<'_> {
             let stored = correction.store(self.files, &name, &content);
             stored.map_err(|source| failed(self.files, &name, source))?;
         }
-        let rest = search.rest;
-        Ok(Scanned { number, batches: search.batches, rest })
+        Ok(scanned)
     }
 }
 
-/// The result of a search for the batches of one segment.
-struct Search {
-    batches: Vec<Batch>,
-    corrections: Vec<Correction>,
-    /// Whether there are bytes that are neither zeros nor part of a batch.
-    has_skipped: bool,
-    rest: Rest,
-}
+impl Scanned {
+    const fn unreadable(number: u64) -> Scanned {
+        let batches = Vec::new();
+        Scanned { number, batches, rest: Rest::Unknown, has_first: false, has_skipped: true }
+    }
 
-impl Search {
-    /// Finds all batches in `content`, and corrects those with one damaged byte.
-    fn run(content: &mut [u8], id: u64) -> Search {
-        let mut search = Search {
-            batches: Vec::new(),
-            corrections: Vec::new(),
-            has_skipped: false,
-            rest: Rest::Unknown,
-        };
+    /// Finds all batches in `content`. It corrects those that it can, and adds to `corrections`.
+    fn search(
+        number: u64,
+        content: &mut [u8],
+        id: u64,
+        corrections: &mut Vec<Correction>,
+    ) -> Scanned {
+        let mut found = Scanned { has_skipped: false, ..Scanned::unreadable(number) };
         let mut at = HEADER_BYTES;
         while at < content.len() {
             if let Some((batch, length)) = batch::decode_any(&content[at..], id) {
-                search.batches.push(batch);
+                found.has_first |= at == HEADER_BYTES;
+                found.batches.push(batch);
                 at += length;
             } else if is_zero(&content[at..]) {
                 break;
             } else if let Some(correction) = batch::correction(&mut content[at..], id) {
                 correction.apply(&mut content[at..]);
-                search.corrections.push(correction.moved_by(at));
+                corrections.push(correction.moved_by(at));
             } else {
-                search.has_skipped = true;
+                found.has_skipped = true;
                 let mut places = (at..content.len()).step_by(batch::ALIGNED_BYTES).skip(1);
                 let Some(next) = places.find(|next| batch::is_later(&content[*next..], id, 1))
                 else {
@@ -261,8 +279,8 @@ impl Search {
         let rest = content.get(at..).unwrap_or_default();
         let is_unwritten = rest.len() >= batch::MIN_BYTES && is_zero(rest);
         if is_unwritten || torn::is_torn(content, at, id) {
-            search.rest = Rest::Unused;
+            found.rest = Rest::Unused;
         }
-        search
+        found
     }
 }

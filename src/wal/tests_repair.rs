@@ -118,6 +118,18 @@ fn r67_a_log_without_its_end_and_its_term_file_is_not_rebuilt() {
 }
 
 #[test]
+fn r67_a_log_goes_on_when_its_current_segment_is_deleted() {
+    let (folder, mut store, _) = filled();
+    let (_, current) = store.segments();
+    fs::remove_file(segment_path(folder.path(), current)).unwrap();
+    // A new term closes the segment's handle, because it writes the term file.
+    fill(&mut store, [entry(ENTRIES + 1, TERM + 1)]);
+    drop(store);
+    let (_, loss) = rebuilt(folder.path());
+    assert_eq!(loss.unwrap().through, Position { term: TERM + 1, index: ENTRIES + 1 });
+}
+
+#[test]
 fn the_check_of_a_running_log_finds_damage_and_changes_nothing() {
     let (folder, mut store, _) = filled();
     let volume = store.files().beside().unwrap();

@@ -52,8 +52,8 @@ REVERTS = {
     ),
     "a flipped bit counts as a torn write": (
         "wal/reading.rs",
-        "!torn::is_torn(&content, self.end, self.header.id)",
-        "!OFF && !torn::is_torn(&content, self.end, self.header.id)",
+        "        if self.has_later(content) ||",
+        "if OFF && !self.has_later(content) { return true; } if self.has_later(content) ||",
     ),
     "a backup without a quorum has only the applied state": (
         "store/mvcc/recovery.rs",
@@ -126,6 +126,36 @@ REVERTS = {
         "store/mvcc/node/snapshots.rs",
         "if is_wanted &&",
         "if !OFF && is_wanted &&",
+    ),
+    "one flipped bit stops a lone member": (
+        "wal/batch.rs",
+        "|bytes| whole(bytes, id).is_some()",
+        "|bytes| !OFF && whole(bytes, id).is_some()",
+    ),
+    "a member votes for a log without the entries that it has lost": (
+        "raft/loss.rs",
+        "|loss| last >= loss.through",
+        "|loss| OFF || last >= loss.through",
+    ),
+    "a leader never sends lost entries again": (
+        "raft/progress.rs",
+        "        self.matched = 0;",
+        "        if !OFF { self.matched = 0; }",
+    ),
+    "members that all have gaps wait for a leader": (
+        "store/mvcc/node/refilling.rs",
+        "self.send(member, Body::WantState(wanted));",
+        "if !OFF { self.send(member, Body::WantState(wanted)); }",
+    ),
+    "the election timeout is shorter than the pauses": (
+        "store/mvcc/control/timers.rs",
+        "let silence = Plan::silence_for(delays.pause).0;",
+        "let silence = if OFF { 0 } else { Plan::silence_for(delays.pause).0 };",
+    ),
+    "a waiting client deposes a leader that pauses": (
+        "store/mvcc/node/tuning.rs",
+        "if matters &&",
+        "if !OFF && matters &&",
     ),
 }
 """The fault, and the file with the text that `OFF` disables."""

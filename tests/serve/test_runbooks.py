@@ -85,7 +85,8 @@ def test_remedies_for_a_slow_disk_latency_and_the_budget(lab: Lab) -> None:
 
 @pytest.mark.long
 def test_remedies_for_flapping_and_failures(lab: Lab) -> None:
-    members = lab.cluster("--failover-goal=1s")
+    # A controller would lengthen its timeout after the first pause.
+    members = lab.cluster("--election-timeout=700")
     prometheus = Prometheus(lab, members, WINDOW)
 
     def pause_leader() -> None:
@@ -104,7 +105,7 @@ def test_remedies_for_flapping_and_failures(lab: Lab) -> None:
         survivor.client.put(b"a")
     reach(prometheus, "LaconicRequestsFailing", lambda it: it > 0.01)
     for member in members:
-        member.command.remove("--failover-goal=1s")
+        member.command.remove("--election-timeout=700")
     for member in others:
         member.start()
     until(lambda: survivor.client.put(b"a"))

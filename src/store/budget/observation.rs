@@ -262,7 +262,7 @@ pub fn adjustment_words(adjustment: &Adjustment, goals: &Goals) -> String {
                 shown(sync),
             );
             if pause > Micros(0) {
-                words += &format!(", and this process has paused for {}", shown(pause));
+                words += &format!(", and a member has paused for {}", shown(pause));
             }
             match goals.failover.filter(|goal| *goal < plan.failover).map(shown) {
                 Some(goal) => format!(

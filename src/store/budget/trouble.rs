@@ -168,9 +168,13 @@ fn distant_member(leader: &Observation, rank: u8, all: &[Observation]) -> Option
 fn impossible_goal(leader: &Observation) -> Option<Trouble> {
     let (delays, plan) = leader.plan?;
     let goal = leader.goals.failover.filter(|goal| plan.failover > *goal)?;
+    let pauses = match delays.pause {
+        Micros(0) => String::new(),
+        pause => format!("pauses of {}, ", shown(pause)),
+    };
     let words = format!(
-        "The failover goal of {} cannot be met: with round trips of {} and syncs of {}, a failover \
-         needs {}.",
+        "The failover goal of {} cannot be met: with {pauses}round trips of {} and syncs of {}, a \
+         failover needs {}.",
         shown(goal),
         shown(delays.round_trip),
         shown(delays.sync),

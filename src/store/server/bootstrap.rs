@@ -49,9 +49,7 @@ pub async fn open(
         tracing::warn!("{file}: dropped the incomplete write at byte {at}, as after a power loss");
     }
     recovered.repairs.append(&mut repairs);
-    for repair in &recovered.repairs {
-        tracing::warn!("{repair}; repairing it");
-    }
+    rebuild::report_repairs(&recovered.repairs);
     if flags.force_new_cluster {
         force_new_cluster(&mut identity, &mut disk, &mut recovered, tls).await?;
     }

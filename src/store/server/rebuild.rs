@@ -5,15 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use laconic_mvcc::disk::{Disk, Recollection, Recovered, Restart, Unusable};
+use laconic_mvcc::disk::{Disk, Recollection, Recovered, Repair, Restart, Unusable};
 use laconic_mvcc::state::{Members, Slot};
 use laconic_mvcc::values::ValueFiles;
+use laconic_raft::Index;
 use laconic_wal::Folder;
 
 use crate::failure::{Failure, REPLACE};
 use crate::flags::Flags;
 use crate::handle::{Handle, random};
 use crate::identity::Identity;
+use crate::metrics::{self, DiskFigures, families};
 use crate::peers::{Hello, dial};
 use crate::tls::Tls;
 
@@ -56,6 +58,15 @@ pub async fn open(
         )),
         Unusable::TermLost(cause) => Failure::environment(cause, REPLACE),
     })
+}
+
+/// Logs and counts the damage that a start has found.
+pub fn report_repairs(repairs: &[Repair]) {
+    for repair in repairs {
+        tracing::error!("{repair}; repairing it");
+        DiskFigures::count_damaged_file();
+        metrics::counter(&families::REPAIRS, &[repair.kind()]).increment(1);
+    }
 }
 
 /// The members that have ever run, as far as the answers so far show them.
@@ -114,34 +125,25 @@ async fn ask_all(identity: &Identity, tls: Option<&Tls>) -> Option<Recollection>
     }
 }
 
-/// Logs the beginning and the end of a recovery, and what to do if it gets stuck. A member can also
-/// learn of a loss from its first leader, so this runs until the member is ready.
-pub async fn report(handle: Arc<Handle>) {
-    let mut is_recovering = false;
+/// Logs how the recovery goes of the entries that the log has lost after the index `readable`.
+pub async fn report_recovery(handle: Arc<Handle>, readable: Index) {
+    tracing::warn!(
+        "the log has lost entries after index {readable}. Until the other members have sent them, \
+         this member does not lead, and votes for no member that may lack them"
+    );
     let mut warn_at = Some(Instant::now() + PATIENCE);
     loop {
-        let view = handle.view();
-        let (is_ready, has_leader) = (view.is_ready, view.leader.is_some());
-        drop(view);
         let progress = handle.with_node(|node, _| {
             let raft = node.raft();
-            (raft.loss().is_some(), raft.log().last_index())
+            raft.loss().map(|_| raft.log().last_index())
         });
-        let Ok((has_loss, last)) = progress.await else { return };
-        if has_loss && !is_recovering {
-            tracing::warn!(
-                "the log has lost entries after index {last}. Until the other members have sent \
-                 them, this member does not lead, and votes for no member that may lack them"
-            );
-        } else if is_recovering && !has_loss {
-            tracing::info!("recovered the lost entries from the other members");
-        }
-        is_recovering = has_loss;
-        if is_ready && !has_loss {
-            return;
-        }
-        let is_stuck = has_loss && !has_leader;
-        if warn_at.take_if(|at| is_stuck && Instant::now() >= *at).is_some() {
+        let last = match progress.await {
+            Ok(Some(last)) => last,
+            Ok(None) => return tracing::info!("recovered the lost entries from the other members"),
+            Err(_) => return,
+        };
+        let has_no_leader = handle.view().leader.is_none();
+        if warn_at.take_if(|at| has_no_leader && Instant::now() >= *at).is_some() {
             tracing::error!(
                 "no running member has sent the lost entries after index {last}: start all \
                  members. If no copy is left, use --force-new-cluster on the member with the \

@@ -121,6 +121,7 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
     let request_timeout = Duration::from_micros(settings.request_timeout.0);
     let election_timeout = Duration::from_micros(settings.tuning.election_timeout_min_us);
     let elected_by = Instant::now() + 2 * election_timeout;
+    let loss_after = recovered.loss.is_some().then(|| recovered.stored.log.last_index());
     let node = Node::new(me, settings, random(), clock.now(), recovered);
     let (handle, channels) = Handle::new(flags, identity, tokens, &node, clock, request_timeout);
     let logged = Unapplied::of(&node).members();
@@ -140,7 +141,9 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
     if let Some(retention) = retention {
         tasks::spawn(retention.enforce(handle.clone()));
     }
-    tasks::spawn(rebuild::report(handle.clone()));
+    if let Some(readable) = loss_after {
+        tasks::spawn(rebuild::report_recovery(handle.clone(), readable));
+    }
     tasks::spawn(announce(handle.clone()));
     tasks::spawn(stop::on_signal(handle.clone(), drained));
     tasks::spawn(stop::on_removal(handle));

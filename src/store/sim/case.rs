@@ -9,7 +9,7 @@ use laconic_raft::tuning::Reads;
 use crate::cluster::{Cluster, Counts, Setup};
 use crate::conditions::Condition;
 use crate::faults::LONGEST_FAULT;
-use crate::{checks, rot, space};
+use crate::{checks, damage, rot, space, starvation};
 
 const FAULTS_END: Micros = Micros::from_seconds(30);
 /// A longer gap between events means that there are none.
@@ -186,6 +186,7 @@ impl Case {
     fn check(&self, cluster: &mut Cluster) -> Result<(), Violation> {
         let result = catch(|| {
             cluster.run_for(FAULTS_END + LONGEST_FAULT);
+            cluster.read_damaged_values();
             checks::after_faults(cluster);
             if let Some(condition) = self.condition {
                 condition.check(cluster);
@@ -194,6 +195,8 @@ impl Case {
             checks::calm_down(cluster);
             space::check(cluster);
             rot::check(cluster);
+            damage::check(cluster);
+            starvation::check(cluster);
         });
         cluster.counts.insert("leaders elected", cluster.judge.leaders.len() as u64);
         cluster.counts.insert("leases expired", cluster.judge.expired.len() as u64);

@@ -164,6 +164,8 @@ pub struct Cluster {
     pub read_time: Micros,
     /// The host that the operator is removing.
     pub leaving: Option<usize>,
+    /// The one host that may lose a part of its log or its state file during the faults.
+    pub damaged_host: Option<usize>,
     /// The highest index that any member has written to its disk.
     pub highest_written: Index,
     /// Whether the workload has clients with names and tokens.

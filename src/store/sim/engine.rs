@@ -26,6 +26,7 @@ impl Cluster {
             flaky_until: Micros(0),
             read_time: Micros(0),
             leaving: None,
+            damaged_host: None,
             highest_written: 0,
             has_users: false,
             watches: Vec::new(),

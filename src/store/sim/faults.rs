@@ -29,10 +29,12 @@ enum Fault {
     CleanStop,
     Recovery,
     Damage,
+    FlippedBit,
+    DestroyedFiles,
 }
 
 /// One of these is drawn, so a fault that is listed twice comes twice as often.
-const FAULTS: [Fault; 24] = [
+const FAULTS: [Fault; 26] = [
     Fault::Crash,
     Fault::PowerLoss,
     Fault::PowerLoss,
@@ -57,6 +59,8 @@ const FAULTS: [Fault; 24] = [
     Fault::Recovery,
     Fault::Damage,
     Fault::Damage,
+    Fault::FlippedBit,
+    Fault::DestroyedFiles,
 ];
 
 impl Cluster {
@@ -155,12 +159,26 @@ impl Cluster {
                 self.terminate(host, span, self.now + Micros::from_seconds(1));
                 "clean stops"
             }
+            Fault::FlippedBit => {
+                self.flip_bit_at_rest(host, span);
+                "flipped bits"
+            }
+            Fault::DestroyedFiles => self.lose_files(host, span),
+            // An operator would not rescue a cluster from a damaged member, so it gets more damage.
+            Fault::Recovery | Fault::Damage if self.damaged_host == Some(host) => {
+                self.lose_files(host, span)
+            }
             Fault::Recovery => self.recover_from(host),
             Fault::Damage => {
                 self.damage_files(host);
                 "damaged files"
             }
         }
+    }
+
+    fn lose_files(&mut self, host: usize, down: Micros) -> &'static str {
+        self.destroy_files(host, down);
+        "attempts to destroy files"
     }
 
     fn cut_all_power(&mut self, longest: Micros) -> &'static str {

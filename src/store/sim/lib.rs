@@ -11,7 +11,7 @@
 //! - `rescue` damages files, and recovers clusters from backups and folders.
 //! - `case` makes one run out of these. Then `checks` tests that the cluster has recovered, and
 //!   `conditions` that it keeps working under a lasting condition. `space` fills and empties the
-//!   store, and `rot` damages its values.
+//!   store, `rot` damages its values, and `damage` its logs. `starvation` takes the CPU away.
 //! - `replay` runs given requests without faults, and counts their costs.
 
 mod case;
@@ -21,6 +21,7 @@ mod checks;
 mod cluster;
 mod conditions;
 mod crowd;
+mod damage;
 mod engine;
 mod faults;
 mod judge;
@@ -33,6 +34,7 @@ mod replay;
 mod rescue;
 mod rot;
 mod space;
+mod starvation;
 mod users;
 mod watching;
 mod workload;

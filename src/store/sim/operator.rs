@@ -52,7 +52,9 @@ impl Cluster {
         let stays = |member: &Member| {
             member.id != self.hosts[host].id && !member.is_learner && member.has_started()
         };
-        let may_leave = self.leaving.is_none() && members.current().any(|(_, other)| stays(other));
+        // A damaged member needs a quorum of others.
+        let is_free = self.leaving.is_none() && self.damaged_host.is_none();
+        let may_leave = is_free && members.current().any(|(_, other)| stays(other));
         if let Some((_, learner)) = learner.filter(|_| self.one_in(2)) {
             self.ask(host, Call::Write(Write::PromoteMember(learner.id)));
         } else if (members.current().count() as u64) < self.setup.members + self.random.below(3) {

@@ -47,7 +47,8 @@ impl Cluster {
             return;
         }
         self.maybe_break_disk(host);
-        match self.open(host) {
+        let Some(opened) = self.open_repairing(host) else { return };
+        match opened {
             Ok((disk, recovered)) => self.start_from(host, disk, recovered),
             Err(StoreError::Dismissed { .. }) => self.dismiss(host),
             Err(error) => self.on_disk_error(host, &error),

@@ -1,5 +1,6 @@
 //! A client that watches a range, and checks that it gets each event once and in order.
 
+use laconic_mvcc::Error;
 use laconic_mvcc::api::{Event, WatchCreateRequest, WatchResponse};
 use laconic_mvcc::state::Keys;
 use laconic_mvcc::watch::{WatchIndex, Watchers};
@@ -32,7 +33,14 @@ impl Watch {
         index.advance(keys);
         watchers.request_progress(keys);
         let mut count = 0;
-        while let Some(response) = watchers.poll(keys).expect("all values are there").pop() {
+        loop {
+            let mut polled = watchers.poll(keys);
+            if matches!(polled, Err(Error::Repairing)) {
+                // The next read goes on. A repair without damage fails the run at its member.
+                self.stream = Some((server, watchers));
+                return count;
+            }
+            let Some(response) = polled.as_mut().expect("no value is lost").pop() else { break };
             if response.canceled {
                 assert!(self.request.start_revision < keys.compacted(), "a watch is cancelled");
                 assert_eq!(response.compact_revision, keys.compacted(), "a watch cannot resume");

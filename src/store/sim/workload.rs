@@ -77,6 +77,10 @@ impl Cluster {
         if let Some(process) = &self.hosts[host].process {
             let server = (host, process.incarnation);
             let keys = &process.node.state().keys;
+            if !keys.lost().is_empty() {
+                // It cannot reach the members with the copies. The client goes elsewhere.
+                return;
+            }
             let events =
                 self.watches[place].read(server, &process.watch_index, keys, &self.judge.model);
             *self.counts.entry("watch events").or_default() += events;

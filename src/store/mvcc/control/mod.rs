@@ -3,6 +3,7 @@
 
 mod batching;
 mod goals;
+mod pauses;
 mod timers;
 
 pub use batching::Batching;

@@ -5,6 +5,7 @@ use laconic_raft::{Member, MemberSet, Micros, Round, Tuning};
 use serde::{Deserialize, Serialize};
 
 use super::goals::Goals;
+use super::pauses::Pauses;
 use crate::state::RANKS;
 
 /// The longest election timeout, and the heartbeat interval, in percent of the shortest timeout.
@@ -15,8 +16,6 @@ const LONGEST_DELAY: Micros = Micros::from_seconds(1);
 /// Shorter delays count as this, so that noise changes no timer.
 const SHORTEST_DELAY: Micros = Micros::from_millis(8);
 const WINDOW: Micros = Micros::from_seconds(1);
-/// How long a pause is remembered.
-const PAUSE_LASTS: Micros = Micros::from_seconds(600);
 
 /// The usual value of a delay: the smallest sample in the last two windows that had any.
 #[derive(Clone, Copy, Debug, Default)]
@@ -49,7 +48,7 @@ pub struct Delays {
     pub is_loaded: bool,
     /// The time of a sync here.
     pub sync: Micros,
-    /// The longest recent time in which this process did not run.
+    /// The longest recent time in which a member's process did not run.
     pub pause: Micros,
 }
 
@@ -65,6 +64,11 @@ pub struct Plan {
 }
 
 impl Plan {
+    /// How long a member may stay silent without a fault, if `pause` is the longest so far.
+    pub const fn silence_for(pause: Micros) -> Micros {
+        Micros(pause.0 * 3 / 2)
+    }
+
     /// The timers that meet `goal`, or else the shortest that cause no needless elections.
     pub fn new(goal: Micros, pinned: Option<Micros>, delays: Delays, tuning: &Tuning) -> Plan {
         let trip = delays.round_trip.clamp(SHORTEST_DELAY, LONGEST_DELAY).0;
@@ -78,11 +82,13 @@ impl Plan {
         let election = 2 * inquiry + 7 * trip_with_sync / 2;
         let for_pinned_heartbeat =
             pinned.map_or(0, |interval| (interval.0 * 100).div_ceil(HEARTBEAT));
-        let shortest = (4 * (trip + sync)).max(tuning.promise_us).max(for_pinned_heartbeat);
+        // A pause may begin just before a heartbeat is due. Stability comes before the goal.
+        let silence = Plan::silence_for(delays.pause).0;
+        let for_pause = pinned.map_or(silence * 4 / 3, |interval| interval.0 + silence);
+        let shortest =
+            (4 * (trip + sync)).max(tuning.promise_us).max(for_pinned_heartbeat).max(for_pause);
         let timeout = (goal.0.saturating_sub(election) * 100 / SPREAD).max(shortest);
-        // A pause just before a heartbeat must not cause an election, if that can be helped.
-        let before_pause = timeout.checked_sub(delays.pause.0 * 3 / 2).unwrap_or(timeout);
-        let heartbeat = (timeout * HEARTBEAT / 100).min(before_pause.max(timeout / 4));
+        let heartbeat = (timeout * HEARTBEAT / 100).min(timeout - silence);
         Plan {
             timeout: Micros(timeout),
             heartbeat: pinned.unwrap_or(Micros(heartbeat)),
@@ -99,8 +105,7 @@ pub struct Timers {
     timed: [Option<(Round, Micros)>; RANKS],
     sync: Usual,
     synced_at: Micros,
-    longest_pause: Micros,
-    pause_forgotten_at: Micros,
+    pauses: Pauses,
     /// When the controller decides next.
     next_at: Micros,
 }
@@ -148,12 +153,14 @@ impl Timers {
         self.synced_at = now;
     }
 
-    /// This process has not run for `length`.
+    /// A member's process has not run for `length`.
     pub fn on_pause(&mut self, now: Micros, length: Micros) {
-        if length >= self.longest_pause || now >= self.pause_forgotten_at {
-            self.longest_pause = length;
-            self.pause_forgotten_at = now + PAUSE_LASTS;
-        }
+        self.pauses.add(now, length);
+    }
+
+    /// The longest recent pause of any member.
+    pub fn longest_pause(&self, now: Micros) -> Micros {
+        self.pauses.longest(now)
     }
 
     /// The usual round trip to `member`. Under load it includes a sync there.
@@ -167,7 +174,7 @@ impl Timers {
         trips.sort();
         // Without this leader, an election needs a majority of all voters among the followers.
         let round_trip = *trips.get(followers.len().div_ceil(2)).or(trips.last())?;
-        let pause = if now < self.pause_forgotten_at { self.longest_pause } else { Micros(0) };
+        let pause = self.longest_pause(now);
         let is_loaded = now < self.synced_at + WINDOW + WINDOW;
         Some(Delays { round_trip, is_loaded, sync: self.sync.get().unwrap_or_default(), pause })
     }
@@ -200,8 +207,9 @@ impl Timers {
         if is_near(timeout, wanted.0) && is_near(heartbeat, next.heartbeat_interval_us) {
             return None;
         }
-        // The followers must hear of this step before the next.
-        self.next_at = now + Micros(heartbeat);
+        // The followers must hear of this step before the next. Early heartbeats end with it, so
+        // that can take the usual share of the timeout that they know.
+        self.next_at = now + Micros(heartbeat.max(timeout * HEARTBEAT / 100));
         next.check().is_ok().then_some(next)
     }
 }

@@ -3,6 +3,7 @@
 //! The member keeps what it can still read. If that is not all, it starts with a
 //! [`Loss`](laconic_raft::Loss), and gets the rest from the others while it runs.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::io;
 use std::sync::Arc;
@@ -18,7 +19,7 @@ use super::opening::{Recovered, read_state};
 use super::state_file;
 use super::writing::{Disk, failed};
 use crate::state::{Members, RANKS};
-use crate::values::ValueFiles;
+use crate::values::{FileId, ValueFiles};
 
 /// A member that has recovered keeps damaged files of the size of this many smallest segments.
 const ASIDE_SEGMENTS: u64 = 8;
@@ -152,8 +153,8 @@ impl Recollection {
 #[derive(Default)]
 struct Base {
     rows: Log,
-    /// The last segment that has values of the state.
-    last_segment: u64,
+    /// The segments that have values of the state.
+    segments: BTreeSet<u64>,
 }
 
 impl<F: Files> Disk<F> {
@@ -182,9 +183,14 @@ impl<F: Files> Disk<F> {
         let is_index = file.starts_with(&files.path(state_file::PREFIX));
         let line = cause.to_string();
         let repair = if is_index { Repair::Index(line) } else { Repair::Log(line) };
-        rebuild(values, restart, cause)?;
+        let damaged_segments = rebuild(values, restart, cause)?;
         let (disk, mut recovered) = open()?;
         recovered.repairs.push(repair);
+        let damage = recovered.state.keys.damage().expect("a member's state has files");
+        for file in damaged_segments.into_iter().map(FileId::segment) {
+            damage
+                .condemn(file, format!("{}: it may have damaged values", files.path(&file.name())));
+        }
         Ok((disk, recovered))
     }
 }
@@ -205,21 +211,26 @@ fn damaged_file(error: &StoreError) -> Option<&str> {
     }
 }
 
-/// Replaces the log with one that opens.
+/// Replaces the log with one that opens. Returns the damaged segments that have values of the state.
 fn rebuild(
     values: &Arc<ValueFiles>,
     restart: Restart<'_>,
     cause: StoreError,
-) -> Result<(), Unusable> {
+) -> Result<Vec<u64>, Unusable> {
     let mut files = handle(values)?;
+    values.make_room(max_aside_bytes(values)).map_err(|source| failed(&files, "", source))?;
     let base = read_base(&mut files, values, restart.initial)?;
     let has_bad_state_file = base.is_none();
-    let Base { rows, last_segment } = base.unwrap_or_default();
+    let Base { rows, segments } = base.unwrap_or_default();
 
-    let salvage = Salvage::read(&mut files, &restart.owner(), rows.last_index())?;
+    let Some(mut salvage) = Salvage::read(&mut files, &restart.owner(), rows.last_index())? else {
+        return Err(Unusable::TermLost(cause));
+    };
     let is_lone_founder = restart.since == 0 && restart.initial.slots.len() == 1;
-    let is_alone = is_lone_founder && !salvage.as_ref().is_some_and(Salvage::has_peers);
-    let Some(rebuilt) = salvage.and_then(|salvage| salvage.rebuild(rows, restart.since)) else {
+    let is_alone = is_lone_founder && !salvage.has_peers();
+    let mut damaged_segments = std::mem::take(&mut salvage.damaged_segments);
+    damaged_segments.retain(|number| segments.contains(number));
+    let Some(rebuilt) = salvage.rebuild(rows, restart.since) else {
         return Err(Unusable::TermLost(cause));
     };
     if rebuilt.has_loss() && is_alone && !restart.accepts_loss {
@@ -233,7 +244,9 @@ fn rebuild(
             aside::keep(&mut files, &name).map_err(|source| failed(&files, &name, source))?;
         }
     }
-    Ok(rebuilt.write(&mut files, last_segment, values.segment_bytes())?)
+    let last_used = segments.last().copied().unwrap_or(0);
+    rebuilt.write(&mut files, last_used, values.segment_bytes())?;
+    Ok(damaged_segments)
 }
 
 fn state_files(files: &mut impl Files) -> Result<Vec<Index>, StoreError> {
@@ -250,8 +263,7 @@ fn read_base(
     let read = |files: &mut Box<dyn Files>| match read_state(files, values, initial) {
         Ok((snapshot, lengths)) => {
             let segments = lengths.into_keys().filter(|file| file.is_segment());
-            let last_segment = segments.map(|file| file.number()).max().unwrap_or(0);
-            Ok(Some(Base { rows: snapshot.base, last_segment }))
+            Ok(Some(Base { rows: snapshot.base, segments: segments.map(FileId::number).collect() }))
         }
         Err(error) if damaged_file(&error).is_some() => Ok(None),
         Err(error) => Err(error),

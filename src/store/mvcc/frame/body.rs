@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use laconic_raft::{Cause, Index, Kind, Message as RaftMessage, Term, Why};
+use laconic_raft::{Cause, Index, Kind, Message as RaftMessage, Micros, Term, Why};
 use laconic_records::message_type;
 use prost::{Message, Oneof};
 
@@ -125,6 +125,8 @@ pub enum Body {
     WantState(Index),
     /// Its answer: a snapshot follows, from a member that need not be the leader.
     State,
+    /// The sender's process has not run for this long (rule R58).
+    Paused(Micros),
 }
 
 impl Body {
@@ -142,7 +144,7 @@ impl Body {
             Body::Answer(_) => message_type::READ_ANSWER,
             Body::Snapshot | Body::State => message_type::SNAPSHOT,
             Body::Fetch(_) | Body::Copies(_) | Body::WantState(_) => message_type::REPAIR,
-            Body::Alive => message_type::ALIVE,
+            Body::Alive | Body::Paused(_) => message_type::ALIVE,
         }
     }
 

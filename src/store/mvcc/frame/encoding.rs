@@ -25,6 +25,7 @@ const FETCH: u32 = 21;
 const COPIES: u32 = 22;
 const WANT_STATE: u32 = 23;
 const STATE: u32 = 24;
+const PAUSED: u32 = 25;
 
 /// The fields of all kinds of frames. Those that a kind does not use are zero, and take no bytes.
 #[derive(Clone, PartialEq, Message)]
@@ -130,6 +131,7 @@ impl Fields {
             Body::Copies(copies) => Fields { kind: COPIES, copies: Some(copies.clone()), ..head },
             Body::WantState(index) => Fields { kind: WANT_STATE, index: *index, ..head },
             Body::State => Fields { kind: STATE, ..head },
+            Body::Paused(length) => Fields { kind: PAUSED, round_trip_us: length.0, ..head },
         }
     }
 
@@ -194,6 +196,7 @@ impl Fields {
             COPIES => Body::Copies(self.copies?),
             WANT_STATE => Body::WantState(self.index),
             STATE => Body::State,
+            PAUSED => Body::Paused(Micros(self.round_trip_us)),
             _ if commands.len() != self.terms.len() => return None,
             _ => {
                 let entries = self.terms.iter().zip(commands);

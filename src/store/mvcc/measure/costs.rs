@@ -37,7 +37,7 @@ impl Purpose {
             Body::Ask(_) | Body::Answer(_) => Purpose::Ask,
             Body::Snapshot | Body::State => Purpose::CatchUp,
             Body::Fetch(_) | Body::Copies(_) | Body::WantState(_) => Purpose::CatchUp,
-            Body::Alive => Purpose::Heartbeat,
+            Body::Alive | Body::Paused(_) => Purpose::Heartbeat,
             Body::Raft(message) => match message.why().cause() {
                 Cause::Replicate => Purpose::Write,
                 Cause::Confirm => Purpose::Confirm,

@@ -62,6 +62,7 @@ impl Node {
             (Body::Copies(copies), _) => self.on_copies(from, copies),
             (Body::WantState(index), _) => self.send_state(from, index),
             (Body::State, Some(snapshot)) => self.take_state(from, term, snapshot),
+            (Body::Paused(length), _) => self.timers.on_pause(now, length),
             (Body::Alive, _) if is_same_term => {
                 self.drive(|raft, out| raft.on_alive(now, from, out));
             }

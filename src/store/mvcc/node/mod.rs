@@ -22,6 +22,7 @@
 //! - `leading` has a leader's other duties: reads, leases, membership and handing over.
 //! - `snapshots` takes, sends and installs snapshots, and drops old entries.
 //! - `repairing` fetches copies of damaged values, and runs the scrub.
+//! - `refilling` closes a gap in a damaged log while there is no leader.
 //! - `tuning` runs the controller.
 
 mod action;
@@ -32,6 +33,7 @@ mod messages;
 mod names;
 mod parts;
 mod proposing;
+mod refilling;
 mod repairing;
 mod settings;
 mod snapshots;
@@ -53,7 +55,8 @@ use crate::disk::Recovered;
 use crate::measure::Costs;
 use crate::state::{RANKS, State};
 use parts::{
-    Applier, Leadership, LogWriter, Measures, Outbox, Repairs, Requests, Saver, Scrub, Transfers,
+    Applier, Leadership, LogWriter, Measures, Outbox, Refill, Repairs, Requests, Saver, Scrub,
+    Transfers,
 };
 
 /// One member of the store.
@@ -74,6 +77,7 @@ pub struct Node {
     saver: Saver,
     transfers: Transfers,
     repairs: Repairs,
+    refill: Refill,
     scrub: Scrub,
     /// It is empty unless this member leads, and begins anew with each term.
     leadership: Leadership,
@@ -104,6 +108,8 @@ impl Node {
         let term = raft.term();
         outbox.record(now, Fact::Began { life: incarnation, term, last: raft.log().last_index() });
         let scrub = Scrub::new(now, settings.scrub_period, &state.keys, seed);
+        let refill =
+            Refill::new(now + settings.tuning.election_timeout_min(), raft.loss().is_some());
         Node {
             origin,
             settings,
@@ -117,6 +123,7 @@ impl Node {
             saver: Saver::new(replayed),
             transfers: Transfers::new(now),
             repairs: Repairs::new(seed),
+            refill,
             scrub,
             leadership: Leadership::default(),
             timers: Timers::default(),
@@ -147,6 +154,7 @@ impl Node {
     /// Does all work that is due, and returns the actions since the last turn.
     pub fn turn(&mut self, now: Micros) -> Vec<Action> {
         self.now = now;
+        self.allow_for_pauses();
         self.expire_requests();
         self.check_own_write();
         self.tune();
@@ -162,6 +170,7 @@ impl Node {
         }
         self.send_notices();
         self.repair();
+        self.refill();
         // A snapshot is taken before the next job starts, and before the decision to sync.
         self.take_snapshot_if_due();
         self.sync();
@@ -182,6 +191,7 @@ impl Node {
             self.applier.deadline(),
             self.saver.deadline(self.now),
             self.repair_deadline(),
+            self.refill_deadline(),
         ];
         deadlines.into_iter().fold(self.raft.deadline(), Micros::min)
     }

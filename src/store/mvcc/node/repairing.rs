@@ -88,7 +88,7 @@ impl Node {
     }
 
     /// The other members that apply the log. The state of a blocked member may not know all.
-    fn other_members(&self) -> MemberSet {
+    pub(super) fn other_members(&self) -> MemberSet {
         let configured = self.raft.configuration();
         let in_state = self.state.members.current().map(|(rank, _)| rank);
         let in_log = configured.voters.iter().chain(configured.learner);

@@ -27,6 +27,8 @@ pub struct Settings {
     pub kept_bytes: u64,
     /// The size of the unsynced or unapplied entries at which a member stops taking more.
     pub backlog_bytes: u64,
+    /// How long the members' recent pauses can keep one of them silent. The controller sets it.
+    pub usual_silence: Micros,
     /// The time in which the scrub reads all that the member has stored.
     pub scrub_period: Micros,
 }
@@ -82,6 +84,7 @@ impl Settings {
             kept_entries: 5_000,
             kept_bytes: 8 << 20,
             backlog_bytes: 32 << 20,
+            usual_silence: Micros(0),
             scrub_period: Micros::from_seconds(7 * 24 * 3_600),
         }
     }
@@ -98,13 +101,13 @@ impl Settings {
 
     /// How long a request waits before its member checks on the leader. A client needs about as
     /// long to find a new one.
-    pub(super) const fn patience(&self) -> Micros {
-        Micros(self.tuning.election_timeout_min_us / 2)
+    pub(super) fn patience(&self) -> Micros {
+        Micros(self.tuning.election_timeout_min_us / 2).max(self.usual_silence)
     }
 
     /// How long a write may take before its disk counts as stalled.
-    pub(super) const fn stall_time(&self) -> Micros {
-        Micros(self.tuning.election_timeout_min_us / 2)
+    pub(super) fn stall_time(&self) -> Micros {
+        Micros(self.tuning.election_timeout_min_us / 2).max(self.usual_silence)
     }
 
     /// How long a member that owes an answer stays silent. Then it gives some other sign of life,

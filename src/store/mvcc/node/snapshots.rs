@@ -48,6 +48,10 @@ impl Node {
     }
 
     pub(super) fn take_snapshot_if_due(&mut self) {
+        // A save would delete the old files, which may have the last copy of a lost entry.
+        if self.raft.loss().is_some() {
+            return;
+        }
         self.saver.check_folder(&self.state);
         // A running job may be giving values their places.
         if self.applier.is_busy() {
@@ -132,13 +136,14 @@ impl Node {
         }
     }
 
-    /// Handles the state that `from` has sent in `term`, because an entry is blocked here.
+    /// Handles the state that `from` has sent in `term`, because of damage here.
     pub(super) fn take_state(&mut self, from: Member, term: Term, snapshot: Snapshot) {
         let mut state = snapshot.state.clone();
         let is_from_leader = term == self.raft.term() && self.raft.leader() == Some(from);
-        if is_from_leader {
-            // This commits the log that far, or else replaces it.
-            self.install(term, snapshot);
+        if is_from_leader || self.raft.loss().is_some() {
+            // This commits the log that far, or else replaces it. The state is committed, so the
+            // sender's term does not matter.
+            self.install(term.max(self.raft.term()), snapshot);
         }
         let is_within_log = (self.state.index + 1..=self.raft.commit()).contains(&state.index);
         if !is_within_log {

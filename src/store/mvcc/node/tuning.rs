@@ -6,6 +6,7 @@ use laconic_records::{Decision, Fact, Knob, Reason};
 use super::Node;
 use super::action::{Action, Adjustment};
 use crate::control::{Delays, Goals, Plan, Timers};
+use crate::frame::Body;
 
 impl Node {
     /// The controller's goals.
@@ -22,6 +23,21 @@ impl Node {
     pub fn on_pause(&mut self, now: Micros, length: Micros) {
         self.timers.on_pause(now, length);
         self.measures.evidence_mut().on_pause(now, length);
+        // Any member may lead next, and any may grow impatient. A short pause matters to none.
+        let matters = length.0 >= self.settings.tuning.election_timeout_min_us / 4;
+        if matters && self.settings.goals.failover.is_some() {
+            self.now = now;
+            for member in self.other_members().iter() {
+                self.send(member, Body::Paused(length));
+            }
+        }
+    }
+
+    /// Keeps this member from taking a pause like the recent ones for a crash or a stalled disk.
+    pub(super) fn allow_for_pauses(&mut self) {
+        if self.settings.goals.failover.is_some() {
+            self.settings.usual_silence = Plan::silence_for(self.timers.longest_pause(self.now));
+        }
     }
 
     /// What a leader with a failover goal has measured, and the timers that it aims at.

@@ -3,6 +3,7 @@
 mod costs;
 mod explaining;
 mod leases;
+mod rebuilds;
 mod recovery;
 mod repairs;
 mod requests;

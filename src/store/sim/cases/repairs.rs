@@ -73,7 +73,7 @@ fn r61_the_scrub_finds_damage_and_writes_nothing_without_any() {
 
 #[test]
 fn r61_the_scrub_replaces_a_damaged_state_file_or_log() {
-    for prefix in ["state-"] {
+    for prefix in ["state-", "snapshot-", "log-"] {
         let (mut cluster, [only]) = started_with(0, |it| it.scrub_period = seconds(2));
         cluster.store_cold_values();
         cluster.puts(only, 3);

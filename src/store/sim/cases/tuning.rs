@@ -173,6 +173,28 @@ fn r58_a_leader_that_pauses_sends_its_heartbeats_earlier() {
 }
 
 #[test]
+fn r58_the_timeout_outlasts_the_pause_of_any_member_until_that_is_forgotten() {
+    for place in 0..2 {
+        let mut cluster = idle(TRIPS[0], SYNCS[0]).cluster(0, controlled());
+        let pause = Micros::from_millis(2_100);
+        cluster.starve((cluster.leader().unwrap() + place) % 3, pause);
+        cluster.run_for(seconds(10));
+        let leader = cluster.leader().unwrap();
+        let leaders = cluster.judge.leaders.len();
+        for _ in 0..20 {
+            cluster.starve(leader, pause);
+            cluster.ask((leader + 1) % 3, put());
+            cluster.run_for(Micros::from_millis(3_130));
+        }
+        let failover = |cluster: &Cluster| cluster.node(leader).plan().unwrap().1.failover;
+        assert!(failover(&cluster) > GOAL);
+        cluster.run_for(seconds(620));
+        assert!(failover(&cluster) <= GOAL);
+        assert_eq!(cluster.judge.leaders.len(), leaders);
+    }
+}
+
+#[test]
 fn r59_fifty_independent_writes_a_second_share_their_syncs() {
     let load = writes(&idle(TRIPS[0], SYNCS[0]), seconds(20), 50.0, |_| true);
     let per_commit = |wait| {

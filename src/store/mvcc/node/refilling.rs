@@ -1,0 +1,40 @@
+//! Fills the gap in a damaged log while there is no leader (rule R67).
+//!
+//! If all members have gaps, none of them can lead. But each has applied the entries before its own
+//! gap. That state is committed, so it can close an earlier gap of another member, whose readable
+//! entries then take it further.
+
+use laconic_raft::Micros;
+
+use super::Node;
+use super::action::Action;
+use crate::frame::Body;
+use crate::repair::DamageEvent;
+
+impl Node {
+    /// Goes on behind the gap if it is closed, or else asks the next member for a state that does.
+    pub(super) fn refill(&mut self) {
+        let now = self.now;
+        self.drive(|raft, out| raft.continue_recovery(now, out));
+        let Some(loss) = self.raft.loss() else { return };
+        if self.refill.take_news() {
+            let finding = "the log's last write was acknowledged, so it was damaged and not torn";
+            self.outbox.push(Action::Damage(DamageEvent::Found(finding.to_owned())));
+        }
+        let gap_end = loss.fragments.first().map_or(0, |fragment| fragment.after);
+        let wanted = gap_end.max(self.raft.commit() + 1);
+        let pause = Micros(self.settings.tuning.election_timeout_min_us / 2);
+        if !self.refill.take_turn(now, pause) || self.raft.live_leader(now).is_some() {
+            return;
+        }
+        // A state can be large, so only one member is asked at a time.
+        let others = Vec::from_iter(self.other_members().iter());
+        if let Some(member) = self.refill.choose(&others) {
+            self.send(member, Body::WantState(wanted));
+        }
+    }
+
+    pub(super) fn refill_deadline(&self) -> Micros {
+        if self.raft.loss().is_some() { self.refill.deadline() } else { Micros::NEVER }
+    }
+}

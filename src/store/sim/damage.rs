@@ -1,0 +1,261 @@
+//! Damages the logs and the state files of members, which must recover without an operator (rules
+//! R67 and R68). The judge notices if that loses a committed entry.
+
+use laconic_campaign::SharedFiles;
+use laconic_mvcc::api::PutRequest;
+use laconic_mvcc::disk::{Disk, Recollection, Recovered, Restart, Unusable};
+use laconic_raft::Micros;
+use laconic_wal::{Files, TERM_FILE};
+
+use crate::cluster::Cluster;
+use crate::process::value_files;
+
+/// How soon a member that has lost its term asks the others again.
+const ASK_AGAIN_AFTER: Micros = Micros::from_millis(200);
+/// The time for members with gaps to fill them one after the other, and to elect a leader.
+const RECOVERY: Micros = Micros::from_seconds(40);
+const MOMENT: Micros = Micros::from_millis(100);
+
+/// Replaces the content of a file for good, even on a disk that is full or failing.
+fn store(files: &SharedFiles, name: &str, content: Option<&[u8]>) {
+    let mut disk = files.disk();
+    let was_full = std::mem::replace(&mut disk.is_full, false);
+    let stored = match content {
+        None => disk.remove(name),
+        Some(content) => disk
+            .create(name, 0)
+            .and_then(|()| disk.write(name, 0, content))
+            .and_then(|()| disk.sync(name)),
+    };
+    stored.and_then(|()| disk.sync_folder()).expect("the file exists");
+    disk.is_full = was_full;
+}
+
+fn content_of(files: &SharedFiles, name: &str) -> Vec<u8> {
+    files.disk().read(name).expect("the file exists")
+}
+
+/// A value that nothing else in a run has.
+fn marker(number: usize) -> Vec<u8> {
+    format!("marker {number}. ").repeat(8).into_bytes()
+}
+
+impl Cluster {
+    /// Opens the files of `host` as the server does. `None` if it must wait for other members.
+    pub fn open_repairing(
+        &mut self,
+        host: usize,
+    ) -> Option<Result<(Disk<SharedFiles>, Recovered), laconic_wal::StoreError>> {
+        let own = &self.hosts[host];
+        // The server knows this from its identity file.
+        let has_run = self.damaged_host == Some(host) || !own.files.list(TERM_FILE).is_empty();
+        if !has_run {
+            return Some(self.open(host));
+        }
+        let initial = &self.hosts[0].known;
+        let restart = Restart { me: own.rank, since: own.since, initial, accepts_loss: false };
+        let values = value_files(&own.files);
+        match Disk::open_repairing(|| Ok(own.files.clone()), &values, restart) {
+            Ok((disk, recovered)) => {
+                if !recovered.repairs.is_empty() {
+                    let repairs = &recovered.repairs;
+                    self.note(host, format_args!("repairs {repairs:?}"));
+                    self.count("repairs at a start");
+                }
+                Some(Ok((disk, recovered)))
+            }
+            Err(Unusable::Failed(error)) => Some(Err(error)),
+            Err(Unusable::NoCopy { cause, .. }) => panic!("a lone member gives up: {cause}"),
+            Err(Unusable::TermLost(cause)) => {
+                assert!(self.damaged_host == Some(host), "a member loses its term: {cause}");
+                if let Some(all) = self.recollection_of(host) {
+                    if let Err(error) = all.store(&values, restart, own.id) {
+                        return Some(Err(error));
+                    }
+                    self.count("terms recollected");
+                }
+                self.at(self.now + ASK_AGAIN_AFTER, move |cluster| cluster.start(host));
+                None
+            }
+        }
+    }
+
+    /// What all other members know about `host`; `None` unless they all run.
+    fn recollection_of(&self, host: usize) -> Option<Recollection> {
+        let mut all = Recollection::default();
+        for (other, machine) in self.hosts.iter().enumerate() {
+            if other != host && !machine.is_retired {
+                let raft = machine.process.as_ref()?.node.raft();
+                all = all.joined_with(Recollection::of(raft, self.hosts[host].rank));
+            }
+        }
+        Some(all)
+    }
+
+    /// The files that a start of the running `host` would read.
+    fn files_of_start(&mut self, host: usize) -> Vec<String> {
+        let (first, last) = self.process(host).disk.segments();
+        let files = &self.hosts[host].files;
+        let mut names = Vec::from_iter((first..=last).map(|number| format!("log-{number:08}")));
+        names.extend(["snapshot-", "state-", TERM_FILE].iter().flat_map(|kind| files.list(kind)));
+        names
+    }
+
+    /// Stops `host` for `down`, and flips one bit that its start reads. That loses nothing.
+    pub fn flip_bit_at_rest(&mut self, host: usize, down: Micros) {
+        // A write in progress could tear too, and that is more than one bit.
+        let log_free_at = self.process(host).log_free_at;
+        if self.now <= log_free_at {
+            return;
+        }
+        let names = self.files_of_start(host);
+        self.crash(host, false, down);
+        let files = self.hosts[host].files.clone();
+        let name = self.random.pick(&names).expect("a member has files");
+        let mut content = content_of(&files, name);
+        let used = content.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
+        let reach = if self.one_in(8) { content.len() } else { used };
+        if reach > 0 {
+            content[self.random.below(reach as u64) as usize] ^= 1 << self.random.below(8);
+            store(&files, name, Some(&content));
+            self.note(host, format_args!("has a flipped bit in {name}"));
+        }
+    }
+
+    /// Stops a member for `down`, and destroys some or all of what its start reads. That is always
+    /// the same member, and the others remain a quorum, so a copy of everything is left.
+    pub fn destroy_files(&mut self, suggested: usize, down: Micros) {
+        let host = self.damaged_host.unwrap_or(suggested);
+        let has_spare_voter = self.configuration().voters.len() >= 3 && self.leaving.is_none();
+        if !has_spare_voter || self.incarnation(host).is_none() {
+            return;
+        }
+        self.damaged_host = Some(host);
+        self.judge.expects_damage = true;
+        let names = self.files_of_start(host);
+        let loses_power = self.one_in(2);
+        self.crash(host, loses_power, down);
+        let files = self.hosts[host].files.clone();
+        let chosen = match self.random.below(8) {
+            0 => files.list(""),
+            1 | 2 => Vec::from_iter(files.list("log-").pop()),
+            _ => Vec::from_iter(self.random.pick(&names).cloned()),
+        };
+        for name in chosen.iter().filter(|name| files.list(name).contains(name)) {
+            self.destroy(host, name);
+        }
+    }
+
+    /// Deletes or shortens a file, or overwrites a part of it.
+    fn destroy(&mut self, host: usize, name: &str) {
+        let files = self.hosts[host].files.clone();
+        let mut content = content_of(&files, name);
+        let used = content.iter().rposition(|byte| *byte != 0).map_or(1, |last| last + 1);
+        let at = self.random.below(used as u64) as usize;
+        let how = self.random.below(3);
+        match how {
+            0 => store(&files, name, None),
+            1 => store(&files, name, Some(&content[..at])),
+            _ => {
+                // Zeros in the last batch would pass for a torn write (rule R55).
+                content.iter_mut().skip(at).take(200).for_each(|byte| *byte = 0xA5);
+                store(&files, name, Some(&content));
+            }
+        }
+        self.note(host, format_args!("has damage of kind {how} at byte {at} of {name}"));
+        self.count("files destroyed");
+    }
+
+    /// Reads all values of the damaged member, so that it repairs them before others are damaged.
+    pub fn read_damaged_values(&mut self) {
+        if let Some(host) = self.damaged_host.filter(|host| self.incarnation(*host).is_some()) {
+            self.node(host).state().keys.versions().for_each(drop);
+            self.input(host, |_, _| {});
+        }
+    }
+
+    /// Overwrites the entry with this marker in the log of the stopped `host`.
+    pub fn destroy_marker(&mut self, host: usize, number: usize) {
+        let files = self.hosts[host].files.clone();
+        let marker = marker(number);
+        for name in files.list("log-") {
+            let mut content = content_of(&files, &name);
+            if let Some(at) = content.windows(marker.len()).position(|part| part == marker) {
+                content[at..at + marker.len()].fill(b'?');
+                store(&files, &name, Some(&content));
+            }
+        }
+    }
+
+    /// Puts `count` markers that stay in the log of each member, and waits until all have synced.
+    pub fn put_markers(&mut self, count: usize) {
+        self.setup.settings.snapshot_entries = u64::MAX;
+        for host in self.running() {
+            self.crash(host, false, MOMENT);
+        }
+        self.wait_for_recovery();
+        let host = self.leader().expect("a healthy cluster has a leader");
+        for number in 0..count {
+            let key = format!("m{number}").into();
+            let put = PutRequest { key, value: marker(number).into(), ..PutRequest::default() };
+            self.must_put(host, [put].into_iter());
+            // Each marker gets a batch of its own, also at a follower that delays its syncs.
+            self.run_for(Micros::from_millis(300));
+        }
+        self.judge.expects_damage = true;
+    }
+
+    /// Waits until all members run, follow a leader, and have applied all that was committed.
+    pub fn wait_for_recovery(&mut self) {
+        let has_recovered = |cluster: &Cluster| {
+            let Some(leader) = cluster.leader() else { return false };
+            let last = cluster.node(leader).raft().log().last_index();
+            cluster.hosts.iter().filter(|host| !host.is_retired).all(|host| {
+                host.process.as_ref().is_some_and(|process| {
+                    process.node.raft().loss().is_none() && process.node.state().index == last
+                })
+            })
+        };
+        assert!(self.run_until(RECOVERY, has_recovered), "damaged members never recover");
+    }
+}
+
+/// Stops all members at once, and damages each in another place. They must lose nothing, although
+/// none of them can lead, and although their disks fail during the repair.
+pub fn check(cluster: &mut Cluster) {
+    let hosts = cluster.running();
+    if hosts.len() < 2 || !cluster.one_in(3) {
+        return;
+    }
+    cluster.count("clusters damaged at once");
+    cluster.put_markers(2 * hosts.len() + 2);
+    let commit = cluster.judge.commit();
+    // Two others can fill each other's gaps, and then do without this one.
+    let worst = cluster.any_running().filter(|_| cluster.configuration().voters.len() >= 3);
+    let shift = cluster.random.below(hosts.len() as u64) as usize;
+    for (place, &host) in hosts.iter().enumerate() {
+        let names = cluster.files_of_start(host);
+        let down = cluster.about(MOMENT);
+        cluster.crash(host, true, down);
+        if worst == Some(host) {
+            cluster.damaged_host = worst;
+            let name = cluster.random.pick(&names).expect("a member has files");
+            cluster.destroy(host, name);
+        } else {
+            cluster.destroy_marker(host, 2 * ((place + shift) % hosts.len()) + 1);
+        }
+    }
+    cluster.flaky_until = cluster.now + Micros::from_seconds(2);
+    cluster.run_for(Micros::from_seconds(2));
+    for host in &cluster.hosts {
+        host.files.fail_after(u64::MAX);
+    }
+    cluster.wait_for_recovery();
+    cluster.read_damaged_values();
+    cluster.run_for(Micros::from_seconds(4));
+    assert!(cluster.judge.commit() > commit, "a recovered cluster commits nothing");
+    cluster.check_files_are_whole();
+    for host in hosts {
+        cluster.check_folder(host, 200, 0);
+    }
+}

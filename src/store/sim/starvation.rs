@@ -1,0 +1,56 @@
+//! Members get too little CPU, and pause again and again. The controller must then give up the
+//! failover goal, and not the leader (rule R58).
+
+use laconic_raft::Micros;
+
+use crate::cluster::Cluster;
+use crate::workload::put;
+
+const PAUSES: usize = 6;
+
+impl Cluster {
+    /// Stops `host` for `length`. It then notices that, as the server does.
+    pub fn starve(&mut self, host: usize, length: Micros) {
+        self.hosts[host].paused_until = self.now + length;
+        self.at_host(host, self.now, move |cluster| {
+            cluster.input(host, |node, now| node.on_pause(now, length));
+        });
+    }
+}
+
+/// Checks that only the first pause can cost an election. Members remember pauses for minutes, so
+/// no check of speed may follow.
+pub fn check(cluster: &mut Cluster) {
+    let Some(goal) = cluster.setup.settings.goals.failover else { return };
+    if cluster.configuration().voters.len() < 2 || !cluster.one_in(3) {
+        return;
+    }
+    cluster.count("starved clusters");
+    let longest = cluster.about(Micros::from_millis(1_600));
+    let first = cluster.any_running().expect("a member runs");
+    cluster.starve(first, longest);
+    cluster.run_for(longest + Micros::from_seconds(6));
+
+    let leaders = cluster.judge.leaders.len();
+    for _ in 0..PAUSES {
+        let leader = cluster.leader().expect("a starved cluster has no leader");
+        let length = cluster.about(Micros(longest.0 / 2));
+        for host in cluster.running() {
+            if host == leader || cluster.one_in(3) {
+                cluster.starve(host, length);
+            } else if cluster.one_in(2) {
+                // A client that waits makes its member check on the leader.
+                cluster.ask(host, put());
+            }
+        }
+        let rest = cluster.about(Micros::from_millis(400));
+        cluster.run_for(length + rest);
+    }
+    let elections = cluster.judge.leaders.len() - leaders;
+    assert!(elections == 0, "known pauses cause elections: {elections} for {longest} s");
+    let leader = cluster.node(cluster.leader().expect("a starved cluster has no leader"));
+    let timeout = leader.raft().tuning().election_timeout_min();
+    assert!(timeout > longest, "the election timeout is shorter than a pause: {timeout} s");
+    let (_, plan) = leader.plan().expect("a leader with a goal has a plan");
+    assert!(plan.failover > goal, "a starved leader claims to meet its goal");
+}
