@@ -1,15 +1,23 @@
 """Large loads, and the errors beyond each limit."""
 
+import contextlib
 import resource
 import signal
+import socket
+import struct
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from typing import Any
 
+import grpc
 import pytest
 from aetcd.rpc import rpc_pb2
 
+import http2
+from gateway import post, text
 from members import Lab, until
 from rpc import ALL, PATIENCE, Client, Watch, fails, put
+from users import CHEAP, enable, log_in
 
 MB = 1 << 20
 
@@ -93,3 +101,82 @@ def test_too_many_waiting_requests(lab: Lab) -> None:
     puts = [follower.client.method("Put").future(request, PATIENCE) for _ in range(70)]
     with fails("RESOURCE_EXHAUSTED", "too many requests"):
         until(lambda: [one for one in puts if one.done()])[0].result()
+
+
+def test_r70_request_of_empty_parts_takes_a_small_multiple_of_its_size(lab: Lab) -> None:
+    member = lab.single()
+    before = member.process.memory("VmHWM")
+    nested = '{"":' * 20 + "0" + "}" * 20
+    unknown = '{"key":"YQ==","unknown":[' + ",".join([nested] * 39_000) + "]}"
+    assert post(member.address, "kv/range", unknown)[0] == 200
+    empty = '{"success":[' + ",".join(["{}"] * 900_000) + "]}"
+    assert "too many operations" in post(member.address, "kv/txn", empty)[1]["message"]
+    for method, part in (
+        ("KV/Txn", b"\x12\0"),
+        ("KV/Txn", b"\x0a\0"),
+        ("Cluster/MemberAdd", b"\x0a\0"),
+    ):
+        call: Any = member.client.channel.unary_unary(f"/etcdserverpb.{method}")
+        for compression in grpc.Compression.NoCompression, grpc.Compression.Gzip:
+            with fails("INVALID_ARGUMENT", "too many operations"):
+                call(part * 1_000_000, compression=compression)
+    assert member.process.memory("VmHWM") < before + 40 * MB
+
+
+def test_r70_large_request_without_a_user_learns_that_it_needs_one(lab: Lab) -> None:
+    member = lab.single(CHEAP)
+    root = enable(member.client)
+    for compression in grpc.Compression.NoCompression, grpc.Compression.Gzip:
+        with fails("UNAUTHENTICATED", "invalid auth token"):
+            large = {"key": b"a", "value": bytes(MB)}
+            root.using("expired").method("Put")(large, compression=compression)
+    body = {"key": text(b"a"), "value": text(bytes(MB))}
+    assert post(member.address, "kv/put", body, {"Authorization": "expired"})[0] == 401
+    assert post(member.address, "kv/put", body, {"Authorization": root.token})[0] == 200
+    with fails("RESOURCE_EXHAUSTED", "larger than max"):
+        member.client.call("Authenticate", name="root", password="x" * MB)
+
+
+@pytest.mark.parametrize("kind", ["JSON", "headers", "gRPC", "unread watch"])
+def test_r70_unfinished_requests_without_a_user_share_one_bound(lab: Lab, kind: str) -> None:
+    """Without the bound, each kind takes more than 150 MB."""
+    _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+    member = lab.single(CHEAP)
+    root = enable(member.client)
+    watch = Watch(root, key=b"a")
+    before = member.process.memory("VmHWM")
+
+    def send(data: bytes) -> None:
+        connection = lab.cleanup.enter_context(socket.create_connection(("127.0.0.1", member.port)))
+        connection.settimeout(PATIENCE)
+        # The member closes the connections that it has no room for.
+        with contextlib.suppress(ConnectionError):
+            connection.sendall(data)
+
+    start = b"POST /v3/kv/put HTTP/1.1\r\nHost: x\r\nContent-Length: 4000000\r\n"
+    preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + http2.frame(http2.SETTINGS, 0)
+    if kind == "JSON":
+        count, data = 200, start + b'\r\n{"value":"' + b"A" * MB
+    elif kind == "headers":
+        count, data = 600, start + b"X: " + b"x" * 300_000
+    elif kind == "gRPC":
+        half = struct.pack(">BI", 0, 16_000) + bytes(15_000)
+        calls = (
+            http2.call(n, "KV/Put") + http2.frame(http2.DATA, n, half) for n in range(1, 999, 2)
+        )
+        count, data = 25, preface + b"".join(calls)
+    else:
+        progress = b"\0\0\0\0\x02\x1a\0" * 2_000
+        no_window = http2.frame(http2.SETTINGS, 0, struct.pack(">HI", 4, 0))
+        streams = (
+            http2.call(n, "Watch/Watch") + http2.frame(http2.DATA, n, progress) * 70
+            for n in range(1, 21, 2)
+        )
+        count, data = 20, preface + no_window + b"".join(streams)
+    for number in range(count):
+        send(data)
+        if number % (count // 4) == 0:
+            log_in(lab.connect(member.address), "root").put(b"b", bytes(MB))
+    assert watch.through(root.put(b"a"))
+    assert member.process.memory("VmHWM") < before + 80 * MB

@@ -301,6 +301,13 @@ def test_guessing_is_slowed_down_for_that_user_only(root: Client) -> None:
     until(lambda: log_in(root, "app"))
 
 
+def test_old_password_does_not_lock_out_the_new_one_on_its_connection(root: Client) -> None:
+    for _ in range(30):
+        with fails(*WRONG):
+            root.call("Authenticate", name="app", password="old")
+        log_in(root, "app")
+
+
 KEYS = {
     "RS256": "genrsa -traditional",
     "PS512": "genrsa",

@@ -71,6 +71,9 @@ pub(crate) struct CommandSummary {
     /// Present for a [`Write::UpdateMember`].
     #[prost(message, optional, tag = "13")]
     pub updates_member: Option<()>,
+    /// Present for a [`Write::Auth`].
+    #[prost(message, optional, tag = "18")]
+    pub changes_users: Option<()>,
 }
 
 /// Who makes a request. The member that received it has checked the token or the certificate.
@@ -244,7 +247,10 @@ mod tests {
         let update = summary_of(Write::UpdateMember(Member { id: 1, ..Member::default() }));
         assert_eq!((update.revokes, update.updates_member), (None, Some(())));
 
+        assert_eq!(summary_of(AuthChange::Enable(true).into()).changes_users, Some(()));
+
         let other = summary_of(Write::Compact(9));
+        assert_eq!(other.changes_users, None);
         assert_eq!((other.revokes, other.updates_member), (None, None));
     }
 }

@@ -188,6 +188,8 @@ pub enum Error {
     NotUpgraded,
     #[error("etcdserver: authentication was turned on; log in and open the stream again")]
     AuthTurnedOn,
+    #[error("etcdserver: this member is cut off from its leader, and has not started the request")]
+    CutOff,
     #[error("RangeStream does not support custom sort orders")]
     StreamIsSorted,
     #[error("RangeStream does not support revision filters")]

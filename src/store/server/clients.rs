@@ -11,7 +11,7 @@ use hyper::body::Incoming;
 use hyper::header::CONTENT_TYPE;
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
-use hyper::{Request, StatusCode};
+use hyper::{HeaderMap, Request, StatusCode, Uri};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use laconic_mvcc::Error;
 use laconic_mvcc::permissions::Need;
@@ -21,9 +21,12 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tonic::body::Body;
 
+use crate::contact::Standing;
 use crate::gateway::{self, browsers};
 use crate::grpc::access::{self, CREDENTIALS, Credentials};
-use crate::handle::Handle;
+use crate::grpc::{Call, Client};
+use crate::guests::{Counted, Protocol};
+use crate::handle::{Handle, View};
 use crate::listen::{Connection, ConnectionInfo, HANDSHAKE_TIMEOUT, Serve, Stream};
 use crate::{authority, explain, grpc, pages};
 
@@ -48,6 +51,15 @@ pub enum PortKind {
     Metrics,
 }
 
+/// What a connection whose client is sent elsewhere has done so far.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Leaving {
+    /// It has started no call that needs a quorum, so the client may repeat them all.
+    NothingStarted,
+    /// It may have writes in progress, which the client must not repeat.
+    AfterRunningCalls,
+}
+
 /// Serves the connections of one kind of port.
 #[derive(Clone)]
 pub struct ClientService {
@@ -61,9 +73,7 @@ pub struct ClientService {
 struct Session {
     service: ClientService,
     connection: ConnectionInfo,
-    /// The client's name.
-    client: Arc<str>,
-    credentials: Credentials,
+    client: Client,
     backlog: grpc::Backlog,
     /// Whether this connection serves calls that need a quorum. The first such call decides.
     is_admitted: OnceLock<bool>,
@@ -98,10 +108,11 @@ impl ClientService {
         let (input, output) = tokio::io::split(connection);
         let input = Cursor::new(first).chain(input);
         let user = info.common_name().filter(|_| self.handle.flags.client_cert_auth);
+        let visit = self.handle.guests.admit(info.address);
+        let credentials = Credentials::new(info.address, user);
         let session = Arc::new(Session {
             service: self,
-            client: info.name().into(),
-            credentials: Credentials::new(info.address, user),
+            client: Client { name: info.name().into(), credentials, visit: visit.clone() },
             connection: info,
             backlog: grpc::Backlog::new(),
             is_admitted: OnceLock::new(),
@@ -109,24 +120,30 @@ impl ClientService {
             leave,
             refuse: CancellationToken::new(),
         });
-        let result = if authority::PREFACE.starts_with(&first) {
-            session.serve_http2(tokio::io::join(authority::replace(input), output)).await
-        } else {
-            session.serve_http1(tokio::io::join(input, output)).await
+        let served = async {
+            let visit = visit.clone();
+            if authority::PREFACE.starts_with(&first) {
+                let stream = tokio::io::join(authority::replace(input), output);
+                session.serve_http2(Counted { stream, protocol: Protocol::Http2, visit }).await
+            } else {
+                let stream = tokio::io::join(input, output);
+                session.serve_http1(Counted { stream, protocol: Protocol::Http1, visit }).await
+            }
         };
-        if let Err(error) = result {
+        if let Some(Err(error)) = visit.closed.run_until_cancelled(served).await {
             tracing::debug!("a client's connection failed: {error}");
         }
     }
 
     /// A gRPC client uses its other endpoints until this one completes the HTTP/2 handshake. etcd
     /// delays that until it is ready. Without a leader that may be never, and the operator needs a
-    /// backup, so the delay is then short.
+    /// backup, so the delay is then short. So is that of a member that is cut off.
     async fn delay_handshake(&self) {
         let mut views = self.handle.subscribe_to_views();
         let until = Instant::now() + LEADERLESS_DELAY;
+        let can_serve = |view: &Arc<View>| view.is_ready && view.standing != Standing::CutOff;
         tokio::select! {
-            _ = views.wait_for(|view| view.is_ready) => return,
+            _ = views.wait_for(can_serve) => return,
             () = sleep_until(until.max(self.elected_by)) => {}
         }
         let _ = views.wait_for(|view| view.is_ready || view.leader.is_none()).await;
@@ -185,6 +202,17 @@ impl Session {
         self: Arc<Self>,
         request: Request<Incoming>,
     ) -> Result<grpc::Answer, Infallible> {
+        let visit = &self.client.visit;
+        let guest = visit.is_guest().then(|| visit.open_call());
+        let answer = self.dispatch(request).await;
+        Ok(match guest {
+            // The call may just have named a user.
+            Some(guest) if visit.is_guest() => answer.map(|body| guest.until_sent(body)),
+            _ => answer,
+        })
+    }
+
+    async fn dispatch(&self, request: Request<Incoming>) -> grpc::Answer {
         let handle = &self.service.handle;
         let kind = request.headers().get(CONTENT_TYPE);
         let wants_grpc = kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
@@ -192,7 +220,7 @@ impl Session {
         // A page can make this call only at its own origin, and over HTTP/2 only with TLS. The
         // certificate then keeps it from passing a member off as that origin.
         if is_grpc && request.version() == hyper::Version::HTTP_2 {
-            return Ok(self.call(request).await);
+            return self.call(request).await;
         }
         let origin = browsers::allowed_origin(&handle.flags, request.headers());
         // The boxes keep these futures from enlarging that of every gRPC call.
@@ -204,21 +232,41 @@ impl Session {
         if let Some(origin) = origin {
             browsers::allow(origin, answer.headers_mut());
         }
-        Ok(answer)
+        answer
     }
 
     async fn call(&self, request: Request<Incoming>) -> grpc::Answer {
         let handle = &self.service.handle;
         let path = request.uri().path();
-        if grpc::needs_no_quorum(path) {
+        if grpc::needs_no_quorum(path) || path.starts_with("/grpc.health.") {
             if path.ends_with("/Snapshot") {
                 self.has_backup.store(true, Ordering::Relaxed);
             }
-        } else if !self.is_admitted.get_or_init(|| handle.view().is_ready) {
-            return Box::pin(self.send_elsewhere(&request)).await;
+        } else if let Some(leaving) = self.refusal(&request) {
+            return Box::pin(self.send_elsewhere(&request, leaving)).await;
         }
-        let request = request.map(Body::new);
-        grpc::route(handle.clone(), &self.client, &self.credentials, &self.backlog, request).await
+        let call =
+            Call::open(handle.clone(), &self.client, request.uri().clone(), request.headers());
+        let answer = grpc::route(call.await, &self.backlog, request.map(Body::new)).await;
+        if handle.is_cut_off() && grpc::was_sent_away(&answer) {
+            self.leave.cancel();
+        }
+        answer
+    }
+
+    /// How to refuse a call that needs a quorum, if this member cannot serve it.
+    fn refusal(&self, request: &Request<Incoming>) -> Option<Leaving> {
+        let handle = &self.service.handle;
+        let headers = request.headers();
+        // A client that requires a leader expects etcd's error.
+        let is_sent_away = handle.is_cut_off()
+            && !grpc::requires_leader(headers)
+            && grpc::is_sent_away(request.uri().path(), headers);
+        if !self.is_admitted.get_or_init(|| handle.view().is_ready && !is_sent_away) {
+            Some(Leaving::NothingStarted)
+        } else {
+            is_sent_away.then_some(Leaving::AfterRunningCalls)
+        }
     }
 
     async fn answer_http(&self, request: Request<Incoming>) -> grpc::Answer {
@@ -229,39 +277,52 @@ impl Session {
         // cannot use HTTP/2 without TLS.
         let may_read_keys = has_grpc && request.version() == hyper::Version::HTTP_2;
         if may_read_keys && [explain::OBSERVATION, explain::RECORDS].contains(&path) {
-            let credentials = self.credentials.with(request.headers());
-            return match CREDENTIALS.scope(credentials, access::require(handle, Need::Root)).await {
-                Ok(_) => explain::answer(handle, request.uri()).await,
-                Err(error) => pages::text(StatusCode::FORBIDDEN, error),
-            };
+            return self.explain(&request).await;
         }
         let has_gateway = has_grpc && handle.flags.enable_grpc_gateway;
         if !has_gateway || !gateway::owns(path) {
             return pages::answer(handle, request.uri(), request.headers()).await;
         }
-        let call = async |request: Request<Body>| {
-            if !handle.view().is_ready && !grpc::needs_no_quorum(request.uri().path()) {
-                return Status::unavailable(Error::NoLeader.to_string()).into_http();
+        let open = async |uri: Uri, headers: HeaderMap| {
+            if !handle.view().is_ready && !grpc::needs_no_quorum(uri.path()) {
+                return Err(Status::unavailable(Error::NoLeader.to_string()));
             }
-            let Session { client, credentials, backlog, .. } = self;
-            grpc::route(handle.clone(), client, credentials, backlog, request).await
+            Ok(Call::open(handle.clone(), &self.client, uri, &headers).await)
         };
-        gateway::answer(request, grpc::max_message_bytes(handle), call).await
+        gateway::answer(request, &self.backlog, open).await
+    }
+
+    /// Answers a request for the live budget or the latest records.
+    async fn explain(&self, request: &Request<Incoming>) -> grpc::Answer {
+        let handle = &self.service.handle;
+        let credentials = self.client.credentials.with(request.headers());
+        match CREDENTIALS.scope(credentials, access::confirm(handle, Need::Root)).await {
+            Ok(()) => {
+                if handle.is_auth_enabled() {
+                    self.client.visit.on_authenticated();
+                }
+                explain::answer(handle, request.uri()).await
+            }
+            Err(error @ (Error::CutOff | Error::Timeout)) => {
+                pages::text(StatusCode::SERVICE_UNAVAILABLE, error)
+            }
+            Err(error) => pages::text(StatusCode::FORBIDDEN, error),
+        }
     }
 
     /// Makes the client leave this connection and repeat its call, even if that is a write. gRPC
     /// libraries do so once after [`NOTHING_STARTED`], but that frame would cut off a backup.
-    async fn send_elsewhere(&self, request: &Request<Incoming>) -> grpc::Answer {
+    async fn send_elsewhere(&self, request: &Request<Incoming>, leaving: Leaving) -> grpc::Answer {
         let is_http2 = request.version() == hyper::Version::HTTP_2;
         // The Go client retries the status below more often than a refused connection.
         let prefers_status = grpc::is_go_client(request.headers());
         let has_backup = self.has_backup.load(Ordering::Relaxed);
-        if is_http2 && !prefers_status && !has_backup {
+        if leaving == Leaving::NothingStarted && is_http2 && !prefers_status && !has_backup {
             self.refuse.cancel();
             // hyper drops this future with the connection.
             std::future::pending::<()>().await;
         }
         self.leave.cancel();
-        grpc::not_started()
+        grpc::not_started().into_http()
     }
 }

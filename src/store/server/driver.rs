@@ -176,6 +176,9 @@ impl Driver {
 
     fn turn(&mut self) {
         self.node.withdraw(|id| self.waiting.is_abandoned(id));
+        if self.publisher.sends_clients_away() {
+            self.node.send_clients_away();
+        }
         let actions = self.node.turn(self.clock.now());
         // An answered client must find its result in the view.
         self.publisher.publish(&self.node);
@@ -215,6 +218,10 @@ impl Driver {
             }
             DriverEvent::Read(waiter) => {
                 let id = self.node.read(now);
+                self.waiting.add_read(id, waiter);
+            }
+            DriverEvent::ReadUsers(waiter) => {
+                let id = self.node.read_users(now);
                 self.waiting.add_read(id, waiter);
             }
             DriverEvent::Query(query, waiter) => {

@@ -20,8 +20,10 @@ use tokio_util::sync::CancellationToken;
 
 use crate::account::{self, Account, Profiler, ScanWait};
 use crate::auth::{Passwords, Tokens};
+use crate::contact::Standing;
 use crate::failure::Failure;
 use crate::flags::Flags;
+use crate::guests::Guests;
 use crate::identity::Identity;
 
 /// Each long read holds its result in memory, so only this many run at a time.
@@ -35,7 +37,9 @@ pub struct View {
     pub state: State,
     pub term: Term,
     pub commit: Index,
+    /// `None` also while this member is cut off from its leader.
     pub leader: Option<Member>,
+    pub standing: Standing,
     /// The core's committed configuration.
     pub configured: Configuration,
     /// This member, and those that it has a connection to.
@@ -57,6 +61,7 @@ impl View {
             term: raft.term(),
             commit: raft.commit(),
             leader: raft.trusted_leader(),
+            standing: Standing::InContact,
             configured: raft.configuration(),
             connected: MemberSet::only(me),
             unreachable: MemberSet::EMPTY,
@@ -153,6 +158,8 @@ pub enum DriverEvent {
     Write(Write, Option<Caller>, Waiter<Outcome>),
     /// Wait until the view has every write that was answered before.
     Read(Waiter<ReadResult>),
+    /// Wait until it has every such change of users or roles.
+    ReadUsers(Waiter<ReadResult>),
     /// Ask the leader about a lease or a member.
     Query(Query, Waiter<ReadResult>),
     Call(NodeCall),
@@ -188,6 +195,7 @@ pub struct Handle {
     pub passwords: Passwords,
     pub tokens: Tokens,
     pub watch_index: WatchIndex,
+    pub guests: Arc<Guests>,
     /// Cancelled when this member stops taking clients.
     pub stopping: CancellationToken,
     events: mpsc::Sender<DriverEvent>,
@@ -220,6 +228,7 @@ impl Handle {
             passwords: Passwords::new(flags.bcrypt_cost),
             tokens,
             watch_index: WatchIndex::default(),
+            guests: Arc::default(),
             stopping: CancellationToken::new(),
             events: event_sender,
             views: views.subscribe(),
@@ -247,8 +256,8 @@ impl Handle {
         self.views.clone()
     }
 
-    /// A receiver that is woken when the leader or the users change. Streams wait for this, so
-    /// that they do not all wake at every commit.
+    /// A receiver that is woken when the leader, the standing or the users change. Streams wait for
+    /// this, so that they do not all wake at every commit.
     pub fn subscribe_to_rare_changes(&self) -> watch::Receiver<()> {
         self.rare_changes.subscribe()
     }
@@ -263,6 +272,10 @@ impl Handle {
 
     pub fn is_learner(&self) -> bool {
         self.views.borrow().is_learner(self.identity.member_id)
+    }
+
+    pub fn is_cut_off(&self) -> bool {
+        self.views.borrow().standing == Standing::CutOff
     }
 
     pub fn is_auth_enabled(&self) -> bool {
@@ -348,6 +361,11 @@ impl Handle {
 
     pub async fn query(&self, query: Query) -> Result<ReadResult, Error> {
         self.ask(|reply| DriverEvent::Query(query, Waiter::current(reply))).await
+    }
+
+    /// Waits until the view has every change of users or roles that was answered before this call.
+    pub async fn confirm_users(&self) -> Result<(), Error> {
+        self.ask(|reply| DriverEvent::ReadUsers(Waiter::current(reply))).await.map(drop)
     }
 
     /// A view that contains every write that was answered before this call.

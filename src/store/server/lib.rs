@@ -7,7 +7,8 @@
 //!   the clients that are `waiting`, and its `publisher` shows them each new state. `workers` write
 //!   to the disk and apply entries on their own threads.
 //! - `clients` accepts connections on other threads, and passes requests to `grpc`, the JSON
-//!   `gateway` and `pages`. `auth` checks passwords and tokens.
+//!   `gateway` and `pages`. `auth` checks passwords and tokens, and `guests` bounds the clients
+//!   without a user. `contact` decides when clients must go to another member.
 //!   They reach the driver through a `handle`, and read from immutable views of the state.
 //! - `tls` and `listen` secure the ports. `observe` feeds the node's records to the instruments,
 //!   and `metrics` has the server's own series.
@@ -20,6 +21,7 @@ mod authority;
 mod bootstrap;
 mod clients;
 mod compactor;
+mod contact;
 mod damage;
 mod driver;
 mod explain;
@@ -28,6 +30,7 @@ mod flags;
 mod founding;
 mod gateway;
 mod grpc;
+mod guests;
 mod handle;
 mod identity;
 mod lag;

@@ -59,6 +59,19 @@ impl Node {
         }
     }
 
+    /// When the request arrived that has waited longest.
+    pub fn oldest_request_at(&self) -> Option<Micros> {
+        self.requests.oldest().map(|(_, since)| since)
+    }
+
+    /// Fails every request that its client may repeat at another member (rule R72). A write that a
+    /// leader may have got goes on waiting.
+    pub fn send_clients_away(&mut self) {
+        for id in self.requests.repeatable() {
+            self.fail(id, Error::CutOff);
+        }
+    }
+
     /// The log entry for this member's `request`.
     pub(super) fn encode_command(
         &self,

@@ -24,6 +24,7 @@
 //! - `repairing` fetches copies of damaged values, and runs the scrub.
 //! - `refilling` closes a gap in a damaged log while there is no leader.
 //! - `tuning` runs the controller.
+//! - `users` lets reads of users and roles pass entries that take long to apply.
 
 mod action;
 mod applying;
@@ -39,8 +40,9 @@ mod settings;
 mod snapshots;
 mod storing;
 mod tuning;
+mod users;
 
-use laconic_raft::{Input, Member, Micros, Raft, Term};
+use laconic_raft::{Index, Input, Member, Micros, Raft, Term};
 use laconic_records::Fact;
 
 pub use crate::apply::{Applied, ApplyJob, replay};
@@ -69,6 +71,8 @@ pub struct Node {
     raft: Raft,
     /// The applied state. Only a finished apply job or a leader's snapshot replaces it.
     state: State,
+    /// No unapplied entry up to this index changes users or roles.
+    same_users_through: Index,
 
     outbox: Outbox,
     requests: Requests,
@@ -116,6 +120,7 @@ impl Node {
             now,
             raft,
             state,
+            same_users_through: 0,
             outbox,
             requests: Requests::default(),
             writer: LogWriter::new(term),
@@ -177,6 +182,7 @@ impl Node {
         self.save_snapshot_if_synced();
         self.start_apply_job();
         self.finish_reads();
+        self.finish_reads_of_users();
         self.assert_invariants();
         self.outbox.take_actions()
     }

@@ -1,6 +1,7 @@
 //! Finds out who a client is: `passwords` checks a login, and `simple` or `jwt` signs its token.
-//! What that user may do is decided by the state.
+//! `guesses` slows wrong passwords down. What that user may do is decided by the state.
 
+mod guesses;
 mod jwt;
 mod passwords;
 mod simple;
@@ -17,7 +18,7 @@ use laconic_mvcc::state::Auth;
 use crate::failure::Failure;
 use crate::flags::Flags;
 use jwt::Jwt;
-pub use passwords::Passwords;
+pub use passwords::{Origin, Passwords};
 use simple::Simple;
 pub use simple::new_key;
 

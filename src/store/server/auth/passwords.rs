@@ -1,43 +1,39 @@
 //! Hashes and checks passwords, on threads of their own and at a limited rate.
 
-use std::collections::HashMap;
+use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use laconic_mvcc::Error;
 use laconic_mvcc::api::{Bytes, User};
 use laconic_store_budget::printable;
 use tokio::sync::Semaphore;
+use tokio::time::sleep_until;
 
+use super::guesses::{Guesses, Refusal};
 use crate::tasks::{self, locked};
 
 /// etcd's default.
 const DEFAULT_COST: u32 = 10;
 /// bcrypt ignores the rest.
 const MAX_PASSWORD_BYTES: usize = 72;
-/// An address may get a user's password wrong this often, and then once in each `FORGIVEN_AFTER`.
-const MAX_FAILURES: u32 = 10;
-const FORGIVEN_AFTER: Duration = Duration::from_secs(2);
 
-/// The wrong passwords that each address has given for each user.
-#[derive(Default)]
-pub(super) struct Failures {
-    /// When all failures so far are forgiven. Each failure moves this by [`FORGIVEN_AFTER`].
-    forgiven_at: HashMap<(IpAddr, String), Instant>,
+/// The connection on which a login arrives.
+pub struct Origin {
+    address: IpAddr,
+    /// Whether its last password was wrong.
+    has_failed: AtomicBool,
 }
 
-impl Failures {
-    /// Whether `login` has used up its failures, and must wait before it tries again.
-    pub fn is_blocked(&self, login: &(IpAddr, String), now: Instant) -> bool {
-        let limit = now + FORGIVEN_AFTER * (MAX_FAILURES - 1);
-        self.forgiven_at.get(login).is_some_and(|forgiven_at| *forgiven_at > limit)
+impl Origin {
+    pub fn new(address: IpAddr) -> Arc<Origin> {
+        Arc::new(Origin { address, has_failed: AtomicBool::new(false) })
     }
 
-    pub fn add(&mut self, login: (IpAddr, String), now: Instant) {
-        // This bounds the map by the number of hashes that fit into the time of a block.
-        self.forgiven_at.retain(|_, forgiven_at| *forgiven_at > now);
-        *self.forgiven_at.entry(login).or_insert(now) += FORGIVEN_AFTER;
+    fn has_failed(&self) -> bool {
+        self.has_failed.load(Ordering::Relaxed)
     }
 }
 
@@ -45,7 +41,9 @@ pub struct Passwords {
     cost: u32,
     /// Half of the processors, so that logins never starve the log or other clients.
     threads: Arc<Semaphore>,
-    failures: Arc<Mutex<Failures>>,
+    guesses: Arc<Mutex<Guesses>>,
+    /// The secret key of the fingerprints, by which a wrong password is recognised.
+    fingerprints: RandomState,
 }
 
 impl Passwords {
@@ -56,7 +54,7 @@ impl Passwords {
         }
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         let threads = Arc::new(Semaphore::new(processors.div_ceil(2)));
-        Passwords { cost, threads, failures: Arc::default() }
+        Passwords { cost, threads, guesses: Arc::default(), fingerprints: RandomState::new() }
     }
 
     /// The thread keeps its permit, so a client that leaves cannot start more of them.
@@ -85,25 +83,58 @@ impl Passwords {
         .await
     }
 
-    /// Checks the `password` that a client at the address `from` has given for `user`.
-    pub async fn check(&self, user: &User, password: String, from: IpAddr) -> Result<(), Error> {
+    /// Checks the `password` that a client has given for `user`.
+    pub async fn check(
+        &self,
+        user: &User,
+        password: &str,
+        from: &Arc<Origin>,
+    ) -> Result<(), Error> {
         if !user.has_password() {
             return Err(Error::NoPasswordUser);
         }
+        let mut turn = None;
+        loop {
+            match self.try_once(user, password, from).await? {
+                None => return Ok(()),
+                Some(Refusal::Wrong) => return Err(Error::AuthFailed),
+                Some(Refusal::Wait(..)) if from.has_failed() => return Err(Error::TooManyRequests),
+                Some(Refusal::Wait(until, _)) if turn.is_some() => sleep_until(until.into()).await,
+                Some(Refusal::Wait(_, queue)) => turn = Some(queue.lock_owned().await),
+            }
+        }
+    }
+
+    /// Checks a password if it may be checked now. `None`: it is right.
+    async fn try_once(
+        &self,
+        user: &User,
+        password: &str,
+        from: &Arc<Origin>,
+    ) -> Result<Option<Refusal>, Error> {
         let hash = String::from_utf8_lossy(&user.password).into_owned();
-        let failures = self.failures.clone();
-        let login = (from, user.name.clone());
+        // With the hash in it, a password that is wrong now can become right.
+        let fingerprint = self.fingerprints.hash_one((&hash, password));
+        let password = password.to_owned();
+        let guesses = self.guesses.clone();
+        let login = (from.address, user.name.clone());
+        let from = from.clone();
         self.run(move || {
-            // This is checked only now, or attempts that wait for a thread together would all pass.
-            if locked(&failures).is_blocked(&login, Instant::now()) {
-                return Err(Error::TooManyRequests);
+            // This is judged only now, or attempts that wait for a thread together would all pass.
+            let now = Instant::now();
+            let refusal = locked(&guesses).refusal(&login, fingerprint, from.has_failed(), now);
+            if refusal.is_some() {
+                return Ok(refusal);
             }
-            if bcrypt::verify(password, &hash).unwrap_or(false) {
-                return Ok(());
+            let is_right = bcrypt::verify(password, &hash).unwrap_or(false);
+            from.has_failed.store(!is_right, Ordering::Relaxed);
+            if is_right {
+                return Ok(None);
             }
-            tracing::warn!("{from} gave a wrong password for {}", printable(login.1.as_bytes()));
-            locked(&failures).add(login, Instant::now());
-            Err(Error::AuthFailed)
+            let name = printable(login.1.as_bytes());
+            tracing::warn!("{} gave a wrong password for {name}", from.address);
+            locked(&guesses).add(login, fingerprint, Instant::now());
+            Ok(Some(Refusal::Wrong))
         })
         .await
     }

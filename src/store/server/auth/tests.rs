@@ -14,8 +14,8 @@ use ring::signature::{
 };
 use serde_json::{Value, json};
 
-use super::passwords::Failures;
-use super::{Jwt, Passwords, Simple, Tokens};
+use super::guesses::{Guesses, Refusal};
+use super::{Jwt, Origin, Passwords, Simple, Tokens};
 use crate::testing::{Files, assert_refused, flags, new_key};
 use crate::tls::signing_key;
 
@@ -205,15 +205,47 @@ fn wrong_token_options_are_explained() {
 fn wrong_passwords_block_one_address_for_one_user_for_a_while() {
     let login = |last, user: &str| (Ipv4Addr::new(192, 0, 2, last).into(), user.to_owned());
     let start = Instant::now();
-    let mut failures = Failures::default();
-    for _ in 0..10 {
-        assert!(!failures.is_blocked(&login(1, "root"), start));
-        failures.add(login(1, "root"), start);
+    let mut guesses = Guesses::default();
+    let root = login(1, "root");
+    let waits = |guesses: &Guesses, login, has_failed, seconds| {
+        let now = start + Duration::from_secs(seconds);
+        matches!(guesses.refusal(login, 99, has_failed, now), Some(Refusal::Wait(..)))
+    };
+    for number in 0..10 {
+        assert!(!waits(&guesses, &root, true, 0));
+        guesses.add(root.clone(), number, start);
     }
-    assert!(failures.is_blocked(&login(1, "root"), start + Duration::from_secs(1)));
-    assert!(!failures.is_blocked(&login(1, "root"), start + Duration::from_secs(2)));
-    assert!(!failures.is_blocked(&login(2, "root"), start));
-    assert!(!failures.is_blocked(&login(1, "alice"), start));
+    assert!(waits(&guesses, &root, true, 1) && !waits(&guesses, &root, true, 2));
+    let others = [login(2, "root"), login(1, "alice")];
+    assert!(others.iter().all(|other| !waits(&guesses, other, true, 0)));
+
+    // A connection that has not failed has a reserve, and no more.
+    for number in 10..15 {
+        assert!(!waits(&guesses, &root, false, 0));
+        guesses.add(root.clone(), number, start);
+    }
+    assert!(waits(&guesses, &root, false, 1) && !waits(&guesses, &root, false, 2));
+}
+
+#[tokio::test]
+async fn neither_an_old_password_nor_a_guesser_locks_the_right_one_out() {
+    let passwords = Passwords::new(4);
+    let password = passwords.hash("new".into()).await.unwrap();
+    let user = User { name: "alice".into(), password, ..User::default() };
+    let [proxy, guesser, other] = [(); 3].map(|()| Origin::new(Ipv4Addr::LOCALHOST.into()));
+    for _ in 0..50 {
+        assert_eq!(passwords.check(&user, "old", &proxy).await, Err(Error::AuthFailed));
+    }
+    assert_eq!(passwords.check(&user, "new", &proxy).await, Ok(()));
+    let mut errors = Vec::new();
+    for number in 0..200 {
+        errors.extend(passwords.check(&user, &number.to_string(), &guesser).await.err());
+    }
+    assert!(errors.contains(&Error::TooManyRequests));
+    assert_eq!(passwords.check(&user, "new", &other).await, Ok(()));
+
+    let password = passwords.hash("old".into()).await.unwrap();
+    assert_eq!(passwords.check(&User { password, ..user }, "old", &other).await, Ok(()));
 }
 
 #[tokio::test]
@@ -222,8 +254,8 @@ async fn a_password_is_hashed_as_in_etcd_and_checked() {
     let hash = passwords.hash("right".into()).await.unwrap();
     assert!(hash.starts_with(b"$2a$04$"));
     let user = User { name: "alice".into(), password: hash, ..User::default() };
-    let from = Ipv4Addr::LOCALHOST.into();
-    assert_eq!(passwords.check(&user, "right".into(), from).await, Ok(()));
-    assert_eq!(passwords.check(&user, "wrong".into(), from).await, Err(Error::AuthFailed));
+    let from = &Origin::new(Ipv4Addr::LOCALHOST.into());
+    assert_eq!(passwords.check(&user, "right", from).await, Ok(()));
+    assert_eq!(passwords.check(&user, "wrong", from).await, Err(Error::AuthFailed));
     assert_eq!(passwords.hash("x".repeat(73)).await, Err(Error::PasswordTooLong));
 }

@@ -276,6 +276,10 @@ pub struct Flags {
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t)]
     #[arg(value_parser = BoolishValueParser::new(), help_heading = "Laconic only")]
     pub skip_hash_check: bool,
+    /// The other members are lost: let users log in and take a backup without them
+    #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t)]
+    #[arg(value_parser = BoolishValueParser::new(), help_heading = "Laconic only")]
+    pub last_survivor: bool,
     /// The most client connections
     #[arg(long, value_name = "N", default_value_t = 10_000, help_heading = "Laconic only")]
     pub max_connections: u32,

@@ -19,30 +19,6 @@ const LENIENT: GeneralPurpose = GeneralPurpose::new(
         .with_decode_allow_trailing_bits(true),
 );
 
-/// Encodes `json` as the message `name`. The error names the field that is wrong.
-pub fn to_protobuf(name: Name, json: &Value) -> Result<Vec<u8>, String> {
-    let object = json.as_object().ok_or("must be an object")?;
-    let mut out = Vec::new();
-    let mut chosen = None;
-    for field in &SCHEMA.messages[name] {
-        let given = object.get(field.name).or_else(|| object.get(&field.camel_name));
-        let Some(value) = given.filter(|value| !value.is_null()) else { continue };
-        if field.is_choice {
-            if let Some(other) = chosen {
-                return Err(format!("{}: cannot be set beside {other}", field.name));
-            }
-            chosen = Some(field.name);
-        }
-        let written = match value {
-            _ if !field.is_list => encode(field, value, &mut out),
-            Value::Array(items) => items.iter().try_for_each(|item| encode(field, item, &mut out)),
-            _ => Err("must be a list".into()),
-        };
-        written.map_err(|cause| format!("{}: {cause}", field.name))?;
-    }
-    Ok(out)
-}
-
 /// A field's value as protobuf encodes it.
 enum Encoded {
     /// Negative numbers are written in two's complement.
@@ -52,16 +28,18 @@ enum Encoded {
     Unknown,
 }
 
-fn encode(field: &Field, value: &Value, out: &mut Vec<u8>) -> Result<(), String> {
+/// Encodes one `value` of a `field` that is no message.
+pub fn encode_scalar(field: &Field, value: &Value) -> Result<Vec<u8>, String> {
+    let mut out = Vec::new();
     match convert(field.kind, value)? {
         Encoded::Number(number) => {
-            encode_key(field.number, WireType::Varint, out);
-            encode_varint(number as u64, out);
+            encode_key(field.number, WireType::Varint, &mut out);
+            encode_varint(number as u64, &mut out);
         }
-        Encoded::Bytes(bytes) => prost::encoding::bytes::encode(field.number, &bytes, out),
+        Encoded::Bytes(bytes) => prost::encoding::bytes::encode(field.number, &bytes, &mut out),
         Encoded::Unknown => {}
     }
-    Ok(())
+    Ok(out)
 }
 
 fn convert(kind: Name, value: &Value) -> Result<Encoded, String> {
@@ -88,14 +66,19 @@ fn convert(kind: Name, value: &Value) -> Result<Encoded, String> {
             let number = within(i32::MIN.into(), i32::MAX.into());
             Encoded::Number(number.ok_or_else(|| format!("must be one of {}", names.join(", ")))?)
         }
-        (message, None) => Encoded::Bytes(to_protobuf(message, value)?),
+        (_, None) => unreachable!("no request has a field of the type {kind}"),
     })
 }
 
 /// Bytes in either alphabet of base64. Go skips line breaks, which the `base64` command writes.
 fn base64(value: &Value) -> Option<Vec<u8>> {
-    let standard = value.as_str()?.replace('-', "+").replace('_', "/").replace(['\r', '\n'], "");
-    LENIENT.decode(standard).ok()
+    let standard = value.as_str()?.bytes().filter_map(|letter| match letter {
+        b'-' => Some(b'+'),
+        b'_' => Some(b'/'),
+        b'\r' | b'\n' => None,
+        other => Some(other),
+    });
+    LENIENT.decode(Vec::from_iter(standard)).ok()
 }
 
 /// A whole number. It may be in a string, and may have a fraction or an exponent, as in `1.5e18`.

@@ -3,6 +3,7 @@
 
 pub mod browsers;
 mod mapping;
+mod reading;
 mod schema;
 mod streams;
 #[cfg(test)]
@@ -13,7 +14,7 @@ use std::convert::Infallible;
 use http_body_util::{Full, StreamBody};
 use hyper::body::{Frame, Incoming};
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HeaderName, HeaderValue};
-use hyper::{HeaderMap, Request, Response, StatusCode};
+use hyper::{HeaderMap, Request, Response, StatusCode, Uri};
 use prost::bytes::Bytes;
 use serde_json::json;
 use tokio::sync::mpsc;
@@ -22,6 +23,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::body::Body;
 use tonic::{Code, Status};
 
+use crate::grpc::{self, Backlog, Call, max_message_bytes};
 use crate::tasks;
 use schema::{Method, SCHEMA};
 use streams::Responses;
@@ -122,18 +124,22 @@ impl AsRef<[u8]> for UnsentJson {
     }
 }
 
-/// Answers a request by `call`. `max_bytes` is the largest gRPC message.
-pub async fn answer<F: Future<Output = Response<Body>>>(
+/// Answers a request. `open` starts a gRPC call, from its path and its headers.
+pub async fn answer<F: Future<Output = Result<Call, Status>>>(
     request: Request<Incoming>,
-    max_bytes: usize,
-    call: impl FnOnce(Request<Body>) -> F,
+    backlog: &Backlog,
+    open: impl FnOnce(Uri, HeaderMap) -> F,
 ) -> Response<Body> {
     let method = match find_method(request.method(), request.uri().path()) {
         Ok(method) => method,
         Err((http, status)) => return response(http, Body::new(error_body(&status))),
     };
     let answered = async {
-        let (head, body) = call(translate(method, request, max_bytes).await?).await.into_parts();
+        let uri = method.path.parse().map_err(|_| Status::internal("no such method"))?;
+        // The caller comes first, because it decides how much of the body may be kept.
+        let call = open(uri, metadata(request.headers())).await?;
+        let request = Request::new(translate(method, request.into_body(), &call).await?);
+        let (head, body) = grpc::route(call, backlog, request).await.into_parts();
         if let Some(status) = Status::from_header_map(&head.headers) {
             return Err(status);
         }
@@ -157,24 +163,26 @@ pub async fn answer<F: Future<Output = Response<Body>>>(
     }
 }
 
-/// The gRPC request for a request in JSON.
-async fn translate(
-    method: &Method,
-    request: Request<Incoming>,
-    max_bytes: usize,
-) -> Result<Request<Body>, Status> {
-    let headers = metadata(request.headers());
+/// The body of the gRPC request for a `body` in JSON.
+async fn translate(method: &Method, body: Incoming, call: &Call) -> Result<Body, Status> {
+    let name = method.request;
     // Base64 and the names of fields make JSON longer. The call checks the exact size.
-    let mut requests = streams::requests(request.into_body(), method.request, 2 * max_bytes);
-    let mut request = Request::new(if method.takes_stream {
-        Body::new(StreamBody::new(requests.map(|request| request.map(Frame::data))))
-    } else {
-        // An empty body is an empty message.
-        Body::new(Full::new(requests.next().await.unwrap_or_else(|| Ok(frame(&[])))?))
-    });
-    *request.uri_mut() = method.path.parse().map_err(|_| Status::internal("no such method"))?;
-    *request.headers_mut() = headers;
-    Ok(request)
+    let mut requests = streams::requests(body, 2 * call.max_message_bytes());
+    if method.takes_stream {
+        let frames = requests.map(move |object| streams::to_frame(name, object).map(Frame::data));
+        return Ok(Body::new(StreamBody::new(frames)));
+    }
+    // An empty body is an empty message.
+    let Some(object) = requests.next().await else { return Ok(Body::new(Full::new(frame(&[])))) };
+    match streams::to_frame(name, object) {
+        Ok(frame) => Ok(Body::new(Full::new(frame))),
+        Err(status) => {
+            if status.code() == Code::OutOfRange {
+                streams::discard(requests, 2 * max_message_bytes(call.handle())).await;
+            }
+            Err(call.unreadable(status))
+        }
+    }
 }
 
 /// A line for each message, starting with `first`. The call ends when the client leaves.

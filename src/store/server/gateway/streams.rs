@@ -1,18 +1,20 @@
 //! Splits bodies into messages: JSON objects on the way in, and gRPC frames on the way out.
 
 use std::io;
+use std::pin::Pin;
 
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use prost::bytes::{Buf, Bytes, BytesMut};
-use serde_json::Value;
-use tokio_stream::{Stream, StreamExt};
+use tokio::io::AsyncReadExt;
+use tokio_stream::Stream;
 use tokio_util::codec::{Decoder, FramedRead};
 use tokio_util::io::StreamReader;
 use tonic::body::Body;
 use tonic::{Code, Status};
 
-use super::mapping::{to_json, to_protobuf};
+use super::mapping::to_json;
+use super::reading::to_protobuf;
 use super::schema::Name;
 
 /// A flag for compression, and a length.
@@ -66,7 +68,8 @@ impl Decoder for Objects {
         while let Some(&byte) = input.get(self.scanned) {
             self.scanned += 1;
             if self.scanned > self.max_bytes {
-                return Err(io::ErrorKind::FileTooLarge.into());
+                let size = format!("more than {} bytes of JSON", self.max_bytes);
+                return Err(io::Error::new(io::ErrorKind::FileTooLarge, size));
             }
             self.scan(byte);
             // Anything but an object ends after its first byte, and the parser rejects it.
@@ -95,25 +98,32 @@ pub fn frame(message: &[u8]) -> Bytes {
     [&[0], &(message.len() as u32).to_be_bytes()[..], message].concat().into()
 }
 
-/// The objects in `body`, as gRPC frames with the message `name`.
-pub fn requests(
-    body: Incoming,
-    name: Name,
-    max_bytes: usize,
-) -> impl Stream<Item = Result<Bytes, Status>> + Unpin {
-    let reader = StreamReader::new(body.map_err(io::Error::other).into_data_stream());
-    FramedRead::new(reader, Objects::new(max_bytes)).map(move |object| {
-        let object = object.map_err(|error| match error.kind() {
-            io::ErrorKind::FileTooLarge => Status::resource_exhausted(format!(
-                "grpc: received message larger than max: more than {max_bytes} bytes of JSON"
-            )),
-            _ => Status::cancelled(error.to_string()),
-        })?;
-        let json = serde_json::from_slice::<Value>(&object).map_err(|error| error.to_string());
-        let message = json.and_then(|json| to_protobuf(name, &json));
-        let invalid = |cause| Status::invalid_argument(format!("invalid request: {cause}"));
-        message.map(|message| frame(&message)).map_err(invalid)
-    })
+/// The objects in a request's body.
+pub type Requests = FramedRead<StreamReader<BoxedBytes, Bytes>, Objects>;
+type BoxedBytes = Pin<Box<dyn Stream<Item = io::Result<Bytes>> + Send>>;
+
+/// Splits `body` into objects of at most `max_bytes`.
+pub fn requests(body: Incoming, max_bytes: usize) -> Requests {
+    let bytes: BoxedBytes = Box::pin(body.map_err(io::Error::other).into_data_stream());
+    FramedRead::new(StreamReader::new(bytes), Objects::new(max_bytes))
+}
+
+/// Reads up to `max_bytes` of what is left, and keeps nothing. A client that cannot send all of its
+/// request would not read the answer.
+pub async fn discard(requests: Requests, max_bytes: usize) {
+    let mut rest = requests.into_inner().take(max_bytes as u64);
+    // If this fails, the client has left.
+    let _ = tokio::io::copy(&mut rest, &mut tokio::io::sink()).await;
+}
+
+/// An `object` as a gRPC frame with the message `name`. One that is too large fails as in gRPC.
+pub fn to_frame(name: Name, object: io::Result<BytesMut>) -> Result<Bytes, Status> {
+    let object = object.map_err(|error| match error.kind() {
+        io::ErrorKind::FileTooLarge => Status::out_of_range(error.to_string()),
+        _ => Status::cancelled(error.to_string()),
+    })?;
+    let invalid = |cause| Status::invalid_argument(format!("invalid request: {cause}"));
+    to_protobuf(name, &object).map(|message| frame(&message)).map_err(invalid)
 }
 
 /// The messages in the body of a gRPC response.

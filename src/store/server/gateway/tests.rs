@@ -8,14 +8,15 @@ use serde_json::{Value, json};
 use tokio_util::codec::Decoder;
 use tonic::Code;
 
-use super::mapping::{to_json, to_protobuf};
+use super::mapping::to_json;
+use super::reading::to_protobuf;
 use super::schema::{Name, SCHEMA};
 use super::streams::Objects;
 use super::{find_method, metadata, owns};
 
 /// The request in `text`, as its handler gets it.
 fn request<Q: Message + Default>(name: Name, text: &str) -> Result<Q, String> {
-    let bytes = to_protobuf(name, &serde_json::from_str(text).unwrap())?;
+    let bytes = to_protobuf(name, text.as_bytes())?;
     Ok(Q::decode(&*bytes).unwrap())
 }
 
@@ -120,6 +121,8 @@ fn an_error_names_the_path_to_its_field() {
     for (text, error) in [
         ("[]", "must be an object"),
         (r#"{"success": {}}"#, "success: must be a list"),
+        (r#"{"success": [null, {}]}"#, "success: must be an object"),
+        (r#"{"compare": [{"key": {"a": [1]}}]}"#, "compare: key: must be a string in base64"),
         (r#"{"success": [1]}"#, "success: must be an object"),
         (r#"{"compare": [{"key": "*"}]}"#, "compare: key: must be a string in base64"),
         (

@@ -1,7 +1,8 @@
 //! Connects a call to the state's check of permissions.
 //!
 //! Every method needs the role `root`, unless [`need_of`] lowers that. Handlers then ask for what
-//! their request needs. A write is checked once more when it applies.
+//! their request needs. A write is checked once more when it applies. Only a serializable read may
+//! rely on this member's own users and roles, which may be outdated (rule R71).
 
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
@@ -12,6 +13,9 @@ use laconic_mvcc::command::{Caller, Write};
 use laconic_mvcc::permissions::Need;
 use laconic_mvcc::state::{Outcome, State};
 
+use super::users;
+use crate::auth::Origin;
+use crate::contact::Standing;
 use crate::handle::Handle;
 use crate::tasks;
 
@@ -29,16 +33,19 @@ struct Token {
 /// What a client has shown to prove who it is.
 #[derive(Clone)]
 pub struct Credentials {
-    pub address: IpAddr,
+    pub origin: Arc<Origin>,
     /// The common name in its certificate, if that names users.
     name: Option<Arc<str>>,
     token: Option<Arc<Token>>,
+    /// Why they name no user, if that was found at the start of their call.
+    refusal: Option<Error>,
 }
 
 impl Credentials {
     /// The credentials of a connection.
     pub fn new(address: IpAddr, name: Option<String>) -> Credentials {
-        Credentials { address, name: name.map(Arc::from), token: None }
+        let origin = Origin::new(address);
+        Credentials { origin, name: name.map(Arc::from), token: None, refusal: None }
     }
 
     /// The credentials of one request on this connection. A token counts more than the certificate.
@@ -47,6 +54,21 @@ impl Credentials {
         let text = token.map(|token| String::from_utf8_lossy(token.as_bytes()).into_owned());
         let token = text.map(|text| Arc::new(Token { text, caller: OnceLock::new() }));
         Credentials { token, ..self.clone() }
+    }
+
+    /// Why they name no user in `state`, if they do not.
+    pub fn refusal_in(&self, handle: &Handle, state: &State) -> Option<Error> {
+        let caller = self.caller(handle, state);
+        caller.and_then(|caller| state.permit(caller.as_ref(), Need::User)).err()
+    }
+
+    /// Makes every later check of this call fail at once with `error`.
+    pub const fn refuse(&mut self, error: Error) {
+        self.refusal = Some(error);
+    }
+
+    pub const fn refusal(&self) -> Option<Error> {
+        self.refusal
     }
 
     fn caller(&self, handle: &Handle, state: &State) -> Result<Option<Caller>, Error> {
@@ -62,19 +84,33 @@ impl Credentials {
     }
 }
 
+/// Whether the method at `path` never needs a user.
+pub fn is_open_to_all(path: &str) -> bool {
+    let is_login = path.ends_with(".Auth/Authenticate") || path.ends_with(".Auth/AuthStatus");
+    is_login || path.starts_with("/grpc.health.")
+}
+
 /// What a call of the method at `path` needs before its handler runs.
-pub fn need_of(path: &str) -> Need<'static> {
+fn need_of(path: &str) -> Need<'static> {
     match path.strip_prefix("/etcdserverpb.").unwrap_or(path) {
         // These check each request, after the errors that etcd reports first.
         "KV/Range" | "KV/RangeStream" | "KV/Put" | "KV/DeleteRange" | "KV/Txn" | "Watch/Watch" => {
             Need::Nothing
         }
-        "Auth/Authenticate" | "Auth/AuthStatus" => Need::Nothing,
+        _ if is_open_to_all(path) => Need::Nothing,
         "Auth/UserGet" | "Auth/RoleGet" | "Cluster/MemberList" => Need::User,
         "Maintenance/Status" | "Maintenance/Alarm" => Need::User,
-        path if path.starts_with("/grpc.health.") => Need::Nothing,
         path if path.starts_with("Lease/") || path.starts_with("/v3") => Need::User,
         _ => Need::Root,
+    }
+}
+
+/// Checks a call of the method at `path`, before its handler runs.
+pub async fn admit(handle: &Handle, path: &str) -> Result<(), Error> {
+    match need_of(path) {
+        need @ Need::Root => confirm(handle, need).await,
+        need if path.ends_with("/Alarm") => confirm(handle, need).await,
+        need => require(handle, need).await.map(drop),
     }
 }
 
@@ -126,33 +162,56 @@ pub fn check_again(handle: &Handle, state: &State, need: Need) -> Result<(), Err
     state.permit(Some(&Caller { user, ..Caller::default() }), need)
 }
 
-/// Waits for the latest changes. Without a leader it returns at once: the operator must still be
-/// able to log in and take a backup.
-pub async fn catch_up(handle: &Handle) -> Result<(), Error> {
-    let can_ask = {
-        let view = handle.view();
-        view.is_ready && view.leader.is_some()
-    };
-    if can_ask {
-        handle.linearizable().await?;
+/// Fails if the current call has named no user at its start.
+pub fn check_identity(handle: &Handle) -> Result<(), Error> {
+    match CREDENTIALS.try_with(Credentials::refusal) {
+        Ok(Some(error)) if handle.is_auth_enabled() => Err(error),
+        _ => Ok(()),
     }
-    Ok(())
 }
 
 /// Checks the current call against this member's state. That may lack a recent grant or login, so a
-/// denial counts only after it has caught up.
+/// denial counts only after it has caught up, if it can.
 pub async fn require(handle: &Handle, need: Need<'_>) -> Result<Option<Caller>, Error> {
     if matches!(need, Need::Nothing) || !handle.is_auth_enabled() {
         return Ok(None);
     }
-    let checked = check_keys(handle, &handle.view().state, need).await;
-    if checked.is_ok() {
+    check_identity(handle)?;
+    let (checked, can_catch_up) = {
+        let view = handle.view();
+        let has_leader = view.is_ready && view.leader.is_some();
+        let can_catch_up = has_leader || view.standing == Standing::LastSurvivor;
+        (check_keys(handle, &view.state, need).await, can_catch_up)
+    };
+    if checked.is_ok() || !can_catch_up {
         return checked;
     }
     // Without the box, this rare step would enlarge the future of every call.
-    match Box::pin(catch_up(handle)).await {
-        Ok(()) => check_keys(handle, &handle.view().state, need).await,
+    match Box::pin(users::current(handle)).await {
+        Ok(state) => check_keys(handle, &state, need).await,
         Err(_) => checked,
+    }
+}
+
+/// Checks the current call against users and roles that have every acknowledged change. It is for
+/// an action that is not checked again in the log, or by a linearizable read.
+pub async fn confirm(handle: &Handle, need: Need<'_>) -> Result<(), Error> {
+    if !handle.has_users_or_roles() {
+        return Ok(());
+    }
+    check_identity(handle)?;
+    let state = match Box::pin(users::current(handle)).await {
+        Ok(state) => state,
+        // All that this member has was open to every client.
+        Err(_) if !handle.is_auth_enabled() => return Ok(()),
+        Err(error) => return Err(error),
+    };
+    match check_keys(handle, &state, need).await {
+        // Only the users are current. A lease may have lost a forbidden key since this state.
+        Err(Error::PermissionDenied) if matches!(need, Need::WriteLease(_)) => {
+            check_keys(handle, &handle.linearizable().await?.state, need).await.map(drop)
+        }
+        checked => checked.map(drop),
     }
 }
 

@@ -10,7 +10,7 @@ use laconic_mvcc::permissions::Need;
 use laconic_mvcc::state::{Auth, ROOT};
 
 use super::access::{self, CREDENTIALS};
-use super::kv;
+use super::{kv, users};
 use crate::auth::new_key;
 use crate::handle::{Handle, View};
 
@@ -37,14 +37,17 @@ async fn change(handle: &Handle, change: AuthChange) -> Changed {
     kv::write(handle, write).await
 }
 
-/// Waits until every member that has ever started is connected, and speaks the current protocol.
+/// Waits until every member that has ever served is connected, and speaks the current protocol.
+/// Any other cannot serve before it has announced its client URLs, and is refused from then on.
 async fn until_upgraded(handle: &Handle) -> Result<(), Error> {
-    let all = |view: &View, test: &dyn Fn(laconic_raft::Member) -> bool| {
-        view.state.members.current().all(|(rank, member)| !member.has_started() || test(rank))
+    let are_connected = |view: &View| {
+        let mut members = view.state.members.current();
+        members.all(|(rank, member)| member.client_urls.is_empty() || view.connected.contains(rank))
     };
-    let known = handle.until(|view| all(view, &|rank| view.connected.contains(rank))).await;
+    let known = handle.until(are_connected).await;
     let view = handle.view();
-    let is_upgraded = known.is_ok() && all(&view, &|rank| !view.not_upgraded.contains(rank));
+    let mut members = view.state.members.current();
+    let is_upgraded = known.is_ok() && members.all(|(rank, _)| !view.not_upgraded.contains(rank));
     if is_upgraded { Ok(()) } else { Err(Error::NotUpgraded) }
 }
 
@@ -58,18 +61,25 @@ pub async fn authenticate(
     handle: Arc<Handle>,
     request: AuthenticateRequest,
 ) -> Result<AuthenticateResponse, Error> {
-    // A stale state does no harm: a token for an earlier password is useless at other members.
-    access::catch_up(&handle).await?;
-    let auth = handle.view().state.auth.clone();
+    let mut auth = match users::current(&handle).await {
+        Ok(state) => state.auth,
+        // The client then goes on without a token, which every member can judge.
+        Err(_) if !handle.is_auth_enabled() => return Err(Error::AuthNotEnabled),
+        Err(error) => return Err(error),
+    };
     if !auth.is_enabled {
         return Err(Error::AuthNotEnabled);
     }
-    let user = auth.users.get(&request.name).ok_or(Error::AuthFailed)?;
-    handle.passwords.check(user, request.password, CREDENTIALS.with(|it| it.address)).await?;
-    if handle.tokens.lacks_key(&handle.view().state.auth) {
-        handle.write(AuthChange::TokenKey(new_key()?).into()).await?;
+    let user = auth.users.get(&request.name).ok_or(Error::AuthFailed)?.clone();
+    let origin = CREDENTIALS.with(|it| it.origin.clone());
+    handle.passwords.check(&user, &request.password, &origin).await?;
+    if handle.tokens.lacks_key(&auth) {
+        if handle.tokens.lacks_key(&handle.view().state.auth) {
+            handle.write(AuthChange::TokenKey(new_key()?).into()).await?;
+        }
+        auth = handle.view().state.auth.clone();
     }
-    let token = handle.tokens.issue(&handle.view().state.auth, user)?;
+    let token = handle.tokens.issue(&auth, &user)?;
     Ok(AuthenticateResponse { header: handle.header(), token })
 }
 

@@ -43,7 +43,7 @@ async fn take(handle: &Handle) -> Result<Snapshot, Error> {
         biased;
         read = handle.linearizable() => match read {
             Ok(_) => true,
-            Err(Error::Timeout) if handle.view().leader.is_none() => false,
+            Err(Error::Timeout | Error::CutOff) if handle.view().leader.is_none() => false,
             Err(error) => return Err(error),
         },
         Ok(()) = handle.until(is_cut_off) => false,

@@ -3,17 +3,23 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hyper::Request;
+use hyper::{HeaderMap, Uri};
 use laconic_mvcc::Error;
+use laconic_mvcc::permissions::Need;
 use laconic_store_budget::Timing;
+use tokio::time::{Instant, timeout_at};
 use tonic::body::Body;
 use tonic::codec::CompressionEncoding::Gzip;
 use tonic::server::Grpc;
+use tonic::{Code, Status};
 
 use super::access::{self, CREDENTIALS, Credentials};
 use super::codec::{Encode, ResponseCodec};
+use super::errors::{status, unreadable_request};
 use super::meter::{CallKind, Meter, timeout_of};
+use super::retry::{is_go_client, learner_code, not_started};
 use crate::account::Account;
+use crate::guests::{self, GuestCall, Visit};
 use crate::handle::Handle;
 use crate::tasks::BoxFuture;
 
@@ -34,13 +40,18 @@ pub fn needs_no_quorum(path: &str) -> bool {
     )
 }
 
+/// Whether the client prefers an error to waiting for a leader.
+pub fn requires_leader(headers: &HeaderMap) -> bool {
+    headers.get("hasleader").is_some_and(|value| value == "true")
+}
+
 /// Whether a call of the method at `path` may never end by itself.
 fn is_open_ended(path: &str) -> bool {
     let methods = ["/Watch", "/LeaseKeepAlive", "/Observe", "/Lock", "/Campaign"];
     methods.iter().any(|method| path.ends_with(method))
 }
 
-/// The largest gRPC message that this member reads.
+/// The largest gRPC message that this member reads from a user.
 pub fn max_message_bytes(handle: &Handle) -> usize {
     handle.flags.max_request_bytes as usize + OVERHEAD_BYTES
 }
@@ -64,39 +75,115 @@ fn operation(path: &str) -> &'static str {
     }
 }
 
+/// The other end of a connection.
+pub struct Client {
+    /// What the budget calls it.
+    pub name: Arc<str>,
+    pub credentials: Credentials,
+    pub visit: Arc<Visit>,
+}
+
 /// What is known of a call before its body is read.
 #[derive(Clone)]
 pub struct Call {
     handle: Arc<Handle>,
     account: Arc<Account>,
     credentials: Credentials,
-    uri: hyper::Uri,
+    /// Its room, if it has no user and its connection has one.
+    guest: Option<Arc<GuestCall>>,
+    uri: Uri,
     /// The client prefers an error to waiting for a leader, because it can try another member.
     requires_leader: bool,
+    is_go_client: bool,
+    learner_code: Code,
     uses_gzip: bool,
     timeout: Option<Duration>,
 }
 
 impl Call {
-    pub fn new(
-        handle: Arc<Handle>,
-        client: &Arc<str>,
-        credentials: &Credentials,
-        request: &Request<Body>,
-    ) -> Call {
-        let headers = request.headers();
-        let path = request.uri().path();
+    /// Starts a call of the method at `uri`, and finds out who makes it.
+    pub async fn open(handle: Arc<Handle>, client: &Client, uri: Uri, headers: &HeaderMap) -> Call {
+        let path = uri.path();
         let waits_on_purpose = is_open_ended(path) || path.ends_with("/Snapshot");
         let timing = if waits_on_purpose { Timing::Untimed } else { Timing::Timed };
-        Call {
-            account: Account::open(&handle.profiler, client, operation(path), timing),
+        let mut call = Call {
+            account: Account::open(&handle.profiler, &client.name, operation(path), timing),
             handle,
-            credentials: credentials.with(headers),
-            uri: request.uri().clone(),
-            requires_leader: headers.get("hasleader").is_some_and(|value| value == "true"),
+            credentials: client.credentials.with(headers),
+            guest: None,
+            uri,
+            requires_leader: requires_leader(headers),
+            is_go_client: is_go_client(headers),
+            learner_code: learner_code(headers),
             uses_gzip: headers.get("grpc-encoding").is_some_and(|name| name == "gzip"),
             timeout: timeout_of(headers),
+        };
+        if call.handle.is_auth_enabled() {
+            // Without the box, this step would enlarge the future of every call.
+            Box::pin(call.identify(&client.visit)).await;
         }
+        call
+    }
+
+    /// Decides whether the call has a user, and so whether it gets a user's limits (rule R70).
+    async fn identify(&mut self, visit: &Arc<Visit>) {
+        let mut refusal = self.credentials.refusal_in(&self.handle, &self.handle.view().state);
+        // A guest's connection has counted this call already.
+        let guest = (refusal.is_some() && !visit.is_guest()).then(|| visit.open_call());
+        if refusal.is_some() && !access::is_open_to_all(self.path()) {
+            let required = access::require(&self.handle, Need::User);
+            refusal = CREDENTIALS.scope(self.credentials.clone(), required).await.err();
+        }
+        match refusal {
+            None => visit.on_authenticated(),
+            Some(error) => {
+                self.credentials.refuse(error);
+                self.guest = guest;
+            }
+        }
+    }
+
+    pub fn path(&self) -> &str {
+        self.uri.path()
+    }
+
+    /// The largest message that this call may send.
+    pub fn max_message_bytes(&self) -> usize {
+        match self.credentials.refusal() {
+            Some(_) => guests::MAX_MESSAGE_BYTES,
+            None => max_message_bytes(&self.handle),
+        }
+    }
+
+    /// The status for a request that could not be read. A client whose token has expired must learn
+    /// of that, and not of the lower limit that follows from it.
+    pub fn unreadable(&self, cause: Status) -> Status {
+        let is_too_large = matches!(cause.code(), Code::OutOfRange | Code::ResourceExhausted);
+        match self.credentials.refusal() {
+            Some(error) if is_too_large && !access::is_open_to_all(self.path()) => status(error),
+            _ => unreadable_request(cause),
+        }
+    }
+
+    /// The status for an `error` of this call, in the form after which its client goes elsewhere.
+    pub fn status(&self, error: Error, kind: CallKind) -> Status {
+        match (error, kind) {
+            (Error::NotForLearner, CallKind::Unary) => {
+                Status::new(self.learner_code, error.to_string())
+            }
+            (Error::CutOff, CallKind::Unary) if self.is_go_client => not_started(),
+            (Error::CutOff, _) if self.requires_leader => status(Error::NoLeader),
+            _ => status(error),
+        }
+    }
+
+    /// Ends if the call has no user, and must make room for others.
+    pub async fn until_evicted(&self) -> Status {
+        match &self.guest {
+            Some(guest) => guest.evicted.cancelled().await,
+            None => std::future::pending().await,
+        }
+        status(Error::TooManyRequests)
     }
 
     pub fn handle(&self) -> &Arc<Handle> {
@@ -114,7 +201,7 @@ impl Call {
 
     /// tonic's framing for this call, with responses of type `R`.
     pub fn framing<R: Encode>(&self) -> Grpc<ResponseCodec<R>> {
-        let max_bytes = max_message_bytes(&self.handle);
+        let max_bytes = self.max_message_bytes();
         let framing = Grpc::new(ResponseCodec::new()).max_decoding_message_size(max_bytes);
         // Many clients accept gzip without wanting it. As in Go, the request decides.
         if self.uses_gzip { framing.accept_compressed(Gzip).send_compressed(Gzip) } else { framing }
@@ -125,7 +212,7 @@ impl Call {
         let handle = &self.handle;
         let path = self.uri.path();
         if self.requires_leader && handle.view().leader.is_none() {
-            return Err(Error::NoLeader);
+            return Err(if handle.is_cut_off() { Error::CutOff } else { Error::NoLeader });
         }
         // A range is refused later, unless it is serializable.
         let is_for_learners = needs_no_quorum(path) || path.contains("KV/Range");
@@ -133,9 +220,9 @@ impl Call {
             return Err(Error::NotForLearner);
         }
         let permitted = CREDENTIALS.scope(self.credentials.clone(), async {
-            if handle.is_auth_enabled() {
+            if handle.has_users_or_roles() {
                 // Without the box, this rare step would enlarge the future of every call.
-                Box::pin(access::require(handle, access::need_of(path))).await?;
+                Box::pin(access::admit(handle, path)).await?;
             }
             handler.await
         });
@@ -150,18 +237,28 @@ impl Call {
         }
     }
 
-    /// Ends when the call requires a leader, and there has been none for [`LEADERLESS_FOR`].
-    pub async fn until_leaderless(&self) {
-        if !self.requires_leader {
+    /// Ends with the error that sends a stream to another member: when it requires a leader, and
+    /// there has been none for [`LEADERLESS_FOR`], or as soon as this member is cut off. The Go
+    /// client resumes a watch by itself, so that one need not require a leader.
+    pub async fn until_leaderless(&self) -> Error {
+        let is_resumed = self.is_go_client && self.path().ends_with("Watch/Watch");
+        if !self.requires_leader && !is_resumed {
             return std::future::pending().await;
         }
         let mut changes = self.handle.subscribe_to_rare_changes();
-        let has_leader = |(): &()| self.handle.view().leader.is_some();
-        while changes.wait_for(|it| !has_leader(it)).await.is_ok() {
-            let elected = changes.wait_for(has_leader);
-            if tokio::time::timeout(LEADERLESS_FOR, elected).await.is_err() {
-                return;
+        let mut deadline = None;
+        while !self.handle.is_cut_off() {
+            let lacks_leader = self.requires_leader && self.handle.view().leader.is_none();
+            deadline = lacks_leader.then(|| deadline.unwrap_or(Instant::now() + LEADERLESS_FOR));
+            let changed = changes.changed();
+            let has_ended = match deadline {
+                Some(deadline) => timeout_at(deadline, changed).await.is_err(),
+                None => changed.await.is_err(),
+            };
+            if has_ended {
+                return Error::NoLeader;
             }
         }
+        Error::CutOff
     }
 }

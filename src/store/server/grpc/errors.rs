@@ -54,6 +54,7 @@ pub fn status(error: Error) -> Status {
         | Error::Repairing
         | Error::Stopped
         | Error::AuthTurnedOn
+        | Error::CutOff
         | Error::Unhealthy => Code::Unavailable,
         Error::PermissionDenied => Code::PermissionDenied,
         Error::InvalidToken => Code::Unauthenticated,

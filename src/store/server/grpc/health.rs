@@ -5,14 +5,21 @@ use std::sync::Arc;
 use laconic_mvcc::Error;
 
 use super::stream::{Requests, Responses};
+use crate::contact::Standing;
 use crate::handle::Handle;
 
 const SERVING: u32 = 1;
 const NOT_SERVING: u32 = 2;
 const SERVICE_UNKNOWN: u32 = 3;
 
-pub async fn check(_: Arc<Handle>, service: String) -> Result<u32, Error> {
-    if service.is_empty() { Ok(SERVING) } else { Err(Error::UnknownService) }
+/// A member without a leader still serves during an election, because requests wait for its end.
+fn verdict(handle: &Handle) -> u32 {
+    let view = handle.view();
+    if view.is_ready && view.standing == Standing::InContact { SERVING } else { NOT_SERVING }
+}
+
+pub async fn check(handle: Arc<Handle>, service: String) -> Result<u32, Error> {
+    if service.is_empty() { Ok(verdict(&handle)) } else { Err(Error::UnknownService) }
 }
 
 pub async fn watch(
@@ -21,8 +28,19 @@ pub async fn watch(
     responses: Responses<u32>,
 ) -> Result<(), Error> {
     let Some(service) = requests.next().await else { return Ok(()) };
-    responses.send(if service.is_empty() { SERVING } else { SERVICE_UNKNOWN }).await?;
-    handle.stopping.cancelled().await;
+    // Whatever else the client sends is then dropped, and not kept.
+    drop(requests);
+    let mut changes = handle.subscribe_to_rare_changes();
+    let mut sent = None;
+    loop {
+        let current = if service.is_empty() { verdict(&handle) } else { SERVICE_UNKNOWN };
+        if sent.replace(current) != Some(current) {
+            responses.send(current).await?;
+        }
+        if handle.stopping.run_until_cancelled(changes.changed()).await.is_none() {
+            break;
+        }
+    }
     responses.send(NOT_SERVING).await?;
     Err(Error::Stopped)
 }

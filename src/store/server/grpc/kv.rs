@@ -108,6 +108,8 @@ fn is_serializable(request: &Request) -> bool {
 }
 
 async fn read_keys(handle: &Handle, request: Request) -> Result<Response, Error> {
+    // A call without a user must not hold its request while it waits (rule R70).
+    access::check_identity(handle)?;
     if !is_serializable(&request) {
         if handle.is_learner() {
             return Err(Error::NotForLearner);

@@ -1,6 +1,6 @@
 //! The Lease service.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
@@ -9,7 +9,7 @@ use laconic_mvcc::frame::{Query, ReadResult};
 use laconic_mvcc::permissions::Need;
 use tokio::sync::{Semaphore, mpsc};
 
-use super::access;
+use super::access::{self, CREDENTIALS};
 use super::kv::{check_quota, write};
 use super::stream::{Requests, Responses};
 use crate::handle::{Handle, random};
@@ -18,10 +18,15 @@ use crate::{account, tasks};
 
 /// The shortest lease, in seconds. This is etcd's value with its default timers.
 const MIN_TTL: i64 = 2;
-/// The most renewals that wait for the leader, and the most unsent answers of one stream. Further
-/// renewals wait in their connection, so they never use up the limit on waiting requests.
+/// The most renewals that wait for the leader. Further renewals wait in their connection, so they
+/// never use up the limit on waiting requests.
 const MAX_RENEWALS: usize = 4_096;
 static RENEWALS: Semaphore = Semaphore::const_new(MAX_RENEWALS);
+/// A renewal takes a hundred times its size until its answer is sent. So each stream may have only
+/// a few such, and all streams share the room for more (rule R70).
+const OWN_UNSENT: usize = 64;
+static SHARED_UNSENT: LazyLock<Arc<Semaphore>> =
+    LazyLock::new(|| Arc::new(Semaphore::new(4 * MAX_RENEWALS)));
 
 /// A positive ID that always has 16 hexadecimal digits, like those of etcd.
 fn new_lease_id() -> i64 {
@@ -56,37 +61,48 @@ pub async fn keep_alive(
 ) -> Result<(), Error> {
     let account = account::current().ok_or(Error::Stopped)?;
     let (started, mut unanswered) = mpsc::channel(MAX_RENEWALS);
+    let own_unsent = Arc::new(Semaphore::new(OWN_UNSENT));
     let start = async move {
         while let Some(LeaseId { id }) = requests.next().await {
-            access::require(&handle, Need::WriteLease(id)).await?;
-            SERIES.renewals.increment(1);
-            let permit = RENEWALS.acquire().await;
-            let handle = handle.clone();
-            // In a task of its own, it frees its permit even if the client reads no answers.
-            let renew = async move {
-                let _permit = permit;
-                // Taken first, so that the lease was not revoked at or before this revision.
-                let header = handle.header();
-                let ttl = match handle.query(Query::Renew(id)).await? {
-                    ReadResult::Renewed { ttl } => ttl,
-                    // This is how etcd reports a missing lease.
-                    _ => 0,
-                };
-                Ok(LeaseResponse { header, id, ttl })
+            let room = tokio::select! {
+                biased;
+                room = own_unsent.clone().acquire_owned() => room,
+                room = SHARED_UNSENT.clone().acquire_owned() => room,
             };
-            let renewal = tokio::spawn(account.beside("keep-alive").run(renew));
-            started.send(renewal).await.map_err(|_| Error::Stopped)?;
+            let permit = RENEWALS.acquire().await;
+            let renewal = CREDENTIALS.scope(CREDENTIALS.get(), renew(handle.clone(), id));
+            // In a task of its own, it frees its permit even if the client reads no answers.
+            let renewal = async move {
+                let _permit = permit;
+                Box::pin(renewal).await
+            };
+            let renewal = tokio::spawn(account.beside("keep-alive").run(renewal));
+            started.send((renewal, room)).await.map_err(|_| Error::Stopped)?;
         }
         Ok::<(), Error>(())
     };
     let answer = async {
-        while let Some(renewal) = unanswered.recv().await {
+        while let Some((renewal, _room)) = unanswered.recv().await {
             responses.send(renewal.await.unwrap_or(Err(Error::Stopped))?).await?;
         }
         Ok(())
     };
     tokio::try_join!(start, answer)?;
     Ok(())
+}
+
+async fn renew(handle: Arc<Handle>, id: i64) -> Result<LeaseResponse, Error> {
+    // The leader does not know the caller, so this check is the only one.
+    access::confirm(&handle, Need::WriteLease(id)).await?;
+    SERIES.renewals.increment(1);
+    // Taken first, so that the lease was not revoked at or before this revision.
+    let header = handle.header();
+    let ttl = match handle.query(Query::Renew(id)).await? {
+        ReadResult::Renewed { ttl } => ttl,
+        // This is how etcd reports a missing lease.
+        _ => 0,
+    };
+    Ok(LeaseResponse { header, id, ttl })
 }
 
 pub async fn time_to_live(

@@ -1,7 +1,8 @@
 //! etcd's gRPC services, one in each file.
 //!
 //! `routes` finds the handler of a `call`, and `unary` or `stream` runs it. `access` checks the
-//! client's permissions, `meter` enforces its deadline, and `errors` gives each error its status.
+//! client's permissions against the current `users`. `meter` enforces its deadline, `parts` limits
+//! its operations, and `errors` gives each error its status.
 
 pub mod access;
 mod auth;
@@ -17,41 +18,32 @@ mod kv;
 mod lease;
 mod maintenance;
 mod meter;
+mod parts;
 mod range_stream;
 mod retry;
 mod routes;
 mod stream;
 mod unary;
+mod users;
 mod watch;
 mod watch_guard;
-
-use std::sync::Arc;
 
 use hyper::Request;
 use tonic::Status;
 use tonic::body::Body;
 
-use crate::handle::Handle;
 pub use backlog::Backlog;
-use call::Call;
-pub use call::{Answer, max_message_bytes, needs_no_quorum};
-pub use retry::{is_go_client, not_started};
+pub use call::{Answer, Call, Client, max_message_bytes, needs_no_quorum, requires_leader};
+pub use retry::{is_go_client, is_sent_away, not_started, was_sent_away};
 use routes::Route;
 
-/// Serves a gRPC call. `client`, `credentials` and `backlog` belong to its connection.
-pub async fn route(
-    handle: Arc<Handle>,
-    client: &Arc<str>,
-    credentials: &access::Credentials,
-    backlog: &Backlog,
-    request: Request<Body>,
-) -> Answer {
-    let call = Call::new(handle, client, credentials, &request);
-    match routes::find(request.uri().path()) {
+/// Serves a gRPC call with the body of `request`. `backlog` belongs to its connection.
+pub async fn route(call: Call, backlog: &Backlog, request: Request<Body>) -> Answer {
+    match routes::find(call.path()) {
         Some(Route::Unary(start)) => unary::serve(call, start, backlog, request).await,
         Some(Route::Stream(start)) => start(stream::Input { call, request }).await,
         None => {
-            let path = request.uri().path();
+            let path = call.path();
             Status::unimplemented(format!("Laconic does not implement {path}")).into_http()
         }
     }

@@ -1,6 +1,7 @@
 //! Refusals that make a client try another member. Clients differ in what they retry.
 
 use hyper::{HeaderMap, Response};
+use laconic_mvcc::Error;
 use tonic::body::Body;
 use tonic::{Code, Status};
 
@@ -25,6 +26,23 @@ pub fn is_go_client(headers: &HeaderMap) -> bool {
 }
 
 /// The Go client repeats a write only after this text, but then up to 100 times.
-pub fn not_started() -> Response<Body> {
-    Status::unavailable("there is no connection available").into_http()
+pub fn not_started() -> Status {
+    Status::unavailable("there is no connection available")
+}
+
+/// Whether a member that is cut off refuses a call of the method at `path` before it reads it. The
+/// others may be serializable. A watch could go on, but only the Go client resumes it elsewhere.
+pub fn is_sent_away(path: &str, headers: &HeaderMap) -> bool {
+    match path.strip_prefix("/etcdserverpb.").unwrap_or(path) {
+        "Watch/Watch" => is_go_client(headers),
+        "KV/Put" | "KV/DeleteRange" | "KV/Compact" => true,
+        path => path.starts_with("Lease/") || path.starts_with("/v3"),
+    }
+}
+
+/// Whether `answer` tells its client to use another member.
+pub fn was_sent_away(answer: &Response<Body>) -> bool {
+    let Some(status) = Status::from_header_map(answer.headers()) else { return false };
+    let texts = [Error::CutOff.to_string(), Error::NoLeader.to_string()];
+    status.message() == not_started().message() || texts.iter().any(|it| it == status.message())
 }

@@ -18,7 +18,6 @@ use tonic::{Status, Streaming};
 
 use super::call::{Answer, Call};
 use super::codec::decode;
-use super::errors::{status, unreadable_request};
 use super::meter::CallKind;
 use crate::handle::Handle;
 use crate::metrics::SERIES;
@@ -69,7 +68,7 @@ impl<Q: Message + Default> Requests<Q> {
             Ok(message) => decode(message?),
             // Only a broken connection or a cancellation has a source. Neither needs an answer.
             Err(status) if status.source().is_some() => return None,
-            Err(status) => Err(unreadable_request(status)),
+            Err(status) => Err(status),
         };
         match request {
             Ok(request) => Some(request),
@@ -182,11 +181,12 @@ async fn supervise(
             biased;
             () = client_left => return Err(Status::cancelled("")),
             result = call.serve(handler) => result,
-            () = call.until_leaderless() => Err(Error::NoLeader),
+            error = call.until_leaderless() => Err(error),
+            status = call.until_evicted() => return Err(status),
         };
         match failure.get() {
-            Some(unreadable) => Err(unreadable.clone()),
-            None => result.map_err(status),
+            Some(unreadable) => Err(call.unreadable(unreadable.clone())),
+            None => result.map_err(|error| call.status(error, CallKind::Stream)),
         }
     };
     call.meter(CallKind::Stream).run(served).await

@@ -11,14 +11,14 @@ use prost::Message;
 use prost::bytes::Bytes;
 use tonic::body::Body;
 use tonic::server::ClientStreamingService;
-use tonic::{Code, Status, Streaming};
+use tonic::{Status, Streaming};
 
 use super::backlog::{Backlog, Reservation};
 use super::call::{Answer, Call};
 use super::codec::{AnyResponse, decode};
-use super::errors::{status, unreadable_request};
+use super::errors::status;
 use super::meter::CallKind;
-use super::retry::learner_code;
+use super::parts;
 use crate::account::Account;
 use crate::handle::Handle;
 use crate::metrics::SERIES;
@@ -97,8 +97,7 @@ pub async fn serve(
     backlog: &Backlog,
     request: hyper::Request<Body>,
 ) -> Answer {
-    let learner_code = learner_code(request.headers());
-    let unary = Unary { call: &call, start, backlog, learner_code };
+    let unary = Unary { call: &call, start, backlog };
     // tonic's `unary` would read the request before the call's deadline and its metrics start.
     let service = Service(|requests| unary.answer(requests));
     let mut framing = call.framing();
@@ -114,7 +113,6 @@ struct Unary<'a> {
     call: &'a Call,
     start: Start,
     backlog: &'a Backlog,
-    learner_code: Code,
 }
 
 type Response = Result<tonic::Response<AnyResponse>, Status>;
@@ -122,7 +120,14 @@ type Response = Result<tonic::Response<AnyResponse>, Status>;
 impl Unary<'_> {
     async fn answer(&self, requests: Streaming<Bytes>) -> Response {
         let meter = self.call.meter(CallKind::Unary);
-        let output = meter.run(pin!(self.handle(requests))).await?;
+        let handled = pin!(async {
+            tokio::select! {
+                biased;
+                output = self.handle(requests) => output,
+                status = self.call.until_evicted() => Err(status),
+            }
+        });
+        let output = meter.run(handled).await?;
         SERIES.client_bytes_sent.increment(output.bytes as u64);
         self.call.account().on_answered(output.bytes);
         let mut response = tonic::Response::new(output.response);
@@ -133,15 +138,16 @@ impl Unary<'_> {
     }
 
     async fn handle(&self, mut requests: Streaming<Bytes>) -> Result<Output, Status> {
-        let message = requests.message().await.map_err(unreadable_request)?;
+        let message = requests.message().await.map_err(|cause| self.call.unreadable(cause))?;
         let message = message.ok_or_else(|| Status::internal("the request is missing"))?;
-        let input = Input { handle: self.call.handle(), backlog: self.backlog, message };
-        let handler = (self.start)(input)?;
+        let handle = self.call.handle();
+        if parts::are_too_many(self.call.path(), &message, handle.flags.max_txn_ops) {
+            return Err(status(Error::TooManyOps));
+        }
+        // The body ends first, so that a call that never ends holds only its bytes.
         requests.trailers().await?;
-        self.call.serve(handler).await.map_err(|error| match error {
-            Error::NotForLearner => Status::new(self.learner_code, error.to_string()),
-            _ => status(error),
-        })
+        let handler = (self.start)(Input { handle, backlog: self.backlog, message })?;
+        self.call.serve(handler).await.map_err(|error| self.call.status(error, CallKind::Unary))
     }
 }
 

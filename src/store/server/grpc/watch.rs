@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use laconic_mvcc::Error;
+use laconic_mvcc::api::filter::{NO_DELETE, NO_PUT};
 use laconic_mvcc::api::{Bytes, WatchCreateRequest, WatchRequest, WatchResponse};
 use laconic_mvcc::watch::{Watchers, refusal};
 use tokio::sync::{Notify, SemaphorePermit};
@@ -134,6 +135,9 @@ impl<'a> StreamWatchers<'a> {
         // These are slices that would keep the connection's whole buffer alive.
         request.key = Bytes::copy_from_slice(&request.key);
         request.range_end = Bytes::copy_from_slice(&request.range_end);
+        // A list may repeat a filter a million times.
+        request.filters =
+            [NO_PUT, NO_DELETE].into_iter().filter(|it| request.filters.contains(it)).collect();
         let admitted = admit(self.handle, &request).await;
         let keys = &self.handle.view().state.keys;
         if let Err(reason) = admitted {

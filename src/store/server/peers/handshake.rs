@@ -101,7 +101,12 @@ pub async fn dial(
         let dialled = tokio::time::timeout(DIAL_TIMEOUT, dial_one(url, tls, hello)).await;
         match dialled.unwrap_or(Err(ErrorKind::TimedOut.into())) {
             Ok(opened) => return Ok(opened),
-            Err(error) => failure = io::Error::other(format!("{url}: {error}")),
+            Err(error) => {
+                // The kind must hold for all URLs: a refusal shows that the member is down.
+                let is_same = url == &urls[0] || failure.kind() == error.kind();
+                let kind = if is_same { error.kind() } else { ErrorKind::Other };
+                failure = io::Error::new(kind, format!("{url}: {error}"));
+            }
         }
     }
     Err(failure)

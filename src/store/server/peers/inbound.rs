@@ -18,6 +18,7 @@ use super::certificate::may_act_as;
 use super::handshake::{Hello, MAGIC, TOO_OLD, Welcome, read_message, write_message};
 use super::outbound::Peers;
 use super::wire::Receiver;
+use crate::contact::Links;
 use crate::handle::DriverEvent;
 use crate::listen::{Connection, ConnectionInfo, HANDSHAKE_TIMEOUT, Serve, reject};
 use crate::metrics::{self, Rejection, families};
@@ -68,6 +69,7 @@ impl Peers {
             ended = self.receive(Receiver::new(stream, hello.version), rank, &slot) => ended,
             () = self.until_removed(rank, &slot) => Ok(()),
             () = replaced.cancelled() => Ok(()),
+            () = self.until_too_old(hello.version) => Ok(()),
         }
     }
 
@@ -162,11 +164,14 @@ impl Peers {
         let received = metrics::counter(&families::PEER_BYTES_RECEIVED, &[&id]);
         // A removed member learns of its removal when it connects again.
         while !self.handle.view().is_removed(from, slot.since) {
+            let on_heard = || self.signs(from).on_heard(self.handle.profiler.clock.now());
             let on_bytes = || {
+                on_heard();
                 // If the driver's queue is full, the next notice will do.
                 self.handle.try_send(DriverEvent::call(move |node, now| node.on_bytes(now, from)));
             };
             let (frame, bytes) = input.next(on_bytes).await?;
+            on_heard();
             received.increment(bytes as u64);
             if frame.body.has_snapshot() {
                 return self.receive_snapshot(input.into_stream(), from, frame).await;

@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 use super::blocking::{Blocking, SILENCE_TIMEOUT};
 use super::handshake::{Hello, TOO_OLD, dial, write_message};
 use super::wire::{MAX_FRAME_BYTES, translate, watch_receipts};
+use crate::contact::{Links, Signs};
 use crate::handle::{DriverEvent, Handle, LinkState};
 use crate::listen::Connection;
 use crate::metrics::{self, families};
@@ -51,6 +52,7 @@ struct PeerLink {
     doubt: Notify,
     /// Closes the connection on which that member sends.
     inbound: Mutex<CancellationToken>,
+    signs: Signs,
 }
 
 impl PeerLink {
@@ -64,6 +66,7 @@ impl PeerLink {
             is_up: Notify::new(),
             doubt: Notify::new(),
             inbound: Mutex::default(),
+            signs: Signs::default(),
         };
         (link, queued)
     }
@@ -82,6 +85,16 @@ pub struct Peers {
     pub(super) handle: Arc<Handle>,
     pub(super) tls: Option<Arc<Tls>>,
     links: Vec<PeerLink>,
+}
+
+impl Links for Peers {
+    fn signs(&self, member: Member) -> &Signs {
+        &self.links[member.rank()].signs
+    }
+
+    fn check(&self, member: Member) {
+        Peers::check(self, member);
+    }
 }
 
 impl Peers {
@@ -231,8 +244,13 @@ impl Peers {
             let id = format!("{:x}", slot.member.id);
             let name = member_name(&slot.member.name, slot.member.id);
             let failures = metrics::counter(&families::PEER_FAILURES, &[&id]);
-            match self.connect(&slot, Traffic::Frames).await {
+            let connected = self.connect(&slot, Traffic::Frames).await;
+            let is_refused = |error: &io::Error| error.kind() == io::ErrorKind::ConnectionRefused;
+            link.signs.set_down(connected.as_ref().is_err_and(is_refused));
+            let on_receipt = || link.signs.on_receipt(self.handle.profiler.clock.now());
+            match connected {
                 Ok((stream, version)) => {
+                    on_receipt();
                     tracing::info!("connected to member {name}");
                     last_error = None;
                     self.report(rank, LinkState::Open { version }).await;
@@ -243,13 +261,14 @@ impl Peers {
                     let ask = || self.send(rank, Vec::new());
                     tokio::select! {
                         biased;
-                        ended = watch_receipts(input, version, &link.doubt, ask) => {
+                        ended = watch_receipts(input, version, &link.doubt, ask, on_receipt) => {
                             if ended.is_err_and(|error| error.kind() == io::ErrorKind::TimedOut) {
                                 tracing::warn!("the connection to member {name} has gone silent");
                             }
                         }
                         _ = pump(output, version, &mut queued, &id) => {}
                         _ = slots.wait_for(is_replaced) => {}
+                        () = self.until_too_old(version) => {}
                     }
                     self.report(rank, LinkState::Closed).await;
                 }
@@ -268,6 +287,16 @@ impl Peers {
             // Without a pause, a member that closes each connection would cause a busy loop.
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
+    }
+
+    /// Ends when a member that speaks `version` must be refused. One that has never served may be
+    /// connected when the cluster gets its first user (rule R63).
+    pub(super) async fn until_too_old(&self, version: u32) {
+        if version >= 2 {
+            return std::future::pending().await;
+        }
+        let mut views = self.handle.subscribe_to_views();
+        let _ = views.wait_for(|view| view.state.auth.is_used()).await;
     }
 
     async fn report(&self, rank: Member, state: LinkState) {

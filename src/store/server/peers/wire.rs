@@ -46,6 +46,7 @@ pub async fn watch_receipts(
     version: u32,
     doubt: &Notify,
     ask: impl Fn(),
+    on_receipt: impl Fn(),
 ) -> io::Result<()> {
     loop {
         let doubted = async {
@@ -61,6 +62,7 @@ pub async fn watch_receipts(
                 timeout(RECEIPT_TIMEOUT, input.read_u8()).await??;
             }
         }
+        on_receipt();
     }
 }
 

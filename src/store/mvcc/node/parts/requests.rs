@@ -4,7 +4,7 @@
 //! may be this member. A write ends when its entry is applied. A read is *confirmed* by the
 //! leader's answer, and ends when the index in that answer is applied. Each can time out instead.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use laconic_raft::{Index, Micros, Term};
@@ -90,6 +90,8 @@ pub struct Requests {
     unsent: Vec<RequestId>,
     /// The confirmed reads, by the index that must be applied first. Some may have timed out.
     confirmed: BTreeMap<(Index, RequestId), ReadResult>,
+    /// The pending reads that concern only users and roles.
+    of_users: BTreeSet<RequestId>,
     /// The newest plain read that was sent, and when.
     last_read: Option<(RequestId, Micros)>,
     /// When the unconfirmed reads were last repeated.
@@ -117,6 +119,7 @@ impl Requests {
     /// Ends a request. Returns `None` if it has ended before, as after a timeout.
     pub fn remove(&mut self, id: RequestId) -> Option<(Work, Progress)> {
         let Pending { work, progress, .. } = self.pending.remove(&id)?;
+        self.of_users.remove(&id);
         if let Work::Write(command) = &work {
             self.write_bytes -= command.len();
         }
@@ -220,6 +223,33 @@ impl Requests {
             return None;
         }
         Some((id, first.remove()))
+    }
+
+    /// Notes that the read `id` concerns only users and roles.
+    pub fn limit_to_users(&mut self, id: RequestId) {
+        if self.pending.contains_key(&id) {
+            self.of_users.insert(id);
+        }
+    }
+
+    pub fn has_reads_of_users(&self) -> bool {
+        !self.of_users.is_empty()
+    }
+
+    /// Takes the confirmed reads of users that need no entry after `index`.
+    pub fn take_reads_of_users(&mut self, index: Index) -> Vec<RequestId> {
+        let ready = self.confirmed.range(..=(index, RequestId::MAX)).map(|(place, _)| *place);
+        let places = Vec::from_iter(ready.filter(|(_, id)| self.of_users.contains(id)));
+        for place in &places {
+            self.confirmed.remove(place);
+        }
+        places.into_iter().map(|(_, id)| id).collect()
+    }
+
+    /// The requests that can have no effect if they end now: all but the writes that are sent.
+    pub fn repeatable(&self) -> Vec<RequestId> {
+        let is_repeatable = |it: &Pending| !it.work.is_write() || it.sent_in.is_none();
+        self.pending.iter().filter(|(_, it)| is_repeatable(it)).map(|(id, _)| *id).collect()
     }
 
     /// Keeps the list of confirmed reads from growing while nothing is applied.

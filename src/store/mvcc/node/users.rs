@@ -1,0 +1,46 @@
+//! Reads of users and roles alone. They wait only for entries that change those, so the check
+//! before a lease's renewal does not wait behind a long deletion (rules R50 and R71).
+
+use laconic_raft::{Index, Micros};
+use prost::Message;
+
+use super::Node;
+use super::action::Action;
+use super::clients::Ending;
+use crate::command::{CommandSummary, RequestId};
+use crate::frame::ReadResult;
+
+impl Node {
+    /// Starts a linearizable read of the users and roles. It ends with an [`Action::Read`]. The
+    /// rest of the state may then still be old.
+    pub fn read_users(&mut self, now: Micros) -> RequestId {
+        let id = self.read(now);
+        self.requests.limit_to_users(id);
+        id
+    }
+
+    /// Ends the reads of users that wait only for entries without a change of users.
+    pub(super) fn finish_reads_of_users(&mut self) {
+        if !self.requests.has_reads_of_users() {
+            return;
+        }
+        let mut through = self.same_users_through.max(self.state.index);
+        while through < self.raft.commit() && !self.changes_users(through + 1) {
+            through += 1;
+        }
+        self.same_users_through = through;
+        for id in self.requests.take_reads_of_users(through) {
+            if let Some((_, timeline)) = self.finish(id, Ending::Read) {
+                self.outbox.push(Action::Read(id, Ok(ReadResult::Confirmed), timeline));
+            }
+        }
+    }
+
+    fn changes_users(&self, index: Index) -> bool {
+        let entry = self.raft.log().entry(index);
+        // An entry of the core is no command, and a snapshot may have replaced an entry.
+        let summary =
+            entry.map(|entry| CommandSummary::decode(&*entry.command).unwrap_or_default());
+        summary.is_none_or(|summary| summary.changes_users.is_some())
+    }
+}

@@ -1,0 +1,170 @@
+//! Decides whether this member is cut off from its leader, and whether the others can still serve
+//! (rule R72).
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use laconic_mvcc::node::Node;
+use laconic_raft::{Member, MemberSet, Micros, Term};
+
+/// A request that has waited this long makes its member ask the leader's connection for a receipt.
+/// With a long failover goal it waits longer, so that the goal ends before the connection does.
+const MIN_PATIENCE: Micros = Micros::from_millis(250);
+const RECEIPT_WAIT: Micros = Micros::from_millis(2_750);
+/// The receipts of a working connection are at most this far apart while they are asked for.
+const RECEIPT_GAP: Micros = Micros::from_seconds(1);
+/// The driver runs more often than this, unless the process is paused.
+const PAUSE: Micros = Micros::from_millis(450);
+
+/// A member's relation to the rest of its cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Standing {
+    /// It has a leader, or may get one within the failover goal.
+    InContact,
+    /// It has had no leader that answers for longer than that. The other members may have one.
+    CutOff,
+    /// It has no leader, and knows that the other members have none either.
+    LastSurvivor,
+}
+
+/// What the connections with one other member have shown.
+#[derive(Default)]
+pub struct Signs {
+    /// When bytes last arrived from it.
+    heard_at: AtomicU64,
+    /// When it last confirmed that it gets this member's bytes.
+    receipt_at: AtomicU64,
+    /// Whether its machine has answered the last call, and no process listened there.
+    is_down: AtomicBool,
+}
+
+impl Signs {
+    pub fn on_heard(&self, now: Micros) {
+        self.heard_at.store(now.0, Ordering::Relaxed);
+    }
+
+    pub fn on_receipt(&self, now: Micros) {
+        self.receipt_at.store(now.0, Ordering::Relaxed);
+    }
+
+    pub fn set_down(&self, is_down: bool) {
+        self.is_down.store(is_down, Ordering::Relaxed);
+    }
+
+    pub fn is_down(&self) -> bool {
+        self.is_down.load(Ordering::Relaxed)
+    }
+}
+
+/// This member's connections.
+pub trait Links {
+    fn signs(&self, member: Member) -> &Signs;
+
+    /// Asks the connection to `member` for a receipt.
+    fn check(&self, member: Member);
+}
+
+/// Follows one member's contact with its leader.
+pub struct Contact {
+    me: Member,
+    /// The last time at which messages passed in both directions, as far as is known.
+    good_at: Micros,
+    checked_at: Micros,
+    /// The term of the last leader that it has had.
+    led_in: Term,
+    /// Whether the operator has said that the others are lost. A leader disproves that.
+    is_declared_survivor: bool,
+    standing: Standing,
+}
+
+/// How long a member may lack a leader that answers. A dead one is replaced in this time.
+fn limit(node: &Node) -> Micros {
+    let tuning = node.raft().tuning();
+    let goal = node.goals().failover.unwrap_or(Micros(tuning.election_timeout_min_us * 3 / 2));
+    goal.max(Micros(tuning.election_timeout_max_us))
+}
+
+impl Contact {
+    pub const fn new(me: Member, now: Micros, is_declared_survivor: bool) -> Contact {
+        let standing = Standing::InContact;
+        Contact { me, good_at: now, checked_at: now, led_in: 0, is_declared_survivor, standing }
+    }
+
+    /// A write of this member has just been applied.
+    pub const fn on_written(&mut self) {
+        self.good_at = self.checked_at;
+    }
+
+    /// The member's standing now. It has open connections to the members in `connected`, and those
+    /// in `without_receipts` speak version 1 of the peer protocol.
+    pub fn update(
+        &mut self,
+        now: Micros,
+        node: &Node,
+        links: &impl Links,
+        connected: MemberSet,
+        without_receipts: MemberSet,
+    ) -> Standing {
+        // A process that did not run could hear nothing.
+        let gap = now.since(self.checked_at);
+        if gap > PAUSE {
+            self.good_at = (self.good_at + gap).min(now);
+        }
+        self.checked_at = now;
+
+        let leader = node.raft().trusted_leader();
+        let is_new_leader = leader.is_some() && self.led_in != node.raft().term();
+        if leader == Some(self.me) || is_new_leader {
+            self.led_in = node.raft().term();
+            self.good_at = now;
+        } else if let Some(leader) = leader.filter(|leader| connected.contains(*leader)) {
+            let mut good_at = Micros(links.signs(leader).heard_at.load(Ordering::Relaxed));
+            if !without_receipts.contains(leader) {
+                good_at = good_at.min(self.reached_at(now, node, links, leader));
+            }
+            self.good_at = self.good_at.max(good_at);
+        }
+        if leader.is_some() {
+            self.is_declared_survivor = false;
+        }
+
+        let is_overdue = now.since(self.good_at) >= limit(node);
+        let is_alone = self.is_declared_survivor || are_others_down(node, links, connected);
+        self.standing = if leader.is_none() && is_alone {
+            // When the others return, they get the full time for an election.
+            self.good_at = now;
+            Standing::LastSurvivor
+        } else if is_overdue {
+            Standing::CutOff
+        } else {
+            Standing::InContact
+        };
+        self.standing
+    }
+
+    /// Until when this member's messages have reached `leader`, as far as is known. Heartbeats do
+    /// not show that, because a link can fail in one direction.
+    fn reached_at(&self, now: Micros, node: &Node, links: &impl Links, leader: Member) -> Micros {
+        let doubted_since = match (self.standing, node.oldest_request_at()) {
+            (Standing::CutOff, _) => self.good_at,
+            (_, Some(since)) => since,
+            (_, None) => return now,
+        };
+        if now.since(doubted_since) >= limit(node).since(RECEIPT_WAIT).max(MIN_PATIENCE) {
+            links.check(leader);
+        }
+        let receipt_at = Micros(links.signs(leader).receipt_at.load(Ordering::Relaxed));
+        doubted_since.max(receipt_at + RECEIPT_GAP)
+    }
+}
+
+/// Whether the other voters surely have no leader. Silence never shows that: they may be serving
+/// behind a broken link.
+fn are_others_down(node: &Node, links: &impl Links, connected: MemberSet) -> bool {
+    let voters = node.raft().configuration().voters;
+    let missing = voters.without(connected);
+    let lacks_quorum = !missing.is_empty() && 2 * missing.len() >= voters.len();
+    // One of two voters can do nothing without the other.
+    let is_one_of_two = voters.len() == 2 && voters.contains(node.raft().member());
+    let are_down = missing.iter().all(|member| links.signs(member).is_down());
+    lacks_quorum && (are_down || is_one_of_two)
+}

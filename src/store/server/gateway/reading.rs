@@ -1,0 +1,169 @@
+//! Turns a request in JSON into protobuf's encoding, while it parses the text. It builds no tree,
+//! and skips unknown fields, so a request takes a small multiple of its size (rule R70).
+
+use std::fmt;
+
+use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use serde_json::Value;
+
+use super::mapping::encode_scalar;
+use super::schema::{Field, Name, SCHEMA};
+
+/// Encodes `json` as the message `name`. The error names the field that is wrong.
+pub fn to_protobuf(name: Name, json: &[u8]) -> Result<Vec<u8>, String> {
+    let mut parser = serde_json::Deserializer::from_slice(json);
+    let parsed = Expected::Request(name).deserialize(&mut parser);
+    let encoded = parsed.and_then(|encoded| parser.end().map(|()| encoded));
+    encoded.map_err(|error| error.to_string())?.ok_or(NO_OBJECT)?
+}
+
+const NO_OBJECT: &str = "must be an object";
+
+/// A value's encoding, or what is wrong with it. `None` stands for `null`.
+type Encoded = Option<Result<Vec<u8>, String>>;
+
+/// What the schema expects at the parser's position.
+#[derive(Clone, Copy)]
+enum Expected {
+    /// A whole message with this name.
+    Request(Name),
+    /// One value of this field.
+    Item(&'static Field),
+    /// All values of this field.
+    List(&'static Field),
+}
+
+impl Expected {
+    /// Encodes a value that has no parts, or one whose parts are not wanted here.
+    fn scalar(self, value: &Value) -> Encoded {
+        Some(match self {
+            Expected::Item(field) if !SCHEMA.messages.contains_key(field.kind) => {
+                encode_scalar(field, value)
+            }
+            Expected::Request(_) | Expected::Item(_) => Err(NO_OBJECT.into()),
+            Expected::List(_) => Err("must be a list".into()),
+        })
+    }
+
+    /// The fields, if a message is expected.
+    fn fields(self) -> Option<&'static [Field]> {
+        let name = match self {
+            Expected::Request(name) => name,
+            Expected::Item(field) => field.kind,
+            Expected::List(_) => return None,
+        };
+        SCHEMA.messages.get(name).map(Vec::as_slice)
+    }
+}
+
+impl<'de> DeserializeSeed<'de> for Expected {
+    type Value = Encoded;
+
+    fn deserialize<D: Deserializer<'de>>(self, parser: D) -> Result<Encoded, D::Error> {
+        parser.deserialize_any(self)
+    }
+}
+
+impl<'de> Visitor<'de> for Expected {
+    type Value = Encoded;
+
+    fn expecting(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str("any value")
+    }
+
+    fn visit_unit<E>(self) -> Result<Encoded, E> {
+        Ok(None)
+    }
+
+    fn visit_bool<E>(self, value: bool) -> Result<Encoded, E> {
+        Ok(self.scalar(&value.into()))
+    }
+
+    fn visit_i64<E>(self, value: i64) -> Result<Encoded, E> {
+        Ok(self.scalar(&value.into()))
+    }
+
+    fn visit_u64<E>(self, value: u64) -> Result<Encoded, E> {
+        Ok(self.scalar(&value.into()))
+    }
+
+    fn visit_f64<E>(self, value: f64) -> Result<Encoded, E> {
+        Ok(self.scalar(&value.into()))
+    }
+
+    fn visit_str<E>(self, value: &str) -> Result<Encoded, E> {
+        Ok(self.scalar(&value.into()))
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Encoded, A::Error> {
+        let Expected::List(field) = self else {
+            IgnoredAny.visit_seq(items)?;
+            return Ok(self.scalar(&Value::Null));
+        };
+        let item = Expected::Item(field);
+        let mut out = Vec::new();
+        while let Some(encoded) = items.next_element_seed(item)? {
+            match encoded.or_else(|| item.scalar(&Value::Null)) {
+                Some(Ok(bytes)) => append(&mut out, bytes),
+                wrong => {
+                    IgnoredAny.visit_seq(items)?;
+                    return Ok(wrong);
+                }
+            }
+        }
+        Ok(Some(Ok(out)))
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Encoded, A::Error> {
+        let Some(fields) = self.fields() else {
+            IgnoredAny.visit_map(entries)?;
+            return Ok(self.scalar(&Value::Null));
+        };
+        // If a field is given twice, the later value counts.
+        let mut values = vec![None; fields.len()];
+        while let Some(key) = entries.next_key::<String>()? {
+            let place = fields.iter().position(|it| it.name == key || it.camel_name == key);
+            let Some(place) = place else {
+                entries.next_value::<IgnoredAny>()?;
+                continue;
+            };
+            let field = &fields[place];
+            let expected =
+                if field.is_list { Expected::List(field) } else { Expected::Item(field) };
+            values[place] = entries.next_value_seed(expected)?;
+        }
+        let message = join(fields, values);
+        let Expected::Item(field) = self else { return Ok(Some(message)) };
+        Ok(Some(message.map(|message| {
+            let mut out = Vec::new();
+            prost::encoding::bytes::encode(field.number, &message, &mut out);
+            out
+        })))
+    }
+}
+
+/// Appends `bytes` to `out`. A large first value is not copied.
+fn append(out: &mut Vec<u8>, bytes: Vec<u8>) {
+    if out.is_empty() {
+        *out = bytes;
+    } else {
+        out.extend(bytes);
+    }
+}
+
+/// The message whose `fields` have these `values`.
+fn join(fields: &[Field], values: Vec<Encoded>) -> Result<Vec<u8>, String> {
+    let mut out = Vec::new();
+    let mut chosen = None;
+    for (field, value) in fields.iter().zip(values) {
+        let Some(value) = value else { continue };
+        if field.is_choice {
+            if let Some(other) = chosen {
+                return Err(format!("{}: cannot be set beside {other}", field.name));
+            }
+            chosen = Some(field.name);
+        }
+        append(&mut out, value.map_err(|cause| format!("{}: {cause}", field.name))?);
+    }
+    Ok(out)
+}

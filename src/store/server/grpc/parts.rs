@@ -1,0 +1,77 @@
+//! Counts the parts of a request before it is decoded. An empty operation has two bytes on the
+//! wire, and takes about 150 in memory (rule R70).
+
+use laconic_mvcc::api::MAX_TXN_DEPTH;
+use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
+
+/// The most parts of a request, unless `--max-txn-ops` allows more. With the default of that flag,
+/// two levels of transactions never have as many.
+const MAX_PARTS: usize = 1 << 15;
+/// The fields of a transaction that hold operations, and the field of those that holds another.
+const BRANCHES: [u32; 2] = [2, 3];
+const NESTED: u32 = 4;
+
+/// The number and the content of each field of `message` that has a length. It ends at anything
+/// malformed, which the decoder reports.
+fn embedded(mut message: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
+    std::iter::from_fn(move || {
+        loop {
+            let (number, wire_type) = decode_key(&mut message).ok()?;
+            if wire_type == WireType::LengthDelimited {
+                let length = decode_varint(&mut message).ok()?;
+                return Some((number, message.split_off(..usize::try_from(length).ok()?)?));
+            }
+            skip_field(wire_type, number, &mut message, DecodeContext::default()).ok()?;
+        }
+    })
+}
+
+/// The comparisons and operations of `txn`, in this many `levels`.
+fn count_in_txn(txn: &[u8], levels: usize) -> usize {
+    let mut count = 0;
+    for (number, part) in embedded(txn) {
+        count += 1;
+        if BRANCHES.contains(&number) && levels > 1 {
+            let nested = embedded(part).filter(|(number, _)| *number == NESTED);
+            count += nested.map(|(_, inner)| count_in_txn(inner, levels - 1)).sum::<usize>();
+        }
+    }
+    count
+}
+
+/// Whether `message`, a request for the method at `path`, has too many operations or other items.
+pub fn are_too_many(path: &str, message: &[u8], max_txn_ops: usize) -> bool {
+    let max = MAX_PARTS.max(max_txn_ops.saturating_mul(3));
+    // Each part takes two bytes at least.
+    if message.len() / 2 <= max {
+        return false;
+    }
+    let levels = if path.ends_with("/Txn") { MAX_TXN_DEPTH } else { 1 };
+    count_in_txn(message, levels) > max
+}
+
+#[cfg(test)]
+mod tests {
+    use laconic_mvcc::api::{Compare, Request, RequestOp, TxnRequest};
+    use prost::Message;
+
+    use super::*;
+
+    fn txn(width: usize, operation: RequestOp) -> TxnRequest {
+        let branch = vec![operation; width];
+        let compare = vec![Compare::default(); width];
+        TxnRequest { compare, success: branch.clone(), failure: branch }
+    }
+
+    #[test]
+    fn r70_empty_operations_are_counted_at_every_depth() {
+        let is_refused = |txn: &TxnRequest, max| are_too_many("/Txn", &txn.encode_to_vec(), max);
+        let flat = txn(20_000, RequestOp::default());
+        assert!(is_refused(&flat, 128) && !is_refused(&flat, 20_000));
+        let two_levels = txn(64, Request::Txn(txn(64, RequestOp::default())).into());
+        assert!(!is_refused(&two_levels, 128));
+        assert!(is_refused(&txn(1, Request::Txn(two_levels).into()), 128));
+        let urls = b"\x0a\x00".repeat(100_000);
+        assert!(are_too_many("/MemberAdd", &urls, 128));
+    }
+}

@@ -1,0 +1,408 @@
+//! Bounds the memory of all requests that are not authenticated (rule R70).
+//!
+//! While authentication is on, a connection is a *guest* until a call on it names a user. All that
+//! it has sent counts until it is answered, wherever the HTTP library keeps it. On any other
+//! connection, only the calls without a user count.
+//!
+//! When the sum passes the bound, those that have held the most for the longest are ended. A login
+//! is small and short, so other guests cannot lock it out.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::IpAddr;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll, ready};
+use std::time::{Duration, Instant};
+
+use http_body_util::BodyExt;
+use prost::bytes::Bytes;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio_util::sync::CancellationToken;
+use tonic::body::Body;
+
+use crate::listen::reject;
+use crate::metrics::Rejection;
+use crate::tasks::locked;
+
+/// What all guests may hold together.
+const MAX_BYTES: usize = 32 << 20;
+/// The largest message of a call without a user. A login needs far less.
+pub const MAX_MESSAGE_BYTES: usize = 16 << 10;
+/// About what an open call takes: its task, its buffers and one message.
+const CALL_BYTES: usize = 32 << 10;
+/// About what an unread HTTP/2 frame or an unsent answer takes at least.
+const FRAME_BYTES: usize = 256;
+/// A buffer grows by doubling, so a byte in it can take this many.
+const SLACK: usize = 2;
+/// What the read buffer of HTTP/1 takes at most. A connection keeps it between requests.
+const MAX_BUFFER_BYTES: usize = 1 << 20;
+
+/// What one connection holds without a user.
+struct Holding {
+    /// Tells it from an earlier holding of its connection.
+    serial: u64,
+    address: IpAddr,
+    /// Since when it has held its bytes and calls.
+    since: Instant,
+    /// What its requests may take, since all of them were last answered.
+    bytes: usize,
+    unsent_bytes: usize,
+    /// What its buffer may have kept from earlier requests.
+    buffer_bytes: usize,
+    calls: usize,
+    has_answered: bool,
+    evicted: CancellationToken,
+}
+
+impl Holding {
+    fn size(&self) -> usize {
+        self.bytes.max(self.buffer_bytes) + self.unsent_bytes + self.calls * CALL_BYTES
+    }
+}
+
+#[derive(Default)]
+struct Holdings {
+    by_connection: BTreeMap<u64, Holding>,
+    /// The sum of their sizes.
+    bytes: usize,
+}
+
+impl Holdings {
+    fn change(&mut self, connection: u64, change: impl FnOnce(&mut Holding)) {
+        let Some(holding) = self.by_connection.get_mut(&connection) else { return };
+        self.bytes -= holding.size();
+        change(holding);
+        self.bytes += holding.size();
+        if self.bytes > MAX_BYTES {
+            self.evict();
+        }
+    }
+
+    fn remove(&mut self, connection: u64) -> Option<Holding> {
+        let holding = self.by_connection.remove(&connection)?;
+        self.bytes -= holding.size();
+        Some(holding)
+    }
+
+    /// Frees an eighth of the room, so that the search is rare.
+    fn evict(&mut self) {
+        let now = Instant::now();
+        let weight = |holding: &Holding| {
+            let age = now.saturating_duration_since(holding.since) + Duration::from_millis(1);
+            holding.size() as u128 * age.as_micros()
+        };
+        let mut all = Vec::from_iter(self.by_connection.iter().map(|(id, it)| (weight(it), *id)));
+        all.sort_unstable();
+        while self.bytes > MAX_BYTES / 8 * 7 {
+            let (_, heaviest) = all.pop().expect("the bytes belong to holdings");
+            let holding = self.remove(heaviest).expect("a listed holding exists");
+            holding.evicted.cancel();
+            let detail = "requests without a user take too much memory";
+            reject(Rejection::Limit, holding.address, detail);
+        }
+    }
+}
+
+/// The guests of one member.
+#[derive(Default)]
+pub struct Guests {
+    holdings: Mutex<Holdings>,
+    serials: AtomicU64,
+    is_auth_enabled: AtomicBool,
+}
+
+impl Guests {
+    /// Without authentication, every client may do everything, and none is a guest.
+    pub fn set_auth_enabled(&self, is_enabled: bool) {
+        self.is_auth_enabled.store(is_enabled, Ordering::Relaxed);
+    }
+
+    /// The account of a new connection from `address`.
+    pub fn admit(self: &Arc<Guests>, address: IpAddr) -> Arc<Visit> {
+        Arc::new(Visit {
+            guests: self.clone(),
+            id: self.next_serial(),
+            address,
+            has_user: AtomicBool::new(false),
+            closed: CancellationToken::new(),
+        })
+    }
+
+    fn next_serial(&self) -> u64 {
+        self.serials.fetch_add(1, Ordering::Relaxed)
+    }
+}
+
+/// The account of one connection.
+pub struct Visit {
+    guests: Arc<Guests>,
+    id: u64,
+    address: IpAddr,
+    has_user: AtomicBool,
+    /// Cancelled if the connection must be closed at once.
+    pub closed: CancellationToken,
+}
+
+impl Visit {
+    /// Whether all that this connection sends counts towards the bound.
+    pub fn is_guest(&self) -> bool {
+        self.guests.is_auth_enabled.load(Ordering::Relaxed)
+            && !self.has_user.load(Ordering::Relaxed)
+    }
+
+    /// A call on this connection has named a user.
+    pub fn on_authenticated(&self) {
+        if !self.has_user.swap(true, Ordering::Relaxed) {
+            locked(&self.guests.holdings).remove(self.id);
+        }
+    }
+
+    /// Changes this connection's holding, which it creates if necessary.
+    fn hold(&self, change: impl FnOnce(&mut Holding)) {
+        let mut holdings = locked(&self.guests.holdings);
+        holdings.by_connection.entry(self.id).or_insert_with(|| Holding {
+            serial: self.guests.next_serial(),
+            address: self.address,
+            since: Instant::now(),
+            bytes: 0,
+            unsent_bytes: 0,
+            buffer_bytes: 0,
+            calls: 0,
+            has_answered: false,
+            // A user's connection stays open, and loses only its calls without a user.
+            evicted: if self.is_guest() { self.closed.clone() } else { CancellationToken::new() },
+        });
+        holdings.change(self.id, |holding| {
+            if holding.bytes == 0 && holding.calls == 0 {
+                holding.since = Instant::now();
+            }
+            change(holding);
+        });
+    }
+
+    fn on_read(&self, bytes: usize, protocol: Protocol) {
+        if !self.is_guest() {
+            return;
+        }
+        self.hold(|holding| {
+            holding.bytes += (SLACK * bytes).max(FRAME_BYTES);
+            if protocol == Protocol::Http1 {
+                holding.bytes = holding.bytes.min(MAX_BUFFER_BYTES);
+            }
+        });
+    }
+
+    /// The connection has sent all that it could. If no call is open, it holds only its buffer.
+    fn on_flushed(&self) {
+        if !self.is_guest() {
+            return;
+        }
+        locked(&self.guests.holdings).change(self.id, |holding| {
+            if holding.calls == 0 && holding.has_answered {
+                holding.buffer_bytes =
+                    holding.buffer_bytes.max(holding.bytes).min(MAX_BUFFER_BYTES);
+                holding.bytes = 0;
+                holding.has_answered = false;
+            }
+        });
+    }
+
+    /// Counts a call without a user, until the result is dropped.
+    pub fn open_call(self: &Arc<Visit>) -> Arc<GuestCall> {
+        let mut opened = None;
+        self.hold(|holding| {
+            holding.calls += 1;
+            opened = Some((holding.serial, holding.evicted.clone()));
+        });
+        let (serial, evicted) = opened.expect("`hold` makes its change");
+        Arc::new(GuestCall { visit: self.clone(), serial, evicted })
+    }
+}
+
+impl Drop for Visit {
+    fn drop(&mut self) {
+        locked(&self.guests.holdings).remove(self.id);
+    }
+}
+
+/// An open call without a user.
+pub struct GuestCall {
+    visit: Arc<Visit>,
+    serial: u64,
+    /// Cancelled if the call must end at once.
+    pub evicted: CancellationToken,
+}
+
+impl GuestCall {
+    fn change(&self, change: impl FnOnce(&mut Holding)) {
+        locked(&self.visit.guests.holdings).change(self.visit.id, |holding| {
+            if holding.serial == self.serial {
+                change(holding);
+            }
+        });
+    }
+
+    /// Keeps the call open, and counts the bytes of its response, until the client has them.
+    pub fn until_sent(self: Arc<GuestCall>, body: Body) -> Body {
+        let attach = move |bytes: Bytes| {
+            self.change(|holding| holding.unsent_bytes += bytes.len());
+            Bytes::from_owner(Unsent { bytes, call: self.clone() })
+        };
+        Body::new(body.map_frame(move |frame| frame.map_data(&attach)))
+    }
+}
+
+impl Drop for GuestCall {
+    fn drop(&mut self) {
+        self.change(|holding| {
+            holding.calls -= 1;
+            holding.has_answered = true;
+        });
+    }
+}
+
+/// A part of a response. The connection drops it when it has sent its last byte.
+struct Unsent {
+    bytes: Bytes,
+    call: Arc<GuestCall>,
+}
+
+impl AsRef<[u8]> for Unsent {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+impl Drop for Unsent {
+    fn drop(&mut self) {
+        self.call.change(|holding| holding.unsent_bytes -= self.bytes.len());
+    }
+}
+
+/// How much a connection reads ahead of its calls.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Protocol {
+    /// One buffer.
+    Http1,
+    /// A window for each of its streams.
+    Http2,
+}
+
+/// A connection that counts what its guest sends.
+pub struct Counted<S> {
+    pub stream: S,
+    pub protocol: Protocol,
+    pub visit: Arc<Visit>,
+}
+
+impl<S: AsyncRead + Unpin> AsyncRead for Counted<S> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let before = buffer.filled().len();
+        ready!(Pin::new(&mut self.stream).poll_read(context, buffer))?;
+        self.visit.on_read(buffer.filled().len() - before, self.protocol);
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl<S: AsyncWrite + Unpin> AsyncWrite for Counted<S> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write(context, bytes)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        slices: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write_vectored(context, slices)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(Pin::new(&mut self.stream).poll_flush(context))?;
+        self.visit.on_flushed();
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(context)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv4Addr;
+
+    use super::*;
+
+    fn guests() -> Arc<Guests> {
+        let guests = Arc::<Guests>::default();
+        guests.set_auth_enabled(true);
+        guests
+    }
+
+    fn visit(guests: &Arc<Guests>) -> Arc<Visit> {
+        guests.admit(Ipv4Addr::LOCALHOST.into())
+    }
+
+    fn held(guests: &Guests) -> usize {
+        locked(&guests.holdings).bytes
+    }
+
+    #[test]
+    fn r70_guests_share_one_bound_and_the_heaviest_are_closed() {
+        let guests = guests();
+        let user = visit(&guests);
+        user.on_authenticated();
+        user.on_read(10 * MAX_BYTES, Protocol::Http2);
+        let heavy = Vec::from_iter((0..100).map(|_| visit(&guests)));
+        heavy[..30].iter().for_each(|guest| guest.on_read(1 << 19, Protocol::Http2));
+        let login = visit(&guests);
+        let _call = login.open_call();
+        for guest in &heavy[30..34] {
+            guest.on_read(1 << 19, Protocol::Http2);
+            assert!(held(&guests) <= MAX_BYTES);
+        }
+        assert!(heavy.iter().any(|guest| guest.closed.is_cancelled()));
+        assert!(!login.closed.is_cancelled() && !user.closed.is_cancelled());
+    }
+
+    #[test]
+    fn a_users_connection_loses_only_its_calls_without_a_user() {
+        let guests = guests();
+        let user = visit(&guests);
+        user.on_authenticated();
+        let calls = Vec::from_iter((0..=MAX_BYTES / CALL_BYTES).map(|_| user.open_call()));
+        assert!(calls[0].evicted.is_cancelled() && !user.closed.is_cancelled());
+        let later = user.open_call();
+        drop(calls);
+        assert_eq!((later.evicted.is_cancelled(), held(&guests)), (false, CALL_BYTES));
+    }
+
+    #[test]
+    fn answered_requests_leave_only_their_buffer() {
+        let guests = guests();
+        let prober = visit(&guests);
+        for _ in 0..100_000 {
+            prober.on_read(500, Protocol::Http1);
+            drop(prober.open_call());
+            prober.on_flushed();
+        }
+        assert_eq!(held(&guests), 1_000);
+        drop(prober);
+        assert_eq!(held(&guests), 0);
+    }
+}

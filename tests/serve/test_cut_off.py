@@ -1,0 +1,118 @@
+"""A member that cannot reach its leader says so, and allows nothing that may have been revoked."""
+
+from typing import Any
+
+import grpc
+import pytest
+
+from load import balanced
+from members import Lab, Member, etcdctl, found, initial_cluster, page, run, until
+from network import Network, links
+from rpc import PATIENCE, Client, Watch, fails
+from users import CHEAP, add_user, enable, log_in
+
+SERVING, NOT_SERVING = b"\x08\x01", b"\x08\x02"
+CUT_OFF = "UNAVAILABLE", "cut off from its leader"
+
+
+def health(client: Client) -> bytes:
+    check: Any = client.channel.unary_unary("/grpc.health.v1.Health/Check")
+    return bytes(check(b"", PATIENCE))
+
+
+@pytest.mark.parametrize("direction", ["both", "to the leader", "from the leader"])
+def test_r72_follower_with_a_cut_link_sends_its_clients_elsewhere(lab: Lab, direction: str) -> None:
+    network = Network(lab)
+    leader, _, cut = members = found(network.members)
+    cut.client.put(b"old", b"value")
+    watch = Watch(cut.client, [("hasleader", "true")], key=b"a")
+    resumed = Watch(cut.client, [("client-api-version", "3.7")], key=b"a")
+    plain = Watch(cut.client, key=b"a")
+    directions = {"to the leader": {(cut, leader)}, "from the leader": {(leader, cut)}}
+    network.cut = directions.get(direction, links(cut, leader))
+    in_doubt = cut.client.method("Put").future({"key": b"in doubt"}, PATIENCE)
+
+    until(lambda: health(cut.client) == NOT_SERVING)
+    assert page(cut.metrics, "/readyz")[0] == 503 and page(cut.metrics, "/livez")[0] == 200
+    with fails("UNAVAILABLE", "no leader"):
+        watch.next()
+    with fails(*CUT_OFF):
+        resumed.next()
+    with fails(*CUT_OFF):
+        lab.connect(cut.address).get(b"old")
+    assert lab.connect(cut.address).get(b"old", serializable=True) == b"value"
+
+    # Both kinds of client repeat a write elsewhere, and none is applied twice.
+    client = balanced(lab, members)
+    for _ in range(6):
+        run(*etcdctl(f"{cut.url},{leader.url}"), "put", "a", "1")
+        client.put(b"a", b"1")
+    assert leader.client.call("Range", key=b"a").kvs[0].version == 12
+    # This one has left for the leader before the cut was known, so it may still be applied.
+    assert in_doubt.code() == grpc.StatusCode.UNAVAILABLE and "timed out" in in_doubt.details()
+
+    network.cut = set()
+    until(lambda: health(cut.client) == SERVING and page(cut.metrics, "/readyz")[0] == 200)
+    assert len(plain.through(until(lambda: cut.client.put(b"a", b"healed")))) == 13
+
+
+def test_r71_deleted_user_can_do_nothing_at_a_member_that_lags_or_is_cut_off(lab: Lab) -> None:
+    network = Network(lab)
+    leader, other, behind = found(network.members, CHEAP)
+    root = enable(leader.client)
+    add_user(root, "former")
+    root.call("UserGrantRole", user="former", role="root")
+    lease, former = root.put_leased(b"a", 600), log_in(behind.client, "former")
+    assert former.renew(lease) == 600
+
+    network.cut = links(behind, leader, other)
+    root.call("UserDelete", name="former")
+    with fails("UNAVAILABLE", ""):
+        former.renew(lease)
+    until(lambda: health(behind.client) == NOT_SERVING)
+    for restarts in False, True:
+        if restarts:
+            behind.process.kill()
+            behind.start()
+            until(lambda: health(behind.client) == NOT_SERVING)
+        with fails(*CUT_OFF):
+            log_in(lab.connect(behind.address), "former")
+        with fails(*CUT_OFF):
+            next(lab.connect(behind.address).using(former.token).method("Snapshot")(iter([{}])))
+        for method in "HashKV", "Defragment":
+            with fails("UNAVAILABLE", ""):
+                lab.connect(behind.address).using(former.token).call(method)
+
+    # Only the operator can know that the silent members are lost.
+    behind.process.kill()
+    behind.start("--last-survivor")
+    behind.process.wait_for("starting member")
+    behind.etcdctl("--user=root:ROOT", "snapshot", "save", lab.folder / "backup")
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_r71_last_survivor_judges_by_its_whole_log(lab: Lab, restarts: bool) -> None:
+    survivor, *others = lab.cluster(CHEAP)
+    enable(survivor.client).call("UserChangePassword", name="root", password="new")
+    for member in others:
+        member.process.kill()
+    if restarts:
+        survivor.process.kill()
+        survivor.start()
+    until(lambda: health(survivor.client) == NOT_SERVING)
+    save = "snapshot", "save", lab.folder / "backup"
+    assert "invalid user ID or password" in survivor.etcdctl("--user=root:ROOT", *save, status=None)
+    survivor.etcdctl("--user=root:new", *save)
+
+
+def test_r63_first_user_does_not_wait_for_a_founder_that_has_never_run(lab: Lab) -> None:
+    *early, late = members = [Member(lab) for _ in range(3)]
+    cluster = initial_cluster(members)
+    for member in early:
+        member.start(cluster, CHEAP)
+    early[0].wait_until_ready()
+    root = enable(early[0].client)
+    late.start(cluster, CHEAP)
+    until(lambda: late.client.using(root.token).put(b"a"))
+    with fails("INVALID_ARGUMENT", "user name is empty"):
+        late.client.get(b"a", serializable=True)
