@@ -213,7 +213,7 @@ impl Watchers {
     /// or wait for the index.
     ///
     /// # Errors
-    /// [`Error::Repairing`], if the next event has a damaged value. A later call goes on from there.
+    /// [`Error::Repairing`], if the next event has a damaged value. A later call goes on there.
     pub fn poll(&mut self, keys: &Keys) -> Result<Vec<WatchResponse>, Error> {
         let through = self.collect_hits(keys);
         self.respond(keys, through, Patience::WaitForDisk)

@@ -7,12 +7,14 @@ use laconic_mvcc::node::Node;
 use laconic_raft::{Member, MemberSet, Micros, Term};
 
 /// A request that has waited this long makes its member ask the leader's connection for a receipt.
-/// With a long failover goal it waits longer, so that the goal ends before the connection does.
 const MIN_PATIENCE: Micros = Micros::from_millis(250);
+/// It asks at most this long before it gives up. A missing receipt closes a connection after 3 s,
+/// and that must not come first.
 const RECEIPT_WAIT: Micros = Micros::from_millis(2_750);
 /// The receipts of a working connection are at most this far apart while they are asked for.
 const RECEIPT_GAP: Micros = Micros::from_seconds(1);
-/// The driver runs more often than this, unless the process is paused.
+/// The driver looks at the contact at least this often. A longer gap is a pause of the process.
+const CHECK_INTERVAL: Micros = Micros::from_millis(250);
 const PAUSE: Micros = Micros::from_millis(450);
 
 /// A member's relation to the rest of its cluster.
@@ -80,7 +82,7 @@ pub struct Contact {
 fn limit(node: &Node) -> Micros {
     let tuning = node.raft().tuning();
     let goal = node.goals().failover.unwrap_or(Micros(tuning.election_timeout_min_us * 3 / 2));
-    goal.max(Micros(tuning.election_timeout_max_us))
+    goal.since(CHECK_INTERVAL).max(Micros(tuning.election_timeout_max_us))
 }
 
 impl Contact {
