@@ -69,6 +69,7 @@ impl Salvage {
     pub fn rebuild(self, base: Log, joined_in: u32) -> Option<Rebuilt> {
         let mut stored = Stored { joined_in, ..Stored::of_cleaned(base) };
         let (incarnation, mut lost_through) = self.restore_term(&mut stored)?;
+        let has_earlier_loss = self.has_end && lost_through > Position::default();
 
         let mut fragments = fragments_of(&self.batches);
         if let Some(first) = fragments.first_mut().filter(|_| self.has_beginning) {
@@ -76,11 +77,9 @@ impl Salvage {
             first.commit = first.commit.max(first.after);
         }
         let newest = fragments.pop();
-        fragments.extend(self.earlier);
         // The lost batches may have replaced any entry that was not committed.
         fragments.iter_mut().for_each(Fragment::keep_committed);
         fragments.retain(|fragment| !fragment.entries.is_empty());
-        fragments.sort_by_key(|fragment| fragment.after);
         fragments.retain(|fragment| !append(&mut stored, fragment));
         if let Some(newest) = newest.filter(|newest| !append(&mut stored, newest)) {
             let term = newest.entries.last().map_or(stored.term, |entry| entry.term);
@@ -88,13 +87,25 @@ impl Salvage {
             fragments.push(newest);
         }
 
+        // An earlier repair may have been interrupted. Its entries stay valid as long as its loss.
+        for mut fragment in self.earlier {
+            if !has_earlier_loss {
+                fragment.keep_committed();
+            }
+            if !fragments.contains(&fragment) {
+                fragments.push(fragment);
+            }
+        }
+        fragments.sort_by_key(|fragment| fragment.after);
+
         let has_loss = stored.log.last() < lost_through;
         let mut incarnations = self.batches.into_iter().map(|batch| batch.incarnations);
         Some(Rebuilt {
             owner: self.owner,
             id: self.id,
             stored,
-            incarnation,
+            // The repair counts as a start, so that the term file no longer describes this log.
+            incarnation: incarnation + 1,
             incarnations: incarnations.rfind(|known| !known.is_empty()).unwrap_or_default(),
             loss: has_loss.then_some(Loss { through: lost_through, fragments }),
             last_number: self.last_number,

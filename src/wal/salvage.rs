@@ -29,7 +29,7 @@ struct Scanned {
     rest: Rest,
     /// Whether its first batch is among them.
     has_first: bool,
-    /// Whether it has bytes that are beyond correction.
+    /// Whether it has bytes that are neither zeros nor part of a batch.
     has_skipped: bool,
 }
 
@@ -49,7 +49,7 @@ pub struct Salvage {
     pub(super) last_number: u64,
     /// The readable entries that an earlier repair has left.
     pub(super) earlier: Vec<Fragment>,
-    /// The segments with bytes that are beyond correction.
+    /// The segments that have lost batches.
     pub damaged_segments: Vec<u64>,
 }
 
@@ -92,7 +92,7 @@ impl Salvage {
         let has_end = has_end(&newest_first, term_file);
         let oldest = newest_first.last();
         let has_beginning = oldest.is_some_and(|one| Some(one.number) == front && one.has_first);
-        let damaged = newest_first.iter().filter(|one| one.has_skipped);
+        let damaged = newest_first.iter().filter(|one| one.has_lost_batches());
         let damaged_segments = damaged.map(|one| one.number).collect();
         let batches = Vec::from_iter(newest_first.into_iter().rev().flat_map(|one| one.batches));
         if batches.is_empty() && term_file.is_none() {
@@ -153,7 +153,9 @@ fn has_end(newest_first: &[Scanned], term_file: Option<TermFile>) -> bool {
     };
     let (later, own) = (&newest_first[..place], &newest_first[place]);
     let Some(last) = own.batches.last() else { return false };
-    let has_all_starts = term_file.is_none_or(|file| file.incarnation <= last.incarnation);
+    let last_index = last.unstored.after + last.unstored.entries.len() as Index;
+    let has_all_known =
+        term_file.is_none_or(|file| !file.knows_more_than(last.incarnation, last_index));
     let is_at_end = if last.closes {
         matches!(later, [next] if next.number == own.number + 1 && next.rest == Rest::Unused)
     } else {
@@ -161,7 +163,7 @@ fn has_end(newest_first: &[Scanned], term_file: Option<TermFile>) -> bool {
         // one is closed.
         own.rest == Rest::Unused && later.iter().all(|next| next.number == own.number + 1)
     };
-    has_all_starts && is_at_end
+    has_all_known && is_at_end
 }
 
 fn is_zero(bytes: &[u8]) -> bool {
@@ -244,6 +246,14 @@ impl Scanned {
     const fn unreadable(number: u64) -> Scanned {
         let batches = Vec::new();
         Scanned { number, batches, rest: Rest::Unknown, has_first: false, has_skipped: true }
+    }
+
+    /// Whether a batch is missing, and not only the zeros behind the last one are damaged.
+    fn has_lost_batches(&self) -> bool {
+        let is_unbroken = self.batches.windows(2).all(|pair| pair[0].checksum == pair[1].before);
+        let is_closed = self.batches.last().is_some_and(|last| last.closes);
+        let has_last = is_closed || self.rest == Rest::Unused;
+        !(self.has_first && is_unbroken && has_last)
     }
 
     /// Finds all batches in `content`. It corrects those that it can, and adds to `corrections`.

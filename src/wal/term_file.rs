@@ -26,7 +26,8 @@ pub struct TermFile {
     pub longest_promise: Micros,
     /// Whether the member has ever heard of another.
     pub has_peers: bool,
-    /// A position that the log does not exceed. Only a clean stop records a useful index.
+    /// The log's term and last index at a clean stop, unless it had a loss. Otherwise the end of
+    /// the term.
     pub end: Position,
 }
 
@@ -49,6 +50,13 @@ impl TermFile {
             has_peers: has_peers != 0,
             end: Position { term: end_term, index: end_index },
         })
+    }
+
+    /// Whether a log that ends with this `incarnation` and `last_index` has lost its end.
+    pub fn knows_more_than(&self, incarnation: u32, last_index: Index) -> bool {
+        let has_stopped =
+            self.incarnation == incarnation && self.end != Loss::end_of_term(self.term);
+        self.incarnation > incarnation || (has_stopped && self.end.index > last_index)
     }
 
     /// Overwrites and syncs the file. That needs no free space, unless the file is missing.
@@ -99,7 +107,7 @@ pub fn restore_term_file(
 }
 
 impl<F: Files> Store<F> {
-    /// Fails if the log that was just read lacks a start that the term file knows.
+    /// Fails if the log that was just read lacks a start or entries that the term file knows.
     pub(super) fn check_term_file(&mut self) -> Result<(), StoreError> {
         let Some(found) = TermFile::read(&mut self.files) else {
             // The first start writes its batch first, and earlier versions had no such file.
@@ -107,7 +115,7 @@ impl<F: Files> Store<F> {
             self.had_bad_term_file = self.extension.is_some() && has_restarted;
             return Ok(());
         };
-        if found.incarnation > self.incarnation {
+        if found.knows_more_than(self.incarnation, self.state.after) {
             let file = self.files.path(&segment::name(self.header.segment.max(1)));
             return Err(StoreError::Damaged { file, at: self.end });
         }
@@ -143,8 +151,10 @@ impl<F: Files> Store<F> {
     /// Any I/O error.
     #[doc(hidden)]
     pub fn note_end(&mut self) -> Result<(), StoreError> {
-        let last = Position { term: self.state.term, index: self.state.after };
-        let end = self.lost_through().map_or(last, |lost| lost.max(last));
+        if self.lost_through().is_some() {
+            return Ok(());
+        }
+        let end = Position { term: self.state.term, index: self.state.after };
         self.store_term_file(TermFile { end, ..self.term_file_for(&self.state) })
     }
 

@@ -66,7 +66,7 @@ fn r68_a_flipped_bit_in_each_segment_loses_nothing_and_is_kept_aside() {
         };
         let damaged = Vec::from_iter((1..=last).map(damage));
         let (opened, loss) = rebuilt(folder.path());
-        assert!((opened.stored, opened.life, loss) == (stored, 2, None), "at {at}");
+        assert!((opened.stored, opened.life, loss) == (stored, 3, None), "at {at}");
         assert_eq!(fs::read(folder.path().join("damaged-log-00000001")).unwrap(), damaged[0]);
     }
 }
@@ -101,9 +101,21 @@ fn r67_a_log_without_its_end_keeps_its_term_and_votes_no_more_in_it() {
         let (Opened { stored: found, life, .. }, loss) = rebuilt(folder.path());
         let index = if is_clean_stop { ENTRIES } else { Index::MAX };
         assert_eq!(loss.unwrap().through, Position { term: TERM, index });
-        assert_eq!((found.term, found.voted_for, life), (TERM, Some(Member(1)), 2));
+        assert_eq!((found.term, found.voted_for, life), (TERM, Some(Member(1)), 3));
         assert_eq!(found.longest_promise, stored.longest_promise);
     }
+}
+
+#[test]
+fn r67_zeros_over_the_last_batches_are_damage_after_a_clean_stop() {
+    let (folder, mut store, stored) = filled();
+    store.note_end().unwrap();
+    let (segment, at) = store.last_batch();
+    drop(store);
+    let mut content = fs::read(segment_path(folder.path(), segment)).unwrap();
+    content[at..].fill(0);
+    fs::write(segment_path(folder.path(), segment), content).unwrap();
+    assert_eq!(rebuilt(folder.path()).1.unwrap().through, stored.log.last());
 }
 
 #[test]

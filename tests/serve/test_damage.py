@@ -1,8 +1,4 @@
-"""Members repair damaged files under load, without an operator (rules R61, R67 and R68).
-
-`DAMAGE_TRIALS=200 tests/serve/run test_damage.py -k trials -s` runs the long selection, and
-`DAMAGE_SEED` draws another.
-"""
+"""Members repair damaged files under load, without an operator (rules R61, R67 and R68)."""
 
 import contextlib
 import os
@@ -29,6 +25,8 @@ KINDS = [
     "identity",
     "identity.copy",
     "term",
+    "reserve",
+    "member",
 ]
 HARMS = ["flip", "shorten", "delete"]
 WRITERS = 4
@@ -162,7 +160,7 @@ def test_trials_of_each_kind_of_damage_lose_no_write(lab: Lab) -> None:
     ids = [member.id() for member in members]
     writers = Writers(lab, members)
     for number in range(trials):
-        # Each 27 trials have every pair of a kind and a harm.
+        # Three passes have every pair of a kind and a harm.
         passes, place = divmod(number, len(KINDS))
         how = HARMS[(seed + passes + place + 2) % len(HARMS)]
         draw = random.Random(f"{seed} {number}")
@@ -237,7 +235,9 @@ def test_r67_entry_without_a_copy_stops_the_cluster_until_it_is_given_up(lab: La
         member.start()
     members[0].process.wait_for("If no copy is left, use --force-new-cluster")
     assert not any(member.client.call("Status").leader for member in members)
-    stop(*members)
+    stop(*members[1:])
+    assert "no leader" in members[0].etcdctl("snapshot", "save", lab.folder / "part", status=None)
+    stop(members[0])
     members[0].start("--force-new-cluster")
     assert_filled(members[0], 4)
 

@@ -51,8 +51,12 @@ async fn take(handle: &Handle) -> Result<Snapshot, Error> {
     if has_quorum {
         return handle.with_node(|node, _| node.snapshot()).await;
     }
-    let parts = handle.with_node(|node, _| (node.state().clone(), node.raft().log().clone()));
-    let (state, log) = parts.await?;
+    let parts = handle.with_node(|node, _| {
+        // A damaged log may end long before the last write, or before the first user (rule R67).
+        let is_whole = node.raft().loss().is_none();
+        is_whole.then(|| (node.state().clone(), node.raft().log().clone()))
+    });
+    let (state, log) = parts.await?.ok_or(Error::NoLeader)?;
     let last = log.last();
     if last.index == 0 {
         return Err(Error::NoLeader);

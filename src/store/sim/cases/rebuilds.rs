@@ -74,6 +74,7 @@ fn r67_three_members_with_gaps_lose_nothing_wherever_their_repairs_crash() {
             cluster.destroy_marker(host, 2 * place + 1);
             cluster.hosts[host].files.fail_after(changes);
         }
+        // Each of them crashes at the same step, so none keeps what another loses.
         cluster.run_for(seconds(10));
         hosts.iter().for_each(|host| cluster.hosts[*host].files.fail_after(u64::MAX));
         cluster.wait_for_recovery();
