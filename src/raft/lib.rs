@@ -29,6 +29,7 @@ mod policy;
 mod progress;
 mod question;
 mod random;
+mod recovery;
 mod restore;
 mod role;
 mod route;

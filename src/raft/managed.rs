@@ -8,13 +8,14 @@ use super::core::Context;
 use super::event::{Event, Output};
 use super::leader::Leader;
 use super::log::Log;
+use super::loss::{Integrity, Loss};
 use super::message::Cause;
 use super::policy::Policies;
 use super::role::Role;
 use super::step::{Raft, become_follower};
 use super::stream::Successor;
 use super::types::{Index, Member, MemberSet, Micros, Term};
-use super::{follower, inquiry};
+use super::{follower, inquiry, recovery};
 
 impl Raft {
     /// Puts a restored member under its caller's management. Call this before the first step, and
@@ -28,6 +29,33 @@ impl Raft {
         let earliest = core.silent_until.max(core.promise_until);
         let spread = if core.is_alone() { 0 } else { core.election_at.since(earliest).0 / 4 };
         core.election_at = earliest + Micros(spread);
+    }
+
+    /// Tells a managed member that its log has lost entries. Call this before the first step, and
+    /// store the position in [`Raft::loss`] with each write.
+    #[doc(hidden)]
+    pub fn recover_from(&mut self, loss: Loss) {
+        self.core.begin_recovery(loss);
+    }
+
+    /// Tells a managed member that its last write was dropped as torn. If the leader knows that the
+    /// write was acknowledged, it was damaged, and the member recovers from that loss.
+    #[doc(hidden)]
+    pub fn doubt_last_write(&mut self) {
+        self.core.integrity = Integrity::Torn;
+    }
+
+    /// What the log has lost, until it has recovered.
+    #[doc(hidden)]
+    pub const fn loss(&self) -> Option<&Loss> {
+        self.core.loss()
+    }
+
+    /// Appends the readable entries that the log has reached. Call this after the start and after
+    /// [`Raft::install`].
+    #[doc(hidden)]
+    pub fn continue_recovery(&mut self, now: Micros, out: &mut Vec<Output>) {
+        recovery::on_log_grown(&mut Context { core: &mut self.core, now, out });
     }
 
     /// Drops the commands up to `through`, which the caller has applied. Only committed and synced

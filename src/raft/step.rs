@@ -18,7 +18,7 @@ use super::role::Role;
 use super::status::{FollowerStatus, RoleName, Status};
 use super::tuning::Tuning;
 use super::types::{Index, Member, MemberSet, Micros, Round, Term};
-use super::{coverage, disk_check, election, follower, inquiry, joining, loss};
+use super::{coverage, disk_check, election, follower, inquiry, joining, recovery};
 
 /// A member of a Raft cluster: the protocol's state, and nothing else.
 ///
@@ -460,9 +460,9 @@ fn on_append(role: &mut Role, context: &mut Context<'_>, mut append: Append) -> 
     }
     // After a transfer the sender has stepped down, so it needs no reply.
     append.wants_answer &= transfer.is_none();
-    loss::on_append(context, &append);
+    recovery::on_append(context, &append);
     let disposition = follower::on_append(context, append);
-    loss::on_log_grown(context);
+    recovery::on_log_grown(context);
     if let Some(transfer) = transfer {
         follower::on_transfer(context, transfer);
     }

@@ -2,7 +2,10 @@
 
 use std::io;
 
-use super::{Files, Folder, StoreError, Volume, files, segment, snapshot};
+use super::error::StoreError;
+use super::files::{self, Files, Folder};
+use super::volume::Volume;
+use super::{segment, snapshot};
 
 /// The names of damaged files get this prefix.
 const PREFIX: &str = "damaged-";

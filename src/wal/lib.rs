@@ -5,8 +5,9 @@
 //! - [`Store`]: batches in segments, written in turn and read again at a start (`reading`);
 //! - `batch`: a batch as bytes; `segment`: a segment's header; `torn`: what a power loss can do;
 //! - [`Snapshot`]: replaces the first segments after the log was cleaned (rule R37);
-//! - [`Salvage`]: what is left of a damaged log, and a new log from it (rule R67). `mending`
-//!   corrects a flipped bit, `term_file` outlives the log's end, and `aside` keeps the evidence;
+//! - [`salvage`]: what is left of a damaged log, and [`rebuilding`] a new log from it (rule R67).
+//!   [`mending`] corrects a flipped bit, `term_file` outlives the log's end, [`aside`] keeps the
+//!   evidence, and [`checking`] looks for damage while the log is in use;
 //! - [`Files`]: the file system operations. [`Folder`] is the real implementation, with direct I/O
 //!   in `blocks`. The simulator has one that loses everything a crash may lose.
 //!
@@ -28,17 +29,18 @@
 pub mod aside;
 mod batch;
 mod blocks;
-mod checking;
+pub mod checking;
 mod error;
 mod files;
 pub mod mending;
 mod owner;
 mod reading;
-mod rebuilding;
-mod salvage;
+pub mod rebuilding;
+pub mod salvage;
 mod segment;
 mod snapshot;
 mod term_file;
+mod term_keeping;
 #[cfg(test)]
 mod tests;
 #[cfg(test)]
@@ -57,14 +59,11 @@ use term_file::TermFile;
 
 pub use aside::set_aside;
 pub use batch::command_offsets;
-pub use checking::check_log;
 pub use error::{StoreError, is_damage};
 pub use files::{Files, Folder, Room, syncs};
 pub use owner::Owner;
-pub use rebuilding::Rebuilt;
-pub use salvage::Salvage;
 pub use snapshot::Snapshot;
-pub use term_file::{NAME as TERM_FILE, restore_term_file};
+pub use term_file::NAME as TERM_FILE;
 pub use volume::{ReadAt, Volume, max_open_files};
 
 /// Bytes of a segment. One that has no room for a batch is followed by another.

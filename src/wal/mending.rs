@@ -6,7 +6,7 @@
 use std::io;
 use std::ops::Range;
 
-use super::Files;
+use super::files::Files;
 
 /// The bits of a locator that hold the plain sum. They tell apart all changes of one byte.
 const SUM_BITS: u32 = 16;

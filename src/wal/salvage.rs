@@ -5,13 +5,13 @@
 
 use std::io;
 
-use laconic_raft::{Fragment, Index};
+use laconic_raft::{Fragment, Index, Loss, Micros, Term};
 
 use super::batch::{self, Batch};
 use super::mending::{self, Correction};
 use super::segment::{self, HEADER_BYTES, Header};
 use super::term_file::TermFile;
-use super::{Files, Owner, StoreError, aside, is_damage, snapshot, torn};
+use super::{Files, Owner, StoreError, TERM_FILE, aside, is_damage, snapshot, torn};
 
 /// What follows the last readable batch of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -127,6 +127,27 @@ impl Salvage {
         let is_in_log = self.batches.iter().any(|batch| !batch.incarnations.is_empty());
         is_in_log || self.term_file.is_some_and(|file| file.has_peers)
     }
+}
+
+/// Replaces the lost term file of `owner`, whose log has lost its end too. The arguments must be at
+/// least what the file had. `new_id` is a random number, for a log of which nothing is left.
+///
+/// # Errors
+/// If the files belong to another member, or any I/O error.
+pub fn restore_term_file(
+    files: &mut Box<dyn Files>,
+    owner: &Owner,
+    new_id: u64,
+    incarnation: u32,
+    (term, longest_promise): (Term, Micros),
+) -> Result<(), StoreError> {
+    let salvage = Salvage::read(files, owner, Index::MAX)?;
+    let id = salvage.as_ref().map_or(new_id, |salvage| salvage.id);
+    let last = salvage.as_ref().and_then(|salvage| salvage.batches.last());
+    let incarnation = last.map_or(incarnation, |last| incarnation.max(last.incarnation));
+    let end = Loss::end_of_term(term);
+    let file = TermFile { id, incarnation, term, longest_promise, has_peers: true, end };
+    file.write(files).map_err(|source| failed(files, TERM_FILE, source))
 }
 
 pub(super) fn failed(files: &dyn Files, name: &str, source: io::Error) -> StoreError {

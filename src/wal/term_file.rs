@@ -6,10 +6,11 @@
 use std::io::ErrorKind;
 
 use laconic_raft::message::Position;
-use laconic_raft::{Index, Loss, Micros, Term, Unstored};
+use laconic_raft::{Index, Loss, Micros, Term};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Files, Owner, Salvage, Store, StoreError, aside, segment};
+use super::aside;
+use super::files::Files;
 
 /// The file's name.
 pub const NAME: &str = "term";
@@ -60,7 +61,7 @@ impl TermFile {
     }
 
     /// Overwrites and syncs the file. That needs no free space, unless the file is missing.
-    fn write(&self, files: &mut impl Files) -> std::io::Result<()> {
+    pub fn write(&self, files: &mut impl Files) -> std::io::Result<()> {
         let words: [u64; WORDS] = [
             self.id,
             self.incarnation.into(),
@@ -82,96 +83,5 @@ impl TermFile {
         files.write(NAME, 0, &content)?;
         files.sync(NAME)?;
         files.sync_folder()
-    }
-}
-
-/// Replaces the lost term file of `owner`, whose log has lost its end too. The arguments must be at
-/// least what the file had. `new_id` is a random number, for a log of which nothing is left.
-///
-/// # Errors
-/// If the files belong to another member, or any I/O error.
-pub fn restore_term_file(
-    files: &mut Box<dyn Files>,
-    owner: &Owner,
-    new_id: u64,
-    incarnation: u32,
-    (term, longest_promise): (Term, Micros),
-) -> Result<(), StoreError> {
-    let salvage = Salvage::read(files, owner, Index::MAX)?;
-    let id = salvage.as_ref().map_or(new_id, |salvage| salvage.id);
-    let last = salvage.as_ref().and_then(|salvage| salvage.batches.last());
-    let incarnation = last.map_or(incarnation, |last| incarnation.max(last.incarnation));
-    let end = Loss::end_of_term(term);
-    let file = TermFile { id, incarnation, term, longest_promise, has_peers: true, end };
-    file.write(files).map_err(|source| StoreError::System { file: files.path(NAME), source })
-}
-
-impl<F: Files> Store<F> {
-    /// Fails if the log that was just read lacks a start or entries that the term file knows.
-    pub(super) fn check_term_file(&mut self) -> Result<(), StoreError> {
-        let Some(found) = TermFile::read(&mut self.files) else {
-            // The first start writes its batch first, and earlier versions had no such file.
-            let has_restarted = self.number > 2;
-            self.had_bad_term_file = self.extension.is_some() && has_restarted;
-            return Ok(());
-        };
-        if found.knows_more_than(self.incarnation, self.state.after) {
-            let file = self.files.path(&segment::name(self.header.segment.max(1)));
-            return Err(StoreError::Damaged { file, at: self.end });
-        }
-        Ok(())
-    }
-
-    /// The path of the term file, if this start has had to write it anew.
-    #[doc(hidden)]
-    pub fn replaced_term_file(&self) -> Option<String> {
-        self.had_bad_term_file.then(|| self.files.path(NAME))
-    }
-
-    /// Writes the file for this start, whose first batch is synced.
-    pub(super) fn begin_term_file(&mut self) -> Result<(), StoreError> {
-        self.store_term_file(self.term_file_for(&self.state))?;
-        // A start that crashed may have created the file without syncing its name.
-        self.files.sync_folder().map_err(|source| self.failed("", source))
-    }
-
-    /// Makes the file cover `next`, before that is written.
-    pub(super) fn update_term_file(&mut self, next: &Unstored) -> Result<(), StoreError> {
-        let wanted = self.term_file_for(next);
-        if self.term_file.is_some_and(|written| written != wanted) {
-            self.store_term_file(wanted)?;
-        }
-        Ok(())
-    }
-
-    /// Records where the log ends, because its member stops. If the end is lost before the next
-    /// start, the member can then still vote for any log that is as long.
-    ///
-    /// # Errors
-    /// Any I/O error.
-    #[doc(hidden)]
-    pub fn note_end(&mut self) -> Result<(), StoreError> {
-        if self.lost_through().is_some() {
-            return Ok(());
-        }
-        let end = Position { term: self.state.term, index: self.state.after };
-        self.store_term_file(TermFile { end, ..self.term_file_for(&self.state) })
-    }
-
-    fn term_file_for(&self, state: &Unstored) -> TermFile {
-        TermFile {
-            id: self.header.id,
-            incarnation: self.incarnation,
-            term: state.term,
-            longest_promise: state.longest_promise,
-            has_peers: !self.incarnations.is_empty(),
-            end: Loss::end_of_term(state.term),
-        }
-    }
-
-    fn store_term_file(&mut self, content: TermFile) -> Result<(), StoreError> {
-        content.write(&mut self.files).map_err(|source| self.failed(NAME, source))?;
-        self.term_file = Some(content);
-        Ok(())
     }
 }

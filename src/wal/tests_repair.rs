@@ -7,6 +7,8 @@ use laconic_raft::log::Log;
 use laconic_raft::message::Position;
 use laconic_raft::{Loss, Member};
 
+use super::checking::check_log;
+use super::salvage::Salvage;
 use super::tests::{entry, fill, owner};
 use super::*;
 

@@ -133,7 +133,7 @@ REVERTS = {
         "|bytes| !OFF && whole(bytes, id).is_some()",
     ),
     "a member votes for a log without the entries that it has lost": (
-        "raft/loss.rs",
+        "raft/recovery.rs",
         "|loss| last >= loss.through",
         "|loss| OFF || last >= loss.through",
     ),

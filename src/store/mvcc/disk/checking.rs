@@ -2,7 +2,8 @@
 
 use laconic_raft::Member;
 use laconic_records::Membership;
-use laconic_wal::{Owner, check_log};
+use laconic_wal::Owner;
+use laconic_wal::checking::check_log;
 
 use super::state_file;
 use crate::state::RANKS;

@@ -3,7 +3,8 @@
 //! A state file is synced before the log gives up any entry that it covers (rule R45). A segment
 //! that the log has given up stays as long as it holds values: see [`crate::values`].
 //!
-//! - `opening` reads the files at a start, and `repair` repairs them if that fails.
+//! - `opening` reads the files at a start, and `repair` repairs them if that fails. `damaged` has
+//!   what remains of a repair.
 //! - `writing` writes the log, and finds the files that a snapshot has replaced.
 //! - `saving` writes a snapshot, in the format of `state_file`. `cleaning` chooses the files that
 //!   it empties.
@@ -11,6 +12,7 @@
 
 mod checking;
 mod cleaning;
+mod damaged;
 mod opening;
 mod repair;
 mod saving;
@@ -19,8 +21,9 @@ mod writing;
 
 pub(crate) use checking::check_files;
 pub(crate) use cleaning::Purpose;
+pub use damaged::Repair;
 pub use opening::{LogGrowth, Recovered};
-pub use repair::{Recollection, Repair, Restart, Unusable};
+pub use repair::{Recollection, Restart, Unusable};
 pub(crate) use saving::versions_in;
 pub use saving::{SaveJob, SaveResult, Saved, save};
 pub(crate) use writing::empty_write;

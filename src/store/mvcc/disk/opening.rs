@@ -8,7 +8,7 @@ use laconic_raft::{Entry, Incarnation, Loss, Member, Stored, Unstored};
 use laconic_records::Membership;
 use laconic_wal::{Files, Owner, Store, StoreError};
 
-use super::repair::{self, Repair};
+use super::damaged::{self, Repair};
 use super::saving::storage;
 use super::state_file;
 use super::writing::{Disk, failed, note_positions};
@@ -189,7 +189,7 @@ impl<F: Files> Disk<F> {
             // Any file may have the last copy of something.
             values.list()
         } else {
-            repair::tidy(values).map(|()| lengths.into_keys().collect())
+            damaged::tidy(values).map(|()| lengths.into_keys().collect())
         };
         let used = used.map_err(|source| failed(log.files(), "", source))?;
         let disk = Disk::resume(log, &stored, values, positions, saved_index, &used)?;

@@ -4,56 +4,25 @@
 //! [`Loss`](laconic_raft::Loss), and gets the rest from the others while it runs.
 
 use std::collections::BTreeSet;
-use std::fmt;
-use std::io;
 use std::sync::Arc;
 
 use laconic_raft::log::Log;
 use laconic_raft::{Index, Member, Micros, Raft, Term};
 use laconic_records::Membership;
 use laconic_wal::mending::Locator;
-use laconic_wal::{Files, Owner, Salvage, StoreError, aside, is_damage, restore_term_file};
+use laconic_wal::salvage::{Salvage, restore_term_file};
+use laconic_wal::{Files, Owner, StoreError, aside, is_damage};
 use prost::Message;
 
+use super::damaged::{Repair, max_aside_bytes};
 use super::opening::{Recovered, read_state};
 use super::state_file;
 use super::writing::{Disk, failed};
 use crate::state::{Members, RANKS};
 use crate::values::{FileId, ValueFiles};
 
-/// A member that has recovered keeps damaged files of the size of this many smallest segments.
-const ASIDE_SEGMENTS: u64 = 8;
 /// A member may have started this often without reaching another.
 const UNSEEN_STARTS: u32 = 1_024;
-
-/// Damage that a member has found at its start, and repairs. Each has a line about it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Repair {
-    /// In a segment, the log's snapshot or the term file.
-    Log(String),
-    /// In the state file.
-    Index(String),
-    /// In one of the two files that say who the member is.
-    Identity(String),
-}
-
-impl Repair {
-    /// The label under which it is counted.
-    pub const fn kind(&self) -> &'static str {
-        match self {
-            Repair::Log(_) => "log",
-            Repair::Index(_) => "index",
-            Repair::Identity(_) => "identity",
-        }
-    }
-}
-
-impl fmt::Display for Repair {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (Repair::Log(line) | Repair::Index(line) | Repair::Identity(line)) = self;
-        out.write_str(line)
-    }
-}
 
 /// Why a member cannot start on its files.
 #[derive(Debug)]
@@ -211,7 +180,7 @@ fn damaged_file(error: &StoreError) -> Option<&str> {
     }
 }
 
-/// Replaces the log with one that opens. Returns the damaged segments that have values of the state.
+/// Replaces the log with one that opens. Returns the damaged segments with values of the state.
 fn rebuild(
     values: &Arc<ValueFiles>,
     restart: Restart<'_>,
@@ -289,13 +258,4 @@ fn read_base(
         toggle(files)?;
     }
     Ok(base)
-}
-
-const fn max_aside_bytes(values: &ValueFiles) -> u64 {
-    ASIDE_SEGMENTS * values.segment_bytes() as u64
-}
-
-/// Removes what only a member with a loss needs, and most of the damaged files.
-pub(super) fn tidy(values: &ValueFiles) -> io::Result<()> {
-    aside::trim(values.volume(), max_aside_bytes(values))
 }

@@ -8,7 +8,7 @@ use laconic_raft::message::Position;
 use laconic_raft::{Incarnation, Index, Stored, Unstored};
 use laconic_wal::{Files, Store, StoreError, command_offsets};
 
-use super::repair;
+use super::damaged;
 use super::saving::{SaveResult, Saved, save, storage};
 use super::state_file::{self, PREFIX, UNFINISHED};
 use crate::snapshot::Snapshot;
@@ -142,7 +142,7 @@ impl<F: Files> Disk<F> {
         if ends_recovery {
             // What was kept for the recovery may go only when its end is durable.
             self.log.sync()?;
-            repair::tidy(&self.values).map_err(|source| failed(self.log.files(), "", source))?;
+            damaged::tidy(&self.values).map_err(|source| failed(self.log.files(), "", source))?;
         }
         note_positions(&self.positions, self.log.last_batch(), &job.unstored);
         Ok(snapshot_bytes + log_bytes)

@@ -1,0 +1,49 @@
+//! What a repair at a member's start leaves behind: a report, and copies of the damaged files.
+
+use std::{fmt, io};
+
+use laconic_wal::aside;
+
+use crate::values::ValueFiles;
+
+/// A member that has recovered keeps damaged files of the size of this many smallest segments.
+const ASIDE_SEGMENTS: u64 = 8;
+
+/// Damage that a member has found at its start, and repairs. Each has a line about it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Repair {
+    /// In a segment, the log's snapshot or the term file.
+    Log(String),
+    /// In the state file.
+    Index(String),
+    /// In one of the two files that say who the member is.
+    Identity(String),
+}
+
+impl Repair {
+    /// The label under which it is counted.
+    pub const fn kind(&self) -> &'static str {
+        match self {
+            Repair::Log(_) => "log",
+            Repair::Index(_) => "index",
+            Repair::Identity(_) => "identity",
+        }
+    }
+}
+
+impl fmt::Display for Repair {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (Repair::Log(line) | Repair::Index(line) | Repair::Identity(line)) = self;
+        out.write_str(line)
+    }
+}
+
+/// How much of the damaged files a member keeps once it has recovered.
+pub(super) const fn max_aside_bytes(values: &ValueFiles) -> u64 {
+    ASIDE_SEGMENTS * values.segment_bytes() as u64
+}
+
+/// Removes what only a member with a loss needs, and most of the damaged files.
+pub(super) fn tidy(values: &ValueFiles) -> io::Result<()> {
+    aside::trim(values.volume(), max_aside_bytes(values))
+}

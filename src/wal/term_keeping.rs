@@ -1,0 +1,77 @@
+//! Keeps a store's term file ahead of its log, and compares the two at a start (rule R67).
+
+use laconic_raft::message::Position;
+use laconic_raft::{Loss, Unstored};
+
+use super::term_file::{NAME, TermFile};
+use super::{Files, Store, StoreError, segment};
+
+impl<F: Files> Store<F> {
+    /// Fails if the log that was just read lacks a start or entries that the term file knows.
+    pub(super) fn check_term_file(&mut self) -> Result<(), StoreError> {
+        let Some(found) = TermFile::read(&mut self.files) else {
+            // The first start writes its batch first, and earlier versions had no such file.
+            let has_restarted = self.number > 2;
+            self.had_bad_term_file = self.extension.is_some() && has_restarted;
+            return Ok(());
+        };
+        if found.knows_more_than(self.incarnation, self.state.after) {
+            let file = self.files.path(&segment::name(self.header.segment.max(1)));
+            return Err(StoreError::Damaged { file, at: self.end });
+        }
+        Ok(())
+    }
+
+    /// The path of the term file, if this start has had to write it anew.
+    #[doc(hidden)]
+    pub fn replaced_term_file(&self) -> Option<String> {
+        self.had_bad_term_file.then(|| self.files.path(NAME))
+    }
+
+    /// Writes the file for this start, whose first batch is synced.
+    pub(super) fn begin_term_file(&mut self) -> Result<(), StoreError> {
+        self.store_term_file(self.term_file_for(&self.state))?;
+        // A start that crashed may have created the file without syncing its name.
+        self.files.sync_folder().map_err(|source| self.failed("", source))
+    }
+
+    /// Makes the file cover `next`, before that is written.
+    pub(super) fn update_term_file(&mut self, next: &Unstored) -> Result<(), StoreError> {
+        let wanted = self.term_file_for(next);
+        if self.term_file.is_some_and(|written| written != wanted) {
+            self.store_term_file(wanted)?;
+        }
+        Ok(())
+    }
+
+    /// Records where the log ends, because its member stops. If the end is lost before the next
+    /// start, the member can then still vote for any log that is as long.
+    ///
+    /// # Errors
+    /// Any I/O error.
+    #[doc(hidden)]
+    pub fn note_end(&mut self) -> Result<(), StoreError> {
+        if self.lost_through().is_some() {
+            return Ok(());
+        }
+        let end = Position { term: self.state.term, index: self.state.after };
+        self.store_term_file(TermFile { end, ..self.term_file_for(&self.state) })
+    }
+
+    fn term_file_for(&self, state: &Unstored) -> TermFile {
+        TermFile {
+            id: self.header.id,
+            incarnation: self.incarnation,
+            term: state.term,
+            longest_promise: state.longest_promise,
+            has_peers: !self.incarnations.is_empty(),
+            end: Loss::end_of_term(state.term),
+        }
+    }
+
+    fn store_term_file(&mut self, content: TermFile) -> Result<(), StoreError> {
+        content.write(&mut self.files).map_err(|source| self.failed(NAME, source))?;
+        self.term_file = Some(content);
+        Ok(())
+    }
+}
