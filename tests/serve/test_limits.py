@@ -180,3 +180,18 @@ def test_r70_unfinished_requests_without_a_user_share_one_bound(lab: Lab, kind: 
             log_in(lab.connect(member.address), "root").put(b"b", bytes(MB))
     assert watch.through(root.put(b"a"))
     assert member.process.memory("VmHWM") < before + 80 * MB
+
+
+def test_r70_renewals_whose_answers_are_not_read_wait_in_their_streams(lab: Lab) -> None:
+    member = lab.single()
+    member.client.call("LeaseGrant", ID=1, TTL=600)
+    connection = http2.Connection(lab, member.address)
+    connection.send(http2.frame(http2.SETTINGS, 0, struct.pack(">HI", 4, 0)))
+    renewals = b"\0\0\0\0\x02\x08\x01" * 2_000
+    for stream in range(1, 201, 2):
+        frame = http2.frame(http2.DATA, stream, renewals)
+        connection.send(http2.call(stream, "Lease/LeaseKeepAlive"), frame)
+    started = "etcd_debugging_lease_renewed_total"
+    until(lambda: member.metric(started) >= 16_384)
+    assert all(member.client.renew(1) == 600 for _ in range(100))
+    assert member.metric(started) < 100_000, "each stream has sent 2,000"

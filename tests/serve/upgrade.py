@@ -5,10 +5,21 @@ import shutil
 import signal
 import time
 
+import grpc
 import pytest
 
 from load import Load
-from members import LACONIC, ROOT, Lab, Member, assert_same_keys, found, leader_first, until
+from members import (
+    LACONIC,
+    ROOT,
+    Lab,
+    Member,
+    assert_same_keys,
+    found,
+    initial_cluster,
+    leader_first,
+    until,
+)
 from rpc import Client, fails
 from users import CHEAP, add_user, enable, log_in, prefix
 
@@ -127,3 +138,15 @@ def test_old_member_never_meets_users_or_roles(lab: Lab) -> None:
     change(last, program_of("3281029"))
     for member in new:
         member.process.wait_for("every member needs a newer Laconic")
+
+
+def test_old_founder_that_starts_after_the_first_user_never_serves(lab: Lab) -> None:
+    *new, old = members = [Member(lab), Member(lab), *members_of(lab, "3281029")[:1]]
+    for member in new:
+        member.start(initial_cluster(members), CHEAP)
+    new[0].wait_until_ready()
+    enable(new[0].client).put(b"secret", b"value")
+    old.start(initial_cluster(members))
+    old.process.wait_for("every member needs a newer Laconic")
+    with pytest.raises(grpc.RpcError):
+        old.client.call("Range", 3, key=b"secret", serializable=True)

@@ -27,7 +27,8 @@ use crate::grpc::access::{self, CREDENTIALS, Credentials};
 use crate::grpc::{Call, Client};
 use crate::guests::{Counted, Protocol};
 use crate::handle::{Handle, View};
-use crate::listen::{Connection, ConnectionInfo, HANDSHAKE_TIMEOUT, Serve, Stream};
+use crate::listen::{Connection, ConnectionInfo, HANDSHAKE_TIMEOUT, Serve, Stream, reject};
+use crate::metrics::Rejection;
 use crate::{authority, explain, grpc, pages};
 
 /// How long a member that is not ready and has no leader delays an HTTP/2 handshake.
@@ -108,7 +109,7 @@ impl ClientService {
         let (input, output) = tokio::io::split(connection);
         let input = Cursor::new(first).chain(input);
         let user = info.common_name().filter(|_| self.handle.flags.client_cert_auth);
-        let visit = self.handle.guests.admit(info.address);
+        let visit = self.handle.guests.admit();
         let credentials = Credentials::new(info.address, user);
         let session = Arc::new(Session {
             service: self,
@@ -130,8 +131,13 @@ impl ClientService {
                 session.serve_http1(Counted { stream, protocol: Protocol::Http1, visit }).await
             }
         };
-        if let Some(Err(error)) = visit.closed.run_until_cancelled(served).await {
-            tracing::debug!("a client's connection failed: {error}");
+        match visit.closed.run_until_cancelled(served).await {
+            Some(Ok(())) => {}
+            Some(Err(error)) => tracing::debug!("a client's connection failed: {error}"),
+            None => {
+                let detail = "requests without a user take too much memory";
+                reject(Rejection::Limit, session.connection.address, detail);
+            }
         }
     }
 

@@ -9,7 +9,6 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -22,8 +21,6 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_util::sync::CancellationToken;
 use tonic::body::Body;
 
-use crate::listen::reject;
-use crate::metrics::Rejection;
 use crate::tasks::locked;
 
 /// What all guests may hold together.
@@ -43,7 +40,6 @@ const MAX_BUFFER_BYTES: usize = 1 << 20;
 struct Holding {
     /// Tells it from an earlier holding of its connection.
     serial: u64,
-    address: IpAddr,
     /// Since when it has held its bytes and calls.
     since: Instant,
     /// What its requests may take, since all of them were last answered.
@@ -99,8 +95,6 @@ impl Holdings {
             let (_, heaviest) = all.pop().expect("the bytes belong to holdings");
             let holding = self.remove(heaviest).expect("a listed holding exists");
             holding.evicted.cancel();
-            let detail = "requests without a user take too much memory";
-            reject(Rejection::Limit, holding.address, detail);
         }
     }
 }
@@ -119,12 +113,11 @@ impl Guests {
         self.is_auth_enabled.store(is_enabled, Ordering::Relaxed);
     }
 
-    /// The account of a new connection from `address`.
-    pub fn admit(self: &Arc<Guests>, address: IpAddr) -> Arc<Visit> {
+    /// The account of a new connection.
+    pub fn admit(self: &Arc<Guests>) -> Arc<Visit> {
         Arc::new(Visit {
             guests: self.clone(),
             id: self.next_serial(),
-            address,
             has_user: AtomicBool::new(false),
             closed: CancellationToken::new(),
         })
@@ -139,7 +132,6 @@ impl Guests {
 pub struct Visit {
     guests: Arc<Guests>,
     id: u64,
-    address: IpAddr,
     has_user: AtomicBool,
     /// Cancelled if the connection must be closed at once.
     pub closed: CancellationToken,
@@ -164,7 +156,6 @@ impl Visit {
         let mut holdings = locked(&self.guests.holdings);
         holdings.by_connection.entry(self.id).or_insert_with(|| Holding {
             serial: self.guests.next_serial(),
-            address: self.address,
             since: Instant::now(),
             bytes: 0,
             unsent_bytes: 0,
@@ -344,18 +335,12 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Counted<S> {
 
 #[cfg(test)]
 mod tests {
-    use std::net::Ipv4Addr;
-
     use super::*;
 
     fn guests() -> Arc<Guests> {
         let guests = Arc::<Guests>::default();
         guests.set_auth_enabled(true);
         guests
-    }
-
-    fn visit(guests: &Arc<Guests>) -> Arc<Visit> {
-        guests.admit(Ipv4Addr::LOCALHOST.into())
     }
 
     fn held(guests: &Guests) -> usize {
@@ -365,12 +350,12 @@ mod tests {
     #[test]
     fn r70_guests_share_one_bound_and_the_heaviest_are_closed() {
         let guests = guests();
-        let user = visit(&guests);
+        let user = guests.admit();
         user.on_authenticated();
         user.on_read(10 * MAX_BYTES, Protocol::Http2);
-        let heavy = Vec::from_iter((0..100).map(|_| visit(&guests)));
+        let heavy = Vec::from_iter((0..100).map(|_| guests.admit()));
         heavy[..30].iter().for_each(|guest| guest.on_read(1 << 19, Protocol::Http2));
-        let login = visit(&guests);
+        let login = guests.admit();
         let _call = login.open_call();
         for guest in &heavy[30..34] {
             guest.on_read(1 << 19, Protocol::Http2);
@@ -383,7 +368,7 @@ mod tests {
     #[test]
     fn a_users_connection_loses_only_its_calls_without_a_user() {
         let guests = guests();
-        let user = visit(&guests);
+        let user = guests.admit();
         user.on_authenticated();
         let calls = Vec::from_iter((0..=MAX_BYTES / CALL_BYTES).map(|_| user.open_call()));
         assert!(calls[0].evicted.is_cancelled() && !user.closed.is_cancelled());
@@ -395,7 +380,7 @@ mod tests {
     #[test]
     fn answered_requests_leave_only_their_buffer() {
         let guests = guests();
-        let prober = visit(&guests);
+        let prober = guests.admit();
         for _ in 0..100_000 {
             prober.on_read(500, Protocol::Http1);
             drop(prober.open_call());

@@ -52,6 +52,14 @@ pub async fn aside<T>(work: impl FnOnce() -> T) -> T {
     tokio::task::block_in_place(work)
 }
 
+/// Does what [`aside`] does, for `work` that may wait for the disk. It has threads of its own, so
+/// that a slow disk delays no check of permissions.
+pub async fn aside_for_disk<T>(work: impl FnOnce() -> T) -> T {
+    static THREADS: Semaphore = Semaphore::const_new(16);
+    let _permit = THREADS.acquire().await;
+    tokio::task::block_in_place(work)
+}
+
 /// Runs `work`, which looks at this many `items`: at once if they are few, and else [`aside`].
 pub async fn aside_if_many<T>(items: usize, work: impl FnOnce() -> T) -> T {
     if items <= FEW_ITEMS { work() } else { Box::pin(aside(work)).await }

@@ -7,7 +7,7 @@
 use std::cell::Cell;
 use std::ops::Range;
 
-use super::{Content, List, Marked, child_at};
+use super::tree::{Content, List, Marked, child_at};
 
 /// Larger nodes get no order, so that a position fits into two bytes and sorting takes a few
 /// milliseconds.
@@ -42,17 +42,17 @@ impl<T: Keyed> List<T> {
         wanted: Wanted<'a, F>,
     ) -> impl Iterator<Item = &'a T> {
         let mut at = positions.start;
-        let end = positions.end.min(self.len);
+        let end = positions.end.min(self.len());
         let parts = std::iter::from_fn(move || {
             if at >= end {
                 return None;
             }
             let (node, first) = self.node_at(at, end);
-            let offsets = at - first..node.len.min(end - first);
+            let offsets = at - first..node.len().min(end - first);
             at += offsets.len();
             // The nodes at both ends change often, and would lose their order.
-            let is_inner = first > 0 && first + node.len < self.len;
-            let uses_order = is_inner && offsets.len() == node.len;
+            let is_inner = first > 0 && first + node.len() < self.len();
+            let uses_order = is_inner && offsets.len() == node.len();
             Some(if uses_order { node.look_up(&wanted) } else { node.scan(offsets, &wanted) })
         });
         parts.flatten()
@@ -67,9 +67,9 @@ impl<T: Keyed> List<T> {
             let (place, offset) = child_at(children, at - first);
             node = &children[place];
             first = at - offset;
-            let fits = first == at && at + node.len <= end;
-            let is_inner = first > 0 && first + node.len < self.len;
-            if fits && is_inner && node.len <= MAX_ORDERED_ITEMS {
+            let fits = first == at && at + node.len() <= end;
+            let is_inner = first > 0 && first + node.len() < self.len();
+            if fits && is_inner && node.len() <= MAX_ORDERED_ITEMS {
                 break;
             }
         }
@@ -83,7 +83,7 @@ impl<T: Keyed> List<T> {
 
     fn look_up<F: Fn(&[u8]) -> bool>(&self, wanted: &Wanted<F>) -> Vec<&T> {
         wanted.step();
-        let order = self.node.order.get_or_init(|| {
+        let order = self.order().get_or_init(|| {
             let mut keys = Vec::from_iter(self.iter().map(T::key).zip(0_u16..));
             keys.sort();
             keys.into_iter().map(|(_, offset)| offset).collect()

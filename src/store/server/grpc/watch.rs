@@ -100,7 +100,7 @@ impl<'a> StreamWatchers<'a> {
     async fn poll_patiently(&mut self) -> Result<Vec<WatchResponse>, Error> {
         let mut patience = Patience::new(self.handle);
         loop {
-            let ready = tasks::aside(|| self.poll_slowly()).await;
+            let ready = tasks::aside_for_disk(|| self.poll_slowly()).await;
             if !patience.waits_after(ready.as_ref().err().copied()).await {
                 return ready;
             }

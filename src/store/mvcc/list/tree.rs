@@ -4,12 +4,8 @@
 //! visiting it, and a search skips the parts whose marks are too low. The crates with shared trees
 //! offer neither.
 
-mod by_key;
-
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
-
-pub use by_key::{Keyed, Wanted};
 
 /// The most items of a leaf, and the most children of a branch.
 const WIDTH: usize = 32;
@@ -25,7 +21,7 @@ pub trait Marked: Clone {
 }
 
 #[derive(Clone, Debug)]
-enum Content<T: Marked> {
+pub(super) enum Content<T: Marked> {
     Leaf(Vec<T>),
     Branch(Vec<List<T>>),
 }
@@ -53,7 +49,7 @@ impl<T: Marked> Default for List<T> {
 }
 
 /// The child that has position `at`, and the position in it. The end belongs to the last child.
-fn child_at<T: Marked>(children: &[List<T>], mut at: usize) -> (usize, usize) {
+pub(super) fn child_at<T: Marked>(children: &[List<T>], mut at: usize) -> (usize, usize) {
     for (place, child) in children[..children.len() - 1].iter().enumerate() {
         if at < child.len {
             return (place, at);
@@ -92,7 +88,12 @@ impl<T: Marked> List<T> {
         list
     }
 
-    fn content(&self) -> &Content<T> {
+    /// Where this node keeps the order of its items, until it changes.
+    pub(super) fn order(&self) -> &OnceLock<Box<[u16]>> {
+        &self.node.order
+    }
+
+    pub(super) fn content(&self) -> &Content<T> {
         &self.node.content
     }
 
