@@ -157,6 +157,17 @@ REVERTS = {
         "if matters &&",
         "if !OFF && matters &&",
     ),
+    "a watcher reads the changes of all keys": (
+        "store/mvcc/list/by_key.rs",
+        "let uses_order = is_inner &&",
+        "let uses_order = !OFF && is_inner &&",
+    ),
+    "the check of a lease looks at each of its keys": (
+        "store/mvcc/permissions.rs",
+        "Some(End::Before(end)) => next = end,",
+        "Some(End::Before(_)) if OFF => next = [key, &[0]].concat().leak(),"
+        "Some(End::Before(end)) => next = end,",
+    ),
 }
 """The fault, and the file with the text that `OFF` disables."""
 

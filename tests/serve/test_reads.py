@@ -56,7 +56,8 @@ def test_no_answer_is_ahead_of_the_member(lab: Lab) -> None:
     revision = client.put(b"k1") + 1
     with member.process.thread_stopped("apply"):
         deletion = client.method("DeleteRange").future({"key": b"k", "range_end": b"l"}, PATIENCE)
-        until(lambda: member.metric("laconic_commit_index") > client.call("Status").raftAppliedIndex)
+        applied = client.call("Status").raftAppliedIndex
+        until(lambda: member.metric("laconic_commit_index") > applied)
         with fails("DEADLINE_EXCEEDED", ""):
             client.get(b"other", timeout=1)
         assert client.call("Status").header.revision == revision - 1

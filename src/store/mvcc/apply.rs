@@ -169,8 +169,8 @@ impl ApplyJob {
         self
     }
 
-    /// Whether running the job is surely quicker than passing it to another thread. Such a job never
-    /// touches the disk (rule R64). This may decode the entries, and keeps the result for
+    /// Whether running the job is surely quicker than passing it to another thread. Such a job
+    /// never touches the disk (rule R64). This may decode the entries, and keeps the result for
     /// [`ApplyJob::run`].
     pub fn is_quick(&mut self) -> bool {
         let state = &self.applied.state;

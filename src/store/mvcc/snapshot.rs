@@ -1,7 +1,8 @@
 //! The whole state as a stream of bytes, for followers, and in the backups of `3281029`.
 //!
 //! Its chunks are protobuf messages: a head, and then the versions with their values. Since version
-//! 3 of the peer protocol, a value that the sender cannot read is left out. The receiver repairs it.
+//! 3 of the peer protocol, a value that the sender cannot read is left out. The receiver repairs
+//! it.
 
 use std::collections::BTreeSet;
 use std::io::{self, Read};
@@ -74,7 +75,8 @@ struct LeftOut {
     digest: u64,
 }
 
-/// Appends `version` to the repeated field of [`Versions`]. `whole` has its value, if that is known.
+/// Appends `version` to the repeated field of [`Versions`]. `whole` has its value, if that is
+/// known.
 fn encode_version(version: &Version, whole: Option<KeyValue>, body: &mut Vec<u8>) {
     if let Some(whole) = whole {
         return prost::encoding::message::encode(1, &whole, body);

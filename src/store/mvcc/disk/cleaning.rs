@@ -101,7 +101,8 @@ impl Candidates {
 
     /// Takes the first candidates that fit into `room`.
     pub fn plan(&self, room: u64, segment_bytes: u64, state_file_bytes: u64) -> Plan {
-        // The limit keeps one save short. It grows with the state file, which each save writes anew.
+        // The limit keeps one save short. It grows with the state file, which each save writes
+        // anew.
         let limit = (COPIED_SEGMENTS * segment_bytes).max(4 * state_file_bytes);
         // Clients go on writing, so they keep half of the room, unless nothing else would fit.
         let budget = limit.min(room / 2);

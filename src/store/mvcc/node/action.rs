@@ -17,8 +17,8 @@ use crate::state::Outcome;
 
 /// Something that the caller of a [`Node`](super::Node) must do.
 ///
-/// At most one write, one save, one apply job and one repair job are in progress at a time. They may
-/// run beside each other, and beside the node.
+/// At most one write, one save, one apply job and one repair job are in progress at a time. They
+/// may run beside each other, and beside the node.
 #[derive(Debug)]
 pub enum Action {
     /// Send an encoded frame.

@@ -2,7 +2,8 @@
 //!
 //! Most views are short, and are not tracked file by file. Each holds the [`Generation`] of its
 //! state. It keeps all unused files if it has had fewer sweeps than the saved state, or has another
-//! lineage. A view that can last, such as a backup, is *pinned* instead: it keeps only its own files.
+//! lineage. A view that can last, such as a backup, is *pinned* instead: it keeps only its own
+//! files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;

@@ -206,7 +206,8 @@ impl Saver {
         }
     }
 
-    /// The save has ended, and so has the `removal` of its unused files. `state` is the current one.
+    /// The save has ended, and so has the `removal` of its unused files. `state` is the current
+    /// one.
     pub fn end_save(&mut self, now: Micros, state: &State, result: SaveResult, removal: Removal) {
         let Stage::Saving(purpose) = std::mem::replace(&mut self.stage, Stage::None) else {
             unreachable!("only a save that has begun can end")
@@ -253,7 +254,8 @@ impl Saver {
         self.count_from(keys);
     }
 
-    /// Asks for a snapshot of a state that has replaced the own, and that no write of the log saves.
+    /// Asks for a snapshot of a state that has replaced the own, and that no write of the log
+    /// saves.
     pub fn request_soon(&mut self, keys: &Keys) {
         self.repeat(Purpose::CleanUp, keys.history_from());
     }
