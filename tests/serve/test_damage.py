@@ -13,7 +13,7 @@ import pytest
 
 from load import balanced
 from members import Lab, Member, assert_same_keys, leader_first, run, until
-from rpc import put
+from rpc import PATIENCE, fails, put
 
 KINDS = [
     "newest segment",
@@ -147,7 +147,7 @@ def trial(members: list[Member], writers: Writers, kind: str, how: str, draw: ra
         victim.wait_until_ready()
     writers.progress()
     writers.check(victim)
-    until(lambda: aside_bytes(victim) <= 8 << 20)
+    until(lambda: aside_bytes(victim) <= 7 << 20)
     role = f"{'running' if is_running else 'stopped'} {'follower' if place else 'leader'}"
     return f"{how} {name} ({kind}) of a {role}, {ending.name}"
 
@@ -236,7 +236,8 @@ def test_r67_entry_without_a_copy_stops_the_cluster_until_it_is_given_up(lab: La
     members[0].process.wait_for("If no copy is left, use --force-new-cluster")
     assert not any(member.client.call("Status").leader for member in members)
     stop(*members[1:])
-    assert "no leader" in members[0].etcdctl("snapshot", "save", lab.folder / "part", status=None)
+    with fails("UNAVAILABLE", "no leader"):
+        list(members[0].client.method("Snapshot")(iter([{}]), PATIENCE))
     stop(members[0])
     members[0].start("--force-new-cluster")
     assert_filled(members[0], 4)

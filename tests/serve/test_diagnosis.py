@@ -91,7 +91,8 @@ def test_paused_follower(lab: Lab) -> None:
     leader, paused, _ = lab.cluster()
     with observed(lab, leader) as report:
         paused.process.signal(signal.SIGSTOP)
-        time.sleep(1.2)
+        # A longer pause would also put the failover goal out of reach.
+        time.sleep(0.85)
         paused.process.signal(signal.SIGCONT)
         work(paused, 0.2)
     assert troubles(report) == {("paused_process", paused.name)}

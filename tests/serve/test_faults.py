@@ -1,6 +1,8 @@
 """Clients keep their guarantees under loss, delay, partitions, kills and full disks."""
 
+import re
 import signal
+import time
 
 import pytest
 
@@ -61,6 +63,16 @@ def test_kills_and_a_pause(lab: Lab) -> None:
         leader.process.signal(number)
         workload.progress()
     check(workload, members)
+
+
+def test_r58_pause_of_a_follower_lengthens_the_timeout_and_gives_up_the_goal(lab: Lab) -> None:
+    *_, paused = members = lab.cluster()
+    paused.process.signal(signal.SIGSTOP)
+    time.sleep(2.1)
+    paused.process.signal(signal.SIGCONT)
+    words = r"timeout is ([\d.]+) s .* a member has paused for ([\d.]+) s.* cannot be met"
+    said = until(lambda: re.search(words, "".join(member.process.log() for member in members)))
+    assert float(said[1]) > float(said[2])
 
 
 def test_full_disks(lab: Lab) -> None:

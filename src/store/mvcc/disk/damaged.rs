@@ -7,7 +7,8 @@ use laconic_wal::aside;
 use crate::values::ValueFiles;
 
 /// A member that has recovered keeps damaged files of the size of this many smallest segments.
-const ASIDE_SEGMENTS: u64 = 8;
+/// With its small files, that is the part of the slack that no clean-up counts (rule R65).
+const ASIDE_SEGMENTS: u64 = 7;
 
 /// Damage that a member has found at its start, and repairs. Each has a line about it.
 #[derive(Clone, Debug, PartialEq, Eq)]
