@@ -386,6 +386,10 @@ impl Cluster {
             let Host { stalled_until, install_time, .. } = &mut self.hosts[host];
             *stalled_until = (self.now + *install_time).max(*stalled_until);
         }
+        if job.unstored.term > self.process(host).synced.term {
+            // The term file is synced first.
+            self.log_job(host);
+        }
         let (begin, end) = self.log_job(host);
         let index = job.unstored.after + job.unstored.entries.len() as Index;
         let synced = LogEnd { term: job.unstored.term, index };

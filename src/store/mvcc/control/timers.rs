@@ -77,9 +77,9 @@ impl Plan {
         let trip_with_sync = if delays.is_loaded { trip } else { trip + sync };
         // Two followers ask the old leader, one after the other (rule R28). Then come the pre-vote,
         // the vote with two syncs, and the first append with its sync. Delays vary, so half a round
-        // trip and half a sync are added.
+        // trip and half a sync are added. Candidate and voter also sync their term files.
         let inquiry = tuning.resend_timeout_us.max(trip * 3 / 2) * 5 / 4;
-        let election = 2 * inquiry + 7 * trip_with_sync / 2;
+        let election = 2 * inquiry + 7 * trip_with_sync / 2 + 2 * sync;
         let for_pinned_heartbeat =
             pinned.map_or(0, |interval| (interval.0 * 100).div_ceil(HEARTBEAT));
         // A pause may begin just before a heartbeat is due. Stability comes before the goal.
