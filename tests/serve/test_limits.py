@@ -147,15 +147,19 @@ def test_r70_unfinished_requests_without_a_user_share_one_bound(lab: Lab, kind: 
     watch = Watch(root, key=b"a")
     before = member.process.memory("VmHWM")
 
+    def connect() -> socket.socket:
+        if kind in ("JSON", "headers"):
+            address = "127.0.0.1", member.port
+            return lab.cleanup.enter_context(socket.create_connection(address, PATIENCE))
+        return http2.Connection(lab, member.address).socket
+
     def send(data: bytes) -> None:
-        connection = lab.cleanup.enter_context(socket.create_connection(("127.0.0.1", member.port)))
-        connection.settimeout(PATIENCE)
+        connection = connect()
         # The member closes the connections that it has no room for.
         with contextlib.suppress(ConnectionError):
             connection.sendall(data)
 
     start = b"POST /v3/kv/put HTTP/1.1\r\nHost: x\r\nContent-Length: 4000000\r\n"
-    preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + http2.frame(http2.SETTINGS, 0)
     if kind == "JSON":
         count, data = 200, start + b'\r\n{"value":"' + b"A" * MB
     elif kind == "headers":
@@ -165,7 +169,7 @@ def test_r70_unfinished_requests_without_a_user_share_one_bound(lab: Lab, kind: 
         calls = (
             http2.call(n, "KV/Put") + http2.frame(http2.DATA, n, half) for n in range(1, 999, 2)
         )
-        count, data = 25, preface + b"".join(calls)
+        count, data = 25, b"".join(calls)
     else:
         progress = b"\0\0\0\0\x02\x1a\0" * 2_000
         no_window = http2.frame(http2.SETTINGS, 0, struct.pack(">HI", 4, 0))
@@ -173,7 +177,7 @@ def test_r70_unfinished_requests_without_a_user_share_one_bound(lab: Lab, kind: 
             http2.call(n, "Watch/Watch") + http2.frame(http2.DATA, n, progress) * 70
             for n in range(1, 21, 2)
         )
-        count, data = 20, preface + no_window + b"".join(streams)
+        count, data = 20, no_window + b"".join(streams)
     for number in range(count):
         send(data)
         if number % (count // 4) == 0:

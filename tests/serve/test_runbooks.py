@@ -162,7 +162,7 @@ def test_waste_and_retries_equal_the_records_and_end_when_the_network_is_repaire
         leader.client.put(b"a", bytes(1_000_000))
     until(lambda: causes()["retry"])
     network.cut = set()
-    assert behind.client.get(b"a")
+    until(lambda: behind.client.get(b"a"))
     time.sleep(3)
     sent, at = causes(), time.time()
     again = (sent["retry"] + sent["resend"]) / sent.total()
