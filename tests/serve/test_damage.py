@@ -85,17 +85,25 @@ def files_of(member: Member, kind: str) -> list[Path]:
     return [file for file in segments if (int(file.name[-8:]) >= first) == is_in_log]
 
 
+def used_bytes(file: Path) -> int:
+    """The length of the part before the zeros at its end."""
+    return len(file.read_bytes().rstrip(b"\0"))
+
+
+def flip(file: Path, at: int, bit: int) -> None:
+    with file.open("r+b") as opened:
+        (byte,) = os.pread(opened.fileno(), 1, at) or b"\0"
+        os.pwrite(opened.fileno(), bytes([byte ^ 1 << bit]), at)
+
+
 def harm(file: Path, how: str, draw: random.Random) -> None:
-    """Aims at the part that is in use, and not at the zeros behind it."""
-    at = draw.randrange(len(file.read_bytes().rstrip(b"\0")) or 1)
+    at = draw.randrange(used_bytes(file) or 1)
     if how == "delete":
         file.unlink()
     elif how == "shorten":
         os.truncate(file, at)
     else:
-        with file.open("r+b") as opened:
-            (byte,) = os.pread(opened.fileno(), 1, at) or b"\0"
-            os.pwrite(opened.fileno(), bytes([byte ^ 1 << draw.randrange(8)]), at)
+        flip(file, at, draw.randrange(8))
 
 
 def harm_one(member: Member, kind: str, how: str, draw: random.Random) -> str | None:
@@ -248,12 +256,11 @@ def test_r68_lone_member_corrects_a_flipped_bit_in_every_file(lab: Lab) -> None:
     fill(member, 10)
     member.client.call("Defragment")
     member.client.put(b"large", large := value_of(0, 1_000_000))
-    draw = random.Random(0)
     for kind in "newest segment", "snapshot-*", "state-*", "identity*", "term":
         stop(member)
         assert files_of(member, kind)
         for file in files_of(member, kind):
-            harm(file, "flip", draw)
+            flip(file, used_bytes(file) // 2, 3)
         member.start()
         assert_filled(member, 10)
         assert member.client.get(b"large") == large
