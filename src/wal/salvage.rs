@@ -77,14 +77,16 @@ impl Salvage {
         if let Some(number) = front {
             scanner.check_snapshot(number)?;
         }
+        // A log without a snapshot begins with the first segment, unless its snapshot is lost.
+        let knows_front = front.is_some() || numbers.len() as u64 == last_number;
         let mut newest_first = Vec::new();
         for number in numbers.into_iter().rev() {
             let scanned = scanner.scan(number)?;
-            // Without its snapshot, the log's front is unknown, and earlier segments may only hold
-            // values. Such a batch replaces all that earlier ones have beyond `covered`.
+            // Such a batch replaces all that earlier ones have beyond `covered`. If the front is
+            // unknown, earlier segments may only hold values, and are not read.
             let is_far_enough = scanned.batches.iter().any(|one| one.unstored.after < covered);
             newest_first.push(scanned);
-            if front.is_none() && is_far_enough {
+            if is_far_enough && !knows_front {
                 break;
             }
         }

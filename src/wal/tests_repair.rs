@@ -73,6 +73,18 @@ fn r68_a_flipped_bit_in_each_segment_loses_nothing_and_is_kept_aside() {
     }
 }
 
+/// The state still has its values there.
+#[test]
+fn r68_a_flipped_bit_is_corrected_before_the_entries_that_the_state_lacks() {
+    let (folder, store, _) = filled();
+    drop(store);
+    let file = segment_path(folder.path(), 1);
+    let whole = fs::read(&file).unwrap();
+    fs::write(&file, [&whole[..700], &[whole[700] ^ 1], &whole[701..]].concat()).unwrap();
+    Salvage::read(&mut Folder::take(folder.path()).unwrap(), &owner(1), ENTRIES).unwrap();
+    assert!(fs::read(&file).unwrap() == whole);
+}
+
 #[test]
 fn r67_a_gap_keeps_the_vote_the_last_position_and_the_entries_behind_it() {
     let (folder, store, stored) = filled();

@@ -64,7 +64,14 @@ impl Cluster {
                 }
                 Some(Ok((disk, recovered)))
             }
-            Err(Unusable::Failed(error)) => Some(Err(error)),
+            Err(Unusable::Failed(error)) => {
+                // A correction whose sync has failed may exist only in the cache, and its damage
+                // would return at some power loss. The checks expect none then, so that comes now.
+                if !own.files.list("damaged-").is_empty() {
+                    own.files.disk().crash();
+                }
+                Some(Err(error))
+            }
             Err(Unusable::NoCopy { cause, .. }) => panic!("a lone member gives up: {cause}"),
             Err(Unusable::TermLost(cause)) => {
                 assert!(self.damaged_host == Some(host), "a member loses its term: {cause}");
