@@ -27,6 +27,8 @@ pub struct Rebuilt {
     loss: Option<Loss>,
     /// The highest number of a segment or a snapshot.
     last_number: u64,
+    /// The segments and offsets at which the damaged log could seem to end.
+    open_ends: Vec<(u64, usize)>,
 }
 
 /// The log that each unbroken run of `batches` had written at its end.
@@ -109,6 +111,7 @@ impl Salvage {
             incarnations: incarnations.rfind(|known| !known.is_empty()).unwrap_or_default(),
             loss: has_loss.then_some(Loss { through: lost_through, fragments }),
             last_number: self.last_number,
+            open_ends: self.open_ends,
         })
     }
 
@@ -178,6 +181,13 @@ impl Rebuilt {
         aside::replace(files, &name, &content).map_err(|source| failed(files, &name, source))?;
         let rows = self.stored.log.cleaned().map(|(through, entry)| (through, entry.clone()));
         Snapshot { header, rows: rows.collect() }.write(files)?;
+        // Old segments stay for their values. If all newer files are lost, they must not pass for
+        // a whole log, whose term and vote would be outdated.
+        for &(number, at) in &self.open_ends {
+            let name = segment::name(number);
+            let spoilt = files.write(&name, at, &[0xFF; batch::MIN_BYTES]);
+            spoilt.and_then(|()| files.sync(&name)).map_err(|error| failed(files, &name, error))?;
+        }
         Ok(())
     }
 

@@ -16,8 +16,8 @@ use super::{Files, Owner, StoreError, TERM_FILE, aside, is_damage, snapshot, tor
 /// What follows the last readable batch of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Rest {
-    /// Zeros, or a torn batch: nothing was acknowledged there.
-    Unused,
+    /// Zeros, or a torn batch, from this offset on. Nothing was acknowledged there.
+    Unused(usize),
     /// Damage, or the end of a shortened file.
     Unknown,
 }
@@ -49,6 +49,8 @@ pub struct Salvage {
     pub(super) last_number: u64,
     /// The readable entries that an earlier repair has left.
     pub(super) earlier: Vec<Fragment>,
+    /// The segments and offsets at which the log could seem to end.
+    pub(super) open_ends: Vec<(u64, usize)>,
     /// The segments that have lost batches.
     pub damaged_segments: Vec<u64>,
 }
@@ -96,6 +98,7 @@ impl Salvage {
         let has_beginning = oldest.is_some_and(|one| Some(one.number) == front && one.has_first);
         let damaged = newest_first.iter().filter(|one| one.has_lost_batches());
         let damaged_segments = damaged.map(|one| one.number).collect();
+        let open_ends = newest_first.iter().filter_map(Scanned::open_end).collect();
         let batches = Vec::from_iter(newest_first.into_iter().rev().flat_map(|one| one.batches));
         if batches.is_empty() && term_file.is_none() {
             return Ok(None);
@@ -111,6 +114,7 @@ impl Salvage {
             term_file,
             last_number,
             earlier,
+            open_ends,
             damaged_segments,
         }))
     }
@@ -180,11 +184,11 @@ fn has_end(newest_first: &[Scanned], term_file: Option<TermFile>) -> bool {
     let has_all_known =
         term_file.is_none_or(|file| !file.knows_more_than(last.incarnation, last_index));
     let is_at_end = if last.closes {
-        matches!(later, [next] if next.number == own.number + 1 && next.rest == Rest::Unused)
+        matches!(later, [next] if next.number == own.number + 1 && next.rest != Rest::Unknown)
     } else {
         // A crash may have left the next segment half-made, but no batch goes there before this
         // one is closed.
-        own.rest == Rest::Unused && later.iter().all(|next| next.number == own.number + 1)
+        own.rest != Rest::Unknown && later.iter().all(|next| next.number == own.number + 1)
     };
     has_all_known && is_at_end
 }
@@ -271,11 +275,20 @@ impl Scanned {
         Scanned { number, batches, rest: Rest::Unknown, has_first: false, has_skipped: true }
     }
 
+    fn is_closed(&self) -> bool {
+        self.batches.last().is_some_and(|last| last.closes)
+    }
+
+    /// The segment and the offset at which a next batch would go.
+    fn open_end(&self) -> Option<(u64, usize)> {
+        let Rest::Unused(at) = self.rest else { return None };
+        (!self.is_closed()).then_some((self.number, at))
+    }
+
     /// Whether a batch is missing, and not only the zeros behind the last one are damaged.
     fn has_lost_batches(&self) -> bool {
         let is_unbroken = self.batches.windows(2).all(|pair| pair[0].checksum == pair[1].before);
-        let is_closed = self.batches.last().is_some_and(|last| last.closes);
-        let has_last = is_closed || self.rest == Rest::Unused;
+        let has_last = self.is_closed() || self.rest != Rest::Unknown;
         !(self.has_first && is_unbroken && has_last)
     }
 
@@ -312,7 +325,7 @@ impl Scanned {
         let rest = content.get(at..).unwrap_or_default();
         let is_unwritten = rest.len() >= batch::MIN_BYTES && is_zero(rest);
         if is_unwritten || torn::is_torn(content, at, id) {
-            found.rest = Rest::Unused;
+            found.rest = Rest::Unused(at);
         }
         found
     }

@@ -144,6 +144,20 @@ fn r67_a_log_without_its_end_and_its_term_file_is_not_rebuilt() {
 }
 
 #[test]
+fn r67_a_replaced_log_never_passes_for_the_current_one() {
+    let (folder, store, _) = filled();
+    let (_, last) = store.segments();
+    drop(store);
+    fs::remove_file(segment_path(folder.path(), 2)).unwrap();
+    rebuilt(folder.path());
+    for name in [segment::name(last + 2), snapshot::name(last + 2), TERM_FILE.to_owned()] {
+        fs::remove_file(folder.path().join(name)).unwrap();
+    }
+    let salvage = Salvage::read(&mut Folder::take(folder.path()).unwrap(), &owner(1), 0);
+    assert!(salvage.unwrap().unwrap().rebuild(Log::default(), 0).is_none());
+}
+
+#[test]
 fn r67_a_log_goes_on_when_its_current_segment_is_deleted() {
     let (folder, mut store, _) = filled();
     let (_, current) = store.segments();
