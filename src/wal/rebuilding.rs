@@ -52,6 +52,25 @@ fn fragments_of(batches: &[Batch]) -> Vec<Fragment> {
     fragments
 }
 
+/// Lets each fragment learn from the later ones how much of it is committed.
+///
+/// A leader never replaces its own entries. So if a later fragment begins in the term of an earlier
+/// one's entry, no lost batch has replaced that entry, and the later commit index covers it.
+fn pass_commits_back(fragments: &mut [Fragment]) {
+    for split in (1..fragments.len()).rev() {
+        let (earlier, rest) = fragments.split_at_mut(split);
+        let later = &rest[0];
+        let Some(first) = later.entries.first() else { continue };
+        for fragment in earlier {
+            let before_later = (fragment.after + 1..=later.after).zip(&fragment.entries);
+            let same_term = before_later.filter(|(_, entry)| entry.term == first.term);
+            if let Some((index, _)) = same_term.last() {
+                fragment.commit = fragment.commit.max(index.min(later.commit));
+            }
+        }
+    }
+}
+
 /// Appends `fragment` to the committed log in `stored`. Returns false if there is a gap between
 /// them. A fragment that the log contains or contradicts is obsolete, and leaves no gap.
 fn append(stored: &mut Stored, fragment: &Fragment) -> bool {
@@ -78,6 +97,7 @@ impl Salvage {
             // The log's snapshot has all before it, even if no batch has recorded that commit.
             first.commit = first.commit.max(first.after);
         }
+        pass_commits_back(&mut fragments);
         let newest = fragments.pop();
         // The lost batches may have replaced any entry that was not committed.
         fragments.iter_mut().for_each(Fragment::keep_committed);
@@ -263,5 +283,30 @@ impl<F: Files> Store<F> {
     pub fn read_loss(&mut self) -> Option<Loss> {
         let through = self.lost_through()?;
         Some(Loss { through, fragments: read_fragments(&mut self.files, self.header.id) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use laconic_raft::Entry;
+
+    use super::*;
+
+    fn commits(fragments: &[(Index, &[u64], Index)]) -> Vec<Index> {
+        let fragment = |&(after, terms, commit): &(Index, &[u64], Index)| {
+            let entries = terms.iter().map(|&term| Entry { term, command: Arc::default() });
+            Fragment { after, entries: entries.collect(), commit }
+        };
+        let mut fragments = Vec::from_iter(fragments.iter().map(fragment));
+        pass_commits_back(&mut fragments);
+        fragments.iter().map(|fragment| fragment.commit).collect()
+    }
+
+    #[test]
+    fn r67_entries_before_a_gap_are_committed_only_if_their_term_goes_on_behind_it() {
+        assert_eq!(commits(&[(0, &[1, 2, 2], 1), (4, &[2, 3], 6)]), [3, 6]);
+        assert_eq!(commits(&[(0, &[1, 2, 2], 1), (4, &[2, 3], 2)]), [2, 2]);
+        assert_eq!(commits(&[(0, &[1, 2, 2], 1), (4, &[3, 3], 6)]), [1, 6]);
+        assert_eq!(commits(&[(0, &[1], 0), (2, &[1, 2], 0), (5, &[2], 6)]), [1, 4, 6]);
     }
 }

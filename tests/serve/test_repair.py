@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from members import Lab, Member, assert_same_keys, found, run, until
+from members import Lab, Member, assert_same_keys, found, leader_first, run, until
 from rpc import ALL, PATIENCE, fails, put
 
 MIB = 1 << 20
@@ -113,6 +113,21 @@ def test_r61_a_lost_value_is_named_and_a_backup_can_leave_it_out(lab: Lab) -> No
     assert not member.client.call("Status").errors
 
 
+@pytest.mark.parametrize("how", ["delete", "empty"])
+def test_r61_a_lone_member_replaces_the_log_that_it_writes_to(lab: Lab, how: str) -> None:
+    member = lab.single()
+    member.client.put(b"before", b"1")
+    (log,) = member.folder.glob("log-*")
+    if how == "delete":
+        log.unlink()
+    else:
+        os.truncate(log, 0)
+    until(lambda: any(member.folder.glob("snapshot-*")))
+    member.client.put(b"after", b"2")
+    member.restart()
+    assert (member.client.get(b"before"), member.client.get(b"after")) == (b"1", b"2")
+
+
 def test_r65_a_compaction_at_the_deletion_frees_everything(lab: Lab) -> None:
     member = lab.single()
     fill(member, b"k", 80)
@@ -177,3 +192,32 @@ def test_r66_ignore_value_leaves_the_values_on_disk(lab: Lab, restarts: bool) ->
     if restarts:
         member.restart()
     assert member.process.memory("RssAnon") < before + 30 * MIB
+
+
+def test_a_follower_without_room_for_a_snapshot_says_so(lab: Lab) -> None:
+    members = [Member(lab) for _ in range(3)]
+    late = members[0]
+    late.folder.mkdir()
+    run("mount", "-t", "tmpfs", "-o", "size=20m", "disk", late.folder)
+    lab.cleanup.callback(run, "umount", "--lazy", late.folder)
+    found(members, "--snapshot-count=5")
+    late.process.kill()
+    fill(leader_first(members[1:])[0], b"k", 30)
+    for member in members[1:]:
+        member.restart()
+    late.start()
+    late.process.wait_for("no room for the snapshot")
+    until(lambda: "no room for the snapshot" in " ".join(late.client.call("Status").errors))
+    run("mount", "-o", "remount,size=200m", late.folder)
+    assert_same_keys(members)
+
+
+def test_r70_the_responses_of_writes_wait_for_room(lab: Lab) -> None:
+    member = lab.single()
+    member.client.put(b"large", os.urandom(MIB))
+    before = member.process.memory("VmHWM")
+    txn = {"success": [put(b"small"), *[{"request_range": {"key": b"large"}}] * 20]}
+    calls = [member.client.method("Txn").future(txn, PATIENCE) for _ in range(30)]
+    while calls:
+        assert len(calls.pop().result().responses) == 21
+    assert member.process.memory("VmHWM") < before + 300 * MIB

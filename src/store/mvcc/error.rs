@@ -39,6 +39,18 @@ impl ApplyError {
     }
 }
 
+impl Error {
+    /// This error, if it has struck the response of a write that took effect. The client must not
+    /// take that for a refusal, and repeat the write.
+    #[must_use]
+    pub const fn after_effect(self) -> Error {
+        match self {
+            Error::ReadsTooMuch => Error::ResponseTooLarge,
+            _ => Error::ResponseUnreadable,
+        }
+    }
+}
+
 impl From<Unavailable> for Error {
     fn from(unavailable: Unavailable) -> Error {
         match unavailable {

@@ -7,6 +7,10 @@ use laconic_raft::Member;
 use crate::account::name_of;
 use crate::metrics::{DiskFigures, SERIES};
 
+/// Why a member does not catch up.
+pub const NO_ROOM_FOR_SNAPSHOT: &str = "the disk has no room for the snapshot that this member \
+needs: free as much as the store's size on it, or replace the member";
+
 /// A key is cut after this many bytes in a message.
 const SHOWN_KEY_BYTES: usize = 256;
 

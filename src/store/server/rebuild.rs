@@ -20,7 +20,7 @@ use crate::peers::{Hello, dial};
 use crate::tls::Tls;
 
 const POLL: Duration = Duration::from_millis(200);
-/// A recovery that has had no leader for this long may need the operator.
+/// A recovery that takes this long may need the operator.
 const PATIENCE: Duration = Duration::from_secs(15);
 
 /// Opens the files of a member that has run before, and repairs them if they are damaged.
@@ -142,8 +142,14 @@ pub async fn report_recovery(handle: Arc<Handle>, readable: Index) {
             Ok(None) => return tracing::info!("recovered the lost entries from the other members"),
             Err(_) => return,
         };
-        let has_no_leader = handle.view().leader.is_none();
-        if warn_at.take_if(|at| has_no_leader && Instant::now() >= *at).is_some() {
+        let is_overdue = warn_at.take_if(|at| Instant::now() >= *at).is_some();
+        if is_overdue && handle.view().leader.is_some() {
+            tracing::warn!(
+                "the leader has not sent the lost entries after index {last} yet. If it runs an \
+                 earlier version, upgrade it, or move its role to an upgraded member"
+            );
+            warn_at = Some(Instant::now() + 4 * PATIENCE);
+        } else if is_overdue {
             tracing::error!(
                 "no running member has sent the lost entries after index {last}: start all \
                  members. If no copy is left, use --force-new-cluster on the member with the \

@@ -6,7 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use laconic_mvcc::api::alarm;
-use laconic_mvcc::disk::{Disk, SaveJob, SaveResult, Saved, WriteJob};
+use laconic_mvcc::disk::{Disk, SaveJob, SaveResult, Saved, WriteJob, check_last_segment};
 use laconic_mvcc::node::{Applied, ApplyJob};
 use laconic_mvcc::repair::RepairJob;
 use laconic_mvcc::values::{Removal, ValueFiles};
@@ -179,6 +179,7 @@ fn remove_unused(values: &ValueFiles, patience: Duration) -> Option<Removal> {
 fn keep_snapshots(jobs: &Receiver<Box<SaveJob>>, log: &Sender<LogJob>, handle: &Handle) {
     let values = handle.value_files().expect("a member's state has files");
     loop {
+        check_last_segment(&handle.view().state.keys);
         let lost_values = handle.view().state.keys.lost().len() as u64;
         DiskFigures::set_measured(values.room().ok(), lost_values);
         let job = match jobs.recv_timeout(REMOVAL_PAUSE) {

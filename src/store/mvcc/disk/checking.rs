@@ -6,6 +6,7 @@ use laconic_wal::Owner;
 use laconic_wal::checking::check_log;
 
 use super::state_file;
+use crate::state::Keys;
 use crate::state::RANKS;
 use crate::values::{Storage, ValueFiles};
 
@@ -31,5 +32,15 @@ pub(crate) fn check_files(storage: &Storage, me: Member) {
     let all = files.list().unwrap_or_default();
     if let Some(last_segment) = all.into_iter().rfind(|file| file.is_segment()) {
         storage.damage().condemn(last_segment, finding);
+    }
+}
+
+/// Reports it if the file that the log writes to was deleted or shortened. The writes still succeed
+/// then, so call this every second or so. `keys` are the member's current ones.
+pub fn check_last_segment(keys: &Keys) {
+    if let Some(storage) = keys.values().storage()
+        && let Some((segment, finding)) = storage.files().check_last_segment()
+    {
+        storage.damage().condemn(segment, finding);
     }
 }

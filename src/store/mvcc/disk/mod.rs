@@ -20,6 +20,7 @@ mod state_file;
 mod writing;
 
 pub(crate) use checking::check_files;
+pub use checking::check_last_segment;
 pub(crate) use cleaning::Purpose;
 pub use damaged::Repair;
 pub use opening::{LogGrowth, Recovered};

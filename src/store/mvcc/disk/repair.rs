@@ -187,7 +187,8 @@ fn rebuild(
     cause: StoreError,
 ) -> Result<Vec<u64>, Unusable> {
     let mut files = handle(values)?;
-    values.make_room(max_aside_bytes(values)).map_err(|source| failed(&files, "", source))?;
+    // The new log and the damaged files may need any amount. The start makes the reserve again.
+    values.make_room(u64::MAX).map_err(|source| failed(&files, "", source))?;
     let base = read_base(&mut files, values, restart.initial)?;
     let has_bad_state_file = base.is_none();
     let Base { rows, segments } = base.unwrap_or_default();

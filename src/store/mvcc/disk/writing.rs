@@ -138,6 +138,7 @@ impl<F: Files> Disk<F> {
         let (_, segment) = self.log.segments();
         if segment != segment_before {
             self.values.count_added(self.log.segment_size() as u64);
+            self.note_last_segment();
         }
         if ends_recovery {
             // What was kept for the recovery may go only when its end is durable.
@@ -165,7 +166,13 @@ impl<F: Files> Disk<F> {
         Ok(())
     }
 
+    fn note_last_segment(&self) {
+        let (_, last) = self.log.segments();
+        self.values.set_last_segment(FileId::segment(last), self.log.segment_size() as u64);
+    }
+
     fn measure(&mut self) -> Result<(), StoreError> {
+        self.note_last_segment();
         let measured = self.values.measure(self.saved_index, &state_file::name(self.saved_index));
         measured.map_err(|source| failed(self.log.files(), "", source))
     }

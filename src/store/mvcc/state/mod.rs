@@ -8,7 +8,7 @@
 //! - `txn` runs puts, deletions and transactions, `range` runs reads, and `read_limit` bounds both.
 //! - `leases`, `alarms`, `members` and `auth` are the small parts. `table` and `coverage` serve
 //!   `auth`.
-//! - `unread` leaves the values of a response on disk, for the client's own thread.
+//! - `loader` fills a response, and `unread` leaves its slow parts to the client's own thread.
 //! - `restorer` builds the keys from a snapshot.
 
 mod alarms;
@@ -16,6 +16,7 @@ mod auth;
 mod coverage;
 mod keys;
 mod leases;
+mod loader;
 mod members;
 mod range;
 mod read_limit;
@@ -45,9 +46,9 @@ use crate::api::{AlarmMember, Bytes, Request, Response, alarm};
 use crate::command::{Lease, Write};
 use crate::error::{ApplyError, Error};
 use crate::values::Source;
+use loader::Loader;
 use read_limit::ReadLimit;
 use txn::{Answer, Txn, looks_back};
-use unread::Loader;
 
 /// What a lease or a member costs towards the quota.
 const ITEM_BYTES: u64 = 128;
@@ -134,7 +135,7 @@ impl State {
         self.alarms.check_corruption()?;
         if let Request::Range(request) = request {
             let response = range::read(&self.keys, request, &mut loader)?;
-            return Ok(loader.finish(&self.keys, Response::Range(response)));
+            return Ok(Draft::new(Response::Range(response), &self.keys, loader, Vec::new()));
         }
         let mut keys = self.keys.clone();
         let txn = Txn::new(&mut keys, None, &self.leases, Some(loader), OnLoss::Wait);
@@ -164,11 +165,12 @@ impl State {
         found
     }
 
-    /// Checks that a write would not read too much if it ran now (rule R56).
+    /// Checks that a write would not read too much if it ran now (rule R56). Returns the size of
+    /// its ranges.
     ///
     /// # Errors
     /// If it would.
-    pub fn check_cost(&self, request: &Request) -> Result<(), Error> {
+    pub fn check_cost(&self, request: &Request) -> Result<u64, Error> {
         let try_range = |request: &Request, limit: &mut ReadLimit| {
             let Request::Range(request) = request else { return Ok(()) };
             let mut loader = Loader::lazy(*limit);
@@ -180,7 +182,10 @@ impl State {
                 _ => Ok(()),
             }
         };
-        ReadLimit::of(&self.keys).estimate(&self.keys, request, &try_range)
+        let whole = ReadLimit::of(&self.keys);
+        let mut left = whole;
+        left.estimate(&self.keys, request, &try_range)?;
+        Ok(left.bytes_since(whole))
     }
 
     /// Applies a write that is in no log, to see on a view what it would do.
@@ -189,7 +194,11 @@ impl State {
     /// As in etcd, or if a value is damaged.
     pub fn apply(&mut self, write: Write) -> Result<Outcome, Error> {
         let applied = self.apply_entry(write, Source::default(), Client::Here, OnLoss::Wait);
-        applied.map_err(ApplyError::on_a_view)
+        let mut outcome = applied.map_err(ApplyError::on_a_view)?;
+        if let Outcome::Keys(draft) = &mut outcome {
+            draft.read().map_err(Error::after_effect)?;
+        }
+        Ok(outcome)
     }
 
     /// Applies the write of the entry at `self.index`. It was decoded from `source`.
@@ -262,12 +271,7 @@ impl State {
         match answer {
             Answer::Built(draft) => Ok(Outcome::Keys(draft)),
             Answer::Unwanted => Ok(Outcome::Done(self.keys.revision())),
-            // The client must not take this for a refusal, and repeat the write.
-            Answer::Failed(Error::ReadsTooMuch) => Err(Error::ResponseTooLarge.into()),
-            Answer::Failed(Error::Repairing | Error::Unreadable) => {
-                Err(Error::ResponseUnreadable.into())
-            }
-            Answer::Failed(error) => Err(error.into()),
+            Answer::Failed(error) => Err(error.after_effect().into()),
         }
     }
 

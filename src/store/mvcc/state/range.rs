@@ -1,8 +1,8 @@
 //! Answers a range request: finds its keys, filters and sorts them, and reads their values.
 
 use super::keys::Keys;
+use super::loader::Loader;
 use super::read_limit::ReadLimit;
-use super::unread::Loader;
 use crate::api::{
     Bytes, KeyValue, RangeRequest, RangeResponse, ResponseHeader, sort_order, sort_target,
 };

@@ -13,7 +13,7 @@ const SPARE_VISITS: u64 = 4_000_000;
 const RETURNED_BYTES: u64 = 128;
 
 /// What a request may still read.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct ReadLimit {
     bytes: u64,
     visits: u64,
@@ -24,6 +24,11 @@ impl ReadLimit {
     pub fn of(keys: &Keys) -> ReadLimit {
         let most_versions = keys.bytes() / OVERHEAD_BYTES;
         ReadLimit { bytes: keys.bytes() + SPARE_BYTES, visits: most_versions + SPARE_VISITS }
+    }
+
+    /// How many bytes it has counted since it was `earlier`.
+    pub const fn bytes_since(self, earlier: ReadLimit) -> u64 {
+        earlier.bytes - self.bytes
     }
 
     /// Counts looks at `count` keys.

@@ -7,8 +7,9 @@ use std::cmp::Ordering;
 
 use super::keys::Keys;
 use super::leases::Leases;
+use super::loader::Loader;
 use super::range::{self, header};
-use super::unread::{Draft, Loader};
+use super::unread::{Deferred, Draft};
 use crate::api::*;
 use crate::error::{ApplyError, Blocked, Error};
 use crate::values::Version;
@@ -57,6 +58,9 @@ pub(super) struct Txn<'a> {
     leases: &'a Leases,
     responding: Responding,
     on_loss: OnLoss,
+    /// How many ranges the response has so far, and those that are left to the client's thread.
+    ranges: usize,
+    deferred: Vec<Deferred>,
 }
 
 /// Whether `request` may need the earlier state after a write: to compare, or to fail and undo it.
@@ -89,7 +93,7 @@ impl<'a> Txn<'a> {
         on_loss: OnLoss,
     ) -> Txn<'a> {
         let responding = loader.map_or(Responding::Unwanted, Responding::Within);
-        Txn { keys, before, leases, responding, on_loss }
+        Txn { keys, before, leases, responding, on_loss, ranges: 0, deferred: Vec::new() }
     }
 
     /// Runs a request. After an error, the caller must go back to `before`, if that is set.
@@ -97,7 +101,9 @@ impl<'a> Txn<'a> {
         self.check(request)?;
         let response = self.execute(request)?;
         Ok(match self.responding {
-            Responding::Within(loader) => Answer::Built(loader.finish(self.keys, response)),
+            Responding::Within(loader) => {
+                Answer::Built(Draft::new(response, self.keys, loader, self.deferred))
+            }
             Responding::Unwanted => Answer::Unwanted,
             Responding::Failed(error) => Answer::Failed(error),
         })
@@ -186,6 +192,16 @@ impl<'a> Txn<'a> {
     }
 
     fn range(&mut self, request: &RangeRequest) -> RangeResponse {
+        let position = self.ranges;
+        self.ranges += 1;
+        let may_be_slow =
+            !request.range_end.is_empty() || request.sort_target == sort_target::VALUE;
+        let is_lazy = matches!(&self.responding, Responding::Within(it) if it.missing.is_some());
+        if may_be_slow && is_lazy {
+            let keys = self.keys.clone();
+            self.deferred.push(Deferred { position, keys, request: request.clone() });
+            return RangeResponse::default();
+        }
         self.respond(|keys, loader| range::read(keys, request, loader)).unwrap_or_default()
     }
 

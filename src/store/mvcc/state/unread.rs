@@ -1,73 +1,35 @@
-//! A response whose values are still on disk. The thread that applies entries serves everyone, so
-//! it leaves the reading to the thread of the client that wants them (rule R64).
+//! A response whose values are still on disk, or whose ranges have not run yet. The thread that
+//! applies entries serves everyone, so it leaves that work to the client's own thread (rule R64).
 
 use super::keys::Keys;
+use super::loader::{Loader, Missing};
+use super::range;
 use super::read_limit::ReadLimit;
-use crate::api::{KeyValue, Response};
+use crate::api::{KeyValue, RangeRequest, RangeResponse, Response};
 use crate::error::Error;
-use crate::values::{Storage, Version};
+use crate::values::Storage;
 
-/// The versions whose values are missing, each with its position among those of the response.
-type Missing = Vec<(usize, Version)>;
-
-/// Puts versions into one response, within its limit.
-pub(super) struct Loader {
-    pub limit: ReadLimit,
-    /// How many versions the response has so far.
-    count: usize,
-    /// `None` if values are read at once.
-    missing: Option<Missing>,
-}
-
-impl Loader {
-    /// A loader that reads from the disk.
-    pub const fn eager(limit: ReadLimit) -> Loader {
-        Loader { limit, count: 0, missing: None }
-    }
-
-    /// A loader that takes only the values that are in memory.
-    pub const fn lazy(limit: ReadLimit) -> Loader {
-        Loader { limit, count: 0, missing: Some(Vec::new()) }
-    }
-
-    /// The next version of the response.
-    pub fn load(&mut self, keys: &Keys, version: &Version) -> Result<KeyValue, Error> {
-        self.limit.spend(version.key().len() as u64 + version.numbers().value_bytes)?;
-        let position = self.count;
-        self.count += 1;
-        let Some(missing) = &mut self.missing else { return keys.load(version) };
-        let value = keys.values().in_memory(version);
-        if value.is_none() {
-            missing.push((position, version.clone()));
-        }
-        Ok(version.with_value(value.unwrap_or_default()))
-    }
-
-    /// The next version of a response that leaves its value out.
-    pub fn load_key(&mut self, version: &Version) -> Result<KeyValue, Error> {
-        self.limit.spend(version.key().len() as u64)?;
-        self.count += 1;
-        Ok(version.with_value(Default::default()))
-    }
-
-    /// Joins the `response` that was built from `keys` with what it lacks.
-    pub fn finish(self, keys: &Keys, response: Response) -> Draft {
-        let unread = self.missing.filter(|missing| !missing.is_empty()).map(|missing| {
-            let storage = keys.values().storage().expect("a value is in memory or in a file");
-            Box::new(Unread { missing, storage: storage.clone() })
-        });
-        Draft { response, unread }
-    }
+/// A range of a transaction that has not run yet.
+#[derive(Clone, Debug)]
+pub(super) struct Deferred {
+    /// Its position among the ranges of the response.
+    pub position: usize,
+    /// The keys as they were at its place in the transaction.
+    pub keys: Keys,
+    pub request: RangeRequest,
 }
 
 #[derive(Clone, Debug)]
 struct Unread {
     missing: Missing,
-    /// It keeps the files of those values.
-    storage: Storage,
+    /// It keeps the files of those values. It is `None` only if none is missing.
+    storage: Option<Storage>,
+    deferred: Vec<Deferred>,
+    /// What those ranges may still read.
+    limit: ReadLimit,
 }
 
-/// A response that may still lack values.
+/// A response that may still lack values and ranges.
 #[derive(Clone, Debug)]
 pub struct Draft {
     response: Response,
@@ -88,16 +50,82 @@ fn collect<'a>(response: &'a mut Response, found: &mut Vec<&'a mut KeyValue>) {
     }
 }
 
+/// The responses of all ranges in `response`, in the order in which they come.
+fn collect_ranges<'a>(response: &'a mut Response, found: &mut Vec<&'a mut RangeResponse>) {
+    match response {
+        Response::Range(range) => found.push(range),
+        Response::Put(_) | Response::DeleteRange(_) => {}
+        Response::Txn(txn) => {
+            for inner in txn.responses.iter_mut().flat_map(|op| &mut op.response) {
+                collect_ranges(inner, found);
+            }
+        }
+    }
+}
+
+impl Unread {
+    fn read_values(&mut self, response: &mut Response) -> Result<(), Error> {
+        let mut all = Vec::new();
+        collect(response, &mut all);
+        for (done, (position, version)) in self.missing.iter().enumerate() {
+            assert!(all[*position].key == version.key(), "a value goes to another key");
+            match self.storage.as_ref().expect("a missing value is in a file").read(version) {
+                Ok(value) => all[*position].value = value,
+                Err(unavailable) => {
+                    self.missing.drain(..done);
+                    return Err(unavailable.into());
+                }
+            }
+        }
+        self.missing.clear();
+        Ok(())
+    }
+
+    /// This adds versions to the response, so it must follow [`Unread::read_values`].
+    fn run_ranges(&mut self, response: &mut Response) -> Result<(), Error> {
+        let mut all = Vec::new();
+        collect_ranges(response, &mut all);
+        while let Some(Deferred { position, keys, request }) = self.deferred.last() {
+            let mut loader = Loader::eager(self.limit);
+            *all[*position] = range::read(keys, request, &mut loader)?;
+            self.limit = loader.limit;
+            self.deferred.pop();
+        }
+        Ok(())
+    }
+}
+
 impl Draft {
-    /// Whether it has all its values.
+    /// The `response` that `loader` has built from `keys`. It lacks the `deferred` ranges.
+    pub(super) fn new(
+        response: Response,
+        keys: &Keys,
+        loader: Loader,
+        deferred: Vec<Deferred>,
+    ) -> Draft {
+        let missing = loader.missing.unwrap_or_default();
+        if missing.is_empty() && deferred.is_empty() {
+            return response.into();
+        }
+        let storage = keys.values().storage().cloned();
+        let unread = Unread { missing, storage, deferred, limit: loader.limit };
+        Draft { response, unread: Some(Box::new(unread)) }
+    }
+
+    /// Whether it lacks nothing.
     pub const fn is_complete(&self) -> bool {
         self.unread.is_none()
     }
 
     /// Takes a single missing value from the operating system's cache. This never waits.
     pub fn read_cached(&mut self) {
-        let Some(Unread { missing, storage }) = self.unread.as_deref() else { return };
-        let [(position, version)] = &missing[..] else { return };
+        let Some(Unread { missing, storage, deferred, .. }) = self.unread.as_deref() else {
+            return;
+        };
+        let ([(position, version)], Some(storage), []) = (&missing[..], storage, &deferred[..])
+        else {
+            return;
+        };
         let Some(value) = storage.read_cached(version) else { return };
         let mut all = Vec::new();
         collect(&mut self.response, &mut all);
@@ -105,23 +133,15 @@ impl Draft {
         self.unread = None;
     }
 
-    /// Reads the missing values, which may wait for the disk.
+    /// Reads what it lacks. That may take long, and may wait for the disk.
     ///
     /// # Errors
-    /// If one is damaged. After [`Error::Repairing`], another call goes on from there.
+    /// If it is too much, or a value is damaged. After [`Error::Repairing`], another call goes on
+    /// from there.
     pub fn read(&mut self) -> Result<(), Error> {
-        let Some(Unread { missing, storage }) = self.unread.as_deref_mut() else { return Ok(()) };
-        let mut all = Vec::new();
-        collect(&mut self.response, &mut all);
-        for (done, (position, version)) in missing.iter().enumerate() {
-            assert!(all[*position].key == version.key(), "a value goes to another key");
-            match storage.read(version) {
-                Ok(value) => all[*position].value = value,
-                Err(unavailable) => {
-                    missing.drain(..done);
-                    return Err(unavailable.into());
-                }
-            }
+        if let Some(unread) = &mut self.unread {
+            unread.read_values(&mut self.response)?;
+            unread.run_ranges(&mut self.response)?;
         }
         self.unread = None;
         Ok(())

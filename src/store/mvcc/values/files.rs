@@ -32,6 +32,8 @@ pub struct ValueFiles {
     borrowed_bytes: AtomicU64,
     /// See [`ValueFiles::saved_index`].
     saved_index: AtomicU64,
+    /// The segment that the log writes to, and its size.
+    last_segment: Mutex<Option<(FileId, u64)>>,
 }
 
 /// The result of [`ValueFiles::remove_unused`].
@@ -77,6 +79,7 @@ impl ValueFiles {
             folder_bytes: AtomicU64::new(0),
             borrowed_bytes: AtomicU64::new(0),
             saved_index: AtomicU64::new(0),
+            last_segment: Mutex::default(),
         }))
     }
 
@@ -134,6 +137,29 @@ impl ValueFiles {
     /// Counts a new file towards [`ValueFiles::folder_bytes`].
     pub(crate) fn count_added(&self, bytes: u64) {
         self.folder_bytes.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    /// The log writes to this `segment` now, which has this size.
+    pub(crate) fn set_last_segment(&self, segment: FileId, bytes: u64) {
+        *locked(&self.last_segment) = Some((segment, bytes));
+    }
+
+    /// The log's last segment and what is wrong with it, if it is missing or short.
+    pub(crate) fn check_last_segment(&self) -> Option<(FileId, String)> {
+        let last = *locked(&self.last_segment);
+        let (segment, bytes) = last?;
+        let cause = match self.volume.size(&segment.name()) {
+            Ok(size) if size >= bytes => {
+                // While it is open, its values can be rescued even after its deletion.
+                let _ = self.opened(segment);
+                return None;
+            }
+            Ok(size) => format!("it has {size} of its {bytes} bytes"),
+            Err(error) => error.to_string(),
+        };
+        let is_still_last = *locked(&self.last_segment) == last;
+        is_still_last
+            .then(|| (segment, format!("{}: {cause}", self.volume.path_of(&segment.name()))))
     }
 
     /// The index of the current state file, if there is one.

@@ -8,7 +8,7 @@ use laconic_mvcc::command::{Caller, Write};
 use laconic_mvcc::permissions::Need;
 use laconic_mvcc::state::{Outcome, State};
 
-use super::access;
+use super::{access, backlog};
 use crate::account;
 use crate::handle::Handle;
 use crate::metrics::SERIES;
@@ -45,15 +45,16 @@ pub fn only_reads(txn: &TxnRequest) -> bool {
     !txn.operations().any(writes)
 }
 
-/// Refuses a write that would be too much for the other members (rule R56).
-async fn check_cost(handle: &Handle, request: Request) -> Result<Request, Error> {
+/// Refuses a write that would be too much for the other members (rule R56). Returns it, and
+/// the size of its ranges.
+async fn check_cost(handle: &Handle, request: Request) -> Result<(Request, u64), Error> {
     if request.is_deep() && !handle.view().not_upgraded.is_empty() {
         return Err(Error::TooManyOps);
     }
     if request.has_wide_read() {
-        handle.scan(|state| state.check_cost(&request).map(|()| request)).await
+        handle.scan(|state| state.check_cost(&request).map(|bytes| (request, bytes))).await
     } else {
-        handle.view().state.check_cost(&request).map(|()| request)
+        handle.view().state.check_cost(&request).map(|bytes| (request, bytes))
     }
 }
 
@@ -79,7 +80,8 @@ async fn write_keys(handle: &Handle, request: Request) -> Result<Response, Error
         SERIES.count_put_bytes(&request);
         check_quota(handle, bytes).await?;
     }
-    let request = check_cost(handle, request).await?;
+    let (request, range_bytes) = check_cost(handle, request).await?;
+    backlog::reserve_for_write(range_bytes).await;
     let is_unchanged = account::changes_nothing(&request, &handle.view().state.keys);
     let dependencies = if request.needs_values() {
         Box::pin(reading::check_dependencies(handle, &request)).await?
@@ -89,8 +91,7 @@ async fn write_keys(handle: &Handle, request: Request) -> Result<Response, Error
     let outcome = access::write_as(handle, Write::Keys(request.into()), caller).await?;
     drop(dependencies);
     let Outcome::Keys(draft) = outcome else { unreachable!("a write of keys returns a response") };
-    // The client must not take this for a refusal, and repeat the write.
-    let response = reading::complete(handle, draft).await.map_err(|_| Error::ResponseUnreadable)?;
+    let response = reading::complete(handle, draft).await.map_err(Error::after_effect)?;
     account::update(|served| match &response {
         Response::DeleteRange(deletion) => served.keys = deletion.deleted as u64,
         Response::Txn(txn) if !txn.succeeded => {}

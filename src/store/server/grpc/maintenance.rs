@@ -14,6 +14,7 @@ use super::access;
 use crate::damage;
 use crate::flags::ETCD_VERSION;
 use crate::handle::Handle;
+use crate::metrics::DiskFigures;
 
 /// The most lost keys that a status names. The log has all.
 const MAX_LOST_KEYS: usize = 100;
@@ -57,6 +58,9 @@ pub async fn status(handle: Arc<Handle>, (): ()) -> Result<StatusResponse, Error
         let name = if active.alarm == alarm::NO_SPACE { "NOSPACE" } else { "CORRUPT" };
         format!("memberID:{} alarm:{name} ", active.member_id)
     }));
+    if DiskFigures::get().lacks_room_for_snapshot {
+        errors.push(damage::NO_ROOM_FOR_SNAPSHOT.to_owned());
+    }
     errors.extend(lost_keys(&handle, &view.state));
     Ok(StatusResponse {
         header: handle.header_at(view.state.keys.revision()),

@@ -64,8 +64,8 @@ impl Input<'_> {
         Ok(Box::pin(async move { Ok(Output::new(handler(handle, request).await?, None)) }))
     }
 
-    /// Passes the request to a `handler` whose response can be large. If the request only reads, it
-    /// can be repeated, so its response waits for room in the connection's backlog.
+    /// Passes the request to a `handler` whose response can be large. That waits for room in the
+    /// connection's backlog.
     pub fn pass_to_large<Q, R, F>(
         self,
         handler: fn(Arc<Handle>, Q) -> F,
@@ -81,7 +81,8 @@ impl Input<'_> {
         let backlog = self.backlog.clone();
         Ok(Box::pin(async move {
             if !only_reads(&request) {
-                return Ok(Output::new(handler(handle, request).await?, None));
+                let (response, reserved) = backlog.around_write(handler(handle, request)).await?;
+                return Ok(Output::new(response, reserved));
             }
             let read = || handler(handle.clone(), request.clone());
             let (response, reservation) = backlog.fit(read).await?;

@@ -14,10 +14,16 @@ pub struct DiskFigures {
     pub lost_values: u64,
     /// Since the start of the process, including what that start has found.
     pub damaged_files: u64,
+    /// Whether the last snapshot from another member did not fit on the disk.
+    pub lacks_room_for_snapshot: bool,
 }
 
-static FIGURES: Mutex<DiskFigures> =
-    Mutex::new(DiskFigures { room: None, lost_values: 0, damaged_files: 0 });
+static FIGURES: Mutex<DiskFigures> = Mutex::new(DiskFigures {
+    room: None,
+    lost_values: 0,
+    damaged_files: 0,
+    lacks_room_for_snapshot: false,
+});
 
 impl DiskFigures {
     pub fn get() -> DiskFigures {
@@ -28,6 +34,11 @@ impl DiskFigures {
         let mut figures = locked(&FIGURES);
         figures.room = room;
         figures.lost_values = lost_values;
+    }
+
+    /// Returns whether that is news.
+    pub fn set_lacks_room_for_snapshot(lacks_room: bool) -> bool {
+        std::mem::replace(&mut locked(&FIGURES).lacks_room_for_snapshot, lacks_room) != lacks_room
     }
 
     pub fn count_damaged_file() {

@@ -19,9 +19,10 @@ use super::handshake::{Hello, MAGIC, TOO_OLD, Welcome, read_message, write_messa
 use super::outbound::Peers;
 use super::wire::Receiver;
 use crate::contact::Links;
+use crate::damage::NO_ROOM_FOR_SNAPSHOT;
 use crate::handle::DriverEvent;
 use crate::listen::{Connection, ConnectionInfo, HANDSHAKE_TIMEOUT, Serve, reject};
-use crate::metrics::{self, Rejection, families};
+use crate::metrics::{self, DiskFigures, Rejection, families};
 use crate::tasks;
 
 fn invalid(why: impl Into<String>) -> io::Error {
@@ -194,6 +195,10 @@ impl Peers {
             Snapshot::decode(&mut input, values.as_ref()).map(|snapshot| (snapshot, input.0))
         });
         let decoded = decoded.await.ok_or(ErrorKind::Interrupted)?;
+        let lacks_room = decoded.as_ref().is_err_and(|it| it.kind() == ErrorKind::StorageFull);
+        if DiskFigures::set_lacks_room_for_snapshot(lacks_room) && lacks_room {
+            tracing::error!("{NO_ROOM_FOR_SNAPSHOT}");
+        }
         // A damaged snapshot is not a stranger's connection, so the error gets another kind.
         let (snapshot, mut stream) = decoded.map_err(io::Error::other)?;
         tracing::info!(index = snapshot.state.index, "received a snapshot");

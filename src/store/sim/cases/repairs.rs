@@ -202,6 +202,15 @@ fn r64_slow_reads_delay_only_the_requests_that_need_them() {
     let previous = PutRequest { key: "r2".into(), prev_kv: true, ..PutRequest::default() };
     cluster.must_write(leader, replace_if("r1", compare_result::EQUAL));
     cluster.must_put(leader, [previous].into_iter());
+    let sort_target = sort_target::VALUE;
+    let sorted =
+        RangeRequest { key: "r".into(), range_end: "s".into(), sort_target, ..<_>::default() };
+    let success = vec![
+        Request::Range(sorted).into(),
+        Request::Put(PutRequest { key: "x".into(), ..<_>::default() }).into(),
+    ];
+    let txn = Request::Txn(TxnRequest { success, ..TxnRequest::default() });
+    cluster.must_write(leader, Write::Keys(txn.into()));
 
     cluster.patience = seconds(5);
     cluster.must_write(leader, touch("r3"));
