@@ -11,6 +11,8 @@ use crate::process::SEGMENT_BYTES;
 
 /// The server's slack of 40 MiB, as the simulator scales it.
 const SLACK_BYTES: u64 = 40 * SEGMENT_BYTES as u64;
+/// The largest file of copies, with the value that has filled it.
+const LARGEST_USUAL_FILE_BYTES: u64 = 17 * SEGMENT_BYTES as u64;
 /// The server's cache of values.
 const CACHE_BYTES: usize = 4 * SEGMENT_BYTES;
 /// One filling is a few times the slack. Each batch has a key of every group.
@@ -41,6 +43,14 @@ impl Cluster {
             "a folder is too large for its store: {folder} bytes for {store}: {:?}",
             self.hosts[host].files.list("")
         );
+    }
+
+    /// What a clean-up at `host` may need beyond the reserve. One write can be larger than any
+    /// usual file, and half of its segment must then fit.
+    fn extra_room(&self, host: usize) -> u64 {
+        let files = &self.hosts[host].files;
+        let largest = files.list("").iter().flat_map(|name| files.size(name)).max().unwrap_or(0);
+        largest.saturating_sub(LARGEST_USUAL_FILE_BYTES) / 2
     }
 
     /// Makes a write at `host` that must succeed.
@@ -127,7 +137,7 @@ pub fn check(cluster: &mut Cluster) {
     } else if cluster.one_in(2) {
         cluster.count("nearly full disks");
         cluster.run_for(Micros::from_seconds(2));
-        let free = cluster.random.below(3 * SEGMENT_BYTES as u64);
+        let free = cluster.random.below(3 * SEGMENT_BYTES as u64) + cluster.extra_room(host);
         cluster.hosts[host].files.set_capacity(cluster.folder_bytes(host) + free);
     }
     let errors = cluster.counted("disk errors");
