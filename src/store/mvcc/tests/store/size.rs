@@ -94,7 +94,7 @@ fn r56_a_transaction_that_returns_the_store_many_times_is_refused() {
 fn r56_one_range_may_return_the_whole_store() {
     let state = filled(80, 1 << 20);
     assert!(state.read(&everything()).is_ok());
-    assert_eq!(state.check_cost(&txn([everything(), put("a", 1)])), Ok(()));
+    assert!(state.check_cost(&txn([everything(), put("a", 1)])).is_ok_and(|bytes| bytes > 0));
 }
 
 #[test]
@@ -106,6 +106,6 @@ fn r56_a_transaction_that_compares_the_store_many_times_is_refused() {
         Request::Txn(TxnRequest { failure: vec![inner.into()], ..<_>::default() })
     };
     let state = filled(10_000, 0);
-    assert_eq!(state.check_cost(&comparing(10)), Ok(()));
+    assert_eq!(state.check_cost(&comparing(10)), Ok(0));
     assert_eq!(state.check_cost(&comparing(500)), Err(Error::ReadsTooMuch));
 }
