@@ -204,7 +204,7 @@ fn r64_slow_reads_delay_only_the_requests_that_need_them() {
     cluster.must_put(leader, [previous].into_iter());
     let sort_target = sort_target::VALUE;
     let sorted =
-        RangeRequest { key: "r".into(), range_end: "s".into(), sort_target, ..<_>::default() };
+        RangeRequest { key: "r3".into(), range_end: "s".into(), sort_target, ..<_>::default() };
     let success = vec![
         Request::Range(sorted).into(),
         Request::Put(PutRequest { key: "x".into(), ..<_>::default() }).into(),
