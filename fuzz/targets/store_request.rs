@@ -3,9 +3,11 @@
 #![no_main]
 
 use laconic_mvcc::command::{Command, Write};
+use laconic_mvcc::node::replay;
 use laconic_mvcc::recovery::restored;
 use laconic_mvcc::snapshot::Snapshot;
-use laconic_mvcc::state::{Client, Members, Source, State};
+use laconic_mvcc::state::{Members, State};
+use laconic_raft::Entry;
 use libfuzzer_sys::fuzz_target;
 use prost::Message;
 
@@ -19,11 +21,14 @@ fuzz_target!(|bytes: &[u8]| {
             };
             let _ = (asked.check_cost(request), asked.read(request));
         }
-        let command = Command { write: Some(write.clone()), ..Command::default() };
-        assert_eq!(Command::decode(&*command.encode_to_vec()).as_ref(), Ok(&command));
-        (asked.index, other.index) = (asked.index + 1, other.index + 1);
-        let _ = asked.apply(write.clone());
-        let _ = other.apply_entry(write, Source::default(), Client::Elsewhere);
+        let caller = other.auth.member().map(Box::new);
+        let command =
+            Command { write: Some(write.clone()), caller, is_deep: true, ..Command::default() };
+        let encoded = command.encode_to_vec();
+        assert_eq!(Command::decode(&*encoded).as_ref(), Ok(&command));
+        asked.index += 1;
+        let _ = asked.apply(write);
+        other = replay(other, [Entry { term: 1, command: encoded.into() }].into());
         other.keys.release_history(other.keys.compacted());
         other.keys.sweep(1);
         assert_eq!(asked.keys.digest(), other.keys.digest());
