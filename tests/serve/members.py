@@ -5,6 +5,7 @@ import ctypes
 import http.client
 import itertools
 import os
+import signal
 import subprocess
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -241,6 +242,22 @@ def leader_first(members: Sequence[Member]) -> list[Member]:
 
     leader = until(agreed)
     return leader + [member for member in members if member not in leader]
+
+
+def stop(*members: Member, how: int = signal.SIGKILL) -> None:
+    for member in members:
+        member.process.signal(how)
+    for member in members:
+        member.process.wait()
+
+
+def folder_bytes(member: Member) -> int:
+    """Counts again if the member removes a file meanwhile."""
+    while True:
+        try:
+            return sum(file.stat().st_size for file in member.folder.iterdir())
+        except FileNotFoundError:
+            continue
 
 
 def move_leader(members: list[Member], target: Member) -> None:

@@ -12,7 +12,7 @@ import grpc
 import pytest
 
 from load import balanced
-from members import Lab, Member, assert_same_keys, leader_first, run, until
+from members import Lab, Member, assert_same_keys, leader_first, run, stop, until
 from rpc import PATIENCE, fails, put
 
 KINDS = [
@@ -113,13 +113,6 @@ def harm_one(member: Member, kind: str, how: str, draw: random.Random) -> str | 
             harm(file := draw.choice(files), how, draw)
             return file.name
     return None
-
-
-def stop(*members: Member, how: int = signal.SIGKILL) -> None:
-    for member in members:
-        member.process.signal(how)
-    for member in members:
-        member.process.wait()
 
 
 def aside_bytes(member: Member) -> int:

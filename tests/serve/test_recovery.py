@@ -6,15 +6,8 @@ import stat
 
 import pytest
 
-from members import Lab, Member, assert_same_keys, found, initial_cluster, run, until
+from members import Lab, Member, assert_same_keys, found, initial_cluster, run, stop, until
 from rpc import ALL
-
-
-def stop(*members: Member, how: int = signal.SIGKILL) -> None:
-    for member in members:
-        member.process.signal(how)
-    for member in members:
-        member.process.wait()
 
 
 def count(member: Member) -> int:

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from members import Lab, Member, assert_same_keys, found, leader_first, run, until
+from members import Lab, Member, assert_same_keys, folder_bytes, found, leader_first, run, until
 from rpc import ALL, PATIENCE, fails, put
 
 MIB = 1 << 20
@@ -19,14 +19,6 @@ def fill(member: Member, prefix: bytes, megabytes: int) -> None:
     for batch in range(megabytes):
         puts = [put(prefix + b"/%d/%d" % (number, batch), value) for number in range(10)]
         member.client.call("Txn", success=puts)
-
-
-def folder_bytes(member: Member) -> int:
-    while True:
-        try:
-            return sum(file.stat().st_size for file in member.folder.iterdir())
-        except FileNotFoundError:
-            continue
 
 
 def compact(member: Member) -> None:

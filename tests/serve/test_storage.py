@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from members import Lab, Member, assert_same_keys, found, run, until
+from members import Lab, Member, assert_same_keys, folder_bytes, found, run, until
 from rpc import PATIENCE, fails
 
 VALUE_BYTES = 100_000
@@ -12,10 +12,6 @@ VALUE_BYTES = 100_000
 
 def value_of(number: int) -> bytes:
     return number.to_bytes(4, "big") * (VALUE_BYTES // 4)
-
-
-def folder_bytes(member: Member) -> int:
-    return sum(file.stat().st_size for file in member.folder.iterdir())
 
 
 def assert_values(member: Member, numbers: range) -> None:
