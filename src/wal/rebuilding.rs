@@ -87,7 +87,7 @@ fn append(stored: &mut Stored, fragment: &Fragment) -> bool {
 impl Salvage {
     /// The log that continues `base`, the rows of the member's state. `None` if both the end of the
     /// log and the term file are lost, so that the member cannot know what it has promised.
-    pub fn rebuild(self, base: Log, joined_in: u32) -> Option<Rebuilt> {
+    pub fn rebuild(mut self, base: Log, joined_in: u32) -> Option<Rebuilt> {
         let mut stored = Stored { joined_in, ..Stored::of_cleaned(base) };
         let (incarnation, mut lost_through) = self.restore_term(&mut stored)?;
         let has_earlier_loss = self.has_end && lost_through > Position::default();
@@ -110,7 +110,7 @@ impl Salvage {
         }
 
         // An earlier repair may have been interrupted. Its entries stay valid as long as its loss.
-        for mut fragment in self.earlier {
+        for mut fragment in std::mem::take(&mut self.earlier) {
             if !has_earlier_loss {
                 fragment.keep_committed();
             }
@@ -121,18 +121,28 @@ impl Salvage {
         fragments.sort_by_key(|fragment| fragment.after);
 
         let has_loss = stored.log.last() < lost_through;
-        let mut incarnations = self.batches.into_iter().map(|batch| batch.incarnations);
+        let incarnations = self.known_incarnations();
         Some(Rebuilt {
             owner: self.owner,
             id: self.id,
             stored,
             // The repair counts as a start, so that the term file no longer describes this log.
             incarnation: incarnation + 1,
-            incarnations: incarnations.rfind(|known| !known.is_empty()).unwrap_or_default(),
+            incarnations,
             loss: has_loss.then_some(Loss { through: lost_through, fragments }),
             last_number: self.last_number,
             open_ends: self.open_ends,
         })
+    }
+
+    /// The latest readable incarnations of the others. If those are lost, an unknown one takes
+    /// their place, so that the next repair still knows that this member is not alone.
+    fn known_incarnations(&self) -> Arc<[Incarnation]> {
+        match self.batches.iter().rfind(|batch| !batch.incarnations.is_empty()) {
+            Some(batch) => batch.incarnations.clone(),
+            None if self.has_peers() => Arc::new([Incarnation::default()]),
+            None => Arc::default(),
+        }
     }
 
     /// Sets the term, the vote and the promise. Returns the last incarnation, and a position that

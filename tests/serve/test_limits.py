@@ -90,6 +90,26 @@ def test_r64_others_are_served_while_a_large_response_is_compressed(lab: Lab) ->
     assert (next(answered), next(answered)) == (3, 1)
 
 
+def test_r64_renewal_with_gzip_passes_many_large_ranges_with_gzip(lab: Lab) -> None:
+    member = lab.single()
+    for key in range(8):
+        member.client.put(b"%d" % key, os.urandom(MB))
+    everything = rpc_pb2.RangeRequest(**ALL).SerializeToString()
+    renewal = rpc_pb2.LeaseKeepAliveRequest(ID=1).SerializeToString()
+    gzip = ("grpc-encoding", "gzip"), ACCEPTS_GZIP
+    connection = http2.Connection(lab, member.address)
+    # These are more than the threads for costly responses.
+    ranges = set(range(1, 25, 2))
+    for stream in sorted(ranges):
+        connection.send(http2.call(stream, "KV/Range", *gzip))
+        connection.send(http2.message(stream, everything, http2.END_STREAM))
+    frames = connection.frames()
+    begun = (stream for kind, stream, _ in frames if kind == http2.HEADERS)
+    assert {next(begun) for _ in ranges} == ranges
+    connection.send(http2.call(25, "Lease/LeaseKeepAlive", *gzip), http2.message(25, renewal, 0))
+    assert next(stream for kind, stream, _ in frames if kind == http2.DATA) == 25
+
+
 def test_stopping_member_lets_a_slow_client_receive_its_last_response(lab: Lab) -> None:
     member = lab.single()
     for key in range(8):

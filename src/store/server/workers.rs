@@ -141,8 +141,8 @@ fn keep_log(mut disk: Disk<Folder>, jobs: Receiver<LogJob>, handle: &Handle) {
                 // This fails if the driver has given up waiting.
                 let _ = done.send(disk.seal());
             }
-            LogJob::Retire(job, saved, done) => {
-                if let Err(error) = disk.leave_damaged_segment(&saved) {
+            LogJob::Retire(job, mut saved, done) => {
+                if let Err(error) = disk.leave_bad_segment(&mut saved) {
                     handle.inbox.blocking_send(DriverEvent::Stop(Err(error.into())));
                     return;
                 }

@@ -82,12 +82,18 @@ fn check_rest(cluster: &mut Cluster) {
     assert_eq!(cluster.judge.leaders.len(), leaders, "an idle cluster changes its leader");
 }
 
-/// From now on, no request waits for a timeout or a heartbeat.
-fn check_speed(cluster: &mut Cluster) {
-    let Setup { latency, sync, apply, ref settings, .. } = cluster.setup;
+/// How long a request may take on these machines, if it waits for no timeout or heartbeat.
+pub fn patience_for(setup: &Setup) -> Micros {
+    let Setup { latency, sync, apply, ref settings, .. } = *setup;
     // The leader sends a limited number of batches per round trip.
     let trips = 16 + BURST_BYTES / settings.tuning.batch_most_bytes;
-    cluster.patience = Micros(trips * (latency + sync + apply).0) + settings.goals.batch_wait;
+    Micros(trips * (latency + sync + apply).0) + settings.goals.batch_wait
+}
+
+/// From now on, no request waits for a timeout or a heartbeat.
+fn check_speed(cluster: &mut Cluster) {
+    let Setup { latency, sync, .. } = cluster.setup;
+    cluster.patience = patience_for(&cluster.setup);
     let span = Micros(4 * (latency + sync).0);
     cluster.repeat(Micros(span.0 / 16), cluster.now + span, Cluster::send_requests);
     cluster.run_for(span + cluster.patience + Micros::from_seconds(LONGEST_TTL));

@@ -79,6 +79,8 @@ pub struct Host {
     pub install_time: Micros,
     /// The extra time of each sync.
     pub sync_delay: Micros,
+    /// How many processes it has run.
+    pub starts: u64,
     /// Until then, the machine answers no call, not even with a refusal.
     pub is_off_until: Micros,
     /// The content of its file `history`, and how much of that is synced.
@@ -86,11 +88,11 @@ pub struct Host {
     pub synced_history: usize,
 }
 
-/// Names one start of one member.
+/// Names one start of one member. Its incarnation cannot, because damage may repeat one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProcessId {
     pub host: usize,
-    pub incarnation: u32,
+    pub start: u64,
 }
 
 /// A member's term, and the last index of its log. A later state compares as greater.
@@ -226,7 +228,8 @@ impl Cluster {
 
     /// The process that runs on `host` now, if there is one.
     pub fn process_id(&self, host: usize) -> Option<ProcessId> {
-        Some(ProcessId { host, incarnation: self.incarnation(host)? })
+        let Host { process, starts, .. } = &self.hosts[host];
+        process.as_ref().map(|_| ProcessId { host, start: *starts })
     }
 
     /// Whether `process` has not stopped or crashed.

@@ -9,6 +9,7 @@ use laconic_mvcc::command::Write;
 use laconic_mvcc::frame::{Query, ReadResult};
 use laconic_raft::{MemberSet, Micros};
 
+use crate::checks::patience_for;
 use crate::cluster::{Cluster, Setup};
 use crate::judge::{Call, Reply};
 use crate::workload::{get, put, put_of};
@@ -51,6 +52,8 @@ impl Condition {
         followers.retain(|host| *host != leader && voters.contains(cluster.hosts[*host].rank));
         let [one, other, ..] = followers[..] else { return };
         cluster.setup = Setup::calm(cluster.setup.members, cluster.setup.settings.clone());
+        // These machines may be slower than those of the run so far.
+        cluster.patience = cluster.patience.max(patience_for(&cluster.setup));
         cluster.run_for(SECOND);
         // The leader measures the new round trips.
         for _ in 0..12 {

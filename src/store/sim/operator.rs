@@ -40,6 +40,7 @@ impl Cluster {
                 distance: Micros(0),
                 install_time: Micros(0),
                 sync_delay: Micros(0),
+                starts: 0,
                 is_off_until: Micros(0),
                 history_file: Vec::new(),
                 synced_history: 0,

@@ -60,6 +60,7 @@ impl Cluster {
     pub fn start_from(&mut self, host: usize, disk: Disk<SharedFiles>, recovered: Recovered) {
         let settings = self.setup.settings.clone();
         let seed = self.random.below(u64::MAX);
+        self.hosts[host].starts += 1;
         self.hosts[host].process = Some(Process {
             incarnation: recovered.incarnation,
             synced: LogEnd {
@@ -448,12 +449,12 @@ impl Cluster {
         let end = self.now + self.about(Micros(self.setup.sync.0 * 4));
         self.at_host(host, end, move |cluster| {
             cluster.maybe_break_disk(host);
-            let saved = job.run();
+            let mut saved = job.run();
             cluster.note(host, format_args!("saves state {}: {saved:?}", job.snapshot.state.index));
             let (_, end) = cluster.log_job(host);
             cluster.at_host(host, end, move |cluster| {
                 let disk = &mut cluster.process(host).disk;
-                if let Ok(Err(error)) = saved.as_ref().map(|it| disk.leave_damaged_segment(it)) {
+                if let Ok(Err(error)) = saved.as_mut().map(|it| disk.leave_bad_segment(it)) {
                     return cluster.on_disk_error(host, &error);
                 }
                 let retired = saved.and_then(|saved| disk.retire(&job.snapshot, &saved));

@@ -5,21 +5,22 @@ use laconic_mvcc::api::{Event, WatchCreateRequest, WatchResponse};
 use laconic_mvcc::state::Keys;
 use laconic_mvcc::watch::{WatchIndex, Watchers};
 
+use crate::cluster::ProcessId;
 use crate::model::Model;
 use crate::model_users::covers;
 
 pub struct Watch {
     /// Its start is the first revision that the client has not seen.
     pub request: WatchCreateRequest,
-    /// The host that serves the stream, its incarnation, and the stream.
-    pub stream: Option<((usize, u32), Watchers)>,
+    /// The process that serves the stream, and the stream.
+    pub stream: Option<(ProcessId, Watchers)>,
 }
 
 impl Watch {
     /// Reads all that `server` has, after resuming there if necessary. Returns the event count.
     pub fn read(
         &mut self,
-        server: (usize, u32),
+        server: ProcessId,
         index: &WatchIndex,
         keys: &Keys,
         model: &Model,

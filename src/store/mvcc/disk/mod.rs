@@ -24,6 +24,7 @@ pub use checking::check_last_segment;
 pub(crate) use cleaning::Purpose;
 pub use damaged::Repair;
 pub use opening::{LogGrowth, Recovered};
+pub(crate) use repair::may_repeat;
 pub use repair::{Recollection, Restart, Unusable};
 pub(crate) use saving::versions_in;
 pub use saving::{SaveJob, SaveResult, Saved, save};

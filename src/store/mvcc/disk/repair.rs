@@ -24,6 +24,12 @@ use crate::values::{FileId, ValueFiles};
 /// A member may have started this often without reaching another.
 const UNSEEN_STARTS: u32 = 1_024;
 
+/// Whether a member that has joined in the incarnation `since` may have used `incarnation` before.
+/// That needs a [`Recollection`], which misses a start that no other member has stored.
+pub(crate) const fn may_repeat(incarnation: u32, since: u32) -> bool {
+    incarnation > since + UNSEEN_STARTS
+}
+
 /// Why a member cannot start on its files.
 #[derive(Debug)]
 pub enum Unusable {

@@ -54,6 +54,7 @@ impl SaveResult {
 pub struct Saved {
     /// The size of the state file and the copies.
     pub bytes: usize,
+    pub(super) purpose: Purpose,
     pub(super) result: SaveResult,
     /// The files that the state needs.
     pub(super) used: BTreeSet<FileId>,
@@ -148,7 +149,7 @@ fn copy_values(storage: &Storage, keys: &Keys, purpose: Purpose) -> io::Result<S
     let rescued = condemned.into_iter().filter(is_rescued).collect();
     let kept = usage.into_keys().filter(|file| !emptied.contains(file));
     let used = kept.chain(copier.finished().iter().copied()).collect();
-    Ok(Saved { bytes: from_memory as usize + moved_bytes, result, used, rescued })
+    Ok(Saved { bytes: from_memory as usize + moved_bytes, purpose, result, used, rescued })
 }
 
 /// Copies the values of `moved`. Returns their size, and the files that have kept unreadable ones.

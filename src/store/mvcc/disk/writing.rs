@@ -8,6 +8,7 @@ use laconic_raft::message::Position;
 use laconic_raft::{Incarnation, Index, Stored, Unstored};
 use laconic_wal::{Files, Store, StoreError, command_offsets};
 
+use super::cleaning::Purpose;
 use super::damaged;
 use super::saving::{SaveResult, Saved, save, storage};
 use super::state_file::{self, PREFIX, UNFINISHED};
@@ -223,19 +224,26 @@ impl<F: Files> Disk<F> {
         self.give_up_replaced_files(snapshot, saved)
     }
 
-    /// Ends the log's last segment if the `saved` snapshot has found it damaged, so that the next
-    /// snapshot can replace it. Call this before [`Disk::retire`]. No write may be in progress.
+    /// Ends the log's last segment, so that the next snapshot can replace it. That is necessary if
+    /// the `saved` snapshot has found it damaged, or if a clean-up meets one that a single large
+    /// write has stretched. Call this before [`Disk::retire`]. No write may be in progress.
     ///
     /// # Errors
     /// Any I/O error. The member must then stop.
-    pub fn leave_damaged_segment(&mut self, saved: &Saved) -> Result<(), StoreError> {
+    pub fn leave_bad_segment(&mut self, saved: &mut Saved) -> Result<(), StoreError> {
         let (_, last) = self.log.segments();
         let smallest = self.values.segment_bytes();
         let space = self.values.space();
         let has_room = || space.make_room(smallest as u64).is_ok_and(|it| it >= smallest as u64);
-        if saved.rescued.contains(&FileId::segment(last)) && has_room() {
+        let is_damaged = saved.rescued.contains(&FileId::segment(last));
+        let is_stretched = self.log.segment_size() > MAX_GROWTH * smallest;
+        let is_in_the_way = is_stretched && saved.purpose != Purpose::ShortenLog;
+        if (is_damaged || is_in_the_way) && has_room() {
             self.log.set_segment_bytes(smallest);
             self.log.end_segment()?;
+            if is_in_the_way {
+                saved.result = SaveResult::MoreToFree;
+            }
         }
         Ok(())
     }

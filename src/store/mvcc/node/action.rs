@@ -31,7 +31,7 @@ pub enum Action {
     /// Write and sync, then call [`on_written`](super::Node::on_written).
     Write(Box<WriteJob>),
     /// Save a snapshot, and delete the files that it replaces. That takes four calls:
-    /// [`SaveJob::run`], [`Disk::leave_damaged_segment`](crate::disk::Disk::leave_damaged_segment),
+    /// [`SaveJob::run`], [`Disk::leave_bad_segment`](crate::disk::Disk::leave_bad_segment),
     /// [`Disk::retire`](crate::disk::Disk::retire) and
     /// [`ValueFiles::remove_unused`](crate::values::ValueFiles::remove_unused). Then call
     /// [`on_saved`](super::Node::on_saved), even on failure.

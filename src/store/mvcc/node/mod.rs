@@ -54,7 +54,7 @@ pub use settings::Settings;
 
 use crate::command::Origin;
 use crate::control::Timers;
-use crate::disk::Recovered;
+use crate::disk::{Recovered, may_repeat};
 use crate::measure::Costs;
 use crate::state::{RANKS, State};
 use parts::{
@@ -102,6 +102,12 @@ impl Node {
     ) -> Node {
         let Recovered { stored, state, incarnation, incarnations, replayed, .. } = recovered;
         let origin = Origin { member: me, incarnation };
+        // An entry of an earlier start must not answer a request of this one (rule R67).
+        let requests = if may_repeat(incarnation, stored.joined_in) {
+            Requests::numbered_at_random(seed)
+        } else {
+            Requests::default()
+        };
         let mut raft = Raft::restore(me, RANKS, settings.first_tuning(), seed, now, stored);
         raft.check_disk(incarnation, seed, incarnations);
         raft.manage();
@@ -124,7 +130,7 @@ impl Node {
             state,
             same_users_through: 0,
             outbox,
-            requests: Requests::default(),
+            requests,
             announcer: Announcer::default(),
             writer: LogWriter::new(term),
             applier: Applier::default(),

@@ -4,6 +4,7 @@
 //! seconds.
 
 use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::task::{Context, Poll, ready};
 
@@ -25,13 +26,35 @@ pub const fn is_costly(bytes: usize, uses_gzip: bool) -> bool {
     bytes >= if uses_gzip { COSTLY_GZIP_BYTES } else { COSTLY_BYTES }
 }
 
-/// The same `body`. While it is polled, another thread serves the other clients.
-pub fn aside(body: Body) -> Body {
-    Body::new(Aside { body, threads: PollSemaphore::new(THREADS.clone()) })
+/// Whether the next poll of a body meets costly responses. A stream's source sets it, because only
+/// that knows their size. Small responses must not wait for a thread behind other clients' large
+/// ones.
+#[derive(Clone, Default)]
+pub struct CostFlag(Arc<AtomicBool>);
+
+impl CostFlag {
+    /// Every poll is costly.
+    pub fn always() -> CostFlag {
+        CostFlag(Arc::new(true.into()))
+    }
+
+    pub fn get(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    pub fn set(&self, is_costly: bool) {
+        self.0.store(is_costly, Ordering::Relaxed);
+    }
+}
+
+/// The same `body`. While a poll of it is `costly`, another thread serves the other clients.
+pub fn aside(body: Body, costly: CostFlag) -> Body {
+    Body::new(Aside { body, costly, threads: PollSemaphore::new(THREADS.clone()) })
 }
 
 struct Aside {
     body: Body,
+    costly: CostFlag,
     threads: PollSemaphore,
 }
 
@@ -43,6 +66,9 @@ impl hyper::body::Body for Aside {
         mut self: Pin<&mut Self>,
         context: &mut Context,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        if !self.costly.get() {
+            return Pin::new(&mut self.body).poll_frame(context);
+        }
         let _permit = ready!(self.threads.poll_acquire(context));
         tokio::task::block_in_place(|| Pin::new(&mut self.body).poll_frame(context))
     }

@@ -18,7 +18,7 @@ use tonic::{Status, Streaming};
 
 use super::call::{Answer, Call};
 use super::codec::decode;
-use super::encoding;
+use super::encoding::{self, CostFlag};
 use super::meter::CallKind;
 use crate::handle::Handle;
 use crate::metrics::SERIES;
@@ -47,8 +47,10 @@ impl Input {
         let mut framing = call.framing();
         let uses_gzip = call.uses_gzip();
         Box::pin(async move {
-            let answer = framing.streaming(Service { call, handler }, request).await;
-            if uses_gzip { answer.map(encoding::aside) } else { answer }
+            let costly = CostFlag::default();
+            let service = Service { call, handler, costly: costly.clone() };
+            let answer = framing.streaming(service, request).await;
+            if uses_gzip { answer.map(|body| encoding::aside(body, costly)) } else { answer }
         })
     }
 }
@@ -91,7 +93,11 @@ impl<Q: Message + Default> Requests<Q> {
 }
 
 /// Responses that share one write to the connection.
-type Batch<R> = Vec<Result<R, Status>>;
+struct Batch<R> {
+    responses: Vec<Result<R, Status>>,
+    /// Their encoded size.
+    bytes: usize,
+}
 
 /// The responses of a stream.
 pub struct Responses<R>(mpsc::Sender<Batch<R>>);
@@ -104,9 +110,9 @@ impl<R: Message> Responses<R> {
 
     /// Sends several responses in one write to the connection, when the client has room.
     pub async fn send_all(&self, responses: Vec<R>) -> Result<(), Error> {
-        let bytes = responses.iter().map(|response| response.encoded_len() as u64).sum();
-        SERIES.client_bytes_sent.increment(bytes);
-        let batch = responses.into_iter().map(Ok).collect();
+        let bytes = responses.iter().map(Message::encoded_len).sum();
+        SERIES.client_bytes_sent.increment(bytes as u64);
+        let batch = Batch { responses: responses.into_iter().map(Ok).collect(), bytes };
         self.0.send(batch).await.map_err(|_| Error::Stopped)
     }
 }
@@ -115,6 +121,8 @@ impl<R: Message> Responses<R> {
 struct Unbatched<R> {
     batches: mpsc::Receiver<Batch<R>>,
     current: std::vec::IntoIter<Result<R, Status>>,
+    /// Whether `current` takes long to compress. `None` without gzip.
+    costly: Option<CostFlag>,
 }
 
 // No field is ever pinned.
@@ -130,9 +138,18 @@ impl<R> Stream for Unbatched<R> {
             }
             // An idle stream must not keep the memory of its last batch.
             self.current = Vec::new().into_iter();
-            match std::task::ready!(self.batches.poll_recv(context)) {
-                Some(batch) => self.current = batch.into_iter(),
-                None => return Poll::Ready(None),
+            self.costly.iter().for_each(|costly| costly.set(false));
+            let Some(batch) = std::task::ready!(self.batches.poll_recv(context)) else {
+                return Poll::Ready(None);
+            };
+            self.current = batch.responses.into_iter();
+            if let Some(costly) = &self.costly
+                && encoding::is_costly(batch.bytes, true)
+            {
+                // This poll may run on a thread that serves others. The next one does not.
+                costly.set(true);
+                context.waker().wake_by_ref();
+                return Poll::Pending;
             }
         }
     }
@@ -142,6 +159,7 @@ impl<R> Stream for Unbatched<R> {
 struct Service<Q, R, F> {
     call: Call,
     handler: Handler<Q, R, F>,
+    costly: CostFlag,
 }
 
 impl<Q, R, F> StreamingService<Bytes> for Service<Q, R, F>
@@ -167,10 +185,12 @@ where
         tasks::spawn(async move {
             if let Err(status) = supervise(&call, handler, client_left, failure).await {
                 // This fails if the client has left.
-                let _ = sender.send(vec![Err(status)]).await;
+                let _ = sender.send(Batch { responses: vec![Err(status)], bytes: 0 }).await;
             }
         });
-        ready(Ok(tonic::Response::new(Unbatched { batches, current: Vec::new().into_iter() })))
+        let costly = self.call.uses_gzip().then(|| self.costly.clone());
+        let responses = Unbatched { batches, current: Vec::new().into_iter(), costly };
+        ready(Ok(tonic::Response::new(responses)))
     }
 }
 

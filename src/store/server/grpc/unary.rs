@@ -16,8 +16,9 @@ use tonic::{Status, Streaming};
 use super::backlog::{Backlog, Reservation};
 use super::call::{Answer, Call};
 use super::codec::{AnyResponse, decode};
+use super::encoding::{self, CostFlag};
 use super::meter::{CallKind, Meter};
-use super::{encoding, parts};
+use super::parts;
 use crate::account::Account;
 use crate::handle::Handle;
 use crate::metrics::SERIES;
@@ -109,7 +110,7 @@ pub async fn serve(
     // Each layer above would copy this large future.
     let mut answer = Box::pin(framing.client_streaming(service, request)).await;
     if answer.extensions_mut().remove::<Costly>().is_some() {
-        answer = answer.map(encoding::aside);
+        answer = answer.map(|body| encoding::aside(body, CostFlag::always()));
     }
     match answer.extensions_mut().remove::<Reservation>() {
         Some(reservation) => keep_until_sent(answer, reservation, call.account().clone()),

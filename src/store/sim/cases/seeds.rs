@@ -38,3 +38,20 @@ fn seeds_that_have_found_a_fault_in_a_repair_pass() {
         assert_eq!(Case::draw(seed).run().err(), None, "{seed}");
     }
 }
+
+/// A member loses its term twice, and repeats an incarnation. A founder forgets in one repair that
+/// it has peers (both rule R67). One write stretches the log's last segment (rule R65).
+#[test]
+fn seeds_that_have_found_a_fault_after_rare_damage_or_a_large_write_pass() {
+    for seed in [65_379, 40_535, 61_100] {
+        assert_eq!(Case::draw(seed).run().err(), None, "{seed}");
+    }
+}
+
+/// The machines of a lasting condition sync ten times as slowly as those before it.
+#[test]
+fn the_bound_on_a_request_follows_the_machines() {
+    for seed in [17_000, 40_200, 55_700] {
+        assert_eq!(Case::draw(seed).run().err(), None, "{seed}");
+    }
+}

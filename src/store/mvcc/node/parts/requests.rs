@@ -101,6 +101,11 @@ pub struct Requests {
 }
 
 impl Requests {
+    /// No requests yet. Their IDs will begin at a random one of 2^40 numbers.
+    pub fn numbered_at_random(seed: u64) -> Requests {
+        Requests { last_id: seed >> 24, ..Requests::default() }
+    }
+
     /// The ID that the next request gets.
     pub const fn next_id(&self) -> RequestId {
         self.last_id + 1
