@@ -10,6 +10,8 @@ use super::files::Files;
 
 /// The bits of a locator that hold the plain sum. They tell apart all changes of one byte.
 const SUM_BITS: u32 = 16;
+/// A locator takes its text in square blocks with this many rows and columns.
+const SIDE: usize = 16;
 
 /// A change of one byte.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,20 +80,37 @@ impl Locator {
 
     /// Continues the text with `bytes`.
     pub fn add(&mut self, bytes: &[u8]) {
-        // Within a short block no sum overflows, so the compiler can use vector instructions.
-        for block in bytes.chunks(256) {
-            let length = block.len() as u32;
-            let mut sum = 0_u32;
-            let mut weighted = 0_u32;
-            for (place, byte) in block.iter().enumerate() {
-                let distance = length.wrapping_sub(place as u32);
-                sum = sum.wrapping_add(u32::from(*byte));
-                weighted = weighted.wrapping_add(u32::from(*byte).wrapping_mul(distance));
-            }
-            let of_earlier = self.sum.wrapping_mul(length.into());
-            self.weighted = self.weighted.wrapping_add(of_earlier).wrapping_add(weighted.into());
-            self.sum = self.sum.wrapping_add(sum.into());
+        let (blocks, rest) = bytes.as_chunks();
+        blocks.iter().for_each(|block| self.add_block(block));
+        for byte in rest {
+            self.sum = self.sum.wrapping_add(u64::from(*byte));
+            self.weighted = self.weighted.wrapping_add(self.sum);
         }
+    }
+
+    /// Takes the two sums of each column of `block`. They fit into 16 bits and need no product, so
+    /// the compiler can use wide vector instructions.
+    fn add_block(&mut self, block: &[u8; SIDE * SIDE]) {
+        let mut sums = [0_u16; SIDE];
+        let mut weighted_by_row = [0_u16; SIDE];
+        for row in block.as_chunks::<SIDE>().0 {
+            for column in 0..SIDE {
+                sums[column] = sums[column].wrapping_add(row[column].into());
+                weighted_by_row[column] = weighted_by_row[column].wrapping_add(sums[column]);
+            }
+        }
+        let mut sum = 0_u32;
+        let mut weighted = 0_u32;
+        for column in 0..SIDE {
+            // A byte's distance from the end is that of its row's first byte, less its column.
+            let by_rows = u32::from(weighted_by_row[column]) * SIDE as u32;
+            let by_column = u32::from(sums[column]) * column as u32;
+            sum = sum.wrapping_add(sums[column].into());
+            weighted = weighted.wrapping_add(by_rows.wrapping_sub(by_column));
+        }
+        let of_earlier = self.sum.wrapping_mul(block.len() as u64);
+        self.weighted = self.weighted.wrapping_add(of_earlier).wrapping_add(weighted.into());
+        self.sum = self.sum.wrapping_add(sum.into());
     }
 
     /// The 8 bytes that follow the text.
@@ -120,6 +139,12 @@ impl Locator {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_locator_has_fletchers_sums_also_of_the_largest_bytes() {
+        let Locator { sum, weighted } = Locator::of(&[255; 1_000]);
+        assert_eq!((sum, weighted), (255 * 1_000, 255 * 1_000 * 1_001 / 2));
+    }
 
     #[test]
     fn r68_a_locator_finds_any_change_of_any_byte() {

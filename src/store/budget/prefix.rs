@@ -1,15 +1,18 @@
 //! Finds the prefixes of a key, and turns names into text.
 
-const SEPARATORS: [u8; 2] = *b"/:";
 const MAX_DEPTH: usize = 4;
 /// Longer names are cut, so that the tables have a fixed size.
 pub const MAX_NAME_BYTES: usize = 96;
+
+const fn is_separator(byte: u8) -> bool {
+    matches!(byte, b'/' | b':')
+}
 
 /// The prefixes of `key`, shortest first. They end with `/` or `:`. A key without these has one: up
 /// to its first digit or punctuation, so that `job-17` and `job-18` share a row.
 pub fn prefixes(key: &[u8]) -> impl Iterator<Item = &[u8]> {
     let key = &key[..key.len().min(MAX_NAME_BYTES)];
-    let ends = (1..key.len()).filter(|place| SEPARATORS.contains(&key[*place]));
+    let ends = (1..key.len()).filter(|place| is_separator(key[*place]));
     let mut ends = ends.map(|place| place + 1).take(MAX_DEPTH).peekable();
     let stem = if ends.peek().is_none() { stem_length(key) } else { None };
     ends.chain(stem).map(|end| &key[..end])
@@ -26,12 +29,13 @@ pub fn common_prefix(one: &[u8], other: &[u8]) -> usize {
     if one == other {
         return equal;
     }
-    one[..equal].iter().rposition(|byte| SEPARATORS.contains(byte)).map_or(0, |place| place + 1)
+    one[..equal].iter().rposition(|byte| is_separator(*byte)).map_or(0, |place| place + 1)
 }
 
 /// The length of `key` before its first digit, or up to and including its first punctuation.
 fn stem_length(key: &[u8]) -> Option<usize> {
-    let length = match key.iter().position(|byte| byte.is_ascii_digit() || b"-_.".contains(byte)) {
+    let length = match key.iter().position(|byte| matches!(byte, b'0'..=b'9' | b'-' | b'_' | b'.'))
+    {
         Some(place) if key[place].is_ascii_digit() => place,
         Some(place) => place + 1,
         None => key.len(),

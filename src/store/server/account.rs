@@ -171,8 +171,12 @@ impl Profiler {
 
     /// Counts a request that has ended. Returns the line to log about it, if any: the caller logs
     /// it, so that no other request waits for the log under this lock.
-    fn finish(&self, served: &mut ServedRequest, span: &tracing::Span) -> Option<String> {
-        let now = self.clock.now();
+    fn finish(
+        &self,
+        now: Micros,
+        served: &mut ServedRequest,
+        span: &tracing::Span,
+    ) -> Option<String> {
         let took = now.since(served.began);
         served.tally.busy_us = took.0;
         let state = &mut *locked(&self.state);
@@ -346,13 +350,14 @@ impl Drop for Account {
         if self.profiler.is_off {
             return;
         }
+        let now = self.profiler.clock.now();
         let mut served = locked(&self.served);
         if let Some(at) = *locked(&self.answered_at) {
-            served.spend(Stage::Send, self.profiler.clock.now().since(at));
+            served.spend(Stage::Send, now.since(at));
         } else if served.error.is_none() && served.timing == Timing::Timed {
-            served.error = self.missed_deadline(self.profiler.clock.now().since(served.began));
+            served.error = self.missed_deadline(now.since(served.began));
         }
-        if let Some(line) = self.profiler.finish(&mut served, &self.span) {
+        if let Some(line) = self.profiler.finish(now, &mut served, &self.span) {
             tracing::warn!("slow request: {line}");
         }
     }

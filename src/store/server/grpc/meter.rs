@@ -1,8 +1,7 @@
 //! The deadline of a call, and its metrics.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
 use hyper::HeaderMap;
@@ -98,18 +97,20 @@ struct MethodSeries {
 
 impl MethodSeries {
     /// `path` is `/SERVICE/METHOD`. The method must exist, or clients could add series without end.
-    fn of(kind: CallKind, path: &str) -> Arc<MethodSeries> {
-        static ALL: Mutex<BTreeMap<String, Arc<MethodSeries>>> = Mutex::new(BTreeMap::new());
+    fn of(kind: CallKind, path: &str) -> &'static MethodSeries {
+        static ALL: Mutex<Vec<(String, &MethodSeries)>> = Mutex::new(Vec::new());
         let mut all = locked(&ALL);
-        if let Some(series) = all.get(path) {
-            return series.clone();
+        // A member's clients use few methods, and most paths differ in their length.
+        if let Some((_, series)) = all.iter().find(|(known, _)| known == path) {
+            return series;
         }
         let kind = match kind {
             CallKind::Unary => "unary",
             CallKind::Stream => "bidi_stream",
         };
         let (service, method) = path.trim_start_matches('/').split_once('/').unwrap_or_default();
-        let series = Arc::new(MethodSeries {
+        // Series last as long as the process, so no call needs to count references.
+        let series = Box::leak(Box::new(MethodSeries {
             kind,
             service: service.to_owned(),
             method: method.to_owned(),
@@ -117,8 +118,8 @@ impl MethodSeries {
             started: metrics::counter(&CALLS_STARTED, &[kind, service, method]),
             succeeded: OnceLock::new(),
             seconds: OnceLock::new(),
-        });
-        all.insert(path.to_owned(), series.clone());
+        }));
+        all.push((path.to_owned(), series));
         series
     }
 
@@ -139,7 +140,7 @@ impl MethodSeries {
 /// Counts a call when it starts, and when it ends or is dropped.
 pub struct Meter {
     /// `None` without instruments.
-    series: Option<Arc<MethodSeries>>,
+    series: Option<&'static MethodSeries>,
     began: Instant,
     timeout: Option<Duration>,
     /// A call that is dropped before it has one was cancelled.
