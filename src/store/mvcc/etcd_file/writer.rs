@@ -18,6 +18,21 @@ struct Level {
     bytes: usize,
 }
 
+impl Level {
+    /// How many of the first pairs make a full node, if any do. A node takes further pages until
+    /// little of them is unused, so the file is no larger than etcd's own (rule R76).
+    fn full_node(&self) -> Option<usize> {
+        // Some pairs stay, because they may be all that the level's last node gets.
+        let count = self.pairs.len().checked_sub(MIN_ELEMENTS).filter(|it| *it >= MIN_ELEMENTS)?;
+        let staying = &self.pairs[count..];
+        let used = HEADER_BYTES + self.bytes - staying.iter().map(size_of).sum::<usize>();
+        let size = used.next_multiple_of(PAGE_BYTES);
+        let has_no_room = used + size_of(&staying[0]) > size;
+        let wastes_little = size - used <= size / 16;
+        (has_no_room && wastes_little).then_some(count)
+    }
+}
+
 fn size_of((key, value): &Pair) -> usize {
     ELEMENT_BYTES + key.len() + value.len()
 }
@@ -78,13 +93,8 @@ impl<'a> Writer<'a> {
         let level = &mut self.levels[height];
         level.bytes += size_of(&pair);
         level.pairs.push(pair);
-        let fits_a_page = HEADER_BYTES + level.bytes <= PAGE_BYTES;
-        let can_split = level.pairs.len() >= 2 * MIN_ELEMENTS;
-        if fits_a_page || !can_split {
-            return Ok(());
-        }
-        // Some pairs stay, because they may be all that the level's last node gets.
-        let full = Vec::from_iter(level.pairs.drain(..level.pairs.len() - MIN_ELEMENTS));
+        let Some(count) = level.full_node() else { return Ok(()) };
+        let full = Vec::from_iter(level.pairs.drain(..count));
         level.bytes = level.pairs.iter().map(size_of).sum();
         self.pass_up(height, full)
     }

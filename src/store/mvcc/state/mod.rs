@@ -50,8 +50,8 @@ use loader::Loader;
 use read_limit::ReadLimit;
 use txn::{Answer, Txn, looks_back};
 
-/// What a lease or a member costs towards the quota.
-const ITEM_BYTES: u64 = 128;
+/// What a lease or a member costs towards the quota. A lease takes at least that in etcd.
+const ITEM_BYTES: u64 = 28;
 /// The longest lease that etcd grants, in seconds.
 const MAX_TTL: i64 = 9_000_000_000;
 
@@ -99,7 +99,7 @@ impl State {
     /// The size that counts towards the quota, in bytes.
     pub fn size(&self) -> u64 {
         let items = self.leases.len() + self.members.slots.len();
-        self.keys.bytes() + self.keys.deletion_bytes() + items as u64 * ITEM_BYTES
+        self.keys.quota_bytes() + items as u64 * ITEM_BYTES
     }
 
     /// Whether any member has raised an alarm of this type.

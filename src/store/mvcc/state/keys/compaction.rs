@@ -9,16 +9,9 @@
 //!
 //! None of them touches a file. The next snapshot frees the disk space: see [`crate::values`].
 
-use super::{Change, Keys, record_bytes};
+use super::{Change, Keys, quota_bytes, record_bytes};
 use crate::error::Error;
 use crate::values::Revision;
-
-impl Change {
-    /// What it takes in a state file if it is a deletion, or else 0.
-    fn deletion_bytes(&self) -> u64 {
-        if self.new.numbers().is_deletion() { record_bytes(&self.new) } else { 0 }
-    }
-}
 
 impl Keys {
     /// Hides the versions that were replaced at or before `revision`.
@@ -64,18 +57,18 @@ impl Keys {
         for _ in 0..steps {
             // The history tells which versions to drop, so it must go last.
             if let Some(change) = self.next_compacted_change() {
-                let deletion_bytes = change.deletion_bytes();
                 if let Some(position) = self.position_replaced_by(change) {
                     let old = self.replaced.remove(position);
                     self.count_dropped(&old.version);
                 }
-                self.deletion_bytes += deletion_bytes;
                 self.swept += 1;
             } else if self.has_released_change() {
                 assert!(self.swept > 0, "a change is dropped before the version that it replaced");
-                let deletion_bytes = self.history.remove(0).deletion_bytes();
-                self.deletion_bytes -= deletion_bytes;
-                self.state_file_bytes -= deletion_bytes;
+                let Change { new, .. } = self.history.remove(0);
+                if new.numbers().is_deletion() {
+                    self.quota_bytes -= quota_bytes(&new);
+                    self.state_file_bytes -= record_bytes(&new);
+                }
                 self.swept -= 1;
             } else {
                 break;

@@ -13,9 +13,12 @@ use std::sync::Arc;
 use crate::list::{List, Marked};
 use crate::values::{Damage, Generation, Revision, ValueFiles, Values, Version};
 
-/// What a version costs towards the quota besides its key and value. It covers the version's
-/// memory, and its framing in the log and in snapshots.
+/// What a version weighs besides its key and value. It covers the version's memory, and its framing
+/// in the log and in snapshots. The limit of a request follows from it, so it must never change.
 pub const OVERHEAD_BYTES: u64 = 400;
+/// What a version or a deletion costs towards the quota besides its key and value. It takes at
+/// least that in etcd's database, so a store that fits a quota there fits it here (rule R76).
+const QUOTA_OVERHEAD_BYTES: u64 = 36;
 /// About what a version takes in a state file, besides its key.
 const RECORD_BYTES: u64 = 24;
 
@@ -116,14 +119,14 @@ pub struct Keys {
 
     bytes: u64,
     state_file_bytes: u64,
-    deletion_bytes: u64,
+    quota_bytes: u64,
     /// The wrapping sum of the digests of `live`. A sum needs no pass over the other keys.
     live_digest: u64,
 }
 
 /// What `version` costs towards the quota.
 fn quota_bytes(version: &Version) -> u64 {
-    version.key().len() as u64 + version.numbers().value_bytes + OVERHEAD_BYTES
+    version.key().len() as u64 + version.numbers().value_bytes + QUOTA_OVERHEAD_BYTES
 }
 
 /// About what `version` takes in a state file.
@@ -149,7 +152,7 @@ impl Keys {
             swept: 0,
             bytes: 0,
             state_file_bytes: 0,
-            deletion_bytes: 0,
+            quota_bytes: 0,
             live_digest: 0,
         }
     }
@@ -194,7 +197,7 @@ impl Keys {
         self.history_from
     }
 
-    /// The size of all stored versions, for the quota.
+    /// The size of all stored versions, with their memory and their framing.
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
@@ -204,10 +207,9 @@ impl Keys {
         self.state_file_bytes
     }
 
-    /// The size of the compacted deletions that watchers can still get. Those of the compacted
-    /// revision stay until the next compaction. No version counts for them any more.
-    pub(crate) const fn deletion_bytes(&self) -> u64 {
-        self.deletion_bytes
+    /// What the stored versions, and the deletions in the history, cost towards the quota.
+    pub(crate) const fn quota_bytes(&self) -> u64 {
+        self.quota_bytes
     }
 
     /// The memory of the values that are not only on disk. This looks at each of them.
@@ -252,15 +254,18 @@ impl Keys {
 
     /// Counts a version that is now stored.
     fn count_added(&mut self, version: &Version) {
-        self.bytes += quota_bytes(version);
+        let bytes = quota_bytes(version);
+        self.quota_bytes += bytes;
+        self.bytes += bytes + (OVERHEAD_BYTES - QUOTA_OVERHEAD_BYTES);
         self.state_file_bytes += record_bytes(version);
     }
 
     /// Counts a version that is no longer stored.
     fn count_dropped(&mut self, version: &Version) {
         let bytes = quota_bytes(version);
-        assert!(bytes <= self.bytes, "a version is dropped twice");
-        self.bytes -= bytes;
+        assert!(bytes <= self.quota_bytes, "a version is dropped twice");
+        self.quota_bytes -= bytes;
+        self.bytes -= bytes + (OVERHEAD_BYTES - QUOTA_OVERHEAD_BYTES);
         self.state_file_bytes -= record_bytes(version);
     }
 

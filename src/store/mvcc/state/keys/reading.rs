@@ -219,7 +219,9 @@ impl Keys {
     pub fn stored(&self) -> impl Iterator<Item = (&Version, u64, bool)> {
         let live = self.live.iter().map(|version| (version, quota_bytes(version), true));
         let replaced = self.replaced.iter().map(|old| &old.version);
-        live.chain(replaced.map(|version| (version, quota_bytes(version), false)))
+        let changed = self.history.iter().map(|change| &change.new);
+        let old = replaced.chain(changed.filter(|version| version.numbers().is_deletion()));
+        live.chain(old.map(|version| (version, quota_bytes(version), false)))
     }
 
     /// Every version that a read or a watcher can still get from this state. A save keeps the

@@ -1,7 +1,7 @@
 //! Adds versions. All changes of one log entry get one revision, which stays open until the entry
 //! is applied.
 
-use super::{Change, Keys, Leased, Replaced, record_bytes};
+use super::{Change, Keys, Leased, Replaced, quota_bytes, record_bytes};
 use crate::api::{Bytes, KeyValue};
 use crate::values::{Source, Version};
 
@@ -72,6 +72,7 @@ impl Keys {
             }
             if numbers.is_deletion() {
                 self.state_file_bytes += record_bytes(&new);
+                self.quota_bytes += quota_bytes(&new);
             }
             self.history.push(Change { old: kept, new });
             self.is_open = true;
