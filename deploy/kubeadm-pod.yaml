@@ -6,6 +6,9 @@ metadata:
   name: etcd
   namespace: kube-system
   labels: {component: etcd, tier: control-plane}
+  annotations:
+    # kubeadm finds a local etcd through this, and the data to reset through the volume's name.
+    kubeadm.kubernetes.io/etcd.advertise-client-urls: https://127.0.0.1:2379
 spec:
   hostNetwork: true
   priorityClassName: system-node-critical
@@ -16,7 +19,7 @@ spec:
       command:
         - laconic
         - serve
-        - --data-dir=/var/lib/laconic
+        - --data-dir=/var/lib/etcd
         - --listen-client-urls=https://127.0.0.1:2379
         - --advertise-client-urls=https://127.0.0.1:2379
         - --listen-peer-urls=https://127.0.0.1:2380
@@ -47,10 +50,10 @@ spec:
         capabilities: {drop: [ALL]}
         readOnlyRootFilesystem: true
       volumeMounts:
-        - {name: data, mountPath: /var/lib/laconic}
+        - {name: etcd-data, mountPath: /var/lib/etcd}
         - {name: certificates, mountPath: /etc/kubernetes/pki/etcd, readOnly: true}
   volumes:
-    - name: data
-      hostPath: {path: /var/lib/laconic, type: DirectoryOrCreate}
+    - name: etcd-data
+      hostPath: {path: /var/lib/etcd, type: DirectoryOrCreate}
     - name: certificates
       hostPath: {path: /etc/kubernetes/pki/etcd, type: Directory}

@@ -18,6 +18,7 @@ mod list;
 mod live;
 mod manual;
 mod members;
+mod moving;
 mod names;
 mod output;
 mod period;
@@ -72,6 +73,7 @@ enum Command {
     Sim(sim::SimArguments),
     Cluster(cluster::ClusterArguments),
     Serve(serve::ServeArguments),
+    Move(moving::MoveArguments),
     Doctor(doctor::DoctorArguments),
     Console(console::ConsoleArguments),
     Budget(budget::BudgetArguments),
@@ -216,6 +218,7 @@ pub fn main(mut arguments: Vec<OsString>) -> ExitCode {
         Command::Sim(arguments) => sim::run(&arguments),
         Command::Cluster(arguments) => cluster::run(&arguments),
         Command::Serve(arguments) => serve::run(&arguments),
+        Command::Move(arguments) => moving::run(&arguments),
         Command::Doctor(arguments) => doctor::run(&arguments),
         Command::Console(arguments) => console::run(&arguments),
         Command::Budget(arguments) => budget::run(&arguments),

@@ -6,10 +6,23 @@ from pathlib import Path
 
 import grpc
 
-from members import HERE, LACONIC, ROOT, Lab, Process, run
+from members import HERE, LACONIC, ROOT, TOOLS, Lab, Process, run
 from rpc import Client
 
 NAMES = "m1", "m2", "m3"
+ETCD_3_7 = TOOLS / "etcd-3.7/etcd", TOOLS / "etcd-3.7/etcdutl"
+BIN = f"{os.environ['KUBERNETES']}/bin"
+KUBEADM = """
+apiVersion: kubeadm.k8s.io/v1beta4
+kind: InitConfiguration
+localAPIEndpoint: {advertiseAddress: 10.1.0.1}
+nodeRegistration: {name: m1, criSocket: "unix:///unused"}
+patches: {directory: /etc/patches}
+---
+apiVersion: kubeadm.k8s.io/v1beta4
+kind: ClusterConfiguration
+kubernetesVersion: v1.34.3
+"""
 
 
 def blocks(guide: str, *headings: str) -> str:
@@ -69,6 +82,29 @@ class Machines:
         """Runs commands until one fails. Variables and functions last until the next call."""
         script = f"touch shell; . ./shell\n{script}\n{{ export -p; declare -f; }} >shell"
         return run("bash", "-eo", "pipefail", "-c", script, cwd=self.lab.folder, env=self.variables)
+
+    def install(self, name: str, *programs: object) -> None:
+        self.ssh(name, f"install {' '.join(map(str, programs))} /usr/local/bin")
+
+    def start_etcd(self, *programs: object) -> None:
+        """Starts Debian's unit with the settings of our guide, and with these programs if any."""
+        self.shell(blocks("deploy", "Make the certificates", "Configure the members"))
+        move = "mv /etc/default/laconic /etc/default/etcd; chown -R etcd /etc/laconic"
+        unit = "systemd/system/etcd.service"
+        for name in NAMES:
+            if programs:
+                self.install(name, *programs)
+                self.ssh(name, f"sed s:/usr/bin/:/usr/local/bin/: /lib/{unit} >/etc/{unit}")
+            self.ssh(name, f"{move}; systemctl start --no-block etcd")
+        for name in NAMES:
+            self.ssh(name, "systemctl start etcd")
+
+    def kubeadm(self, *phases: str) -> None:
+        """Runs phases of `kubeadm init` on m1, with the patches in its /etc/patches."""
+        (config := self.lab.folder / "kubeadm.yml").write_text(KUBEADM)
+        self.ssh("m1", "mkdir -p /etc/patches")
+        for phase in phases:
+            self.ssh("m1", f"{BIN}/kubeadm init phase {phase} --config {config}")
 
     def files(self) -> list[Path]:
         return [self.lab.folder / "pki" / name for name in ("ca.crt", "root.key", "root.crt")]

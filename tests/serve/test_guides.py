@@ -2,7 +2,7 @@
 
 import itertools
 import json
-import os
+import re
 import shutil
 import time
 from collections.abc import Sequence
@@ -12,22 +12,9 @@ from typing import Any
 import pytest
 
 from api_server import MAPS, Api, start_api_server
-from guides import NAMES, Machines, blocks
+from guides import BIN, ETCD_3_7, NAMES, Machines, blocks
 from members import PORTS, ROOT, Lab, run, until
 from rpc import content
-
-BIN = f"{os.environ['KUBERNETES']}/bin"
-KUBEADM = """
-apiVersion: kubeadm.k8s.io/v1beta4
-kind: InitConfiguration
-localAPIEndpoint: {advertiseAddress: 10.1.0.1}
-nodeRegistration: {name: m1, criSocket: "unix:///unused"}
-patches: {directory: /etc/patches}
----
-apiVersion: kubeadm.k8s.io/v1beta4
-kind: ClusterConfiguration
-kubernetesVersion: v1.34.3
-"""
 
 
 @pytest.mark.long
@@ -46,9 +33,10 @@ def test_guides_deploy_upgrade_and_recover(lab: Lab) -> None:
     pids = machines.ssh("m3", "cat /run/laconic.pid")
     machines.shell(blocks("upgrade"))
     assert machines.ssh("m3", "cat /run/laconic.pid") != pids
-    assert "member" in machines.ssh("m1", "etcd --data-dir /var/lib/etcd", status=1)
+    assert "member" in machines.ssh("m1", "etcd --data-dir /var/lib/laconic", status=1)
     for command in "apply", "node":
-        assert "--etcd-upgrade" in run(f"{BIN}/kubeadm", "upgrade", command, "--help")
+        flags = run(f"{BIN}/kubeadm", "upgrade", command, "--help")
+        assert "--etcd-upgrade" in flags and "--patches" in flags
     assert_served(b"hello", b"world")
 
     revision = clients[0].put(b"later", b"kept")
@@ -68,11 +56,8 @@ def test_guides_deploy_upgrade_and_recover(lab: Lab) -> None:
 def accepted_pods(machines: Machines, kubectl: list[str]) -> list[Any]:
     """The pods of the StatefulSet, the static pod and kubeadm, as the API server sees them."""
     folder = machines.lab.folder
-    (folder / "kubeadm.yml").write_text(KUBEADM)
-    phases = [f"certs etcd-{name}" for name in ("ca", "server", "peer")] + ["etcd local"]
     machines.ssh("m1", f"cp -r {ROOT}/deploy/kubeadm /etc/patches")
-    for phase in phases:
-        machines.ssh("m1", f"{BIN}/kubeadm init phase {phase} --config {folder}/kubeadm.yml")
+    machines.kubeadm("certs etcd-ca", "certs etcd-server", "certs etcd-peer", "etcd local")
     machines.ssh("m1", f"cp /etc/kubernetes/manifests/etcd.yaml {folder}")
     run(*kubectl, "label", "namespace", "default", "pod-security.kubernetes.io/warn=restricted")
     run(*kubectl, "create", "serviceaccount", "default", "--namespace=kube-system")
@@ -84,6 +69,9 @@ def accepted_pods(machines: Machines, kubectl: list[str]) -> list[Any]:
     ):
         words = "create", "--dry-run=server", "--warnings-as-errors", "-f", file
         spec = json.loads(run(*kubectl, *words, "-o", 'jsonpath={.spec}{"\\n"}').splitlines()[-1])
+        if "template" not in spec:
+            (url,) = re.findall(r"etcd.advertise-client-urls: (.*)", file.read_text())
+            assert f"--advertise-client-urls={url}" in spec["containers"][0]["command"]
         pods.append(spec["template"]["spec"] if "template" in spec else spec)
     return pods
 
@@ -117,27 +105,18 @@ def check_pods(machines: Machines, pods: list[Any]) -> None:
         machines.ssh(name, f"cd {machines.lab.folder}/secret; {copy}")
     run_pod(machines, pods[0], NAMES)
     for pod in pods[1:]:
-        machines.ssh("m1", "rm -rf /var/lib/laconic /var/lib/etcd")
-        assert {"path": "/var/lib/laconic", "type": "DirectoryOrCreate"} in [
-            volume.get("hostPath") for volume in pod["volumes"]
-        ]
+        machines.ssh("m1", "rm -rf /var/lib/etcd")
+        # `kubeadm reset` empties this folder.
+        (data,) = (it for it in pod["volumes"] if it["name"] == "etcd-data")
+        assert data["hostPath"]["path"] == "/var/lib/etcd"
+        assert "--data-dir=/var/lib/etcd" in pod["containers"][0]["command"]
         run_pod(machines, pod, NAMES[:1])
-
-
-def start_etcd(machines: Machines) -> None:
-    """Debian's unit, with the settings of our guide."""
-    machines.shell(blocks("deploy", "Make the certificates", "Configure the members"))
-    move = "mv /etc/default/laconic /etc/default/etcd; chown -R etcd /etc/laconic"
-    for name in NAMES:
-        machines.ssh(name, f"{move}; systemctl start --no-block etcd")
-    for name in NAMES:
-        machines.ssh(name, "systemctl start etcd")
 
 
 @pytest.mark.long
 def test_kubernetes_moves_from_etcd_and_back_and_accepts_the_manifests(lab: Lab) -> None:
     machines, port = Machines(lab), next(PORTS)
-    start_etcd(machines)
+    machines.start_etcd(*ETCD_3_7)
     kinds = zip(("cafile", "keyfile", "certfile"), machines.files(), strict=True)
     tls = [f"--etcd-{kind}={file}" for kind, file in kinds]
     urls = [f"https://{name}:2379" for name in NAMES]
@@ -175,7 +154,8 @@ def test_kubernetes_moves_from_etcd_and_back_and_accepts_the_manifests(lab: Lab)
         count = len(created)
         until(lambda: create(1) > count + 5)
 
-    machines.shell(blocks("move", "Install Laconic beside etcd", "Take the last snapshot"))
+    machines.shell(blocks("move", "Install Laconic beside etcd"))
+    assert "PROBLEM" not in machines.shell(blocks("move", "Check"))
     oldest = client.call("Range", key=b"a").header.revision
     client.call("Compact", revision=oldest)
     move("Move to Laconic", "etcd")

@@ -20,7 +20,7 @@ from members import (
     leader_first,
     until,
 )
-from rpc import Client, fails
+from rpc import Client, fails, put
 from users import CHEAP, add_user, enable, log_in, prefix
 
 
@@ -150,3 +150,17 @@ def test_old_founder_that_starts_after_the_first_user_never_serves(lab: Lab) -> 
     old.process.wait_for("every member needs a newer Laconic")
     with pytest.raises(grpc.RpcError):
         old.client.call("Range", 3, key=b"secret", serializable=True)
+
+
+def test_r76_members_that_count_differently_agree_about_the_alarm(lab: Lab) -> None:
+    old, *new = members = members_of(lab, "9fc8b99")
+    for member in new:
+        member.command[0] = LACONIC
+    found(members, "--quota-backend-bytes=100000")
+    for turn in range(5):
+        new[0].client.call("Txn", success=[put(b"%d/%d" % (turn, key)) for key in range(100)])
+    assert_same_keys([*new, old])
+    for member in members:
+        with fails("RESOURCE_EXHAUSTED", "space exceeded"):
+            member.client.put(b"a")
+        assert [it.memberID for it in member.client.call("Alarm").alarms] == [old.id()]

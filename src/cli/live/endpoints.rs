@@ -12,6 +12,11 @@ pub fn find(flags: &Endpoints) -> Result<Remote, Failure> {
 
 /// The cluster of the first endpoint that answers. Its diagnosis names the endpoints of others.
 pub fn find_first(flags: &Endpoints) -> Result<Remote, Failure> {
+    Ok(Remote::find(&flags.endpoints, &credentials(flags)?)?)
+}
+
+/// The certificates and the user that the flags name.
+pub fn credentials(flags: &Endpoints) -> Result<Credentials, Failure> {
     if flags.cert.is_some() != flags.key.is_some() {
         return Err(Failure::input("--cert and --key need each other"));
     }
@@ -22,6 +27,5 @@ pub fn find_first(flags: &Endpoints) -> Result<Remote, Failure> {
     });
     let missing = || Failure::input("--user needs NAME:PASSWORD, or --password");
     let login = login.map(|login| login.ok_or_else(missing)).transpose()?;
-    let credentials = Credentials { authorities: flags.cacert.clone(), identity, login };
-    Ok(Remote::find(&flags.endpoints, &credentials)?)
+    Ok(Credentials { authorities: flags.cacert.clone(), identity, login })
 }

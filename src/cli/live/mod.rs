@@ -12,6 +12,7 @@ mod verify;
 
 pub use budget::{Budget, is_stored, observed, remembered, stored};
 pub use console::console_source;
+pub use endpoints::credentials;
 pub use postmortem::postmortem;
 pub use source::Source;
 #[cfg(feature = "top")]

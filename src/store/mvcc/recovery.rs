@@ -12,7 +12,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::apply::replay;
 use crate::disk::{Disk, Recovered, WriteJob, empty_write};
 use crate::snapshot::Snapshot;
-use crate::state::{Members, State};
+use crate::state::{Alarms, Members, State};
 
 /// `state` after all later entries of `log`. Without a quorum a member cannot tell which of them
 /// were acknowledged, so it keeps all.
@@ -23,13 +23,16 @@ pub fn with_whole_log(state: State, mut log: Log) -> Snapshot {
 }
 
 /// The keys, leases, users and roles of `backup`, as the first snapshot of a cluster of `members`.
+/// A store that was closed for a move stays closed.
 pub fn restored(backup: State, members: &Members) -> Snapshot {
-    let State { index, keys, leases, auth, .. } = backup;
+    let State { index, keys, leases, auth, alarms, .. } = backup;
+    let alarms = Alarms::closed_if(alarms.is_closed());
     // The index goes on, because leases are told apart by the index of their grant.
     let index = index.max(1);
     let mut base = Log::default();
     base.push_row(index, Entry { term: 1, command: Arc::default() });
-    Snapshot { base, state: State { index, keys, leases, auth, ..State::new(members.clone()) } }
+    let state = State { index, keys, leases, auth, alarms, ..State::new(members.clone()) };
+    Snapshot { base, state }
 }
 
 /// Identifies the state from which a cluster starts. It is never 0.

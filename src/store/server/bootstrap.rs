@@ -1,7 +1,6 @@
 //! Opens a member's data folder, and carries out `--restore` and `--force-new-cluster`.
 
-use std::io;
-use std::path::Path;
+use std::fmt::Display;
 use std::sync::Arc;
 
 use laconic_mvcc::disk::{self, Disk, Recovered};
@@ -10,21 +9,17 @@ use laconic_mvcc::state::{Members, Slot, State};
 use laconic_mvcc::values::ValueFiles;
 use laconic_wal::{Files, Folder};
 
+use crate::etcd_data::{self, keep_etcd_out};
 use crate::failure::{Failure, REPLACE};
 use crate::flags::Flags;
-use crate::founding::new_identity;
+use crate::founding::{founder, new_identity};
 use crate::handle::random;
-use crate::identity::{self, Identity, Origin, write_file};
+use crate::identity::{self, Identity, Origin};
 use crate::peers::{Dialled, Hello, dial};
 use crate::tls::Tls;
 use crate::{rebuild, restore};
 
 const SEGMENT_BYTES: usize = 1 << 20;
-/// etcd keeps its data in a folder of this name. It cannot start if a file has the name.
-const ETCD_DATA: &str = "member";
-const ETCD_STOPPER: &[u8] =
-    b"This is a data folder of Laconic. etcd would serve an empty store here, \
-and this file stops it.\n";
 
 /// Opens the member's folder, and repairs it if it is damaged. At a first start it finds the
 /// member's identity.
@@ -40,10 +35,8 @@ pub async fn open(
     let values = ValueFiles::open(folder.beside()?, SEGMENT_BYTES).map_err(failed)?;
     let Some(mut identity) = known else { return first_start(flags, tls, folder, &values).await };
 
+    check_restored_before(flags, &identity)?;
     keep_etcd_out(&mut folder, &path).map_err(failed)?;
-    if flags.restore.is_some() {
-        tracing::warn!("--restore is ignored: {} has data", path.display());
-    }
     let (mut disk, mut recovered) = rebuild::open(flags, tls, &identity, &folder, &values).await?;
     if let Some((file, at)) = &recovered.torn {
         tracing::warn!("{file}: dropped the incomplete write at byte {at}, as after a power loss");
@@ -56,26 +49,67 @@ pub async fn open(
     Ok((identity, disk, recovered))
 }
 
-/// Starts on a folder without an identity. One with a used log is refused, because nothing shows
-/// which cluster that belongs to.
+/// A member that is told to restore serves nothing else (rule R77). But a unit or a pod may keep
+/// the flag after the first start, so a cluster that was founded from the same snapshot goes on.
+fn check_restored_before(flags: &Flags, identity: &Identity) -> Result<(), Failure> {
+    let Some(file) = &flags.restore else { return Ok(()) };
+    let refused = |cause: &dyn Display| {
+        let folder = flags.folder();
+        let advice = format!(
+            "{} has data: move that aside to restore, or remove --restore to serve it",
+            folder.display()
+        );
+        Failure::Input(format!("{cause}; {advice}"))
+    };
+    let state = restore::first_state(flags, None).map_err(|failure| refused(&failure))?;
+    if origin_of(state.as_ref()).state != identity.origin.state {
+        return Err(refused(&format!("{}: this cluster was not founded from it", file.display())));
+    }
+    tracing::warn!("--restore was done at the first start: this member has all writes since then");
+    Ok(())
+}
+
+/// Starts on a folder without an identity.
 async fn first_start(
     flags: &Flags,
     tls: Option<&Tls>,
+    folder: Folder,
+    values: &Arc<ValueFiles>,
+) -> Result<(Identity, Disk<Folder>, Recovered), Failure> {
+    etcd_data::check_first_start(flags)?;
+    let backup = restore::first_state(flags, Some(values))?;
+    let identity = new_identity(flags, tls, origin_of(backup.as_ref())).await?;
+    store_first(flags, folder, values, identity, backup)
+}
+
+/// Makes the folder of a founder from `--restore`, without starting it or asking the others.
+/// Returns its state.
+pub fn restore_only(flags: &Flags) -> Result<State, Failure> {
+    let path = flags.folder();
+    let failed = |error| Failure::environment(path.display(), error);
+    let mut folder = Folder::take(&path)?;
+    if !folder.names().map_err(failed)?.is_empty() {
+        return Err(Failure::input(path.display(), "is not empty"));
+    }
+    let values = ValueFiles::open(folder.beside()?, SEGMENT_BYTES).map_err(failed)?;
+    let backup = restore::first_state(flags, Some(&values))?;
+    let identity = founder(flags, origin_of(backup.as_ref()))?;
+    let (_, _, recovered) = store_first(flags, folder, &values, identity, backup)?;
+    Ok(recovered.state)
+}
+
+/// Stores a new member's first state and its identity. A folder with a used log is refused, because
+/// nothing shows which cluster that belongs to.
+fn store_first(
+    flags: &Flags,
     mut folder: Folder,
     values: &Arc<ValueFiles>,
+    identity: Identity,
+    backup: Option<State>,
 ) -> Result<(Identity, Disk<Folder>, Recovered), Failure> {
     let path = flags.folder();
     let failed = |error| Failure::environment(path.display(), error);
-    if path.join(ETCD_DATA).is_dir() {
-        return Err(Failure::input(
-            path.display(),
-            "has the data of etcd: use another --data-dir, and --restore with a file from \
-             `etcdctl snapshot save`",
-        ));
-    }
     let has_log = folder.names().map_err(failed)?.iter().any(|name| name.starts_with("log-"));
-    let backup = restore::first_state(flags, values)?;
-    let identity = new_identity(flags, tls, origin_of(backup.as_ref())).await?;
     keep_etcd_out(&mut folder, &path).map_err(failed)?;
     if let Some(state) = backup.filter(|_| !has_log) {
         disk::save(&recovery::restored(state, &identity.initial))?;
@@ -105,22 +139,6 @@ fn is_first_start(flags: &Flags, identity: &Identity, recovered: &Recovered) -> 
 fn origin_of(restored: Option<&State>) -> Origin {
     let empty = State::new(Members::default());
     Origin { state: recovery::origin(restored.unwrap_or(&empty)), forced: 0 }
-}
-
-/// An upgrade of Kubernetes or a rollback may start etcd on this folder.
-fn keep_etcd_out(folder: &mut Folder, path: &Path) -> io::Result<()> {
-    if path.join(ETCD_DATA).is_dir() {
-        let aside = folder.make_folder("etcd")?;
-        folder.rename(ETCD_DATA, &format!("{aside}/{ETCD_DATA}"))?;
-        let aside = folder.path(&aside);
-        tracing::warn!(
-            "etcd has run on this folder. Its writes are not served; they are in {aside}"
-        );
-    }
-    if !path.join(ETCD_DATA).exists() {
-        write_file(folder, ETCD_DATA, ETCD_STOPPER)?;
-    }
-    Ok(())
 }
 
 /// Whether some of the `others` answer, and form a majority together with this member.

@@ -24,6 +24,10 @@ pub(crate) const REPLACE: &str = "replace this member with `etcdctl member remov
      `member add` and an empty folder; without a quorum, use --force-new-cluster on an intact \
      member, or --restore a backup";
 
+/// What an operator must know about a store that a move has closed.
+pub(crate) const CLOSED: &str =
+    "the store is closed for a move, and refuses clients: finish the move, or undo it";
+
 impl Failure {
     pub(crate) fn input(place: impl Display, cause: impl Display) -> Failure {
         Failure::Input(format!("{place}: {cause}"))

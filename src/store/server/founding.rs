@@ -16,7 +16,7 @@ use crate::tls::Tls;
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The members in `--initial-cluster`.
-fn listed(flags: &Flags) -> Result<Members, Failure> {
+pub fn listed(flags: &Flags) -> Result<Members, Failure> {
     let wrong = |cause: String| Err(Failure::input("--initial-cluster", cause));
     let own = sorted(&flags.initial_advertise_peer_urls);
     let mut urls = BTreeMap::<&str, Vec<_>>::new();
@@ -58,8 +58,7 @@ pub async fn new_identity(
     tls: Option<&Tls>,
     origin: Origin,
 ) -> Result<Identity, Failure> {
-    let own_urls = sorted(&flags.initial_advertise_peer_urls);
-    let new = NewMember { listed: listed(flags)?, own_urls, origin, tls };
+    let new = NewMember::of(flags, tls, origin)?;
     match flags.initial_cluster_state {
         ClusterState::New => new.found().await,
         ClusterState::Existing if flags.restore.is_some() => Err(Failure::input(
@@ -70,6 +69,11 @@ pub async fn new_identity(
     }
 }
 
+/// The identity of a founder that knows that the others have not started yet.
+pub fn founder(flags: &Flags, origin: Origin) -> Result<Identity, Failure> {
+    NewMember::of(flags, None, origin)?.first_identity()
+}
+
 struct NewMember<'a> {
     listed: Members,
     own_urls: Vec<String>,
@@ -77,7 +81,17 @@ struct NewMember<'a> {
     tls: Option<&'a Tls>,
 }
 
-impl NewMember<'_> {
+impl<'a> NewMember<'a> {
+    fn of(flags: &Flags, tls: Option<&'a Tls>, origin: Origin) -> Result<NewMember<'a>, Failure> {
+        let own_urls = sorted(&flags.initial_advertise_peer_urls);
+        Ok(NewMember { listed: listed(flags)?, own_urls, origin, tls })
+    }
+
+    fn cluster_id(&self) -> u64 {
+        let ids: BTreeSet<u64> = self.listed.current().map(|(_, member)| member.id).collect();
+        id_of(&ids.into_iter().flat_map(u64::to_be_bytes).collect::<Vec<u8>>())
+    }
+
     fn others(&self) -> impl Iterator<Item = &Member> {
         let all = self.listed.current().map(|(_, member)| member);
         all.filter(|member| member.peer_urls != self.own_urls)
@@ -91,13 +105,11 @@ impl NewMember<'_> {
     /// Founds the listed cluster. The other founders are asked first: they may know that this
     /// member has run before and lost its folder, and it must not vote again then.
     async fn found(&self) -> Result<Identity, Failure> {
-        let ids: BTreeSet<u64> = self.listed.current().map(|(_, member)| member.id).collect();
-        let cluster_id = id_of(&ids.into_iter().flat_map(u64::to_be_bytes).collect::<Vec<u8>>());
         let mut refusal = None;
         for other in self.others() {
             // The others may not have started yet.
             let Ok(cluster) = self.ask(other).await else { continue };
-            if cluster.cluster_id == cluster_id {
+            if cluster.cluster_id == self.cluster_id() {
                 match self.identity_in(cluster) {
                     Ok(identity) => return Ok(identity),
                     Err(cause) => refusal = Some(cause),
@@ -107,8 +119,13 @@ impl NewMember<'_> {
         if let Some(cause) = refusal {
             return Err(Failure::environment("cannot join", cause));
         }
+        self.first_identity()
+    }
+
+    /// This member's identity in the listed cluster, before any member has started.
+    fn first_identity(&self) -> Result<Identity, Failure> {
         let founded = Welcome {
-            cluster_id,
+            cluster_id: self.cluster_id(),
             initial: self.listed.clone(),
             members: self.listed.clone(),
             origin: self.origin,

@@ -16,11 +16,16 @@
 //! - Each call has an `account`, and some have `spans`. `controllers` finds who is behind a write.
 //!   The `history` is made of the accounts, the `meters`, and the clients' `holdings`, `locks`
 //!   and `client_links`. `explain` hands out all of that, and `remote` fetches it.
+//! - `moving` has the steps of a move from or to etcd. It uses a `client`, which shares `calling`
+//!   with `remote`. `preflight` checks settings, `etcd_data` guards the folder, and `unpacking`
+//!   opens a snapshot.
 
 mod account;
 mod auth;
 mod authority;
 mod bootstrap;
+mod calling;
+mod client;
 mod client_links;
 mod clients;
 mod compactor;
@@ -29,6 +34,7 @@ mod controllers;
 mod cork;
 mod damage;
 mod driver;
+mod etcd_data;
 mod explain;
 mod failure;
 mod flags;
@@ -48,9 +54,11 @@ mod log_queue;
 mod logging;
 mod meters;
 mod metrics;
+pub mod moving;
 mod observe;
 mod pages;
 mod peers;
+mod preflight;
 mod publisher;
 mod reading;
 mod rebuild;
@@ -65,9 +73,12 @@ mod tcp;
 #[cfg(test)]
 mod testing;
 mod tls;
+mod unpacking;
 mod waiting;
 mod workers;
 
+pub use calling::Credentials;
+pub use client::Client;
 pub use failure::Failure;
-pub use remote::{Credentials, Remote};
+pub use remote::Remote;
 pub use serve::serve;

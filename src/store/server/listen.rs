@@ -148,6 +148,29 @@ fn listen(address: SocketAddr, shares_port: bool) -> io::Result<TcpListener> {
     bind(if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?, address)
 }
 
+/// The address for `url` of `flag`, if a member may listen there.
+pub fn allowed_address(
+    flag: &str,
+    url: &Url,
+    has_tls: bool,
+    flags: &Flags,
+) -> Result<SocketAddr, Failure> {
+    let refused = |cause: &dyn Display| Failure::input(format!("{flag} {url}"), cause);
+    let address = resolve(url).map_err(|cause| refused(&cause))?;
+    if url.is_tls && !has_tls {
+        return Err(refused(&"needs a certificate: see --cert-file and --peer-cert-file"));
+    }
+    // A metrics port cannot change data.
+    let allows_plaintext = flags.allow_plaintext || flag == "--listen-metrics-urls";
+    let is_exposed = !url.is_tls && !address.ip().is_loopback();
+    if is_exposed && !allows_plaintext {
+        let cause =
+            "anyone on the network could change the data: use https, or add --allow-plaintext";
+        return Err(refused(&cause));
+    }
+    Ok(address)
+}
+
 /// Opens the `urls` of `flag` in the current runtime.
 pub fn open(
     flag: &str,
@@ -155,24 +178,11 @@ pub fn open(
     tls: Option<&Arc<Tls>>,
     flags: &Flags,
 ) -> Result<Vec<Port>, Failure> {
-    // A metrics port cannot change data.
-    let allows_plaintext = flags.allow_plaintext || flag == "--listen-metrics-urls";
     let mut opened = BTreeSet::new();
     let mut ports = Vec::new();
     for url in urls {
         let place = format!("{flag} {url}");
-        let address = resolve(url).map_err(|cause| Failure::input(&place, cause))?;
-        if url.is_tls && tls.is_none() {
-            let cause = "needs a certificate: see --cert-file and --peer-cert-file";
-            return Err(Failure::input(place, cause));
-        }
-        let is_exposed = !url.is_tls && !address.ip().is_loopback();
-        if is_exposed && !allows_plaintext {
-            return Err(Failure::input(
-                place,
-                "anyone on the network could change the data: use https, or add --allow-plaintext",
-            ));
-        }
+        let address = allowed_address(flag, url, tls.is_some(), flags)?;
         // Several URLs may name one address.
         let ip = Some(address.ip()).filter(|ip| !ip.is_unspecified());
         let is_new = opened.insert((ip, address.port(), url.is_tls));

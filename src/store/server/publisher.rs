@@ -12,6 +12,7 @@ use laconic_store_budget::member_name;
 use tokio::sync::watch;
 
 use crate::contact::{Contact, Standing};
+use crate::failure::CLOSED;
 use crate::handle::{Handle, LinkState, View};
 use crate::peers::Peers;
 use crate::tasks;
@@ -166,6 +167,11 @@ fn log_new_standing(old: Standing, new: Standing) {
 }
 
 fn log_new_alarms(old: &State, new: &State) {
+    match (old.alarms.is_closed(), new.alarms.is_closed()) {
+        (false, true) => return tracing::warn!("{CLOSED}"),
+        (true, false) => tracing::info!("the store is open again"),
+        _ => {}
+    }
     for (kind, text) in [
         (alarm::NO_SPACE, "NOSPACE: the quota is exceeded, or a disk is nearly full"),
         (alarm::CORRUPT, "CORRUPT: the members' states differ"),

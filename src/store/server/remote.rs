@@ -1,53 +1,31 @@
 //! The client side of `explain`: finds the members of a running cluster, and asks them.
 
 use std::collections::BTreeMap;
-use std::io;
-use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use hyper::StatusCode;
-use laconic_mvcc::api::{AuthenticateRequest, AuthenticateResponse, Bytes};
+use laconic_mvcc::api::Bytes;
 use laconic_raft::Micros;
 use laconic_records::{Record, frame};
 use laconic_store_budget::history::{Absent, Evidence, MemberHistory, Period, unix_now};
 use laconic_store_budget::{Detail, Observation, printable};
-use prost::Message;
-use tokio::io::AsyncWriteExt;
-use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinSet;
 use tokio_rustls::TlsConnector;
-use tonic::{Code, Status};
 
+use crate::calling::{Credentials, Error, endpoint_urls, log_in, open, read_body};
 use crate::explain::{HISTORY, OBSERVATION, RECORDS};
 use crate::failure::Failure;
 use crate::flags::Url;
-use crate::listen::{Connection, VISIT};
 use crate::tasks::locked;
-use crate::{gateway, tls};
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Counting the storage of a large state takes a while.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
-const MAX_ANSWER_BYTES: usize = 64 << 20;
 const OLD_VERSION: &str = "is it a current version of Laconic?";
-const HANG_UP: &str = "it closes the connection: check that this is a client port, that the \
-                       scheme is right (https needs --cacert), and that it trusts --cert";
 const NEEDS_ROOT: &str = "this needs the role root: see --user";
 const FOREIGN: &str = "its answer is not from Laconic";
 const OTHER_MEMBER: &str = "its client URL leads to another member; name it in --endpoints";
-
-/// The files of etcdctl's `--cacert`, `--cert` and `--key`, and its `--user`.
-#[derive(Debug, Default)]
-pub struct Credentials {
-    /// The authorities that sign the members' certificates.
-    pub authorities: Option<PathBuf>,
-    /// The client's certificate and its key.
-    pub identity: Option<(PathBuf, PathBuf)>,
-    /// A user with the role `root`, and its password.
-    pub login: Option<(String, String)>,
-}
 
 /// The members of a running cluster.
 pub struct Remote {
@@ -86,81 +64,8 @@ struct Answer {
     made: Period,
 }
 
-type Sender = h2::client::SendRequest<Bytes>;
-type Error = Box<dyn std::error::Error + Send + Sync>;
-
-/// Whether the other side has closed the connection without a word.
-fn is_hang_up(error: &Error) -> bool {
-    use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
-    let of_http = || error.downcast_ref::<h2::Error>()?.get_io();
-    let cause = error.downcast_ref::<io::Error>().or_else(of_http);
-    cause.is_some_and(|it| matches!(it.kind(), BrokenPipe | ConnectionReset | UnexpectedEof))
-}
-
-async fn open(url: &Url, connector: Option<TlsConnector>) -> Result<Sender, Error> {
-    let mut opened = open_with(&[], url, connector.clone()).await;
-    if opened.as_ref().is_err_and(is_hang_up) {
-        // The member may have no connection left.
-        opened = open_with(&[VISIT], url, connector).await.or(opened);
-    }
-    opened.map_err(|error| if is_hang_up(&error) { HANG_UP.into() } else { error })
-}
-
-/// Opens a connection whose `first` bytes are these.
-async fn open_with(
-    first: &[u8],
-    url: &Url,
-    connector: Option<TlsConnector>,
-) -> Result<Sender, Error> {
-    let mut stream = TcpStream::connect((url.host.as_str(), url.port)).await?;
-    stream.write_all(first).await?;
-    let stream: Connection = match connector.filter(|_| url.is_tls) {
-        Some(connector) => Box::new(connector.connect(url.host.clone().try_into()?, stream).await?),
-        None if url.is_tls => return Err("https needs --cacert".into()),
-        None => Box::new(stream),
-    };
-    let mut builder = h2::client::Builder::new();
-    builder.initial_window_size(8 << 20).initial_connection_window_size(8 << 20);
-    let (sender, mut connection) = builder.handshake(stream).await?;
-    let pong = connection.ping_pong();
-    tokio::spawn(connection);
-    // The kernel accepts connections even for a process that is paused.
-    pong.ok_or("no ping")?.ping(h2::Ping::opaque()).await?;
-    Ok(sender.ready().await?)
-}
-
-async fn read_body(mut body: h2::RecvStream) -> Result<Vec<u8>, Error> {
-    let mut bytes = Vec::new();
-    while let Some(chunk) = body.data().await.transpose()? {
-        body.flow_control().release_capacity(chunk.len())?;
-        bytes.extend(chunk);
-        if bytes.len() > MAX_ANSWER_BYTES {
-            return Err("its answer is too large".into());
-        }
-    }
-    Ok(bytes)
-}
-
-/// A token; `None` if authentication is off.
-async fn log_in(url: &Url, sender: &mut Sender, login: Bytes) -> Result<Option<String>, Error> {
-    let request = hyper::Request::post(format!("{url}/etcdserverpb.Auth/Authenticate"));
-    let request = request.header("content-type", "application/grpc").body(())?;
-    let (response, mut output) = sender.send_request(request, false)?;
-    output.send_data(login, true)?;
-    let (head, body) = response.await?.into_parts();
-    match Status::from_header_map(&head.headers) {
-        Some(status) if status.code() == Code::FailedPrecondition => Ok(None),
-        Some(status) => Err(status.message().into()),
-        None => {
-            let frame = read_body(body).await?;
-            Ok(Some(AuthenticateResponse::decode(frame.get(5..).unwrap_or_default())?.token))
-        }
-    }
-}
-
 async fn fetch(url: &Url, access: Access, path: &str) -> Result<Answer, Error> {
-    let opened = tokio::time::timeout(CONNECT_TIMEOUT, open(url, access.connector)).await;
-    let mut sender = opened.map_err(|_| "it does not answer")??;
+    let mut sender = open(url, access.connector).await?;
     let mut kept = locked(&access.tokens).remove(&url.to_string());
     loop {
         let may_be_outdated = kept.is_some();
@@ -205,32 +110,17 @@ fn parse(bytes: &[u8]) -> Result<Observation, String> {
     parsed.filter(|it| !it.cluster.is_empty()).ok_or(FOREIGN.into())
 }
 
-/// The URL of an endpoint. As in etcdctl, it may lack its scheme.
-fn endpoint_url(endpoint: &str, default_scheme: &str) -> Result<Url, Failure> {
-    let scheme = if endpoint.contains("://") { "" } else { default_scheme };
-    let url = format!("{scheme}{}", endpoint.trim()).parse();
-    url.map_err(|cause| Failure::input(format!("--endpoints {endpoint}"), cause))
-}
-
 impl Remote {
     /// Finds the members from those at `endpoints`.
     ///
     /// # Errors
     /// If an endpoint or a file is invalid, or no member answers.
     pub fn find(endpoints: &[String], credentials: &Credentials) -> Result<Remote, Failure> {
-        let connector =
-            tls::connector(credentials.authorities.as_deref(), credentials.identity.as_ref())?;
-        if let Some((chain, _)) = &credentials.identity {
-            tls::check_not_expired(chain)?;
-        }
+        let connector = credentials.connector()?;
         let runtime = Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|error| Failure::environment("cannot start", error))?;
-        let scheme = if connector.is_some() { "https://" } else { "http://" };
-        let urls = endpoints.iter().map(|endpoint| endpoint_url(endpoint, scheme));
-        let urls = urls.collect::<Result<Vec<Url>, Failure>>()?;
-        let login = credentials.login.clone().map(|(name, password)| {
-            gateway::frame(&AuthenticateRequest { name, password }.encode_to_vec())
-        });
+        let urls = endpoint_urls(endpoints, connector.is_some())?;
+        let login = credentials.login_frame();
         let access = Access { connector, login, tokens: Arc::default() };
         let mut remote = Remote {
             runtime,

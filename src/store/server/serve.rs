@@ -9,7 +9,7 @@ use laconic_mvcc::api::Member;
 use laconic_mvcc::command::Write;
 use laconic_mvcc::disk::{Disk, Recovered};
 use laconic_mvcc::node::{Node, Settings};
-use laconic_mvcc::state::Members;
+use laconic_mvcc::state::{Members, State};
 use laconic_records::MonotonicClock;
 use laconic_store_budget::folder;
 use laconic_store_budget::history::Event;
@@ -25,16 +25,18 @@ use crate::auth::Tokens;
 use crate::clients::{ClientService, PortKind};
 use crate::compactor::Retention;
 use crate::driver::{Driver, Exit};
-use crate::failure::Failure;
+use crate::failure::{CLOSED, Failure};
 use crate::flags::{self, Flags, Invocation, sorted};
 use crate::handle::{DriverEvent, Handle, View, random};
 use crate::history::{self, Past, Sources};
-use crate::identity::Identity;
+use crate::identity::{self, Identity};
 use crate::listen::Port;
 use crate::peers::{Peers, Unapplied, report_failed_start};
 use crate::tls::Tls;
 use crate::waiting::Waiting;
-use crate::{bootstrap, explain, listen, logging, rebuild, stop, tasks};
+use crate::{
+    bootstrap, etcd_data, explain, founding, listen, logging, preflight, rebuild, stop, tasks,
+};
 
 /// The most connections on the peer ports, and on the metrics ports.
 const OTHER_CONNECTIONS: usize = 128;
@@ -67,6 +69,9 @@ fn start(arguments: &[String]) -> Result<Exit, Failure> {
             return Ok(Exit::Stopped);
         }
     };
+    if flags.check {
+        return check(&flags, &warnings).map(|()| Exit::Stopped);
+    }
     // Everything that a member writes is private.
     umask(Mode::RWXG | Mode::RWXO);
     logging::start(&flags)?;
@@ -83,6 +88,23 @@ fn start(arguments: &[String]) -> Result<Exit, Failure> {
     core.shutdown_background();
     clients.shutdown_background();
     result
+}
+
+/// Carries out `--check`.
+fn check(flags: &Flags, warnings: &[String]) -> Result<(), Failure> {
+    let mut problems = preflight::problems(flags);
+    if !flags.folder().join(identity::FILE).exists() {
+        problems.extend(etcd_data::check_first_start(flags).err().map(|it| it.to_string()));
+        problems.extend(founding::listed(flags).err().map(|it| it.to_string()));
+    }
+    // The reader may have closed the pipe.
+    let print = |line: &str| drop(writeln!(io::stdout(), "{line}"));
+    warnings.iter().for_each(|warning| print(warning));
+    if !problems.is_empty() {
+        return Err(Failure::Input(problems.join("; ")));
+    }
+    print("The settings are valid.");
+    Ok(())
 }
 
 /// The threads that serve clients. They take half of the CPUs, and leave the rest to the core, the
@@ -160,6 +182,7 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
         identity.member_id,
         identity.cluster_id
     );
+    warn_of_refusals(&recovered.state, &flags);
     let clock = MonotonicClock::start();
     let request_timeout = Duration::from_micros(settings.request_timeout.0);
     let election_timeout = Duration::from_micros(settings.tuning.election_timeout_min_us);
@@ -215,6 +238,21 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
     let exit = driver.run().await;
     stop::say_farewell(&handle, &peers, exit.as_ref().err()).await;
     exit
+}
+
+/// A member that is ready may still refuse every put.
+fn warn_of_refusals(state: &State, flags: &Flags) {
+    if state.alarms.is_closed() {
+        tracing::warn!("{CLOSED}");
+    }
+    if state.size() > flags.quota() {
+        tracing::warn!(
+            "the store has {} bytes, which exceeds the quota of {}: raise --quota-backend-bytes, \
+             or puts are refused",
+            state.size(),
+            flags.quota()
+        );
+    }
 }
 
 /// The other members call the stored URLs, so a change of the flags alone cuts this one off.

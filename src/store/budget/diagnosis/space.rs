@@ -232,10 +232,12 @@ fn corruption(scene: &Scene) -> Option<Suspect> {
     suspect.severity = Some(Severity::Hurt);
     suspect.errors = &[ErrorKind::Corrupt];
     suspect.words = "The alarm CORRUPT is active, so requests for keys are refused: the members' \
-                     states differ, or someone has raised it."
+                     states differ, or someone has raised it, as a move does."
         .into();
     suspect.advice =
-        "Compare `etcdctl endpoint hashkv --cluster`, and follow docs/recover.md.".into();
+        "If `laconic move status` says closed, finish the move or undo it. Otherwise compare \
+         `etcdctl endpoint hashkv --cluster`, and follow docs/recover.md."
+            .into();
     Some(suspect)
 }
 

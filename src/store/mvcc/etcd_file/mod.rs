@@ -13,7 +13,7 @@ use std::io::{self, Read, Seek};
 
 use prost::Message;
 
-use crate::api::{KeyValue, Role, User};
+use crate::api::{AlarmMember, KeyValue, Role, User, alarm};
 use crate::command::Lease;
 use crate::state::{Auth, NEVER_COMPACTED, Revision};
 use page::{HEADER_BYTES, MAGIC, Meta, damaged};
@@ -36,6 +36,8 @@ pub struct Head {
     pub leases: Vec<Lease>,
     /// The users and roles.
     pub auth: Auth,
+    /// Whether a move has closed the store.
+    pub is_closed: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -131,7 +133,8 @@ pub fn write(
     file.finish().map(Layout)
 }
 
-fn small_buckets(Head { compacted, leases, auth }: &Head) -> [(&'static str, Vec<Pair>); 9] {
+fn small_buckets(head: &Head) -> [(&'static str, Vec<Pair>); 9] {
+    let Head { compacted, leases, auth, is_closed } = head;
     let pair = |key: &str, value: &[u8]| (key.as_bytes().to_vec(), value.to_vec());
     // etcd 3.6 takes a file with a term and a configuration for one of 3.5. Restoring replaces
     // both, and the index.
@@ -156,14 +159,14 @@ fn small_buckets(Head { compacted, leases, auth }: &Head) -> [(&'static str, Vec
         ("auth", switches),
         ("authUsers", auth.users.values().map(|it| pair(&it.name, &it.encode_to_vec())).collect()),
         ("authRoles", auth.roles.values().map(|it| pair(&it.name, &it.encode_to_vec())).collect()),
-        ("alarm", Vec::new()),
+        ("alarm", Vec::from_iter(is_closed.then(|| (alarm::CLOSED.encode_to_vec(), Vec::new())))),
         ("cluster", Vec::new()),
         ("members", Vec::new()),
         ("members_removed", Vec::new()),
     ]
 }
 
-/// A database that is being read. Its members and alarms are ignored.
+/// A database that is being read. Its members, and all alarms but that of a move, are ignored.
 pub struct Database<R>(Reader<R>);
 
 impl<R: Read + Seek> Database<R> {
@@ -210,6 +213,9 @@ impl<R: Read + Seek> Database<R> {
         for (_, value) in self.all("authRoles")? {
             let role: Role = decode(value)?;
             head.auth.roles.insert(role);
+        }
+        for (key, _) in self.all("alarm")? {
+            head.is_closed |= decode(key).is_ok_and(|it: AlarmMember| it == alarm::CLOSED);
         }
         Ok(head)
     }

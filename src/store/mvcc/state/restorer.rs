@@ -54,6 +54,15 @@ impl Restorer {
         Ok(())
     }
 
+    /// Adds the next version, and only the checksum of its value. Such keys can be compared, but
+    /// not read.
+    ///
+    /// # Errors
+    /// If the version is out of order.
+    pub fn add_for_comparison(&mut self, whole: &KeyValue) -> io::Result<()> {
+        self.insert(Version::of(whole))
+    }
+
     /// Adds the next version without its value. That is in a file already, or must be repaired.
     pub(crate) fn add_without_value(&mut self, version: Version) -> io::Result<()> {
         self.keys.report_if_missing(&version);

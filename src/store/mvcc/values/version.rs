@@ -144,7 +144,7 @@ impl Version {
     }
 
     /// A hash of all its parts. It is also the checksum of its value (rule R61).
-    pub(crate) fn digest(&self) -> u64 {
+    pub fn digest(&self) -> u64 {
         self.header().digest
     }
 

@@ -2,6 +2,7 @@
 
 mod choices;
 mod goals;
+mod of_process;
 mod supported;
 #[cfg(test)]
 mod tests;
@@ -19,6 +20,7 @@ use yaml_rust2::{Yaml, YamlLoader};
 use crate::failure::Failure;
 
 pub use choices::{ClusterState, CompactionMode, LogFormat, Logger, TlsVersion};
+pub use of_process::{Program, variables_of};
 pub use supported::{ETCD_MINOR_VERSION, ETCD_VERSION, Flags};
 pub use url::{Url, sorted};
 
@@ -65,14 +67,7 @@ pub fn read(arguments: &[String], environment: &Environment) -> Result<Invocatio
         return Ok(Invocation::Print(format!("etcd Version: {ETCD_VERSION}\nLaconic {own}\n")));
     }
     let mut warnings = Vec::new();
-    let mut settings = from_environment(environment);
-    settings.extend(given);
-    if let Some(file) = settings.remove("config-file").filter(|file| !file.value.is_empty()) {
-        for Setting { place, .. } in settings.values() {
-            warnings.push(format!("{place} is ignored: --config-file replaces it"));
-        }
-        settings = from_file(Path::new(&file.value))?;
-    }
+    let settings = combined(given, environment, Path::new(""), &mut warnings)?;
     let supported = supported_arguments(&settings, &command, &mut warnings)?;
     let mut flags = Flags::try_parse_from(supported).map_err(|error| as_one_line(&error))?;
     flags.adopt_listed_peer_urls();
@@ -86,6 +81,27 @@ pub fn read(arguments: &[String], environment: &Environment) -> Result<Invocatio
         }
     }
     Ok(Invocation::Serve { flags: Box::new(flags), warnings })
+}
+
+/// The settings that count, of a process in the folder `base`.
+fn combined(
+    mut given: Settings,
+    environment: &Environment,
+    base: &Path,
+    warnings: &mut Vec<String>,
+) -> Result<Settings, Failure> {
+    // This says what to do with the other settings, so no file replaces it.
+    let check = given.remove_entry("check");
+    let mut settings = from_environment(environment);
+    settings.extend(given);
+    if let Some(file) = settings.remove("config-file").filter(|file| !file.value.is_empty()) {
+        for Setting { place, .. } in settings.values() {
+            warnings.push(format!("{place} is ignored: --config-file replaces it"));
+        }
+        settings = from_file(&base.join(file.value))?;
+    }
+    settings.extend(check);
+    Ok(settings)
 }
 
 /// The supported settings as arguments for clap. Each other one gets a warning or an error.

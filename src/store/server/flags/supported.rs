@@ -269,7 +269,11 @@ pub struct Flags {
     #[arg(long, value_name = "BOOL")]
     #[arg(value_parser = BoolishValueParser::new(), help_heading = "Laconic only")]
     pub confirm_reads: Option<bool>,
-    /// Found the cluster with the data from `etcdctl snapshot save`
+    /// Check the settings and the certificates, and exit without touching a port or a file
+    #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t)]
+    #[arg(value_parser = BoolishValueParser::new(), help_heading = "Laconic only")]
+    pub check: bool,
+    /// Found the cluster with the data from `etcdctl snapshot save`; it may be packed, or a pipe
     #[arg(long, value_name = "FILE", help_heading = "Laconic only")]
     pub restore: Option<PathBuf>,
     /// With --restore and --mark-compacted: raise the revision by this much

@@ -165,6 +165,7 @@ fn send_backup(
         compacted: state.keys.compacted(),
         leases: state.leases.iter().collect(),
         auth: Auth::clone(&state.auth),
+        is_closed: state.alarms.is_closed(),
     };
     let may_leave_out = handle.flags.backup_without_lost_values.into();
     let reader = Reader { handle, keys: &state.keys, may_leave_out, left_out: RefCell::default() };

@@ -22,7 +22,7 @@ use tokio_rustls::rustls::crypto::CryptoProvider;
 use tokio_rustls::rustls::pki_types::PrivateKeyDer;
 use tokio_rustls::rustls::server::NoServerSessionStorage;
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
-use tokio_rustls::rustls::{ClientConfig, ServerConfig, SignatureScheme};
+use tokio_rustls::rustls::{ClientConfig, Error, ServerConfig, SignatureScheme};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::failure::Failure;
@@ -149,6 +149,26 @@ pub fn check_not_expired(chain: &Path) -> Result<(), Failure> {
             Err(Failure::input(chain.display(), format!("expired at {}", time_of_day(end))))
         }
         None => Ok(()),
+    }
+}
+
+/// Lets `connector` call `acceptor` as `host`, in memory. The error is that of the side that has
+/// refused.
+pub fn try_handshake(
+    connector: &TlsConnector,
+    acceptor: &TlsAcceptor,
+    host: &str,
+) -> Result<(), String> {
+    let name = host.to_owned().try_into().map_err(|_| "the host is invalid")?;
+    let (near, far) = tokio::io::duplex(1 << 20);
+    let runtime = tokio::runtime::Builder::new_current_thread().build();
+    let both = async { tokio::join!(connector.connect(name, near), acceptor.accept(far)) };
+    let (called, accepted) = runtime.map_err(|error| error.to_string())?.block_on(both);
+    let errors = [called.err(), accepted.err()];
+    let mut causes = errors.iter().flatten().filter_map(|it| it.get_ref()?.downcast_ref());
+    match causes.find(|cause| !matches!(cause, Error::AlertReceived(_))) {
+        Some(cause) => Err(files::advice(cause).unwrap_or_else(|| cause.to_string())),
+        None => errors.iter().flatten().next().map_or(Ok(()), |error| Err(error.to_string())),
     }
 }
 

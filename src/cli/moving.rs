@@ -1,0 +1,157 @@
+//! `laconic move`: the steps of a move between etcd and Laconic.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{Args, Subcommand, ValueEnum};
+
+use super::endpoints::{Endpoints, parse_period};
+#[cfg(not(feature = "serve"))]
+use super::failure::{ExitStatus, Failure};
+
+/// Check and take the steps of a move from etcd, or back
+#[derive(Args)]
+#[command(after_help = "\
+The script laconic-move takes all steps on all machines:
+  laconic-move to-laconic m1 m2 m3
+
+Examples, on a member's machine:
+  laconic move check --pid $(pidof etcd)
+  laconic move verify last.db --endpoints localhost:2379
+
+The settings are the ETCD_* variables, or those of the process --pid. Without
+--endpoints and --cacert, the member's own URL and certificates are used.
+
+Exit status: 1 a problem was found, 2 bad input, 4 the store does not answer.")]
+pub struct MoveArguments {
+    #[command(subcommand)]
+    step: Step,
+}
+
+#[derive(Subcommand)]
+enum Step {
+    /// Check the running store, the settings and the disk; this changes nothing
+    Check(Store),
+    /// Print the settings for the new member, as a file of variables
+    Settings(Store),
+    /// Make the store refuse every change of keys and leases
+    Close(Store),
+    /// Print `closed` or `open`
+    Status(Store),
+    /// Save the last snapshot of the closed store
+    Save {
+        /// A new file
+        file: PathBuf,
+        #[command(flatten)]
+        store: Store,
+    },
+    /// Make a data folder of Laconic from a snapshot, without starting a member
+    Restore {
+        /// The snapshot
+        file: PathBuf,
+        /// An empty or new folder
+        #[arg(value_name = "DIR")]
+        folder: PathBuf,
+        #[command(flatten)]
+        store: Store,
+    },
+    /// Compare the running store with a snapshot: revision, keys, leases and users
+    Verify {
+        /// The snapshot; its folder needs room for another
+        file: PathBuf,
+        #[command(flatten)]
+        store: Store,
+    },
+    /// Let a closed store serve again
+    Open(Store),
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum Target {
+    Laconic,
+    Etcd,
+}
+
+#[derive(Args)]
+struct Store {
+    /// The program to which the store moves
+    #[arg(long, value_name = "PROGRAM", default_value = "laconic")]
+    to: Target,
+    /// Use the settings of the member that runs as this process, and today's members
+    #[arg(long, value_name = "N")]
+    pid: Option<u32>,
+    /// Wait this long for a store that is starting [default: not at all]
+    #[arg(long, value_name = "TIME", value_parser = parse_period)]
+    wait: Option<Duration>,
+    /// Flags of `laconic serve`, which override the settings
+    #[arg(last = true)]
+    flags: Vec<String>,
+    #[command(flatten)]
+    endpoints: Endpoints,
+}
+
+#[cfg(not(feature = "serve"))]
+pub fn run(_: &MoveArguments) -> Result<ExitStatus, Failure> {
+    Err(super::serve::not_built())
+}
+
+#[cfg(feature = "serve")]
+pub use served::run;
+
+#[cfg(feature = "serve")]
+mod served {
+    use laconic_server::moving::{Move, Options, Program, Report};
+
+    use super::{MoveArguments, Step, Store, Target};
+    use crate::cli::failure::{ExitStatus, Failure};
+    use crate::cli::live::credentials;
+    use crate::cli::output::print;
+
+    impl Store {
+        fn reach(&self) -> Result<Move, Failure> {
+            Ok(Move::new(Options {
+                target: match self.to {
+                    Target::Laconic => Program::Laconic,
+                    Target::Etcd => Program::Etcd,
+                },
+                pid: self.pid,
+                flags: self.flags.clone(),
+                endpoints: self.endpoints.endpoints.clone(),
+                credentials: credentials(&self.endpoints)?,
+                patience: self.wait.unwrap_or_default(),
+            })?)
+        }
+    }
+
+    fn show(report: &Report) -> Result<ExitStatus, Failure> {
+        print(&report.to_string())?;
+        Ok(if report.problems() == 0 { ExitStatus::Good } else { ExitStatus::CheckFailed })
+    }
+
+    pub fn run(arguments: &MoveArguments) -> Result<ExitStatus, Failure> {
+        let text = match &arguments.step {
+            Step::Check(store) => return show(&store.reach()?.check()?),
+            Step::Verify { file, store } => return show(&store.reach()?.verify(file)?),
+            Step::Settings(store) => store.reach()?.settings(),
+            Step::Status(store) => {
+                if store.reach()?.is_closed()? { "closed\n" } else { "open\n" }.to_owned()
+            }
+            Step::Close(store) => {
+                store.reach()?.set_closed(true)?;
+                "The store is closed. `laconic move open` lets it serve again.\n".to_owned()
+            }
+            Step::Open(store) => {
+                store.reach()?.set_closed(false)?;
+                "The store is open.\n".to_owned()
+            }
+            Step::Save { file, store } => {
+                format!("{}: {}\n", file.display(), store.reach()?.save(file)?)
+            }
+            Step::Restore { file, folder, store } => {
+                format!("{}: {}\n", folder.display(), store.reach()?.restore(file, folder)?)
+            }
+        };
+        print(&text)?;
+        Ok(ExitStatus::Good)
+    }
+}

@@ -1,0 +1,219 @@
+//! Finds what would go wrong in a move, while the old store still serves.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use laconic_mvcc::api::{HashRequest, HashResponse, Member, alarm};
+use laconic_store_budget::diagnosis::size;
+use laconic_store_budget::{member_name, printable};
+use rustix::fs::statvfs;
+use tempfile::TempDir;
+
+use super::report::Report;
+use super::{Move, Program, alarms, current_state, initial_cluster, members, status};
+use crate::client::Client;
+use crate::failure::Failure;
+use crate::flags::Flags;
+use crate::restore::describe;
+use crate::tls::{self, Tls};
+use crate::{founding, preflight};
+
+/// What a new member needs besides its data: etcd's two log files, or Laconic's log and reserve.
+const SPARE_BYTES: u64 = 128 << 20;
+/// About the time to stop a member, to start it, and to elect a leader.
+const RESTART: Duration = Duration::from_secs(8);
+
+impl Move {
+    /// Checks the running store, the settings and the disk. It changes nothing.
+    ///
+    /// # Errors
+    /// If the settings cannot be read, or the store does not answer.
+    pub fn check(&self) -> Result<Report, Failure> {
+        let (flags, warnings) = self.flags()?;
+        let mut client = self.client()?;
+        let mut report = Report::default();
+        if self.options.target == Program::Laconic {
+            warnings.iter().for_each(|warning| report.note(warning));
+            self.check_settings(&flags, &client, &mut report)?;
+        }
+        let members = members(&mut client)?;
+        check_list(&flags, &members, &mut report);
+        check_alarms(&mut client, &mut report)?;
+        self.check_members(
+            &members,
+            status(&mut client)?.header.unwrap_or_default().revision,
+            &mut report,
+        )?;
+        if let Err(failure) = self.try_restore(&flags, &mut client, &mut report) {
+            report.problem(format!("the trial restore fails: {failure}"));
+        }
+        Ok(report)
+    }
+
+    fn check_settings(
+        &self,
+        flags: &Flags,
+        client: &Client,
+        report: &mut Report,
+    ) -> Result<(), Failure> {
+        let mut problems = preflight::problems(flags);
+        // etcd accepts some certificates of clients that Laconic refuses.
+        let (_, credentials) = self.access()?;
+        if let Ok(Some(tls)) = Tls::for_clients(flags)
+            && let Some(connector) = credentials.connector()?.filter(|_| client.url().is_tls)
+            && let Err(cause) =
+                tls::try_handshake(&connector, &tls.current().acceptor, &client.url().host)
+        {
+            problems.push(format!("this client could not connect to Laconic: {cause}"));
+        }
+        if problems.is_empty() {
+            report.good("Laconic accepts the settings and the certificates");
+        }
+        problems.iter().for_each(|problem| report.problem(problem));
+        Ok(())
+    }
+
+    /// Each member restores its own snapshot, so all must have the same keys at `revision`.
+    fn check_members(
+        &self,
+        members: &[Member],
+        revision: i64,
+        report: &mut Report,
+    ) -> Result<(), Failure> {
+        let (_, credentials) = self.access()?;
+        let before = report.problems();
+        // Hashes are comparable only after the same compaction, and in the same version.
+        let mut hashes = BTreeMap::<_, BTreeMap<u32, Vec<String>>>::new();
+        for member in members {
+            let name = member_name(&member.name, member.id);
+            let Some(url) = member.client_urls.first().filter(|_| !member.is_learner) else {
+                report.problem(format!("{name} is a learner, or has never started: remove it"));
+                continue;
+            };
+            match Client::new(url, &credentials, self.options.patience)
+                .and_then(|mut client| hash_at(&mut client, revision))
+            {
+                Ok((version, HashResponse { hash, compact_revision, .. })) => {
+                    let comparable = hashes.entry((version, compact_revision)).or_default();
+                    comparable.entry(hash).or_default().push(name);
+                }
+                Err(failure) => report.problem(format!("{name} does not answer: {failure}")),
+            }
+        }
+        for groups in hashes.values().filter(|groups| groups.len() > 1) {
+            let groups = Vec::from_iter(groups.values().map(|names| names.join(" and ")));
+            let groups = groups.join(" differs from ");
+            report.problem(format!("at revision {revision}, {groups}: replace the odd member"));
+        }
+        if hashes.len() > 1 {
+            report
+                .note("the members have different versions, or compact now: not all were compared");
+        } else if report.problems() == before {
+            report.good("every member answers, and has the same keys");
+        }
+        Ok(())
+    }
+
+    /// Takes a snapshot, and restores it on the disk of the data folder.
+    fn try_restore(
+        &self,
+        flags: &Flags,
+        client: &mut Client,
+        report: &mut Report,
+    ) -> Result<(), Failure> {
+        let folder = std::path::absolute(flags.folder()).unwrap_or_else(|_| flags.folder());
+        let disk = folder.ancestors().find(|path| path.is_dir()).unwrap_or(Path::new("/"));
+        let failed = |error: std::io::Error| Failure::environment(disk.display(), error);
+        let room = statvfs(disk).map_err(|error| failed(error.into()))?;
+        // The trial must not fill the disk of a store that serves.
+        let estimate = status(client)?.db_size.unsigned_abs();
+        if !check_space(disk, room.f_bavail * room.f_frsize, estimate, report) {
+            return Ok(());
+        }
+        let trial = TempDir::with_prefix_in("move-trial-", disk).map_err(failed)?;
+        let began = Instant::now();
+        let (file, state) = current_state(client, trial.path())?;
+        let saving = began.elapsed();
+        self.restore_state(file.path(), &trial.path().join("data"))?;
+        report.good(format!("a trial restore has {}", describe(&state)));
+
+        let bytes = match self.options.target {
+            Program::Laconic => state.size(),
+            Program::Etcd => file.as_file().metadata().map_err(failed)?.len(),
+        };
+        check_quota(bytes, flags.quota(), report);
+        // Both stores are compared with the snapshot, which reads two snapshots each time.
+        let pause = began.elapsed() + 4 * saving + RESTART;
+        report.good(format!("clients will be refused for about {} s", pause.as_secs()));
+        Ok(())
+    }
+}
+
+/// The version of a member, and the hash of its keys at `revision`.
+fn hash_at(client: &mut Client, revision: i64) -> Result<(String, HashResponse), Failure> {
+    alarms(client)?;
+    let hash = client.call("Maintenance/HashKV", &HashRequest { revision });
+    // A store that has compacted its latest revision may refuse to name it.
+    let hash = hash.or_else(|_| client.call("Maintenance/HashKV", &HashRequest::default()))?;
+    Ok((status(client)?.version, hash))
+}
+
+/// The new cluster is founded from `--initial-cluster`, so that must have today's members.
+fn check_list(flags: &Flags, members: &[Member], report: &mut Report) {
+    let listed = match founding::listed(flags) {
+        Ok(listed) => Vec::from_iter(listed.current().map(|(_, member)| member.clone())),
+        Err(failure) => return report.problem(failure),
+    };
+    let today = initial_cluster(members);
+    if initial_cluster(&listed) != today {
+        let today = printable_list(&today);
+        report.problem(format!("--initial-cluster differs from today's members: {today}"));
+    }
+    let names = BTreeSet::from_iter(members.iter().map(|member| &member.name));
+    if names.len() < members.len() {
+        report.problem("two members have the same name: rename one");
+    }
+}
+
+fn printable_list(list: &str) -> String {
+    Vec::from_iter(list.split(',').map(|item| printable(item.as_bytes()))).join(",")
+}
+
+fn check_alarms(client: &mut Client, report: &mut Report) -> Result<(), Failure> {
+    for active in alarms(client)? {
+        if active == alarm::CLOSED {
+            report.note("the store is closed already");
+        } else if active.alarm == alarm::NO_SPACE {
+            report.note("the alarm NOSPACE is active; the new store starts without it");
+        } else {
+            report.problem("the alarm CORRUPT is active: replace the odd member first");
+        }
+    }
+    Ok(())
+}
+
+/// A move keeps the old data. It adds the snapshot, the new data, and a snapshot to compare.
+fn check_space(disk: &Path, free: u64, store: u64, report: &mut Report) -> bool {
+    let needed = 3 * store + SPARE_BYTES;
+    let line = format!("{} has {} free, and needs {}", disk.display(), size(free), size(needed));
+    if free < needed {
+        report.problem(format!("{line}: make room, or compact and defragment the store"));
+    } else {
+        report.good(line);
+    }
+    free >= needed
+}
+
+fn check_quota(bytes: u64, quota: u64, report: &mut Report) {
+    let line = format!("the store will take {} of a quota of {}", size(bytes), size(quota));
+    if bytes >= quota {
+        report.problem(format!("{line}: compact it, or raise --quota-backend-bytes"));
+    } else if bytes > quota / 10 * 8 {
+        report.note(line);
+    } else if quota == u64::MAX {
+        report.good(format!("the store will take {}, without a quota", size(bytes)));
+    } else {
+        report.good(line);
+    }
+}

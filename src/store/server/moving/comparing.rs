@@ -1,0 +1,95 @@
+//! Compares a running store with its last snapshot.
+//!
+//! A closed store must equal it. An open one may have gone on, so its keys are compared as they
+//! were at the snapshot's revision, and its leases may have ended.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use laconic_mvcc::state::{Keys, Revision, State};
+use laconic_store_budget::printable;
+
+use super::report::Report;
+use crate::restore::describe;
+
+/// A line names this many of the things that differ.
+const EXAMPLES: usize = 3;
+
+/// Adds to `report` how the state that is `running` at `member` differs from the `saved` one.
+pub fn compare(member: &str, saved: &State, running: &State, report: &mut Report) {
+    let mut problems = Vec::from_iter(of_keys(saved, running));
+    problems.extend(of_users(saved, running));
+    let leases = |state: &State| BTreeMap::from_iter(state.leases.iter().map(|it| (it.id, it.ttl)));
+    let other_leases = differing(&leases(saved), &leases(running));
+    if let Some(line) = summary("leases", other_leases.iter().map(|id| format!("{id:x}"))) {
+        if running.alarms.is_closed() {
+            problems.push(line);
+        } else {
+            report.note(format!("{member} is open, so leases begin and end: {line}"));
+        }
+    }
+    if problems.is_empty() {
+        report.good(format!("{member} has the snapshot: {}", describe(saved)));
+        let later = running.keys.revision() - saved.keys.revision();
+        if later > 0 {
+            report.note(format!("{member} has {later} later revisions"));
+        }
+    }
+    for problem in problems {
+        report.problem(format!("{member}: {problem}"));
+    }
+}
+
+fn of_keys(saved: &State, running: &State) -> Option<String> {
+    let revision = saved.keys.revision();
+    let current = running.keys.revision();
+    if current < revision || (current > revision && running.alarms.is_closed()) {
+        return Some(format!("it is at revision {current}, and the snapshot at {revision}"));
+    }
+    if running.keys.compacted() > revision {
+        return Some(format!("it has compacted revision {revision}, so no key can be compared"));
+    }
+    let keys = differing(&digests(&saved.keys, revision), &digests(&running.keys, revision));
+    summary("keys", keys.into_iter().map(printable))
+}
+
+/// A digest covers the value, the revisions, the version and the lease.
+fn digests(keys: &Keys, revision: Revision) -> BTreeMap<&[u8], u64> {
+    keys.range(b"\0", b"\0", revision).map(|version| (version.key(), version.digest())).collect()
+}
+
+fn of_users(saved: &State, running: &State) -> Vec<String> {
+    let [users, other_users] = [saved, running]
+        .map(|state| BTreeMap::from_iter(state.auth.users.values().map(|it| (&it.name, it))));
+    let [roles, other_roles] = [saved, running]
+        .map(|state| BTreeMap::from_iter(state.auth.roles.values().map(|it| (&it.name, it))));
+    let shown = |name: &String| printable(name.as_bytes());
+    let mut found = Vec::new();
+    found.extend(summary("users", differing(&users, &other_users).into_iter().map(shown)));
+    found.extend(summary("roles", differing(&roles, &other_roles).into_iter().map(shown)));
+    if saved.auth.is_enabled != running.auth.is_enabled {
+        let word = if running.auth.is_enabled { "on" } else { "off" };
+        found.push(format!("authentication is {word}, unlike in the snapshot"));
+    }
+    found
+}
+
+/// The names that only one side has, or that have different values.
+fn differing<K: Ord + Copy, V: PartialEq>(
+    one: &BTreeMap<K, V>,
+    other: &BTreeMap<K, V>,
+) -> BTreeSet<K> {
+    one.keys()
+        .chain(other.keys())
+        .filter(|name| one.get(name) != other.get(name))
+        .copied()
+        .collect()
+}
+
+/// A line about the `things` with these `names`; `None` if there are none.
+fn summary(things: &str, names: impl ExactSizeIterator<Item = String>) -> Option<String> {
+    let count = names.len();
+    let examples = Vec::from_iter(names.take(EXAMPLES)).join(", ");
+    let more = if count > EXAMPLES { ", ..." } else { "" };
+    (count > 0)
+        .then(|| format!("{things} that differ from the snapshot: {count} ({examples}{more})"))
+}

@@ -1,0 +1,272 @@
+//! The steps of a move between etcd and Laconic (rule R77). `deploy/laconic-move` takes them in
+//! order.
+//!
+//! An alarm *closes* the old store, so that its last snapshot has every write. The snapshot has the
+//! alarm too, so the new store starts closed. Until that is opened, the move can be undone.
+//!
+//! - `checking` finds what would go wrong, before anything stops.
+//! - `comparing` finds the differences between two states.
+//! - `report` collects their findings.
+
+mod checking;
+mod comparing;
+mod report;
+
+use std::fs::File;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use laconic_mvcc::api::{
+    AlarmMember, AlarmRequest, AlarmResponse, Member, MemberListRequest, MembersResponse,
+    SnapshotResponse, StatusResponse, alarm, alarm_action,
+};
+use laconic_mvcc::state::State;
+use rustix::fs::Mode;
+use rustix::process::umask;
+use tempfile::NamedTempFile;
+
+use crate::calling::Credentials;
+use crate::client::Client;
+use crate::failure::Failure;
+pub use crate::flags::Program;
+use crate::flags::{self, Environment, Flags, Invocation};
+use crate::{bootstrap, restore, unpacking};
+pub use report::Report;
+
+/// Where the settings come from, and how to reach the store.
+#[derive(Debug)]
+pub struct Options {
+    /// The program to which the store moves.
+    pub target: Program,
+    /// The member whose settings count. Without one, this process's `ETCD_*` variables do.
+    pub pid: Option<u32>,
+    /// Flags of `laconic serve`, which override those settings.
+    pub flags: Vec<String>,
+    /// Without any, the client URL in the settings is used.
+    pub endpoints: Vec<String>,
+    /// Without certificates, those in the settings are used.
+    pub credentials: Credentials,
+    /// How long to wait for a store that is starting.
+    pub patience: Duration,
+}
+
+/// A move, seen from one member's machine.
+pub struct Move {
+    options: Options,
+    variables: Environment,
+}
+
+impl Move {
+    /// Reads the settings.
+    ///
+    /// # Errors
+    /// If they are invalid, or if the member with that PID does not answer.
+    pub fn new(options: Options) -> Result<Move, Failure> {
+        // A snapshot has all secrets of its store.
+        umask(Mode::RWXG | Mode::RWXO);
+        let Some(pid) = options.pid else {
+            return Ok(Move { options, variables: flags::environment() });
+        };
+        let variables = flags::variables_of(pid, options.target)?;
+        let mut moving = Move { options, variables };
+        moving.list_todays_members()?;
+        Ok(moving)
+    }
+
+    /// A member ignores `--initial-cluster` after its first start, so that is often outdated.
+    fn list_todays_members(&mut self) -> Result<(), Failure> {
+        let (flags, _) = self.flags()?;
+        let members = members(&mut self.client()?)?;
+        let Some(own) = members.iter().find(|member| member.name == flags.name) else {
+            return Err(Failure::input(&flags.name, "is no member of the cluster that answers"));
+        };
+        for (name, value) in [
+            ("ETCD_INITIAL_CLUSTER", initial_cluster(&members)),
+            ("ETCD_INITIAL_ADVERTISE_PEER_URLS", own.peer_urls.join(",")),
+            ("ETCD_ADVERTISE_CLIENT_URLS", own.client_urls.join(",")),
+            ("ETCD_NAME", own.name.clone()),
+        ] {
+            self.variables.insert(name.into(), value);
+        }
+        Ok(())
+    }
+
+    /// The settings, and the warnings about them.
+    fn flags(&self) -> Result<(Flags, Vec<String>), Failure> {
+        match flags::read(&self.options.flags, &self.variables)? {
+            Invocation::Serve { flags, warnings } => Ok((*flags, warnings)),
+            Invocation::Print(_) => Err(Failure::input("--", "must be followed by settings")),
+        }
+    }
+
+    /// The endpoints and the credentials that were given, or else the member's own.
+    fn access(&self) -> Result<(Vec<String>, Credentials), Failure> {
+        let (flags, _) = self.flags()?;
+        let mut endpoints = self.options.endpoints.clone();
+        if endpoints.is_empty() {
+            let own = flags.advertise_client_urls.iter().chain(&flags.listen_client_urls);
+            endpoints.extend(own.take(1).map(ToString::to_string));
+        }
+        let mut credentials = self.options.credentials.clone();
+        if credentials.identity.is_none() && flags.trusted_ca_file.is_some() {
+            credentials.identity = flags.cert_file.zip(flags.key_file);
+        }
+        credentials.authorities = credentials.authorities.or(flags.trusted_ca_file);
+        Ok((endpoints, credentials))
+    }
+
+    /// A client of each endpoint. There is at least one.
+    fn clients(&self) -> Result<Vec<Client>, Failure> {
+        let (endpoints, credentials) = self.access()?;
+        endpoints.iter().map(|it| Client::new(it, &credentials, self.options.patience)).collect()
+    }
+
+    fn client(&self) -> Result<Client, Failure> {
+        Ok(self.clients()?.swap_remove(0))
+    }
+
+    /// The settings as a file of variables, which systemd and a shell read alike.
+    pub fn settings(&self) -> String {
+        let own = self.variables.iter().filter(|(name, _)| name.starts_with("ETCD_"));
+        own.map(|(name, value)| format!("{name}={}\n", quoted(value))).collect()
+    }
+
+    /// Whether the store is closed.
+    ///
+    /// # Errors
+    /// If it does not answer.
+    pub fn is_closed(&self) -> Result<bool, Failure> {
+        Ok(alarms(&mut self.client()?)?.contains(&alarm::CLOSED))
+    }
+
+    /// Closes the store, or opens it.
+    ///
+    /// # Errors
+    /// If it does not answer. The change may still have happened.
+    pub fn set_closed(&self, is_closed: bool) -> Result<(), Failure> {
+        let AlarmMember { member_id, alarm } = alarm::CLOSED;
+        let action = if is_closed { alarm_action::ACTIVATE } else { alarm_action::DEACTIVATE };
+        let request = AlarmRequest { action, member_id, alarm };
+        self.client()?.call("Maintenance/Alarm", &request).map(|_: AlarmResponse| ())
+    }
+
+    /// Saves the last snapshot of the closed store as the new file `path`, and describes it.
+    ///
+    /// # Errors
+    /// If the store is open, or the snapshot is not whole. There is no file then.
+    pub fn save(&self, path: &Path) -> Result<String, Failure> {
+        let mut client = self.client()?;
+        let (file, state) = current_state(&mut client, &folder_of(path))?;
+        if !state.alarms.is_closed() {
+            let cause = "its snapshot is that of an open store, so later writes would be lost: run \
+                         `laconic move close` first, and upgrade an earlier version of Laconic";
+            return Err(Failure::input(client.url(), cause));
+        }
+        let kept = file.as_file().sync_all().and_then(|()| Ok(file.persist_noclobber(path)?));
+        kept.map_err(|error| Failure::environment(path.display(), error))?;
+        Ok(restore::describe(&state))
+    }
+
+    /// Makes this member's data in the empty `folder` from the snapshot at `path`, and describes it.
+    ///
+    /// # Errors
+    /// If the snapshot or the settings are invalid, or the disk fails.
+    pub fn restore(&self, path: &Path, folder: &Path) -> Result<String, Failure> {
+        self.restore_state(path, folder).map(|state| restore::describe(&state))
+    }
+
+    fn restore_state(&self, path: &Path, folder: &Path) -> Result<State, Failure> {
+        let (mut flags, _) = self.flags()?;
+        flags.restore = Some(path.to_owned());
+        flags.data_dir = Some(folder.to_owned());
+        bootstrap::restore_only(&flags)
+    }
+
+    /// Compares the member at each endpoint with the snapshot at `path`.
+    ///
+    /// # Errors
+    /// If the snapshot is invalid, or a member does not answer.
+    pub fn verify(&self, path: &Path) -> Result<Report, Failure> {
+        let folder = folder_of(path);
+        let saved = restore::contents(path, unpacking::open(path, &folder)?)?;
+        let mut report = Report::default();
+        for mut client in self.clients()? {
+            let (_, running) = current_state(&mut client, &folder)?;
+            comparing::compare(&client.url().to_string(), &saved, &running, &mut report);
+        }
+        Ok(report)
+    }
+}
+
+fn quoted(value: &str) -> String {
+    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "/:.,=_-@%+".contains(letter);
+    if value.chars().all(is_plain) {
+        return value.to_owned();
+    }
+    let mut text = String::from('"');
+    for letter in value.chars() {
+        if "\"\\$`".contains(letter) {
+            text.push('\\');
+        }
+        text.push(letter);
+    }
+    text + "\""
+}
+
+fn folder_of(path: &Path) -> PathBuf {
+    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
+    parent.unwrap_or(Path::new(".")).to_owned()
+}
+
+/// The value of `--initial-cluster` for these `members`.
+fn initial_cluster(members: &[Member]) -> String {
+    let mut pairs = Vec::new();
+    for member in members {
+        pairs.extend(member.peer_urls.iter().map(|url| format!("{}={url}", member.name)));
+    }
+    pairs.sort();
+    pairs.join(",")
+}
+
+fn members(client: &mut Client) -> Result<Vec<Member>, Failure> {
+    let request = MemberListRequest { linearizable: true };
+    client.call("Cluster/MemberList", &request).map(|it: MembersResponse| it.members)
+}
+
+fn status(client: &mut Client) -> Result<StatusResponse, Failure> {
+    client.call("Maintenance/Status", &())
+}
+
+/// The active alarms. The request goes through the log, so afterwards the member has applied every
+/// acknowledged write.
+fn alarms(client: &mut Client) -> Result<Vec<AlarmMember>, Failure> {
+    client.call("Maintenance/Alarm", &AlarmRequest::default()).map(|it: AlarmResponse| it.alarms)
+}
+
+/// A snapshot with every acknowledged write, as a temporary file in `folder`.
+fn download(client: &mut Client, folder: &Path) -> Result<NamedTempFile, Failure> {
+    let failed = |error| Failure::environment(folder.display(), error);
+    alarms(client)?;
+    let mut file = NamedTempFile::with_prefix_in("snapshot-", folder).map_err(failed)?;
+    let take = |part: SnapshotResponse| file.as_file_mut().write_all(&part.blob);
+    client.stream("Maintenance/Snapshot", take)?.map_err(failed)?;
+    Ok(file)
+}
+
+/// Such a snapshot, and its state without the values.
+fn current_state(client: &mut Client, folder: &Path) -> Result<(NamedTempFile, State), Failure> {
+    let file = download(client, folder)?;
+    let opened = File::open(&file).map_err(|it| Failure::environment(folder.display(), it))?;
+    let state = restore::contents(Path::new(&client.url().to_string()), opened)?;
+    Ok((file, state))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_value_stays_text_in_a_shell() {
+        assert_eq!(super::quoted("m1=https://a:1,b"), "m1=https://a:1,b");
+        assert_eq!(super::quoted(r#"a "$(b)" `c` \"#), r#""a \"\$(b)\" \`c\` \\""#);
+    }
+}

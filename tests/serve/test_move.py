@@ -1,0 +1,169 @@
+"""`deploy/laconic-move`, with a failure in each step, and with kubeadm's static pod."""
+
+import contextlib
+import json
+import re
+import signal
+import threading
+from collections.abc import Iterator
+from pathlib import Path
+
+import grpc
+import pytest
+
+from api_server import MAPS, Api, start_api_server
+from guides import BIN, ETCD_3_7, NAMES, Machines, blocks
+from members import HERE, PORTS, ROOT, Lab, run, until
+
+SCRIPT = ROOT / "deploy/laconic-move"
+UNDONE = "prepare check begin close save restore compare stop swap start verify".split()
+DECIDED = "decide open finish".split()
+FAULTY_SSH = f"""#!/bin/sh
+# The second machine takes the step $FAULT, which then fails, or the script is killed.
+program=$(cat)
+printf '%s\\n' "$program" | {HERE}/machine/ssh "$@" || exit
+[ "$1" = m2 ] && printf '%s\\n' "$program" | grep -qx "MOVE_STEP=$FAULT" || exit 0
+[ -z "$KILL" ] || kill -9 $PPID
+exit 1
+"""
+
+
+class Moving:
+    """Three machines with Debian's etcd, and a client that keeps writing."""
+
+    def __init__(self, lab: Lab) -> None:
+        self.machines = Machines(lab)
+        self.machines.start_etcd()
+        self.machines.shell(blocks("move", "Install Laconic beside etcd"))
+        (folder := lab.folder / "faulty").mkdir()
+        (folder / "ssh").write_text(FAULTY_SSH)
+        (folder / "ssh").chmod(0o755)
+        path = f"{folder}:{self.machines.variables['PATH']}"
+        self.variables = self.machines.variables | {"PATH": path}
+        self.acknowledged: list[bytes] = []
+        self.stopped = threading.Event()
+        writer = threading.Thread(target=self.write)
+        writer.start()
+        lab.cleanup.callback(writer.join)
+        lab.cleanup.callback(self.stopped.set)
+
+    def write(self) -> None:
+        clients = [self.machines.client(name) for name in NAMES]
+        for number in range(10**6):
+            if self.stopped.wait(0.05):
+                return
+            with contextlib.suppress(grpc.RpcError):
+                clients[number % 3].call("Put", 1, key=(key := b"k/%d" % number))
+                self.acknowledged.append(key)
+
+    def run(self, *words: str, fault: str = "", kill: bool = False, status: int = 0) -> str:
+        variables = self.variables | {"FAULT": fault, "KILL": "yes" * kill}
+        return run(SCRIPT, *words, env=variables, status=-signal.SIGKILL if kill else status)
+
+    def assert_served_by(self, program: str) -> None:
+        for name in NAMES:
+            expected = set(self.acknowledged)
+            client = self.machines.client(name)
+            until(lambda: client.put(b"probe"))  # noqa: B023
+            found = client.call("Range", key=b"k/", range_end=b"k0").kvs
+            assert expected <= {it.key for it in found}
+            metrics = self.machines.ssh(name, "curl -s 127.0.0.1:2381/metrics")
+            assert ("laconic_term" in metrics) == (program == "laconic")
+
+
+@pytest.mark.long
+def test_r77_each_step_fails_in_both_directions_and_no_write_is_lost(lab: Lab) -> None:
+    moving = Moving(lab)
+    settings = moving.machines.ssh("m1", "cat /etc/default/etcd")
+    steps = re.findall(r"^step_(\w+)\(", SCRIPT.read_text(), re.M)
+    others = "stage own_name all_names unstart unswap restart reopen forget".split()
+    assert sorted(steps) == sorted(UNDONE + DECIDED + others)
+
+    for old, new in ("etcd", "laconic"), ("laconic", "etcd"):
+        command = f"to-{new}", *NAMES
+        output = moving.run(*command[:-1], status=1)
+        assert "the machines have the members m1 m2, but the cluster has m1 m2 m3" in output
+        for step in UNDONE:
+            last = moving.run(*command, fault=step, status=1).splitlines()[-1]
+            assert f"the step {step} has failed on m2" in last and "same command again" in last
+            moving.assert_served_by(old)
+        assert moving.machines.ssh("m1", "cat /etc/default/etcd") == settings
+
+        moving.run(*command, fault="swap", kill=True)
+        assert "laconic-move undo" in moving.run("undo", *NAMES, fault="unswap", status=1)
+        assert "the old store serves" in moving.run("undo", *NAMES)
+        moving.assert_served_by(old)
+
+        moving.run(*command, fault="start", kill=True)
+        for step in DECIDED:
+            assert "The new store has all writes" in moving.run(*command, fault=step, status=1)
+            assert "may have later writes" in moving.run("undo", *NAMES, status=1)
+        assert "The move is done" in moving.run(*command)
+        moving.assert_served_by(new)
+        assert "No move is unfinished" in moving.run("undo", *NAMES)
+    assert len(moving.acknowledged) > 100
+
+
+@contextlib.contextmanager
+def kubelet(machines: Machines) -> Iterator[None]:
+    """Runs the command of m1's static pod, for as long as its manifest is there."""
+    pid = (machines.lab.folder / "m1.pid").read_text()
+    manifest = Path(f"/proc/{pid}/root/etc/kubernetes/manifests/etcd.yaml")
+    stopped = threading.Event()
+
+    def follow() -> None:
+        while not stopped.wait(0.1):
+            if manifest.exists():
+                inode = manifest.stat().st_ino
+                words = "patch --local --type=merge -p {} -o json -f".split()
+                pod = json.loads(run(f"{BIN}/kubectl", *words, manifest))
+                process = machines.spawn("m1", *pod["spec"]["containers"][0]["command"])
+                with contextlib.suppress(FileNotFoundError):
+                    while manifest.stat().st_ino == inode and not stopped.wait(0.1):
+                        pass
+                process.signal(signal.SIGTERM)
+                process.wait()
+
+    thread = threading.Thread(target=follow)
+    thread.start()
+    try:
+        yield
+    finally:
+        stopped.set()
+        thread.join()
+
+
+@pytest.mark.long
+def test_kubeadms_pod_moves_in_and_back_under_an_api_server(lab: Lab) -> None:
+    machines, port = Machines(lab), next(PORTS)
+    machines.install("m1", *ETCD_3_7)
+    certificates = "etcd-ca etcd-server etcd-peer apiserver-etcd-client".split()
+    machines.kubeadm(*(f"certs {it}" for it in certificates), "etcd local")
+    machines.ssh("m1", f"cp -r /etc/kubernetes/pki {lab.folder}")
+    original = machines.ssh("m1", show := "cat /etc/kubernetes/manifests/etcd.yaml")
+    (image,) = re.findall(r"image: (.*)", original)
+    tls = ["--etcd-cafile=pki/etcd/ca.crt", "--etcd-certfile=pki/apiserver-etcd-client.crt"]
+    tls += ["--etcd-keyfile=pki/apiserver-etcd-client.key"]
+    move_in, move_back = blocks("move", "kubeadm").split("deploy/laconic-move to-etcd")
+
+    def assert_serves(new: str, *old: str) -> None:
+        until(lambda: Api(port).call("POST", MAPS, metadata={"name": f"a{next(lab.numbers)}"}))
+        assert Api(port).call("POST", MAPS, metadata={"name": new})
+        assert all(Api(port).call("GET", f"{MAPS}/{name}") for name in old)
+
+    with kubelet(machines):
+        start_api_server(lab, ["https://10.1.0.1:2379"], port, *tls)
+        assert_serves("first")
+        machines.shell(move_in)
+        assert_serves("second", "first")
+        moved = machines.ssh("m1", show)
+        machines.shell(f"ETCD_IMAGE={image}; deploy/laconic-move to-etcd{move_back}")
+        assert_serves("third", "first", "second")
+        assert machines.ssh("m1", show) == original
+
+    # An upgrade with the patches writes the same pod. Without a move, that refuses etcd's data.
+    machines.ssh("m1", f"cp {ROOT}/deploy/kubeadm/* /etc/patches")
+    machines.kubeadm("etcd local")
+    assert machines.ssh("m1", show) == moved
+    refusal = machines.ssh("m1", "laconic serve --data-dir /var/lib/etcd", status=2)
+    assert "has the data of etcd" in refusal and "laconic-move" in refusal
