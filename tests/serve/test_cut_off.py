@@ -116,3 +116,16 @@ def test_r63_first_user_does_not_wait_for_a_founder_that_has_never_run(lab: Lab)
     until(lambda: late.client.using(root.token).put(b"a"))
     with fails("INVALID_ARGUMENT", "user name is empty"):
         late.client.get(b"a", serializable=True)
+
+
+def test_r72_leader_that_is_cut_off_sends_its_clients_elsewhere(lab: Lab) -> None:
+    network = Network(lab)
+    leader, *others = found(network.members)
+    leader.client.put(b"a")
+    network.cut = links(leader, *others)
+    until(lambda: health(leader.client) == NOT_SERVING)
+    assert "no leader answers this member" in leader.process.log()
+    with fails(*CUT_OFF):
+        lab.connect(leader.address).get(b"a")
+    network.cut = set()
+    until(lambda: health(leader.client) == SERVING)

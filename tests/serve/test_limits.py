@@ -90,24 +90,32 @@ def test_r64_others_are_served_while_a_large_response_is_compressed(lab: Lab) ->
     assert (next(answered), next(answered)) == (3, 1)
 
 
-def test_r64_renewal_with_gzip_passes_many_large_ranges_with_gzip(lab: Lab) -> None:
+def test_r70_sorting_by_value_holds_only_the_values_that_the_limit_needs(lab: Lab) -> None:
     member = lab.single()
-    for key in range(8):
-        member.client.put(b"%d" % key, os.urandom(MB))
-    everything = rpc_pb2.RangeRequest(**ALL).SerializeToString()
-    renewal = rpc_pb2.LeaseKeepAliveRequest(ID=1).SerializeToString()
-    gzip = ("grpc-encoding", "gzip"), ACCEPTS_GZIP
-    connection = http2.Connection(lab, member.address)
-    # These are more than the threads for costly responses.
-    ranges = set(range(1, 25, 2))
-    for stream in sorted(ranges):
-        connection.send(http2.call(stream, "KV/Range", *gzip))
-        connection.send(http2.message(stream, everything, http2.END_STREAM))
-    frames = connection.frames()
-    begun = (stream for kind, stream, _ in frames if kind == http2.HEADERS)
-    assert {next(begun) for _ in ranges} == ranges
-    connection.send(http2.call(25, "Lease/LeaseKeepAlive", *gzip), http2.message(25, renewal, 0))
-    assert next(stream for kind, stream, _ in frames if kind == http2.DATA) == 25
+    for key in range(120):
+        member.client.put(b"%03d" % key, bytes([key * 7 % 40]) * MB)
+    member.restart()
+    before = member.process.memory("VmHWM")
+    by_value: Any = {"sort_target": "VALUE", "sort_order": "DESCEND", "keys_only": True}
+    answer = member.client.call("Range", limit=4, **by_value, **ALL)
+    assert ([it.key for it in answer.kvs], answer.more) == ([b"017", b"057", b"097", b"034"], True)
+    assert member.process.memory("VmHWM") < before + 50 * MB
+
+
+def test_r76_deleting_and_compacting_frees_a_quota_full_of_empty_values(lab: Lab) -> None:
+    member = lab.single("--quota-backend-bytes=100000")
+    client = member.client
+    for first in range(0, 1_000, 100):
+        client.call("Txn", success=[put(b"%04d" % key * 10) for key in range(first, first + 100)])
+    client.call("Txn", success=[put(b"%04d" % key * 45) for key in range(120)])
+    with fails("RESOURCE_EXHAUSTED", "space exceeded"):
+        client.put(b"a")
+    client.call(
+        "Compact", revision=client.call("DeleteRange", **ALL).header.revision, physical=True
+    )
+    member.etcdctl("alarm", "disarm")
+    assert client.call("Status").dbSize > 100_000
+    client.put(b"a")
 
 
 def test_stopping_member_lets_a_slow_client_receive_its_last_response(lab: Lab) -> None:

@@ -115,9 +115,13 @@ impl Contact {
 
         let leader = node.raft().trusted_leader();
         let is_new_leader = leader.is_some() && self.led_in != node.raft().term();
-        if leader == Some(self.me) || is_new_leader {
+        let leads = leader == Some(self.me);
+        if is_new_leader {
             self.led_in = node.raft().term();
             self.good_at = now;
+        } else if leads {
+            // A leader that is cut off steps down by itself. The time until then counts too.
+            self.good_at = self.good_at.max(majority_heard_at(now, node, links));
         } else if let Some(leader) = leader.filter(|leader| connected.contains(*leader)) {
             let mut good_at = Micros(links.signs(leader).heard_at.load(Ordering::Relaxed));
             if !without_receipts.contains(leader) {
@@ -129,7 +133,7 @@ impl Contact {
             self.is_declared_survivor = false;
         }
 
-        let is_overdue = now.since(self.good_at) >= limit(node);
+        let is_overdue = !leads && now.since(self.good_at) >= limit(node);
         let is_alone = self.is_declared_survivor || are_others_down(node, links, connected);
         self.standing = if leader.is_none() && is_alone {
             // When the others return, they get the full time for an election.
@@ -157,6 +161,19 @@ impl Contact {
         let receipt_at = Micros(links.signs(leader).receipt_at.load(Ordering::Relaxed));
         doubted_since.max(receipt_at + RECEIPT_GAP)
     }
+}
+
+/// The last time at which this member had heard from a majority, which it is part of.
+fn majority_heard_at(now: Micros, node: &Node, links: &impl Links) -> Micros {
+    let voters = node.raft().configuration().voters;
+    let heard_at = |member| {
+        let is_own = member == node.raft().member();
+        if is_own { now } else { Micros(links.signs(member).heard_at.load(Ordering::Relaxed)) }
+    };
+    let is_of_majority = |time: &Micros| {
+        2 * voters.iter().filter(|member| heard_at(*member) >= *time).count() > voters.len()
+    };
+    voters.iter().map(heard_at).filter(is_of_majority).max().unwrap_or(now)
 }
 
 /// Whether the other voters surely have no leader. Silence never shows that: they may be serving

@@ -120,7 +120,8 @@ enum SortKey {
     Value(Bytes),
 }
 
-/// Sorts versions that are in the order of their keys. Equal ones keep that order.
+/// Sorts versions that are in the order of their keys. Equal ones keep that order. It may drop
+/// those that are more than one beyond the request's limit.
 ///
 /// `limit` is a copy, because the values that it counts are freed before the response is built.
 fn sorted<'a>(
@@ -130,7 +131,15 @@ fn sorted<'a>(
     limit: ReadLimit,
 ) -> Result<Vec<&'a Version>, Error> {
     let mut loader = Loader::eager(limit);
-    let mut keyed = Vec::with_capacity(found.len());
+    let sort = |keyed: &mut Vec<(SortKey, &Version)>| {
+        if request.sort_order == sort_order::DESCEND {
+            keyed.sort_by(|(one, _), (other, _)| other.cmp(one));
+        } else {
+            keyed.sort_by(|(one, _), (other, _)| one.cmp(other));
+        }
+    };
+    let wanted = request.max_keys().saturating_add(1);
+    let mut keyed = Vec::new();
     for (position, version) in found.into_iter().enumerate() {
         let sort_key = match request.sort_target {
             sort_target::VERSION => SortKey::Number(version.numbers().version),
@@ -140,11 +149,12 @@ fn sorted<'a>(
             _ => SortKey::Number(position as i64),
         };
         keyed.push((sort_key, version));
+        // The values in memory must follow the response, and not the range (rule R70).
+        if keyed.len() / 2 >= wanted {
+            sort(&mut keyed);
+            keyed.truncate(wanted);
+        }
     }
-    if request.sort_order == sort_order::DESCEND {
-        keyed.sort_by(|(one, _), (other, _)| other.cmp(one));
-    } else {
-        keyed.sort_by(|(one, _), (other, _)| one.cmp(other));
-    }
+    sort(&mut keyed);
     Ok(keyed.into_iter().map(|(_, version)| version).collect())
 }

@@ -23,7 +23,12 @@ pub async fn check_quota(handle: &Handle, bytes: usize) -> Result<(), Error> {
             return Err(Error::NoSpace);
         }
     }
-    if handle.view().state.size() + bytes as u64 <= handle.flags.quota() {
+    let size = {
+        let state = &handle.view().state;
+        // Only a later revision can free these deletions, so they must not prevent it.
+        state.size() - state.keys.compacted_deletion_bytes()
+    };
+    if size + bytes as u64 <= handle.flags.quota() {
         return Ok(());
     }
     handle.write(handle.no_space_alarm()).await?;

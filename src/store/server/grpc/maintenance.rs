@@ -11,10 +11,10 @@ use laconic_mvcc::state::{Outcome, State, Version};
 use laconic_raft::MemberSet;
 
 use super::access;
-use crate::damage;
 use crate::flags::ETCD_VERSION;
 use crate::handle::Handle;
 use crate::metrics::DiskFigures;
+use crate::{damage, tasks};
 
 /// The most lost keys that a status names. The log has all.
 const MAX_LOST_KEYS: usize = 100;
@@ -81,6 +81,22 @@ pub async fn status(handle: Arc<Handle>, (): ()) -> Result<StatusResponse, Error
 
 /// Frees this member's disk space of all that is compacted. Unlike in etcd, it blocks nothing.
 pub async fn defragment(handle: Arc<Handle>, (): ()) -> Result<(), Error> {
+    loop {
+        let free = free_bytes(&handle).await;
+        let result = defragment_once(&handle).await;
+        // A step plans with the room before it has freed anything, so the next may have enough.
+        if result != Err(Error::NoRoomToCleanUp) || free_bytes(&handle).await <= free {
+            return result;
+        }
+    }
+}
+
+async fn free_bytes(handle: &Handle) -> Option<u64> {
+    let files = handle.value_files()?;
+    tasks::blocking(move || files.space().room()).await?.ok().map(|room| room.free)
+}
+
+async fn defragment_once(handle: &Handle) -> Result<(), Error> {
     handle.tell_node(|node, _| node.defragment()).await;
     loop {
         if let Some(result) = handle.with_node(|node, _| node.defragmented()).await? {

@@ -216,3 +216,28 @@ async fn supervise(
     };
     call.meter(CallKind::Stream).run(served).await
 }
+
+#[cfg(test)]
+mod tests {
+    use std::task::Waker;
+
+    use super::*;
+
+    #[test]
+    fn r64_only_a_large_batch_waits_for_a_thread_of_its_own() {
+        let (sender, batches) = mpsc::channel(2);
+        let costly = CostFlag::default();
+        let current = Vec::new().into_iter();
+        let mut responses = Unbatched { batches, current, costly: Some(costly.clone()) };
+        for (name, bytes) in [("large", 1 << 20), ("small", 20)] {
+            assert!(sender.try_send(Batch { responses: vec![Ok(name)], bytes }).is_ok());
+        }
+        let mut poll = || {
+            let next = Pin::new(&mut responses).poll_next(&mut Context::from_waker(Waker::noop()));
+            (next.map(|response| response.unwrap().unwrap()), costly.get())
+        };
+        assert_eq!(poll(), (Poll::Pending, true));
+        assert_eq!(poll(), (Poll::Ready("large"), true));
+        assert_eq!(poll(), (Poll::Ready("small"), false));
+    }
+}

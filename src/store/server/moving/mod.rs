@@ -168,7 +168,7 @@ impl Move {
         Ok(restore::describe(&state))
     }
 
-    /// Makes this member's data in the empty `folder` from the snapshot at `path`, and describes it.
+    /// Restores the snapshot at `path` into the empty `folder`, and describes it.
     ///
     /// # Errors
     /// If the snapshot or the settings are invalid, or the disk fails.

@@ -57,16 +57,20 @@ impl Keys {
         for _ in 0..steps {
             // The history tells which versions to drop, so it must go last.
             if let Some(change) = self.next_compacted_change() {
+                let is_deletion = change.new.numbers().is_deletion();
+                let deletion_bytes = if is_deletion { quota_bytes(&change.new) } else { 0 };
                 if let Some(position) = self.position_replaced_by(change) {
                     let old = self.replaced.remove(position);
                     self.count_dropped(&old.version);
                 }
+                self.compacted_deletion_bytes += deletion_bytes;
                 self.swept += 1;
             } else if self.has_released_change() {
                 assert!(self.swept > 0, "a change is dropped before the version that it replaced");
                 let Change { new, .. } = self.history.remove(0);
                 if new.numbers().is_deletion() {
                     self.quota_bytes -= quota_bytes(&new);
+                    self.compacted_deletion_bytes -= quota_bytes(&new);
                     self.state_file_bytes -= record_bytes(&new);
                 }
                 self.swept -= 1;

@@ -120,6 +120,7 @@ pub struct Keys {
     bytes: u64,
     state_file_bytes: u64,
     quota_bytes: u64,
+    compacted_deletion_bytes: u64,
     /// The wrapping sum of the digests of `live`. A sum needs no pass over the other keys.
     live_digest: u64,
 }
@@ -153,6 +154,7 @@ impl Keys {
             bytes: 0,
             state_file_bytes: 0,
             quota_bytes: 0,
+            compacted_deletion_bytes: 0,
             live_digest: 0,
         }
     }
@@ -210,6 +212,12 @@ impl Keys {
     /// What the stored versions, and the deletions in the history, cost towards the quota.
     pub(crate) const fn quota_bytes(&self) -> u64 {
         self.quota_bytes
+    }
+
+    /// The part of that which is compacted deletions. Those of the compacted revision stay for
+    /// watchers, until a later revision is compacted.
+    pub const fn compacted_deletion_bytes(&self) -> u64 {
+        self.compacted_deletion_bytes
     }
 
     /// The memory of the values that are not only on disk. This looks at each of them.
