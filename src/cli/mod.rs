@@ -7,9 +7,11 @@ mod campaign;
 mod cluster;
 mod compare;
 mod console;
+mod demo;
 mod doctor;
 mod endpoints;
 mod failure;
+mod help;
 mod import;
 mod lab;
 mod lexicon;
@@ -48,9 +50,10 @@ pub use failure::{ExitStatus, Failure};
 #[command(
     name = "laconic",
     version,
-    about = "A Raft key-value replica that records why it sent each message",
+    about = "A Raft key-value store with etcd's API that knows why it sent each message",
     after_help = "\
 Examples:
+  laconic demo --open             a cluster, two incidents, and their causes
   laconic list                    the built-in scenarios and profiles
   laconic sim simple-2            one scenario in virtual time, and its messages
   laconic sim all --repeat 20     the course's seventeen, 20 seeds each
@@ -71,6 +74,7 @@ struct Arguments {
 #[derive(Subcommand)]
 enum Command {
     Sim(sim::SimArguments),
+    Demo(demo::DemoArguments),
     Cluster(cluster::ClusterArguments),
     Serve(serve::ServeArguments),
     Move(moving::MoveArguments),
@@ -206,7 +210,7 @@ pub fn main(mut arguments: Vec<OsString>) -> ExitCode {
     if name == Some("etcd".as_ref()) {
         arguments.insert(1, "serve".into());
     }
-    let command = with_negative_numbers(Arguments::command());
+    let command = help::grouped(with_negative_numbers(Arguments::command()));
     let matched = command.try_get_matches_from(upgrade_legacy_arguments(arguments));
     let parsed = match matched.and_then(|matches| Arguments::from_arg_matches(&matches)) {
         Ok(parsed) => parsed,
@@ -216,6 +220,7 @@ pub fn main(mut arguments: Vec<OsString>) -> ExitCode {
     };
     let result = match parsed.command {
         Command::Sim(arguments) => sim::run(&arguments),
+        Command::Demo(arguments) => demo::run(&arguments),
         Command::Cluster(arguments) => cluster::run(&arguments),
         Command::Serve(arguments) => serve::run(&arguments),
         Command::Move(arguments) => moving::run(&arguments),
@@ -261,6 +266,19 @@ pub fn main(mut arguments: Vec<OsString>) -> ExitCode {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_help_lists_every_command_once() {
+        let help = help::grouped(Arguments::command()).render_help().to_string();
+        let (lists, _) = help.split_once("Options:").unwrap();
+        let starts = lists.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+        let mut listed = Vec::from_iter(starts.filter(|name| !name.is_empty()));
+        let program = Arguments::command();
+        let mut names = Vec::from_iter(program.get_subcommands().map(clap::Command::get_name));
+        listed.sort_unstable();
+        names.sort_unstable();
+        assert_eq!(listed, names);
+    }
 
     /// clap wraps longer lines, which would break the tables of examples.
     #[test]

@@ -75,6 +75,8 @@ fn every_help_has_examples_and_fits_a_terminal() {
         "budget",
         "budget diff",
         "console",
+        "demo",
+        "move",
         "records",
         "trace",
         "postmortem",

@@ -16,8 +16,20 @@ from guides import BIN, ETCD_3_7, NAMES, Machines, blocks
 from members import HERE, PORTS, ROOT, Lab, run, until
 
 SCRIPT = ROOT / "deploy/laconic-move"
-UNDONE = "prepare check begin close save restore compare stop swap start verify".split()
-DECIDED = "decide open finish".split()
+UNDONE = [
+    "prepare",
+    "check",
+    "begin",
+    "close",
+    "save",
+    "restore",
+    "compare",
+    "stop",
+    "swap",
+    "start",
+    "verify",
+]
+DECIDED = ["decide", "open", "finish"]
 FAULTY_SSH = f"""#!/bin/sh
 # The second machine takes the step $FAULT, which then fails, or the script is killed.
 program=$(cat)
@@ -76,7 +88,7 @@ def test_r77_each_step_fails_in_both_directions_and_no_write_is_lost(lab: Lab) -
     moving = Moving(lab)
     settings = moving.machines.ssh("m1", "cat /etc/default/etcd")
     steps = re.findall(r"^step_(\w+)\(", SCRIPT.read_text(), re.M)
-    others = "stage own_name all_names unstart unswap restart reopen forget".split()
+    others = ["stage", "own_name", "all_names", "unstart", "unswap", "restart", "reopen", "forget"]
     assert sorted(steps) == sorted(UNDONE + DECIDED + others)
 
     for old, new in ("etcd", "laconic"), ("laconic", "etcd"):
@@ -115,7 +127,7 @@ def kubelet(machines: Machines) -> Iterator[None]:
         while not stopped.wait(0.1):
             if manifest.exists():
                 inode = manifest.stat().st_ino
-                words = "patch --local --type=merge -p {} -o json -f".split()
+                words = ["patch", "--local", "--type=merge", "-p", "{}", "-o", "json", "-f"]
                 pod = json.loads(run(f"{BIN}/kubectl", *words, manifest))
                 process = machines.spawn("m1", *pod["spec"]["containers"][0]["command"])
                 with contextlib.suppress(FileNotFoundError):
@@ -137,7 +149,7 @@ def kubelet(machines: Machines) -> Iterator[None]:
 def test_kubeadms_pod_moves_in_and_back_under_an_api_server(lab: Lab) -> None:
     machines, port = Machines(lab), next(PORTS)
     machines.install("m1", *ETCD_3_7)
-    certificates = "etcd-ca etcd-server etcd-peer apiserver-etcd-client".split()
+    certificates = ["etcd-ca", "etcd-server", "etcd-peer", "apiserver-etcd-client"]
     machines.kubeadm(*(f"certs {it}" for it in certificates), "etcd local")
     machines.ssh("m1", f"cp -r /etc/kubernetes/pki {lab.folder}")
     original = machines.ssh("m1", show := "cat /etc/kubernetes/manifests/etcd.yaml")

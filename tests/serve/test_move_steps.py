@@ -69,7 +69,9 @@ def test_verify_names_each_kind_of_difference(lab: Lab, store: Store) -> None:
     other.client.call("Txn", success=[put(b"same"), put(b"changed", b"2"), put(b"new\n")])
     other.etcdctl("role", "add", "reader")
     move(other, "close")
-    problems = [line.split(": ", 1)[1] for line in move(other, "verify", file, status=1).splitlines()]
+    problems = [
+        line.split(": ", 1)[1] for line in move(other, "verify", file, status=1).splitlines()
+    ]
     assert problems == [
         "keys that differ from the snapshot: 3 (changed, lost, new\\n)",
         "users that differ from the snapshot: 1 (ann)",
