@@ -44,7 +44,7 @@ mod served {
     use laconic_util::interrupt;
     use rustix::process::{Pid, Signal, getpid, kill_process};
 
-    use super::{DemoArguments, load};
+    use crate::cli::demo::{DemoArguments, load};
     use crate::cli::failure::{ExitStatus, Failure};
     use crate::cli::output::{complain, print};
     use crate::cli::{cluster, console, doctor};

@@ -102,9 +102,9 @@ pub use served::run;
 mod served {
     use laconic_server::moving::{Move, Options, Program, Report};
 
-    use super::{MoveArguments, Step, Store, Target};
     use crate::cli::failure::{ExitStatus, Failure};
     use crate::cli::live::credentials;
+    use crate::cli::moving::{MoveArguments, Step, Store, Target};
     use crate::cli::output::print;
 
     impl Store {

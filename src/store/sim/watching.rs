@@ -5,22 +5,21 @@ use laconic_mvcc::api::{Event, WatchCreateRequest, WatchResponse};
 use laconic_mvcc::state::Keys;
 use laconic_mvcc::watch::{WatchIndex, Watchers};
 
-use crate::cluster::ProcessId;
 use crate::model::Model;
 use crate::model_users::covers;
 
 pub struct Watch {
     /// Its start is the first revision that the client has not seen.
     pub request: WatchCreateRequest,
-    /// The process that serves the stream, and the stream.
-    pub stream: Option<(ProcessId, Watchers)>,
+    /// The host that serves the stream, the number of its start, and the stream.
+    pub stream: Option<((usize, u64), Watchers)>,
 }
 
 impl Watch {
     /// Reads all that `server` has, after resuming there if necessary. Returns the event count.
     pub fn read(
         &mut self,
-        server: ProcessId,
+        server: (usize, u64),
         index: &WatchIndex,
         keys: &Keys,
         model: &Model,

@@ -72,11 +72,10 @@ impl Cluster {
             };
             self.watches.push(Watch { request, stream: None });
         }
-        let before = self.watches[place].stream.as_ref().map(|(server, _)| server.host);
+        let before = self.watches[place].stream.as_ref().map(|((host, _), _)| *host);
         let host = before.filter(|_| !self.one_in(5)).or(self.any_running()).unwrap_or(0);
-        if let Some((server, process)) =
-            self.process_id(host).zip(self.hosts[host].process.as_ref())
-        {
+        if let Some(process) = &self.hosts[host].process {
+            let server = (host, self.hosts[host].starts);
             let keys = &process.node.state().keys;
             if !keys.lost().is_empty() {
                 // It cannot reach the members with the copies. The client goes elsewhere.

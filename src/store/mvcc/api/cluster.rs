@@ -164,9 +164,10 @@ pub mod alarm {
     pub const NONE: i32 = 0;
     pub const NO_SPACE: i32 = 1;
     pub const CORRUPT: i32 = 2;
+}
 
-    /// Closes a store for a move (rule R77). It is the only alarm that stops every change of keys
-    /// and leases, in etcd too. Its member ID spells "move".
-    pub const CLOSED: super::AlarmMember =
-        super::AlarmMember { member_id: 0x6d6f_7665, alarm: CORRUPT };
+impl AlarmMember {
+    /// Closes a store for a move (rule R77). CORRUPT is the only alarm that stops every change of
+    /// keys and leases, in etcd too. The member ID spells "move".
+    pub const CLOSED: AlarmMember = AlarmMember { member_id: 0x6d6f_7665, alarm: alarm::CORRUPT };
 }

@@ -13,7 +13,7 @@ use std::io::{self, Read, Seek};
 
 use prost::Message;
 
-use crate::api::{AlarmMember, KeyValue, Role, User, alarm};
+use crate::api::{AlarmMember, KeyValue, Role, User};
 use crate::command::Lease;
 use crate::state::{Auth, NEVER_COMPACTED, Revision};
 use page::{HEADER_BYTES, MAGIC, Meta, damaged};
@@ -159,7 +159,10 @@ fn small_buckets(head: &Head) -> [(&'static str, Vec<Pair>); 9] {
         ("auth", switches),
         ("authUsers", auth.users.values().map(|it| pair(&it.name, &it.encode_to_vec())).collect()),
         ("authRoles", auth.roles.values().map(|it| pair(&it.name, &it.encode_to_vec())).collect()),
-        ("alarm", Vec::from_iter(is_closed.then(|| (alarm::CLOSED.encode_to_vec(), Vec::new())))),
+        (
+            "alarm",
+            Vec::from_iter(is_closed.then(|| (AlarmMember::CLOSED.encode_to_vec(), Vec::new()))),
+        ),
         ("cluster", Vec::new()),
         ("members", Vec::new()),
         ("members_removed", Vec::new()),
@@ -215,7 +218,7 @@ impl<R: Read + Seek> Database<R> {
             head.auth.roles.insert(role);
         }
         for (key, _) in self.all("alarm")? {
-            head.is_closed |= decode(key).is_ok_and(|it: AlarmMember| it == alarm::CLOSED);
+            head.is_closed |= decode(key).is_ok_and(|it: AlarmMember| it == AlarmMember::CLOSED);
         }
         Ok(head)
     }

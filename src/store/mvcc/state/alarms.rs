@@ -16,14 +16,14 @@ impl Alarms {
         self.0.iter().any(|(active, _)| *active == kind)
     }
 
-    /// Only [`alarm::CLOSED`] if `is_closed`, and otherwise none.
+    /// Only [`AlarmMember::CLOSED`] if `is_closed`, and otherwise none.
     pub fn closed_if(is_closed: bool) -> Alarms {
-        is_closed.then_some(alarm::CLOSED).into_iter().collect()
+        is_closed.then_some(AlarmMember::CLOSED).into_iter().collect()
     }
 
     /// Whether a move has closed the store.
     pub fn is_closed(&self) -> bool {
-        self.0.contains(&(alarm::CLOSED.alarm, alarm::CLOSED.member_id))
+        self.0.contains(&(AlarmMember::CLOSED.alarm, AlarmMember::CLOSED.member_id))
     }
 
     /// The alarms of this type. As in etcd, [`alarm::NONE`] asks for all.

@@ -6,7 +6,9 @@ use std::path::{Path, PathBuf};
 
 use clap::{Arg, CommandFactory};
 
-use super::{Environment, Flags, combined, find_flag, from_arguments, unsupported};
+use super::sources::{Environment, combined, find_flag, from_arguments};
+use super::supported::Flags;
+use super::unsupported;
 use crate::failure::Failure;
 
 /// The programs between which a store can move.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use laconic_mvcc::api::{HashRequest, HashResponse, Member, alarm};
+use laconic_mvcc::api::{AlarmMember, HashRequest, HashResponse, Member, alarm};
 use laconic_store_budget::diagnosis::size;
 use laconic_store_budget::{member_name, printable};
 use rustix::fs::statvfs;
@@ -182,7 +182,7 @@ fn printable_list(list: &str) -> String {
 
 fn check_alarms(client: &mut Client, report: &mut Report) -> Result<(), Failure> {
     for active in alarms(client)? {
-        if active == alarm::CLOSED {
+        if active == AlarmMember::CLOSED {
             report.note("the store is closed already");
         } else if active.alarm == alarm::NO_SPACE {
             report.note("the alarm NOSPACE is active; the new store starts without it");

@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use laconic_mvcc::api::{
     AlarmMember, AlarmRequest, AlarmResponse, Member, MemberListRequest, MembersResponse,
-    SnapshotResponse, StatusResponse, alarm, alarm_action,
+    SnapshotResponse, StatusResponse, alarm_action,
 };
 use laconic_mvcc::state::State;
 use rustix::fs::Mode;
@@ -137,7 +137,7 @@ impl Move {
     /// # Errors
     /// If it does not answer.
     pub fn is_closed(&self) -> Result<bool, Failure> {
-        Ok(alarms(&mut self.client()?)?.contains(&alarm::CLOSED))
+        Ok(alarms(&mut self.client()?)?.contains(&AlarmMember::CLOSED))
     }
 
     /// Closes the store, or opens it.
@@ -145,7 +145,7 @@ impl Move {
     /// # Errors
     /// If it does not answer. The change may still have happened.
     pub fn set_closed(&self, is_closed: bool) -> Result<(), Failure> {
-        let AlarmMember { member_id, alarm } = alarm::CLOSED;
+        let AlarmMember { member_id, alarm } = AlarmMember::CLOSED;
         let action = if is_closed { alarm_action::ACTIVATE } else { alarm_action::DEACTIVATE };
         let request = AlarmRequest { action, member_id, alarm };
         self.client()?.call("Maintenance/Alarm", &request).map(|_: AlarmResponse| ())

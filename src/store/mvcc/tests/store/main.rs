@@ -4,5 +4,6 @@ mod costs;
 mod etcd_file;
 mod faults;
 mod frames;
+mod moving;
 mod permissions;
 mod size;
