@@ -1,43 +1,13 @@
 """Snapshots in both directions between Laconic and each version of etcd."""
 
-import json
 import shutil
 import signal
-from pathlib import Path
 
 import pytest
 
-from members import ETCD_VERSIONS, TOOLS, Lab, Member, Store, found, initial_cluster, run
+from members import Lab, Member, Store, found, run
 from rpc import ALL, Client, Watch, content, fails, put
-
-SNAPSHOT_TOOLS: dict[Store, object] = {
-    "etcd": TOOLS / "etcd-3.7/etcdutl",
-    "etcd-3.6": TOOLS / "etcd-3.6/etcdutl",
-    "etcd-3.4": "etcdctl",
-}
-each_version = pytest.mark.parametrize("version", ETCD_VERSIONS)
-
-
-def revision_of(file: Path, version: Store) -> int:
-    """Lets etcd's tool check the file, and returns the revision that it finds."""
-    output = run(SNAPSHOT_TOOLS[version], "snapshot", "status", "-w", "json", file)
-    return int(json.loads(output.splitlines()[0])["revision"])
-
-
-def save(member: Member, *flags: str) -> Path:
-    member.etcdctl("snapshot", "save", file := member.lab.folder / f"{member.name}.db", *flags)
-    return file
-
-
-def restored(lab: Lab, store: Store, file: Path) -> Member:
-    """Starts a member from the file. It may not be ready yet."""
-    member = Member(lab, store)
-    if store != "laconic":
-        flags = [it for it in member.command if it.startswith(("--name", "--data", "--initial"))]
-        run(SNAPSHOT_TOOLS[store], "snapshot", "restore", file, initial_cluster([member]), *flags)
-    member.start(initial_cluster([member]), *[f"--restore={file}"] * (store == "laconic"))
-    member.process.wait_for("ready to serve")
-    return member
+from snapshots import each_version, restored, revision_of, save
 
 
 def fill(client: Client, turns: int) -> int:

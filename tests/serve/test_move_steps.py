@@ -11,7 +11,7 @@ import pytest
 from certificates import Authority
 from members import LACONIC, Lab, Member, Store, found, initial_cluster, run, stop, until
 from rpc import ALL, fails, put
-from test_migration import each_version, restored, save
+from snapshots import each_version, restored, save
 
 
 def move(member: Member, *words: object, status: int = 0) -> str:
