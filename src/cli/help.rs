@@ -9,10 +9,7 @@ const GROUPS: [(&str, &str); 5] = [
         "Take or teach the course",
         "lab sim list replica members hand-over profiles compare tune whatif",
     ),
-    (
-        "Profile a run, a cluster or another program",
-        "budget trace postmortem records import lexicon watch",
-    ),
+    ("Profile Laconic or another program", "budget trace postmortem records import lexicon watch"),
     ("Change Laconic", "campaign calibrate"),
     ("Install it", "completions man"),
 ];
