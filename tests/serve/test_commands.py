@@ -24,7 +24,7 @@ from rpc import PATIENCE
 
 
 def test_lines_of_the_readme(lab: Lab) -> None:
-    ((start, use),) = re.findall(r"    make\n +(.*) &\n +(.*)\n", (ROOT / "README.md").read_text())
+    ((start, use),) = re.findall(r"\n    (.*) &\n +(.*)\n", (ROOT / "README.md").read_text())
     (lab.folder / "laconic").symlink_to(LACONIC)
     lab.spawn("cluster", *start.split()).wait_for("is ready")
     assert run(*use.split()) == "OK\n"

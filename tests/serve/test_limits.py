@@ -159,7 +159,7 @@ def test_a_million_keys_in_one_range(lab: Lab) -> None:
     scan = member.client.method("Range").future(ALL | {"range_end": b"a"}, PATIENCE)
     until(lambda: member.client.put(b"meanwhile") and scan.done())
     assert (len(scan.result().kvs), scan.result().kvs[-1].key) == (10**6, b"999999")
-    assert member.process.memory("VmHWM") < 2 * member.client.call("Status").dbSize
+    assert member.process.memory("VmHWM") < 500 * MB
 
 
 def test_value_above_the_size_limit(client: Client) -> None:
