@@ -49,18 +49,18 @@ pub use failure::{ExitStatus, Failure};
 #[derive(Parser)]
 #[command(
     name = "laconic",
-    version,
+    version = concat!(env!("CARGO_PKG_VERSION"), " (commit ", env!("LACONIC_COMMIT"), ")"),
     about = "A Raft key-value store with etcd's API that knows why it sent each message",
     after_help = "\
 Examples:
   laconic demo --open             a cluster, two incidents, and their causes
+  laconic cluster data            three members on loopback, for any etcd client
+  laconic doctor --endpoints URL  what is wrong, since when, and who causes it
   laconic list                    the built-in scenarios and profiles
   laconic sim simple-2            one scenario in virtual time, and its messages
   laconic sim all --repeat 20     the course's seventeen, 20 seeds each
-  laconic sim crash-3 --real      over real UDP, with child processes
   laconic sim simple-2 --out run  save the run, then: laconic budget run
   laconic trace run -o x.json     the same as arrows and slices, for Perfetto
-  laconic postmortem run          analyse the last failure of a run
   laconic tune simple-2           search for a better profile
 
 Exit status: 0 success, 1 a check failed, 2 bad input or usage, 3 only a budget

@@ -153,6 +153,7 @@ const CITING: &[&str] = &[
     "CONTRIBUTING.md",
     "Cargo.toml",
     "Makefile",
+    "build.rs",
 ];
 
 /// A section or a rule that a text cites.

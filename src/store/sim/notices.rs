@@ -49,6 +49,12 @@ impl Cluster {
         waiter
     }
 
+    /// A learner refuses watchers, as etcd's does.
+    fn serves_watchers(&self, host: usize) -> bool {
+        let id = self.hosts[host].id;
+        self.judge.members.current().any(|(_, member)| member.id == id && !member.is_learner)
+    }
+
     /// Whether `host` has applied all that is committed.
     pub fn is_current(&self, host: usize) -> bool {
         self.node(host).state().index == self.judge.commit()
@@ -70,7 +76,9 @@ pub fn check(cluster: &mut Cluster) {
         let _waiter = early.unwrap_or_else(|| cluster.wait_for_key(watching, &key));
         // A late watcher's member tells the leader first.
         cluster.run_for(AT_ONCE + AT_ONCE);
-        assert!(cluster.is_current(watching), "a watcher waits for a commit notice");
+        if cluster.serves_watchers(watching) {
+            assert!(cluster.is_current(watching), "a watcher waits for a commit notice");
+        }
 
         cluster.run_for(Node::LONGEST_NOTICE_DELAY);
         let are_current = cluster.running().into_iter().all(|host| cluster.is_current(host));

@@ -55,3 +55,9 @@ fn the_bound_on_a_request_follows_the_machines() {
         assert_eq!(Case::draw(seed).run().err(), None, "{seed}");
     }
 }
+
+/// A learner's sync takes longer than a watcher may wait. But it serves none (rule R75).
+#[test]
+fn a_learner_hears_of_a_commit_after_its_own_sync() {
+    assert_eq!(Case::draw(93_224).run().err(), None);
+}
