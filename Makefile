@@ -15,7 +15,7 @@ program = target/$(PROFILE:dev=debug)/laconic
 
 FORCE:
 
-# Below PREFIX: the program, the script for a move, completions and man pages.
+# Below PREFIX: the program, the files for a deployment, completions and man pages.
 PREFIX ?= /usr/local
 
 install: all

@@ -86,7 +86,8 @@ impl Restorer {
         if !is_in_order || !has_valid_version {
             return Err(invalid("the snapshot's revisions are out of order"));
         }
-        keys.insert(version);
+        let (slot, _) = keys.slot(version.key());
+        keys.insert(slot, version);
         Ok(())
     }
 

@@ -5,7 +5,7 @@
 
 use std::cmp::Ordering;
 
-use super::keys::Keys;
+use super::keys::{Keys, Slot};
 use super::leases::Leases;
 use super::loader::Loader;
 use super::range::{self, header};
@@ -233,7 +233,8 @@ impl<'a> Txn<'a> {
             value: put.value.clone(),
             lease: put.lease,
         };
-        if let Some(old) = self.keys.get(&put.key) {
+        let (slot, current) = self.keys.slot(&put.key);
+        if let Some(old) = current {
             let numbers = old.numbers();
             new.create_revision = numbers.create_revision;
             new.version = numbers.version + 1;
@@ -248,7 +249,8 @@ impl<'a> Txn<'a> {
         } else if put.ignore_value || put.ignore_lease {
             return Err(Error::KeyNotFound.into());
         }
-        let old = if put.ignore_value { self.keep_value(new)? } else { self.keys.set(new) };
+        let old =
+            if put.ignore_value { self.keep_value(slot, new)? } else { self.keys.set(slot, new) };
         let prev_kv = match old {
             Some(old) if put.prev_kv => self.respond(|keys, loader| loader.load(keys, &old)),
             _ => None,
@@ -257,12 +259,12 @@ impl<'a> Txn<'a> {
     }
 
     /// Stores `new` with the current value of its key, which must exist. Returns the old version.
-    fn keep_value(&mut self, new: KeyValue) -> Result<Option<Version>, Blocked> {
+    fn keep_value(&mut self, slot: Slot, new: KeyValue) -> Result<Option<Version>, Blocked> {
         let old = self.keys.get(&new.key).expect("the caller has found the key").clone();
         // The digest of the new version covers its value.
         match self.keys.required_value(&old) {
-            Ok(value) => Ok(self.keys.set_same(KeyValue { value, ..new }, &old)),
-            Err(_) if self.on_loss == OnLoss::GoOn => Ok(self.keys.set_lost(&new, &old)),
+            Ok(value) => Ok(self.keys.set_same(slot, KeyValue { value, ..new }, &old)),
+            Err(_) if self.on_loss == OnLoss::GoOn => Ok(self.keys.set_lost(slot, &new, &old)),
             Err(blocked) => Err(blocked),
         }
     }

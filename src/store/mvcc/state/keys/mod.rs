@@ -13,6 +13,8 @@ use std::sync::Arc;
 use crate::list::{List, Marked};
 use crate::values::{Damage, Generation, Revision, ValueFiles, Values, Version};
 
+pub(super) use writing::Slot;
+
 /// What a version weighs besides its key and value. It covers the version's memory, and its framing
 /// in the log and in snapshots. The limit of a request follows from it, so it must never change.
 pub const OVERHEAD_BYTES: u64 = 400;

@@ -27,8 +27,8 @@ impl Keyed for Change {
 impl Keys {
     /// The current version of `key`.
     pub fn get(&self, key: &[u8]) -> Option<&Version> {
-        let (_, next) = self.find_live(key);
-        next.filter(|version| version.key() == key)
+        let (_, current) = self.slot(key);
+        current
     }
 
     /// One of this state's versions with its value, for a client.

@@ -5,28 +5,48 @@ use super::{Change, Keys, Leased, Replaced, quota_bytes, record_bytes};
 use crate::api::{Bytes, KeyValue};
 use crate::values::{Source, Version};
 
+/// Where the current version of a key is, or would be. It saves a write its second search, and holds
+/// only until the next write.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Slot {
+    position: usize,
+    is_taken: bool,
+}
+
 impl Keys {
+    /// The slot of `key`, and its current version.
+    pub(crate) fn slot(&self, key: &[u8]) -> (Slot, Option<&Version>) {
+        let (position, next) = self.find_live(key);
+        let current = next.filter(|version| version.key() == key);
+        (Slot { position, is_taken: current.is_some() }, current)
+    }
+
     /// Stores a version, or deletes its key if it has version 0. Returns the previous version.
-    pub(crate) fn set(&mut self, new: KeyValue) -> Option<Version> {
+    pub(crate) fn set(&mut self, slot: Slot, new: KeyValue) -> Option<Version> {
         assert_eq!(new.mod_revision, self.next_revision(), "a write has the wrong revision");
         let version = Version::of(&new);
         self.values.add(&version, new.value);
-        self.insert(version)
+        self.insert(slot, version)
     }
 
     /// Stores a version that has the same value as `old`, which it replaces.
-    pub(crate) fn set_same(&mut self, new: KeyValue, old: &Version) -> Option<Version> {
+    pub(crate) fn set_same(&mut self, slot: Slot, new: KeyValue, old: &Version) -> Option<Version> {
         assert_eq!(new.mod_revision, self.next_revision(), "a write has the wrong revision");
         let version = Version::of(&new);
         self.values.add_same(&version, new.value, old);
-        self.insert(version)
+        self.insert(slot, version)
     }
 
     /// Stores a version that would have the same value as `old`, if that were not lost.
-    pub(crate) fn set_lost(&mut self, new: &KeyValue, old: &Version) -> Option<Version> {
+    pub(crate) fn set_lost(
+        &mut self,
+        slot: Slot,
+        new: &KeyValue,
+        old: &Version,
+    ) -> Option<Version> {
         let version = Version::with_lost_value(new, old);
         self.report_if_missing(&version);
-        self.insert(version)
+        self.insert(slot, version)
     }
 
     /// Starts the repair of a version that comes without its value, and without a place.
@@ -39,16 +59,17 @@ impl Keys {
 
     /// Deletes `key`, which must exist.
     pub(crate) fn delete(&mut self, key: Bytes) {
+        let (slot, _) = self.slot(&key);
         let deletion = KeyValue { key, mod_revision: self.next_revision(), ..KeyValue::default() };
-        let old = self.set(deletion);
+        let old = self.set(slot, deletion);
         assert!(old.is_some(), "a missing key is deleted");
     }
 
     /// Enters a version into all lists. The caller takes care of its value. Returns the previous
     /// version of its key.
-    pub(in crate::state) fn insert(&mut self, new: Version) -> Option<Version> {
+    pub(in crate::state) fn insert(&mut self, slot: Slot, new: Version) -> Option<Version> {
         let numbers = new.numbers();
-        let old = self.update_live(&new, numbers.is_deletion());
+        let old = self.update_live(slot, &new, numbers.is_deletion());
         let mut kept = None;
         if let Some(old) = &old {
             self.unlist(old);
@@ -81,11 +102,10 @@ impl Keys {
     }
 
     /// Makes `new` the current version of its key, or removes the key. Returns the previous one.
-    fn update_live(&mut self, new: &Version, is_deletion: bool) -> Option<Version> {
-        let key = new.key();
-        let (position, next) = self.find_live(key);
-        let exists = next.is_some_and(|next| next.key() == key);
-        match (exists, is_deletion) {
+    fn update_live(&mut self, slot: Slot, new: &Version, is_deletion: bool) -> Option<Version> {
+        debug_assert_eq!(slot, self.slot(new.key()).0, "a slot is outdated");
+        let Slot { position, is_taken } = slot;
+        match (is_taken, is_deletion) {
             (true, false) => Some(self.live.replace(position, new.clone())),
             (true, true) => Some(self.live.remove(position)),
             (false, false) => {
