@@ -31,10 +31,12 @@ UNDONE = [
 ]
 DECIDED = ["decide", "open", "finish"]
 FAULTY_SSH = f"""#!/bin/sh
-# The second machine takes the step $FAULT, which then fails, or the script is killed.
+# The second machine takes the step $FAULT, which then fails. Or the script is killed, or waits
+# for the command $BESIDE.
 program=$(cat)
 printf '%s\\n' "$program" | {HERE}/machine/ssh "$@" || exit
 [ "$1" = m2 ] && printf '%s\\n' "$program" | grep -qx "MOVE_STEP=$FAULT" || exit 0
+[ -z "$BESIDE" ] || {{ FAULT= $BESIDE >&2; exit 0; }}
 [ -z "$KILL" ] || kill -9 $PPID
 exit 1
 """
@@ -88,7 +90,8 @@ def test_r77_each_step_fails_in_both_directions_and_no_write_is_lost(lab: Lab) -
     moving = Moving(lab)
     settings = moving.machines.ssh("m1", "cat /etc/default/etcd")
     steps = re.findall(r"^step_(\w+)\(", SCRIPT.read_text(), re.M)
-    others = ["stage", "own_name", "all_names", "unstart", "unswap", "restart", "reopen", "forget"]
+    others = ["claim", "stage", "own_name", "all_names"]
+    others += ["unstart", "unswap", "restart", "reopen", "forget"]
     assert sorted(steps) == sorted(UNDONE + DECIDED + others)
 
     for old, new in ("etcd", "laconic"), ("laconic", "etcd"):
@@ -114,6 +117,19 @@ def test_r77_each_step_fails_in_both_directions_and_no_write_is_lost(lab: Lab) -
         moving.assert_served_by(new)
         assert "No move is unfinished" in moving.run("undo", *NAMES)
     assert len(moving.acknowledged) > 100
+
+
+def test_r77_a_second_run_takes_over_and_a_check_does_not(lab: Lab) -> None:
+    moving = Moving(lab)
+    move, names = ("to-laconic", *NAMES), " ".join(NAMES)
+    moving.variables["BESIDE"] = f"{SCRIPT} undo {names}"
+    output = moving.run(*move, fault="verify", status=1)
+    assert "another laconic-move has taken over" in output.splitlines()[-1]
+    moving.assert_served_by("etcd")
+
+    moving.variables["BESIDE"] = f"{SCRIPT} to-laconic --check {names}"
+    assert "a move is unfinished" in moving.run(*move, fault="swap")
+    moving.assert_served_by("laconic")
 
 
 @contextlib.contextmanager

@@ -14,7 +14,7 @@ impl Printed for Options {
         let columns = Columns::of(&[11, 0], 2);
         let mut text = columns.row(&["runs with", "a branch of the core (src/raft/mark.rs)"]);
         for (mark, count) in tally.rarest_first() {
-            text += &columns.row(&[&HumanCount(count).to_string(), mark.name()]);
+            text += &columns.row(&[HumanCount(count).to_string().as_str(), mark.name()]);
         }
         text += &failures(found);
         let missing: Vec<&str> = tally.missing().into_iter().map(|mark| mark.name()).collect();

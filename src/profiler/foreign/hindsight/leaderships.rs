@@ -97,8 +97,8 @@ pub(super) fn read(
     // By replica: its newest leadership.
     let mut newest: Vec<Option<usize>> = vec![None; replicas];
     for (place, line) in lines.iter().enumerate() {
-        match line {
-            Line::Message(message) if let Some(content) = contents[place] => {
+        match (line, contents[place]) {
+            (Line::Message(message), Some(content)) => {
                 let of = &mut newest[message.from.rank()];
                 let goes_on =
                     |known: &usize| message.term.is_none() || all[*known].term == message.term;
@@ -109,7 +109,7 @@ pub(super) fn read(
                 *of = Some(known);
                 all[known].send(place, message, content);
             }
-            Line::Message(message) if message.kind == Some(Kind::AppendReply) => {
+            (Line::Message(message), None) if message.kind == Some(Kind::AppendReply) => {
                 let led = newest[message.to.rank()];
                 if let (Some(led), Some(question)) = (led, answers[place])
                     && let Line::Message(asked) = &lines[question]
@@ -117,7 +117,7 @@ pub(super) fn read(
                     all[led].hear(message, question, asked, replicas);
                 }
             }
-            Line::Request(request) => {
+            (Line::Request(request), _) => {
                 if let Some(led) = request.to.and_then(|to| newest[to.rank()]) {
                     all[led].requests.push(request.at);
                     let answer = request.answer;
