@@ -80,6 +80,9 @@ struct Store {
     /// Use the settings of the member that runs as this process, and today's members
     #[arg(long, value_name = "N")]
     pid: Option<u32>,
+    /// Call the member with the first name, so that all machines get the same snapshot
+    #[arg(long)]
+    first: bool,
     /// Wait this long for a store that is starting [default: not at all]
     #[arg(long, value_name = "TIME", value_parser = parse_period)]
     wait: Option<Duration>,
@@ -117,6 +120,7 @@ mod served {
                 pid: self.pid,
                 flags: self.flags.clone(),
                 endpoints: self.endpoints.endpoints.clone(),
+                calls_first_member: self.first,
                 credentials: credentials(&self.endpoints)?,
                 patience: self.wait.unwrap_or_default(),
             })?)

@@ -20,6 +20,7 @@ from budget import Report, names
 from members import LACONIC, PORTS, Lab, Member, found, move_leader, page, run, stop, until
 from network import Network
 from rpc import Watch, fails, put
+from snapshots import restored, save
 from users import add_user, enable, log_in, prefix
 
 pytestmark = pytest.mark.usefixtures("undisturbed")
@@ -426,3 +427,22 @@ def test_kubernetes_gets_no_complaint_until_two_controllers_misbehave(lab: Lab) 
     assert noisy["culprit"] == "noisy-controller" and "/registry/events/" in noisy["words"]
     report = json.loads(run(LACONIC, "budget", endpoints, "--since=1m", "--format=json"))[0]
     assert {"shop-operator", "noisy-controller"} <= set(names(report["controllers"]))
+
+
+def test_a_member_whose_folder_is_deleted_says_so_and_still_gives_a_backup(lab: Lab) -> None:
+    member = lab.single()
+    member.client.put(b"a", b"kept")
+    shutil.rmtree(member.folder)
+    assert "snapshot save" in trouble(member, "lost_folder")["advice"]
+    assert any("deleted or moved" in line for line in member.client.call("Status").errors)
+    assert restored(lab, "laconic", save(member)).client.get(b"a") == b"kept"
+
+
+def test_a_move_is_no_corruption(lab: Lab) -> None:
+    member = lab.single()
+    run(LACONIC, "move", "close", f"--endpoints={member.url}")
+    assert "run it again" in trouble(member, "closed_for_move")["advice"]
+    run(LACONIC, "move", "open", f"--endpoints={member.url}")
+    until(lambda: trouble(member, "closed_for_move")["severity"] == "note")
+    member.client.call("Alarm", action="ACTIVATE", alarm="CORRUPT", memberID=member.id())
+    assert "hashkv" in trouble(member, "corrupt_cluster")["advice"]

@@ -48,6 +48,8 @@ class Moving:
     def __init__(self, lab: Lab) -> None:
         self.machines = Machines(lab)
         self.machines.start_etcd()
+        # Each member of etcd 3.4 stores another hash of this password.
+        self.machines.shell("etcdctl user add app:secret")
         self.machines.shell(blocks("move", "Install Laconic beside etcd"))
         (folder := lab.folder / "faulty").mkdir()
         (folder / "ssh").write_text(FAULTY_SSH)
@@ -105,6 +107,7 @@ def test_r77_each_step_fails_in_both_directions_and_no_write_is_lost(lab: Lab) -
         assert moving.machines.ssh("m1", "cat /etc/default/etcd") == settings
 
         moving.run(*command, fault="swap", kill=True)
+        assert "name all of them" in moving.run("undo", *NAMES[:2], status=1)
         assert "laconic-move undo" in moving.run("undo", *NAMES, fault="unswap", status=1)
         assert "the old store serves" in moving.run("undo", *NAMES)
         moving.assert_served_by(old)
@@ -115,6 +118,7 @@ def test_r77_each_step_fails_in_both_directions_and_no_write_is_lost(lab: Lab) -
             assert "may have later writes" in moving.run("undo", *NAMES, status=1)
         assert "The move is done" in moving.run(*command)
         moving.assert_served_by(new)
+        assert "has moved already" in moving.run(*command, status=1)
         assert "No move is unfinished" in moving.run("undo", *NAMES)
     assert len(moving.acknowledged) > 100
 
@@ -129,6 +133,25 @@ def test_r77_a_second_run_takes_over_and_a_check_does_not(lab: Lab) -> None:
 
     moving.variables["BESIDE"] = f"{SCRIPT} to-laconic --check {names}"
     assert "a move is unfinished" in moving.run(*move, fault="swap")
+    moving.assert_served_by("laconic")
+
+
+def test_a_moved_cluster_is_healthy_can_be_restored_and_outlives_etcds_package(lab: Lab) -> None:
+    moving = Moving(lab)
+    machines = moving.machines
+    moving.stopped.set()
+    assert "DO NOT PURGE" in moving.run("to-laconic", *NAMES)
+    moving.assert_served_by("laconic")
+    report = machines.shell("./laconic doctor --json || true").splitlines()[0]
+    names = {trouble["name"] for trouble in json.loads(report)["troubles"]}
+    assert not names & {"corrupt_cluster", "lost_majority", "restart", "crash"}
+
+    machines.shell("ETCDCTL_ENDPOINTS=https://m1:2379 etcdctl snapshot save backup.db")
+    own = "data=/var/lib/laconic user=laconic", "data=/var/lib/etcd/default user=etcd"
+    machines.shell(blocks("recover", "From a backup").replace(*own))
+    machines.shell(blocks("move", "Remove etcd"))
+    for name in NAMES:
+        machines.ssh(name, "rm -r /var/lib/etcd; userdel etcd; systemctl restart laconic")
     moving.assert_served_by("laconic")
 
 

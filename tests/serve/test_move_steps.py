@@ -95,6 +95,23 @@ def test_check_names_settings_members_and_the_quota(lab: Lab) -> None:
         assert text in problems
 
 
+def test_check_names_a_client_url_that_leads_to_another_member(lab: Lab) -> None:
+    first, second = Member(lab), Member(lab)
+    second.command.append(f"--advertise-client-urls={first.url}")
+    found([first, second])
+    assert "another member answers there" in check(first, "--to=etcd", status=1)
+
+
+def test_serve_check_reads_the_backup_and_looks_at_the_folder(lab: Lab) -> None:
+    file, new = save(lab.single()), Member(lab)
+    assert "are valid" in run(*new.command, "--check", f"--restore={file}")
+    assert "is no folder" in run(*new.command, "--check", f"--data-dir={file}/data", status=2)
+    file.write_bytes(file.read_bytes()[:5000])
+    for wrong in file, lab.folder / "missing.db":
+        assert str(wrong) in run(*new.command, "--check", f"--restore={wrong}", status=2)
+    assert not new.folder.exists()
+
+
 def test_check_makes_no_trial_on_a_disk_that_is_too_small(lab: Lab) -> None:
     (disk := lab.folder / "disk").mkdir()
     run("mount", "-t", "tmpfs", "-o", "size=20m", "tmpfs", disk)

@@ -11,6 +11,10 @@ use crate::metrics::{DiskFigures, SERIES};
 pub const NO_ROOM_FOR_SNAPSHOT: &str = "the disk has no room for the snapshot that this member \
 needs: free as much as the store's size on it, or replace the member";
 
+/// What a member says that runs on files without a name.
+pub const NO_FOLDER: &str = "the data folder was deleted or moved, so this member loses its data \
+when it stops: run `etcdctl snapshot save` now";
+
 /// A key is cut after this many bytes in a message.
 const SHOWN_KEY_BYTES: usize = 256;
 

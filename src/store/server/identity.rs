@@ -1,6 +1,7 @@
 //! A member's identity, and its two files in the data folder.
 
 use std::io::{self, ErrorKind};
+use std::path::Path;
 
 use laconic_mvcc::disk::Repair;
 use laconic_mvcc::state::Members;
@@ -16,6 +17,11 @@ pub const FILE: &str = "identity";
 /// No other member can say which cluster a folder belongs to, so the folder has that twice.
 const COPY: &str = "identity.copy";
 const MAGIC: &[u8] = b"laconic member 1\n";
+
+/// Whether `folder` has neither copy. A disk that fails to answer does not count.
+pub fn is_gone(folder: &Path) -> bool {
+    [FILE, COPY].iter().all(|name| matches!(folder.join(name).try_exists(), Ok(false)))
+}
 
 /// An ID from the hash of `bytes`. etcd derives the IDs of a new cluster in this way too.
 pub fn id_of(bytes: &[u8]) -> u64 {

@@ -63,6 +63,18 @@ pub fn first_state(
     Ok(Some(recovery::restored(state, &Members::default()).state))
 }
 
+/// Reads the file of `--restore`, without touching the member's folder. A pipe can be read only
+/// once, so it is left alone.
+pub fn check_file(flags: &Flags) -> Result<(), Failure> {
+    let Some(path) = &flags.restore else { return Ok(()) };
+    if path.metadata().is_ok_and(|kind| !kind.is_file() && !kind.is_dir()) {
+        return Ok(());
+    }
+    let file = unpacking::open(path, &std::env::temp_dir())?;
+    let reader = Reader { bump: 0, skips_hash: flags.skip_hash_check, values: None };
+    reader.read(file).map(drop).map_err(|error| Failure::input(path.display(), error))
+}
+
 /// The state in the unpacked `file` from `path`, without its values. It can only be compared.
 pub fn contents(path: &Path, file: File) -> Result<State, Failure> {
     let reader = Reader { bump: 0, skips_hash: false, values: None };

@@ -35,7 +35,8 @@ use crate::peers::{Peers, Unapplied, report_failed_start};
 use crate::tls::Tls;
 use crate::waiting::Waiting;
 use crate::{
-    bootstrap, etcd_data, explain, founding, listen, logging, preflight, rebuild, stop, tasks,
+    bootstrap, etcd_data, explain, founding, listen, logging, preflight, rebuild, restore, stop,
+    tasks,
 };
 
 /// The most connections on the peer ports, and on the metrics ports.
@@ -93,7 +94,11 @@ fn start(arguments: &[String]) -> Result<Exit, Failure> {
 /// Carries out `--check`.
 fn check(flags: &Flags, warnings: &[String]) -> Result<(), Failure> {
     let mut problems = preflight::problems(flags);
-    if !flags.folder().join(identity::FILE).exists() {
+    problems.extend(restore::check_file(flags).err().map(|it| it.to_string()));
+    let folder = flags.folder();
+    if let Some(file) = folder.ancestors().find(|path| path.exists() && !path.is_dir()) {
+        problems.push(format!("--data-dir: {} is no folder", file.display()));
+    } else if !folder.join(identity::FILE).exists() {
         problems.extend(etcd_data::check_first_start(flags).err().map(|it| it.to_string()));
         problems.extend(founding::listed(flags).err().map(|it| it.to_string()));
     }

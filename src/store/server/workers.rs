@@ -19,6 +19,7 @@ use crate::failure::Failure;
 use crate::handle::{DriverEvent, Handle};
 use crate::metrics::{DiskFigures, SERIES};
 use crate::tasks::locked;
+use crate::{damage, identity};
 
 /// A write that takes this long is logged.
 const SLOW_WRITE: Duration = Duration::from_secs(1);
@@ -188,12 +189,21 @@ fn remove_unused(values: &ValueFiles, patience: Duration) -> Option<Removal> {
     }
 }
 
+/// A member without a folder goes on, because its open files may be the last copy of the store.
+fn check_folder(handle: &Handle) {
+    let is_gone = identity::is_gone(&handle.flags.folder());
+    if DiskFigures::set_lacks_folder(is_gone) && is_gone {
+        tracing::error!("{}", damage::NO_FOLDER);
+    }
+}
+
 fn keep_snapshots(jobs: &Receiver<Box<SaveJob>>, log: &Sender<LogJob>, handle: &Handle) {
     let values = handle.value_files().expect("a member's state has files");
     loop {
         check_last_segment(&handle.view().state.keys);
         let lost_values = handle.view().state.keys.lost().len() as u64;
         DiskFigures::set_measured(values.space().room().ok(), lost_values);
+        check_folder(handle);
         let job = match jobs.recv_timeout(REMOVAL_PAUSE) {
             Ok(job) => job,
             Err(RecvTimeoutError::Timeout) => {

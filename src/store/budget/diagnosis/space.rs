@@ -226,18 +226,49 @@ fn filling_disk(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
     Some(suspect)
 }
 
+/// The alarm CORRUPT, which a move raises too.
 fn corruption(scene: &Scene) -> Option<Suspect> {
-    let shows = |it: &Slice| it.standing.corrupt_us > 0 || has_error(it, ErrorKind::Corrupt);
-    let mut suspect = Suspect::warning("corrupt_cluster", String::new(), times(scene, shows)?);
+    let corrupt = times(scene, |it| it.standing.corrupt_us > 0);
+    let closed = times(scene, |it| it.standing.closed_us > 0);
+    let refusing = times(scene, |it| has_error(it, ErrorKind::Corrupt));
+    let period = [corrupt, closed, refusing].into_iter().flatten().reduce(Period::joined)?;
+    let mut suspect = Suspect::warning("corrupt_cluster", String::new(), period);
     suspect.severity = Some(Severity::Hurt);
     suspect.errors = &[ErrorKind::Corrupt];
-    suspect.words = "The alarm CORRUPT is active, so requests for keys are refused: the members' \
-                     states differ, or someone has raised it, as a move does."
-        .into();
-    suspect.advice =
-        "If `laconic move status` says closed, finish the move or undo it. Otherwise compare \
-         `etcdctl endpoint hashkv --cluster`, and follow docs/recover.md."
+    if closed.is_none() || corrupt.is_some() {
+        suspect.words = "The alarm CORRUPT was raised, which refuses requests for keys: the \
+                         members' states differ, or someone has raised it by hand."
             .into();
+        suspect.advice =
+            "Compare `etcdctl endpoint hashkv --cluster`, and follow docs/recover.md.".into();
+        return Some(suspect);
+    }
+    suspect.name = "closed_for_move";
+    let last_slices = scene.members().filter_map(|member| so_far(scene, member).last());
+    let newest = last_slices.max_by_key(|slice| slice.period.until);
+    if newest.is_some_and(|slice| slice.standing.closed_us > 0) {
+        suspect.words = "A move has closed the store, so requests for keys are refused.".into();
+        suspect.advice = "If `laconic-move` no longer runs, run it again, or undo the move.".into();
+    } else {
+        suspect.words = "The store was closed for a move, and is open again.".into();
+        suspect.severity = Some(Severity::Note);
+    }
+    Some(suspect)
+}
+
+/// A member that runs on files that no longer have a name.
+fn lost_folder(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
+    let slices = member.during(scene.period).iter().filter(|slice| slice.disk.lacks_folder > 0);
+    let period = slices.map(|slice| slice.period).reduce(Period::joined)?;
+    let mut suspect = Suspect::warning("lost_folder", member.state.name(), period);
+    suspect.members = vec![member.state.rank];
+    suspect.words = format!(
+        "The data folder of {} was deleted or moved, so the member loses its data when it stops.",
+        suspect.culprit
+    );
+    suspect.advice = "Stop no member, and run `etcdctl snapshot save FILE` now. Then replace that \
+                      member, or restore all as in docs/recover.md."
+        .into();
     Some(suspect)
 }
 
@@ -291,5 +322,6 @@ pub fn add_suspects(scene: &Scene, suspects: &mut Vec<Suspect>) {
     }
     suspects.extend(full);
     suspects.extend(corruption(scene));
-    suspects.extend(scene.members().filter_map(|member| damage(scene, member)));
+    let harm = |member| lost_folder(scene, member).or_else(|| damage(scene, member));
+    suspects.extend(scene.members().filter_map(harm));
 }

@@ -72,9 +72,8 @@ fn family(suspect: &Suspect) -> (&'static str, &str) {
         "slow_leader_disk" | "slow_follower_disk" => ("disk", ""),
         "paused_process" | "throttled_process" | "starved_process" | "swapping_process"
         | "busy_member" | "slow_apply" | "slow_disk_reads" | "disk_filling" => (suspect.name, ""),
-        "lossy_client_link" | "distant_client" | "login_storm" | "connection_churn" => {
-            (suspect.name, "")
-        }
+        "lost_folder" | "lossy_client_link" | "distant_client" | "login_storm"
+        | "connection_churn" => (suspect.name, ""),
         name => (name, &suspect.culprit),
     }
 }

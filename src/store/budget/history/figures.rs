@@ -105,6 +105,8 @@ figures! {
         max longest_read_us: u64,
         /// The snapshots from other members that did not fit.
         max lacks_room: u64,
+        /// 1 if the data folder was gone.
+        max lacks_folder: u64,
     }
 }
 
@@ -182,8 +184,10 @@ figures! {
         max longest_wait_us: u64,
         /// How long the alarm NOSPACE was active.
         sum no_space_us: u64,
-        /// How long the alarm CORRUPT was active.
+        /// How long the alarm CORRUPT was active, except for a move.
         sum corrupt_us: u64,
+        /// How long a move had closed the store.
+        sum closed_us: u64,
         /// The leases that it let expire as the leader.
         sum expired_leases: u64,
         /// Those of them that their clients had renewed before.

@@ -1,6 +1,6 @@
 //! Reads the figures that only a member's node knows.
 
-use laconic_mvcc::api::{Member, alarm};
+use laconic_mvcc::api::{AlarmMember, Member, alarm};
 use laconic_mvcc::node::Node;
 use laconic_raft::Micros;
 use laconic_records::type_name;
@@ -23,6 +23,7 @@ pub struct NodeReading {
     oldest_request_at: Option<Micros>,
     has_no_space: bool,
     is_corrupt: bool,
+    is_closed: bool,
     expired_leases: u64,
     lapsed_leases: u64,
     levels: [u64; 4],
@@ -100,7 +101,12 @@ impl NodeReading {
             waiting: node.waiting_requests() as u64,
             oldest_request_at: node.oldest_request_at(),
             has_no_space: state.has_alarm(alarm::NO_SPACE),
-            is_corrupt: state.has_alarm(alarm::CORRUPT),
+            is_corrupt: state
+                .alarms
+                .list(alarm::CORRUPT)
+                .iter()
+                .any(|it| *it != AlarmMember::CLOSED),
+            is_closed: state.alarms.is_closed(),
             expired_leases: node.costs().expired_leases,
             lapsed_leases: node.costs().lapsed_leases,
             levels: [state.size(), history as u64, keys.count() as u64, state.leases.len() as u64],
@@ -124,6 +130,7 @@ impl NodeReading {
         standing.leaderless_us = time_if(self.leader.is_none());
         standing.no_space_us = time_if(self.has_no_space);
         standing.corrupt_us = time_if(self.is_corrupt);
+        standing.closed_us = time_if(self.is_closed);
         standing.waiting = self.waiting;
         standing.longest_wait_us = self.oldest_request_at.map_or(0, |at| recent.until.since(at).0);
         standing.expired_leases = self.expired_leases - before.expired_leases;

@@ -61,6 +61,9 @@ pub async fn status(handle: Arc<Handle>, (): ()) -> Result<StatusResponse, Error
     if DiskFigures::get().lacks_room_for_snapshot {
         errors.push(damage::NO_ROOM_FOR_SNAPSHOT.to_owned());
     }
+    if DiskFigures::get().lacks_folder {
+        errors.push(damage::NO_FOLDER.to_owned());
+    }
     errors.extend(lost_keys(&handle, &view.state));
     Ok(StatusResponse {
         header: handle.header_at(view.state.keys.revision()),

@@ -60,7 +60,9 @@ impl Past {
         // A folder can be restored into another cluster, whose ranks mean other members.
         let is_own = stored.state.is_some_and(|last| last.state.cluster == cluster);
         let history = History::new(if is_own { stored.slices } else { Vec::new() });
-        let is_new = incarnation <= handle.identity.since.max(1);
+        // A move makes the folder in an incarnation of its own.
+        let has_moved = !is_own && handle.view().state.alarms.is_closed();
+        let is_new = has_moved || incarnation <= handle.identity.since.max(1);
         let after = if is_new { Ending::Never } else { history.ending() };
         let is_abrupt = matches!(after, Ending::Crash | Ending::Unknown);
         let memory_kills = memory_kills().filter(|_| is_abrupt);
@@ -336,6 +338,7 @@ fn measure_disk(slice: &mut Slice) {
         read_us: reads.time_us,
         longest_read_us: reads.longest_us,
         lacks_room: figures.lacks_room_for_snapshot.into(),
+        lacks_folder: figures.lacks_folder.into(),
     };
     if let Some(room) = figures.room {
         slice

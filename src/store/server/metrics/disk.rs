@@ -16,6 +16,8 @@ pub struct DiskFigures {
     pub damaged_files: u64,
     /// Whether the last snapshot from another member did not fit on the disk.
     pub lacks_room_for_snapshot: bool,
+    /// Whether the data folder has been deleted or moved.
+    pub lacks_folder: bool,
 }
 
 static FIGURES: Mutex<DiskFigures> = Mutex::new(DiskFigures {
@@ -23,6 +25,7 @@ static FIGURES: Mutex<DiskFigures> = Mutex::new(DiskFigures {
     lost_values: 0,
     damaged_files: 0,
     lacks_room_for_snapshot: false,
+    lacks_folder: false,
 });
 
 impl DiskFigures {
@@ -39,6 +42,11 @@ impl DiskFigures {
     /// Returns whether that is news.
     pub fn set_lacks_room_for_snapshot(lacks_room: bool) -> bool {
         std::mem::replace(&mut locked(&FIGURES).lacks_room_for_snapshot, lacks_room) != lacks_room
+    }
+
+    /// Returns whether that is news.
+    pub fn set_lacks_folder(lacks_folder: bool) -> bool {
+        std::mem::replace(&mut locked(&FIGURES).lacks_folder, lacks_folder) != lacks_folder
     }
 
     pub fn count_damaged_file() {

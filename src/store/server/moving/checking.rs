@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use laconic_mvcc::api::{AlarmMember, HashRequest, HashResponse, Member, alarm};
+use laconic_mvcc::api::{AlarmMember, HashRequest, HashResponse, Member, StatusResponse, alarm};
 use laconic_store_budget::diagnosis::size;
 use laconic_store_budget::{member_name, printable};
 use rustix::fs::statvfs;
@@ -74,7 +74,7 @@ impl Move {
         Ok(())
     }
 
-    /// Each member restores its own snapshot, so all must have the same keys at `revision`.
+    /// One member's snapshot replaces all, so they must have the same keys at `revision`.
     fn check_members(
         &self,
         members: &[Member],
@@ -92,7 +92,7 @@ impl Move {
                 continue;
             };
             match Client::new(url, &credentials, self.options.patience)
-                .and_then(|mut client| hash_at(&mut client, revision))
+                .and_then(|mut client| hash_at(&mut client, member, revision))
             {
                 Ok((version, HashResponse { hash, compact_revision, .. })) => {
                     let comparable = hashes.entry((version, compact_revision)).or_default();
@@ -150,13 +150,22 @@ impl Move {
     }
 }
 
-/// The version of a member, and the hash of its keys at `revision`.
-fn hash_at(client: &mut Client, revision: i64) -> Result<(String, HashResponse), Failure> {
+/// The version of `member`, and the hash of its keys at `revision`.
+fn hash_at(
+    client: &mut Client,
+    member: &Member,
+    revision: i64,
+) -> Result<(String, HashResponse), Failure> {
+    let StatusResponse { header, version, .. } = status(client)?;
+    if header.unwrap_or_default().member_id != member.id {
+        let cause = "another member answers there: correct --advertise-client-urls";
+        return Err(Failure::input(client.url(), cause));
+    }
     alarms(client)?;
     let hash = client.call("Maintenance/HashKV", &HashRequest { revision });
     // A store that has compacted its latest revision may refuse to name it.
     let hash = hash.or_else(|_| client.call("Maintenance/HashKV", &HashRequest::default()))?;
-    Ok((status(client)?.version, hash))
+    Ok((version, hash))
 }
 
 /// The new cluster is founded from `--initial-cluster`, so that must have today's members.

@@ -45,6 +45,9 @@ pub struct Options {
     pub flags: Vec<String>,
     /// Without any, the client URL in the settings is used.
     pub endpoints: Vec<String>,
+    /// Whether to call the member with the first name, in place of the endpoints. Each member of
+    /// etcd 3.4 hashes passwords with its own salt, so their snapshots differ.
+    pub calls_first_member: bool,
     /// Without certificates, those in the settings are used.
     pub credentials: Credentials,
     /// How long to wait for a store that is starting.
@@ -65,19 +68,35 @@ impl Move {
     pub fn new(options: Options) -> Result<Move, Failure> {
         // A snapshot has all secrets of its store.
         umask(Mode::RWXG | Mode::RWXO);
-        let Some(pid) = options.pid else {
-            return Ok(Move { options, variables: flags::environment() });
+        let variables = match options.pid {
+            Some(pid) => flags::variables_of(pid, options.target)?,
+            None => flags::environment(),
         };
-        let variables = flags::variables_of(pid, options.target)?;
         let mut moving = Move { options, variables };
-        moving.list_todays_members()?;
+        if moving.options.pid.is_some() {
+            moving.list_todays_members()?;
+        }
+        if moving.options.calls_first_member {
+            moving.options.endpoints = vec![moving.first_members_url()?];
+        }
         Ok(moving)
+    }
+
+    fn first_members_url(&self) -> Result<String, Failure> {
+        let members = members(&mut self.client()?)?;
+        let first = members.into_iter().min_by(|one, other| one.name.cmp(&other.name));
+        let url = first.and_then(|member| member.client_urls.into_iter().next());
+        url.ok_or_else(|| Failure::input("--first", "that member has never started"))
     }
 
     /// A member ignores `--initial-cluster` after its first start, so that is often outdated.
     fn list_todays_members(&mut self) -> Result<(), Failure> {
         let (flags, _) = self.flags()?;
-        let members = members(&mut self.client()?)?;
+        let mut client = self.client()?;
+        if status(&mut client)?.is_learner {
+            return Err(Failure::input(&flags.name, "is a learner: promote it, or remove it"));
+        }
+        let members = members(&mut client)?;
         let Some(own) = members.iter().find(|member| member.name == flags.name) else {
             return Err(Failure::input(&flags.name, "is no member of the cluster that answers"));
         };
