@@ -180,14 +180,14 @@ fn read_work<T: DeserializeOwned>(
     lines_of(path, text)
 }
 
-/// The first key whose value differs.
+/// The first key whose value differs. Another version of the program may go on with a job, so that
+/// key does not count.
 pub fn difference(one: &Value, other: &Value) -> Option<String> {
-    if one == other {
-        return None;
-    }
-    let keys = [one, other].into_iter().filter_map(Value::as_object).flat_map(|map| map.keys());
-    let mut differing = keys.filter(|key| one.get(key.as_str()) != other.get(key.as_str()));
-    Some(differing.next().map_or_else(|| "form".to_owned(), Clone::clone))
+    let (Some(one), Some(other)) = (one.as_object(), other.as_object()) else {
+        return (one != other).then(|| "form".to_owned());
+    };
+    let mut keys = one.keys().chain(other.keys()).filter(|key| *key != "laconic_version");
+    keys.find(|key| one.get(*key) != other.get(*key)).cloned()
 }
 
 #[cfg(test)]

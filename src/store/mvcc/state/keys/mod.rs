@@ -13,8 +13,6 @@ use std::sync::Arc;
 use crate::list::{List, Marked};
 use crate::values::{Damage, Generation, Revision, ValueFiles, Values, Version};
 
-pub(super) use writing::Slot;
-
 /// What a version weighs besides its key and value. It covers the version's memory, and its framing
 /// in the log and in snapshots. The limit of a request follows from it, so it must never change.
 pub const OVERHEAD_BYTES: u64 = 400;
@@ -51,6 +49,14 @@ impl Change {
     pub fn revision(&self) -> Revision {
         self.new.revision()
     }
+}
+
+/// Where the current version of a key is, or would be. It saves a write its second search, and
+/// holds only until the next write.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Slot {
+    position: usize,
+    is_taken: bool,
 }
 
 /// An earlier version of a key.

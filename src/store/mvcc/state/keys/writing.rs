@@ -1,17 +1,9 @@
 //! Adds versions. All changes of one log entry get one revision, which stays open until the entry
 //! is applied.
 
-use super::{Change, Keys, Leased, Replaced, quota_bytes, record_bytes};
+use super::{Change, Keys, Leased, Replaced, Slot, quota_bytes, record_bytes};
 use crate::api::{Bytes, KeyValue};
 use crate::values::{Source, Version};
-
-/// Where the current version of a key is, or would be. It saves a write its second search, and holds
-/// only until the next write.
-#[derive(Debug, PartialEq, Eq)]
-pub struct Slot {
-    position: usize,
-    is_taken: bool,
-}
 
 impl Keys {
     /// The slot of `key`, and its current version.
