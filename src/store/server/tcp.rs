@@ -1,15 +1,16 @@
 //! What the kernel knows about a connection: `TCP_INFO` of `linux/tcp.h`.
 
 use std::os::fd::AsFd;
-use std::sync::LazyLock;
 
 use laconic_store_budget::history::Link;
+use nix::sys::socket::getsockopt;
+use nix::sys::socket::sockopt::Get;
 use nix::{getsockopt_impl, libc, sockopt_impl};
 
 /// The first 160 bytes of `struct tcp_info`, as words.
 type Words = [u32; 40];
 
-sockopt_impl!(TcpInfo, GetOnly, libc::IPPROTO_TCP, libc::TCP_INFO, Words);
+sockopt_impl!(TcpInfo, GetOnly, libc::IPPROTO_TCP, libc::TCP_INFO, Words, Buffer);
 
 /// Places in [`Words`].
 const ROUND_TRIP_US: usize = 17;
@@ -19,12 +20,31 @@ const BYTES_ACKNOWLEDGED: usize = if cfg!(target_endian = "little") { 30 } else 
 const BYTES_UNSENT: usize = 36;
 const DATA_SEGMENTS: usize = 39;
 
-/// Linux has had all these fields since 4.6. nix panics if it gets fewer bytes than it asks for.
-static HAS_ALL_FIELDS: LazyLock<bool> = LazyLock::new(|| {
-    let release = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
-    let mut numbers = release.split(['.', '-']).map(|number| number.parse::<u32>().unwrap_or(0));
-    (numbers.next(), numbers.next()) >= (Some(4), Some(6))
-});
+/// Takes as many bytes as the kernel has, and leaves the others zero. An old kernel or an emulator
+/// has fewer than [`Words`], at which nix's own buffer panics.
+struct Buffer {
+    words: Words,
+    length: libc::socklen_t,
+}
+
+impl Get<Words> for Buffer {
+    fn uninit() -> Buffer {
+        Buffer { words: [0; 40], length: size_of::<Words>() as libc::socklen_t }
+    }
+
+    fn ffi_ptr(&mut self) -> *mut libc::c_void {
+        self.words.as_mut_ptr().cast()
+    }
+
+    fn ffi_len(&mut self) -> *mut libc::socklen_t {
+        &raw mut self.length
+    }
+
+    #[expect(unsafe_code, reason = "the trait has this signature; the body is safe")]
+    unsafe fn assume_init(self) -> Words {
+        self.words
+    }
+}
 
 /// Follows one connection.
 pub struct TcpMeter {
@@ -41,8 +61,7 @@ impl TcpMeter {
 
     /// The figures of its `socket` since the last call.
     pub fn take(&mut self, socket: &impl AsFd) -> Link {
-        let read = HAS_ALL_FIELDS.then(|| nix::sys::socket::getsockopt(socket, TcpInfo).ok());
-        let Some(Some(now)) = read else { return Link::default() };
+        let Ok(now) = getsockopt(socket, TcpInfo) else { return Link::default() };
         let before = std::mem::replace(&mut self.before, now);
         let added = |place: usize| u64::from(now[place].wrapping_sub(before[place]));
         let is_measured = added(BYTES_ACKNOWLEDGED) > 0;
