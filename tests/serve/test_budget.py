@@ -108,6 +108,8 @@ def test_pinned_timers_stay_and_are_found(lab: Lab, is_pinned: bool) -> None:
 
 
 @pytest.mark.long
+# A load that stalls in one of the two runs would no longer be the same load.
+@pytest.mark.usefixtures("undisturbed")
 def test_batch_wait_saves_the_syncs_that_the_budget_predicts(lab: Lab) -> None:
     def measure(*flags: str) -> tuple[Report, int, list[Report]]:
         leader, *_ = members = lab.cluster(*flags)

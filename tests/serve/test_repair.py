@@ -145,8 +145,12 @@ def test_r65_defragment_says_that_the_disk_is_too_full(lab: Lab) -> None:
     member = small_disk(lab, 100)
     fill(member, b"k", 40)
     member.client.call("DeleteRange", key=b"k/3", range_end=b"l")
+    # A running member would write, or make its reserve anew, before the disk is full.
+    member.process.signal(signal.SIGSTOP)
+    os.waitpid(member.process.child.pid, os.WUNTRACED)
     (member.folder / "reserve").unlink()
     run("fallocate", "-l", shutil.disk_usage(member.folder).free, member.folder / "other")
+    member.process.signal(signal.SIGCONT)
     compact(member)
     with fails("RESOURCE_EXHAUSTED", "too full to clean up"):
         member.client.call("Defragment")
