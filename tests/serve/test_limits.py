@@ -220,7 +220,7 @@ def test_r70_large_request_without_a_user_learns_that_it_needs_one(lab: Lab) -> 
         member.client.call("Authenticate", name="root", password="x" * MB)
 
 
-@pytest.mark.parametrize("kind", ["JSON", "headers", "gRPC", "unread watch"])
+@pytest.mark.parametrize("kind", ["JSON", "headers", "burst", "gRPC", "unread watch"])
 def test_r70_unfinished_requests_without_a_user_share_one_bound(lab: Lab, kind: str) -> None:
     """Without the bound, each kind takes more than 150 MB."""
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
@@ -231,7 +231,7 @@ def test_r70_unfinished_requests_without_a_user_share_one_bound(lab: Lab, kind: 
     before = member.process.memory("VmHWM")
 
     def connect() -> socket.socket:
-        if kind in ("JSON", "headers"):
+        if kind in ("JSON", "headers", "burst"):
             address = "127.0.0.1", member.port
             return lab.cleanup.enter_context(socket.create_connection(address, PATIENCE))
         return http2.Connection(lab, member.address).socket
@@ -245,7 +245,7 @@ def test_r70_unfinished_requests_without_a_user_share_one_bound(lab: Lab, kind: 
     start = b"POST /v3/kv/put HTTP/1.1\r\nHost: x\r\nContent-Length: 4000000\r\n"
     if kind == "JSON":
         count, data = 200, start + b'\r\n{"value":"' + b"A" * MB
-    elif kind == "headers":
+    elif kind in ("headers", "burst"):
         count, data = 600, start + b"X: " + b"x" * 300_000
     elif kind == "gRPC":
         half = struct.pack(">BI", 0, 16_000) + bytes(15_000)
@@ -261,10 +261,15 @@ def test_r70_unfinished_requests_without_a_user_share_one_bound(lab: Lab, kind: 
             for n in range(1, 21, 2)
         )
         count, data = 20, no_window + b"".join(streams)
+    # After a pause, the member finds all requests in its sockets at once.
+    if kind == "burst":
+        member.process.signal(signal.SIGSTOP)
     for number in range(count):
         send(data)
-        if number % (count // 4) == 0:
+        if kind != "burst" and number % (count // 4) == 0:
             log_in(lab.connect(member.address), "root").put(b"b", bytes(MB))
+    member.process.signal(signal.SIGCONT)
+    log_in(lab.connect(member.address), "root").put(b"b", bytes(MB))
     assert watch.through(root.put(b"a"))
     assert member.process.memory("VmHWM") < before + 80 * MB
 

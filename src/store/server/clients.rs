@@ -138,10 +138,10 @@ impl ClientService {
             let visit = visit.clone();
             if authority::PREFACE.starts_with(&first) {
                 let stream = tokio::io::join(authority::replace(input), output);
-                session.serve_http2(Counted { stream, protocol: Protocol::Http2, visit }).await
+                session.serve_http2(Counted::new(stream, Protocol::Http2, visit)).await
             } else {
                 let stream = tokio::io::join(input, output);
-                session.serve_http1(Counted { stream, protocol: Protocol::Http1, visit }).await
+                session.serve_http1(Counted::new(stream, Protocol::Http1, visit)).await
             }
         };
         match visit.closed.run_until_cancelled(served).await {

@@ -5,14 +5,15 @@
 //! connection, only the calls without a user count.
 //!
 //! When the sum passes the bound, those that have held the most for the longest are ended. A login
-//! is small and short, so other guests cannot lock it out.
+//! is small and short, so other guests cannot lock it out. An ended connection keeps its memory
+//! until its task runs, which can be after hundreds of others. So no guest is read until then.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll, Waker, ready};
 use std::time::{Duration, Instant};
 
 use http_body_util::BodyExt;
@@ -64,6 +65,12 @@ struct Holdings {
     by_connection: BTreeMap<u64, Holding>,
     /// The sum of their sizes.
     bytes: usize,
+    /// The token that closes each connection that still has its buffers.
+    open: BTreeMap<u64, CancellationToken>,
+    /// Those of them that were told to close.
+    closing: BTreeSet<u64>,
+    /// The guests that wait until none is closing.
+    waiting: Vec<Waker>,
 }
 
 impl Holdings {
@@ -96,6 +103,17 @@ impl Holdings {
             let (_, heaviest) = all.pop().expect("the bytes belong to holdings");
             let holding = self.remove(heaviest).expect("a listed holding exists");
             holding.evicted.cancel();
+            if self.open.get(&heaviest).is_some_and(CancellationToken::is_cancelled) {
+                self.closing.insert(heaviest);
+            }
+        }
+    }
+
+    fn on_closed(&mut self, connection: u64) {
+        self.open.remove(&connection);
+        self.closing.remove(&connection);
+        if self.closing.is_empty() {
+            self.waiting.drain(..).for_each(Waker::wake);
         }
     }
 }
@@ -172,6 +190,19 @@ impl Visit {
             }
             change(holding);
         });
+    }
+
+    /// Ready when this connection may be read.
+    fn poll_room(&self, context: &Context<'_>) -> Poll<()> {
+        if !self.is_guest() {
+            return Poll::Ready(());
+        }
+        let mut holdings = locked(&self.guests.holdings);
+        if holdings.closing.is_empty() {
+            return Poll::Ready(());
+        }
+        holdings.waiting.push(context.waker().clone());
+        Poll::Pending
     }
 
     fn on_read(&self, bytes: usize, protocol: Protocol) {
@@ -284,9 +315,23 @@ pub enum Protocol {
 
 /// A connection that counts what its guest sends.
 pub struct Counted<S> {
-    pub stream: S,
-    pub protocol: Protocol,
-    pub visit: Arc<Visit>,
+    stream: S,
+    protocol: Protocol,
+    visit: Arc<Visit>,
+}
+
+impl<S> Counted<S> {
+    /// The caller must drop the result as soon as [`Visit::closed`] is cancelled.
+    pub fn new(stream: S, protocol: Protocol, visit: Arc<Visit>) -> Counted<S> {
+        locked(&visit.guests.holdings).open.insert(visit.id, visit.closed.clone());
+        Counted { stream, protocol, visit }
+    }
+}
+
+impl<S> Drop for Counted<S> {
+    fn drop(&mut self) {
+        locked(&self.visit.guests.holdings).on_closed(self.visit.id);
+    }
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for Counted<S> {
@@ -295,6 +340,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Counted<S> {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        ready!(self.visit.poll_room(context));
         let before = buffer.filled().len();
         ready!(Pin::new(&mut self.stream).poll_read(context, buffer))?;
         self.visit.on_read(buffer.filled().len() - before, self.protocol);
@@ -336,6 +382,8 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Counted<S> {
 
 #[cfg(test)]
 mod tests {
+    use tokio::io::AsyncReadExt;
+
     use super::*;
 
     fn guests() -> Arc<Guests> {
@@ -364,6 +412,36 @@ mod tests {
         }
         assert!(heavy.iter().any(|guest| guest.closed.is_cancelled()));
         assert!(!login.closed.is_cancelled() && !user.closed.is_cancelled());
+    }
+
+    #[tokio::test]
+    async fn r70_no_guest_is_read_until_the_evicted_connections_are_gone() {
+        let guests = guests();
+        let connect = || Counted::new(tokio::io::repeat(7), Protocol::Http2, guests.admit());
+        let (heavy, mut guest, mut user) = (connect(), connect(), connect());
+        user.visit.on_authenticated();
+        heavy.visit.on_read(MAX_BYTES, Protocol::Http2);
+        assert!(heavy.visit.closed.is_cancelled());
+
+        let reading = tokio::spawn(async move { guest.read_u8().await.unwrap() });
+        tokio::task::yield_now().await;
+        assert_eq!(user.read_u8().await.unwrap(), 7);
+        assert!(!reading.is_finished());
+        drop(heavy);
+        assert_eq!(reading.await.unwrap(), 7);
+    }
+
+    #[test]
+    fn no_guest_waits_for_a_users_connection_or_for_one_that_has_gone() {
+        let guests = guests();
+        let user = Counted::new((), Protocol::Http2, guests.admit());
+        user.visit.on_authenticated();
+        let gone = Counted::new((), Protocol::Http2, guests.admit()).visit.clone();
+        for visit in [&user.visit, &gone] {
+            let calls = Vec::from_iter((0..=MAX_BYTES / CALL_BYTES).map(|_| visit.open_call()));
+            assert!(calls[0].evicted.is_cancelled());
+            assert!(guests.admit().poll_room(&Context::from_waker(Waker::noop())).is_ready());
+        }
     }
 
     #[test]
