@@ -54,8 +54,11 @@ class Prometheus:
     def values(self, query: str) -> list[float]:
         return [value for _, value in self.series(query)]
 
-    def firing(self) -> dict[str, Any]:
+    def firing(self, member: Member | None = None) -> dict[str, Any]:
+        """The alerts that fire, or only those about `member`."""
         alerts = self.get("alerts")["alerts"]
+        if member:
+            alerts = [it for it in alerts if it["labels"].get("instance") == member.metrics]
         return {it["labels"]["alertname"]: it for it in alerts if it["state"] == "firing"}
 
     def measured(self, alert: str, at: float) -> list[tuple[dict[str, str], float]]:

@@ -408,9 +408,11 @@ def test_alerts_on_flapping_failures_and_a_full_disk_have_the_right_values(lab: 
     run("fallocate", "--length=370M", small / "other")
     disk = os.statvfs(small)
     free = pytest.approx(disk.f_bavail / disk.f_blocks, abs=0.01)
-    assert value("LaconicDiskNearlyFull") == free
+    # The other members are on the machine's disk, which may be nearly full too.
+    alert = until(lambda: prometheus.firing(members[0]).get("LaconicDiskNearlyFull"))
+    assert float(alert["value"]) == free
     (small / "other").unlink()
-    until(lambda: "LaconicDiskNearlyFull" not in prometheus.firing())
+    until(lambda: "LaconicDiskNearlyFull" not in prometheus.firing(members[0]))
 
     for _ in range(6):
         leader, successor, _ = leader_first(members)
