@@ -150,6 +150,8 @@ def test_a_moved_cluster_is_healthy_can_be_restored_and_outlives_etcds_package(l
     own = "data=/var/lib/laconic user=laconic", "data=/var/lib/etcd/default user=etcd"
     machines.shell(blocks("recover", "From a backup").replace(*own))
     machines.shell(blocks("move", "Remove etcd"))
+    # A second run must stop no member.
+    machines.shell(blocks("move", "Remove etcd"))
     for name in NAMES:
         machines.ssh(name, "rm -r /var/lib/etcd; userdel etcd; systemctl restart laconic")
     moving.assert_served_by("laconic")
