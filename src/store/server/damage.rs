@@ -11,7 +11,7 @@ use crate::metrics::{DiskFigures, SERIES};
 pub const NO_ROOM_FOR_SNAPSHOT: &str = "the disk has no room for the snapshot that this member \
 needs: free as much as the store's size on it, or replace the member";
 
-/// What a member says that runs on files without a name.
+/// What a member says whose data folder is gone. Its open files still work, until it stops.
 pub const NO_FOLDER: &str = "the data folder was deleted or moved, so this member loses its data \
 when it stops: run `etcdctl snapshot save` now";
 

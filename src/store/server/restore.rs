@@ -71,13 +71,16 @@ pub fn check_file(flags: &Flags) -> Result<(), Failure> {
         return Ok(());
     }
     let file = unpacking::open(path, &std::env::temp_dir())?;
-    let reader = Reader { bump: 0, skips_hash: flags.skip_hash_check, values: None };
-    reader.read(file).map(drop).map_err(|error| Failure::input(path.display(), error))
+    without_values(path, file, flags.skip_hash_check).map(drop)
 }
 
 /// The state in the unpacked `file` from `path`, without its values. It can only be compared.
 pub fn contents(path: &Path, file: File) -> Result<State, Failure> {
-    let reader = Reader { bump: 0, skips_hash: false, values: None };
+    without_values(path, file, false)
+}
+
+fn without_values(path: &Path, file: File, skips_hash: bool) -> Result<State, Failure> {
+    let reader = Reader { bump: 0, skips_hash, values: None };
     reader.read(file).map_err(|error| Failure::input(path.display(), error))
 }
 

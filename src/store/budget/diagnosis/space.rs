@@ -243,6 +243,11 @@ fn corruption(scene: &Scene) -> Option<Suspect> {
             "Compare `etcdctl endpoint hashkv --cluster`, and follow docs/recover.md.".into();
         return Some(suspect);
     }
+    Some(closed_for_move(scene, suspect))
+}
+
+/// Rewords the `suspect` of the alarm CORRUPT, if only a move has raised it.
+fn closed_for_move(scene: &Scene, mut suspect: Suspect) -> Suspect {
     suspect.name = "closed_for_move";
     let last_slices = scene.members().filter_map(|member| so_far(scene, member).last());
     let newest = last_slices.max_by_key(|slice| slice.period.until);
@@ -253,10 +258,10 @@ fn corruption(scene: &Scene) -> Option<Suspect> {
         suspect.words = "The store was closed for a move, and is open again.".into();
         suspect.severity = Some(Severity::Note);
     }
-    Some(suspect)
+    suspect
 }
 
-/// A member that runs on files that no longer have a name.
+/// A member that still runs on the open files of a deleted folder.
 fn lost_folder(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
     let slices = member.during(scene.period).iter().filter(|slice| slice.disk.lacks_folder > 0);
     let period = slices.map(|slice| slice.period).reduce(Period::joined)?;

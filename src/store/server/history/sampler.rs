@@ -60,7 +60,7 @@ impl Past {
         // A folder can be restored into another cluster, whose ranks mean other members.
         let is_own = stored.state.is_some_and(|last| last.state.cluster == cluster);
         let history = History::new(if is_own { stored.slices } else { Vec::new() });
-        // A move makes the folder in an incarnation of its own.
+        // A move restores the folder before this start. That is no earlier run of the member.
         let has_moved = !is_own && handle.view().state.alarms.is_closed();
         let is_new = has_moved || incarnation <= handle.identity.since.max(1);
         let after = if is_new { Ending::Never } else { history.ending() };
