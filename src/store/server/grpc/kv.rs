@@ -152,6 +152,15 @@ fn is_serializable(request: &Request) -> bool {
     has_operation && !needs_leader
 }
 
+/// The highest revision at which any range of `request` reads; 0 if none names one.
+fn highest_revision(request: &Request) -> i64 {
+    match request {
+        Request::Range(range) => range.revision,
+        Request::Txn(txn) => txn.operations().map(highest_revision).max().unwrap_or(0),
+        Request::Put(_) | Request::DeleteRange(_) => 0,
+    }
+}
+
 async fn read_keys(handle: &Handle, request: Request) -> Result<Response, Error> {
     // A call without a user must not hold its request while it waits (rule R70).
     access::check_identity(handle)?;
@@ -160,8 +169,8 @@ async fn read_keys(handle: &Handle, request: Request) -> Result<Response, Error>
             return Err(Error::NotForLearner);
         }
         handle.linearizable().await?;
-    } else if let Request::Range(range) = &request {
-        handle.catch_up_with(range.revision).await;
+    } else {
+        handle.catch_up_with(highest_revision(&request)).await;
     }
     let caller = access::require(handle, Need::Keys(&request)).await?;
     let is_one_key = matches!(&request, Request::Range(range) if range.range_end.is_empty());
