@@ -28,7 +28,8 @@ pub const NEEDS: [Need; 6] = [
         minimum: |spent| spent.min_quorum_messages,
         buys: Some(
             "A request leaves without waiting for others. With five or more members, it also goes \
-             to its followers side by side, and not along a chain.",
+             to its followers side by side, and not along a chain. With four or more, a read at a \
+             follower needs a quorum too, so that it depends on no clock.",
         ),
     },
     Need {
@@ -37,7 +38,7 @@ pub const NEEDS: [Need; 6] = [
         minimum: |spent| spent.min_follower_messages,
         buys: Some(
             "A follower passes a request on without waiting for others. It also asks the leader \
-             before a new watcher or a progress notification, so that these are exact.",
+             before it answers a new watcher or a progress request, so that these are exact.",
         ),
     },
     Need {
@@ -46,7 +47,8 @@ pub const NEEDS: [Need; 6] = [
         minimum: |spent| spent.min_notice_messages,
         buys: Some(
             "A follower is at most 100 ms behind, for its serializable reads and its copy of the \
-             data. It hears at once of changes near a watched key, and before a read.",
+             data. It hears at once of changes near a watched key, and before a read. For that, it \
+             tells the leader when its watchers change.",
         ),
     },
     Need {
@@ -58,7 +60,15 @@ pub const NEEDS: [Need; 6] = [
              longer --failover-goal needs fewer heartbeats.",
         ),
     },
-    Need { name: "catching up", purposes: &[Purpose::CatchUp], minimum: |_| 0, buys: None },
+    Need {
+        name: "catching up",
+        purposes: &[Purpose::CatchUp],
+        minimum: |_| 0,
+        buys: Some(
+            "A member that is behind gets what it lacks. A learner gets each entry and each commit \
+             at once, until you promote or remove it.",
+        ),
+    },
     Need {
         name: "elections and probes",
         purposes: &[Purpose::Election],
