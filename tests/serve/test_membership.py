@@ -7,6 +7,7 @@ import signal
 
 import pytest
 
+from budget import observed
 from members import Lab, Member, assert_same_keys, initial_cluster, leader_first, until
 from rpc import fails
 
@@ -159,3 +160,16 @@ def test_leadership_moves_on_request_and_on_sigterm(lab: Lab) -> None:
     target.process.signal(signal.SIGTERM)
     assert target.process.wait() == 0
     assert_same_keys([leader, other])
+
+
+def test_budget_explains_the_messages_of_a_learner(lab: Lab) -> None:
+    leader = lab.cluster()[0]
+    leader.client.put(b"a", b"1")
+    learner = Member(lab)
+    learner.start(env=add(leader, learner, "--learner"))
+    until(lambda: learner.client.get(b"a", serializable=True))
+    with observed(lab, leader) as report:
+        for _ in range(20):
+            leader.client.put(b"a")
+    buys = {row["purpose"]: row["buys"] for row in report["trade_offs"]}
+    assert "learner" in buys["catching up"]

@@ -28,6 +28,10 @@ def test_follower_catches_up_for_a_revision_that_a_client_knows(lab: Lab) -> Non
         assert follower.client.call("HashKV", revision=revision).header.revision == revision
         revision = leader.client.put(b"a", b"new")
         assert follower.client.get(b"a", revision=revision, serializable=True) == b"new"
+        revision = leader.client.put(b"a", b"newer")
+        read = {"request_range": {"key": b"a", "revision": revision, "serializable": True}}
+        answer = follower.client.call("Txn", success=[{"request_txn": {"success": [read]}}])
+        assert answer.header.revision == revision
 
 
 def test_follower_catches_up_for_a_progress_request(lab: Lab) -> None:
