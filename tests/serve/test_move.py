@@ -206,6 +206,8 @@ def test_kubeadms_pod_moves_in_and_back_under_an_api_server(lab: Lab) -> None:
 
     with kubelet(machines):
         start_api_server(lab, ["https://10.1.0.1:2379"], port, *tls)
+        # An API server exits if a write fails before it is ready.
+        until(lambda: Api(port).call("GET", "/readyz"))
         assert_serves("first")
         machines.shell(move_in)
         assert_serves("second", "first")
