@@ -20,6 +20,8 @@ use laconic::tuning_file;
 const MANY: u64 = 10_000_000;
 
 fn main() {
+    // With `--test`, one copy of the run only checks that the benchmark works.
+    let is_test = std::env::args().any(|argument| argument == "--test");
     let folder = tempfile::tempdir().expect("a folder for runs");
     let small = folder.path().join("simple-2");
     keep(&small, "simple-2");
@@ -31,11 +33,11 @@ fn main() {
     keep(&base, "large");
     let records: Vec<Record> = RunRecords::open(&base).expect("its records").collect();
     let long = folder.path().join("long");
-    std::fs::create_dir_all(&long).expect("a folder");
+    std::fs::create_dir_all(long.join("records")).expect("a folder");
     for name in ["run.json", "history.jsonl"] {
         std::fs::copy(base.join(name), long.join(name)).expect("a copy");
     }
-    let written = repeat(&records, &long);
+    let written = repeat(&records, if is_test { 1 } else { MANY }, &long);
     let before = peak_megabytes();
     let (took, report) = seconds(|| analyse(&base));
     let (all, after_base) = (records.len() as f64, peak_megabytes());
@@ -98,14 +100,17 @@ fn analyse(folder: &Path) -> BudgetReport {
 }
 
 /// Writes the run again and again, each copy after the last in time, numbers, terms and indexes,
-/// until there are [`MANY`] records. Returns the number of records written.
-fn repeat(records: &[Record], folder: &Path) -> u64 {
+/// until there are `wanted` records. Returns the number of records written.
+fn repeat(records: &[Record], wanted: u64, folder: &Path) -> u64 {
     let last = records.iter().map(|record| record.at.0).max().unwrap_or(0) + 1_000_000;
     let sources: Vec<_> = (0..21).map(laconic::raft::Member).chain([SIMULATOR]).collect();
     let mut files: Vec<RecordFile> = sources
         .iter()
         .map(|source| {
-            let path = folder.join(format!("{source}.bin"));
+            let path = match *source {
+                SIMULATOR => folder.join("simulator.bin"),
+                member => folder.join(format!("records/{:04X}.bin", member.rank())),
+            };
             let header = FileHeader { source: *source, clock_start_us: 0 };
             RecordFile::create(&path, header).expect("a record file")
         })
@@ -122,7 +127,7 @@ fn repeat(records: &[Record], folder: &Path) -> u64 {
             _ => {}
         }
     }
-    let copies = MANY.div_ceil(records.len() as u64);
+    let copies = wanted.div_ceil(records.len() as u64);
     for copy in 0..copies {
         for record in records {
             let mut record = *record;

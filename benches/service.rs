@@ -18,7 +18,7 @@ use laconic::kv::Command as Put;
 use laconic::raft::message::{Append, Position, Route};
 use laconic::raft::{Cause, Entry, Member, MemberSet, Message, Micros};
 use laconic::service::timer_lateness;
-use laconic::wire::{Datagram, Membership, Payload, encode};
+use laconic::wire::{Datagram, Membership, Payload, decode, encode};
 
 const ROUNDS: u64 = 5_000;
 /// A pause before each round, so that the round finds the replica asleep.
@@ -26,9 +26,11 @@ const PAUSE: Duration = Duration::from_micros(300);
 /// How many timers go off, and the shortest; the others are up to a millisecond longer.
 const TIMERS: u64 = 1_000;
 const SHORTEST: Micros = Micros(300);
+/// The longest wait for an answer.
+const PATIENCE: Duration = Duration::from_secs(30);
 
 fn main() -> Result<(), Box<dyn Error>> {
-    // `cargo test --benches` only checks that the program starts.
+    // With `--test`, a few rounds only check that the benchmark works.
     let rounds = if std::env::args().any(|argument| argument == "--test") { 10 } else { ROUNDS };
     let echo = measure_echo(rounds)?;
     let replica = measure_replica(rounds)?;
@@ -110,12 +112,24 @@ impl Loaded {
                 encode(&self.leader, &append(self.sent), &mut bytes);
                 self.socket.send(&bytes)?;
             }
-            for _ in 0..IN_FLIGHT {
-                self.socket.recv(&mut buffer)?;
+            // One answer can cover several appends (rule R13).
+            while self.next_acknowledged(&mut buffer)? != Some(self.sent) {
+                if start.elapsed() > PATIENCE {
+                    return Err("the replica has not acknowledged the last append".into());
+                }
             }
             took += start.elapsed();
         }
         Ok(took)
+    }
+
+    /// Receives a datagram. Returns its round, if it answers an append.
+    fn next_acknowledged(&self, buffer: &mut [u8]) -> Result<Option<u64>, Box<dyn Error>> {
+        let length = self.socket.recv(buffer)?;
+        Ok(match decode(&self.leader, &buffer[..length]).map(|datagram| datagram.payload) {
+            Ok(Payload::Peer { message: Message::AppendReply(reply), .. }) => Some(reply.round),
+            _ => None,
+        })
     }
 }
 
@@ -142,7 +156,7 @@ fn measure_echo(rounds: u64) -> Result<Vec<u64>, Box<dyn Error>> {
     let (near, far) = (UdpSocket::bind("127.0.0.1:0")?, UdpSocket::bind("127.0.0.1:0")?);
     near.connect(far.local_addr()?)?;
     far.connect(near.local_addr()?)?;
-    near.set_read_timeout(Some(Duration::from_secs(2)))?;
+    near.set_read_timeout(Some(PATIENCE))?;
     std::thread::spawn(move || {
         let mut buffer = [0; 65_536];
         for _ in 0..rounds {
@@ -168,7 +182,7 @@ impl Drop for Replica {
 /// Starts replica 1 of three. Returns it with the simulator's socket for it.
 fn start_replica(environment: &[(&str, &OsStr)]) -> Result<(Replica, UdpSocket), Box<dyn Error>> {
     let socket = UdpSocket::bind("127.0.0.1:0")?;
-    socket.set_read_timeout(Some(Duration::from_secs(2)))?;
+    socket.set_read_timeout(Some(PATIENCE))?;
     let port = socket.local_addr()?.port().to_string();
     let mut command = Command::new(env!("CARGO_BIN_EXE_laconic"));
     command.args(["replica", &port, "0001", "0000", "0002"]).envs(environment.iter().copied());
