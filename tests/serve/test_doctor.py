@@ -412,7 +412,9 @@ def test_kubernetes_gets_no_complaint_until_two_controllers_misbehave(lab: Lab) 
     assert (answer["troubles"], answer["findings"]) == ([], [])
 
     shop, spammer = Api(port), Api(port)
-    assert shop.call("POST", MAPS, metadata={"name": "state"}, data={"pad": "x" * 20_000})
+    # Created without this name, the object would have a second writer, called "unknown".
+    maps = f"{MAPS}?fieldManager=shop-operator"
+    assert shop.call("POST", maps, metadata={"name": "state"}, data={"pad": "x" * 20_000})
     state, events = f"{MAPS}/state?fieldManager=shop-operator", "/api/v1/namespaces/default/events"
 
     def spam(turn: int) -> None:
