@@ -150,8 +150,10 @@ def test_a_moved_cluster_is_healthy_can_be_restored_and_outlives_etcds_package(l
     own = "data=/var/lib/laconic user=laconic", "data=/var/lib/etcd/default user=etcd"
     machines.shell(blocks("recover", "From a backup").replace(*own))
     machines.shell(blocks("move", "Remove etcd"))
-    # A second run must stop no member.
+    # The first run may have ended before it started a member again.
+    machines.ssh("m1", "systemctl stop laconic")
     machines.shell(blocks("move", "Remove etcd"))
+    machines.ssh("m1", "systemctl is-active laconic")
     for name in NAMES:
         machines.ssh(name, "rm -r /var/lib/etcd; userdel etcd; systemctl restart laconic")
     moving.assert_served_by("laconic")
