@@ -54,6 +54,19 @@ def small_disk(lab: Lab, megabytes: int) -> Member:
     return found([member])[0]
 
 
+def fill_disk(member: Member, *, with_reserve: bool = True) -> int:
+    """Gives all free space to the file `other`, and returns its size."""
+    # A running member could write, or make its reserve anew, before the disk is full.
+    member.process.signal(signal.SIGSTOP)
+    os.waitpid(member.process.child.pid, os.WUNTRACED)
+    if not with_reserve:
+        (member.folder / "reserve").unlink()
+    free = shutil.disk_usage(member.folder).free
+    run("fallocate", "-l", free, member.folder / "other")
+    member.process.signal(signal.SIGCONT)
+    return free
+
+
 def test_r61_each_kind_of_request_gets_a_repaired_value(lab: Lab) -> None:
     members = lab.cluster()
     values = {key: MARKED + key for key in (b"get", b"watch", b"previous", b"kept", b"ordered")}
@@ -132,8 +145,7 @@ def test_r65_a_clean_up_works_on_a_full_disk(lab: Lab) -> None:
     member = small_disk(lab, 160)
     fill(member, b"k", 80)
     member.client.call("Defragment")
-    free = shutil.disk_usage(member.folder).free
-    run("fallocate", "-l", free, member.folder / "other")
+    free = fill_disk(member)
     member.client.call("DeleteRange", key=b"k/3", range_end=b"l")
     compact(member)
     member.client.call("Defragment")
@@ -145,12 +157,7 @@ def test_r65_defragment_says_that_the_disk_is_too_full(lab: Lab) -> None:
     member = small_disk(lab, 100)
     fill(member, b"k", 40)
     member.client.call("DeleteRange", key=b"k/3", range_end=b"l")
-    # A running member would write, or make its reserve anew, before the disk is full.
-    member.process.signal(signal.SIGSTOP)
-    os.waitpid(member.process.child.pid, os.WUNTRACED)
-    (member.folder / "reserve").unlink()
-    run("fallocate", "-l", shutil.disk_usage(member.folder).free, member.folder / "other")
-    member.process.signal(signal.SIGCONT)
+    fill_disk(member, with_reserve=False)
     compact(member)
     with fails("RESOURCE_EXHAUSTED", "too full to clean up"):
         member.client.call("Defragment")
