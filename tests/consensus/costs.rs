@@ -2,8 +2,9 @@
 
 use laconic::raft::tuning::{FanOut, HeartbeatAnswers};
 use laconic::raft::{Cause, Event, Kind, Member, Micros, Tuning, Why};
+use laconic::sim::random_stream::{Probability, RandomStream};
 
-use crate::cluster::{Cluster, Fate, fast, ms};
+use crate::cluster::{Cluster, Fate, course, fast, ms};
 
 fn tuned(fan_out: FanOut) -> Tuning {
     Tuning { fan_out, ..fast() }
@@ -48,6 +49,34 @@ fn chains_side_by_side_cost_what_lies_between() {
     let tuning = Tuning { chain_length: 1, ..tuned(FanOut::Chain) };
     let (mut cluster, leader) = warm(7, tuning);
     assert_eq!(cost_of_puts(&mut cluster, leader, 100, 30), 100 * (3 + 3));
+}
+
+/// The mean number of messages for a batch of one put, if five replicas lose this share of them.
+fn cost_under_loss(fan_out: FanOut, loss: f64) -> f64 {
+    const PUTS: usize = 3_000;
+    let (mut cluster, leader) = warm(5, Tuning { fan_out, ..course() });
+    let mut dice = RandomStream::new(1, "loss", 0);
+    let is_lost = Probability::of(loss);
+    cluster.obeys(move |_| if dice.chance(is_lost) { Fate::Lose } else { Fate::Pass });
+    let mark = cluster.records.len();
+    for put in 0..PUTS {
+        let name = cluster.put(leader, "k", "v");
+        assert!(cluster.run_until(ms(5_000), |cluster| cluster.is_ok(name)), "put {put}");
+        cluster.run_for(ms(30));
+    }
+    cluster.messages(mark) as f64 / PUTS as f64
+}
+
+/// With `--nocapture`, this prints the table "Chains under loss".
+#[test]
+fn under_loss_a_chain_costs_less_than_direct_sends() {
+    for loss in [0.1, 0.15, 0.3] {
+        let minimum = 3.0 / (1.0 - loss);
+        let chain = cost_under_loss(FanOut::Chain, loss);
+        let direct = cost_under_loss(FanOut::Thrifty, loss);
+        println!("loss {loss}: minimum {minimum:.2}, chain {chain:.2}, direct {direct:.2}");
+        assert!(minimum < chain && chain < direct);
+    }
 }
 
 /// A batch that several clients wait for goes to each follower directly, unless another is under
