@@ -4,9 +4,10 @@
 //! it has sent counts until it is answered, wherever the HTTP library keeps it. On any other
 //! connection, only the calls without a user count.
 //!
-//! When the sum passes the bound, those that have held the most for the longest are ended. A login
-//! is small and short, so other guests cannot lock it out. An ended connection keeps its memory
-//! until its task runs, which can be after hundreds of others. So no guest is read until then.
+//! When the sum passes the bound, those that have held the most for the longest are ended. But large
+//! guests can come and go faster than a password is hashed, so half of the room is kept for small
+//! ones, such as logins. An ended connection keeps its memory until its task runs, which can be
+//! after hundreds of others. So no guest is read until then.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -30,6 +31,8 @@ const MAX_BYTES: usize = 32 << 20;
 pub const MAX_MESSAGE_BYTES: usize = 16 << 10;
 /// About what an open call takes: its task, its buffers and one message.
 const CALL_BYTES: usize = 32 << 10;
+/// A holding of this size has room for a login.
+const SMALL_BYTES: usize = 2 * CALL_BYTES;
 /// About what an unread HTTP/2 frame or an unsent answer takes at least.
 const FRAME_BYTES: usize = 256;
 /// A buffer grows by doubling, and the allocator keeps its earlier copies for a while. So a byte in
@@ -57,6 +60,10 @@ struct Holding {
 impl Holding {
     fn size(&self) -> usize {
         self.bytes.max(self.buffer_bytes) + self.unsent_bytes + self.calls * CALL_BYTES
+    }
+
+    fn is_small(&self) -> bool {
+        self.size() <= SMALL_BYTES
     }
 }
 
@@ -97,10 +104,14 @@ impl Holdings {
             let age = now.saturating_duration_since(holding.since) + Duration::from_millis(1);
             holding.size() as u128 * age.as_micros()
         };
-        let mut all = Vec::from_iter(self.by_connection.iter().map(|(id, it)| (weight(it), *id)));
-        all.sort_unstable();
+        let small = self.by_connection.values().filter(|it| it.is_small());
+        let spares_small = small.map(Holding::size).sum::<usize>() <= MAX_BYTES / 2;
+        let candidates =
+            self.by_connection.iter().filter(|(_, it)| !(spares_small && it.is_small()));
+        let mut candidates = Vec::from_iter(candidates.map(|(id, it)| (weight(it), *id)));
+        candidates.sort_unstable();
         while self.bytes > MAX_BYTES / 8 * 7 {
-            let (_, heaviest) = all.pop().expect("the bytes belong to holdings");
+            let (_, heaviest) = candidates.pop().expect("the spared ones hold at most half");
             let holding = self.remove(heaviest).expect("a listed holding exists");
             holding.evicted.cancel();
             if self.open.get(&heaviest).is_some_and(CancellationToken::is_cancelled) {
@@ -412,6 +423,40 @@ mod tests {
         }
         assert!(heavy.iter().any(|guest| guest.closed.is_cancelled()));
         assert!(!login.closed.is_cancelled() && !user.closed.is_cancelled());
+    }
+
+    /// Makes it seem that this connection has held its bytes for a second.
+    fn age(visit: &Visit) {
+        locked(&visit.guests.holdings).change(visit.id, |it| it.since -= Duration::from_secs(1));
+    }
+
+    #[test]
+    fn r70_a_slow_login_outlasts_large_guests_that_come_and_go() {
+        let guests = guests();
+        let login = guests.admit();
+        login.on_read(500, Protocol::Http2);
+        let _call = login.open_call();
+        age(&login);
+        let large = Vec::from_iter((0..600).map(|_| guests.admit()));
+        for guest in &large {
+            guest.on_read(300_000, Protocol::Http1);
+            assert!(held(&guests) <= MAX_BYTES);
+        }
+        assert!(!login.closed.is_cancelled());
+    }
+
+    #[test]
+    fn r70_small_guests_that_hold_more_than_half_are_closed_before_a_new_large_one() {
+        let guests = guests();
+        let small = Vec::from_iter((1..MAX_BYTES / SMALL_BYTES).map(|_| guests.admit()));
+        for guest in &small {
+            guest.on_read(SMALL_BYTES / SLACK, Protocol::Http2);
+            age(guest);
+        }
+        let large = guests.admit();
+        large.on_read(SMALL_BYTES, Protocol::Http2);
+        assert!(small.iter().any(|guest| guest.closed.is_cancelled()));
+        assert!(!large.closed.is_cancelled());
     }
 
     #[tokio::test]
