@@ -44,7 +44,7 @@ def test_kubernetes_while_a_follower_and_then_the_leader_are_killed(lab: Lab) ->
 
 @pytest.mark.long
 def test_budget_ranks_the_prefixes_and_agrees_with_a_watch_a_capture_and_strace(lab: Lab) -> None:
-    # Heartbeats are rare with this goal, so none crosses an end of the observed period.
+    # Heartbeats are rare with this goal, so the observed period has quiet ends.
     members, port = lab.cluster("--failover-goal=15s"), next(PORTS)
     server = start_api_server(lab, [member.url for member in members], port)
     until(lambda: Api(port).call("GET", "/readyz"))
@@ -68,14 +68,16 @@ def test_budget_ranks_the_prefixes_and_agrees_with_a_watch_a_capture_and_strace(
         return revision
 
     watch = Watch(members[0].client, **ALL, start_revision=hold() + 1)
-    capture, tracers = Capture(lab, members), [trace_syncs(lab, member) for member in members]
+    around, tracers = Capture(lab, members), [trace_syncs(lab, member) for member in members]
     with observed(lab, members[0]) as report, ThreadPoolExecutor() as pool:
+        within = Capture(lab, members)
         server.signal(signal.SIGCONT)
         flapping = pool.submit(repeat, rewriter, 100, f"{MAPS}/flapping")
         repeat(nodes, NODES, LEASES + "/w{}")
         flapping.result()
         events = watch.through(hold())
-    sizes = capture.finish()
+        least = within.finish()
+    most = around.finish()
     for tracer, _ in tracers:
         tracer.signal(signal.SIGINT)
         tracer.wait()
@@ -86,5 +88,7 @@ def test_budget_ranks_the_prefixes_and_agrees_with_a_watch_a_capture_and_strace(
     for row in report["prefixes"][:2]:
         seen = sum(event.kv.key.decode().startswith(row["name"]) for event in events)
         assert row["commits"] / report["commits"] == pytest.approx(seen / len(events), abs=0.02)
-    assert (spent(report, "messages"), spent(report, "bytes sent")) == (len(sizes), sum(sizes))
+    # The captures are equal, unless a timer sends a message while the observation starts or ends.
+    assert len(least) <= spent(report, "messages") <= len(most)
+    assert sum(least) <= spent(report, "bytes sent") <= sum(most)
     assert spent(report, "syncs") == sum(file.read_text().count("sync(") for _, file in tracers)

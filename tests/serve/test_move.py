@@ -87,6 +87,8 @@ class Moving:
             assert ("laconic_term" in metrics) == (program == "laconic")
 
 
+# It runs the script about fifty times, which takes ten minutes on a busy machine.
+@pytest.mark.timeout(1200)
 @pytest.mark.long
 def test_r77_each_step_fails_in_both_directions_and_no_write_is_lost(lab: Lab) -> None:
     moving = Moving(lab)
