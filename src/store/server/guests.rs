@@ -4,10 +4,10 @@
 //! it has sent counts until it is answered, wherever the HTTP library keeps it. On any other
 //! connection, only the calls without a user count.
 //!
-//! When the sum passes the bound, those that have held the most for the longest are ended. But large
-//! guests can come and go faster than a password is hashed, so half of the room is kept for small
-//! ones, such as logins. An ended connection keeps its memory until its task runs, which can be
-//! after hundreds of others. So no guest is read until then.
+//! When the sum passes the bound, those that have held the most for the longest are ended. But
+//! large guests can come and go faster than a password is hashed, so half of the room is kept for
+//! small ones, such as logins. An ended connection keeps its memory until its task runs, which can
+//! be after hundreds of others. So no guest is read until then.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
