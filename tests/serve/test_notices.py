@@ -30,8 +30,30 @@ def test_follower_catches_up_for_a_revision_that_a_client_knows(lab: Lab) -> Non
         assert follower.client.get(b"a", revision=revision, serializable=True) == b"new"
         revision = leader.client.put(b"a", b"newer")
         read = {"request_range": {"key": b"a", "revision": revision, "serializable": True}}
-        answer = follower.client.call("Txn", success=[{"request_txn": {"success": [read]}}])
+        answer = follower.client.call("Txn", success=[read])
         assert answer.header.revision == revision
+
+
+def test_nested_transaction_is_linearizable_whatever_its_ranges_ask(lab: Lab) -> None:
+    leader, follower, _ = lab.cluster()
+    read = {"request_range": {"key": b"a", "serializable": True}}
+    for operations in [{"request_txn": {"success": [read]}}], [read, {"request_txn": {}}]:
+        for _ in range(ROUNDS):
+            revision = leader.client.put(b"a")
+            is_current = {"key": b"a", "target": "MOD", "mod_revision": revision}
+            assert follower.client.call("Txn", compare=[is_current], success=operations).succeeded
+
+
+def test_range_pays_for_the_revision_that_its_follower_lacks(lab: Lab) -> None:
+    leader, follower, _ = lab.cluster()
+    with observed(lab, leader) as report:
+        for _ in range(ROUNDS):
+            revision = leader.client.put(b"a")
+            follower.client.get(b"a", revision=revision, serializable=True)
+    ranges = next(row for row in report["operations"] if row["name"] == "range")
+    # On a busy machine, a notice can come before the range.
+    assert 0 < report["reads"] <= ROUNDS
+    assert ranges["messages"] > 0
 
 
 def test_follower_catches_up_for_a_progress_request(lab: Lab) -> None:

@@ -1,6 +1,6 @@
 //! How other threads reach the driver.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use laconic_instruments::metrics::MetricsHandle;
@@ -108,17 +108,36 @@ pub enum LinkState {
     Unreachable,
 }
 
+/// Who pays for a request to the driver.
+enum Payer {
+    /// The member itself.
+    Member,
+    /// A call whose account stays open until the answer, also if its client leaves.
+    Call(Arc<Account>),
+    /// A call that may go on without the answer. It pays only if it has not ended by then.
+    ImpatientCall(Weak<Account>),
+}
+
+impl Payer {
+    fn into_account(self) -> Option<Arc<Account>> {
+        match self {
+            Payer::Member => None,
+            Payer::Call(account) => Some(account),
+            Payer::ImpatientCall(account) => account.upgrade(),
+        }
+    }
+}
+
 /// A client that waits for a write or a read.
 pub struct Waiter<T> {
     reply: Reply<T>,
-    /// The member's own requests have none.
-    account: Option<Arc<Account>>,
+    payer: Payer,
 }
 
 impl<T> Waiter<T> {
     /// Whether it waits on the clients' threads. The member's own requests must not depend on them.
     pub const fn is_client(&self) -> bool {
-        self.account.is_some()
+        !matches!(self.payer, Payer::Member)
     }
 
     pub fn has_left(&self) -> bool {
@@ -126,14 +145,14 @@ impl<T> Waiter<T> {
     }
 
     pub fn answer_write(self, result: Result<T, Error>, timeline: Timeline) {
-        if let Some(account) = self.account {
+        if let Some(account) = self.payer.into_account() {
             account.served().add_write(timeline);
         }
         self.reply.send(result);
     }
 
     pub fn answer_read(self, result: Result<T, Error>, timeline: Timeline) {
-        if let Some(account) = self.account {
+        if let Some(account) = self.payer.into_account() {
             account.served().add_read(timeline);
         }
         self.reply.send(result);
@@ -314,7 +333,8 @@ impl Handle {
     /// Sends the driver the request that `event` makes for the current call, and waits for that.
     async fn request<T>(&self, event: impl FnOnce(Waiter<T>) -> DriverEvent) -> Result<T, Error> {
         let (reply, answer) = reply::channel();
-        let waiter = Waiter { reply, account: account::current() };
+        let payer = account::current().map_or(Payer::Member, Payer::Call);
+        let waiter = Waiter { reply, payer };
         if waiter.is_client() {
             self.inbox.send_in_batch(event(waiter)).await;
         } else {
@@ -389,8 +409,12 @@ impl Handle {
     /// Waits until the view has every write that was answered before this call. It never fails,
     /// because a watch must work without a leader too.
     pub async fn catch_up(&self) {
-        // The client has asked for no read, so its account gets none.
-        let read = self.ask(|reply| DriverEvent::CatchUp(Waiter { reply, account: None }));
+        // A stream's account is counted only at its end, which may be in another report.
+        self.catch_up_for(Payer::Member).await;
+    }
+
+    async fn catch_up_for(&self, payer: Payer) {
+        let read = self.ask(|reply| DriverEvent::CatchUp(Waiter { reply, payer }));
         let _ = tokio::time::timeout(CATCH_UP_TIMEOUT, read).await;
     }
 
@@ -398,7 +422,9 @@ impl Handle {
     /// this one hears of its commit (rule R75).
     pub async fn catch_up_with(&self, revision: i64) {
         if revision > self.view().state.keys.revision() {
-            Box::pin(self.catch_up()).await;
+            let account = account::current().as_ref().map(Arc::downgrade);
+            let payer = account.map_or(Payer::Member, Payer::ImpatientCall);
+            Box::pin(self.catch_up_for(payer)).await;
         }
     }
 

@@ -146,10 +146,11 @@ fn record_large_deletion(handle: &Handle, first_key: &[u8], response: &Response)
 
 /// Whether this member may answer the read `request` without asking the leader.
 fn is_serializable(request: &Request) -> bool {
-    let needs_leader = request.any(|part| matches!(part, Request::Range(it) if !it.serializable));
-    // A transaction with only comparisons is linearizable too.
-    let has_operation = request.any(|_| true);
-    has_operation && !needs_leader
+    let is_serializable_range = |it: &Request| matches!(it, Request::Range(it) if it.serializable);
+    let Request::Txn(txn) = request else { return is_serializable_range(request) };
+    // A transaction with only comparisons is linearizable. So is one with a nested one, as in etcd.
+    let has_operation = txn.operations().next().is_some();
+    has_operation && txn.operations().all(is_serializable_range)
 }
 
 /// The highest revision at which any range of `request` reads; 0 if none names one.
