@@ -4,6 +4,8 @@ import contextlib
 import gzip
 import json
 import os
+import re
+import resource
 import shutil
 import signal
 import socket
@@ -21,7 +23,7 @@ from members import LACONIC, PORTS, Lab, Member, found, move_leader, page, run, 
 from network import Network
 from rpc import Watch, fails, put
 from snapshots import restored, save
-from users import add_user, enable, log_in, prefix
+from users import CHEAP, add_user, enable, log_in, prefix
 
 pytestmark = pytest.mark.usefixtures("undisturbed")
 QUIET_SECONDS = int(os.environ.get("QUIET_SECONDS", 20))
@@ -251,6 +253,32 @@ def test_a_member_without_a_free_connection_says_who_holds_them(lab: Lab) -> Non
         leak.connect(("127.0.0.1", member.port))
         leak.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
     assert trouble(member, "connection_leak")["culprit"] == "127.0.0.66"
+
+
+def test_too_many_open_logins_are_not_blamed_on_the_limit_of_connections(lab: Lab) -> None:
+    _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+    member = lab.single(CHEAP)
+    enable(member.client)
+    with contextlib.ExitStack() as logins:
+        for _ in range(1_200):
+            login = logins.enter_context(socket.create_connection(("127.0.0.1", member.port)))
+            login.sendall(b"POST /v3/auth/authenticate HTTP/1.1\r\nContent-Length: 50\r\n\r\n{")
+        member.process.wait_for("requests without a user take too much memory")
+    closed = trouble(member, "many_without_user", "--user=root:ROOT")
+    assert closed["culprit"] == "127.0.0.1" and "--max-connections" not in closed["advice"]
+
+
+def test_a_slow_login_names_the_hashing_of_passwords(lab: Lab) -> None:
+    member = lab.single("--bcrypt-cost=12", "--warning-unary-request-duration=20ms")
+    enable(member.client)
+
+    def is_logged() -> bool:
+        # The log has at most one such line a second.
+        log_in(member.client, "root")
+        return bool(re.search("a login from .*; hashing passwords took", member.process.log()))
+
+    until(is_logged)
 
 
 def test_a_full_quota_names_its_writer_and_then_the_alarm(lab: Lab) -> None:

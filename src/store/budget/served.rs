@@ -23,6 +23,8 @@ pub enum Stage {
     Apply,
     /// Reading keys.
     Read,
+    /// Waiting for its password to be hashed, behind those of others.
+    Password,
     /// Waiting for the client to take the response.
     Send,
 }
@@ -38,6 +40,7 @@ impl Stage {
             Stage::Agreement(Awaited::Quorum) => "waiting for a quorum".into(),
             Stage::Apply => "applying".into(),
             Stage::Read => "reading the keys".into(),
+            Stage::Password => "hashing passwords".into(),
             Stage::Send => "sending the response".into(),
         }
     }
@@ -171,7 +174,7 @@ impl ServedRequest {
         let staged: u64 = self.stages.iter().map(|(_, spent)| spent.0).sum();
         let longest = self.stages.iter().max_by_key(|(_, spent)| *spent);
         match longest.filter(|(_, spent)| spent.0 >= self.tally.busy_us.saturating_sub(staged)) {
-            None => Wait::Other,
+            None | Some((Stage::Password, _)) => Wait::Other,
             Some((Stage::Queue | Stage::Agreement(_), _)) if self.saw_election => Wait::Leader,
             Some((Stage::Queue, _)) => Wait::Queue,
             Some((Stage::Agreement(Awaited::Leader), _)) => Wait::Leader,

@@ -52,6 +52,16 @@ pub fn update(change: impl FnOnce(&mut ServedRequest)) {
     let _ = CURRENT.try_with(|account| change(&mut account.served()));
 }
 
+/// Runs `work`, and adds its time to this `stage` of the current call.
+pub async fn in_stage<T>(stage: Stage, work: impl Future<Output = T>) -> T {
+    let Some(account) = current() else { return work.await };
+    let clock = account.profiler.clock;
+    let began = clock.now();
+    let result = work.await;
+    account.served().spend(stage, clock.now().since(began));
+    result
+}
+
 /// The client of the current call.
 pub fn client() -> Arc<str> {
     CURRENT.try_with(|account| account.served().client.clone()).unwrap_or_default()

@@ -149,7 +149,7 @@ impl ClientService {
             Some(Err(error)) => tracing::debug!("a client's connection failed: {error}"),
             None => {
                 let detail = "requests without a user take too much memory";
-                reject(Rejection::Limit, session.connection.address, detail);
+                reject(Rejection::Guests, session.connection.address, detail);
             }
         }
     }

@@ -77,6 +77,7 @@ fn remember(reason: Rejection, from: IpAddr, detail: &impl Display) {
         Rejection::Tls | Rejection::Plaintext => history::ErrorKind::Tls,
         Rejection::Cluster => history::ErrorKind::Stranger,
         Rejection::Limit => history::ErrorKind::TooManyConnections,
+        Rejection::Guests => history::ErrorKind::TooManyGuests,
     };
     let mut rejected = locked(&REJECTED);
     // Beyond the limit, a connection counts for another address.

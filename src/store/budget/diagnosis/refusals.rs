@@ -86,6 +86,13 @@ const fn meaning(kind: ErrorKind) -> Meaning {
             "A member takes no more connections",
             "Raise --max-connections.",
         ),
+        ErrorKind::TooManyGuests => (
+            "many_without_user",
+            1,
+            "Too many logins and other requests without a valid user are open at once",
+            "Let clients keep their tokens, and wait for a random time before they connect again. \
+             Give credentials to those that have none. No flag raises this limit.",
+        ),
         ErrorKind::Tls => (
             "tls_rejected",
             2,

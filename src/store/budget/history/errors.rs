@@ -41,6 +41,8 @@ pub enum ErrorKind {
     TooManyWatchers,
     /// It has all the connections that it may have.
     TooManyConnections,
+    /// The requests without a user have all the memory that they may have (rule R70).
+    TooManyGuests,
     /// A connection failed in its TLS handshake, or had the wrong scheme.
     Tls,
     /// A caller at the peer port is not of this cluster.

@@ -8,6 +8,7 @@ use laconic_mvcc::api::*;
 use laconic_mvcc::command::{AuthChange, Write};
 use laconic_mvcc::permissions::Need;
 use laconic_mvcc::state::{Auth, ROOT};
+use laconic_store_budget::Stage;
 
 use super::access::{self, CREDENTIALS};
 use super::{kv, users};
@@ -77,7 +78,8 @@ pub async fn authenticate(
         served.client = format!("{} at {}", request.name, served.client).into()
     });
     let origin = CREDENTIALS.with(|it| it.origin.clone());
-    handle.passwords.check(&user, &request.password, &origin).await?;
+    let check = handle.passwords.check(&user, &request.password, &origin);
+    account::in_stage(Stage::Password, check).await?;
     if handle.tokens.lacks_key(&auth) {
         if handle.tokens.lacks_key(&handle.view().state.auth) {
             handle.write(AuthChange::TokenKey(new_key()?).into()).await?;
@@ -109,7 +111,8 @@ pub async fn add_user(handle: Arc<Handle>, request: UserAddRequest) -> Changed {
     let options = Some(request.options.unwrap_or_default());
     let mut user = User { name: request.name, options, ..User::default() };
     if user.has_password() {
-        user.password = handle.passwords.hash(request.password).await?;
+        let hash = handle.passwords.hash(request.password);
+        user.password = account::in_stage(Stage::Password, hash).await?;
     }
     change(&handle, AuthChange::AddUser(user)).await
 }
@@ -118,7 +121,7 @@ pub async fn change_password(handle: Arc<Handle>, request: ChangePasswordRequest
     let ChangePasswordRequest { name, password, hashed_password } = request;
     // As in etcd, an empty password leaves an empty hash, which no password matches.
     let password = if hashed_password.is_empty() && !password.is_empty() {
-        handle.passwords.hash(password).await?
+        account::in_stage(Stage::Password, handle.passwords.hash(password)).await?
     } else {
         BASE64_STANDARD.decode(hashed_password).map_err(|_| Error::NoPasswordUser)?.into()
     };

@@ -147,11 +147,18 @@ pub enum Rejection {
     Cluster,
     /// There were too many connections.
     Limit,
+    /// It had named no user, and such connections took too much memory (rule R70).
+    Guests,
 }
 
 impl Rejection {
-    const ALL: [Rejection; 4] =
-        [Rejection::Tls, Rejection::Plaintext, Rejection::Cluster, Rejection::Limit];
+    const ALL: [Rejection; 5] = [
+        Rejection::Tls,
+        Rejection::Plaintext,
+        Rejection::Cluster,
+        Rejection::Limit,
+        Rejection::Guests,
+    ];
 
     pub const fn name(self) -> &'static str {
         match self {
@@ -159,6 +166,7 @@ impl Rejection {
             Rejection::Plaintext => "plaintext",
             Rejection::Cluster => "cluster",
             Rejection::Limit => "limit",
+            Rejection::Guests => "without_user",
         }
     }
 
