@@ -55,6 +55,7 @@ def test_no_cost_is_below_its_minimum_without_a_member(lab: Lab, dies: str) -> N
     for row in report["costs"] + report["purposes"]:
         assert row["spent"] >= row["minimum"], row
     assert all(row["minimum"] > 0 for row in report["costs"])
+    assert report["trade_offs"] == [], "messages above a lowered minimum may be needed"
 
 
 def test_trace_has_the_time_of_day_and_says_where_a_client_is(lab: Lab) -> None:

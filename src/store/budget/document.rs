@@ -201,7 +201,7 @@ fn spending(report: &Report) -> Vec<Block> {
         heading("Costs"),
         costs("cost", &report.costs.all(), report.commits),
         Block::Paragraph(format!(
-            "At this rate, each member writes {} a day to its disk.",
+            "At this rate, the average member writes {} a day to its disk.",
             size(report.bytes_written_per_day())
         )),
         heading("Messages by purpose"),

@@ -27,7 +27,7 @@ pub const NEEDS: [Need; 6] = [
         purposes: &[Purpose::Write, Purpose::Confirm],
         minimum: |spent| spent.min_quorum_messages,
         buys: Some(
-            "A request leaves without waiting for others. With five or more members, it also goes \
+            "A request leaves without waiting for others. With five or more voters, it also goes \
              to its followers side by side, and not along a chain. With four or more, a read at a \
              follower needs a quorum too, so that it depends on no clock.",
         ),
@@ -38,7 +38,8 @@ pub const NEEDS: [Need; 6] = [
         minimum: |spent| spent.min_follower_messages,
         buys: Some(
             "A follower passes a request on without waiting for others. It also asks the leader \
-             before it answers a new watcher or a progress request, so that these are exact.",
+             before it answers a new watcher, a progress request, or a read at a revision that it \
+             lacks, so that these are exact.",
         ),
     },
     Need {
@@ -65,8 +66,9 @@ pub const NEEDS: [Need; 6] = [
         purposes: &[Purpose::CatchUp],
         minimum: |_| 0,
         buys: Some(
-            "A member that is behind gets what it lacks. A learner gets each entry and each commit \
-             at once, until you promote or remove it.",
+            "A member that is behind gets what it lacks. A learner counts here even if it is up to \
+             date: it gets heartbeats, and each entry and commit at once, until you promote or \
+             remove it.",
         ),
     },
     Need {

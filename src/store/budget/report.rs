@@ -231,7 +231,7 @@ impl Report {
         rows
     }
 
-    /// What a member would write to its disk in a day like this period.
+    /// What the average member would write to its disk in a day like this period.
     pub fn bytes_written_per_day(&self) -> u64 {
         let each = self.costs.bytes_written.spent as f64 / self.members.len().max(1) as f64;
         (each / self.seconds * 86_400.0) as u64
@@ -266,7 +266,8 @@ impl Report {
             commits: totals.spent.commits.max(totals.tally.commits),
             reads: totals.tally.reads,
             costs: Costs::of(&totals, &purposes),
-            trade_offs: trade_offs(&purposes),
+            // Some messages above a lowered minimum are needed, and buy nothing.
+            trade_offs: if totals.lacks_voter { Vec::new() } else { trade_offs(&purposes) },
             purposes,
             clients: totals.shares(totals.clients.clone()),
             prefixes: totals.shares(totals.busy_prefixes()),

@@ -16,6 +16,8 @@ pub struct Totals {
     /// The longest time for which a member was observed.
     pub seconds: f64,
     pub spent: Spent,
+    /// Whether a voter is missing, so that the minimums in `spent` are lower than the real ones.
+    pub lacks_voter: bool,
     pub tally: Tally,
     /// The most frequent first.
     pub sent: Vec<Sent>,
@@ -43,7 +45,8 @@ impl Totals {
             tally.add(&one.total);
             *lengths.entry(one.rank).or_default() += one.length().as_seconds();
         }
-        Coverage::of(leader_of(all), &lengths).limit(&mut spent);
+        let coverage = Coverage::of(leader_of(all), &lengths);
+        coverage.limit(&mut spent);
         let mut sent = Vec::new();
         for row in all.iter().flat_map(|one| &one.sent) {
             row.clone().add_to(&mut sent);
@@ -53,6 +56,7 @@ impl Totals {
             // Rates divide by this, so it is never 0.
             seconds: lengths.into_values().fold(1e-6, f64::max),
             spent,
+            lacks_voter: coverage.missing > 0,
             tally,
             sent,
             clients: merged(all, |one| &one.clients),
