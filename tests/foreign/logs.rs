@@ -331,7 +331,7 @@ fn times_from_1970_and_clocks_that_jump_cost_nothing() {
             let status = if finds_nothing { 2 } else { 0 };
             assert_eq!(output.status.code(), Some(status), "{name}: {words:?}: {errors}");
             assert_eq!(errors.contains("no failure found"), finds_nothing, "{name}: {errors}");
-            assert!(output.stdout.len() < 100_000_000, "{name}: {words:?}");
+            assert!(output.stdout.len() < 2_000_000, "{name}: {words:?}");
         }
     }
 }

@@ -45,6 +45,8 @@ const OF_MESSAGES: [&Family; 14] = [
 /// The time from sample to sample, unless that makes too many.
 const INTERVAL: Micros = Micros::from_seconds(1);
 const MAX_SAMPLES: u64 = 1_000;
+/// Prometheus forgets a series this long after its last sample.
+const LOOKBACK: Micros = Micros::from_seconds(300);
 
 /// The metrics of all replicas of a kept run.
 pub struct KeptMetrics {
@@ -106,13 +108,18 @@ impl KeptMetrics {
         self.metrics.sample_known(now, member, &self.info.tuning, state, include);
     }
 
+    /// The time from sample to sample in this run.
+    fn interval(&self) -> Micros {
+        INTERVAL.max(Micros(self.info.ended_at.0 / MAX_SAMPLES))
+    }
+
     fn sample_all(&mut self, now: Micros) {
         self.living.iter().for_each(|member| self.sample(now, member));
     }
 
     /// All samples as text.
     pub fn finish(mut self) -> String {
-        self.sample_all(self.info.ended_at.max(self.sample_at.since(INTERVAL)));
+        self.sample_all(self.info.ended_at.max(self.sample_at.since(self.interval())));
         self.metrics.render()
     }
 }
@@ -121,7 +128,11 @@ impl Sink for KeptMetrics {
     fn record(&mut self, record: &Record) {
         while self.sample_at < record.at {
             self.sample_all(self.sample_at);
-            self.sample_at += INTERVAL.max(Micros(self.info.ended_at.0 / MAX_SAMPLES));
+            // Such rare samples draw no line, so a time without records needs no more of them.
+            if self.interval() > LOOKBACK {
+                self.sample_at = record.at;
+            }
+            self.sample_at += self.interval();
         }
         match record.fact {
             Fact::Killed { member, .. } if self.living.contains(member) => {
