@@ -8,7 +8,7 @@
 //! - Answers come in the order of what they answer, heartbeats first: they wait for no disk.
 //!
 //! - `records`: TLS records in a byte stream; `survey`: the first pass, which finds the streams;
-//!   `messages`: classifies records and assigns synthetic indexes; `lengths`: shared constants.
+//!   `messages`: classifies records and assigns synthetic indexes; `lengths`: what a length means.
 
 mod lengths;
 mod messages;

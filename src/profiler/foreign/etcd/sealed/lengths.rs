@@ -6,6 +6,11 @@ pub const CHUNK: u32 = 6;
 pub const ALIVE: [u32; 2] = [6, 44];
 /// An append without entries, and two of them in one chunk.
 pub const NOTICES: [(u32, usize); 2] = [(23, 1), (40, 2)];
+/// How much longer a heartbeat or its answer is when it confirms reads.
+pub const FOR_READS: u32 = 10;
+/// The most messages in a chunk that are not for reads. With more, every length would fit.
+const MAX_PLAIN: u32 = 4;
+
 /// A stream of messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stream {
@@ -17,4 +22,34 @@ pub struct Stream {
     pub has_appends: bool,
     /// The length of its shortest messages.
     pub base: u32,
+}
+
+/// The heartbeats or answers in one chunk. A busy member sends several together.
+#[derive(Clone, Copy, Debug)]
+pub struct Mix {
+    /// Those that have the stream's shortest length.
+    pub plain: usize,
+    /// Those that confirm reads.
+    pub for_reads: usize,
+}
+
+impl Mix {
+    /// The several messages that best explain a chunk of `length`, if any that are possible do.
+    /// `base` is the length of a chunk with one plain message.
+    pub fn nearest(base: u32, length: u32, is_possible: impl Fn(&Mix) -> bool) -> Option<Mix> {
+        let short = base.saturating_sub(CHUNK);
+        let long = short + FOR_READS;
+        let content = length.saturating_sub(CHUNK);
+        let with = |plain: u32| {
+            let for_reads = (content.saturating_sub(plain * short) + long / 2) / long;
+            let count = plain + for_reads;
+            let error = content.abs_diff(plain * short + for_reads * long);
+            let mix = Mix { plain: plain as usize, for_reads: for_reads as usize };
+            // Indexes take a byte or two more.
+            let fits = count > 1 && error <= 3 * count;
+            (fits && is_possible(&mix)).then_some((error, mix))
+        };
+        let best = (0..=MAX_PLAIN).filter_map(with).min_by_key(|(error, _)| *error);
+        best.map(|(_, mix)| mix)
+    }
 }

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use rustc_hash::FxHashMap;
 
-use super::lengths::{ALIVE, CHUNK, NOTICES, Stream};
+use super::lengths::{ALIVE, CHUNK, FOR_READS, Mix, NOTICES, Stream};
 use crate::etcd::frames::kind;
 use crate::etcd::protobuf::RaftMessage;
 
@@ -26,6 +26,8 @@ enum Asked {
 struct Link {
     appended: u64,
     rounds: u64,
+    /// How many rounds have no answer of their own yet.
+    unconfirmed: usize,
     asked: VecDeque<Asked>,
     has_voted: bool,
 }
@@ -102,6 +104,7 @@ impl Unsealer {
             let most = self.links.values().map(|link| link.appended).max().unwrap_or(0);
             self.links.values_mut().for_each(|link| {
                 link.appended = most;
+                link.unconfirmed = 0;
                 link.asked.clear();
             });
         }
@@ -123,67 +126,82 @@ impl Unsealer {
 
     /// Classifies a leader's messages other than appends.
     fn questions(&mut self, stream: Stream, length: u32) -> Vec<RaftMessage> {
-        let beat = |count: usize| vec![Asked::Heartbeat; count];
         let more = length.saturating_sub(stream.base);
-        // A follower that has received the latest round now gets the next one.
-        let has_had = self.link(stream.from, stream.to).rounds == self.round;
-        let round = self.round + u64::from(has_had);
         let is_answer = |more: u32| (14..30).contains(&more);
-        let mut told = Vec::new();
-        let questions = match more {
-            0..6 => beat(1),
-            6..14 => vec![Asked::Round(round)],
-            // The reply to a read that the follower forwarded.
-            _ if is_answer(more) => Vec::new(),
-            _ if is_answer(more.saturating_sub(stream.base + 10 - CHUNK)) => {
-                vec![Asked::Round(round)]
+        let one_round = Mix { plain: 0, for_reads: 1 };
+        let one_heartbeat = Mix { plain: 1, for_reads: 0 };
+        // A chunk can also have the reply to a read that the follower forwarded.
+        let (has_answer, mix) = match more {
+            0..6 => (false, one_heartbeat),
+            6..14 => (false, one_round),
+            _ if is_answer(more) => (true, Mix { plain: 0, for_reads: 0 }),
+            _ if is_answer(more.saturating_sub(stream.base + FOR_READS - CHUNK)) => {
+                (true, one_round)
             }
-            _ => beat(several(stream.base, length).unwrap_or(1)),
+            _ => match Mix::nearest(stream.base, length, |_| true) {
+                Some(mix) => (false, mix),
+                None => (true, one_heartbeat),
+            },
         };
-        if more >= 14 && several(stream.base, length).is_none() {
+        let mut told = Vec::new();
+        if has_answer {
             told.push(RaftMessage { kind: READ_ANSWER, ..RaftMessage::default() });
         }
-        for question in questions {
-            self.ask(stream, question);
-            let reads = if let Asked::Round(round) = question { Some(round) } else { None };
-            if let Some(round) = reads {
-                self.round = round;
-                self.link(stream.from, stream.to).rounds = round;
-            }
-            let commit = self.committed.min(self.link(stream.from, stream.to).appended);
-            told.push(RaftMessage { kind: kind::HEARTBEAT, reads, commit, ..Default::default() });
+        let commit = self.committed.min(self.link(stream.from, stream.to).appended);
+        let heartbeat = RaftMessage { kind: kind::HEARTBEAT, commit, ..RaftMessage::default() };
+        for _ in 0..mix.plain {
+            self.ask(stream, Asked::Heartbeat);
+            told.push(heartbeat.clone());
+        }
+        for _ in 0..mix.for_reads {
+            let round = self.ask_to_confirm(stream);
+            told.push(RaftMessage { reads: Some(round), ..heartbeat.clone() });
         }
         told
     }
 
+    /// Notes that a follower is asked to confirm a round of reads, and returns that round.
+    fn ask_to_confirm(&mut self, stream: Stream) -> u64 {
+        // A follower that has received the latest round now gets the next one.
+        if self.link(stream.from, stream.to).rounds == self.round {
+            self.round += 1;
+        }
+        let round = self.round;
+        self.ask(stream, Asked::Round(round));
+        let link = self.link(stream.from, stream.to);
+        link.rounds = round;
+        link.unconfirmed += 1;
+        round
+    }
+
     /// Classifies a follower's messages to its leader.
     fn answers(&mut self, stream: Stream, length: u32) -> Vec<RaftMessage> {
-        let more = length.saturating_sub(stream.base);
-        let is_round = |asked: &Asked| matches!(asked, Asked::Round(_));
-        let asked = &self.link(stream.to, stream.from).asked;
-        let rounds = asked.iter().filter(|asked| is_round(asked)).count();
-        let others = asked.len() - rounds;
+        let is_plain = |asked: &Asked| !matches!(asked, Asked::Round(_));
+        let link = self.link(stream.to, stream.from);
+        let plain = link.asked.iter().filter(|asked| is_plain(asked)).count();
         // Several answers can be as long as a write that is passed on.
-        let several = |base: u32, most: usize| several(base, length).filter(|count| *count <= most);
-        match more {
-            0..6 => vec![self.answer(stream, |asked| !is_round(asked))],
-            6..14 => vec![self.confirmation(stream)],
-            14..30 => vec![RaftMessage { kind: READ, ..RaftMessage::default() }],
-            _ => match (several(stream.base, others), several(stream.base + 10, rounds)) {
-                (Some(count), _) => {
-                    (0..count).map(|_| self.answer(stream, |asked| !is_round(asked))).collect()
-                }
-                (_, Some(count)) => (0..count).map(|_| self.confirmation(stream)).collect(),
-                _ => vec![RaftMessage { kind: PROPOSAL, ..RaftMessage::default() }],
+        let is_expected = |mix: &Mix| mix.plain <= plain && mix.for_reads <= link.unconfirmed;
+        let mix = match length.saturating_sub(stream.base) {
+            0..6 => Mix { plain: 1, for_reads: 0 },
+            6..14 => Mix { plain: 0, for_reads: 1 },
+            14..30 => return vec![RaftMessage { kind: READ, ..RaftMessage::default() }],
+            _ => match Mix::nearest(stream.base, length, is_expected) {
+                Some(mix) => mix,
+                None => return vec![RaftMessage { kind: PROPOSAL, ..RaftMessage::default() }],
             },
-        }
+        };
+        let mut told = Vec::new();
+        told.extend((0..mix.plain).map(|_| self.answer(stream, is_plain)));
+        told.extend((0..mix.for_reads).map(|_| self.confirmation(stream)));
+        told
     }
 
     /// The answer to a round of reads, of which only the length shows that it is one.
     fn confirmation(&mut self, stream: Stream) -> RaftMessage {
         let answer = self.answer(stream, |asked| matches!(asked, Asked::Round(_)));
-        let latest = self.link(stream.to, stream.from).rounds;
-        RaftMessage { reads: answer.reads.or(Some(latest)), ..answer }
+        let link = self.link(stream.to, stream.from);
+        link.unconfirmed = link.unconfirmed.saturating_sub(1);
+        RaftMessage { reads: answer.reads.or(Some(link.rounds)), ..answer }
     }
 
     /// The answer to the first question that `fits`, heartbeats before appends.
@@ -223,11 +241,51 @@ const PROPOSAL: u64 = 2;
 const READ: u64 = 15;
 const READ_ANSWER: u64 = 16;
 
-/// How many messages of `base` bytes are in one chunk of `length`, if there are several.
-fn several(base: u32, length: u32) -> Option<usize> {
-    let each = base.saturating_sub(CHUNK).max(1);
-    let count = (length.saturating_sub(CHUNK) + each / 2) / each;
-    // Indexes take a byte or two more.
-    let is_near = (length - CHUNK).abs_diff(count * each) <= 3 * count;
-    ((2..5).contains(&count) && is_near).then_some(count as usize)
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TO_FOLLOWER: u64 = 1;
+    const TO_LEADER: u64 = 2;
+
+    /// The lengths in these tests are from captures of etcd 3.4.23 with this shortest message.
+    fn leader_and_follower() -> Unsealer {
+        let stream = |from, to| Stream { from, to, has_appends: false, base: 61 };
+        let streams = [(TO_FOLLOWER, stream(1, 2)), (TO_LEADER, stream(2, 1))];
+        Unsealer::new(0, streams.into_iter().collect(), 1)
+    }
+
+    /// The type of each message in a record, and whether it is for reads.
+    fn read(unsealer: &mut Unsealer, stream: u64, length: u32) -> Vec<(u64, bool)> {
+        let messages = unsealer.read(stream, length).into_iter();
+        messages.map(|(message, _)| (message.kind, message.reads.is_some())).collect()
+    }
+
+    #[test]
+    fn rounds_that_share_a_chunk_all_count() {
+        let mut unsealer = leader_and_follower();
+        assert_eq!(read(&mut unsealer, TO_FOLLOWER, 138), [(kind::HEARTBEAT, true); 2]);
+        assert_eq!(read(&mut unsealer, TO_LEADER, 136), [(kind::HEARTBEAT_REPLY, true); 2]);
+    }
+
+    #[test]
+    fn a_round_and_a_heartbeat_can_share_a_chunk() {
+        let mut unsealer = leader_and_follower();
+        let questions = [(kind::HEARTBEAT, false), (kind::HEARTBEAT, true)];
+        assert_eq!(read(&mut unsealer, TO_FOLLOWER, 128), questions);
+        let answers = [(kind::HEARTBEAT_REPLY, false), (kind::HEARTBEAT_REPLY, true)];
+        assert_eq!(read(&mut unsealer, TO_LEADER, 126), answers);
+    }
+
+    #[test]
+    fn a_follower_that_was_paused_confirms_many_rounds_at_once() {
+        let mut unsealer = leader_and_follower();
+        for _ in 0..6 {
+            read(&mut unsealer, TO_FOLLOWER, 72);
+        }
+        assert_eq!(read(&mut unsealer, TO_LEADER, 71), [(kind::HEARTBEAT_REPLY, true)]);
+        assert_eq!(read(&mut unsealer, TO_LEADER, 332), [(kind::HEARTBEAT_REPLY, true); 5]);
+        // Nothing is left to answer, so the same length is a write that the follower passes on.
+        assert_eq!(read(&mut unsealer, TO_LEADER, 332), [(PROPOSAL, false)]);
+    }
 }
