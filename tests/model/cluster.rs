@@ -272,7 +272,7 @@ impl Cluster {
         }
     }
 
-    /// What `action` leads to.
+    /// What `action` leads to. The caller must [`check`](Self::check) a state that is new.
     pub fn after(&mut self, state: &State, action: Action) -> Next {
         let Action::At(rank, act) = action else {
             return self.tick(state);
@@ -313,15 +313,7 @@ impl Cluster {
             }
             facts.iter().for_each(|fact| self.see(&next, fact));
         }
-        let is_touched = self.nodes.get(before).public != self.nodes.get(node).public;
-        let mut checked = Ok(());
-        if is_touched || next.ghost != state.ghost {
-            checked = self.check(&next);
-        }
-        if node != before {
-            checked = checked.and_then(|()| self.check_counted(&next));
-        }
-        checked.map_or_else(Next::Broken, |()| Next::State(next))
+        Next::State(next)
     }
 
     /// Puts a replica in its place.
@@ -379,11 +371,12 @@ impl Cluster {
         Ok(())
     }
 
-    /// Checks what must hold of every state.
-    fn check(&self, state: &State) -> Result<(), String> {
+    /// Checks what must hold of every state. Only its replicas and its history matter.
+    pub fn check(&self, state: &State) -> Result<(), String> {
         let rafts: Vec<&Raft> = self.nodes_of(state).map(|node| &node.raft).collect();
         self.ghosts.get(state.ghost).check(rafts.iter().copied())?;
-        check_all(&rafts).map_err(|broken| broken.to_string())
+        check_all(&rafts).map_err(|broken| broken.to_string())?;
+        self.check_counted(state)
     }
 
     /// Checks that followers have the entries and rounds that leaders credit them with (R9, R13,

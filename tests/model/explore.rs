@@ -92,17 +92,19 @@ struct Found {
 }
 
 impl Found {
-    /// Adds a state, unless there is one that covers it.
-    fn add(&mut self, cluster: &Cluster, state: State, before: u32) {
+    /// Adds a state, unless there is one that covers it. Fails if the state breaks a property.
+    fn add(&mut self, cluster: &Cluster, state: State, before: u32) -> Result<(), String> {
         let core = cluster.core_of(&state);
         let number = self.records.len() as u32;
         let first = self.latest.entry(FxBuildHasher.hash_one(core)).or_insert(NONE);
         let (mut place, mut last) = (*first, NONE);
+        let mut is_checked = false;
         while place != NONE {
             let Record { state: other, other: next, .. } = self.records[place as usize];
             let is_alike = cluster.core_of(&other) == core;
+            is_checked |= is_alike;
             if is_alike && cluster.covers(&other, &state) {
-                return;
+                return Ok(());
             }
             if is_alike && cluster.covers(&state, &other) {
                 self.records[place as usize].covered = true;
@@ -116,8 +118,12 @@ impl Found {
             }
             place = next;
         }
+        if !is_checked {
+            cluster.check(&state)?;
+        }
         let other = std::mem::replace(first, number);
         self.records.push(Record { state, before, other, covered: false });
+        Ok(())
     }
 
     /// The states from the first one to that of the record.
@@ -153,7 +159,7 @@ fn search(bounds: &Bounds) -> (Explored, Cluster, Found) {
     let began = Instant::now();
     let (mut cluster, first) = Cluster::new(bounds);
     let mut found = Found { records: Vec::new(), latest: FxHashMap::default(), covered: 0 };
-    found.add(&cluster, first, NONE);
+    found.add(&cluster, first, NONE).expect("nothing is broken at the start");
     let (mut transitions, mut depth, mut next_depth) = (0, 0, 1);
     let mut broken = None;
     let mut actions = Vec::new();
@@ -168,15 +174,16 @@ fn search(bounds: &Bounds) -> (Explored, Cluster, Found) {
             cluster.actions(&state, &mut actions);
             for action in &actions {
                 transitions += 1;
-                match cluster.after(&state, *action) {
-                    Next::Nothing => {}
+                let checked = match cluster.after(&state, *action) {
+                    Next::Nothing => Ok(()),
                     Next::State(next) => found.add(&cluster, next, number as u32),
-                    Next::Broken(what) => {
-                        let way = found.way_to(number as u32);
-                        let story = story::tell(&mut cluster, &way, *action);
-                        broken = Some(Broken { what, story });
-                        break 'all;
-                    }
+                    Next::Broken(what) => Err(what),
+                };
+                if let Err(what) = checked {
+                    let way = found.way_to(number as u32);
+                    let story = story::tell(&mut cluster, &way, *action);
+                    broken = Some(Broken { what, story });
+                    break 'all;
                 }
             }
         }
