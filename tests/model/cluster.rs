@@ -14,7 +14,7 @@ use rustc_hash::FxHashMap;
 use crate::bounds::{Bounds, Clocks, Start};
 use crate::ghost::Ghost;
 use crate::kept::Kept;
-use crate::node::{Act, Letter, Node, Print, print_of, read_ticket};
+use crate::node::{Act, Letter, Node, print_of, read_ticket};
 
 /// Most replicas.
 const MAX_REPLICAS: usize = 4;
@@ -111,8 +111,6 @@ pub enum Next {
 pub struct KeptNode {
     /// It.
     pub node: Node,
-    /// The part of its state that invariants compare with other nodes.
-    pub public: Print,
     /// Its spontaneous actions, and whether each counts as a timeout.
     pub may: Box<[(Act, bool)]>,
 }

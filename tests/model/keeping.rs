@@ -15,8 +15,8 @@ impl Cluster {
     /// The number of a replica.
     pub fn node(&mut self, node: Node) -> u32 {
         self.marks.join(node.raft.marks());
-        let (public, may) = (node.public_print(), node.may().collect());
-        self.nodes.number(node.print(), KeptNode { node, public, may })
+        let may = node.may().collect();
+        self.nodes.number(node.print(), KeptNode { node, may })
     }
 
     /// The number of a set of messages, which are in order.

@@ -123,12 +123,6 @@ impl Node {
         print_of(&(&self.raft, self.now, &self.disk, had))
     }
 
-    /// The part of its state that invariants compare with other nodes.
-    pub fn public_print(&self) -> Print {
-        let Node { raft, .. } = self;
-        print_of(&(raft.member(), raft.term(), raft.commit(), raft.is_leader(), raft.log()))
-    }
-
     /// Whether it is to be woken now.
     pub fn is_due(&self) -> bool {
         self.raft.deadline() <= self.now
