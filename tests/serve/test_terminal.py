@@ -36,7 +36,7 @@ def test_command_ends_after_its_terminal_closes(lab: Lab, command: str, hangup: 
     user, terminal = os.openpty()
     # The kernel sends SIGHUP only if this is the controlling terminal.
     words = ["setsid", *["--ctty"] * hangup, LACONIC, *command.split()]
-    # Under nohup, the command would inherit that SIGHUP is ignored.
+    # nohup ignores SIGHUP, and its children inherit that. This restores the default.
     words = ["env", "--default-signal=HUP", *words]
     child = subprocess.Popen(
         words, stdin=terminal, stdout=terminal, stderr=terminal, cwd=lab.folder

@@ -8,7 +8,7 @@ pub const ALIVE: [u32; 2] = [6, 44];
 pub const NOTICES: [(u32, usize); 2] = [(23, 1), (40, 2)];
 /// How much longer a heartbeat or its answer is when it confirms reads.
 pub const FOR_READS: u32 = 10;
-/// The most messages in a chunk that are not for reads. With more, every length would fit.
+/// The most plain messages that we look for in one chunk. More would match too many lengths.
 const MAX_PLAIN: u32 = 4;
 
 /// A stream of messages.
@@ -34,13 +34,14 @@ pub struct Mix {
 }
 
 impl Mix {
-    /// The several messages that best explain a chunk of `length`, if any that are possible do.
-    /// `base` is the length of a chunk with one plain message.
+    /// Finds two or more messages whose lengths add up to about `length`. Returns the closest mix
+    /// that `is_possible` accepts. `base` is the length of a chunk with one plain message.
     pub fn nearest(base: u32, length: u32, is_possible: impl Fn(&Mix) -> bool) -> Option<Mix> {
         let short = base.saturating_sub(CHUNK);
         let long = short + FOR_READS;
         let content = length.saturating_sub(CHUNK);
         let with = |plain: u32| {
+            // Messages for reads fill the rest, rounded to the nearest count.
             let for_reads = (content.saturating_sub(plain * short) + long / 2) / long;
             let count = plain + for_reads;
             let error = content.abs_diff(plain * short + for_reads * long);

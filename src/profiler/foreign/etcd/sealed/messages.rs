@@ -26,7 +26,7 @@ enum Asked {
 struct Link {
     appended: u64,
     rounds: u64,
-    /// How many rounds have no answer of their own yet.
+    /// How many rounds still await an answer. `asked` cannot tell: one answer clears all there.
     unconfirmed: usize,
     asked: VecDeque<Asked>,
     has_voted: bool,
@@ -248,7 +248,7 @@ mod tests {
     const TO_FOLLOWER: u64 = 1;
     const TO_LEADER: u64 = 2;
 
-    /// The lengths in these tests are from captures of etcd 3.4.23 with this shortest message.
+    /// In etcd 3.4.23, a chunk with one heartbeat or answer has 61 bytes or a few more.
     fn leader_and_follower() -> Unsealer {
         let stream = |from, to| Stream { from, to, has_appends: false, base: 61 };
         let streams = [(TO_FOLLOWER, stream(1, 2)), (TO_LEADER, stream(2, 1))];
