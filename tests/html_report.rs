@@ -285,7 +285,7 @@ fn seen(runs: &Runs) -> Vec<Value> {
     let output = Command::new("node")
         .arg(project.join("tests/browser/report.mjs"))
         .arg(&page)
-        .env("NODE_PATH", project.join("target/browser/node_modules"))
+        .env("NODE_PATH", project.join("target/tools/browser/node_modules"))
         .output()
         .expect("node runs");
     let complaint = String::from_utf8_lossy(&output.stderr);
@@ -503,7 +503,7 @@ fn check_visit(visit: &Value, reports: &[Value]) {
 }
 
 #[test]
-#[ignore = "needs Chromium, Node and playwright-core in target/browser"]
+#[ignore = "needs Chromium, Node and playwright-core in target/tools/browser"]
 fn every_chart_is_drawn_with_as_many_marks_as_the_data_says() {
     let several = Runs::of(&["crash-4", "partition-4", "unreliable-3"]);
     let alone = Runs::of(&["simple-2"]);
@@ -516,7 +516,7 @@ fn every_chart_is_drawn_with_as_many_marks_as_the_data_says() {
 }
 
 #[test]
-#[ignore = "needs Chromium, Node and playwright-core in target/browser"]
+#[ignore = "needs Chromium, Node and playwright-core in target/tools/browser"]
 fn a_damaged_run_is_shown_as_partial_and_its_texts_as_texts() {
     let runs = Runs::of(&["simple-2"]);
     runs.spoil();
@@ -529,7 +529,7 @@ fn a_damaged_run_is_shown_as_partial_and_its_texts_as_texts() {
 }
 
 #[test]
-#[ignore = "needs Chromium, Node and playwright-core in target/browser"]
+#[ignore = "needs Chromium, Node and playwright-core in target/tools/browser"]
 fn runs_of_one_scenario_and_seed_have_names_that_tell_them_apart() {
     let mut runs = Runs::of(&["simple-1"]);
     let other = runs.folder.path().join("other");

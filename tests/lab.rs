@@ -248,7 +248,7 @@ fn browse(script: &str) -> String {
         .arg(project.join("tests/browser").join(script))
         .arg(format!("http://{}/", lab.address))
         .arg(env!("CARGO_BIN_EXE_laconic"))
-        .env("NODE_PATH", project.join("target/browser/node_modules"))
+        .env("NODE_PATH", project.join("target/tools/browser/node_modules"))
         .output()
         .expect("node runs");
     let complaint = String::from_utf8_lossy(&output.stderr);
@@ -257,7 +257,7 @@ fn browse(script: &str) -> String {
 }
 
 #[test]
-#[ignore = "needs Chromium, Node and playwright-core in target/browser"]
+#[ignore = "needs Chromium, Node and playwright-core in target/tools/browser"]
 fn every_caption_is_true_of_its_run_and_false_of_an_altered_one() {
     let checked = browse("lessons.mjs");
     println!("{checked}");
@@ -265,7 +265,7 @@ fn every_caption_is_true_of_its_run_and_false_of_an_altered_one() {
 }
 
 #[test]
-#[ignore = "needs Chromium, Node and playwright-core in target/browser"]
+#[ignore = "needs Chromium, Node and playwright-core in target/tools/browser"]
 fn a_newcomer_can_read_steer_and_share_a_lesson() {
     browse("newcomer.mjs");
 }
@@ -275,7 +275,7 @@ fn list<'a>(value: &'a Value, key: &str) -> &'a Vec<Value> {
 }
 
 #[test]
-#[ignore = "needs Chromium, Node, playwright-core and axe-core in target/browser"]
+#[ignore = "needs Chromium, Node, playwright-core and axe-core in target/tools/browser"]
 fn every_setting_and_tool_changes_the_run() {
     let seen: Value = serde_json::from_str(&browse("lab.mjs")).unwrap();
     assert_eq!(seen["complaints"], json!([]));

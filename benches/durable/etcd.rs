@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use crate::usage::{self, Usage};
 
-const ETCD: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/serve/etcd-3.7/etcd");
+const ETCD: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/tools/etcd-3.7/etcd");
 
 /// etcd's counters of log syncs and database syncs.
 const SYNCS: [&str; 2] = [

@@ -13,7 +13,7 @@ from members import ROOT, Lab, Member
 
 Figures = dict[str, float]
 
-CLIENT = os.environ.get("CLIENT", ROOT / "target/serve/release/client")
+CLIENT = os.environ.get("CLIENT", ROOT / "target/tools/bench-client/bin/client")
 QUOTA = "--quota-backend-bytes=17000000000"
 
 

@@ -23,8 +23,8 @@ Store = Literal["laconic", "etcd", "etcd-3.6", "etcd-3.4"]
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
 LACONIC = os.path.abspath(os.environ.get("LACONIC", ROOT / "laconic"))
-TOOLS = ROOT / "target/serve"
-"""What `run install` has built."""
+TOOLS = ROOT / "target/tools"
+"""What `tests/tools` has installed."""
 COMMANDS: dict[Store, list[str]] = {
     "laconic": [LACONIC, "serve"],
     "etcd": [f"{TOOLS}/etcd-3.7/etcd"],

@@ -9,7 +9,7 @@ from members import HERE, TOOLS, Lab, Member, Store, etcdctl, run, until
 from rpc import ALL
 
 PROGRAMS: dict[str, list[object]] = {
-    "Rust": [TOOLS / "debug/rust-client"],
+    "Rust": [TOOLS / "rust-client/bin/rust-client"],
     "Python": [sys.executable, HERE / "clients/python_client.py"],
     "Node": ["node", HERE / "clients/node_client.js"],
 }
@@ -58,7 +58,7 @@ def results(client: str, member: Member) -> list[tuple[str, str]]:
         command = ETCDCTL_VERSIONS[client], *etcdctl(member.url)[1:]
         rows = [[step, run(*command, *step.split(), status=None, input=TXN)] for step in ETCDCTL]
     else:
-        modules = {"NODE_PATH": str(TOOLS / "node_modules"), "NODE_NO_WARNINGS": "1"}
+        modules = {"NODE_PATH": str(TOOLS / "node-client/node_modules"), "NODE_NO_WARNINGS": "1"}
         output = run(*PROGRAMS[client], member.address, env=os.environ | modules)
         rows = [line.split("\t") for line in output.splitlines()]
     return [(step, " ".join(re.sub(VARYING, "", result).split())) for step, result in rows]

@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 import grpc
 import pytest
 
-from members import LACONIC, ROOT, Lab, run, until
+from members import LACONIC, ROOT, TOOLS, Lab, run, until
 from rpc import PATIENCE, fails
 from users import CHEAP, enable
 
@@ -37,7 +37,7 @@ def ask(link: str, method: str = "GET", **headers: str) -> tuple[int, str]:
 
 
 def use_in_chromium(address: str) -> None:
-    modules = Path(os.environ.get("PLAYWRIGHT", ROOT / "target/browser")) / "node_modules"
+    modules = Path(os.environ.get("PLAYWRIGHT", TOOLS / "browser")) / "node_modules"
     script = ROOT / "tests/browser/console.mjs"
     run("node", script, address, EVIL, env=os.environ | {"NODE_PATH": str(modules)})
 

@@ -22,7 +22,7 @@ from network import Network, links
 class Storm:
     def __init__(self, lab: Lab, members: list[Member], *flags: str) -> None:
         self.members = members
-        command = TOOLS / "storm", *flags, *(member.address for member in members)
+        command = TOOLS / "storm/storm", *flags, *(member.address for member in members)
         self.process = lab.spawn("storm", *command, stdin=subprocess.PIPE)
         self.progress()
 

@@ -11,7 +11,7 @@ import pytest
 from load import Load
 from members import (
     LACONIC,
-    ROOT,
+    TOOLS,
     Lab,
     Member,
     assert_same_keys,
@@ -25,7 +25,7 @@ from users import CHEAP, add_user, enable, log_in, prefix
 
 
 def program_of(release: str) -> str:
-    return f"{ROOT}/target/upgrade/{release}/bin/laconic"
+    return f"{TOOLS}/laconic-{release}/bin/laconic"
 
 
 def members_of(lab: Lab, release: str) -> list[Member]:
