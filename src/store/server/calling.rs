@@ -12,10 +12,11 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tonic::{Code, Status};
 
+use crate::api::gateway;
+use crate::connections::listen::{Connection, VISIT};
 use crate::failure::Failure;
 use crate::flags::Url;
-use crate::listen::{Connection, VISIT};
-use crate::{gateway, tls};
+use crate::security::tls;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const MAX_ANSWER_BYTES: usize = 64 << 20;

@@ -12,10 +12,10 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tonic::{Code, Status};
 
+use crate::api::gateway;
 use crate::calling::{Credentials, Error, Refusal, Sender, endpoint_urls, log_in, open};
 use crate::failure::Failure;
 use crate::flags::Url;
-use crate::gateway;
 
 /// A member may read its whole store before it answers.
 const SILENCE: Duration = Duration::from_secs(120);

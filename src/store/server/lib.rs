@@ -1,84 +1,42 @@
 //! `laconic serve`: a member of the multi-version store as a process, with etcd's v3 API.
 //!
-//! - `flags` reads etcd's flags, `bootstrap` opens the member's folder, and `serve` starts it.
-//!   At the first start, `founding` gives it an `identity`, and `restore` can give it data.
-//!   At a later one, `rebuild` deals with damaged files. `stop` ends it.
-//! - `driver` runs the member's `Node` on a thread that it shares only with `peers`. It answers
-//!   the clients that are `waiting`, and its `publisher` shows them each new state. `workers` write
-//!   to the disk and apply entries on their own threads.
-//! - `clients` accepts connections on other threads, and passes requests to `grpc`, the JSON
-//!   `gateway` and `pages`. `auth` checks passwords and tokens, and `guests` bounds the clients
-//!   without a user. `contact` decides when clients must go to another member.
-//!   They reach the driver's `inbox` through a `handle`, and read from immutable views of the
-//!   state. A `cork` joins their responses.
-//! - `tls` and `listen` secure the ports. `observe` feeds the node's records to the instruments,
-//!   and `metrics` has the server's own series.
-//! - Each call has an `account`, and some have `spans`. `controllers` finds who is behind a write.
-//!   The `history` is made of the accounts, the `meters`, and the clients' `holdings`, `locks`
-//!   and `client_links`. `explain` hands out all of that, and `remote` fetches it.
-//! - `moving` has the steps of a move from or to etcd. It uses a `client`, which shares `calling`
-//!   with `remote`. `preflight` checks settings, `etcd_data` guards the folder, and `unpacking`
-//!   opens a snapshot.
+//! Each folder uses only those below it.
+//!
+//! | folder | job |
+//! | --- | --- |
+//! | `lifecycle` | opens the data folder, starts the other parts, and stops them |
+//! | `api` | serves clients: gRPC, JSON, health checks and metrics |
+//! | `driver` | runs the node, and performs its actions |
+//! | `history` | samples the sensors each second, and saves that for the doctor |
+//! | `peers` | carries messages and snapshots between members |
+//! | `member` | lets other threads see the node's state, and send it requests |
+//! | `connections` | opens ports, and accepts connections |
+//! | `telemetry` | accounts, metrics, sensors, spans and the log |
+//! | `security` | TLS, passwords and tokens |
+//! | `flags` | reads etcd's flags, variables and configuration file |
 
-mod account;
-mod auth;
-mod authority;
-mod bootstrap;
+mod api;
 mod calling;
 mod client;
-mod client_links;
-mod clients;
-mod compactor;
-mod contact;
-mod controllers;
-mod cork;
-mod damage;
+mod connections;
 mod driver;
-mod etcd_data;
-mod explain;
 mod failure;
 mod flags;
-mod founding;
-mod gateway;
-mod grpc;
-mod guests;
-mod handle;
 mod history;
-mod holdings;
-mod identity;
-mod inbox;
-mod lag;
-mod listen;
-mod locks;
-mod log_queue;
-mod logging;
-mod meters;
-mod metrics;
+mod lifecycle;
+mod member;
 pub mod moving;
-mod observe;
-mod pages;
 mod peers;
-mod preflight;
-mod publisher;
-mod reading;
-mod rebuild;
 mod remote;
 mod reply;
-mod restore;
-mod serve;
-mod spans;
-mod stop;
+mod security;
 mod tasks;
-mod tcp;
+mod telemetry;
 #[cfg(test)]
 mod testing;
-mod tls;
-mod unpacking;
-mod waiting;
-mod workers;
 
 pub use calling::Credentials;
 pub use client::Client;
 pub use failure::Failure;
+pub use lifecycle::serve;
 pub use remote::Remote;
-pub use serve::serve;

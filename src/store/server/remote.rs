@@ -14,8 +14,8 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinSet;
 use tokio_rustls::TlsConnector;
 
+use crate::api::evidence::{HISTORY, OBSERVATION, RECORDS};
 use crate::calling::{Credentials, Error, endpoint_urls, log_in, open, read_body};
-use crate::explain::{HISTORY, OBSERVATION, RECORDS};
 use crate::failure::Failure;
 use crate::flags::Url;
 use crate::tasks::locked;

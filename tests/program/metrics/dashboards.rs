@@ -141,7 +141,7 @@ fn names(expression: &str) -> BTreeSet<String> {
 
 /// Whether `name` is a series of the server's own families, which are not in the registry.
 fn is_of_server(name: &str) -> bool {
-    let families = include_str!("../../../src/store/server/metrics/families.rs");
+    let families = include_str!("../../../src/store/server/telemetry/metrics/families.rs");
     let family = name.strip_suffix("_bucket").unwrap_or(name);
     let is_in_registry = FAMILIES.iter().any(|known| known.name == family);
     !is_in_registry && families.contains(&format!("\"{family}\""))

@@ -5,7 +5,7 @@ use std::time::Duration;
 use laconic_raft::tuning::Reads;
 
 use super::{ClusterState, Environment, Flags, Invocation, TlsVersion, Url, read, sorted};
-use crate::compactor::Retention;
+use crate::driver::compactor::Retention;
 use crate::failure::Failure;
 use crate::testing::{Files, assert_refused, flags, read_flags};
 

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use laconic_store_budget::history::file;
 
-use super::kernel::HISTORY_SYNCS;
-use crate::handle::Handle;
-use crate::tls::Tls;
+use crate::member::handle::Handle;
+use crate::security::tls::Tls;
+use crate::telemetry::sensors::kernel::HISTORY_SYNCS;
 
 /// How often the certificates' files are looked at.
 const CERTIFICATE_PAUSE: Duration = Duration::from_secs(5);

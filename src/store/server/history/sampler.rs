@@ -14,15 +14,15 @@ use laconic_store_budget::history::{
 use rustix::process::{Resource, getrlimit};
 
 use super::keeper::{Done, Job, Keeper};
-use super::kernel::{Kernel, count_disk_writes, memory_kills};
-use crate::client_links;
+use crate::connections::listen::take_rejections;
 use crate::flags::{Flags, Url};
-use crate::handle::Handle;
-use crate::listen::take_rejections;
-use crate::meters::HistoryRequest;
-use crate::metrics::{self, DiskFigures, families};
+use crate::member::handle::Handle;
 use crate::peers::Peers;
-use crate::tls::Tls;
+use crate::security::tls::Tls;
+use crate::telemetry::metrics::{self, DiskFigures, families};
+use crate::telemetry::sensors::client_links;
+use crate::telemetry::sensors::kernel::{Kernel, count_disk_writes, memory_kills};
+use crate::telemetry::sensors::meters::HistoryRequest;
 
 const SECOND: u64 = 1_000_000;
 /// The thread sleeps this long while there are requests, and so measures pauses to within this.

@@ -15,9 +15,9 @@ use super::{Move, Program, alarms, current_state, initial_cluster, members, stat
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::flags::Flags;
-use crate::restore::describe;
-use crate::tls::{self, Tls};
-use crate::{founding, preflight};
+use crate::lifecycle::restore::describe;
+use crate::lifecycle::{founding, preflight};
+use crate::security::tls::{self, Tls};
 
 /// What a new member needs besides its data: etcd's two log files, or Laconic's log and reserve.
 const SPARE_BYTES: u64 = 128 << 20;

@@ -9,7 +9,7 @@ use laconic_mvcc::state::{Keys, Revision, State};
 use laconic_store_budget::printable;
 
 use super::report::Report;
-use crate::restore::describe;
+use crate::lifecycle::restore::describe;
 
 /// A line names this many of the things that differ.
 const EXAMPLES: usize = 3;

@@ -31,7 +31,7 @@ use crate::client::Client;
 use crate::failure::Failure;
 pub use crate::flags::Program;
 use crate::flags::{self, Environment, Flags, Invocation};
-use crate::{bootstrap, restore, unpacking};
+use crate::lifecycle::{bootstrap, restore, unpacking};
 pub use report::Report;
 
 /// Where the settings come from, and how to reach the store.

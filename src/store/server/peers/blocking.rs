@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufStream};
 use tokio::runtime::Handle;
 
-use crate::listen::Connection;
+use crate::connections::listen::Connection;
 
 /// A transfer fails after this time without progress. Its connection may look open for ever.
 pub const SILENCE_TIMEOUT: Duration = Duration::from_secs(20);

@@ -13,11 +13,11 @@ use tokio::task::JoinSet;
 
 use super::handshake::{Dialled, Hello, dial};
 use super::logged::Unapplied;
+use crate::connections::listen::ConnectionInfo;
 use crate::flags::Url;
-use crate::handle::Handle;
-use crate::listen::ConnectionInfo;
+use crate::member::handle::Handle;
+use crate::security::tls::{Tls, is_valid_for};
 use crate::tasks;
-use crate::tls::{Tls, is_valid_for};
 
 /// How long to wait for the other members' lists. The caller waits a little longer.
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);

@@ -14,11 +14,11 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufStream};
 use tokio::net::TcpStream;
 use tokio::time::timeout_at;
 
+use crate::connections::listen::{Connection, tune};
 use crate::flags::Url;
-use crate::identity::Origin;
-use crate::listen::{Connection, tune};
-use crate::metrics::{self, families};
-use crate::tls::Tls;
+use crate::member::identity::Origin;
+use crate::security::tls::Tls;
+use crate::telemetry::metrics::{self, families};
 
 pub const MAGIC: &[u8; 15] = b"laconic peer 1\n";
 /// Why a member of version 1 is refused. It would ignore permissions, and serve every client.

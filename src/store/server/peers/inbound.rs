@@ -18,12 +18,12 @@ use super::certificate::may_act_as;
 use super::handshake::{Hello, MAGIC, TOO_OLD, Welcome, read_message, write_message};
 use super::outbound::Peers;
 use super::wire::Receiver;
-use crate::contact::Links;
-use crate::damage::NO_ROOM_FOR_SNAPSHOT;
-use crate::handle::DriverEvent;
-use crate::listen::{Connection, ConnectionInfo, HANDSHAKE_TIMEOUT, Serve, reject};
-use crate::metrics::{self, DiskFigures, Rejection, families};
+use crate::connections::listen::{Connection, ConnectionInfo, HANDSHAKE_TIMEOUT, Serve, reject};
+use crate::member::contact::Links;
+use crate::member::handle::DriverEvent;
 use crate::tasks;
+use crate::telemetry::damage::NO_ROOM_FOR_SNAPSHOT;
+use crate::telemetry::metrics::{self, DiskFigures, Rejection, families};
 
 fn invalid(why: impl Into<String>) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, why.into())

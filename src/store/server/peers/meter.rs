@@ -10,7 +10,7 @@ use laconic_store_budget::history::{Link, ProbeMeter};
 
 use super::handshake::UNANSWERED;
 use crate::tasks::locked;
-use crate::tcp::TcpMeter;
+use crate::telemetry::sensors::tcp::TcpMeter;
 
 #[derive(Default)]
 struct Outbound {

@@ -15,10 +15,10 @@ use tokio::task::JoinSet;
 use super::certificate::may_act_as;
 use super::handshake::{Hello, dial};
 use super::outbound::{Peers, Traffic};
+use crate::connections::listen::ConnectionInfo;
 use crate::failure::Failure;
 use crate::flags::Flags;
-use crate::listen::ConnectionInfo;
-use crate::tls::Tls;
+use crate::security::tls::Tls;
 
 /// A member that ends waits this long for the others to take its last words.
 const FAREWELL_TIMEOUT: Duration = Duration::from_millis(300);

@@ -20,12 +20,12 @@ use super::blocking::{Blocking, SILENCE_TIMEOUT};
 use super::handshake::{Dialled, Hello, TOO_OLD, dial, write_message};
 use super::meter::LinkMeter;
 use super::wire::{MAX_FRAME_BYTES, translate, watch_receipts};
-use crate::contact::{Links, Signs};
-use crate::handle::{DriverEvent, Handle, LinkState};
-use crate::metrics::{self, families};
-use crate::reading::Patience;
+use crate::api::values::Patience;
+use crate::member::contact::{Links, Signs};
+use crate::member::handle::{DriverEvent, Handle, LinkState};
+use crate::security::tls::Tls;
 use crate::tasks::{self, locked};
-use crate::tls::Tls;
+use crate::telemetry::metrics::{self, families};
 
 /// The limits of the queue to one member. Further frames are dropped, and the core resends.
 const QUEUE_FRAMES: usize = 16_384;

@@ -13,7 +13,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, BufStream};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::listen::Connection;
+use crate::connections::listen::Connection;
 
 /// The largest frame. It holds all requests that may wait at one member.
 pub const MAX_FRAME_BYTES: u32 = 80 << 20;

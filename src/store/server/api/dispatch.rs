@@ -1,0 +1,388 @@
+//! A client's connection. One port serves gRPC, the JSON gateway and plain HTTP.
+
+use std::convert::Infallible;
+use std::io::{self, Cursor};
+use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use hyper::body::Incoming;
+use hyper::header::CONTENT_TYPE;
+use hyper::server::conn::{http1, http2};
+use hyper::service::service_fn;
+use hyper::{HeaderMap, Request, StatusCode, Uri};
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use laconic_mvcc::Error;
+use laconic_mvcc::permissions::Need;
+use laconic_store_budget::history::{ErrorKind, RequestError, Stock};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
+use tokio::time::{Instant, sleep_until, timeout};
+use tokio_util::sync::CancellationToken;
+use tonic::Status;
+use tonic::body::Body;
+
+use super::gateway::{self, browsers};
+use super::grpc::access::{self, CREDENTIALS, Credentials};
+use super::grpc::{self, Call, Client};
+use super::{evidence, pages};
+use crate::connections::authority;
+use crate::connections::cork::Corked;
+use crate::connections::listen::{
+    Connection, ConnectionInfo, HANDSHAKE_TIMEOUT, Serve, Stream, reject,
+};
+use crate::member::contact::Standing;
+use crate::member::handle::{Handle, View};
+use crate::security::guests::{Counted, Protocol};
+use crate::security::tls::der;
+use crate::tasks;
+use crate::telemetry::metrics::Rejection;
+use crate::telemetry::sensors::holdings::Holding;
+
+/// How long a client that is sent away may take to receive its last response.
+const LONGEST_FAREWELL: Duration = Duration::from_secs(5);
+/// How long a member that is not ready and has no leader delays an HTTP/2 handshake.
+const LEADERLESS_DELAY: Duration = Duration::from_millis(500);
+/// h2 closes a connection whose unread small frames, at 256 bytes each, fill half of this window.
+/// A client with many leases sends one frame for each. The window of a stream, 1 MiB, must stop it
+/// first.
+const CONNECTION_WINDOW_BYTES: u32 = 256 << 20;
+/// h2 closes a connection after this many resets of streams. After a stall, the socket's buffer
+/// can hold thousands of requests that the client has cancelled.
+const MAX_RESETS: usize = 100_000;
+/// A GOAWAY frame whose last stream is 0: no call was started. hyper cannot send it.
+const NOTHING_STARTED: &[u8] = b"\0\0\x20\x07\0\0\0\0\0\0\0\0\0\0\0\0\0this member is not ready";
+
+/// What a port offers.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum PortKind {
+    /// gRPC, the gateway and all pages.
+    Clients,
+    /// Only metrics and health checks.
+    Metrics,
+}
+
+/// What a connection whose client is sent elsewhere has done so far.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Leaving {
+    /// It has started no call that needs a quorum, so the client may repeat them all.
+    NothingStarted,
+    /// It may have writes in progress, which the client must not repeat.
+    AfterRunningCalls,
+}
+
+/// Serves the connections of one kind of port.
+#[derive(Clone)]
+pub struct ClientService {
+    handle: Arc<Handle>,
+    kind: PortKind,
+    /// By this time a member that has just started should know a leader.
+    elected_by: Instant,
+}
+
+/// What the requests of one connection share.
+struct Session {
+    service: ClientService,
+    connection: ConnectionInfo,
+    client: Client,
+    backlog: grpc::Backlog,
+    /// Whether this connection serves calls that need a quorum. The first such call decides.
+    is_admitted: OnceLock<bool>,
+    has_backup: AtomicBool,
+    /// Ends the connection after its running calls.
+    leave: CancellationToken,
+    /// Ends it at once with [`NOTHING_STARTED`].
+    refuse: CancellationToken,
+}
+
+impl ClientService {
+    /// What to run for each connection on a port of this `kind`.
+    pub fn for_port(handle: Arc<Handle>, kind: PortKind, elected_by: Instant) -> Serve {
+        let service = ClientService { handle, kind, elected_by };
+        Arc::new(move |connection, info| Box::pin(service.clone().serve(connection, info)))
+    }
+
+    fn has_grpc(&self) -> bool {
+        self.kind == PortKind::Clients
+    }
+
+    async fn serve(self, mut connection: Connection, info: ConnectionInfo) {
+        let leave = match self.kind {
+            PortKind::Clients => self.handle.stopping.child_token(),
+            // A metrics port answers until the process exits.
+            PortKind::Metrics => CancellationToken::new(),
+        };
+        // The first bytes tell HTTP/2 from HTTP/1. They are put back in front of the rest.
+        let mut first = [0; 3];
+        let start = timeout(HANDSHAKE_TIMEOUT, connection.read_exact(&mut first));
+        let Some(Ok(Ok(_))) = leave.run_until_cancelled(start).await else { return };
+        let (input, output) = tokio::io::split(connection);
+        let input = Cursor::new(first).chain(input);
+        let user = info.common_name().filter(|_| self.handle.flags.client_cert_auth);
+        let visit = self.handle.guests.admit();
+        let credentials = Credentials::new(info.address, user);
+        let name = Arc::from(info.name());
+        let _counted = self.has_grpc().then(|| self.count_connection(&name, &info));
+        let session = Arc::new(Session {
+            service: self,
+            client: Client {
+                name,
+                credentials,
+                visit: visit.clone(),
+                streams: info.streams.clone(),
+            },
+            connection: info,
+            backlog: grpc::Backlog::new(),
+            is_admitted: OnceLock::new(),
+            has_backup: AtomicBool::new(false),
+            leave,
+            refuse: CancellationToken::new(),
+        });
+        let served = async {
+            let visit = visit.clone();
+            if authority::PREFACE.starts_with(&first) {
+                let stream = tokio::io::join(authority::replace(input), output);
+                session.serve_http2(Counted::new(stream, Protocol::Http2, visit)).await
+            } else {
+                let stream = tokio::io::join(input, output);
+                session.serve_http1(Counted::new(stream, Protocol::Http1, visit)).await
+            }
+        };
+        match visit.closed.run_until_cancelled(served).await {
+            Some(Ok(())) => {}
+            Some(Err(error)) => tracing::debug!("a client's connection failed: {error}"),
+            None => {
+                let detail = "requests without a user take too much memory";
+                reject(Rejection::Guests, session.connection.address, detail);
+            }
+        }
+    }
+
+    /// Counts a connection for the history, until the result is dropped.
+    fn count_connection(&self, client: &Arc<str>, info: &ConnectionInfo) -> Holding {
+        self.handle.profiler.with_usage(|usage| usage.add_action(client, "connect", &[]));
+        let holding = self.handle.meters.holdings.open(Stock::Connections, client.clone());
+        holding.add(&[]);
+        holding.set_connection(info.certificate.as_ref().and_then(der::life), info.streams.clone());
+        holding
+    }
+
+    /// A gRPC client uses its other endpoints until this one completes the HTTP/2 handshake. etcd
+    /// delays that until it is ready. Without a leader that may be never, and the operator needs a
+    /// backup, so the delay is then short. So is that of a member that is cut off.
+    async fn delay_handshake(&self) {
+        let mut views = self.handle.subscribe_to_views();
+        let until = Instant::now() + LEADERLESS_DELAY;
+        let can_serve = |view: &Arc<View>| view.is_ready && view.standing != Standing::CutOff;
+        tokio::select! {
+            _ = views.wait_for(can_serve) => return,
+            () = sleep_until(until.max(self.elected_by)) => {}
+        }
+        let _ = views.wait_for(|view| view.is_ready || view.leader.is_none()).await;
+    }
+}
+
+/// Waits until the client closes its side. Closing first would answer its next frame with a reset,
+/// and it would lose what it has not received yet.
+async fn until_closed(mut stream: impl AsyncRead + Unpin) -> io::Result<()> {
+    tokio::io::copy(&mut stream, &mut tokio::io::sink()).await.map(drop)
+}
+
+impl Session {
+    async fn serve_http1(self: &Arc<Self>, stream: impl Stream) -> io::Result<()> {
+        let service = service_fn(|request| self.clone().answer(request));
+        let mut builder = http1::Builder::new();
+        builder.timer(TokioTimer::new());
+        let mut served = pin!(builder.serve_connection(TokioIo::new(stream), service));
+        if let Some(result) = self.leave.run_until_cancelled(&mut served).await {
+            return result.map_err(io::Error::other);
+        }
+        served.as_mut().graceful_shutdown();
+        served.await.map_err(io::Error::other)
+    }
+
+    async fn serve_http2(self: &Arc<Self>, stream: impl Stream) -> io::Result<()> {
+        if self.service.has_grpc() {
+            let delay = timeout(HANDSHAKE_TIMEOUT, self.service.delay_handshake());
+            if self.leave.run_until_cancelled(delay).await.is_none() {
+                return Ok(());
+            }
+        }
+        let streams = self.service.handle.flags.max_concurrent_streams;
+        let mut builder = http2::Builder::new(TokioExecutor::new());
+        builder
+            .max_concurrent_streams((streams > 0).then_some(streams))
+            .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+            .max_pending_accept_reset_streams(MAX_RESETS)
+            .max_local_error_reset_streams(MAX_RESETS);
+        let service = service_fn(|request| self.clone().answer(request));
+        let corked = Corked::new(stream);
+        let serve = async {
+            let mut served = pin!(builder.serve_connection(TokioIo::new(&corked), service));
+            // The responses that are ready then leave in one write.
+            let batched = tasks::last_in_line(&mut served);
+            if let Some(result) = self.leave.run_until_cancelled(batched).await {
+                return result.map_err(io::Error::other);
+            }
+            served.as_mut().graceful_shutdown();
+            served.await.map_err(io::Error::other)?;
+            // The last response may still be on its way.
+            timeout(LONGEST_FAREWELL, until_closed(&corked)).await?
+        };
+        if let Some(result) = self.refuse.run_until_cancelled(corked.run(serve)).await {
+            return result;
+        }
+        let refuse = async {
+            let mut stream = &corked;
+            stream.write_all(NOTHING_STARTED).await?;
+            stream.shutdown().await?;
+            until_closed(stream).await
+        };
+        timeout(LEADERLESS_DELAY, refuse).await?
+    }
+
+    async fn answer(
+        self: Arc<Self>,
+        request: Request<Incoming>,
+    ) -> Result<grpc::Answer, Infallible> {
+        let visit = &self.client.visit;
+        let guest = visit.is_guest().then(|| visit.open_call());
+        let answer = self.dispatch(request).await;
+        Ok(match guest {
+            // The call may just have named a user.
+            Some(guest) if visit.is_guest() => answer.map(|body| guest.until_sent(body)),
+            _ => answer,
+        })
+    }
+
+    async fn dispatch(&self, request: Request<Incoming>) -> grpc::Answer {
+        let handle = &self.service.handle;
+        let kind = request.headers().get(CONTENT_TYPE);
+        let wants_grpc = kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
+        let is_grpc = wants_grpc && self.service.has_grpc();
+        // A page can make this call only at its own origin, and over HTTP/2 only with TLS. The
+        // certificate then keeps it from passing a member off as that origin.
+        if is_grpc && request.version() == hyper::Version::HTTP_2 {
+            return self.call(request).await;
+        }
+        let origin = browsers::allowed_origin(&handle.flags, request.headers());
+        // The boxes keep these futures from enlarging that of every gRPC call.
+        let mut answer = match browsers::intercept(&handle.flags, &self.connection, &request) {
+            Some(answer) => answer,
+            None if is_grpc => Box::pin(self.call(request)).await,
+            None => Box::pin(self.answer_http(request)).await,
+        };
+        if let Some(origin) = origin {
+            browsers::allow(origin, answer.headers_mut());
+        }
+        answer
+    }
+
+    async fn call(&self, request: Request<Incoming>) -> grpc::Answer {
+        let handle = &self.service.handle;
+        let path = request.uri().path();
+        if grpc::needs_no_quorum(path) || path.starts_with("/grpc.health.") {
+            if path.ends_with("/Snapshot") {
+                self.has_backup.store(true, Ordering::Relaxed);
+            }
+        } else if let Some(leaving) = self.refusal(&request) {
+            return Box::pin(self.send_elsewhere(&request, leaving)).await;
+        }
+        let call =
+            Call::open(handle.clone(), &self.client, request.uri().clone(), request.headers());
+        let answer = grpc::route(call.await, &self.backlog, request.map(Body::new)).await;
+        if handle.is_cut_off() && grpc::was_sent_away(&answer) {
+            self.leave.cancel();
+        }
+        answer
+    }
+
+    /// How to refuse a call that needs a quorum, if this member cannot serve it.
+    fn refusal(&self, request: &Request<Incoming>) -> Option<Leaving> {
+        let handle = &self.service.handle;
+        let headers = request.headers();
+        // A client that requires a leader expects etcd's error.
+        let is_sent_away = handle.is_cut_off()
+            && !grpc::requires_leader(headers)
+            && grpc::is_sent_away(request.uri().path(), headers);
+        if !self.is_admitted.get_or_init(|| handle.view().is_ready && !is_sent_away) {
+            Some(Leaving::NothingStarted)
+        } else {
+            is_sent_away.then_some(Leaving::AfterRunningCalls)
+        }
+    }
+
+    /// Counts a request for a version of the API that is not served.
+    fn count_if_unserved(&self, path: &str) {
+        let handle = &self.service.handle;
+        let is_served = handle.flags.enable_grpc_gateway && gateway::owns(path);
+        let version =
+            path.split('/').nth(1).filter(|it| it.starts_with("v2") || it.starts_with("v3"));
+        if let Some(version) = version.filter(|_| !is_served && self.service.has_grpc()) {
+            let error =
+                RequestError::new(ErrorKind::Unserved, format!("404: /{version} is not served"));
+            handle.profiler.count_error(&self.client.name, "HTTP", &[], error);
+        }
+    }
+
+    async fn answer_http(&self, request: Request<Incoming>) -> grpc::Answer {
+        self.count_if_unserved(request.uri().path());
+        let handle = &self.service.handle;
+        let has_grpc = self.service.has_grpc();
+        let path = request.uri().path();
+        // These name keys, so they are only for clients that could read all with gRPC. A web page
+        // cannot use HTTP/2 without TLS.
+        let may_read_keys = has_grpc && request.version() == hyper::Version::HTTP_2;
+        if may_read_keys && evidence::PATHS.contains(&path) {
+            return self.explain(&request).await;
+        }
+        let has_gateway = has_grpc && handle.flags.enable_grpc_gateway;
+        if !has_gateway || !gateway::owns(path) {
+            return pages::answer(handle, request.uri(), request.headers()).await;
+        }
+        let open = async |uri: Uri, headers: HeaderMap| {
+            if !handle.view().is_ready && !grpc::needs_no_quorum(uri.path()) {
+                return Err(Status::unavailable(Error::NoLeader.to_string()));
+            }
+            Ok(Call::open(handle.clone(), &self.client, uri, &headers).await)
+        };
+        gateway::answer(request, &self.backlog, open).await
+    }
+
+    /// Answers a request for the live budget, the history or the latest records.
+    async fn explain(&self, request: &Request<Incoming>) -> grpc::Answer {
+        let handle = &self.service.handle;
+        let credentials = self.client.credentials.with(request.headers());
+        match CREDENTIALS.scope(credentials, access::confirm(handle, Need::Root)).await {
+            Ok(()) => {
+                if handle.is_auth_enabled() {
+                    self.client.visit.on_authenticated();
+                }
+                evidence::answer(handle, request.uri()).await
+            }
+            Err(error @ (Error::CutOff | Error::Timeout)) => {
+                pages::text(StatusCode::SERVICE_UNAVAILABLE, error)
+            }
+            Err(error) => pages::text(StatusCode::FORBIDDEN, error),
+        }
+    }
+
+    /// Makes the client leave this connection and repeat its call, even if that is a write. gRPC
+    /// libraries do so once after [`NOTHING_STARTED`], but that frame would cut off a backup.
+    async fn send_elsewhere(&self, request: &Request<Incoming>, leaving: Leaving) -> grpc::Answer {
+        let operation = grpc::operation(request.uri().path());
+        let error = RequestError::new(ErrorKind::Unavailable, "this member cannot serve now");
+        self.service.handle.profiler.count_error(&self.client.name, operation, &[], error);
+        let is_http2 = request.version() == hyper::Version::HTTP_2;
+        // The Go client retries the status below more often than a refused connection.
+        let prefers_status = grpc::is_go_client(request.headers());
+        let has_backup = self.has_backup.load(Ordering::Relaxed);
+        if leaving == Leaving::NothingStarted && is_http2 && !prefers_status && !has_backup {
+            self.refuse.cancel();
+            // hyper drops this future with the connection.
+            std::future::pending::<()>().await;
+        }
+        self.leave.cancel();
+        grpc::not_started().into_http()
+    }
+}

@@ -1,0 +1,145 @@
+//! Hands out what a member has counted and remembers: to `laconic doctor`, `budget`, `top`, `trace`
+//! and `postmortem`, and to a folder.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::{Response, StatusCode, Uri};
+use laconic_mvcc::Error;
+use laconic_raft::Micros;
+use laconic_records::frame;
+use laconic_store_budget::history::{MemberHistory, Packed, unix_now};
+use laconic_store_budget::{Detail, Observation, Storage, folder};
+use tonic::body::Body;
+
+use crate::driver::compactor::Retention;
+use crate::member::handle::{DriverEvent, Handle};
+use crate::tasks;
+use crate::telemetry::sensors::kernel::count_disk_writes;
+use crate::telemetry::sensors::meters::HistoryRequest;
+
+pub const OBSERVATION: &str = "/laconic/observation";
+pub const RECORDS: &str = "/laconic/records";
+pub const HISTORY: &str = "/laconic/history";
+pub const PATHS: [&str; 3] = [OBSERVATION, RECORDS, HISTORY];
+const DRIVER_TIMEOUT: Duration = Duration::from_secs(1);
+const SAVE_EVERY: Duration = Duration::from_secs(10);
+
+/// All that this member has counted since its start.
+async fn observe(handle: &Handle, detail: Detail) -> Result<Observation, Error> {
+    let usage = handle.profiler.with_usage(|usage| usage.observe(detail));
+    let mut node = handle.ask(DriverEvent::ReadNode).await?;
+    count_disk_writes(&mut node.spent);
+    Ok(Observation {
+        cluster: format!("{:x}", handle.identity.cluster_id),
+        started_us: unix_now().since(handle.profiler.clock.now()).0,
+        limits: handle.flags.profile().budget,
+        total: usage.total,
+        clients: usage.clients,
+        prefixes: usage.prefixes,
+        operations: usage.operations,
+        latencies: usage.latencies,
+        events: usage.events,
+        arrivals: usage.arrivals,
+        spans: usage.spans,
+        ..node
+    })
+}
+
+/// What this member remembers of this last time, up to now.
+async fn history(handle: &Handle, age: Micros) -> Result<MemberHistory, Error> {
+    // A driver that is stuck is a reason to ask, so its last figures must do then.
+    let _ = tokio::time::timeout(DRIVER_TIMEOUT, handle.ask(DriverEvent::ReadNode)).await;
+    let (state, slices) = handle.meters.ask(|reply| HistoryRequest::Read { age, reply }).await?;
+    let unpack =
+        move || MemberHistory { slices: slices.iter().map(Packed::unpack).collect(), ..state };
+    tasks::blocking(unpack).await.ok_or(Error::Stopped)
+}
+
+async fn with_storage(handle: &Handle, observation: Observation) -> Result<Observation, Error> {
+    let quota = handle.flags.quota();
+    let storage = handle.scan(move |state| Ok(Storage::of(&state.keys, quota))).await?;
+    let compacts_itself = Retention::of(&handle.flags).is_ok_and(|it| it.is_some());
+    Ok(Observation { storage: Some(Storage { compacts_itself, ..storage }), ..observation })
+}
+
+async fn body(handle: &Handle, uri: &Uri) -> Result<Vec<u8>, Error> {
+    if uri.path() == RECORDS {
+        let records = handle.ask(DriverEvent::Recent).await?;
+        return Ok(records.iter().flat_map(frame::encode).collect());
+    }
+    let words = || uri.query().unwrap_or_default().split('&');
+    let has = |word| words().any(|given| given == word);
+    if uri.path() == HISTORY {
+        let age = words().find_map(|word| word.strip_prefix("age_us=")?.parse().ok());
+        let mut history = history(handle, age.map_or(Micros::NEVER, Micros)).await?;
+        if has("storage") {
+            history.state = with_storage(handle, history.state).await?;
+        }
+        let encoded = tasks::blocking(move || serde_json::to_vec(&history).ok()).await;
+        return encoded.flatten().ok_or(Error::Stopped);
+    }
+    let detail = if has("details") { Detail::Full } else { Detail::Summary };
+    let mut observation = observe(handle, detail).await?;
+    if has("storage") {
+        observation = with_storage(handle, observation).await?;
+    }
+    serde_json::to_vec(&observation).map_err(|_| Error::Stopped)
+}
+
+/// Answers a request for one of [`PATHS`]. The caller must be allowed to read keys.
+pub async fn answer(handle: &Handle, uri: &Uri) -> Response<Body> {
+    let body = body(handle, uri).await;
+    let status = if body.is_ok() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
+    let body = http_body_util::Full::from(body.unwrap_or_else(|error| error.to_string().into()));
+    let mut response = Response::new(Body::new(body));
+    *response.status_mut() = status;
+    response
+}
+
+/// Whether a saved observation says what fills the quota. Counting that takes long.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum StorageCount {
+    Include,
+    Skip,
+}
+
+/// Stores the observation in the folders of `--out` and `--black-box`.
+pub async fn save(handle: &Handle, storage: StorageCount) -> Result<(), Error> {
+    let folders = Vec::from_iter(handle.flags.out.iter().chain(&handle.flags.black_box).cloned());
+    if folders.is_empty() {
+        return Ok(());
+    }
+    let mut observation = observe(handle, Detail::Full).await?;
+    if storage == StorageCount::Include {
+        observation = with_storage(handle, observation).await?;
+    }
+    let write = move || {
+        for path in folders {
+            if let Err(error) = folder::save(&path, &observation) {
+                tracing::warn!("{}: cannot store the budget: {error}", path.display());
+            }
+        }
+    };
+    tasks::blocking(write).await.ok_or(Error::Stopped)
+}
+
+/// Saves regularly until the member stops, unless nothing has happened: an idle member writes
+/// nothing.
+pub async fn keep_saving(handle: Arc<Handle>) {
+    if handle.subscribe_to_views().wait_for(|view| view.is_ready).await.is_err() {
+        return;
+    }
+    let mut saved = None;
+    loop {
+        let activity = handle.profiler.with_usage(|usage| usage.activity());
+        let progress = Some((handle.view().state.index, activity));
+        if progress != saved {
+            if save(&handle, StorageCount::Skip).await.is_err() {
+                return;
+            }
+            saved = progress;
+        }
+        tokio::time::sleep(SAVE_EVERY).await;
+    }
+}

@@ -1,0 +1,211 @@
+//! The JSON gateway at `/v3/`. It turns a request into a gRPC call within this process, so both
+//! have the same handlers, limits, permissions and accounts.
+
+pub mod browsers;
+mod mapping;
+mod reading;
+mod schema;
+mod streams;
+#[cfg(test)]
+mod tests;
+
+use std::convert::Infallible;
+
+use http_body_util::{Full, StreamBody};
+use hyper::body::{Frame, Incoming};
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HeaderName, HeaderValue};
+use hyper::{HeaderMap, Request, Response, StatusCode, Uri};
+use prost::bytes::Bytes;
+use serde_json::json;
+use tokio::sync::mpsc;
+use tokio_stream::StreamExt;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::body::Body;
+use tonic::{Code, Status};
+
+use super::grpc::{self, Backlog, Call, max_message_bytes};
+use crate::tasks;
+use schema::{Method, SCHEMA};
+use streams::Responses;
+pub use streams::frame;
+
+/// The part of `path` that names a method, with its slash; `None` if it is not the gateway's.
+fn method_path(path: &str) -> Option<&str> {
+    let rest = path.strip_prefix("/v3beta").or_else(|| path.strip_prefix("/v3"))?;
+    rest.starts_with('/').then_some(rest)
+}
+
+/// Whether the gateway answers a request for `path`, even if only with an error.
+pub fn owns(path: &str) -> bool {
+    method_path(path).is_some()
+}
+
+/// The method that a request calls, or the HTTP status and the error with which it is refused.
+fn find_method(verb: &hyper::Method, path: &str) -> Result<&'static Method, (StatusCode, Status)> {
+    let Some(method) = method_path(path).and_then(|path| SCHEMA.methods.get(path)) else {
+        return Err((StatusCode::NOT_FOUND, Status::not_found("Not Found")));
+    };
+    if verb != hyper::Method::POST {
+        return Err((StatusCode::METHOD_NOT_ALLOWED, Status::unimplemented("Method Not Allowed")));
+    }
+    Ok(method)
+}
+
+fn http_status(code: Code) -> StatusCode {
+    match code {
+        Code::InvalidArgument | Code::OutOfRange | Code::FailedPrecondition => {
+            StatusCode::BAD_REQUEST
+        }
+        Code::Cancelled => StatusCode::REQUEST_TIMEOUT,
+        Code::DeadlineExceeded => StatusCode::GATEWAY_TIMEOUT,
+        Code::NotFound => StatusCode::NOT_FOUND,
+        Code::PermissionDenied => StatusCode::FORBIDDEN,
+        Code::Unauthenticated => StatusCode::UNAUTHORIZED,
+        Code::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,
+        Code::Unimplemented => StatusCode::NOT_IMPLEMENTED,
+        Code::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+        _ => StatusCode::INTERNAL_SERVER_ERROR,
+    }
+}
+
+/// The body of an error. It has the keys of etcd 3.5 and those of later versions, because clients
+/// read either.
+fn error_body(status: &Status) -> String {
+    let message = status.message();
+    json!({"error": message, "code": status.code() as i32, "message": message}).to_string()
+}
+
+/// An error as the last line of a stream, with the keys of all versions of etcd.
+fn error_line(status: &Status) -> String {
+    let code = status.code() as i32;
+    let message = status.message();
+    let http = http_status(status.code());
+    let error = json!({
+        "code": code, "grpc_code": code, "message": message,
+        "http_code": http.as_u16(), "http_status": http.canonical_reason(),
+    });
+    format!("{}\n", json!({"error": error}))
+}
+
+fn response(status: StatusCode, body: Body) -> Response<Body> {
+    let mut response = Response::new(body);
+    *response.status_mut() = status;
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    response
+}
+
+/// The headers of the gRPC call.
+fn metadata(headers: &HeaderMap) -> HeaderMap {
+    let mut passed = HeaderMap::new();
+    for (name, value) in headers {
+        if name == AUTHORIZATION || name == "grpc-timeout" {
+            passed.append(name, value.clone());
+        } else if let Some(inner) = name.as_str().strip_prefix("grpc-metadata-")
+            // gRPC's own headers would change the framing, which this side must be able to read.
+            && !inner.starts_with("grpc-")
+            && let Ok(inner) = HeaderName::try_from(inner)
+        {
+            passed.append(inner, value.clone());
+        }
+    }
+    passed
+}
+
+/// A response as JSON. It keeps the end of the gRPC response, and so its room in the connection's
+/// backlog, until it is sent.
+struct UnsentJson {
+    json: String,
+    _source: Bytes,
+}
+
+impl AsRef<[u8]> for UnsentJson {
+    fn as_ref(&self) -> &[u8] {
+        self.json.as_bytes()
+    }
+}
+
+/// Answers a request. `open` starts a gRPC call, from its path and its headers.
+pub async fn answer<F: Future<Output = Result<Call, Status>>>(
+    request: Request<Incoming>,
+    backlog: &Backlog,
+    open: impl FnOnce(Uri, HeaderMap) -> F,
+) -> Response<Body> {
+    let method = match find_method(request.method(), request.uri().path()) {
+        Ok(method) => method,
+        Err((http, status)) => return response(http, Body::new(error_body(&status))),
+    };
+    let answered = async {
+        let uri = method.path.parse().map_err(|_| Status::internal("no such method"))?;
+        // The caller comes first, because it decides how much of the body may be kept.
+        let call = open(uri, metadata(request.headers())).await?;
+        let request = Request::new(translate(method, request.into_body(), &call).await?);
+        let (head, body) = grpc::route(call, backlog, request).await.into_parts();
+        if let Some(status) = Status::from_header_map(&head.headers) {
+            return Err(status);
+        }
+        let mut responses = Responses::new(body, method.response);
+        // The first message decides the HTTP status, also for a stream.
+        Ok(match responses.next().await? {
+            Some((json, _)) if method.returns_stream => stream(json, responses),
+            Some((json, source)) => {
+                Body::new(Full::new(Bytes::from_owner(UnsentJson { json, _source: source })))
+            }
+            None => Body::empty(),
+        })
+    };
+    match answered.await {
+        Ok(body) => response(StatusCode::OK, body),
+        Err(status) => {
+            let body =
+                if method.returns_stream { error_line(&status) } else { error_body(&status) };
+            response(http_status(status.code()), Body::new(body))
+        }
+    }
+}
+
+/// The body of the gRPC request for a `body` in JSON.
+async fn translate(method: &Method, body: Incoming, call: &Call) -> Result<Body, Status> {
+    let name = method.request;
+    // Base64 and the names of fields make JSON longer. The call checks the exact size.
+    let mut requests = streams::requests(body, 2 * call.max_message_bytes());
+    if method.takes_stream {
+        let frames = requests.map(move |object| streams::to_frame(name, object).map(Frame::data));
+        return Ok(Body::new(StreamBody::new(frames)));
+    }
+    // An empty body is an empty message.
+    let Some(object) = requests.next().await else { return Ok(Body::new(Full::new(frame(&[])))) };
+    match streams::to_frame(name, object) {
+        Ok(frame) => Ok(Body::new(Full::new(frame))),
+        Err(status) => {
+            if status.code() == Code::OutOfRange {
+                streams::discard(requests, 2 * max_message_bytes(call.handle())).await;
+            }
+            Err(call.unreadable(status))
+        }
+    }
+}
+
+/// A line for each message, starting with `first`. The call ends when the client leaves.
+fn stream(first: String, mut responses: Responses) -> Body {
+    let (lines, body) = mpsc::channel(1);
+    tasks::spawn(async move {
+        let mut json = first;
+        while lines.send(format!("{{\"result\":{json}}}\n")).await.is_ok() {
+            let next = tokio::select! {
+                () = lines.closed() => return,
+                next = responses.next() => next,
+            };
+            match next {
+                Ok(Some((next, _))) => json = next,
+                Ok(None) => return,
+                Err(status) => {
+                    // This fails if the client has left.
+                    let _ = lines.send(error_line(&status)).await;
+                    return;
+                }
+            }
+        }
+    });
+    let data = |line: String| Ok::<_, Infallible>(Frame::data(Bytes::from(line)));
+    Body::new(StreamBody::new(ReceiverStream::new(body).map(data)))
+}

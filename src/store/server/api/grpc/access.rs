@@ -1,0 +1,249 @@
+//! Connects a call to the state's check of permissions.
+//!
+//! Every method needs the role `root`, unless [`need_of`] lowers that. Handlers then ask for what
+//! their request needs. A write is checked once more when it applies. Only a serializable read may
+//! rely on this member's own users and roles, which may be outdated (rule R71).
+
+use std::net::IpAddr;
+use std::sync::{Arc, OnceLock};
+
+use hyper::HeaderMap;
+use hyper::header::HeaderName;
+use laconic_mvcc::Error;
+use laconic_mvcc::command::{Caller, Write};
+use laconic_mvcc::permissions::Need;
+use laconic_mvcc::state::{Outcome, State};
+
+use super::users;
+use crate::member::contact::Standing;
+use crate::member::handle::Handle;
+use crate::security::auth::Origin;
+use crate::tasks;
+
+static TOKEN: HeaderName = HeaderName::from_static("token");
+
+tokio::task_local! {
+    /// The credentials of the call that this task serves.
+    pub static CREDENTIALS: Credentials;
+}
+
+struct Token {
+    text: String,
+    /// Set by the first check. A stream outlives its token.
+    caller: OnceLock<Caller>,
+}
+
+/// What a client has shown to prove who it is.
+#[derive(Clone)]
+pub struct Credentials {
+    pub origin: Arc<Origin>,
+    /// The common name in its certificate, if that names users.
+    name: Option<Arc<str>>,
+    token: Option<Arc<Token>>,
+    /// Why they name no user, if that was found at the start of their call.
+    refusal: Option<Error>,
+}
+
+impl Credentials {
+    /// The credentials of a connection.
+    pub fn new(address: IpAddr, name: Option<String>) -> Credentials {
+        let origin = Origin::new(address);
+        Credentials { origin, name: name.map(Arc::from), token: None, refusal: None }
+    }
+
+    /// The credentials of one request on this connection. A token counts more than the certificate.
+    pub fn with(&self, headers: &HeaderMap) -> Credentials {
+        let token = headers.get(&TOKEN).or_else(|| headers.get(hyper::header::AUTHORIZATION));
+        let text = token.map(|token| String::from_utf8_lossy(token.as_bytes()).into_owned());
+        let token = text.map(|text| Arc::new(Token { text, caller: OnceLock::new() }));
+        Credentials { token, ..self.clone() }
+    }
+
+    /// Why they name no user in `state`, if they do not.
+    pub fn refusal_in(&self, handle: &Handle, state: &State) -> Option<Error> {
+        let caller = self.caller(handle, state);
+        caller.and_then(|caller| state.permit(caller.as_ref(), Need::User)).err()
+    }
+
+    /// The user of their token, once that is checked.
+    pub fn user_of_token(&self) -> Option<&str> {
+        Some(&self.token.as_ref()?.caller.get()?.user)
+    }
+
+    /// Makes every later check of this call fail at once with `error`.
+    pub const fn refuse(&mut self, error: Error) {
+        self.refusal = Some(error);
+    }
+
+    pub const fn refusal(&self) -> Option<Error> {
+        self.refusal
+    }
+
+    fn caller(&self, handle: &Handle, state: &State) -> Result<Option<Caller>, Error> {
+        let Some(token) = &self.token else {
+            let named = |name: &str| Caller { user: name.to_owned(), ..Caller::default() };
+            return Ok(self.name.as_deref().map(named));
+        };
+        if let Some(caller) = token.caller.get() {
+            return Ok(Some(caller.clone()));
+        }
+        let caller = handle.tokens.verify(&state.auth, &token.text).ok_or(Error::InvalidToken)?;
+        Ok(Some(token.caller.get_or_init(|| caller).clone()))
+    }
+}
+
+/// Whether the method at `path` never needs a user.
+pub fn is_open_to_all(path: &str) -> bool {
+    let is_login = path.ends_with(".Auth/Authenticate") || path.ends_with(".Auth/AuthStatus");
+    is_login || path.starts_with("/grpc.health.")
+}
+
+/// What a call of the method at `path` needs before its handler runs.
+fn need_of(path: &str) -> Need<'static> {
+    match path.strip_prefix("/etcdserverpb.").unwrap_or(path) {
+        // These check each request, after the errors that etcd reports first.
+        "KV/Range" | "KV/RangeStream" | "KV/Put" | "KV/DeleteRange" | "KV/Txn" | "Watch/Watch" => {
+            Need::Nothing
+        }
+        _ if is_open_to_all(path) => Need::Nothing,
+        "Auth/UserGet" | "Auth/RoleGet" | "Cluster/MemberList" => Need::User,
+        "Maintenance/Status" | "Maintenance/Alarm" => Need::User,
+        path if path.starts_with("Lease/") || path.starts_with("/v3") => Need::User,
+        _ => Need::Root,
+    }
+}
+
+/// Checks a call of the method at `path`, before its handler runs.
+pub async fn admit(handle: &Handle, path: &str) -> Result<(), Error> {
+    match need_of(path) {
+        need @ Need::Root => confirm(handle, need).await,
+        need if path.ends_with("/Alarm") => confirm(handle, need).await,
+        need => require(handle, need).await.map(drop),
+    }
+}
+
+/// Checks the current call against `state`. Returns its caller, if authentication is on. A need for
+/// keys or leases can take long to check, and belongs to [`check_keys`].
+pub fn check(handle: &Handle, state: &State, need: Need) -> Result<Option<Caller>, Error> {
+    if !state.auth.is_enabled || matches!(need, Need::Nothing) {
+        return Ok(None);
+    }
+    let caller = current_caller(handle, state)?;
+    state.permit(caller.as_ref(), need)?;
+    Ok(caller)
+}
+
+/// Does what [`check`] does, without delaying other clients (rule R69).
+pub async fn check_keys(
+    handle: &Handle,
+    state: &State,
+    need: Need<'_>,
+) -> Result<Option<Caller>, Error> {
+    if !state.auth.is_enabled {
+        return Ok(None);
+    }
+    let caller = current_caller(handle, state)?;
+    match state.permit_if_quick(caller.as_ref(), need) {
+        Some(verdict) => verdict?,
+        None => Box::pin(tasks::aside(|| state.permit(caller.as_ref(), need))).await?,
+    }
+    Ok(caller)
+}
+
+/// Who makes the current call; `None` if it has shown nothing.
+fn current_caller(handle: &Handle, state: &State) -> Result<Option<Caller>, Error> {
+    CREDENTIALS.try_with(|shown| shown.caller(handle, state)).unwrap_or(Ok(None))
+}
+
+/// Checks a stream that has passed before against `state`. Only its user's permissions count, so a
+/// new password does not end it.
+///
+/// A stream from before authentication was turned on has no valid token, because none could be
+/// issued. It gets an error after which clients log in and resume it.
+pub fn check_again(handle: &Handle, state: &State, need: Need) -> Result<(), Error> {
+    if !state.auth.is_enabled {
+        return Ok(());
+    }
+    let Ok(Some(Caller { user, .. })) = current_caller(handle, state) else {
+        return Err(Error::AuthTurnedOn);
+    };
+    state.permit(Some(&Caller { user, ..Caller::default() }), need)
+}
+
+/// Fails if the current call has named no user at its start.
+pub fn check_identity(handle: &Handle) -> Result<(), Error> {
+    match CREDENTIALS.try_with(Credentials::refusal) {
+        Ok(Some(error)) if handle.is_auth_enabled() => Err(error),
+        _ => Ok(()),
+    }
+}
+
+/// Checks the current call against this member's state. That may lack a recent grant or login, so a
+/// denial counts only after it has caught up, if it can.
+pub async fn require(handle: &Handle, need: Need<'_>) -> Result<Option<Caller>, Error> {
+    if matches!(need, Need::Nothing) || !handle.is_auth_enabled() {
+        return Ok(None);
+    }
+    check_identity(handle)?;
+    let (checked, can_catch_up) = {
+        let view = handle.view();
+        let has_leader = view.is_ready && view.leader.is_some();
+        let can_catch_up = has_leader || view.standing == Standing::LastSurvivor;
+        (check_keys(handle, &view.state, need).await, can_catch_up)
+    };
+    if checked.is_ok() || !can_catch_up {
+        return checked;
+    }
+    // Without the box, this rare step would enlarge the future of every call.
+    match Box::pin(users::current(handle)).await {
+        Ok(state) => check_keys(handle, &state, need).await,
+        Err(_) => checked,
+    }
+}
+
+/// Checks the current call against users and roles that have every acknowledged change. It is for
+/// an action that is not checked again in the log, or by a linearizable read.
+pub async fn confirm(handle: &Handle, need: Need<'_>) -> Result<(), Error> {
+    if !handle.has_users_or_roles() {
+        return Ok(());
+    }
+    check_identity(handle)?;
+    let state = match Box::pin(users::current(handle)).await {
+        Ok(state) => state,
+        // All that this member has was open to every client.
+        Err(_) if !handle.is_auth_enabled() => return Ok(()),
+        Err(error) => return Err(error),
+    };
+    match check_keys(handle, &state, need).await {
+        // Only the users are current. A lease may have lost a forbidden key since this state.
+        Err(Error::PermissionDenied) if matches!(need, Need::WriteLease(_)) => {
+            check_keys(handle, &handle.linearizable().await?.state, need).await.map(drop)
+        }
+        checked => checked.map(drop),
+    }
+}
+
+/// Makes a write for the current call.
+pub async fn write(handle: &Handle, write: Write) -> Result<Outcome, Error> {
+    let caller = require(handle, write.need()).await?;
+    write_as(handle, write, caller).await
+}
+
+/// Makes a write for the current call, whose `caller` is the result of [`require`].
+pub async fn write_as(
+    handle: &Handle,
+    write: Write,
+    caller: Option<Caller>,
+) -> Result<Outcome, Error> {
+    let may_be_enabled = caller.is_none() && handle.has_users_or_roles();
+    // The copy is for a second attempt. A cluster without users never pays for it.
+    let copy = may_be_enabled.then(|| Box::new(write.clone()));
+    match (handle.write_as(write, caller).await, copy) {
+        // Authentication was turned on just before the write, which therefore had no effect.
+        (Err(Error::UserEmpty), Some(write)) => {
+            let caller = check_keys(handle, &handle.view().state, write.need()).await?;
+            Box::pin(handle.write_as(*write, Some(caller.ok_or(Error::UserEmpty)?))).await
+        }
+        (result, _) => result,
+    }
+}

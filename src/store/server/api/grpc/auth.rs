@@ -1,0 +1,186 @@
+//! The Auth service.
+
+use std::sync::Arc;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use laconic_mvcc::Error;
+use laconic_mvcc::api::*;
+use laconic_mvcc::command::{AuthChange, Write};
+use laconic_mvcc::permissions::Need;
+use laconic_mvcc::state::{Auth, ROOT};
+use laconic_store_budget::Stage;
+
+use super::access::{self, CREDENTIALS};
+use super::{kv, users};
+use crate::member::handle::{Handle, View};
+use crate::security::auth::new_key;
+use crate::telemetry::account;
+
+type Changed = Result<HeaderResponse, Error>;
+
+async fn change(handle: &Handle, change: AuthChange) -> Changed {
+    let write = Write::from(change);
+    if write.encoded_len() > handle.flags.max_request_bytes as usize {
+        return Err(Error::TooLarge);
+    }
+    if !handle.view().state.auth.is_used() {
+        // A member with version 1 of the peer protocol cannot read such an entry. It is refused
+        // once the cluster has a user or a role, so no entry may come before the one that adds the
+        // first.
+        let mut trial = handle.linearizable().await?.state.clone();
+        if !trial.auth.is_used() {
+            trial.apply(write.clone())?;
+            if !trial.auth.is_used() {
+                return Ok(HeaderResponse { header: handle.header() });
+            }
+            until_upgraded(handle).await?;
+        }
+    }
+    kv::write(handle, write).await
+}
+
+/// Waits until every member that has ever served is connected, and speaks the current protocol.
+/// Any other cannot serve before it has announced its client URLs, and is refused from then on.
+async fn until_upgraded(handle: &Handle) -> Result<(), Error> {
+    let are_connected = |view: &View| {
+        let mut members = view.state.members.current();
+        members.all(|(rank, member)| member.client_urls.is_empty() || view.connected.contains(rank))
+    };
+    let known = handle.until(are_connected).await;
+    let view = handle.view();
+    let mut members = view.state.members.current();
+    let is_upgraded = known.is_ok() && members.all(|(rank, _)| !view.not_upgraded.contains(rank));
+    if is_upgraded { Ok(()) } else { Err(Error::NotUpgraded) }
+}
+
+/// The users and roles with every acknowledged change, if the caller has what it needs.
+async fn read(handle: &Handle, need: Need<'_>) -> Result<Arc<Auth>, Error> {
+    let state = &handle.linearizable().await?.state;
+    access::check(handle, state, need).map(|_| state.auth.clone())
+}
+
+pub async fn authenticate(
+    handle: Arc<Handle>,
+    request: AuthenticateRequest,
+) -> Result<AuthenticateResponse, Error> {
+    let mut auth = match users::current(&handle).await {
+        Ok(state) => state.auth,
+        // The client then goes on without a token, which every member can judge.
+        Err(_) if !handle.is_auth_enabled() => return Err(Error::AuthNotEnabled),
+        Err(error) => return Err(error),
+    };
+    if !auth.is_enabled {
+        return Err(Error::AuthNotEnabled);
+    }
+    let user = auth.users.get(&request.name).ok_or(Error::AuthFailed)?.clone();
+    // A name that is no user may be a password in the wrong field, so it is never kept.
+    account::update(|served| {
+        served.client = format!("{} at {}", request.name, served.client).into()
+    });
+    let origin = CREDENTIALS.with(|it| it.origin.clone());
+    let check = handle.passwords.check(&user, &request.password, &origin);
+    account::in_stage(Stage::Password, check).await?;
+    if handle.tokens.lacks_key(&auth) {
+        if handle.tokens.lacks_key(&handle.view().state.auth) {
+            handle.write(AuthChange::TokenKey(new_key()?).into()).await?;
+        }
+        auth = handle.view().state.auth.clone();
+    }
+    let token = handle.tokens.issue(&auth, &user)?;
+    Ok(AuthenticateResponse { header: handle.header(), token })
+}
+
+pub async fn status(handle: Arc<Handle>, (): ()) -> Result<AuthStatusResponse, Error> {
+    let auth = read(&handle, Need::Nothing).await?;
+    Ok(AuthStatusResponse {
+        header: handle.header(),
+        enabled: auth.is_enabled,
+        auth_revision: auth.revision(),
+    })
+}
+
+pub async fn enable(handle: Arc<Handle>, (): ()) -> Changed {
+    change(&handle, AuthChange::Enable(true)).await
+}
+
+pub async fn disable(handle: Arc<Handle>, (): ()) -> Changed {
+    change(&handle, AuthChange::Enable(false)).await
+}
+
+pub async fn add_user(handle: Arc<Handle>, request: UserAddRequest) -> Changed {
+    let options = Some(request.options.unwrap_or_default());
+    let mut user = User { name: request.name, options, ..User::default() };
+    if user.has_password() {
+        let hash = handle.passwords.hash(request.password);
+        user.password = account::in_stage(Stage::Password, hash).await?;
+    }
+    change(&handle, AuthChange::AddUser(user)).await
+}
+
+pub async fn change_password(handle: Arc<Handle>, request: ChangePasswordRequest) -> Changed {
+    let ChangePasswordRequest { name, password, hashed_password } = request;
+    // As in etcd, an empty password leaves an empty hash, which no password matches.
+    let password = if hashed_password.is_empty() && !password.is_empty() {
+        account::in_stage(Stage::Password, handle.passwords.hash(password)).await?
+    } else {
+        BASE64_STANDARD.decode(hashed_password).map_err(|_| Error::NoPasswordUser)?.into()
+    };
+    change(&handle, AuthChange::SetPassword(User { name, password, ..User::default() })).await
+}
+
+pub async fn delete_user(handle: Arc<Handle>, request: Name) -> Changed {
+    change(&handle, AuthChange::DeleteUser(request.name)).await
+}
+
+pub async fn grant_role(handle: Arc<Handle>, request: UserRoleRequest) -> Changed {
+    change(&handle, AuthChange::GrantRole(request)).await
+}
+
+pub async fn revoke_role(handle: Arc<Handle>, request: UserRoleRequest) -> Changed {
+    change(&handle, AuthChange::RevokeRole(request)).await
+}
+
+pub async fn add_role(handle: Arc<Handle>, request: Name) -> Changed {
+    change(&handle, AuthChange::AddRole(request.name)).await
+}
+
+pub async fn delete_role(handle: Arc<Handle>, request: Name) -> Changed {
+    change(&handle, AuthChange::DeleteRole(request.name)).await
+}
+
+pub async fn grant_permission(handle: Arc<Handle>, request: GrantPermissionRequest) -> Changed {
+    change(&handle, AuthChange::GrantPermission(request)).await
+}
+
+pub async fn revoke_permission(handle: Arc<Handle>, request: RevokePermissionRequest) -> Changed {
+    change(&handle, AuthChange::RevokePermission(request)).await
+}
+
+pub async fn get_user(handle: Arc<Handle>, request: Name) -> Result<NamesResponse, Error> {
+    let auth = read(&handle, Need::Named(&request.name)).await?;
+    let user = auth.users.get(&request.name).ok_or(Error::UserNotFound)?;
+    Ok(NamesResponse { header: handle.header(), names: user.roles.clone() })
+}
+
+pub async fn get_role(handle: Arc<Handle>, request: Name) -> Result<RoleGetResponse, Error> {
+    let auth = read(&handle, Need::Role(&request.name)).await?;
+    let role = auth.roles.get(&request.name).ok_or(Error::RoleNotFound)?;
+    // The role `root` stores no permissions, but etcd shows one for all keys.
+    let everything = Permission {
+        kind: permission::READ_WRITE,
+        key: Bytes::new(),
+        range_end: Bytes::from_static(&[0]),
+    };
+    let permissions = if role.name == ROOT { vec![everything] } else { role.permissions.clone() };
+    Ok(RoleGetResponse { header: handle.header(), permissions })
+}
+
+pub async fn list_users(handle: Arc<Handle>, (): ()) -> Result<NamesResponse, Error> {
+    let names = read(&handle, Need::Root).await?.users.values().map(|it| it.name.clone()).collect();
+    Ok(NamesResponse { header: handle.header(), names })
+}
+
+pub async fn list_roles(handle: Arc<Handle>, (): ()) -> Result<NamesResponse, Error> {
+    let names = read(&handle, Need::Root).await?.roles.values().map(|it| it.name.clone()).collect();
+    Ok(NamesResponse { header: handle.header(), names })
+}

@@ -1,0 +1,191 @@
+//! `Maintenance/Snapshot`: a backup in etcd's format, as a stream.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use laconic_mvcc::Error;
+use laconic_mvcc::api::{Bytes, KeyValue, SnapshotResponse};
+use laconic_mvcc::etcd_file::{self, Head, Layout};
+use laconic_mvcc::permissions::Need;
+use laconic_mvcc::recovery::with_whole_log;
+use laconic_mvcc::snapshot::Snapshot;
+use laconic_mvcc::state::{Auth, Keys, State, Version};
+use laconic_store_budget::history::{Act, Event};
+use laconic_store_budget::printable;
+use ring::digest::{Context, SHA256};
+use tokio::sync::Semaphore;
+
+use super::access;
+use super::stream::{Requests, Responses};
+use crate::api::values::Patience;
+use crate::flags::ETCD_VERSION;
+use crate::member::handle::{Handle, View};
+use crate::tasks;
+use crate::telemetry::{account, damage};
+
+const BLOB_BYTES: usize = 32 << 10;
+/// A backup whose reader has taken nothing for this long is ended, if it keeps old files.
+const STALL_TIMEOUT: Duration = Duration::from_secs(60);
+/// Each backup in progress keeps a view and a thread.
+static BACKUPS: Semaphore = Semaphore::const_new(4);
+
+/// Whether this member has no leader, and too few connections to get one.
+fn is_cut_off(view: &View) -> bool {
+    let voters = view.configured.voters;
+    let may_reach_quorum = 2 * voters.without(view.unreachable).len() > voters.len();
+    view.leader.is_none() && !may_reach_quorum
+}
+
+/// A snapshot with every acknowledged write. Without a quorum, it has this member's whole log
+/// instead (rule R57).
+async fn take(handle: &Handle) -> Result<Snapshot, Error> {
+    let has_quorum = tokio::select! {
+        biased;
+        read = handle.linearizable() => match read {
+            Ok(_) => true,
+            Err(Error::Timeout | Error::CutOff) if handle.view().leader.is_none() => false,
+            Err(error) => return Err(error),
+        },
+        Ok(()) = handle.until(is_cut_off) => false,
+    };
+    if has_quorum {
+        return handle.with_node(|node, _| node.snapshot()).await;
+    }
+    let parts = handle.with_node(|node, _| {
+        // A damaged log may end long before the last write, or before the first user (rule R67).
+        let is_whole = node.raft().loss().is_none();
+        is_whole.then(|| (node.state().clone(), node.raft().log().clone()))
+    });
+    let (state, log) = parts.await?.ok_or(Error::NoLeader)?;
+    let last = log.last();
+    if last.index == 0 {
+        return Err(Error::NoLeader);
+    }
+    tracing::warn!(
+        "a backup without a quorum has this member's whole log, up to index {} of term {}; another \
+         member may have more",
+        last.index,
+        last.term
+    );
+    let whole = tasks::blocking(|| with_whole_log(state, log)).await;
+    whole.ok_or(Error::Stopped)
+}
+
+pub async fn snapshot(
+    handle: Arc<Handle>,
+    mut requests: Requests<()>,
+    responses: Responses<SnapshotResponse>,
+) -> Result<(), Error> {
+    while requests.next().await.is_some() {}
+    let _permit = BACKUPS.try_acquire().map_err(|_| Error::TooManyRequests)?;
+    let snapshot = take(&handle).await?.pin();
+    // The state that admitted the call may have been older than the first user.
+    access::check(&handle, &snapshot.state, Need::Root)?;
+    // The call counts only at its end, and can delay others long before that.
+    let who = printable(account::client().as_bytes());
+    handle.profiler.record(Event::Acted { who, act: Act::Backup });
+    let header = handle.header_at(snapshot.state.keys.revision());
+    let own = handle.clone();
+    let send = move |blob: &[u8], remaining: usize| {
+        let response = SnapshotResponse {
+            header: header.clone(),
+            remaining_bytes: remaining as u64,
+            blob: Bytes::copy_from_slice(blob),
+            version: ETCD_VERSION.to_owned(),
+        };
+        let sent = send_unless_stalled(&own, &responses, response);
+        tokio::runtime::Handle::current().block_on(sent).map_err(io::Error::other)
+    };
+    let sent = tasks::blocking(move || send_backup(&handle, &snapshot.state, send)).await;
+    let cause = |error: io::Error| error.downcast::<Error>().unwrap_or(Error::Unreadable);
+    sent.ok_or(Error::Stopped)?.map_err(cause)
+}
+
+async fn send_unless_stalled(
+    handle: &Handle,
+    responses: &Responses<SnapshotResponse>,
+    response: SnapshotResponse,
+) -> Result<(), Error> {
+    let mut sending = std::pin::pin!(responses.send(response));
+    loop {
+        if let Ok(sent) = tokio::time::timeout(STALL_TIMEOUT, &mut sending).await {
+            return sent;
+        }
+        if handle.value_files().is_some_and(|files| files.has_unused()) {
+            tracing::warn!("ended a backup whose reader has stopped, to free its files");
+            return Err(Error::BackupStalled);
+        }
+    }
+}
+
+/// Reads the versions of a backup twice: to measure it, and to send it.
+struct Reader<'a> {
+    handle: &'a Handle,
+    keys: &'a Keys,
+    /// Whether a lost value may still be left out. The second pass must match the first.
+    may_leave_out: Cell<bool>,
+    /// The positions of those that are.
+    left_out: RefCell<BTreeSet<usize>>,
+}
+
+impl Reader<'_> {
+    fn versions(&self) -> impl Iterator<Item = io::Result<KeyValue>> {
+        let all = self.keys.in_order().enumerate();
+        let loaded = all.map(|(position, version)| self.load(position, version));
+        loaded.filter_map(|result| result.map_err(io::Error::other).transpose())
+    }
+
+    fn load(&self, position: usize, version: &Version) -> Result<Option<KeyValue>, Error> {
+        if !self.left_out.borrow().contains(&position) {
+            match Patience::new(self.handle).load(self.keys, version) {
+                Err(Error::Unreadable) if self.may_leave_out.get() => {}
+                loaded => return loaded.map(Some),
+            }
+            self.left_out.borrow_mut().insert(position);
+            let key = damage::show(version.key());
+            tracing::warn!("a backup lacks the key {key} of revision {}", version.revision());
+        }
+        // A deletion takes its place in the history, or the key's earlier value would come back.
+        let key = Bytes::copy_from_slice(version.key());
+        let deletion = KeyValue { key, mod_revision: version.revision(), ..KeyValue::default() };
+        Ok((version.revision() >= self.keys.compacted()).then_some(deletion))
+    }
+}
+
+/// Sends the database, and then its SHA-256. `send` also gets the number of bytes that remain.
+fn send_backup(
+    handle: &Handle,
+    state: &State,
+    send: impl Fn(&[u8], usize) -> io::Result<()>,
+) -> io::Result<()> {
+    let head = Head {
+        compacted: state.keys.compacted(),
+        leases: state.leases.iter().collect(),
+        auth: Auth::clone(&state.auth),
+        is_closed: state.alarms.is_closed(),
+    };
+    let may_leave_out = handle.flags.backup_without_lost_values.into();
+    let reader = Reader { handle, keys: &state.keys, may_leave_out, left_out: RefCell::default() };
+    let layout = Layout::of(&head, reader.versions())?;
+    reader.may_leave_out.set(false);
+    let mut remaining = layout.bytes() as usize;
+    let mut hash = Context::new(&SHA256);
+    // Single pages are much smaller than a message should be, so they are collected.
+    let mut unsent = Vec::new();
+    etcd_file::write(&head, reader.versions(), layout, |pages| {
+        hash.update(pages);
+        for piece in pages.chunks(BLOB_BYTES) {
+            unsent.extend_from_slice(piece);
+            remaining -= piece.len();
+            if unsent.len() >= BLOB_BYTES || remaining == 0 {
+                send(&unsent, remaining)?;
+                unsent.clear();
+            }
+        }
+        Ok(())
+    })?;
+    send(hash.finish().as_ref(), 0)
+}

@@ -1,0 +1,336 @@
+//! What unary calls and streams share: whether this member may serve a call, and when it ends one.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::header::HeaderName;
+use hyper::{HeaderMap, Uri};
+use laconic_mvcc::Error;
+use laconic_mvcc::permissions::Need;
+use laconic_store_budget::Timing;
+use laconic_store_budget::history::{Act, ErrorKind, RequestError};
+use tokio::time::{Instant, timeout_at};
+use tonic::body::Body;
+use tonic::codec::CompressionEncoding::Gzip;
+use tonic::server::Grpc;
+use tonic::{Code, Status};
+
+use super::access::{self, CREDENTIALS, Credentials};
+use super::codec::{Encode, ResponseCodec};
+use super::errors::{status, unreadable_request};
+use super::meter::{CallKind, Meter, timeout_of};
+use super::retry::{is_go_client, learner_code, not_started};
+use crate::member::handle::Handle;
+use crate::security::guests::{self, GuestCall, Visit};
+use crate::tasks::BoxFuture;
+use crate::telemetry::account::Account;
+use crate::telemetry::sensors::client_links::{OpenStream, OpenStreams};
+
+/// gRPC accepts this much more than the largest request, as in etcd.
+const OVERHEAD_BYTES: usize = 512 << 10;
+/// A stream that requires a leader is closed after this time without one.
+const LEADERLESS_FOR: Duration = Duration::from_secs(3);
+/// How long a stopping member lets an open-ended call run. Many are short, such as one renewal.
+const OPEN_ENDED_GRACE: Duration = Duration::from_millis(500);
+
+// A lookup by text would parse these names again in each call.
+static HAS_LEADER: HeaderName = HeaderName::from_static("hasleader");
+static ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");
+
+pub type Answer = hyper::Response<Body>;
+
+/// An operator needs these calls most when the cluster has lost its quorum.
+pub fn needs_no_quorum(path: &str) -> bool {
+    matches!(
+        path.strip_prefix("/etcdserverpb."),
+        Some("Maintenance/Status" | "Maintenance/Snapshot" | "Auth/Authenticate")
+    )
+}
+
+/// Whether the client prefers an error to waiting for a leader.
+pub fn requires_leader(headers: &HeaderMap) -> bool {
+    headers.get(&HAS_LEADER).is_some_and(|value| value == "true")
+}
+
+/// Whether a call of the method at `path` may never end by itself.
+fn is_open_ended(path: &str) -> bool {
+    let methods = ["/Watch", "/LeaseKeepAlive", "/Observe", "/Lock", "/Campaign"];
+    methods.iter().any(|method| path.ends_with(method))
+}
+
+/// The largest gRPC message that this member reads from a user.
+pub fn max_message_bytes(handle: &Handle) -> usize {
+    handle.flags.max_request_bytes as usize + OVERHEAD_BYTES
+}
+
+/// What the budget calls the method at `path`.
+pub fn operation(path: &str) -> &'static str {
+    match path.rsplit('/').next().unwrap_or_default() {
+        "Range" | "RangeStream" => "range",
+        "Put" => "put",
+        "DeleteRange" => "delete",
+        "Txn" => "txn",
+        "Compact" => "compact",
+        "Watch" => "watch",
+        "LeaseGrant" => "lease grant",
+        "LeaseRevoke" => "lease revoke",
+        "LeaseKeepAlive" => "keep-alive stream",
+        "LeaseTimeToLive" | "LeaseLeases" => "lease query",
+        "Authenticate" => "login",
+        "Defragment" => "defragment",
+        "Snapshot" => "backup",
+        _ if path.starts_with("/v3") => "lock or election",
+        _ => "maintenance",
+    }
+}
+
+/// What the history remembers of each call of the method at `path`.
+fn act(path: &str) -> Option<Act> {
+    Some(match path.rsplit('/').next()? {
+        "Compact" => Act::Compaction,
+        "MoveLeader" => Act::LeaderMove,
+        "MemberAdd" | "MemberRemove" | "MemberUpdate" | "MemberPromote" => Act::MemberChange,
+        "UserChangePassword" | "UserDelete" => Act::UserChange,
+        "UserRevokeRole" | "RoleRevokePermission" | "RoleDelete" => Act::Revocation,
+        "AuthEnable" => Act::Lockdown,
+        _ => return None,
+    })
+}
+
+/// The other end of a connection.
+pub struct Client {
+    /// What the budget calls it.
+    pub name: Arc<str>,
+    pub credentials: Credentials,
+    pub visit: Arc<Visit>,
+    pub streams: OpenStreams,
+}
+
+/// What is known of a call before its body is read.
+#[derive(Clone)]
+pub struct Call {
+    handle: Arc<Handle>,
+    account: Arc<Account>,
+    credentials: Credentials,
+    /// Its room, if it has no user and its connection has one.
+    guest: Option<Arc<GuestCall>>,
+    /// It counts among its connection's open streams, if it is one.
+    _stream: Option<Arc<OpenStream>>,
+    uri: Uri,
+    /// The client prefers an error to waiting for a leader, because it can try another member.
+    requires_leader: bool,
+    is_go_client: bool,
+    learner_code: Code,
+    uses_gzip: bool,
+    timeout: Option<Duration>,
+}
+
+impl Call {
+    /// Starts a call of the method at `uri`, and finds out who makes it.
+    pub async fn open(handle: Arc<Handle>, client: &Client, uri: Uri, headers: &HeaderMap) -> Call {
+        let path = uri.path();
+        let waits_on_purpose = is_open_ended(path) || path.ends_with("/Snapshot");
+        let timing = if waits_on_purpose { Timing::Untimed } else { Timing::Timed };
+        let account = Account::open(&handle.profiler, &client.name, operation(path), timing);
+        let is_go_client = is_go_client(headers);
+        {
+            let mut served = account.served();
+            served.act = act(path);
+            served.is_go_client = is_go_client;
+        }
+        let mut call = Call {
+            account,
+            handle,
+            credentials: client.credentials.with(headers),
+            guest: None,
+            _stream: is_open_ended(path).then(|| client.streams.open().into()),
+            uri,
+            requires_leader: requires_leader(headers),
+            is_go_client,
+            learner_code: learner_code(headers),
+            uses_gzip: headers.get(&ENCODING).is_some_and(|name| name == "gzip"),
+            timeout: timeout_of(headers),
+        };
+        if call.handle.is_auth_enabled() {
+            // Without the box, this step would enlarge the future of every call.
+            Box::pin(call.identify(&client.visit)).await;
+        }
+        call
+    }
+
+    /// Decides whether the call has a user, and so whether it gets a user's limits (rule R70).
+    async fn identify(&mut self, visit: &Arc<Visit>) {
+        let mut refusal = self.credentials.refusal_in(&self.handle, &self.handle.view().state);
+        // A guest's connection has counted this call already.
+        let guest = (refusal.is_some() && !visit.is_guest()).then(|| visit.open_call());
+        if refusal.is_some() && !access::is_open_to_all(self.path()) {
+            let required = access::require(&self.handle, Need::User);
+            refusal = CREDENTIALS.scope(self.credentials.clone(), required).await.err();
+        }
+        match refusal {
+            None => {
+                visit.on_authenticated();
+                if let Some(user) = self.credentials.user_of_token() {
+                    self.account.served().client = user.into();
+                }
+            }
+            Some(error) => {
+                self.credentials.refuse(error);
+                self.guest = guest;
+            }
+        }
+    }
+
+    pub fn path(&self) -> &str {
+        self.uri.path()
+    }
+
+    /// The largest message that this call may send.
+    pub fn max_message_bytes(&self) -> usize {
+        match self.credentials.refusal() {
+            Some(_) => guests::MAX_MESSAGE_BYTES,
+            None => max_message_bytes(&self.handle),
+        }
+    }
+
+    /// The status for a request that could not be read. A client whose token has expired must learn
+    /// of that, and not of the lower limit that follows from it.
+    pub fn unreadable(&self, cause: Status) -> Status {
+        let is_too_large = matches!(cause.code(), Code::OutOfRange | Code::ResourceExhausted);
+        if let Some(error) = self.credentials.refusal()
+            && is_too_large
+            && !access::is_open_to_all(self.path())
+        {
+            self.account.fail(error.into());
+            return status(error);
+        }
+        let status = unreadable_request(cause);
+        self.count_bad_request(&status);
+        status
+    }
+
+    /// Counts that the call ends with `status`, unless it has a more exact error or its client
+    /// left.
+    pub fn count_bad_request(&self, status: &Status) {
+        let has_left = std::error::Error::source(status).is_some();
+        let kind = match status.code() {
+            Code::ResourceExhausted => ErrorKind::TooLarge,
+            Code::Cancelled | Code::DeadlineExceeded => return,
+            _ if has_left => return,
+            _ => ErrorKind::Mistake,
+        };
+        self.account.fail(RequestError::new(kind, status.message().to_owned()));
+    }
+
+    /// The status for an `error` of this call, in the form after which its client goes elsewhere.
+    pub fn status(&self, error: Error, kind: CallKind) -> Status {
+        match (error, kind) {
+            // A client logs in to learn whether it must, and a stream ends when either side stops.
+            (Error::AuthNotEnabled, _) | (Error::Stopped, CallKind::Stream) => {
+                self.account.on_answered(0)
+            }
+            _ => self.account.fail(error.into()),
+        }
+        match (error, kind) {
+            (Error::NotForLearner, CallKind::Unary) => {
+                Status::new(self.learner_code, error.to_string())
+            }
+            (Error::CutOff, CallKind::Unary) if self.is_go_client => not_started(),
+            (Error::CutOff, _) if self.requires_leader => status(Error::NoLeader),
+            _ => status(error),
+        }
+    }
+
+    /// Ends if the call has no user, and must make room for others.
+    pub async fn until_evicted(&self) -> Status {
+        match &self.guest {
+            Some(guest) => guest.evicted.cancelled().await,
+            None => std::future::pending().await,
+        }
+        self.status(Error::TooManyRequests, CallKind::Unary)
+    }
+
+    pub fn handle(&self) -> &Arc<Handle> {
+        &self.handle
+    }
+
+    pub fn account(&self) -> &Arc<Account> {
+        &self.account
+    }
+
+    /// Starts the call's deadline and its metrics.
+    pub fn meter(&self, kind: CallKind) -> Meter {
+        if let (CallKind::Unary, Some(timeout)) = (kind, self.timeout) {
+            self.account.set_timeout(timeout);
+        }
+        let path = (!self.handle.profiler.is_off).then(|| self.uri.path());
+        Meter::start(kind, path, self.timeout)
+    }
+
+    pub const fn uses_gzip(&self) -> bool {
+        self.uses_gzip
+    }
+
+    /// tonic's framing for this call, with responses of type `R`.
+    pub fn framing<R: Encode>(&self) -> Grpc<ResponseCodec<R>> {
+        let max_bytes = self.max_message_bytes();
+        let framing = Grpc::new(ResponseCodec::new()).max_decoding_message_size(max_bytes);
+        // Many clients accept gzip without wanting it. As in Go, the request decides.
+        if self.uses_gzip { framing.accept_compressed(Gzip).send_compressed(Gzip) } else { framing }
+    }
+
+    /// Runs `handler` if this member may serve the call, and the client may make it.
+    pub async fn serve<T>(&self, handler: BoxFuture<Result<T, Error>>) -> Result<T, Error> {
+        let handle = &self.handle;
+        let path = self.uri.path();
+        if self.requires_leader && handle.view().leader.is_none() {
+            return Err(if handle.is_cut_off() { Error::CutOff } else { Error::NoLeader });
+        }
+        // A range is refused later, unless it is serializable.
+        let is_for_learners = needs_no_quorum(path) || path.contains("KV/Range");
+        if !is_for_learners && handle.is_learner() {
+            return Err(Error::NotForLearner);
+        }
+        let permitted = CREDENTIALS.scope(self.credentials.clone(), async {
+            if handle.has_users_or_roles() {
+                // Without the box, this rare step would enlarge the future of every call.
+                Box::pin(access::admit(handle, path)).await?;
+            }
+            handler.await
+        });
+        let stopped = async {
+            handle.stopping.cancelled().await;
+            tokio::time::sleep(OPEN_ENDED_GRACE).await;
+        };
+        tokio::select! {
+            biased;
+            result = self.account.run(permitted) => result,
+            () = stopped, if is_open_ended(path) => Err(Error::Stopped),
+        }
+    }
+
+    /// Ends with the error that sends a stream to another member: when it requires a leader, and
+    /// there has been none for [`LEADERLESS_FOR`], or as soon as this member is cut off. The Go
+    /// client resumes a watch by itself, so that one need not require a leader.
+    pub async fn until_leaderless(&self) -> Error {
+        let is_resumed = self.is_go_client && self.path().ends_with("Watch/Watch");
+        if !self.requires_leader && !is_resumed {
+            return std::future::pending().await;
+        }
+        let mut changes = self.handle.subscribe_to_rare_changes();
+        let mut deadline = None;
+        while !self.handle.is_cut_off() {
+            let lacks_leader = self.requires_leader && self.handle.view().leader.is_none();
+            deadline = lacks_leader.then(|| deadline.unwrap_or(Instant::now() + LEADERLESS_FOR));
+            let changed = changes.changed();
+            let has_ended = match deadline {
+                Some(deadline) => timeout_at(deadline, changed).await.is_err(),
+                None => changed.await.is_err(),
+            };
+            if has_ended {
+                return Error::NoLeader;
+            }
+        }
+        Error::CutOff
+    }
+}

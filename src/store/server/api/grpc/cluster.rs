@@ -1,0 +1,102 @@
+//! The Cluster service.
+
+use std::sync::Arc;
+
+use laconic_mvcc::Error;
+use laconic_mvcc::api::*;
+use laconic_mvcc::command::Write;
+use laconic_mvcc::frame::{Query, ReadResult};
+use laconic_raft::MemberSet;
+
+use super::access;
+use crate::flags::{Url, sorted};
+use crate::member::handle::{Handle, random};
+use crate::telemetry::metrics::SERIES;
+
+/// Each handshake between members carries a member's URLs, so they are limited to this size.
+const MAX_URL_BYTES: usize = 4 << 10;
+
+fn members(handle: &Handle) -> MembersResponse {
+    let mut members =
+        Vec::from_iter(handle.view().state.members.current().map(|(_, member)| member.clone()));
+    members.sort_by_key(|member| member.id);
+    MembersResponse { header: handle.header_at(0), members }
+}
+
+/// The peer URLs of a request, as the member list stores them.
+fn checked(urls: &[String]) -> Result<Vec<String>, Error> {
+    if urls.is_empty() || urls.iter().map(String::len).sum::<usize>() > MAX_URL_BYTES {
+        return Err(Error::BadUrls);
+    }
+    let parsed: Result<Vec<Url>, _> = urls.iter().map(|url| url.parse()).collect();
+    Ok(sorted(&parsed.map_err(|_| Error::BadUrls)?))
+}
+
+/// A new member counts only after it has caught up, so adding one never costs the quorum.
+pub async fn add(
+    handle: Arc<Handle>,
+    request: MemberAddRequest,
+) -> Result<MemberAddResponse, Error> {
+    let member = Member {
+        // 0 stands for no member in etcd's API.
+        id: random().max(1),
+        peer_urls: checked(&request.peer_urls)?,
+        is_learner: request.is_learner,
+        ..Member::default()
+    };
+    access::write(&handle, Write::AddMember(member.clone())).await?;
+    let MembersResponse { header, members } = members(&handle);
+    Ok(MemberAddResponse { header, member: Some(member), members })
+}
+
+pub async fn remove(handle: Arc<Handle>, request: MemberId) -> Result<MembersResponse, Error> {
+    let view = handle.linearizable().await?;
+    let (rank, _) = view.state.members.find(request.id)?;
+    let remaining = view.configured.voters.without(MemberSet::only(rank));
+    if remaining.is_empty() {
+        return Err(Error::NotEnoughStarted);
+    }
+    let would_lose_quorum = remaining.without(view.connected).len() * 2 >= remaining.len();
+    if would_lose_quorum {
+        return Err(Error::Unhealthy);
+    }
+    access::write(&handle, Write::RemoveMember(request.id)).await?;
+    // The operator may switch the member off next, so wait until no quorum needs it.
+    match handle.until(|view| !view.configured.has(rank)).await {
+        Err(Error::Stopped) if rank == handle.identity.me() => {}
+        waited => waited?,
+    }
+    Ok(members(&handle))
+}
+
+pub async fn update(
+    handle: Arc<Handle>,
+    request: MemberUpdateRequest,
+) -> Result<MembersResponse, Error> {
+    let member =
+        Member { id: request.id, peer_urls: checked(&request.peer_urls)?, ..Member::default() };
+    access::write(&handle, Write::UpdateMember(member)).await?;
+    Ok(members(&handle))
+}
+
+pub async fn list(
+    handle: Arc<Handle>,
+    request: MemberListRequest,
+) -> Result<MembersResponse, Error> {
+    if request.linearizable {
+        handle.linearizable().await?;
+    }
+    Ok(members(&handle))
+}
+
+pub async fn promote(handle: Arc<Handle>, request: MemberId) -> Result<MembersResponse, Error> {
+    let is_caught_up = handle.query(Query::CaughtUp(request.id)).await? == ReadResult::CaughtUp;
+    let (rank, _) = handle.view().state.members.find(request.id)?;
+    if handle.view().is_learner(request.id) && !is_caught_up {
+        return Err(Error::LearnerNotReady);
+    }
+    access::write(&handle, Write::PromoteMember(request.id)).await?;
+    SERIES.promotions.increment(1);
+    handle.until(|view| view.configured.voters.contains(rank)).await?;
+    Ok(members(&handle))
+}

@@ -1,0 +1,312 @@
+//! The Lock and Election services. They use the same keys as etcd's client library: each candidate
+//! puts `NAME/LEASE`, and the oldest of these keys wins.
+
+use std::cell::Cell;
+use std::sync::Arc;
+
+use laconic_mvcc::Error;
+use laconic_mvcc::api::*;
+use laconic_mvcc::permissions::Need;
+use laconic_mvcc::state::{Keys, Revision, Version};
+use laconic_mvcc::watch::Subscription;
+use laconic_store_budget::history::Stock;
+use tokio::sync::Notify;
+
+use super::access::{self, CREDENTIALS, Credentials};
+use super::stream::{Requests, Responses};
+use super::{kv, lease};
+use crate::api::values;
+use crate::member::handle::Handle;
+use crate::tasks;
+
+/// The lease of a candidate that brings none, in seconds.
+const DEFAULT_TTL: i64 = 60;
+
+/// The range of the candidates' keys.
+struct Queue {
+    start: Bytes,
+    end: Bytes,
+}
+
+impl Queue {
+    fn of(name: &[u8]) -> Queue {
+        Queue { start: [name, b"/"].concat().into(), end: [name, b"0"].concat().into() }
+    }
+
+    /// A candidate learns of the others, so it must be allowed to read their keys.
+    fn need(&self) -> Need<'_> {
+        Need::Read(&self.start, &self.end)
+    }
+
+    /// The candidate at `revision` that has the lowest `rank`. Those without one do not count.
+    async fn lowest(
+        &self,
+        keys: &Keys,
+        revision: Revision,
+        rank: impl Fn(&Version) -> Option<Revision>,
+    ) -> Option<Version> {
+        let all = || keys.range(&self.start, &self.end, revision);
+        let count = all().take(tasks::FEW_ITEMS + 1).count();
+        let ranked = || all().filter_map(|version| Some((rank(version)?, version)));
+        let lowest = || ranked().min_by_key(|(rank, _)| *rank).map(|(_, version)| version.clone());
+        tasks::aside_if_many(count, lowest).await
+    }
+
+    async fn first(
+        &self,
+        handle: &Handle,
+        keys: &Keys,
+        revision: Revision,
+    ) -> Result<Option<KeyValue>, Error> {
+        let oldest = self.lowest(keys, revision, |version| Some(version.create_revision())).await;
+        let Some(version) = oldest else { return Ok(None) };
+        values::load(handle, keys, &version).await.map(Some)
+    }
+
+    /// The candidate just before the one that was created at `revision`.
+    async fn before(&self, keys: &Keys, revision: Revision) -> Option<Version> {
+        let distance =
+            |other: &Version| Some(revision - other.create_revision()).filter(|it| *it > 0);
+        self.lowest(keys, keys.revision(), distance).await
+    }
+
+    /// The first readable revision after `seen` at which another key than `leader` may lead, or its
+    /// value may differ. Later candidates never pass the leader, so their changes do not count.
+    async fn next_change(
+        &self,
+        keys: &Keys,
+        seen: Revision,
+        leader: Option<&KeyValue>,
+    ) -> Option<Revision> {
+        if seen < keys.compacted() {
+            return Some(keys.compacted());
+        }
+        let (start, end): (&[u8], &[u8]) = match leader {
+            Some(leader) => (&leader.key, &[]),
+            None => (&self.start, &self.end),
+        };
+        let search = || {
+            let steps = Cell::new(0);
+            let next = keys.history_of(start, end, seen + 1..=keys.revision(), &steps).next();
+            next.map(|change| change.revision())
+        };
+        tasks::aside_if_many(keys.changes_since(seen + 1), search).await
+    }
+}
+
+/// Waits for changes of a range. Other commits do not wake it (rule R62).
+struct Changes {
+    subscription: Subscription,
+    woken: Arc<Notify>,
+}
+
+impl Changes {
+    fn of(handle: &Handle, start: &Bytes, end: &Bytes) -> Changes {
+        let woken = Arc::new(Notify::new());
+        let waker = woken.clone();
+        let subscription = handle.watch_index.subscribe(start, end, move || waker.notify_one());
+        handle.on_new_watcher();
+        Changes { subscription, woken }
+    }
+
+    /// The first revision that may have changed the range since the last call.
+    async fn next(&mut self) -> Revision {
+        loop {
+            match self.subscription.take() {
+                Some(first) => return first,
+                None => self.woken.notified().await,
+            }
+        }
+    }
+}
+
+fn exists(keys: &Keys, key: &[u8], create_revision: Revision) -> bool {
+    keys.get(key).is_some_and(|version| version.create_revision() == create_revision)
+}
+
+/// A transaction that runs `request` if the candidate's key has its create revision.
+fn if_unchanged(candidate: &LeaderKey, request: Request) -> TxnRequest {
+    let compare = Compare {
+        target: compare_target::CREATE,
+        key: candidate.key.clone(),
+        create_revision: candidate.create_revision,
+        ..Compare::default()
+    };
+    TxnRequest { compare: vec![compare], success: vec![request.into()], failure: Vec::new() }
+}
+
+fn put(candidate: &LeaderKey, value: Bytes) -> TxnRequest {
+    let request = PutRequest {
+        key: candidate.key.clone(),
+        value,
+        lease: candidate.lease,
+        ..PutRequest::default()
+    };
+    if_unchanged(candidate, Request::Put(request))
+}
+
+fn delete(candidate: &LeaderKey) -> TxnRequest {
+    let request = DeleteRangeRequest { key: candidate.key.clone(), ..Default::default() };
+    if_unchanged(candidate, Request::DeleteRange(request))
+}
+
+/// Deletes a candidate's key if its client stops waiting.
+struct Withdrawal {
+    handle: Arc<Handle>,
+    credentials: Credentials,
+    /// `None` once the candidate no longer waits.
+    deletion: Option<TxnRequest>,
+}
+
+impl Withdrawal {
+    fn of(handle: &Arc<Handle>, candidate: &LeaderKey) -> Withdrawal {
+        let deletion = Some(delete(candidate));
+        Withdrawal { handle: handle.clone(), credentials: CREDENTIALS.get(), deletion }
+    }
+
+    fn cancel(mut self) {
+        self.deletion = None;
+    }
+}
+
+impl Drop for Withdrawal {
+    fn drop(&mut self) {
+        let Some(deletion) = self.deletion.take() else { return };
+        let delete = kv::txn(self.handle.clone(), deletion);
+        let delete = CREDENTIALS.scope(self.credentials.clone(), delete);
+        tasks::spawn(async move {
+            // If this fails, the key goes with its lease.
+            let _ = delete.await;
+        });
+    }
+}
+
+/// Creates the candidate's key, or finds the one from an earlier call with the same lease.
+async fn enqueue(handle: &Arc<Handle>, request: CampaignRequest) -> Result<LeaderKey, Error> {
+    let CampaignRequest { name, mut lease, value } = request;
+    if lease == 0 {
+        let request = LeaseGrantRequest { ttl: DEFAULT_TTL, id: 0 };
+        lease = lease::grant(handle.clone(), request).await?.id;
+    }
+    let key = [&name, format!("/{lease:x}").as_bytes()].concat().into();
+    let mut candidate = LeaderKey { name, key, create_revision: 0, lease };
+    match kv::txn(handle.clone(), put(&candidate, value.clone())).await {
+        Err(Error::LeaseNotFound) => return Err(Error::SessionNotFound),
+        result => result?,
+    };
+    let own = handle.view().state.keys.get(&candidate.key).ok_or(Error::SessionExpired)?.clone();
+    candidate.create_revision = own.create_revision();
+    if !own.has_value(&value) {
+        kv::txn(handle.clone(), put(&candidate, value)).await?;
+    }
+    Ok(candidate)
+}
+
+pub async fn campaign(
+    handle: Arc<Handle>,
+    request: CampaignRequest,
+) -> Result<CampaignResponse, Error> {
+    let queue = Queue::of(&request.name);
+    access::require(&handle, queue.need()).await?;
+    let own = enqueue(&handle, request).await?;
+    let withdrawal = Withdrawal::of(&handle, &own);
+    let waiting = handle.holding(Stock::Waiters);
+    waiting.add(&own.key);
+    // Each candidate waits only for the one before it, so a release wakes one and not all.
+    loop {
+        let Some(other) = queue.before(&handle.view().state.keys, own.create_revision).await else {
+            break;
+        };
+        let key = Bytes::copy_from_slice(other.key());
+        let mut changes = Changes::of(&handle, &key, &Bytes::new());
+        while exists(&handle.view().state.keys, &key, other.create_revision()) {
+            changes.next().await;
+        }
+    }
+    let keys = &handle.linearizable().await?.state.keys;
+    withdrawal.cancel();
+    if !exists(keys, &own.key, own.create_revision) {
+        return Err(Error::SessionExpired);
+    }
+    Ok(CampaignResponse { header: handle.header_at(keys.revision()), leader: Some(own) })
+}
+
+pub async fn lock(handle: Arc<Handle>, request: CampaignRequest) -> Result<LockResponse, Error> {
+    let CampaignResponse { header, leader } = campaign(handle, request).await?;
+    Ok(LockResponse { header, key: leader.unwrap_or_default().key })
+}
+
+pub async fn unlock(handle: Arc<Handle>, key: Bytes) -> Result<HeaderResponse, Error> {
+    let request = DeleteRangeRequest { key, ..Default::default() };
+    Ok(HeaderResponse { header: kv::delete_range(handle, request).await?.header })
+}
+
+pub async fn proclaim(
+    handle: Arc<Handle>,
+    request: ProclaimRequest,
+) -> Result<HeaderResponse, Error> {
+    let leader = request.leader.ok_or(Error::NoLeaderKey)?;
+    let TxnResponse { header, succeeded, .. } =
+        kv::txn(handle, put(&leader, request.value)).await?;
+    if succeeded { Ok(HeaderResponse { header }) } else { Err(Error::NotElected) }
+}
+
+pub async fn resign(
+    handle: Arc<Handle>,
+    request: ProclaimRequest,
+) -> Result<HeaderResponse, Error> {
+    let leader = request.leader.ok_or(Error::NoLeaderKey)?;
+    Ok(HeaderResponse { header: kv::txn(handle, delete(&leader)).await?.header })
+}
+
+pub async fn leader(handle: Arc<Handle>, name: Bytes) -> Result<LeaderResponse, Error> {
+    let queue = Queue::of(&name);
+    let state = &handle.linearizable().await?.state;
+    access::check_keys(&handle, state, queue.need()).await?;
+    let keys = &state.keys;
+    let first = queue.first(&handle, keys, keys.revision()).await?.ok_or(Error::NoCandidate)?;
+    Ok(LeaderResponse { header: handle.header_at(keys.revision()), kv: Some(first) })
+}
+
+/// Sends the current leader, and then each proclamation and each new leader.
+pub async fn observe(
+    handle: Arc<Handle>,
+    mut requests: Requests<Bytes>,
+    responses: Responses<LeaderResponse>,
+) -> Result<(), Error> {
+    let Some(name) = requests.next().await else { return Ok(()) };
+    let queue = Queue::of(&name);
+    access::require(&handle, queue.need()).await?;
+    let mut rare_changes = handle.subscribe_to_rare_changes();
+    let mut changes = Changes::of(&handle, &queue.start, &queue.end);
+    let (mut seen, mut leader) = {
+        let state = &handle.linearizable().await?.state;
+        access::check_again(&handle, state, queue.need())?;
+        let revision = state.keys.revision();
+        (revision, queue.first(&handle, &state.keys, revision).await?)
+    };
+    let mut sent = None;
+    loop {
+        if leader.is_some() && leader != sent {
+            sent.clone_from(&leader);
+            let response = LeaderResponse { header: handle.header_at(seen), kv: leader.clone() };
+            responses.send(response).await?;
+        }
+        if seen == handle.view().state.keys.revision() {
+            tokio::select! {
+                first = changes.next() => seen = seen.max(first - 1),
+                // The client may have lost its permission.
+                _ = rare_changes.changed() => {}
+            }
+        }
+        let state = &handle.view().state;
+        access::check_again(&handle, state, queue.need())?;
+        match queue.next_change(&state.keys, seen, leader.as_ref()).await {
+            Some(revision) => {
+                seen = revision;
+                leader = queue.first(&handle, &state.keys, seen).await?;
+            }
+            None => seen = state.keys.revision(),
+        }
+    }
+}

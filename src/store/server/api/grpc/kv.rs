@@ -1,0 +1,247 @@
+//! The KV service.
+
+use std::sync::Arc;
+
+use laconic_mvcc::Error;
+use laconic_mvcc::api::*;
+use laconic_mvcc::command::{Caller, Write};
+use laconic_mvcc::permissions::Need;
+use laconic_mvcc::state::{Outcome, State};
+use laconic_store_budget::{history, longest_prefix, printable};
+
+use super::{access, backlog};
+use crate::api::values::{self, Patience};
+use crate::member::handle::Handle;
+use crate::telemetry::account;
+use crate::telemetry::metrics::SERIES;
+use crate::telemetry::sensors::held_locks;
+
+/// Refuses a write of `bytes` that would exceed the quota, and raises the alarm.
+pub async fn check_quota(handle: &Handle, bytes: usize) -> Result<(), Error> {
+    if handle.view().state.has_alarm(alarm::NO_SPACE) {
+        // The alarm may just have been cleared at another member.
+        if handle.linearizable().await?.state.has_alarm(alarm::NO_SPACE) {
+            return Err(Error::NoSpace);
+        }
+    }
+    let size = {
+        let state = &handle.view().state;
+        // Only a later revision can free these deletions, so they must not prevent it.
+        state.size() - state.keys.compacted_deletion_bytes()
+    };
+    if size + bytes as u64 <= handle.flags.quota() {
+        return Ok(());
+    }
+    handle.write(handle.no_space_alarm()).await?;
+    Err(Error::NoSpace)
+}
+
+/// Makes a write that returns only a header.
+pub async fn write(handle: &Handle, write: Write) -> Result<HeaderResponse, Error> {
+    let Outcome::Done(revision) = access::write(handle, write).await? else {
+        unreachable!("this write has no result")
+    };
+    Ok(HeaderResponse { header: handle.header_at(revision) })
+}
+
+fn writes(request: &Request) -> bool {
+    request.any(|part| !matches!(part, Request::Range(_)))
+}
+
+pub fn only_reads(txn: &TxnRequest) -> bool {
+    !txn.operations().any(writes)
+}
+
+/// Refuses a write that would be too much for the other members (rule R56). Returns it, and
+/// the size of its ranges.
+async fn check_cost(handle: &Handle, request: Request) -> Result<(Request, u64), Error> {
+    if request.is_deep() && !handle.view().not_upgraded.is_empty() {
+        return Err(Error::TooManyOps);
+    }
+    if request.has_wide_read() {
+        handle.scan(|state| state.check_cost(&request).map(|bytes| (request, bytes))).await
+    } else {
+        handle.view().state.check_cost(&request).map(|bytes| (request, bytes))
+    }
+}
+
+async fn execute(handle: &Handle, request: Request) -> Result<Response, Error> {
+    let profiler = &handle.profiler;
+    let controller = profiler.controllers.of(&request, || profiler.clock.now());
+    account::update(|served| {
+        served.key = request.first_key().cloned().unwrap_or_default();
+        served.controller = controller;
+    });
+    request.check(handle.flags.max_txn_ops)?;
+    if writes(&request) {
+        write_keys(handle, request).await
+    } else {
+        read_keys(handle, request).await
+    }
+}
+
+async fn write_keys(handle: &Handle, request: Request) -> Result<Response, Error> {
+    // The order of these checks decides which error a client sees, so it is etcd's.
+    let bytes = request.encoded_len();
+    if bytes > handle.flags.max_request_bytes as usize {
+        return Err(Error::TooLarge);
+    }
+    let caller = access::require(handle, Need::Keys(&request)).await?;
+    // Deletions pass a full store, because they are the way out.
+    if request.has_put() {
+        SERIES.count_put_bytes(&request);
+        check_quota(handle, bytes).await?;
+    }
+    let (request, range_bytes) = check_cost(handle, request).await?;
+    backlog::reserve_for_write(range_bytes).await;
+    let dependencies = if request.needs_values() {
+        Box::pin(values::check_dependencies(handle, &request)).await?
+    } else {
+        None
+    };
+    let first_key = request.first_key().cloned().unwrap_or_default();
+    let candidate = held_locks::candidate_key(&request);
+    let outcome = access::write_as(handle, Write::Keys(request.into()), caller).await?;
+    drop(dependencies);
+    if let Some(key) = candidate {
+        handle.meters.locks.add(key, account::client());
+    }
+    let Outcome::Keys(draft) = outcome else { unreachable!("a write of keys returns a response") };
+    let is_needless = draft.is_needless();
+    let response = values::complete(handle, draft).await.map_err(Error::after_effect)?;
+    record_large_deletion(handle, &first_key, &response);
+    account::update(|served| match &response {
+        Response::DeleteRange(deletion) => served.keys = deletion.deleted as u64,
+        Response::Txn(txn) if !txn.succeeded => served.tally.conflicts = 1,
+        _ => served.tally.unchanged = is_needless.into(),
+    });
+    Ok(response)
+}
+
+/// How many keys the request of `response` has deleted.
+fn deleted(response: &Response) -> u64 {
+    match response {
+        Response::DeleteRange(deletion) => deletion.deleted as u64,
+        Response::Txn(txn) => txn.responses.iter().flat_map(|it| &it.response).map(deleted).sum(),
+        Response::Range(_) | Response::Put(_) => 0,
+    }
+}
+
+/// Lets the history remember who has deleted many keys, and from which revision they can be read.
+fn record_large_deletion(handle: &Handle, first_key: &[u8], response: &Response) {
+    const MANY_KEYS: u64 = 100;
+    let keys = deleted(response);
+    let header = match response {
+        Response::DeleteRange(deletion) if keys >= MANY_KEYS => &deletion.header,
+        Response::Txn(txn) if keys >= MANY_KEYS => &txn.header,
+        _ => return,
+    };
+    handle.profiler.record(history::Event::Deleted {
+        who: printable(account::client().as_bytes()),
+        what: printable(longest_prefix(first_key)),
+        keys,
+        left: handle.view().state.keys.count() as u64,
+        revision: header.as_ref().map_or(0, |header| header.revision),
+    });
+}
+
+/// Whether this member may answer the read `request` without asking the leader.
+fn is_serializable(request: &Request) -> bool {
+    let is_serializable_range = |it: &Request| matches!(it, Request::Range(it) if it.serializable);
+    let Request::Txn(txn) = request else { return is_serializable_range(request) };
+    // A transaction with only comparisons is linearizable. So is one with a nested one, as in etcd.
+    let has_operation = txn.operations().next().is_some();
+    has_operation && txn.operations().all(is_serializable_range)
+}
+
+/// The highest revision at which any range of `request` reads; 0 if none names one.
+fn highest_revision(request: &Request) -> i64 {
+    match request {
+        Request::Range(range) => range.revision,
+        Request::Txn(txn) => txn.operations().map(highest_revision).max().unwrap_or(0),
+        Request::Put(_) | Request::DeleteRange(_) => 0,
+    }
+}
+
+async fn read_keys(handle: &Handle, request: Request) -> Result<Response, Error> {
+    // A call without a user must not hold its request while it waits (rule R70).
+    access::check_identity(handle)?;
+    if !is_serializable(&request) {
+        if handle.is_learner() {
+            return Err(Error::NotForLearner);
+        }
+        handle.linearizable().await?;
+    } else {
+        handle.catch_up_with(highest_revision(&request)).await;
+    }
+    let caller = access::require(handle, Need::Keys(&request)).await?;
+    let is_one_key = matches!(&request, Request::Range(range) if range.range_end.is_empty());
+    // One key is found more quickly than another thread is woken.
+    if !is_one_key || request.needs_values() {
+        return Box::pin(scan_keys(handle, request, caller)).await;
+    }
+    let draft = {
+        let state = &handle.view().state;
+        // The state that is read may be newer than the one that was checked above.
+        state.permit(caller.as_ref(), Need::Keys(&request))?;
+        state.draft(&request)?
+    };
+    let response = values::complete(handle, draft).await?;
+    account::update(|served| account::note_read(served, &request, &response));
+    Ok(response)
+}
+
+/// Answers a read that may take long.
+async fn scan_keys(
+    handle: &Handle,
+    request: Request,
+    caller: Option<Caller>,
+) -> Result<Response, Error> {
+    let account = account::current();
+    let request = Arc::new(request);
+    let read = move |state: &State| {
+        state.permit(caller.as_ref(), Need::Keys(&request))?;
+        let response = state.read(&request)?;
+        if let Some(account) = &account {
+            account::note_read(&mut account.served(), &request, &response);
+        }
+        Ok(response)
+    };
+    let mut patience = Patience::new(handle);
+    loop {
+        let response = handle.scan(read.clone()).await;
+        if !patience.waits_after(response.as_ref().err().copied()).await {
+            return response;
+        }
+    }
+}
+
+macro_rules! method {
+    ($name:ident, $variant:ident, $request:ty, $response:ty) => {
+        pub async fn $name(handle: Arc<Handle>, request: $request) -> Result<$response, Error> {
+            let answer = execute(&handle, Request::$variant(request)).await?;
+            SERIES.count_operations(&answer);
+            let Response::$variant(mut response) = answer else {
+                unreachable!("a response has the type of its request")
+            };
+            handle.complete(&mut response.header);
+            Ok(response)
+        }
+    };
+}
+
+method!(range, Range, RangeRequest, RangeResponse);
+method!(put, Put, PutRequest, PutResponse);
+method!(delete_range, DeleteRange, DeleteRangeRequest, DeleteRangeResponse);
+method!(txn, Txn, TxnRequest, TxnResponse);
+
+/// Every compaction is `physical`: this member has dropped the versions when it answers.
+pub async fn compact(
+    handle: Arc<Handle>,
+    request: CompactionRequest,
+) -> Result<HeaderResponse, Error> {
+    let response = write(&handle, Write::Compact(request.revision)).await?;
+    // A large compaction can take longer than any request timeout.
+    while handle.until(|view| !view.state.keys.is_compacting()).await == Err(Error::Timeout) {}
+    Ok(response)
+}

@@ -1,0 +1,159 @@
+//! The Lease service.
+
+use std::sync::{Arc, LazyLock};
+
+use laconic_mvcc::Error;
+use laconic_mvcc::api::*;
+use laconic_mvcc::command::Write;
+use laconic_mvcc::frame::{Query, ReadResult};
+use laconic_mvcc::permissions::Need;
+use tokio::sync::{Semaphore, mpsc};
+
+use super::access::{self, CREDENTIALS};
+use super::kv::{check_quota, write};
+use super::stream::{Requests, Responses};
+use crate::member::handle::{Handle, random};
+use crate::tasks;
+use crate::telemetry::account;
+use crate::telemetry::metrics::SERIES;
+
+/// The shortest lease, in seconds. This is etcd's value with its default timers.
+const MIN_TTL: i64 = 2;
+/// The most renewals that wait for the leader. Further renewals wait in their connection, so they
+/// never use up the limit on waiting requests.
+const MAX_RENEWALS: usize = 4_096;
+static RENEWALS: Semaphore = Semaphore::const_new(MAX_RENEWALS);
+/// A renewal takes a hundred times its size until its answer is sent. So each stream may have only
+/// a few such, and all streams share the room for more (rule R70).
+const OWN_UNSENT: usize = 64;
+static SHARED_UNSENT: LazyLock<Arc<Semaphore>> =
+    LazyLock::new(|| Arc::new(Semaphore::new(4 * MAX_RENEWALS)));
+
+/// A positive ID that always has 16 hexadecimal digits, like those of etcd.
+fn new_lease_id() -> i64 {
+    (random() >> 2 | 1 << 62) as i64
+}
+
+pub async fn grant(
+    handle: Arc<Handle>,
+    request: LeaseGrantRequest,
+) -> Result<LeaseResponse, Error> {
+    check_quota(&handle, 0).await?;
+    let id = if request.id == 0 { new_lease_id() } else { request.id };
+    let ttl = request.ttl.max(MIN_TTL);
+    let HeaderResponse { header } =
+        write(&handle, Write::Grant(LeaseGrantRequest { ttl, id })).await?;
+    SERIES.grants.increment(1);
+    Ok(LeaseResponse { header, id, ttl })
+}
+
+pub async fn revoke(handle: Arc<Handle>, request: LeaseId) -> Result<HeaderResponse, Error> {
+    let response = write(&handle, Write::Revoke(request.id)).await?;
+    SERIES.revocations.increment(1);
+    Ok(response)
+}
+
+/// Starts each renewal when it arrives, and answers in order. A client renews all its leases on one
+/// stream, and they would expire if each waited for the one before it.
+pub async fn keep_alive(
+    handle: Arc<Handle>,
+    mut requests: Requests<LeaseId>,
+    responses: Responses<LeaseResponse>,
+) -> Result<(), Error> {
+    let account = account::current().ok_or(Error::Stopped)?;
+    let (started, mut unanswered) = mpsc::channel(MAX_RENEWALS);
+    let own_unsent = Arc::new(Semaphore::new(OWN_UNSENT));
+    let start = async move {
+        while let Some(LeaseId { id }) = requests.next().await {
+            let room = tokio::select! {
+                biased;
+                room = own_unsent.clone().acquire_owned() => room,
+                room = SHARED_UNSENT.clone().acquire_owned() => room,
+            };
+            let permit = RENEWALS.acquire().await;
+            let renewal = CREDENTIALS.scope(CREDENTIALS.get(), renew(handle.clone(), id));
+            // In a task of its own, it frees its permit even if the client reads no answers.
+            let renewal = async move {
+                let _permit = permit;
+                Box::pin(renewal).await
+            };
+            let renewal = tokio::spawn(account.beside("keep-alive").run(renewal));
+            started.send((renewal, room)).await.map_err(|_| Error::Stopped)?;
+        }
+        Ok::<(), Error>(())
+    };
+    let answer = async {
+        while let Some((renewal, _room)) = unanswered.recv().await {
+            responses.send(renewal.await.unwrap_or(Err(Error::Stopped))?).await?;
+        }
+        Ok(())
+    };
+    tokio::try_join!(start, answer)?;
+    Ok(())
+}
+
+async fn renew(handle: Arc<Handle>, id: i64) -> Result<LeaseResponse, Error> {
+    // The leader does not know the caller, so this check is the only one.
+    access::confirm(&handle, Need::WriteLease(id)).await?;
+    SERIES.renewals.increment(1);
+    // Taken first, so that the lease was not revoked at or before this revision.
+    let header = handle.header();
+    let ttl = match handle.query(Query::Renew(id)).await? {
+        ReadResult::Renewed { ttl } => ttl,
+        // This is how etcd reports a missing lease.
+        _ => {
+            account::update(|served| served.error = Some(Error::LeaseNotFound.into()));
+            0
+        }
+    };
+    Ok(LeaseResponse { header, id, ttl })
+}
+
+pub async fn time_to_live(
+    handle: Arc<Handle>,
+    request: LeaseTimeToLiveRequest,
+) -> Result<LeaseTimeToLiveResponse, Error> {
+    let id = request.id;
+    let result = handle.query(Query::Remaining(id)).await?;
+    let state = &handle.view().state;
+    let need = if request.keys { Need::ReadLease(id) } else { Need::User };
+    access::check_keys(&handle, state, need).await?;
+    let header = handle.header_at(state.keys.revision());
+    let missing =
+        LeaseTimeToLiveResponse { header: header.clone(), id, ttl: -1, ..Default::default() };
+    let ReadResult::Remaining { seconds: ttl } = result else { return Ok(missing) };
+    // The lease may have been revoked since the leader answered.
+    let Some(lease) = state.leases.get(id) else {
+        return Ok(missing);
+    };
+    let mut keys = Vec::new();
+    if request.keys {
+        let own = || state.keys.of_lease(id, &[]);
+        let count = own().take(tasks::FEW_ITEMS + 1).count();
+        keys = tasks::aside_if_many(count, || own().map(Bytes::copy_from_slice).collect()).await;
+    }
+    Ok(LeaseTimeToLiveResponse { header, id, ttl, granted_ttl: lease.ttl, keys })
+}
+
+/// As in etcd, the lease that expires first comes first. Only the leader knows the deadlines, so a
+/// follower sorts by the time to live, and then by age.
+pub async fn list(handle: Arc<Handle>, (): ()) -> Result<LeaseLeasesResponse, Error> {
+    let state = &handle.linearizable().await?.state;
+    access::check_keys(&handle, state, Need::ReadLeases).await?;
+    let mut timed = Vec::with_capacity(state.leases.len());
+    let mut unasked = state.leases.iter().peekable();
+    // The core's thread gets a few at a time, so that its other work passes in between.
+    while unasked.peek().is_some() {
+        let part = Vec::from_iter(unasked.by_ref().take(tasks::FEW_ITEMS));
+        let part = handle.with_node(move |node, _| {
+            Vec::from_iter(part.into_iter().map(|lease| (node.lease_deadline(lease.id), lease)))
+        });
+        timed.extend(part.await?);
+    }
+    let sorted = tasks::aside_if_many(timed.len(), || {
+        timed.sort_by_key(|(deadline, lease)| (*deadline, lease.ttl, lease.granted));
+        timed.into_iter().map(|(_, lease)| LeaseId { id: lease.id }).collect()
+    });
+    let leases = sorted.await;
+    Ok(LeaseLeasesResponse { header: handle.header(), leases })
+}

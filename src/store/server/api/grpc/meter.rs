@@ -1,0 +1,198 @@
+//! The deadline of a call, and its metrics.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, OnceLock};
+use std::time::Duration;
+
+use hyper::HeaderMap;
+use hyper::header::HeaderName;
+use laconic_instruments::metrics::Counter;
+use laconic_records::{AnswerKind, OperationKind};
+use tokio::time::{Instant, timeout_at};
+use tonic::{Code, Status};
+
+use crate::tasks::locked;
+use crate::telemetry::metrics::families::{CALL_SECONDS, CALLS_HANDLED, CALLS_STARTED};
+use crate::telemetry::metrics::{self, Latency};
+
+static TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
+
+/// The value of `grpc-timeout`: a number and a unit. A malformed one counts as none.
+pub fn timeout_of(headers: &HeaderMap) -> Option<Duration> {
+    let text = headers.get(&TIMEOUT)?.to_str().ok()?;
+    let (count, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
+    let unit = match unit {
+        "H" => Duration::from_secs(3_600),
+        "M" => Duration::from_secs(60),
+        "S" => Duration::from_secs(1),
+        "m" => Duration::from_millis(1),
+        "u" => Duration::from_micros(1),
+        "n" => Duration::from_nanos(1),
+        _ => return None,
+    };
+    unit.checked_mul(count.parse().ok()?)
+}
+
+#[derive(Clone, Copy)]
+pub enum CallKind {
+    Unary,
+    Stream,
+}
+
+/// How a method counts among the requests of clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Counted {
+    /// A client waits for its answer.
+    Timed(OperationKind),
+    /// It waits on purpose, as for a lock. So its time means nothing, and its client may cancel it.
+    Waiting(OperationKind),
+    /// It is a stream that stays open, so only an error counts.
+    OpenEnded,
+    /// It is for operators and monitoring.
+    Never,
+}
+
+impl Counted {
+    fn of(service: &str, method: &str) -> Counted {
+        use OperationKind::{Get, Put};
+        let services_of_operators = ["Maintenance", "Cluster", "Health"];
+        match method {
+            _ if services_of_operators.iter().any(|name| service.ends_with(name)) => Counted::Never,
+            "Watch" | "LeaseKeepAlive" | "Observe" => Counted::OpenEnded,
+            "Lock" | "Campaign" => Counted::Waiting(Put),
+            "RangeStream" => Counted::Waiting(Get),
+            "Range" | "LeaseTimeToLive" | "LeaseLeases" | "Leader" => Counted::Timed(Get),
+            "Authenticate" | "AuthStatus" | "UserGet" | "UserList" | "RoleGet" | "RoleList" => {
+                Counted::Timed(Get)
+            }
+            _ => Counted::Timed(Put),
+        }
+    }
+
+    /// Counts a call that has ended with `code`.
+    fn count(self, code: Code, took: Duration) {
+        let outcome = if code == Code::Ok { AnswerKind::Ok } else { AnswerKind::Fail };
+        match (self, code) {
+            (Counted::Timed(operation), _) => metrics::count_answer(operation, outcome, Some(took)),
+            (Counted::Never, _) | (Counted::OpenEnded, Code::Ok) => {}
+            // The client has stopped waiting, which is how such a call usually ends.
+            (_, Code::Cancelled | Code::DeadlineExceeded) => {}
+            (Counted::Waiting(operation), _) => metrics::count_answer(operation, outcome, None),
+            (Counted::OpenEnded, _) => metrics::count_answer(OperationKind::Get, outcome, None),
+        }
+    }
+}
+
+/// The series of one method. Finding them by their labels would slow every call down.
+struct MethodSeries {
+    kind: &'static str,
+    service: String,
+    method: String,
+    counted: Counted,
+    started: Counter,
+    /// These appear when the first call ends.
+    succeeded: OnceLock<Counter>,
+    seconds: OnceLock<Latency>,
+}
+
+impl MethodSeries {
+    /// `path` is `/SERVICE/METHOD`. The method must exist, or clients could add series without end.
+    fn of(kind: CallKind, path: &str) -> &'static MethodSeries {
+        static ALL: Mutex<Vec<(String, &MethodSeries)>> = Mutex::new(Vec::new());
+        let mut all = locked(&ALL);
+        // A member's clients use few methods, and most paths differ in their length.
+        if let Some((_, series)) = all.iter().find(|(known, _)| known == path) {
+            return series;
+        }
+        let kind = match kind {
+            CallKind::Unary => "unary",
+            CallKind::Stream => "bidi_stream",
+        };
+        let (service, method) = path.trim_start_matches('/').split_once('/').unwrap_or_default();
+        // Series last as long as the process, so no call needs to count references.
+        let series = Box::leak(Box::new(MethodSeries {
+            kind,
+            service: service.to_owned(),
+            method: method.to_owned(),
+            counted: Counted::of(service, method),
+            started: metrics::counter(&CALLS_STARTED, &[kind, service, method]),
+            succeeded: OnceLock::new(),
+            seconds: OnceLock::new(),
+        }));
+        all.push((path.to_owned(), series));
+        series
+    }
+
+    fn count_end(&self, code: Code, took: Duration) {
+        let MethodSeries { kind, service, method, .. } = self;
+        let seconds = || Latency(metrics::histogram(&CALL_SECONDS, &[kind, service, method]));
+        self.seconds.get_or_init(seconds).observe(took);
+        let handled = |code: &str| metrics::counter(&CALLS_HANDLED, &[kind, service, method, code]);
+        // The labels have Go's names of the codes. Only two differ from tonic's.
+        match code {
+            Code::Ok => self.succeeded.get_or_init(|| handled("OK")).increment(1),
+            Code::Cancelled => handled("Canceled").increment(1),
+            code => handled(&format!("{code:?}")).increment(1),
+        }
+    }
+}
+
+/// Counts a call when it starts, and when it ends or is dropped.
+pub struct Meter {
+    /// `None` without instruments.
+    series: Option<&'static MethodSeries>,
+    began: Instant,
+    timeout: Option<Duration>,
+    /// A call that is dropped before it has one was cancelled.
+    code: OnceLock<Code>,
+    only_reads: AtomicBool,
+}
+
+impl Meter {
+    /// The meter of a call of the method at `path`. Without one, it only keeps the deadline.
+    pub fn start(kind: CallKind, path: Option<&str>, timeout: Option<Duration>) -> Meter {
+        let series = path.map(|path| MethodSeries::of(kind, path));
+        series.iter().for_each(|series| series.started.increment(1));
+        Meter {
+            series,
+            began: Instant::now(),
+            timeout,
+            code: OnceLock::new(),
+            only_reads: AtomicBool::new(false),
+        }
+    }
+
+    /// Counts the call as a read, although its method can write.
+    pub fn count_as_read(&self) {
+        self.only_reads.store(true, Ordering::Relaxed);
+    }
+
+    /// Runs `call`, and drops it at the deadline.
+    pub async fn run<T>(&self, call: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
+        let result = match self.timeout {
+            Some(timeout) => timeout_at(self.began + timeout, call)
+                .await
+                .unwrap_or_else(|_| Err(Status::deadline_exceeded("context deadline exceeded"))),
+            None => call.await,
+        };
+        self.code.get_or_init(|| result.as_ref().map_or_else(Status::code, |_| Code::Ok));
+        result
+    }
+}
+
+impl Drop for Meter {
+    fn drop(&mut self) {
+        let Some(series) = &self.series else { return };
+        let took = self.began.elapsed();
+        // The client's timer started before ours, so it usually cancels the call first.
+        let has_timed_out = self.timeout.is_some_and(|timeout| took >= timeout / 10 * 9);
+        let code = match self.code.get().copied().unwrap_or(Code::Cancelled) {
+            Code::Cancelled if has_timed_out => Code::DeadlineExceeded,
+            code => code,
+        };
+        series.count_end(code, took);
+        let only_reads = *self.only_reads.get_mut();
+        let counted = if only_reads { Counted::Timed(OperationKind::Get) } else { series.counted };
+        counted.count(code, took);
+    }
+}

@@ -1,0 +1,68 @@
+//! `KV/RangeStream`: a range in chunks, all at one revision. Only one chunk is in memory.
+
+use std::sync::Arc;
+
+use laconic_mvcc::Error;
+use laconic_mvcc::api::*;
+use prost::Message;
+
+use super::kv;
+use super::stream::{Requests, Responses};
+use crate::member::handle::Handle;
+
+/// The keys of the first chunk. Later chunks grow or shrink towards `--max-request-bytes`.
+const FIRST_KEYS: usize = 10;
+
+fn check(request: &RangeRequest) -> Result<(), Error> {
+    Request::Range(request.clone()).check(0)?;
+    let is_sorted =
+        request.sort_target != sort_target::KEY || request.sort_order == sort_order::DESCEND;
+    let filters = [
+        request.min_mod_revision,
+        request.max_mod_revision,
+        request.min_create_revision,
+        request.max_create_revision,
+    ];
+    if is_sorted {
+        Err(Error::StreamIsSorted)
+    } else if filters.iter().any(|revision| *revision != 0) {
+        Err(Error::StreamIsFiltered)
+    } else {
+        Ok(())
+    }
+}
+
+pub async fn range_stream(
+    handle: Arc<Handle>,
+    mut requests: Requests<RangeRequest>,
+    responses: Responses<RangeStreamResponse>,
+) -> Result<(), Error> {
+    let Some(request) = requests.next().await else { return Ok(()) };
+    check(&request)?;
+    let mut left = if request.limit > 0 { request.limit as usize } else { usize::MAX };
+    let mut part = request;
+    let mut keys = FIRST_KEYS;
+    // The last chunk carries the header and the count of the first, which covers the whole range.
+    let mut first = None;
+    loop {
+        part.limit = keys.min(left) as i64;
+        let RangeResponse { header, kvs, more, count } =
+            kv::range(handle.clone(), part.clone()).await?;
+        let (header, count) = first.get_or_insert((header, count)).clone();
+        left -= kvs.len();
+        let Some(last) = kvs.last().filter(|_| more && left > 0) else {
+            let range_response = RangeResponse { header, kvs, more, count };
+            return responses.send(RangeStreamResponse { range_response }).await;
+        };
+        part.key = [&last.key, &[0][..]].concat().into();
+        // The first chunk has fixed the revision, so the others need not ask the leader again.
+        part.serializable = true;
+        if part.revision <= 0 {
+            part.revision = header.map_or(0, |header| header.revision);
+        }
+        let range_response = RangeResponse { kvs, ..RangeResponse::default() };
+        let fitting = keys * handle.flags.max_request_bytes as usize;
+        keys = (fitting / range_response.encoded_len().max(1)).clamp(1, 2 * keys);
+        responses.send(RangeStreamResponse { range_response }).await?;
+    }
+}

@@ -1,0 +1,59 @@
+//! Finds the users and roles that count now, because this member's own may be outdated (rule R71).
+
+use std::sync::Arc;
+
+use laconic_mvcc::Error;
+use laconic_mvcc::recovery::with_whole_log;
+use laconic_mvcc::state::{Auth, State};
+use laconic_raft::{Index, Term};
+use tokio::sync::Mutex;
+
+use crate::member::contact::Standing;
+use crate::member::handle::Handle;
+use crate::tasks;
+
+/// This member's state, with users and roles that have every acknowledged change.
+///
+/// # Errors
+/// If this member has no leader, unless it is the last survivor. That one judges by its whole log,
+/// so that the operator can log in and take a backup.
+pub async fn current(handle: &Handle) -> Result<State, Error> {
+    let mut changes = handle.subscribe_to_rare_changes();
+    let mut confirmed = std::pin::pin!(handle.confirm_users());
+    loop {
+        match handle.view().standing {
+            Standing::InContact => {}
+            Standing::CutOff => return Err(Error::CutOff),
+            Standing::LastSurvivor => {
+                let auth = of_whole_log(handle).await?;
+                return Ok(State { auth, ..handle.view().state.clone() });
+            }
+        }
+        tokio::select! {
+            biased;
+            confirmed = &mut confirmed => return confirmed.map(|()| handle.view().state.clone()),
+            _ = changes.changed() => {}
+        }
+    }
+}
+
+/// The users and roles after the last entry of this member's log.
+async fn of_whole_log(handle: &Handle) -> Result<Arc<Auth>, Error> {
+    /// Any client can ask for them with a login, so they are computed once for each log.
+    static LAST: Mutex<Option<(Term, Index, Arc<Auth>)>> = Mutex::const_new(None);
+    let mut last = LAST.lock().await;
+    let end = handle.with_node(|node, _| node.raft().log().last()).await?;
+    if let Some((term, index, auth)) = &*last
+        && (*term, *index) == (end.term, end.index)
+    {
+        return Ok(auth.clone());
+    }
+    let parts = handle.with_node(|node, _| (node.state().clone(), node.raft().log().clone()));
+    let (state, log) = parts.await?;
+    let end = log.last();
+    // Unlike a thread of its own, this cannot be cancelled and then started again by many clients.
+    let whole = tasks::aside(|| with_whole_log(state, log)).await;
+    let auth = whole.state.auth;
+    *last = Some((end.term, end.index, auth.clone()));
+    Ok(auth)
+}

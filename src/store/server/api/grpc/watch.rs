@@ -1,0 +1,254 @@
+//! The Watch service.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use laconic_mvcc::Error;
+use laconic_mvcc::api::filter::{NO_DELETE, NO_PUT};
+use laconic_mvcc::api::{Bytes, WatchCreateRequest, WatchRequest, WatchResponse};
+use laconic_mvcc::state::Keys;
+use laconic_mvcc::watch::{Watchers, refusal};
+use laconic_store_budget::history::{ErrorKind, RequestError, Stock};
+use tokio::sync::{Notify, SemaphorePermit};
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
+
+use super::stream::{Requests, Responses};
+use super::watch_guard::{WatchGuard, admit};
+use super::watch_requests::WatchRequests;
+use crate::api::values::Patience;
+use crate::member::handle::Handle;
+use crate::tasks;
+use crate::telemetry::account;
+use crate::telemetry::metrics::{SERIES, WatchStream};
+use crate::telemetry::sensors::held_locks::lock_of;
+use crate::telemetry::sensors::holdings::Holding;
+
+const TOO_MANY: &str = "too many watchers";
+
+/// Serves one stream. No view is held while it waits, so a client that never reads keeps no old
+/// state alive.
+pub async fn watch(
+    handle: Arc<Handle>,
+    requests: Requests<WatchRequest>,
+    responses: Responses<WatchResponse>,
+) -> Result<(), Error> {
+    let _counted = WatchStream::open();
+    let mut requests = WatchRequests::new(handle.clone(), requests);
+    let woken = Arc::new(Notify::new());
+    let mut stream = StreamWatchers::new(&handle, woken.clone());
+    let mut rare_changes = handle.subscribe_to_rare_changes();
+    let mut ticks = progress_ticks(handle.flags.watch_progress_notify_interval);
+    // A client may close its side and still want events.
+    let mut is_client_sending = true;
+    loop {
+        rare_changes.mark_unchanged();
+        let mut ready = stream.poll().await?;
+        tokio::select! {
+            biased;
+            request = requests.next(), if is_client_sending => match request {
+                Some(request) => ready.extend(stream.on_request(request).await),
+                None if requests.has_failed() => return Ok(()),
+                None => is_client_sending = false,
+            },
+            _ = ticks.tick() => stream.watchers.tick(),
+            // With responses to send, nothing below is waited for.
+            () = std::future::ready(()), if !ready.is_empty() => {}
+            () = woken.notified() => {}
+            _ = rare_changes.changed() => {}
+        }
+        for response in &mut ready {
+            handle.complete(&mut response.header);
+            SERIES.events.increment(response.events.len() as u64);
+        }
+        if !ready.is_empty() {
+            account::note_events(ready.iter().flat_map(|response| &response.events));
+            stream.send(ready, &responses).await?;
+        }
+    }
+}
+
+/// The times of progress notifications, with etcd's default and its lower limit.
+fn progress_ticks(flag: Duration) -> Interval {
+    let period = match flag {
+        Duration::ZERO => Duration::from_secs(600),
+        // The upper limit keeps the sum below from overflowing.
+        period => period.clamp(Duration::from_millis(100), Duration::from_secs(1 << 30)),
+    };
+    let mut ticks = interval_at(Instant::now() + period, period);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    ticks
+}
+
+/// The watchers of one stream, with their permissions and their places under `--max-watchers`.
+struct StreamWatchers<'a> {
+    handle: &'a Handle,
+    watchers: Watchers,
+    guard: WatchGuard,
+    permits: Vec<SemaphorePermit<'a>>,
+    /// Shows the watchers to the history.
+    holding: Holding,
+    /// The IDs of those that wait for a lock. The first one opens their holding.
+    waiters: Option<(HashSet<i64>, Holding)>,
+}
+
+/// Whether `request` is how etcd's client library waits for a lock or an election: it watches the
+/// one key before its own, whose name ends with that key's lease.
+fn waits_for_lock(request: &WatchCreateRequest, keys: &Keys) -> bool {
+    let version = keys.get(&request.key).filter(|_| request.range_end.is_empty());
+    version.is_some_and(|it| lock_of(&request.key, it.lease()).is_some())
+}
+
+impl<'a> StreamWatchers<'a> {
+    /// `woken` is notified when a watcher may have new events.
+    fn new(handle: &'a Handle, woken: Arc<Notify>) -> StreamWatchers<'a> {
+        let max_bytes = handle.flags.max_request_bytes as usize;
+        let watchers = Watchers::new(&handle.watch_index, max_bytes, move || woken.notify_one());
+        let guard = WatchGuard::new(&handle.view().state);
+        let holding = handle.holding(Stock::Watchers);
+        StreamWatchers { handle, watchers, guard, permits: Vec::new(), holding, waiters: None }
+    }
+
+    /// The responses that are due in the current view.
+    async fn poll(&mut self) -> Result<Vec<WatchResponse>, Error> {
+        let ready = match self.poll_if_quick() {
+            Some(ready) => Ok(ready),
+            None => Box::pin(self.poll_patiently()).await,
+        };
+        if self.permits.len() > self.watchers.count() {
+            self.permits.truncate(self.watchers.count());
+            self.holding.reduce_to(self.watchers.count());
+            self.show_latest_start();
+        }
+        if self.watchers.behind() == 0 && ready.as_ref().is_ok_and(Vec::is_empty) {
+            self.holding.set_up_to_date();
+        }
+        ready
+    }
+
+    /// Shows the history a watcher that waits for a revision in the future.
+    fn show_latest_start(&self) {
+        let revision = self.handle.view().state.keys.revision();
+        let now = self.handle.profiler.clock.now();
+        self.holding.set_skipped(now, self.watchers.before_latest_start(), revision);
+    }
+
+    /// Sends `ready` when the client has room, and shows the history how far behind it is.
+    async fn send(
+        &mut self,
+        ready: Vec<WatchResponse>,
+        responses: &Responses<WatchResponse>,
+    ) -> Result<(), Error> {
+        ready.iter().filter(|response| response.canceled).for_each(|it| self.on_canceled(it));
+        let events = ready.iter().filter_map(|response| response.events.last()?.kv.as_ref());
+        let Some(revision) = events.map(|version| version.mod_revision).min() else {
+            return responses.send_all(ready).await;
+        };
+        let clock = self.handle.profiler.clock;
+        self.holding.begin_send(clock.now(), revision, self.watchers.behind());
+        responses.send_all(ready).await?;
+        self.holding.end_send(clock.now(), self.watchers.behind() > 0);
+        Ok(())
+    }
+
+    fn on_canceled(&mut self, response: &WatchResponse) {
+        if let Some((ids, holding)) = &mut self.waiters {
+            ids.remove(&response.watch_id);
+            holding.reduce_to(ids.len());
+        }
+        let reason = &response.cancel_reason;
+        let error = if response.compact_revision != 0 {
+            Error::Compacted.into()
+        } else if reason.is_empty() {
+            return;
+        } else {
+            // A reason is only text, and may have gRPC's code before it.
+            let known = [Error::PermissionDenied, Error::InvalidToken, Error::Unreadable];
+            let error = known.into_iter().find(|error| reason.contains(&error.to_string()));
+            let other = if reason.starts_with(TOO_MANY) {
+                ErrorKind::TooManyWatchers
+            } else {
+                ErrorKind::Mistake
+            };
+            RequestError::new(error.map_or(other, ErrorKind::of), reason.clone())
+        };
+        let prefix = self.holding.prefix();
+        self.handle.profiler.count_error(&account::client(), "watch", &prefix, error);
+    }
+
+    async fn poll_patiently(&mut self) -> Result<Vec<WatchResponse>, Error> {
+        let mut patience = Patience::new(self.handle);
+        loop {
+            let ready = tasks::aside_for_disk(|| self.poll_slowly()).await;
+            if !patience.waits_after(ready.as_ref().err().copied()).await {
+                return ready;
+            }
+        }
+    }
+
+    fn poll_if_quick(&mut self) -> Option<Vec<WatchResponse>> {
+        let state = &self.handle.view().state;
+        if self.guard.has_checked(state) { self.watchers.poll_if_quick(&state.keys) } else { None }
+    }
+
+    fn poll_slowly(&mut self) -> Result<Vec<WatchResponse>, Error> {
+        let state = &self.handle.view().state;
+        // Permissions come first, so that no event is read from a state that forbids it.
+        let revoked = self.guard.revoke(self.handle, state, &mut self.watchers)?;
+        // A poll can fail, and must not take these with it. The next one follows at once.
+        if revoked.is_empty() { self.watchers.poll(&state.keys) } else { Ok(revoked) }
+    }
+
+    async fn on_request(&mut self, request: WatchRequest) -> Option<WatchResponse> {
+        if request.progress.is_some() {
+            self.watchers.request_progress(&self.handle.view().state.keys);
+        }
+        if let Some(create) = request.create {
+            return Some(self.create(create).await);
+        }
+        let id = request.cancel?.watch_id;
+        self.watchers.cancel(&self.handle.view().state.keys, id)
+    }
+
+    async fn create(&mut self, mut request: WatchCreateRequest) -> WatchResponse {
+        // These are slices that would keep the connection's whole buffer alive.
+        request.key = Bytes::copy_from_slice(&request.key);
+        request.range_end = Bytes::copy_from_slice(&request.range_end);
+        // A list may repeat a filter a million times.
+        request.filters =
+            [NO_PUT, NO_DELETE].into_iter().filter(|it| request.filters.contains(it)).collect();
+        let admitted = admit(self.handle, &request).await;
+        let keys = &self.handle.view().state.keys;
+        if let Err(reason) = admitted {
+            return refusal(keys, &reason);
+        }
+        let Some(permit) = self.handle.reserve_watcher() else {
+            return refusal(keys, TOO_MANY);
+        };
+        self.permits.push(permit);
+        self.holding.add(&request.key);
+        let client = account::client();
+        self.handle.profiler.with_usage(|it| it.add_action(&client, "new watcher", &request.key));
+        let lock = waits_for_lock(&request, keys).then(|| request.key.clone());
+        let response = self.watchers.create(keys, request);
+        self.handle.on_new_watcher();
+        self.show_latest_start();
+        if let Some(key) = lock.filter(|_| !response.canceled) {
+            let open = || (HashSet::new(), self.handle.holding(Stock::Waiters));
+            let (ids, holding) = self.waiters.get_or_insert_with(open);
+            ids.insert(response.watch_id);
+            holding.add(&key);
+        }
+        response
+    }
+}
+
+impl Drop for StreamWatchers<'_> {
+    fn drop(&mut self) {
+        if self.watchers.count() > tasks::FEW_ITEMS {
+            let none = Watchers::new(&self.handle.watch_index, 0, || ());
+            let many = std::mem::replace(&mut self.watchers, none);
+            tasks::in_background(move || drop(many));
+        }
+    }
+}

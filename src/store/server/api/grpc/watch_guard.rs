@@ -1,0 +1,75 @@
+//! The permissions of one stream's watchers. They are checked at creation, and again in each state
+//! with other users or roles, before any event is read from it.
+
+use std::sync::Arc;
+
+use laconic_mvcc::Error;
+use laconic_mvcc::api::{Bytes, WatchCreateRequest, WatchResponse};
+use laconic_mvcc::permissions::Need;
+use laconic_mvcc::state::{Auth, State};
+use laconic_mvcc::watch::Watchers;
+
+use super::access;
+use super::errors::status;
+use crate::member::handle::Handle;
+
+pub struct WatchGuard {
+    /// The users and roles under which all watchers were allowed.
+    checked: Arc<Auth>,
+}
+
+/// Go's client knows a denial by this text.
+fn reason(error: Error) -> String {
+    format!("rpc error: code = {:?} desc = {error}", status(error).code())
+}
+
+/// Checks a new watcher. The error is the reason to refuse it.
+pub async fn admit(handle: &Handle, request: &WatchCreateRequest) -> Result<(), String> {
+    if request.start_revision < 0 {
+        return Err(Error::Compacted.to_string());
+    }
+    // As in etcd, an empty key stands for the smallest one.
+    let key = if request.key.is_empty() { Bytes::from_static(&[0]) } else { request.key.clone() };
+    access::require(handle, Need::Read(&key, &request.range_end)).await.map_err(reason)?;
+    Ok(())
+}
+
+impl WatchGuard {
+    /// The guard of a stream that opens in `state`.
+    pub fn new(state: &State) -> WatchGuard {
+        WatchGuard { checked: state.auth.clone() }
+    }
+
+    /// Whether [`WatchGuard::revoke`] has nothing to do in `state`.
+    pub fn has_checked(&self, state: &State) -> bool {
+        Arc::ptr_eq(&self.checked, &state.auth)
+    }
+
+    /// Cancels the watchers that `state` no longer allows. That can take long.
+    ///
+    /// # Errors
+    /// If the client must open a new stream.
+    pub fn revoke(
+        &mut self,
+        handle: &Handle,
+        state: &State,
+        watchers: &mut Watchers,
+    ) -> Result<Vec<WatchResponse>, Error> {
+        if self.has_checked(state) {
+            return Ok(Vec::new());
+        }
+        let before = std::mem::replace(&mut self.checked, state.auth.clone());
+        if !before.is_enabled {
+            access::check_again(handle, state, Need::User)?;
+        }
+        let denied = Vec::from_iter(watchers.ranges().filter_map(|(id, key, end)| {
+            let denial = access::check_again(handle, state, Need::Read(key, end)).err()?;
+            Some((id, denial))
+        }));
+        let cancel = |(id, denial)| {
+            let cancelled = watchers.cancel(&state.keys, id)?;
+            Some(WatchResponse { cancel_reason: reason(denial), ..cancelled })
+        };
+        Ok(denied.into_iter().filter_map(cancel).collect())
+    }
+}

@@ -1,0 +1,86 @@
+//! The requests of a watch stream. A follower may hear of commits late (rule R75), so it catches up
+//! before a request whose meaning depends on the current revision.
+
+use std::collections::VecDeque;
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
+
+use laconic_mvcc::api::WatchRequest;
+use laconic_mvcc::node::Node;
+use prost::Message;
+
+use super::stream::Requests;
+use crate::member::handle::Handle;
+use crate::tasks::BoxFuture;
+
+/// The requests that have arrived together share one question to the leader, up to this size.
+const SHARED_BYTES: usize = 64 << 10;
+/// What a request counts towards that size, besides its content.
+const REQUEST_BYTES: usize = 128;
+
+/// The requests of one stream, in their order.
+pub struct WatchRequests {
+    handle: Arc<Handle>,
+    requests: Requests<WatchRequest>,
+    /// The requests that are read, and not handed out yet.
+    taken: VecDeque<WatchRequest>,
+    /// They wait for this. It began after the last of them had arrived.
+    catching_up: Option<BoxFuture<()>>,
+}
+
+/// Whether `request` creates a watcher that starts at the current revision.
+fn starts_now(request: &WatchRequest) -> bool {
+    request.create.as_ref().is_some_and(|create| create.start_revision == 0)
+}
+
+/// Brings this member up to date for new watchers, or else only for progress notifications.
+async fn catch_up(handle: Arc<Handle>, has_new_watcher: bool) {
+    if has_new_watcher || handle.with_node(Node::on_progress_request).await != Ok(true) {
+        handle.catch_up().await;
+    }
+}
+
+impl WatchRequests {
+    pub const fn new(handle: Arc<Handle>, requests: Requests<WatchRequest>) -> WatchRequests {
+        WatchRequests { handle, requests, taken: VecDeque::new(), catching_up: None }
+    }
+
+    /// As [`Requests::next`]. A call that is cancelled loses nothing, so the stream can send events
+    /// while a request waits.
+    pub async fn next(&mut self) -> Option<WatchRequest> {
+        if self.taken.is_empty() {
+            let request = self.requests.next().await?;
+            let needs_current_revision = starts_now(&request) || request.progress.is_some();
+            if !needs_current_revision || !self.handle.may_lack_commits() {
+                return Some(request);
+            }
+            self.taken.push_back(request);
+            self.take_arrived();
+            let has_new_watcher = self.taken.iter().any(starts_now);
+            self.catching_up = Some(Box::pin(catch_up(self.handle.clone(), has_new_watcher)));
+        }
+        if let Some(catching_up) = &mut self.catching_up {
+            catching_up.await;
+            self.catching_up = None;
+        }
+        self.taken.pop_front()
+    }
+
+    /// Takes the requests that can be read without waiting.
+    fn take_arrived(&mut self) {
+        let mut context = Context::from_waker(Waker::noop());
+        let mut bytes = 0;
+        while bytes < SHARED_BYTES
+            && let Poll::Ready(Some(request)) = pin!(self.requests.next()).poll(&mut context)
+        {
+            bytes += REQUEST_BYTES + request.encoded_len();
+            self.taken.push_back(request);
+        }
+    }
+
+    /// As [`Requests::has_failed`].
+    pub fn has_failed(&self) -> bool {
+        self.requests.has_failed()
+    }
+}

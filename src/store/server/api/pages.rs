@@ -1,0 +1,210 @@
+//! The HTTP endpoints: health checks, version, status and metrics.
+
+use hyper::header::{CONTENT_TYPE, HeaderValue};
+use hyper::{HeaderMap, Response, StatusCode, Uri};
+use laconic_instruments::scrape::wanted_format;
+use laconic_mvcc::Error;
+use laconic_mvcc::api::alarm;
+use serde_json::json;
+use tonic::body::Body;
+
+use super::scrape;
+use crate::flags::{ETCD_MINOR_VERSION, ETCD_VERSION};
+use crate::member::handle::{DriverEvent, Handle};
+use crate::telemetry::metrics::{self, SERIES, families};
+
+const JSON: &str = "application/json";
+const TEXT: &str = "text/plain; charset=utf-8";
+
+/// One of etcd's health checks.
+#[derive(Clone, Copy)]
+enum Check {
+    DataCorruption,
+    SerializableRead,
+    LinearizableRead,
+    NonLearner,
+}
+
+/// A set of checks, as Kubernetes asks for them.
+struct Probe {
+    name: &'static str,
+    checks: &'static [Check],
+}
+
+/// A member that fails this is restarted, so it must not depend on the other members.
+const LIVE: Probe = Probe { name: "livez", checks: &[Check::SerializableRead] };
+const READY: Probe = Probe {
+    name: "readyz",
+    checks: &[
+        Check::DataCorruption,
+        Check::SerializableRead,
+        Check::LinearizableRead,
+        Check::NonLearner,
+    ],
+};
+
+/// A response in plain text.
+pub fn text(status: StatusCode, body: impl ToString) -> Response<Body> {
+    page(status, TEXT, body.to_string())
+}
+
+fn page(status: StatusCode, kind: &'static str, body: String) -> Response<Body> {
+    let mut response = Response::new(Body::new(body));
+    *response.status_mut() = status;
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
+    response
+}
+
+fn has_parameter(uri: &Uri, key: &str, value: &str) -> bool {
+    let mut pairs = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
+    pairs.any(|(given_key, given_value)| given_key == key && given_value == value)
+}
+
+/// Answers a request that is neither for gRPC nor for the gateway.
+pub async fn answer(handle: &Handle, uri: &Uri, headers: &HeaderMap) -> Response<Body> {
+    match uri.path() {
+        "/health" => health(handle, uri).await,
+        "/version" => {
+            let cluster = format!("{ETCD_MINOR_VERSION}.0");
+            let versions =
+                json!({"etcdserver": ETCD_VERSION, "etcdcluster": cluster, "storage": cluster});
+            page(StatusCode::OK, JSON, versions.to_string())
+        }
+        "/status" => match handle.ask(DriverEvent::Observe).await {
+            Ok(status) => page(StatusCode::OK, JSON, status.json),
+            Err(error) => text(StatusCode::SERVICE_UNAVAILABLE, error),
+        },
+        "/metrics" => match handle.ask(DriverEvent::Observe).await {
+            Ok(status) => {
+                let format = wanted_format(headers);
+                let series = scrape::render(handle, status.metrics, format);
+                page(StatusCode::OK, format.content_type(), series)
+            }
+            Err(error) => text(StatusCode::SERVICE_UNAVAILABLE, error),
+        },
+        path => match Probe::at(path) {
+            Some(probe) => probe.run(handle, uri).await,
+            None => {
+                let known = "/health, /livez, /readyz, /version, /status, /metrics and the v3 API";
+                text(StatusCode::NOT_FOUND, format!("not found: HTTP serves {known}\n"))
+            }
+        },
+    }
+}
+
+async fn health(handle: &Handle, uri: &Uri) -> Response<Body> {
+    let (status, verdict) = match check_health(handle, uri).await {
+        Ok(()) => {
+            SERIES.healthy.increment(1);
+            (StatusCode::OK, json!({"health": "true", "reason": ""}))
+        }
+        Err(reason) => {
+            SERIES.unhealthy.increment(1);
+            (StatusCode::SERVICE_UNAVAILABLE, json!({"health": "false", "reason": reason}))
+        }
+    };
+    page(status, JSON, verdict.to_string())
+}
+
+async fn check_health(handle: &Handle, uri: &Uri) -> Result<(), String> {
+    for (kind, name) in [(alarm::NO_SPACE, "NOSPACE"), (alarm::CORRUPT, "CORRUPT")] {
+        if handle.view().state.has_alarm(kind) && !has_parameter(uri, "exclude", name) {
+            return Err(format!("ALARM {name}"));
+        }
+    }
+    let is_local = has_parameter(uri, "serializable", "true");
+    let read = if is_local { Check::SerializableRead } else { Check::LinearizableRead };
+    read.run(handle).await
+}
+
+impl Check {
+    const fn name(self) -> &'static str {
+        match self {
+            Check::DataCorruption => "data_corruption",
+            Check::SerializableRead => "serializable_read",
+            Check::LinearizableRead => "linearizable_read",
+            Check::NonLearner => "non_learner",
+        }
+    }
+
+    /// The error is the reason for the failure.
+    async fn run(self, handle: &Handle) -> Result<(), String> {
+        let read_failed = |error: Error| format!("RANGE ERROR:{error}");
+        match self {
+            Check::DataCorruption if handle.view().state.has_alarm(alarm::CORRUPT) => {
+                Err("ALARM CORRUPT".into())
+            }
+            Check::NonLearner if handle.is_learner() => Err("not supported for learner".into()),
+            Check::LinearizableRead => {
+                // These causes are known at once. The read would only time out.
+                if let Some(cause) = why_not_serving(handle).await {
+                    return Err(cause.into());
+                }
+                handle.linearizable().await.map_err(read_failed)?;
+                Ok(())
+            }
+            // A local read needs only a view, so check that the driver still makes them.
+            _ => handle.with_node(|_, _| ()).await.map_err(read_failed),
+        }
+    }
+}
+
+async fn why_not_serving(handle: &Handle) -> Option<&'static str> {
+    if handle.stopping.is_cancelled() {
+        Some("STOPPING")
+    } else if handle.view().leader.is_none() {
+        Some("RAFT NO LEADER")
+    } else if !handle.view().is_ready {
+        Some("CATCHING UP")
+    } else if handle.with_node(|node, now| node.is_stalled(now)).await == Ok(true) {
+        Some("DISK STALLED")
+    } else {
+        None
+    }
+}
+
+impl Probe {
+    /// The probe at `path`, such as `/readyz`, or one of its checks, such as `/readyz/non_learner`.
+    fn at(path: &str) -> Option<Probe> {
+        let (probe, name) = match path.rsplit_once('/')? {
+            ("", "livez" | "healthz") => return Some(LIVE),
+            ("", "readyz") => return Some(READY),
+            ("/livez", name) => (LIVE, name),
+            ("/readyz", name) => (READY, name),
+            _ => return None,
+        };
+        let check = probe.checks.iter().find(|check| check.name() == name)?;
+        Some(Probe { checks: std::slice::from_ref(check), ..probe })
+    }
+
+    async fn run(&self, handle: &Handle, uri: &Uri) -> Response<Body> {
+        let mut lines = String::new();
+        let mut has_failed = false;
+        for check in self.checks {
+            let name = check.name();
+            if has_parameter(uri, "exclude", name) {
+                continue;
+            }
+            let result = check.run(handle).await;
+            self.count(name, &result);
+            match result {
+                Ok(()) => lines += &format!("[+]{name} ok\n"),
+                Err(cause) => {
+                    has_failed = true;
+                    lines += &format!("[-]{name} failed: {cause}\n");
+                }
+            }
+        }
+        if has_failed {
+            return text(StatusCode::SERVICE_UNAVAILABLE, lines);
+        }
+        let is_verbose = uri.query().is_some_and(|query| query.contains("verbose"));
+        text(StatusCode::OK, if is_verbose { lines + "ok\n" } else { "ok\n".to_owned() })
+    }
+
+    fn count(&self, check: &str, result: &Result<(), String>) {
+        metrics::gauge(&families::CHECK_PASSED, &[self.name, check]).set(u8::from(result.is_ok()));
+        let status = if result.is_ok() { "success" } else { "error" };
+        metrics::counter(&families::CHECKS, &[self.name, check, status]).increment(1);
+    }
+}

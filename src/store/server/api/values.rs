@@ -1,0 +1,140 @@
+//! Reads values for clients. A read may wait for the disk or for a repair, so it never runs on a
+//! thread that serves others (rule R64).
+
+use std::time::{Duration, Instant};
+
+use laconic_mvcc::Error;
+use laconic_mvcc::api::{KeyValue, Request, Response};
+use laconic_mvcc::state::{Draft, Keys, Version};
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+use crate::member::handle::{DriverEvent, Handle};
+use crate::tasks;
+
+/// The pause before a read is repeated. It doubles each time, up to the longest.
+const FIRST_PAUSE: Duration = Duration::from_millis(2);
+const LONGEST_PAUSE: Duration = Duration::from_millis(200);
+
+/// The threads that read the values of responses.
+static READERS: Semaphore = Semaphore::const_new(64);
+/// The most values on disk that this member's writes in progress may depend on. Every member reads
+/// them while it applies those writes, and all other requests wait for that.
+const MAX_DEPENDENCIES: usize = 64;
+static DEPENDENCIES: Semaphore = Semaphore::const_new(MAX_DEPENDENCIES);
+
+/// How long one request still waits for repairs.
+pub struct Patience<'a> {
+    handle: &'a Handle,
+    /// Set at the first failure.
+    until: Option<Instant>,
+    pause: Duration,
+}
+
+impl Patience<'_> {
+    pub const fn new(handle: &Handle) -> Patience<'_> {
+        Patience { handle, until: None, pause: FIRST_PAUSE }
+    }
+
+    /// The pause before the attempt with this `error` is repeated; `None` if it is not.
+    fn pause_after(&mut self, error: Option<Error>) -> Option<Duration> {
+        if error != Some(Error::Repairing) {
+            return None;
+        }
+        let now = Instant::now();
+        let until = *self.until.get_or_insert(now + self.handle.request_timeout());
+        // The node finds the damage in its next turn.
+        self.handle.inbox.try_send(DriverEvent::call(|_, _| {}));
+        let pause = self.pause;
+        self.pause = (2 * pause).min(LONGEST_PAUSE);
+        (now < until).then_some(pause)
+    }
+
+    /// Waits a little if an attempt has met a value that is being repaired. Returns whether to
+    /// repeat it.
+    pub async fn waits_after(&mut self, error: Option<Error>) -> bool {
+        let Some(pause) = self.pause_after(error) else { return false };
+        tokio::time::sleep(pause).await;
+        true
+    }
+
+    /// Reads `version`, on a thread that may block.
+    pub fn load(&mut self, keys: &Keys, version: &Version) -> Result<KeyValue, Error> {
+        loop {
+            let loaded = keys.load(version);
+            match self.pause_after(loaded.as_ref().err().copied()) {
+                Some(pause) => std::thread::sleep(pause),
+                None => return loaded,
+            }
+        }
+    }
+}
+
+/// Runs `read` on a thread of its own, until it no longer meets values that are being repaired.
+async fn patiently<T: Send + 'static>(
+    handle: &Handle,
+    mut work: T,
+    read: fn(&mut T) -> Result<(), Error>,
+) -> Result<T, Error> {
+    let mut patience = Patience::new(handle);
+    loop {
+        let permit = READERS.acquire().await;
+        let attempt = tasks::blocking(move || {
+            // The thread keeps the permit, so a client that leaves cannot start more of them.
+            let _permit = permit;
+            (read(&mut work), work)
+        });
+        let (result, rest) = attempt.await.ok_or(Error::Stopped)?;
+        work = rest;
+        if !patience.waits_after(result.err()).await {
+            return result.map(|()| work);
+        }
+    }
+}
+
+/// The response with all its values.
+pub async fn complete(handle: &Handle, mut draft: Draft) -> Result<Response, Error> {
+    draft.read_cached();
+    if !draft.is_complete() {
+        draft = Box::pin(patiently(handle, draft, Draft::read)).await?;
+    }
+    Ok(draft.into_response())
+}
+
+/// One version with its value.
+pub async fn load(handle: &Handle, keys: &Keys, version: &Version) -> Result<KeyValue, Error> {
+    if let Some(whole) = keys.load_if_quick(version) {
+        return Ok(whole);
+    }
+    let work = (keys.clone(), version.clone(), KeyValue::default());
+    let read = patiently(handle, work, |(keys, version, whole)| {
+        *whole = keys.load(version)?;
+        Ok(())
+    });
+    Ok(read.await?.2)
+}
+
+/// Makes sure that the values which decide the write `request` can be read, so that no member is
+/// blocked by a lost one (rule R61). Hold the result until the write has ended.
+pub async fn check_dependencies(
+    handle: &Handle,
+    request: &Request,
+) -> Result<Option<SemaphorePermit<'static>>, Error> {
+    let view = handle.view();
+    let find = || view.state.values_on_disk(request);
+    let versions = if request.has_wide_read() { tasks::aside(find).await } else { find() };
+    if versions.is_empty() {
+        return Ok(None);
+    }
+    let weight = versions.len().min(MAX_DEPENDENCIES) as u32;
+    let work = (view.state.keys.clone(), versions);
+    drop(view);
+    let read = patiently(handle, work, |(keys, versions)| {
+        while let Some(version) = versions.last() {
+            keys.load(version)?;
+            versions.pop();
+        }
+        Ok(())
+    });
+    read.await?;
+    Ok(DEPENDENCIES.acquire_many(weight).await.ok())
+}

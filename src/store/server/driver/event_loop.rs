@@ -1,0 +1,355 @@
+//! The loop that passes events to the node and performs its actions.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use laconic_mvcc::disk::Disk;
+use laconic_mvcc::node::{Action, Adjustment, ApplyJob, Node};
+use laconic_raft::{Member, Micros};
+use laconic_records::{MonotonicClock, Record};
+use laconic_store_budget::history::{Event, NodeReading};
+use laconic_store_budget::{NotableEvent, adjustment_words, explain};
+use laconic_wal::Folder;
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+
+use super::instruments::Instruments;
+use super::publisher::Publisher;
+use super::waiting::Waiting;
+use super::workers::{self, Workers};
+use crate::failure::{Failure, REPLACE};
+use crate::member::handle::{DriverChannels, DriverEvent, Handle, LinkState};
+use crate::peers::Peers;
+use crate::tasks;
+use crate::telemetry::account::name_of;
+use crate::telemetry::damage;
+
+/// The most events in one turn.
+const TURN_EVENTS: usize = 256;
+/// The driver wakes this often, so that it notices when the process has not run.
+const LONGEST_SLEEP: Micros = Micros::from_millis(250);
+/// A shorter delay is ordinary scheduling, and not a pause of the process.
+const SHORTEST_PAUSE: Micros = Micros::from_millis(200);
+/// The history gets the node's figures this often.
+const READING_PAUSE: Micros = Micros::from_millis(100);
+/// How many records stay in memory for `laconic trace`.
+const RECENT_RECORDS: usize = 1 << 15;
+/// A removed member may still have to answer the request that removed it.
+const LEAVE_AFTER: Micros = Micros::from_seconds(1);
+/// How long a member that stops waits for each of its last two syncs.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
+const STALLED: &str = "the disk has stalled, so the last entries may not be synced";
+
+/// Why a member has stopped without a failure.
+pub enum Exit {
+    /// A signal or its supervisor has asked for that.
+    Stopped,
+    /// It is no longer part of the cluster.
+    Removed,
+}
+
+/// Owns a member's node. Nothing on its thread may block, or heartbeats would be late.
+pub struct Driver {
+    node: Node,
+    clock: MonotonicClock,
+    handle: Arc<Handle>,
+    events: mpsc::Receiver<DriverEvent>,
+    peers: Arc<Peers>,
+    workers: Workers,
+    instruments: Instruments,
+    publisher: Publisher,
+    waiting: Waiting,
+    /// The latest records, for `laconic trace`.
+    recent: VecDeque<Record>,
+    /// The results of the jobs that this thread has done itself.
+    own_results: Vec<DriverEvent>,
+    /// Whether it was asked to stop. It does so after the events that have arrived with that one.
+    is_stopping: bool,
+    /// When it exits, if this member was removed.
+    leave_at: Option<Micros>,
+    /// When this thread last ran, or when it has asked to be woken.
+    awake_at: Micros,
+    /// When the history last got the node's figures, and how late this thread has been since.
+    read_at: Micros,
+    longest_turn: Micros,
+}
+
+impl Driver {
+    /// Opens the instruments, and starts the threads that work on `disk`.
+    pub fn new(
+        node: Node,
+        clock: MonotonicClock,
+        disk: Disk<Folder>,
+        handle: Arc<Handle>,
+        channels: DriverChannels,
+        peers: Arc<Peers>,
+        waiting: Waiting,
+    ) -> Result<Driver, Failure> {
+        let instruments = Instruments::open(&handle, clock);
+        Ok(Driver {
+            node,
+            clock,
+            events: channels.events,
+            workers: Workers::start(disk, &handle)?,
+            instruments,
+            publisher: Publisher::new(channels.views, handle.clone(), peers.clone()),
+            handle,
+            peers,
+            waiting,
+            recent: VecDeque::new(),
+            own_results: Vec::new(),
+            is_stopping: false,
+            leave_at: None,
+            awake_at: clock.now(),
+            read_at: Micros(0),
+            longest_turn: Micros(0),
+        })
+    }
+
+    /// Runs the member until it stops. Each round lets the node act, and then passes it events.
+    pub async fn run(mut self) -> Result<Exit, Failure> {
+        let mut arrived = Vec::new();
+        while !self.is_stopping {
+            self.check_pause();
+            self.turn();
+            if self.node.raft().outdated().is_some() {
+                let cause = format!("another member knows a later state of this folder: {REPLACE}");
+                return Err(self.failure(cause));
+            }
+            if self.is_time_to_leave() {
+                tracing::warn!("this member was removed from the cluster");
+                return Ok(Exit::Removed);
+            }
+            self.receive(&mut arrived).await;
+            self.check_pause();
+            for event in arrived.drain(..) {
+                self.handle(event)?;
+            }
+        }
+        self.flush().await?;
+        Ok(Exit::Stopped)
+    }
+
+    fn failure(&self, cause: impl std::fmt::Display) -> Failure {
+        Failure::environment(self.handle.flags.folder().display(), cause)
+    }
+
+    /// Whether this member was removed, and has had the time to answer its last requests.
+    fn is_time_to_leave(&mut self) -> bool {
+        let raft = self.node.raft();
+        let has_applied_all = self.node.state().index == raft.commit();
+        if raft.is_dismissed() && has_applied_all {
+            self.on_removed();
+        }
+        self.leave_at.is_some_and(|at| self.clock.now() >= at)
+    }
+
+    fn on_removed(&mut self) {
+        if self.leave_at.is_none() {
+            self.leave_at = Some(self.clock.now() + LEAVE_AFTER);
+            // It may not have applied its removal.
+            let (rank, name) = (self.handle.identity.me().0, self.handle.flags.name.clone());
+            self.handle.profiler.record(Event::Removed { rank, name });
+        }
+    }
+
+    /// Fills `arrived` with the events of the next turn. It stays empty if a timer comes first.
+    async fn receive(&mut self, arrived: &mut Vec<DriverEvent>) {
+        let now = self.check_pause();
+        let deadline = self.node.deadline().min(self.leave_at.unwrap_or(Micros::NEVER));
+        self.awake_at = deadline.clamp(now, now + LONGEST_SLEEP);
+        let wait = Duration::from_micros(self.awake_at.since(now).0);
+        if !self.own_results.is_empty() || !self.events.is_empty() {
+            // The peers' connections run on this thread too, and must not starve.
+            tokio::task::coop::consume_budget().await;
+        } else if wait.is_zero() {
+            // A timer would take a millisecond.
+            tokio::task::yield_now().await;
+        } else {
+            let _ = timeout(wait, self.handle.inbox.until_filled(&self.events)).await;
+        }
+        arrived.append(&mut self.own_results);
+        arrived.extend(std::iter::from_fn(|| self.events.try_recv().ok()).take(TURN_EVENTS));
+    }
+
+    /// Tells the node if this thread has run much later than it should. Returns the time.
+    fn check_pause(&mut self) -> Micros {
+        let now = self.clock.now();
+        let pause = now.since(self.awake_at);
+        self.awake_at = now;
+        self.longest_turn = self.longest_turn.max(pause);
+        if pause >= SHORTEST_PAUSE {
+            self.node.on_pause(now, pause);
+            self.handle.profiler.note(NotableEvent::Paused(pause));
+            tracing::warn!("this process did not run for {:.2} s", pause.as_seconds());
+        }
+        now
+    }
+
+    fn turn(&mut self) {
+        self.node.withdraw(|id| self.waiting.is_abandoned(id));
+        if self.publisher.sends_clients_away() {
+            self.node.send_clients_away();
+        }
+        self.node.set_audience(self.handle.watch_index.audience());
+        let actions = self.node.turn(self.clock.now());
+        // An answered client must find its result in the view.
+        self.publisher.publish(&self.node);
+        for action in actions {
+            self.perform(action);
+        }
+        self.waiting.flush();
+        self.instruments.flush();
+        self.handle.meters.set_oldest_request(self.node.oldest_request_at());
+        if self.awake_at >= self.read_at + READING_PAUSE && !self.handle.profiler.is_off {
+            self.read_node(self.awake_at);
+        }
+    }
+
+    /// Gives the history the node's figures.
+    fn read_node(&mut self, now: Micros) -> NodeReading {
+        self.read_at = now;
+        let reading = NodeReading::of(&self.node, now);
+        self.handle.meters.set_node(reading.clone(), std::mem::take(&mut self.longest_turn));
+        reading
+    }
+
+    /// Syncs what this member has served but not synced yet (rule R47), and seals its log.
+    async fn flush(&mut self) -> Result<(), Failure> {
+        let synced = timeout(FLUSH_TIMEOUT, self.run_until_synced()).await;
+        synced.map_err(|_| self.failure(STALLED))??;
+        let sealed = timeout(FLUSH_TIMEOUT, self.workers.seal()).await;
+        Ok(sealed.map_err(|_| self.failure(STALLED))??)
+    }
+
+    async fn run_until_synced(&mut self) -> Result<(), Failure> {
+        while !self.node.flush() {
+            self.turn();
+            for event in std::mem::take(&mut self.own_results) {
+                self.handle(event)?;
+            }
+            let event = self.events.recv().await.expect("the driver's own handle has a sender");
+            self.handle(event)?;
+        }
+        Ok(())
+    }
+
+    /// Handles one event. An error stops the member at once.
+    fn handle(&mut self, event: DriverEvent) -> Result<(), Failure> {
+        let now = self.clock.now();
+        match event {
+            DriverEvent::Write(write, caller, waiter) => {
+                let id = self.node.write_as(now, write, caller);
+                self.waiting.add_write(id, waiter);
+            }
+            DriverEvent::Read(waiter) => {
+                let id = self.node.read(now);
+                self.waiting.add_read(id, waiter);
+            }
+            DriverEvent::CatchUp(waiter) => {
+                let id = self.node.catch_up(now);
+                self.waiting.add_read(id, waiter);
+            }
+            DriverEvent::ReadUsers(waiter) => {
+                let id = self.node.read_users(now);
+                self.waiting.add_read(id, waiter);
+            }
+            DriverEvent::Query(query, waiter) => {
+                let id = self.node.query(now, query);
+                self.waiting.add_read(id, waiter);
+            }
+            DriverEvent::Call(call) => call(&mut self.node, now),
+            DriverEvent::Link(member, state) => self.on_link(now, member, state),
+            DriverEvent::Ready => {
+                self.publisher.set_ready();
+                self.handle.profiler.record(Event::Ready);
+            }
+            DriverEvent::ReadNode(reply) => reply.send(Ok(self.read_node(now).observation)),
+            DriverEvent::Removed => self.on_removed(),
+            DriverEvent::Observe(reply) => {
+                let status = self.instruments.publish(now, &self.node, self.waiting.write_count());
+                reply.send(Ok(status));
+            }
+            DriverEvent::Recent(reply) => reply.send(Ok(self.recent.iter().copied().collect())),
+            DriverEvent::Stop(Ok(())) => self.is_stopping = true,
+            DriverEvent::Stop(Err(failure)) => return Err(failure),
+        }
+        Ok(())
+    }
+
+    fn on_link(&mut self, now: Micros, member: Member, state: LinkState) {
+        self.publisher.set_link(member, state);
+        match state {
+            LinkState::Open { .. } if self.node.raft().configuration().has(member) => {
+                self.node.on_connected(now, member);
+            }
+            LinkState::Closed => self.node.on_disconnected(now, member),
+            LinkState::Open { .. } | LinkState::Unreachable => {}
+        }
+    }
+
+    /// A small job is quicker here than the way to another thread and back.
+    fn apply(&mut self, mut job: Box<ApplyJob>) {
+        let began = Instant::now();
+        if job.is_quick() {
+            self.own_results.push(workers::applied(job.run(), began));
+        } else {
+            self.workers.apply(job);
+        }
+    }
+
+    fn perform(&mut self, action: Action) {
+        match action {
+            Action::Send(to, bytes) => self.peers.send(to, bytes),
+            Action::CheckConnection(to) => self.peers.check(to),
+            Action::SendSnapshot(to, frame, snapshot) => {
+                tasks::spawn(self.peers.clone().send_snapshot(to, frame, snapshot));
+            }
+            Action::Write(job) => self.workers.write(job),
+            Action::Save(job) => self.workers.save(job),
+            Action::Repair(job) => self.workers.repair(job),
+            Action::Damage(event) => {
+                let words = damage::report(event, &self.node.state().members);
+                self.handle.profiler.record(Event::Damage { words });
+            }
+            Action::Apply(job) => self.apply(job),
+            Action::Written(id, result, timeline) => self.waiting.on_written(id, result, timeline),
+            Action::Read(id, result, timeline) => self.waiting.on_read(id, result, timeline),
+            Action::Record(_) if self.handle.profiler.is_off => {}
+            Action::Record(record) => self.record(record),
+            Action::Adjusted(adjustment) => self.on_adjusted(adjustment),
+            Action::LeaderChanged(change) => {
+                let name = |rank| name_of(&self.node.state().members, Member(rank));
+                tracing::info!("{}", explain(change, name).words);
+                self.handle.profiler.note(NotableEvent::LeaderChanged(change));
+            }
+        }
+    }
+
+    fn record(&mut self, record: Record) {
+        if self.recent.len() == RECENT_RECORDS {
+            self.recent.pop_front();
+        }
+        self.recent.push_back(record);
+        self.instruments.record(&record, &self.node);
+    }
+
+    fn on_adjusted(&self, adjustment: Adjustment) {
+        let goals = self.node.goals();
+        let words = adjustment_words(&adjustment, &goals);
+        match adjustment {
+            // This changes with the load, so it would flood the log.
+            Adjustment::BatchWait(_) => tracing::debug!("{words}"),
+            Adjustment::Timers(_, plan) => {
+                let meets_goal = goals.failover.is_some_and(|goal| plan.failover <= goal);
+                if meets_goal {
+                    tracing::info!("{words}");
+                } else {
+                    tracing::warn!("{words}");
+                }
+            }
+        }
+        self.handle.profiler.note(NotableEvent::Adjusted(adjustment));
+    }
+}

@@ -1,0 +1,183 @@
+//! Shows the node's state to the other threads, as a series of immutable views.
+
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+
+use laconic_mvcc::api::alarm;
+use laconic_mvcc::node::Node;
+use laconic_mvcc::state::{Members, State};
+use laconic_raft::Member;
+use laconic_store_budget::history::Event;
+use laconic_store_budget::member_name;
+use tokio::sync::watch;
+
+use crate::failure::CLOSED;
+use crate::member::contact::{Contact, Standing};
+use crate::member::handle::{Handle, LinkState, View};
+use crate::peers::Peers;
+use crate::tasks;
+
+/// Freeing this many keys takes longer than handing them to another thread.
+const MANY_KEYS: usize = 1_000;
+
+/// The only writer of a member's view. The driver owns it.
+pub struct Publisher {
+    views: watch::Sender<Arc<View>>,
+    handle: Arc<Handle>,
+    peers: Arc<Peers>,
+    contact: Contact,
+    /// Rings for the thread that runs [`wake_streams`].
+    bell: SyncSender<()>,
+}
+
+impl Publisher {
+    pub fn new(
+        views: watch::Sender<Arc<View>>,
+        handle: Arc<Handle>,
+        peers: Arc<Peers>,
+    ) -> Publisher {
+        let (bell, rung) = sync_channel(1);
+        let own = handle.clone();
+        let first = handle.view();
+        handle.watch_index.advance(&first.state.keys);
+        handle.guests.set_auth_enabled(first.state.auth.is_enabled);
+        let now = handle.profiler.clock.now();
+        let contact = Contact::new(handle.identity.me(), now, handle.flags.last_survivor);
+        tasks::in_background(move || wake_streams(&own, first, &rung));
+        Publisher { views, handle, peers, contact, bell }
+    }
+
+    fn change(&self, change: impl FnOnce(&mut View)) {
+        self.views.send_modify(|view| change(Arc::make_mut(view)));
+    }
+
+    fn ring(&self) {
+        // If this fails, the bell has rung already, and the thread will see the new view.
+        let _ = self.bell.try_send(());
+    }
+
+    pub fn set_ready(&mut self) {
+        self.contact.on_written();
+        self.change(|view| view.is_ready = true);
+        self.ring();
+    }
+
+    /// Whether this member has served clients, and is now cut off.
+    pub fn sends_clients_away(&self) -> bool {
+        let view = self.views.borrow();
+        view.is_ready && view.standing == Standing::CutOff
+    }
+
+    pub fn set_link(&self, member: Member, state: LinkState) {
+        self.change(|view| match state {
+            LinkState::Open { version } => {
+                view.connected.insert(member);
+                view.unreachable.remove(member);
+                if version > 1 {
+                    view.not_upgraded.remove(member);
+                } else {
+                    view.not_upgraded.insert(member);
+                }
+            }
+            LinkState::Closed => view.connected.remove(member),
+            LinkState::Unreachable => view.unreachable.insert(member),
+        });
+    }
+
+    fn record_removals(&self, old: &Members, new: &Members) {
+        for (rank, member) in old.current().filter(|(_, member)| new.find(member.id).is_err()) {
+            let name = member_name(&member.name, member.id);
+            self.handle.profiler.record(Event::Removed { rank: rank.0, name });
+        }
+    }
+
+    /// Publishes a new view if clients could see a difference, and wakes those that it concerns.
+    pub fn publish(&mut self, node: &Node) {
+        let old = self.handle.view();
+        let state = node.state();
+        let now = self.handle.profiler.clock.now();
+        let standing =
+            self.contact.update(now, node, &*self.peers, old.connected, old.not_upgraded);
+        let leader = node.raft().trusted_leader().filter(|_| standing != Standing::CutOff);
+        let has_same_leader =
+            (old.term, old.leader, old.standing) == (node.raft().term(), leader, standing);
+        // A compaction changes the keys without an entry, step by step.
+        let has_same_state = old.state.index == state.index
+            && old.state.keys.history_from() == state.keys.history_from()
+            && old.state.keys.generation() == state.keys.generation();
+        if has_same_leader && has_same_state {
+            return;
+        }
+        self.views.send_replace(Arc::new(View { leader, standing, ..old.updated(node) }));
+        self.handle.guests.set_auth_enabled(state.auth.is_enabled);
+
+        let has_woken_watchers = self.handle.watch_index.advance_if_quick(&state.keys);
+        let has_same_users = Arc::ptr_eq(&old.state.auth, &state.auth);
+        if !has_woken_watchers || !has_same_leader || !has_same_users {
+            self.ring();
+        }
+        if !Arc::ptr_eq(&old.state.members, &state.members) {
+            self.peers.learn(&state.members);
+            self.handle.profiler.learn(&state.members);
+            if old.is_ready {
+                self.record_removals(&old.state.members, &state.members);
+            }
+        }
+        log_new_alarms(&old.state, state);
+        if old.is_ready {
+            log_new_standing(old.standing, standing);
+        }
+
+        // The old view may be the last owner of what was replaced or deleted.
+        let was_rebuilt = old.state.keys.generation() != state.keys.generation();
+        let has_lost_many = old.state.keys.count() > state.keys.count() + MANY_KEYS;
+        if was_rebuilt || has_lost_many {
+            tasks::in_background(move || drop(old));
+        }
+    }
+}
+
+/// Wakes the streams that the latest view concerns, whenever the bell has `rung`. There may be
+/// thousands, so the core's thread must not do it.
+fn wake_streams(handle: &Handle, first: Arc<View>, rung: &Receiver<()>) {
+    let service_of = |view: &View| (view.term, view.leader, view.standing, view.is_ready);
+    let mut service = service_of(&first);
+    // As the last owner of earlier users and roles, this thread also frees them.
+    let mut auth = first.state.auth.clone();
+    drop(first);
+    while rung.recv().is_ok() {
+        let view = handle.view();
+        if service != service_of(&view) || !Arc::ptr_eq(&auth, &view.state.auth) {
+            service = service_of(&view);
+            auth = view.state.auth.clone();
+            handle.announce_rare_change();
+        }
+        handle.watch_index.advance(&view.state.keys);
+    }
+}
+
+fn log_new_standing(old: Standing, new: Standing) {
+    match (old, new) {
+        (Standing::InContact | Standing::LastSurvivor, Standing::CutOff) => {
+            tracing::warn!("no leader answers this member, so it sends its clients elsewhere");
+        }
+        (Standing::CutOff, Standing::InContact) => tracing::info!("a leader answers again"),
+        _ => {}
+    }
+}
+
+fn log_new_alarms(old: &State, new: &State) {
+    match (old.alarms.is_closed(), new.alarms.is_closed()) {
+        (false, true) => return tracing::warn!("{CLOSED}"),
+        (true, false) => tracing::info!("the store is open again"),
+        _ => {}
+    }
+    for (kind, text) in [
+        (alarm::NO_SPACE, "NOSPACE: the quota is exceeded, or a disk is nearly full"),
+        (alarm::CORRUPT, "CORRUPT: the members' states differ"),
+    ] {
+        if new.has_alarm(kind) && !old.has_alarm(kind) {
+            tracing::error!("alarm {text}");
+        }
+    }
+}

@@ -1,0 +1,290 @@
+//! The threads that use the disk and apply entries, so that neither delays the core.
+
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::sync::{Arc, Mutex};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use laconic_mvcc::api::alarm;
+use laconic_mvcc::disk::{Disk, SaveJob, SaveResult, Saved, WriteJob, check_last_segment};
+use laconic_mvcc::node::{Applied, ApplyJob};
+use laconic_mvcc::repair::RepairJob;
+use laconic_mvcc::values::{Removal, ValueFiles};
+use laconic_raft::Micros;
+use laconic_store_budget::history::WorkMeter;
+use laconic_wal::{Folder, StoreError, Written};
+use tokio::sync::oneshot;
+
+use crate::failure::Failure;
+use crate::member::handle::{DriverEvent, Handle};
+use crate::member::identity;
+use crate::tasks::locked;
+use crate::telemetry::damage;
+use crate::telemetry::metrics::{DiskFigures, SERIES};
+
+/// A write that takes this long is logged.
+const SLOW_WRITE: Duration = Duration::from_secs(1);
+
+/// How often the files that an old view still needs are looked at again.
+const REMOVAL_PAUSE: Duration = Duration::from_secs(1);
+/// A save waits this long for the views that keep its unused files, and looks that often.
+const REMOVAL_PATIENCE: Duration = Duration::from_secs(3);
+const SHORT_REMOVAL_PAUSE: Duration = Duration::from_millis(10);
+/// The free space is checked after this many bytes.
+const CHECKED_BYTES: usize = 256 << 10;
+/// Puts are refused when a disk has less free than this, and less than an eighth. The rest is for
+/// deleting, compacting and cleaning up.
+const RESERVED_BYTES: u64 = 128 << 20;
+
+enum LogJob {
+    Write(Box<WriteJob>),
+    /// Give up the files that a saved snapshot replaces.
+    Retire(Arc<SaveJob>, Saved, Sender<Result<SaveResult, StoreError>>),
+    /// Make the last write, because the member stops.
+    Seal(oneshot::Sender<Result<(), StoreError>>),
+}
+
+/// The queue of each thread. The node has at most one job of each kind in progress.
+pub struct Workers {
+    log: Sender<LogJob>,
+    save: Sender<Box<SaveJob>>,
+    repair: Sender<Box<RepairJob>>,
+    apply: Sender<Box<ApplyJob>>,
+}
+
+fn spawn<J: Send + 'static>(
+    name: &str,
+    work: impl FnOnce(Receiver<J>) + Send + 'static,
+) -> Result<Sender<J>, Failure> {
+    let (queue, jobs) = channel();
+    let spawned = thread::Builder::new().name(name.to_owned()).spawn(|| work(jobs));
+    spawned.map(|_| queue).map_err(|error| Failure::environment("cannot start a thread", error))
+}
+
+/// Runs `job`, and lets `meter` show it while it runs.
+fn timed<T>(handle: &Handle, meter: &Mutex<WorkMeter>, job: impl FnOnce() -> T) -> T {
+    locked(meter).begin(handle.profiler.clock.now());
+    let result = job();
+    locked(meter).end(handle.profiler.clock.now());
+    result
+}
+
+/// The event that ends an apply job, which `began` then.
+pub fn applied(applied: Applied, began: Instant) -> DriverEvent {
+    SERIES.apply_time.observe(began.elapsed());
+    DriverEvent::call(move |node, now| node.on_applied(now, applied))
+}
+
+/// Raises the alarm if the disk is nearly full. That stops all puts, so a member does not raise it
+/// if other files have filled its disk and the cluster can do without it.
+fn check_room(folder: &Folder, handle: &Handle) {
+    let Ok(room) = folder.room() else { return };
+    let view = handle.view();
+    let least = RESERVED_BYTES.min(room.size / 8);
+    // A clean-up in progress will give back what it has taken.
+    let borrowed = view.state.keys.files().map_or(0, |files| files.space().borrowed_bytes());
+    let is_nearly_full = room.free + borrowed.min(least / 2) < least;
+    if !is_nearly_full || view.state.has_alarm(alarm::NO_SPACE) {
+        return;
+    }
+    let voters = view.configured.voters;
+    let others =
+        voters.iter().filter(|it| view.connected.contains(*it) && *it != handle.identity.me());
+    let is_needed_for_quorum = 2 * others.count() <= voters.len();
+    let is_filled_by_store = view.state.size() > room.size / 4;
+    if is_needed_for_quorum || is_filled_by_store {
+        tracing::error!("{}: only {} bytes are free", folder.name(), room.free);
+        let alarm = handle.no_space_alarm();
+        handle.inbox.blocking_send(DriverEvent::call(|node, now| {
+            node.write(now, alarm);
+        }));
+    }
+}
+
+fn write(disk: &mut Disk<Folder>, job: &WriteJob) -> Result<Written, StoreError> {
+    let began = Instant::now();
+    let bytes = disk.write(job)?;
+    disk.sync()?;
+    let took = began.elapsed();
+    if took >= SLOW_WRITE {
+        tracing::warn!("the disk took {took:.1?} for a write of {bytes} bytes");
+    }
+    let syncs = if job.snapshot.is_some() {
+        &SERIES.catch_up_syncs
+    } else if job.unstored.entries.is_empty() {
+        &SERIES.state_syncs
+    } else {
+        &SERIES.entry_syncs
+    };
+    syncs.increment(1);
+    SERIES.sync_time.observe(took);
+    Ok(Written { bytes, took: Micros(took.as_micros() as u64) })
+}
+
+fn keep_log(mut disk: Disk<Folder>, jobs: Receiver<LogJob>, handle: &Handle) {
+    let mut unchecked = 0;
+    for job in jobs {
+        match job {
+            LogJob::Write(job) => match timed(handle, &handle.meters.syncs, || {
+                write(&mut disk, &job)
+            }) {
+                Ok(written) => {
+                    let event = DriverEvent::call(move |node, now| node.on_written(now, written));
+                    handle.inbox.blocking_send(event);
+                    unchecked += written.bytes;
+                }
+                // After a failed write the disk's content is unknown, so the member must stop.
+                Err(error) => {
+                    handle.inbox.blocking_send(DriverEvent::Stop(Err(error.into())));
+                    return;
+                }
+            },
+            LogJob::Seal(done) => {
+                // This fails if the driver has given up waiting.
+                let _ = done.send(disk.seal());
+            }
+            LogJob::Retire(job, mut saved, done) => {
+                if let Err(error) = disk.leave_bad_segment(&mut saved) {
+                    handle.inbox.blocking_send(DriverEvent::Stop(Err(error.into())));
+                    return;
+                }
+                let retired = disk.retire(&job.snapshot, &saved);
+                // Freeing a large state takes time, so the other thread must hold it last.
+                drop(job);
+                let _ = done.send(retired);
+            }
+        }
+        if unchecked >= CHECKED_BYTES {
+            unchecked = 0;
+            check_room(disk.files(), handle);
+        }
+    }
+}
+
+fn save(job: Arc<SaveJob>, log: &Sender<LogJob>) -> Result<SaveResult, StoreError> {
+    let saved = job.run()?;
+    SERIES.snapshot_syncs.increment(1);
+    tracing::info!(index = job.snapshot.state.index, bytes = saved.bytes, "saved a snapshot");
+    // Only the log's thread changes the log's files. If it has stopped, so does the member.
+    let (done, retired) = channel();
+    let _ = log.send(LogJob::Retire(job.clone(), saved, done));
+    let result = retired.recv().unwrap_or(Ok(SaveResult::Failed))?;
+    if result == SaveResult::NoRoom {
+        tracing::warn!("the disk is too full to clean up: remove other files from it");
+    }
+    Ok(result)
+}
+
+/// Removes the unused files. It waits for the views that keep them, but only with this `patience`.
+fn remove_unused(values: &ValueFiles, patience: Duration) -> Option<Removal> {
+    let until = Instant::now() + patience;
+    loop {
+        match values.remove_unused() {
+            Ok(Removal::HeldBack) if Instant::now() < until => thread::sleep(SHORT_REMOVAL_PAUSE),
+            Ok(removal) => return Some(removal),
+            Err(error) => {
+                tracing::warn!("cannot remove an unused file: {error}");
+                return None;
+            }
+        }
+    }
+}
+
+/// A member without a folder goes on, because its open files may be the last copy of the store.
+fn check_folder(handle: &Handle) {
+    let is_gone = identity::is_gone(&handle.flags.folder());
+    if DiskFigures::set_lacks_folder(is_gone) && is_gone {
+        tracing::error!("{}", damage::NO_FOLDER);
+    }
+}
+
+fn keep_snapshots(jobs: &Receiver<Box<SaveJob>>, log: &Sender<LogJob>, handle: &Handle) {
+    let values = handle.value_files().expect("a member's state has files");
+    loop {
+        check_last_segment(&handle.view().state.keys);
+        let lost_values = handle.view().state.keys.lost().len() as u64;
+        DiskFigures::set_measured(values.space().room().ok(), lost_values);
+        check_folder(handle);
+        let job = match jobs.recv_timeout(REMOVAL_PAUSE) {
+            Ok(job) => job,
+            Err(RecvTimeoutError::Timeout) => {
+                remove_unused(&values, Duration::ZERO);
+                continue;
+            }
+            Err(RecvTimeoutError::Disconnected) => return,
+        };
+        let result = save(job.into(), log).unwrap_or_else(|error| {
+            tracing::warn!("cannot save a snapshot: {error}");
+            SaveResult::of_error(&error)
+        });
+        let (result, removal) = match remove_unused(&values, REMOVAL_PATIENCE) {
+            Some(removal) => (result, removal),
+            None => (SaveResult::Failed, Removal::Done),
+        };
+        handle
+            .inbox
+            .blocking_send(DriverEvent::call(move |node, now| node.on_saved(now, result, removal)));
+    }
+}
+
+fn keep_repairing(jobs: Receiver<Box<RepairJob>>, handle: &Handle) {
+    for job in jobs {
+        let result = job.run();
+        handle
+            .inbox
+            .blocking_send(DriverEvent::call(move |node, now| node.on_repair_done(now, result)));
+    }
+}
+
+fn keep_applying(jobs: Receiver<Box<ApplyJob>>, handle: &Handle) {
+    for job in jobs {
+        let began = Instant::now();
+        let result = timed(handle, &handle.meters.applying, || job.run());
+        handle.inbox.blocking_send(applied(result, began));
+    }
+}
+
+/// Queues a job. A thread ends only after it has told the driver to stop, so a job that it no
+/// longer takes is not missed.
+fn queue<J>(thread: &Sender<J>, job: J) {
+    let _ = thread.send(job);
+}
+
+impl Workers {
+    /// Starts the threads. Each reports the end of a job to the driver.
+    pub fn start(disk: Disk<Folder>, handle: &Arc<Handle>) -> Result<Workers, Failure> {
+        let own = handle.clone();
+        let log = spawn("log", move |jobs| keep_log(disk, jobs, &own))?;
+        let own = handle.clone();
+        let retire = log.clone();
+        let save = spawn("snapshot", move |jobs| keep_snapshots(&jobs, &retire, &own))?;
+        let own = handle.clone();
+        let apply = spawn("apply", move |jobs| keep_applying(jobs, &own))?;
+        let own = handle.clone();
+        let repair = spawn("repair", move |jobs| keep_repairing(jobs, &own))?;
+        Ok(Workers { log, save, repair, apply })
+    }
+
+    pub fn write(&self, job: Box<WriteJob>) {
+        queue(&self.log, LogJob::Write(job));
+    }
+
+    pub fn save(&self, job: Box<SaveJob>) {
+        queue(&self.save, job);
+    }
+
+    pub fn repair(&self, job: Box<RepairJob>) {
+        queue(&self.repair, job);
+    }
+
+    pub fn apply(&self, job: Box<ApplyJob>) {
+        queue(&self.apply, job);
+    }
+
+    /// Makes the log's last write, after all that are queued.
+    pub async fn seal(&self) -> Result<(), StoreError> {
+        let (done, sealed) = oneshot::channel();
+        queue(&self.log, LogJob::Seal(done));
+        sealed.await.unwrap_or(Ok(()))
+    }
+}

@@ -1,0 +1,197 @@
+//! Opens a member's data folder, and carries out `--restore` and `--force-new-cluster`.
+
+use std::fmt::Display;
+use std::sync::Arc;
+
+use laconic_mvcc::disk::{self, Disk, Recovered};
+use laconic_mvcc::recovery;
+use laconic_mvcc::state::{Members, Slot, State};
+use laconic_mvcc::values::ValueFiles;
+use laconic_wal::{Files, Folder};
+
+use super::etcd_data::{self, keep_etcd_out};
+use super::founding::{founder, new_identity};
+use super::{rebuild, restore};
+use crate::failure::{Failure, REPLACE};
+use crate::flags::Flags;
+use crate::member::handle::random;
+use crate::member::identity::{self, Identity, Origin};
+use crate::peers::{Dialled, Hello, dial};
+use crate::security::tls::Tls;
+
+const SEGMENT_BYTES: usize = 1 << 20;
+
+/// Opens the member's folder, and repairs it if it is damaged. At a first start it finds the
+/// member's identity.
+pub async fn open(
+    flags: &Flags,
+    tls: Option<&Tls>,
+) -> Result<(Identity, Disk<Folder>, Recovered), Failure> {
+    let path = flags.folder();
+    let failed = |error| Failure::environment(path.display(), error);
+    let mut folder = Folder::take(&path)?;
+    let mut repairs = Vec::new();
+    let known = Identity::read(&mut folder, &mut repairs)?;
+    let values = ValueFiles::open(folder.beside()?, SEGMENT_BYTES).map_err(failed)?;
+    let Some(mut identity) = known else { return first_start(flags, tls, folder, &values).await };
+
+    check_restored_before(flags, &identity)?;
+    keep_etcd_out(&mut folder, &path).map_err(failed)?;
+    let (mut disk, mut recovered) = rebuild::open(flags, tls, &identity, &folder, &values).await?;
+    if let Some((file, at)) = &recovered.torn {
+        tracing::warn!("{file}: dropped the incomplete write at byte {at}, as after a power loss");
+    }
+    recovered.repairs.append(&mut repairs);
+    rebuild::report_repairs(&recovered.repairs);
+    if flags.force_new_cluster {
+        force_new_cluster(&mut identity, &mut disk, &mut recovered, tls).await?;
+    }
+    Ok((identity, disk, recovered))
+}
+
+/// A member that is told to restore serves nothing else (rule R77). But a unit or a pod may keep
+/// the flag after the first start, so a cluster that was founded from the same snapshot goes on.
+fn check_restored_before(flags: &Flags, identity: &Identity) -> Result<(), Failure> {
+    let Some(file) = &flags.restore else { return Ok(()) };
+    let refused = |cause: &dyn Display| {
+        let folder = flags.folder();
+        let advice = format!(
+            "{} has data: move that aside to restore, or remove --restore to serve it",
+            folder.display()
+        );
+        Failure::Input(format!("{cause}; {advice}"))
+    };
+    let state = restore::first_state(flags, None).map_err(|failure| refused(&failure))?;
+    if origin_of(state.as_ref()).state != identity.origin.state {
+        return Err(refused(&format!("{}: this cluster was not founded from it", file.display())));
+    }
+    tracing::warn!("--restore was done at the first start: this member has all writes since then");
+    Ok(())
+}
+
+/// Starts on a folder without an identity.
+async fn first_start(
+    flags: &Flags,
+    tls: Option<&Tls>,
+    folder: Folder,
+    values: &Arc<ValueFiles>,
+) -> Result<(Identity, Disk<Folder>, Recovered), Failure> {
+    etcd_data::check_first_start(flags)?;
+    let backup = restore::first_state(flags, Some(values))?;
+    let identity = new_identity(flags, tls, origin_of(backup.as_ref())).await?;
+    store_first(flags, folder, values, identity, backup)
+}
+
+/// Makes the folder of a founder from `--restore`, without starting it or asking the others.
+/// Returns its state.
+pub fn restore_only(flags: &Flags) -> Result<State, Failure> {
+    let path = flags.folder();
+    let failed = |error| Failure::environment(path.display(), error);
+    let mut folder = Folder::take(&path)?;
+    if !folder.names().map_err(failed)?.is_empty() {
+        return Err(Failure::input(path.display(), "is not empty"));
+    }
+    let values = ValueFiles::open(folder.beside()?, SEGMENT_BYTES).map_err(failed)?;
+    let backup = restore::first_state(flags, Some(&values))?;
+    let identity = founder(flags, origin_of(backup.as_ref()))?;
+    let (_, _, recovered) = store_first(flags, folder, &values, identity, backup)?;
+    Ok(recovered.state)
+}
+
+/// Stores a new member's first state and its identity. A folder with a used log is refused, because
+/// nothing shows which cluster that belongs to.
+fn store_first(
+    flags: &Flags,
+    mut folder: Folder,
+    values: &Arc<ValueFiles>,
+    identity: Identity,
+    backup: Option<State>,
+) -> Result<(Identity, Disk<Folder>, Recovered), Failure> {
+    let path = flags.folder();
+    let failed = |error| Failure::environment(path.display(), error);
+    let has_log = folder.names().map_err(failed)?.iter().any(|name| name.starts_with("log-"));
+    keep_etcd_out(&mut folder, &path).map_err(failed)?;
+    if let Some(state) = backup.filter(|_| !has_log) {
+        disk::save(&recovery::restored(state, &identity.initial))?;
+    }
+    let Identity { since, ref initial, .. } = identity;
+    let (mut disk, recovered) =
+        Disk::open(folder, values, identity.me(), since, initial, random())?;
+    if !is_first_start(flags, &identity, &recovered) {
+        let cause = format!("the file {} is missing: {REPLACE}", identity::FILE);
+        return Err(Failure::environment(path.display(), cause));
+    }
+    identity.write(disk.files()).map_err(failed)?;
+    Ok((identity, disk, recovered))
+}
+
+/// Whether a folder without an identity can be new. An interrupted first start leaves nothing but
+/// the state that it starts from.
+fn is_first_start(flags: &Flags, identity: &Identity, recovered: &Recovered) -> bool {
+    let Recovered { stored, state, .. } = recovered;
+    if flags.restore.is_none() {
+        return stored.term == 0;
+    }
+    let has_no_entries = stored.log.last_index() == state.index;
+    has_no_entries && origin_of(Some(state)) == identity.origin
+}
+
+fn origin_of(restored: Option<&State>) -> Origin {
+    let empty = State::new(Members::default());
+    Origin { state: recovery::origin(restored.unwrap_or(&empty)), forced: 0 }
+}
+
+/// Whether some of the `others` answer, and form a majority together with this member.
+async fn is_majority_running(identity: &Identity, others: &[&Slot], tls: Option<&Tls>) -> bool {
+    let mut voters = 1;
+    let mut running = 1;
+    for other in others.iter().filter(|slot| !slot.member.is_learner) {
+        voters += 1;
+        let answer = dial(&other.member.peer_urls, tls, &Hello::default()).await;
+        let Ok(Dialled { welcome, .. }) = answer else { continue };
+        if welcome.cluster_id == identity.cluster_id && welcome.origin == identity.origin {
+            running += 1;
+        }
+    }
+    running > 1 && 2 * running > voters
+}
+
+/// Makes this member the only one, with everything in its log (rule R57).
+async fn force_new_cluster(
+    identity: &mut Identity,
+    disk: &mut Disk<Folder>,
+    recovered: &mut Recovered,
+    tls: Option<&Tls>,
+) -> Result<(), Failure> {
+    let refused = |cause| Failure::input("--force-new-cluster", cause);
+    let whole = recovery::with_whole_log(recovered.state.clone(), recovered.stored.log.clone());
+    let alone = recovery::alone(whole, identity.member_id, recovered.stored.term)
+        .ok_or_else(|| refused("this member has not received the log: use another member"))?;
+    let index = alone.state.index;
+    let slots = alone.state.members.slots.iter();
+    let others = Vec::from_iter(slots.filter(|slot| slot.removed_at == index));
+    let configured = recovered.stored.log.members();
+    let is_only_voter = configured.is_none_or(|all| all.voters.len() == 1);
+    if others.is_empty() && is_only_voter && recovered.loss.is_none() {
+        tracing::warn!("--force-new-cluster has nothing to do: remove it before you add members");
+        return Ok(());
+    }
+    // A flag that was left in a unit file must not split a cluster that works.
+    if is_majority_running(identity, &others, tls).await {
+        return Err(refused(
+            "a majority of the members is running: stop them, or remove this flag",
+        ));
+    }
+    tracing::warn!(
+        "--force-new-cluster removes all other members. This member's log ends at index {}; \
+         another may have had more. Remove the flag before you add members",
+        index - 1
+    );
+    if recovered.loss.is_some() {
+        tracing::warn!("--force-new-cluster gives up the entries that this member's log has lost");
+    }
+    identity.origin.forced = random().max(1);
+    let written = identity.write(disk.files());
+    written.map_err(|error| Failure::environment(disk.files().name(), error))?;
+    Ok(recovery::start_from(alone, disk, recovered)?)
+}

@@ -1,0 +1,66 @@
+//! Keeps etcd and Laconic from serving an empty store in a folder that has the other's data (rule
+//! R77).
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use laconic_wal::{Files, Folder};
+
+use crate::failure::Failure;
+use crate::flags::{ClusterState, Flags};
+use crate::member::identity::write_file;
+
+/// etcd keeps its data in a folder of this name. It cannot start if a file has the name.
+const ETCD_DATA: &str = "member";
+const ETCD_STOPPER: &[u8] =
+    b"This is a data folder of Laconic. etcd would serve an empty store here, \
+and this file stops it.\n";
+/// Debian has etcd's data one level below `/var/lib/etcd`, and a move keeps it two levels below.
+const SEARCHED_LEVELS: u32 = 2;
+const HOW_TO_MOVE: &str = "to keep its keys, move it with `laconic-move to-laconic` (see `laconic \
+     move --help`); for an empty store, use another --data-dir";
+
+/// Fails if the first start of a member with these `flags` would hide etcd's data.
+pub fn check_first_start(flags: &Flags) -> Result<(), Failure> {
+    let path = flags.folder();
+    let is_founder = matches!(flags.initial_cluster_state, ClusterState::New);
+    let starts_empty = is_founder && flags.restore.is_none();
+    if let Some(found) = find(&path, if starts_empty { SEARCHED_LEVELS } else { 0 }) {
+        return Err(Failure::input(
+            found.display(),
+            format!("has the data of etcd: {HOW_TO_MOVE}"),
+        ));
+    }
+    // An operator has blocked the folder for etcd, because the store has moved out of it.
+    let stopper = path.join(ETCD_DATA);
+    if starts_empty && fs::read(&stopper).is_ok_and(|text| text != ETCD_STOPPER) {
+        let cause = "shows that the data is in another folder: name that in --data-dir";
+        return Err(Failure::input(stopper.display(), cause));
+    }
+    Ok(())
+}
+
+/// A data folder of etcd at `path`, or up to that many `levels` below it.
+fn find(path: &Path, levels: u32) -> Option<PathBuf> {
+    if path.join(ETCD_DATA).is_dir() {
+        return Some(path.to_owned());
+    }
+    let levels = levels.checked_sub(1)?;
+    fs::read_dir(path).ok()?.flatten().find_map(|entry| find(&entry.path(), levels))
+}
+
+/// An upgrade of Kubernetes or a rollback may start etcd on this folder.
+pub fn keep_etcd_out(folder: &mut Folder, path: &Path) -> io::Result<()> {
+    if path.join(ETCD_DATA).is_dir() {
+        let aside = folder.make_folder("etcd")?;
+        folder.rename(ETCD_DATA, &format!("{aside}/{ETCD_DATA}"))?;
+        let aside = folder.path(&aside);
+        tracing::warn!(
+            "etcd has run on this folder. Its writes are not served; they are in {aside}"
+        );
+    }
+    if !path.join(ETCD_DATA).exists() {
+        write_file(folder, ETCD_DATA, ETCD_STOPPER)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,19 @@
+//! Starts and stops a member.
+//!
+//! - `serve` starts all parts, and `stop` ends them. `preflight` only checks the settings.
+//! - `bootstrap` opens the folder, unless it has `etcd_data`.
+//! - At the first start, `founding` finds the member's identity. `restore` can give it the data of
+//!   a snapshot, which may need `unpacking`.
+//! - At a later start, `rebuild` deals with damaged files.
+
+pub mod bootstrap;
+mod etcd_data;
+pub mod founding;
+pub mod preflight;
+mod rebuild;
+pub mod restore;
+mod serve;
+mod stop;
+pub mod unpacking;
+
+pub use serve::serve;

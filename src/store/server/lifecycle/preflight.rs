@@ -1,0 +1,75 @@
+//! Finds what is wrong with a member's settings, without touching a port or its folder.
+
+use std::sync::Arc;
+
+use laconic_raft::Micros;
+use laconic_store_budget::diagnosis::time_of_day;
+use laconic_store_budget::history::unix_now;
+
+use super::restore;
+use crate::connections::listen;
+use crate::driver::compactor::Retention;
+use crate::failure::Failure;
+use crate::flags::Flags;
+use crate::security::auth::Tokens;
+use crate::security::tls::{self, Tls};
+
+/// A line for each setting that would stop a member, or keep the others from reaching it.
+pub fn problems(flags: &Flags) -> Vec<String> {
+    let mut found = Vec::new();
+    found.extend(flags.settings().err());
+    found.extend(Retention::of(flags).err());
+    found.extend(Tokens::of(flags).err());
+    found.extend(restore::check_flags(flags).err());
+    match Tls::for_clients(flags) {
+        Ok(tls) => found.extend(of_clients(flags, tls)),
+        Err(failure) => found.push(failure),
+    }
+    match Tls::for_peers(flags) {
+        Ok(tls) => found.extend(of_peers(flags, tls)),
+        Err(failure) => found.push(failure),
+    }
+    let mut lines = Vec::from_iter(found.iter().map(Failure::to_string));
+    // Clients and members may share their files.
+    lines.sort();
+    lines.dedup();
+    lines
+}
+
+fn of_clients(flags: &Flags, tls: Option<Arc<Tls>>) -> Vec<Failure> {
+    let mut found = Vec::from_iter(tls.iter().flat_map(|tls| expired(tls)));
+    for (flag, urls) in [
+        ("--listen-client-urls", &flags.listen_client_urls),
+        ("--listen-client-http-urls", &flags.listen_client_http_urls),
+        ("--listen-metrics-urls", &flags.listen_metrics_urls),
+    ] {
+        let refused = |url| listen::allowed_address(flag, url, tls.is_some(), flags).err();
+        found.extend(urls.iter().filter_map(refused));
+    }
+    found
+}
+
+fn of_peers(flags: &Flags, tls: Option<Arc<Tls>>) -> Vec<Failure> {
+    let flag = "--listen-peer-urls";
+    let refused = |url| listen::allowed_address(flag, url, tls.is_some(), flags).err();
+    let mut found = Vec::from_iter(flags.listen_peer_urls.iter().filter_map(refused));
+    let Some(tls) = tls else { return found };
+    found.extend(expired(&tls));
+    // The others have the same authorities, so they refuse what this member would refuse.
+    let own = tls.current();
+    for url in flags.initial_advertise_peer_urls.iter().filter(|url| url.is_tls) {
+        if let Err(cause) = tls::try_handshake(&own.connector, &own.acceptor, &url.host) {
+            let cause = format!("the other members would refuse it for {url}: {cause}");
+            found.push(Failure::input("--peer-cert-file", cause));
+        }
+    }
+    found
+}
+
+fn expired(tls: &Tls) -> Vec<Failure> {
+    let ends = tls.current().lives.into_iter().map(|(file, life)| (file, life.until));
+    let ends = ends.map(|(file, until)| (file, Micros::from_seconds(until)));
+    let past = ends.filter(|(_, end)| *end < unix_now());
+    past.map(|(file, end)| Failure::input(file, format!("expired at {}", time_of_day(end))))
+        .collect()
+}

@@ -1,0 +1,163 @@
+//! The start of a member whose files are damaged, and what it reports until it has recovered (rule
+//! R67).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use laconic_mvcc::disk::{Disk, Recollection, Recovered, Repair, Restart, Unusable};
+use laconic_mvcc::state::{Members, Slot};
+use laconic_mvcc::values::ValueFiles;
+use laconic_raft::Index;
+use laconic_wal::Folder;
+
+use crate::failure::{Failure, REPLACE};
+use crate::flags::Flags;
+use crate::member::handle::{Handle, random};
+use crate::member::identity::Identity;
+use crate::peers::{Dialled, Hello, dial};
+use crate::security::tls::Tls;
+use crate::telemetry::metrics::{self, DiskFigures, families};
+
+const POLL: Duration = Duration::from_millis(200);
+/// A recovery that takes this long may need the operator.
+const PATIENCE: Duration = Duration::from_secs(15);
+
+/// Opens the files of a member that has run before, and repairs them if they are damaged.
+pub async fn open(
+    flags: &Flags,
+    tls: Option<&Tls>,
+    identity: &Identity,
+    folder: &Folder,
+    values: &Arc<ValueFiles>,
+) -> Result<(Disk<Folder>, Recovered), Failure> {
+    let restart = Restart {
+        me: identity.me(),
+        since: identity.since,
+        initial: &identity.initial,
+        accepts_loss: flags.force_new_cluster,
+    };
+    let open = || Disk::open_repairing(|| folder.beside(), values, restart);
+    let mut opened = open();
+    if let Err(Unusable::TermLost(cause)) = &opened
+        && !flags.force_new_cluster
+    {
+        tracing::warn!(
+            "{cause}, and so is this member's term: asking all other members for theirs"
+        );
+        if let Some(recollection) = ask_all(identity, tls).await {
+            recollection.store(values, restart, random())?;
+            opened = open();
+        }
+    }
+    opened.map_err(|unusable| match unusable {
+        Unusable::Failed(error) => error.into(),
+        Unusable::NoCopy { cause, readable } => Failure::Environment(format!(
+            "{cause}, and there is no other member with a copy: --restore a backup into an empty \
+             folder, or give up all entries after index {readable} with --force-new-cluster"
+        )),
+        Unusable::TermLost(cause) => Failure::environment(cause, REPLACE),
+    })
+}
+
+/// Logs and counts the damage that a start has found.
+pub fn report_repairs(repairs: &[Repair]) {
+    for repair in repairs {
+        tracing::error!("{repair}; repairing it");
+        DiskFigures::count_damaged_file();
+        metrics::counter(&families::REPAIRS, &[repair.kind()]).increment(1);
+    }
+}
+
+/// The members that have ever run, as far as the answers so far show them.
+#[derive(Default)]
+struct Roster(BTreeMap<u32, Slot>);
+
+impl Roster {
+    /// Takes what is news in `members`. They may be older or newer than those before.
+    fn learn(&mut self, members: &Members) {
+        for (rank, slot) in members.ranked() {
+            let known = self.0.entry(rank.0.into()).or_default();
+            if (slot.since, slot.is_removed()) >= (known.since, known.is_removed()) {
+                known.clone_from(slot);
+            }
+        }
+    }
+
+    /// The current members other than `me` whose IDs are not in `answered`.
+    fn missing(&self, me: u32, answered: &BTreeSet<u64>) -> Vec<Slot> {
+        let others = self.0.iter().filter(|(rank, _)| **rank != me).map(|(_, slot)| slot);
+        let running = others.filter(|slot| !slot.is_removed() && slot.member.has_started());
+        running.filter(|slot| !answered.contains(&slot.member.id)).cloned().collect()
+    }
+}
+
+/// What all other members know. It waits for each, because any of them may be the only one that
+/// knows of this member's last vote. `None` if there is no other member.
+async fn ask_all(identity: &Identity, tls: Option<&Tls>) -> Option<Recollection> {
+    let mut roster = Roster::default();
+    roster.learn(&identity.known);
+    let mut answered = BTreeSet::new();
+    let mut all = None;
+    let mut warn_at = Some(Instant::now() + PATIENCE);
+    loop {
+        let missing = roster.missing(identity.rank, &answered);
+        if missing.is_empty() {
+            return all;
+        }
+        for Slot { member, .. } in &missing {
+            let hello = Hello { rank: identity.rank, ..Hello::default() };
+            let Ok(Dialled { welcome, .. }) = dial(&member.peer_urls, tls, &hello).await else {
+                continue;
+            };
+            let is_expected = welcome.cluster_id == identity.cluster_id
+                && welcome.member_id == member.id
+                && identity.origin.conflict(welcome.origin).is_none();
+            if let Some(recollection) = welcome.recollection.filter(|_| is_expected) {
+                all = Some(recollection.joined_with(all.unwrap_or_default()));
+                answered.insert(member.id);
+                roster.learn(&welcome.members);
+            }
+        }
+        if warn_at.take_if(|at| Instant::now() >= *at).is_some() {
+            let names = Vec::from_iter(missing.iter().map(|slot| &*slot.member.name)).join(", ");
+            tracing::error!("still waiting for {names}: start and upgrade them, or {REPLACE}");
+        }
+        tokio::time::sleep(POLL).await;
+    }
+}
+
+/// Logs how the recovery goes of the entries that the log has lost after the index `readable`.
+pub async fn report_recovery(handle: Arc<Handle>, readable: Index) {
+    tracing::warn!(
+        "the log has lost entries after index {readable}. Until the other members have sent them, \
+         this member does not lead, and votes for no member that may lack them"
+    );
+    let mut warn_at = Some(Instant::now() + PATIENCE);
+    loop {
+        let progress = handle.with_node(|node, _| {
+            let raft = node.raft();
+            raft.loss().map(|_| raft.log().last_index())
+        });
+        let last = match progress.await {
+            Ok(Some(last)) => last,
+            Ok(None) => return tracing::info!("recovered the lost entries from the other members"),
+            Err(_) => return,
+        };
+        let is_overdue = warn_at.take_if(|at| Instant::now() >= *at).is_some();
+        if is_overdue && handle.view().leader.is_some() {
+            tracing::warn!(
+                "the leader has not sent the lost entries after index {last} yet. If it runs an \
+                 earlier version, upgrade it, or move its role to an upgraded member"
+            );
+            warn_at = Some(Instant::now() + 4 * PATIENCE);
+        } else if is_overdue {
+            tracing::error!(
+                "no running member has sent the lost entries after index {last}: start all \
+                 members. If no copy is left, use --force-new-cluster on the member with the \
+                 highest index, or --restore a backup"
+            );
+        }
+        tokio::time::sleep(POLL).await;
+    }
+}

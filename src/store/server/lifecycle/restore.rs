@@ -1,0 +1,183 @@
+//! Reads the file of `--restore`: a snapshot of etcd or of Laconic, or a backup in Laconic's
+//! former format.
+
+use std::fs::File;
+use std::io::{self, BufReader, ErrorKind, Read};
+use std::path::Path;
+use std::sync::Arc;
+
+use laconic_mvcc::api::KeyValue;
+use laconic_mvcc::etcd_file::{Database, Head, MAX_REVISION, is_database};
+use laconic_mvcc::recovery;
+use laconic_mvcc::snapshot::Snapshot;
+use laconic_mvcc::state::{Alarms, Keys, Members, Restorer, Revision, State};
+use laconic_mvcc::values::ValueFiles;
+use ring::digest::{Context, SHA256, SHA256_OUTPUT_LEN};
+
+use super::unpacking;
+use crate::failure::Failure;
+use crate::flags::Flags;
+
+/// A snapshot is a multiple of this size, followed by its SHA-256.
+const BLOCK_BYTES: u64 = 512;
+const LACKS_WRITES: &str =
+    "a member/snap/db that was copied from a member can lack its latest writes";
+
+/// Fails if the flags of a restore do not fit together.
+pub fn check_flags(flags: &Flags) -> Result<(), Failure> {
+    if flags.mark_compacted != (flags.bump_revision > 0) {
+        return Err(Failure::input("--bump-revision", "and --mark-compacted need each other"));
+    }
+    if flags.bump_revision > 0 && flags.restore.is_none() {
+        return Err(Failure::input("--bump-revision", "needs --restore"));
+    }
+    Ok(())
+}
+
+/// The first state of a cluster that is restored as `flags` say; `None` without `--restore`.
+/// Without files for the `values`, it can only be compared.
+pub fn first_state(
+    flags: &Flags,
+    values: Option<&Arc<ValueFiles>>,
+) -> Result<Option<State>, Failure> {
+    check_flags(flags)?;
+    let Some(path) = &flags.restore else { return Ok(None) };
+    let folder = flags.folder();
+    let file = unpacking::open(path, &folder)?;
+    let reader = Reader { bump: flags.bump_revision, skips_hash: flags.skip_hash_check, values };
+    let state = reader.read(file).map_err(|error| match error.kind() {
+        // Only a write meets these, so they are not the snapshot's fault.
+        ErrorKind::StorageFull
+        | ErrorKind::QuotaExceeded
+        | ErrorKind::FileTooLarge
+        | ErrorKind::ReadOnlyFilesystem
+        | ErrorKind::PermissionDenied => {
+            let cause = format!("cannot take the values of {}: {error}", path.display());
+            Failure::environment(folder.display(), cause)
+        }
+        _ => Failure::input(path.display(), error),
+    })?;
+    if values.is_some() {
+        tracing::info!("restoring {}: {}", path.display(), describe(&state));
+    }
+    Ok(Some(recovery::restored(state, &Members::default()).state))
+}
+
+/// Reads the file of `--restore`, without touching the member's folder. A pipe can be read only
+/// once, so it is left alone.
+pub fn check_file(flags: &Flags) -> Result<(), Failure> {
+    let Some(path) = &flags.restore else { return Ok(()) };
+    if path.metadata().is_ok_and(|kind| !kind.is_file() && !kind.is_dir()) {
+        return Ok(());
+    }
+    let file = unpacking::open(path, &std::env::temp_dir())?;
+    without_values(path, file, flags.skip_hash_check).map(drop)
+}
+
+/// The state in the unpacked `file` from `path`, without its values. It can only be compared.
+pub fn contents(path: &Path, file: File) -> Result<State, Failure> {
+    without_values(path, file, false)
+}
+
+fn without_values(path: &Path, file: File, skips_hash: bool) -> Result<State, Failure> {
+    let reader = Reader { bump: 0, skips_hash, values: None };
+    reader.read(file).map_err(|error| Failure::input(path.display(), error))
+}
+
+/// How much `state` has, in words.
+pub fn describe(state: &State) -> String {
+    format!(
+        "revision {}, {} keys, {} leases, {} users",
+        state.keys.revision(),
+        state.keys.count(),
+        state.leases.len(),
+        state.auth.users.len()
+    )
+}
+
+struct Reader<'a> {
+    /// By how much the revision is raised.
+    bump: u64,
+    skips_hash: bool,
+    values: Option<&'a Arc<ValueFiles>>,
+}
+
+impl Reader<'_> {
+    fn read(&self, mut file: File) -> io::Result<State> {
+        let start = unpacking::start_of(&mut file)?;
+        if start.starts_with(b"laconic") {
+            let mut state = Snapshot::decode(BufReader::new(file), self.values)?.state;
+            if self.bump > 0 {
+                let compacted = self.bumped(state.keys.revision())?;
+                state.keys = self.keys_of(compacted, state.keys.versions())?;
+            }
+            return Ok(state);
+        }
+        if start.is_empty() {
+            return Err(io::Error::other("is empty"));
+        }
+        if !is_database(&start) {
+            return Err(io::Error::other("is not a file from `etcdctl snapshot save`"));
+        }
+        if self.skips_hash {
+            tracing::warn!("the file's hash is not checked; {LACKS_WRITES}");
+        } else {
+            check_hash(&mut file)?;
+        }
+        let mut database = Database::open(file)?;
+        let Head { mut compacted, leases, auth, is_closed } = database.head()?;
+        if self.bump > 0 {
+            let last = database.versions()?.try_fold(1, |_, it| it.map(|it| it.mod_revision))?;
+            compacted = self.bumped(compacted.max(last))?;
+        }
+        Ok(State {
+            keys: self.keys_of(compacted, database.versions()?)?,
+            leases: leases.into_iter().collect(),
+            auth: auth.into(),
+            alarms: Alarms::closed_if(is_closed),
+            ..State::new(Members::default())
+        })
+    }
+
+    fn bumped(&self, revision: Revision) -> io::Result<Revision> {
+        let sum = revision.checked_add_unsigned(self.bump).filter(|it| *it < MAX_REVISION);
+        sum.ok_or_else(|| io::Error::other("--bump-revision is too large"))
+    }
+
+    fn keys_of(
+        &self,
+        compacted: Revision,
+        versions: impl Iterator<Item = io::Result<KeyValue>>,
+    ) -> io::Result<Keys> {
+        let mut keys = Restorer::new(compacted, self.values)?;
+        for version in versions {
+            match self.values {
+                Some(_) => keys.add(version?)?,
+                None => keys.add_for_comparison(&version?)?,
+            }
+        }
+        keys.finish()
+    }
+}
+
+fn check_hash(file: &mut File) -> io::Result<()> {
+    let length = file.metadata()?.len();
+    if length % BLOCK_BYTES != SHA256_OUTPUT_LEN as u64 {
+        return Err(io::Error::other(format!(
+            "has no hash, so it is truncated or not from `etcdctl snapshot save`; {LACKS_WRITES}, \
+             and needs --skip-hash-check"
+        )));
+    }
+    let mut hash = Context::new(&SHA256);
+    let mut buffer = vec![0; 1 << 16];
+    let mut content = file.take(length - SHA256_OUTPUT_LEN as u64);
+    while let count @ 1.. = content.read(&mut buffer)? {
+        hash.update(&buffer[..count]);
+    }
+    let mut stored = [0; SHA256_OUTPUT_LEN];
+    file.read_exact(&mut stored)?;
+    if hash.finish().as_ref() != stored {
+        return Err(io::Error::other("the snapshot is damaged: its SHA-256 does not match"));
+    }
+    Ok(())
+}

@@ -1,0 +1,359 @@
+//! Starts a member.
+
+use std::io::{self, Write as _};
+use std::sync::Arc;
+use std::time::Duration;
+
+use laconic_mvcc::Error;
+use laconic_mvcc::api::Member;
+use laconic_mvcc::command::Write;
+use laconic_mvcc::disk::{Disk, Recovered};
+use laconic_mvcc::node::{Node, Settings};
+use laconic_mvcc::state::{Members, State};
+use laconic_records::MonotonicClock;
+use laconic_store_budget::folder;
+use laconic_store_budget::history::Event;
+use laconic_util::supervision::Notice;
+use laconic_wal::Folder;
+use rustix::fs::Mode;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit, umask};
+use tokio::runtime::{Builder, Runtime};
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+
+use super::{bootstrap, etcd_data, founding, preflight, rebuild, restore, stop};
+use crate::api::dispatch::{ClientService, PortKind};
+use crate::api::evidence;
+use crate::connections::listen::{self, Port};
+use crate::driver::compactor::Retention;
+use crate::driver::waiting::Waiting;
+use crate::driver::{Driver, Exit};
+use crate::failure::{CLOSED, Failure};
+use crate::flags::{self, Flags, Invocation, sorted};
+use crate::history::{self, Past, Sources};
+use crate::member::handle::{DriverEvent, Handle, View, random};
+use crate::member::identity::{self, Identity};
+use crate::peers::{Peers, Unapplied, report_failed_start};
+use crate::security::auth::Tokens;
+use crate::security::tls::Tls;
+use crate::tasks;
+use crate::telemetry::logging;
+
+/// The most connections on the peer ports, and on the metrics ports.
+const OTHER_CONNECTIONS: usize = 128;
+/// File descriptors that clients may not use, so that the log and the peers always get one.
+const RESERVED_FILES: u64 = 2 * OTHER_CONNECTIONS as u64 + 64;
+
+/// Runs `laconic serve` with these arguments, until a signal or the member's removal.
+///
+/// # Errors
+/// If the member cannot start, or its disk fails.
+pub fn serve(arguments: &[String]) -> Result<(), Failure> {
+    let exit = start(arguments);
+    // The supervisor must also learn of flags that cannot be read, so this does not ask `Flags`.
+    if arguments.iter().any(|argument| argument == "--supervised") {
+        match &exit {
+            Ok(Exit::Stopped) => {}
+            Ok(Exit::Removed) | Err(Failure::Removed(_)) => Notice::Removed.send(),
+            Err(failure) => Notice::Failed(failure.to_string()).send(),
+        }
+    }
+    exit.map(|_| ())
+}
+
+fn start(arguments: &[String]) -> Result<Exit, Failure> {
+    let (flags, warnings) = match flags::read(arguments, &flags::environment())? {
+        Invocation::Serve { flags, warnings } => (flags, warnings),
+        Invocation::Print(text) => {
+            // The reader may have closed the pipe.
+            let _ = io::stdout().write_all(text.as_bytes());
+            return Ok(Exit::Stopped);
+        }
+    };
+    if flags.check {
+        return check(&flags, &warnings).map(|()| Exit::Stopped);
+    }
+    // Everything that a member writes is private.
+    umask(Mode::RWXG | Mode::RWXO);
+    logging::start(&flags)?;
+    for warning in warnings {
+        tracing::warn!("{warning}");
+    }
+    // The driver and the peers have this thread to themselves, so no client can delay a heartbeat.
+    let core = Builder::new_current_thread().enable_all().build().map_err(cannot_start_threads)?;
+    let clients = client_threads().map_err(cannot_start_threads)?;
+    let result = core.block_on(run(flags.into(), &clients));
+    // Let the last answers leave.
+    std::thread::sleep(Duration::from_millis(100));
+    // A thread may be stuck on a stalled disk, so none is waited for.
+    core.shutdown_background();
+    clients.shutdown_background();
+    result
+}
+
+/// Carries out `--check`.
+fn check(flags: &Flags, warnings: &[String]) -> Result<(), Failure> {
+    let mut problems = preflight::problems(flags);
+    problems.extend(restore::check_file(flags).err().map(|it| it.to_string()));
+    let folder = flags.folder();
+    if let Some(file) = folder.ancestors().find(|path| path.exists() && !path.is_dir()) {
+        problems.push(format!("--data-dir: {} is no folder", file.display()));
+    } else if !folder.join(identity::FILE).exists() {
+        problems.extend(etcd_data::check_first_start(flags).err().map(|it| it.to_string()));
+        problems.extend(founding::listed(flags).err().map(|it| it.to_string()));
+    }
+    // The reader may have closed the pipe.
+    let print = |line: &str| drop(writeln!(io::stdout(), "{line}"));
+    warnings.iter().for_each(|warning| print(warning));
+    if !problems.is_empty() {
+        return Err(Failure::Input(problems.join("; ")));
+    }
+    print("The settings are valid.");
+    Ok(())
+}
+
+/// The threads that serve clients. They take half of the CPUs, and leave the rest to the core, the
+/// log and the kernel. More would mostly wake each other. tokio's own variable still counts.
+fn client_threads() -> io::Result<Runtime> {
+    let mut builder = Builder::new_multi_thread();
+    if std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
+        let cpus = std::thread::available_parallelism().map_or(1, usize::from);
+        builder.worker_threads(cpus.div_ceil(2));
+    }
+    builder.thread_name("clients").enable_all().build()
+}
+
+fn cannot_start_threads(error: io::Error) -> Failure {
+    Failure::environment("cannot start threads", error)
+}
+
+/// Raises the limit on open files, and returns how many client connections fit into it.
+fn client_room(flags: &Flags) -> usize {
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    // If this is not allowed, the old limit counts.
+    let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+    let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    files
+        .saturating_sub(RESERVED_FILES + laconic_wal::max_open_files())
+        .max(files / 4)
+        .min(flags.max_connections.into()) as usize
+}
+
+/// All that a member needs from its flags, its ports and its folder.
+struct Prepared {
+    settings: Settings,
+    retention: Option<Retention>,
+    /// For clients, and for peers.
+    tls: [Option<Arc<Tls>>; 2],
+    tokens: Tokens,
+    client_ports: ClientPorts,
+    peer_ports: Vec<Port>,
+    stored: (Identity, Disk<Folder>, Recovered),
+}
+
+async fn prepare(flags: &Flags, client_threads: &Runtime) -> Result<Prepared, Failure> {
+    // Everything that can be wrong with the flags is found before anything is stored.
+    let settings = flags.settings()?;
+    let retention = Retention::of(flags)?;
+    let client_tls = Tls::for_clients(flags)?;
+    let peer_tls = Tls::for_peers(flags)?;
+    let tokens = Tokens::of(flags)?;
+    let client_ports = ClientPorts::open(flags, client_tls.as_ref(), client_threads)?;
+    let open_peer_ports =
+        || listen::open("--listen-peer-urls", &flags.listen_peer_urls, peer_tls.as_ref(), flags);
+    // The peer ports stay closed during the bootstrap, or founders that start together would wait
+    // for each other.
+    drop(open_peer_ports()?);
+    let stored = bootstrap::open(flags, peer_tls.as_deref()).await?;
+    let peer_ports = open_peer_ports()?;
+    let tls = [client_tls, peer_tls];
+    Ok(Prepared { settings, retention, tls, tokens, client_ports, peer_ports, stored })
+}
+
+/// Starts the parts of a member, and runs it until it stops.
+async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failure> {
+    let prepared = prepare(&flags, client_threads).await;
+    if let Err(failure) = &prepared {
+        report_failed_start(&flags, failure).await;
+    }
+    let Prepared { settings, retention, tls, tokens, client_ports, peer_ports, stored } = prepared?;
+    let (identity, disk, recovered) = stored;
+    let [client_tls, peer_tls] = tls;
+
+    let me = identity.me();
+    tracing::info!(
+        "starting member {} ({:x}) of cluster {:x}; its ID in metrics and records is {me}",
+        flags.name,
+        identity.member_id,
+        identity.cluster_id
+    );
+    warn_of_refusals(&recovered.state, &flags);
+    let clock = MonotonicClock::start();
+    let request_timeout = Duration::from_micros(settings.request_timeout.0);
+    let election_timeout = Duration::from_micros(settings.tuning.election_timeout_min_us);
+    let elected_by = Instant::now() + 2 * election_timeout;
+    let loss_after = recovered.loss.is_some().then(|| recovered.stored.log.last_index());
+    let repairs = Vec::from_iter(recovered.repairs.iter().map(ToString::to_string));
+    let node = Node::new(me, settings, random(), clock.now(), recovered);
+    let (handle, channels, history_requests) =
+        Handle::new(flags, identity, tokens, &node, clock, request_timeout);
+    let logged = Unapplied::of(&node).members();
+    check_peer_urls(&handle, &logged);
+    let past = Past::load(&handle, node.incarnation());
+    let peers = Peers::start(handle.clone(), peer_tls.clone(), &logged);
+    let waiting = Waiting::new(client_threads);
+    let driver = Driver::new(node, clock, disk, handle.clone(), channels, peers.clone(), waiting)?;
+    for path in handle.flags.out.iter().chain(&handle.flags.black_box) {
+        folder::restrict(path);
+    }
+
+    let max_connections = client_room(&handle.flags);
+    let tls = client_tls.into_iter().chain(peer_tls).collect();
+    let sources = Sources {
+        peers: peers.clone(),
+        tls,
+        max_connections: max_connections as u64,
+        compacts_within: retention.map(Retention::longest_delay),
+        past,
+    };
+    if handle.flags.no_instruments {
+        drop(history_requests);
+    } else {
+        history::start(handle.clone(), sources, history_requests).map_err(cannot_start_threads)?;
+    }
+    for repair in repairs {
+        handle.profiler.record(Event::Damage { words: repair });
+    }
+
+    let room = Arc::new(Semaphore::new(OTHER_CONNECTIONS));
+    for port in peer_ports {
+        tasks::spawn(port.accept(room.clone(), peers.service()));
+    }
+    let drained = client_ports.serve(&handle, max_connections, elected_by, client_threads);
+    tasks::spawn_on(client_threads, evidence::keep_saving(handle.clone()));
+    if let Some(retention) = retention {
+        tasks::spawn(retention.enforce(handle.clone()));
+    }
+    if let Some(readable) = loss_after {
+        tasks::spawn(rebuild::report_recovery(handle.clone(), readable));
+    }
+    tasks::spawn(announce(handle.clone()));
+    tasks::spawn(stop::on_signal(handle.clone(), drained));
+    tasks::spawn(stop::on_removal(handle.clone()));
+    let exit = driver.run().await;
+    stop::say_farewell(&handle, &peers, exit.as_ref().err()).await;
+    exit
+}
+
+/// A member that is ready may still refuse every put.
+fn warn_of_refusals(state: &State, flags: &Flags) {
+    if state.alarms.is_closed() {
+        tracing::warn!("{CLOSED}");
+    }
+    if state.size() > flags.quota() {
+        tracing::warn!(
+            "the store has {} bytes, which exceeds the quota of {}: raise --quota-backend-bytes, \
+             or puts are refused",
+            state.size(),
+            flags.quota()
+        );
+    }
+}
+
+/// The other members call the stored URLs, so a change of the flags alone cuts this one off.
+fn check_peer_urls(handle: &Handle, logged: &Members) {
+    let id = handle.identity.member_id;
+    let found = logged.find(id).or_else(|_| handle.identity.known.find(id));
+    let Ok((_, Member { peer_urls: stored, .. })) = found else { return };
+    if let Some(given) = handle.flags.moved_peer_urls(stored) {
+        tracing::warn!(
+            "the flags give the peer URLs {given}, but the other members call {}: change the flags \
+             back, or run `etcdctl member update {id:x} --peer-urls={given}`",
+            stored.join(",")
+        );
+    }
+}
+
+/// The ports that the clients' threads serve.
+struct ClientPorts {
+    clients: Vec<Port>,
+    metrics: Vec<Port>,
+}
+
+impl ClientPorts {
+    fn open(flags: &Flags, tls: Option<&Arc<Tls>>, threads: &Runtime) -> Result<Self, Failure> {
+        // A socket belongs to the runtime in which it is opened.
+        let _entered = threads.enter();
+        let open = |flag, urls| listen::open(flag, urls, tls, flags);
+        let mut clients = open("--listen-client-urls", &flags.listen_client_urls)?;
+        clients.extend(open("--listen-client-http-urls", &flags.listen_client_http_urls)?);
+        let metrics = open("--listen-metrics-urls", &flags.listen_metrics_urls)?;
+        Ok(ClientPorts { clients, metrics })
+    }
+
+    /// Accepts up to `max` clients until the member stops. The result waits until their connections
+    /// have ended.
+    fn serve(
+        self,
+        handle: &Arc<Handle>,
+        max: usize,
+        elected_by: Instant,
+        threads: &Runtime,
+    ) -> impl Future<Output = ()> + use<> {
+        let service = |kind| ClientService::for_port(handle.clone(), kind, elected_by);
+        let own = handle.clone();
+        tasks::spawn_on(threads, async move { own.inbox.ring_for_clients().await });
+        let room = Arc::new(Semaphore::new(max));
+        for port in self.clients {
+            let accept = port.accept(room.clone(), service(PortKind::Clients));
+            let stopping = handle.stopping.clone();
+            tasks::spawn_on(threads, async move {
+                stopping.run_until_cancelled(accept).await;
+            });
+        }
+        let each = OTHER_CONNECTIONS / self.metrics.len().max(1);
+        for port in self.metrics {
+            tasks::spawn_on(threads, port.accept_newest(each, service(PortKind::Metrics)));
+        }
+        async move {
+            // Each connection holds one permit.
+            let _all = room.acquire_many(max as u32).await;
+        }
+    }
+}
+
+/// Publishes this member's name and URLs. Once that is applied, it has caught up and may serve.
+async fn announce(handle: Arc<Handle>) {
+    let Flags { name, advertise_client_urls: advertised, listen_client_urls, supervised, .. } =
+        &*handle.flags;
+    let client_urls = sorted(if advertised.is_empty() { listen_client_urls } else { advertised });
+    let member = Member {
+        id: handle.identity.member_id,
+        name: name.clone(),
+        client_urls,
+        ..Member::default()
+    };
+    while let Err(error) = handle.write(Write::UpdateMember(member.clone())).await {
+        if matches!(error, Error::MemberNotFound | Error::Stopped) {
+            // It is being removed, or is about to exit.
+            return;
+        }
+        tracing::info!("waiting for a quorum and for the log");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    // The operator may stop another member next, so a new one must already count for the quorum.
+    let has_joined = |view: &View| {
+        view.configured.voters.contains(handle.identity.me()) || view.is_learner(member.id)
+    };
+    while handle.until(has_joined).await == Err(Error::Timeout) {
+        tracing::info!("waiting to become a voter");
+    }
+    handle.inbox.send(DriverEvent::Ready).await;
+    tracing::info!("ready to serve client requests at {}", sorted(listen_client_urls).join(","));
+    if let Err(error) = sd_notify::notify(&[sd_notify::NotifyState::Ready]) {
+        tracing::warn!("cannot notify systemd: {error}");
+    }
+    if *supervised {
+        Notice::Ready.send();
+    }
+}

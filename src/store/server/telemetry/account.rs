@@ -1,0 +1,398 @@
+//! Follows each call from its arrival to its last byte. Then it is counted for its client, its
+//! prefix and its operation, and logged if it was slow.
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::time::Duration;
+
+use laconic_mvcc::api::{Event, Request, Response};
+use laconic_mvcc::state::Members;
+use laconic_raft::{Member, Micros};
+use laconic_records::MonotonicClock;
+use laconic_store_budget::history::{self, ErrorKind, RequestError};
+use laconic_store_budget::{
+    NotableEvent, ReadHashes, ServedRequest, Span, Stage, Timing, Usage, member_name,
+};
+use prost::Message;
+use tracing::Instrument;
+
+use super::kubernetes::Controllers;
+use super::spans;
+use crate::flags::Flags;
+use crate::tasks::locked;
+
+/// The shortest time between two lines about slow requests.
+const LOG_PAUSE: Micros = Micros::from_seconds(1);
+/// A request is slow after this time, if the flag is 0. It is etcd's default.
+const DEFAULT_SLOW_AFTER: Micros = Micros::from_millis(300);
+/// A read that takes this long is named by those that wait for it.
+const LONG_SCAN: Micros = Micros::from_millis(10);
+/// A list of more keys should have pages.
+const PAGE_KEYS: u64 = 1_000;
+/// A request is huge if it touches this many keys, reads this much, or writes this much.
+const HUGE_KEYS: u64 = 10_000;
+const HUGE_READ_BYTES: u64 = 10 << 20;
+const HUGE_WRITE_BYTES: u64 = 1 << 20;
+/// gRPC's libraries refuse a larger response, unless they are told otherwise.
+const USUAL_LIMIT_BYTES: u64 = 4 << 20;
+
+tokio::task_local! {
+    /// The account of the call that this task serves.
+    static CURRENT: Arc<Account>;
+}
+
+/// The account of the current call. The member's own requests have none.
+pub fn current() -> Option<Arc<Account>> {
+    CURRENT.try_with(Arc::clone).ok()
+}
+
+/// Changes the account of the current call, if it has one.
+pub fn update(change: impl FnOnce(&mut ServedRequest)) {
+    let _ = CURRENT.try_with(|account| change(&mut account.served()));
+}
+
+/// Runs `work`, and adds its time to this `stage` of the current call.
+pub async fn in_stage<T>(stage: Stage, work: impl Future<Output = T>) -> T {
+    let Some(account) = current() else { return work.await };
+    let clock = account.profiler.clock;
+    let began = clock.now();
+    let result = work.await;
+    account.served().spend(stage, clock.now().since(began));
+    result
+}
+
+/// The client of the current call.
+pub fn client() -> Arc<str> {
+    CURRENT.try_with(|account| account.served().client.clone()).unwrap_or_default()
+}
+
+/// Counts the events that the current call is about to send.
+pub fn note_events<'a>(events: impl Iterator<Item = &'a Event>) {
+    let Some(account) = current() else { return };
+    let sizes =
+        events.flat_map(|event| Some((&*event.kv.as_ref()?.key, event.encoded_len() as u64)));
+    let client = account.served().client.clone();
+    account.profiler.with_usage(|usage| usage.add_events(&client, sizes));
+}
+
+/// What a member knows about its clients.
+pub struct Profiler {
+    pub clock: MonotonicClock,
+    pub controllers: Controllers,
+    /// Whether calls count nowhere, as `--no-instruments` asks.
+    pub is_off: bool,
+    slow_after: Micros,
+    latency_goal: Micros,
+    spans_every: u64,
+    /// How many requests could have been sampled.
+    requests: AtomicU64,
+    state: Mutex<ProfilerState>,
+}
+
+#[derive(Default)]
+struct ProfilerState {
+    usage: Usage,
+    members: Arc<Members>,
+    slow_log: SlowLog,
+    /// The long read that ended last, in words.
+    last_scan: Option<Arc<str>>,
+}
+
+/// Limits the lines about slow requests, because under overload all requests are slow.
+#[derive(Default)]
+struct SlowLog {
+    /// When the next line may be logged.
+    next_at: Micros,
+    /// The slow requests since the last line.
+    skipped: u64,
+}
+
+impl SlowLog {
+    /// Counts a slow request. If it gets a line, returns how many before it got none.
+    fn admit(&mut self, now: Micros) -> Option<u64> {
+        if now < self.next_at {
+            self.skipped += 1;
+            return None;
+        }
+        self.next_at = now + LOG_PAUSE;
+        Some(std::mem::take(&mut self.skipped))
+    }
+}
+
+impl Profiler {
+    pub fn new(flags: &Flags, clock: MonotonicClock) -> Profiler {
+        let slow_after = match Micros(flags.warning_unary_request_duration.as_micros() as u64) {
+            Micros(0) => DEFAULT_SLOW_AFTER,
+            time => time,
+        };
+        let usage = Usage::new(flags.latency_goal());
+        Profiler {
+            clock,
+            controllers: Controllers::default(),
+            is_off: flags.no_instruments,
+            slow_after,
+            latency_goal: flags.latency_goal(),
+            spans_every: flags.spans,
+            requests: AtomicU64::new(0),
+            state: Mutex::new(ProfilerState { usage, ..ProfilerState::default() }),
+        }
+    }
+
+    pub fn with_usage<T>(&self, call: impl FnOnce(&mut Usage) -> T) -> T {
+        call(&mut locked(&self.state).usage)
+    }
+
+    /// Keeps a notable event for the budget.
+    pub fn note(&self, event: NotableEvent) {
+        self.with_usage(|usage| usage.note(self.clock.now(), event));
+    }
+
+    /// Keeps an event for the history.
+    pub fn record(&self, event: history::Event) {
+        self.with_usage(|usage| usage.record(self.clock.now(), event));
+    }
+
+    /// Counts an `error` of `client` that ends no call.
+    pub fn count_error(&self, client: &str, operation: &str, key: &[u8], error: RequestError) {
+        self.with_usage(|usage| usage.add_error(client, operation, key, &error, 1));
+    }
+
+    /// Updates the members, whose names appear in explanations.
+    pub fn learn(&self, members: &Arc<Members>) {
+        locked(&self.state).members = members.clone();
+    }
+
+    /// The long read that ended last, in words.
+    pub fn last_scan(&self) -> Option<Arc<str>> {
+        locked(&self.state).last_scan.clone()
+    }
+
+    /// Remembers a long read that has just ended, so that the reads behind it can name it.
+    pub fn note_scan(&self, words: String) {
+        locked(&self.state).last_scan = Some(words.into());
+    }
+
+    /// Counts a request, and returns whether it gets a span.
+    fn sample(&self) -> bool {
+        let count = self.requests.fetch_add(1, Ordering::Relaxed) + 1;
+        count.is_multiple_of(self.spans_every)
+    }
+
+    /// Counts a request that has ended. Returns the line to log about it, if any: the caller logs
+    /// it, so that no other request waits for the log under this lock.
+    fn finish(
+        &self,
+        now: Micros,
+        served: &mut ServedRequest,
+        span: &tracing::Span,
+    ) -> Option<String> {
+        let took = now.since(served.began);
+        served.tally.busy_us = took.0;
+        let state = &mut *locked(&self.state);
+        state.usage.add(served);
+        if let Some(huge) = as_huge(served) {
+            state.usage.note(now, huge);
+        }
+
+        let name = |rank| name_of(&state.members, rank);
+        let is_slow = served.timing == Timing::Timed && took >= self.slow_after;
+        let skipped = if is_slow { state.slow_log.admit(now) } else { None };
+        let is_logged = skipped.is_some();
+        let is_sampled = !span.is_disabled();
+        if is_logged || is_sampled {
+            let stages = served.stages.iter().map(|(stage, time)| (stage.words(name), *time));
+            state.usage.keep_span(Span {
+                name: served.words(),
+                began: served.began,
+                took,
+                stages: stages.collect(),
+                runs: spans::take_runs(span),
+            });
+        }
+        let skipped = skipped?;
+        let line = served.explain(name);
+        state.usage.note(now, NotableEvent::Slow(line.clone()));
+        if skipped == 0 {
+            return Some(line);
+        }
+        Some(format!("{line} ({skipped} more were slow since the last such line)"))
+    }
+}
+
+/// The event for a request that is large enough to delay others.
+fn as_huge(served: &ServedRequest) -> Option<NotableEvent> {
+    let has_many_keys = served.keys >= HUGE_KEYS;
+    let reads_much = served.tally.bytes_returned >= HUGE_READ_BYTES;
+    let writes_much = served.tally.bytes_written >= HUGE_WRITE_BYTES;
+    if served.tally.bytes_returned > USUAL_LIMIT_BYTES
+        && !served.is_go_client
+        && served.tally.commits == 0
+    {
+        let limit = "whose response is above the 4 MiB that most gRPC clients accept by default";
+        Some(NotableEvent::HugeRead(format!("{}, {limit},", served.words())))
+    } else if !(has_many_keys || reads_much || writes_much) {
+        None
+    } else if served.tally.commits > 0 {
+        Some(NotableEvent::HugeWrite(served.words()))
+    } else {
+        Some(NotableEvent::HugeRead(served.words()))
+    }
+}
+
+/// A member's name, for people.
+pub fn name_of(members: &Members, rank: Member) -> String {
+    let member = members.slots.get(rank.rank()).map(|slot| &slot.member);
+    member.map_or_else(|| rank.to_string(), |member| member_name(&member.name, member.id))
+}
+
+/// How a long read has waited for its turn.
+pub struct ScanWait {
+    pub asked_at: Micros,
+    pub admitted_at: Micros,
+    pub was_behind_others: bool,
+}
+
+/// One call. The driver and the response hold it too, so it outlives a client that has left.
+pub struct Account {
+    profiler: Arc<Profiler>,
+    served: Mutex<ServedRequest>,
+    /// When its response was ready.
+    answered_at: Mutex<Option<Micros>>,
+    /// How long its client waits for one response.
+    timeout: OnceLock<Micros>,
+    /// It is disabled unless the call is sampled.
+    span: tracing::Span,
+}
+
+impl Account {
+    /// Opens the account of a call that has just arrived. It is counted when it is dropped.
+    pub fn open(
+        profiler: &Arc<Profiler>,
+        client: &Arc<str>,
+        operation: &'static str,
+        timing: Timing,
+    ) -> Arc<Account> {
+        let mut served = ServedRequest {
+            client: client.clone(),
+            operation,
+            began: profiler.clock.now(),
+            timing,
+            ..ServedRequest::default()
+        };
+        served.tally.requests = 1;
+        let span = match timing {
+            Timing::Timed if !profiler.is_off && profiler.sample() => {
+                spans::open(operation, profiler.clock)
+            }
+            _ => tracing::Span::none(),
+        };
+        Arc::new(Account {
+            profiler: profiler.clone(),
+            served: Mutex::new(served),
+            answered_at: Mutex::new(None),
+            timeout: OnceLock::new(),
+            span,
+        })
+    }
+
+    /// Runs a read on a thread of its own, after this `wait`, and adds the time of both.
+    pub fn run_scan<T>(&self, wait: ScanWait, read: impl FnOnce() -> T) -> T {
+        let behind = if wait.was_behind_others { self.profiler.last_scan() } else { None };
+        let result = self.span.in_scope(read);
+        let took = self.profiler.clock.now().since(wait.admitted_at);
+        let mut served = self.served();
+        served.behind_read = behind;
+        served.spend(Stage::Queue, wait.admitted_at.since(wait.asked_at));
+        served.spend(Stage::Read, took);
+        served.tally.read_us += took.0;
+        if took > LONG_SCAN {
+            self.profiler.note_scan(served.words());
+        }
+        result
+    }
+
+    /// Runs `work` as the current call.
+    pub fn run<F: Future>(self: &Arc<Self>, work: F) -> impl Future<Output = F::Output> + use<F> {
+        CURRENT.scope(self.clone(), work.instrument(self.span.clone()))
+    }
+
+    /// An account for one request on this stream.
+    pub fn beside(&self, operation: &'static str) -> Arc<Account> {
+        Account::open(&self.profiler, &self.served().client, operation, Timing::Timed)
+    }
+
+    pub fn served(&self) -> MutexGuard<'_, ServedRequest> {
+        locked(&self.served)
+    }
+
+    /// The client stops waiting for the response after `timeout`.
+    pub fn set_timeout(&self, timeout: Duration) {
+        self.timeout.get_or_init(|| Micros(timeout.as_micros().try_into().unwrap_or(u64::MAX)));
+    }
+
+    /// The call ends with `error`, unless it has another or was answered.
+    pub fn fail(&self, error: RequestError) {
+        if locked(&self.answered_at).is_none() {
+            self.served().error.get_or_insert(error);
+        }
+    }
+
+    /// The error of a call that has no answer after this time, if its client has given up.
+    fn missed_deadline(&self, took: Micros) -> Option<RequestError> {
+        // The client's timer started before ours.
+        let timeout = self.timeout.get().filter(|timeout| took.0 >= timeout.0 / 10 * 8)?;
+        let is_short = *timeout < self.profiler.latency_goal;
+        let kind = if is_short { ErrorKind::ShortDeadline } else { ErrorKind::TimedOut };
+        let text = format!("deadline of {:.1?} exceeded", Duration::from_micros(timeout.0));
+        Some(RequestError::new(kind, text))
+    }
+
+    /// The response is ready. The remaining time is spent on sending it.
+    pub fn on_answered(&self, bytes: usize) {
+        self.served().tally.bytes_returned = bytes as u64;
+        *locked(&self.answered_at) = Some(self.profiler.clock.now());
+    }
+}
+
+impl Drop for Account {
+    fn drop(&mut self) {
+        if self.profiler.is_off {
+            return;
+        }
+        let now = self.profiler.clock.now();
+        let mut served = locked(&self.served);
+        if let Some(at) = *locked(&self.answered_at) {
+            served.spend(Stage::Send, now.since(at));
+        } else if served.error.is_none() && served.timing == Timing::Timed {
+            served.error = self.missed_deadline(now.since(served.began));
+        }
+        if let Some(line) = self.profiler.finish(now, &mut served, &self.span) {
+            tracing::warn!("slow request: {line}");
+        }
+    }
+}
+
+fn hash(value: impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish()
+}
+
+/// Notes the size of a response to the read `request`, and the habits that it shows.
+pub fn note_read(served: &mut ServedRequest, request: &Request, response: &Response) {
+    let (Request::Range(asked), Response::Range(answer)) = (request, response) else { return };
+    served.keys = answer.kvs.len() as u64;
+    if asked.limit <= 0 && served.keys > PAGE_KEYS {
+        served.tally.unpaged = 1;
+        served.tally.unpaged_keys = served.keys;
+    }
+    // Kubernetes and etcdctl read such a key to see that the cluster answers.
+    if asked.key.rsplit(|byte| *byte == b'/').next() == Some(b"health") {
+        return;
+    }
+    // Any change in the range changes its count or its newest revision, so no value is hashed.
+    let newest = answer.kvs.iter().map(|version| version.mod_revision).max();
+    let question = hash((&served.client, &asked.key, &asked.range_end, asked.revision));
+    served.read_hashes = Some(ReadHashes { question, answer: hash((answer.count, newest)) });
+}

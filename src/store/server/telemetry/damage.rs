@@ -1,0 +1,63 @@
+//! Tells the operator about damage to this member's files (rule R61).
+
+use laconic_mvcc::repair::DamageEvent;
+use laconic_mvcc::state::Members;
+use laconic_raft::Member;
+
+use super::account::name_of;
+use super::metrics::{DiskFigures, SERIES};
+
+/// Why a member does not catch up.
+pub const NO_ROOM_FOR_SNAPSHOT: &str = "the disk has no room for the snapshot that this member \
+needs: free as much as the store's size on it, or replace the member";
+
+/// What a member says whose data folder is gone. Its open files still work, until it stops.
+pub const NO_FOLDER: &str = "the data folder was deleted or moved, so this member loses its data \
+when it stops: run `etcdctl snapshot save` now";
+
+/// A key is cut after this many bytes in a message.
+const SHOWN_KEY_BYTES: usize = 256;
+
+/// A key as text that cannot break a line or a terminal.
+pub fn show(key: &[u8]) -> String {
+    let shown = key[..key.len().min(SHOWN_KEY_BYTES)].escape_ascii();
+    let rest = if key.len() > SHOWN_KEY_BYTES { "..." } else { "" };
+    format!("\"{shown}{rest}\"")
+}
+
+/// Logs and counts `event`, and returns its line.
+pub fn report(event: DamageEvent, members: &Members) -> String {
+    let name = |rank| name_of(members, Member(rank));
+    let is_repair = matches!(event, DamageEvent::Repaired { .. } | DamageEvent::TookState { .. });
+    let mut repaired = None;
+    let line = match event {
+        DamageEvent::Found(finding) => {
+            DiskFigures::count_damaged_file();
+            format!("{finding}; repairing it")
+        }
+        DamageEvent::Repaired { from, values } => {
+            SERIES.repaired_values.increment(values);
+            repaired = Some(values);
+            format!("repaired damaged values from member {}", name(from))
+        }
+        DamageEvent::Lost { key, revision } => format!(
+            "the value of the key {} at revision {revision} is lost: no member that answered has a \
+             good copy. Put or delete the key",
+            show(&key)
+        ),
+        DamageEvent::AppliedWithout { index, key } => format!(
+            "the entry {index} depends on the lost value of the key {}, and is applied without it",
+            show(&key)
+        ),
+        DamageEvent::TookState { from } => {
+            SERIES.repaired_states.increment(1);
+            format!("took the state of member {} in place of a damaged one", name(from))
+        }
+    };
+    if is_repair {
+        tracing::warn!(values = repaired, "{line}");
+    } else {
+        tracing::error!("{line}");
+    }
+    line
+}

@@ -1,0 +1,171 @@
+//! Measures the network to each client. A request that is late on its way is not slow in a member,
+//! so only the kernel knows of it. A proxy that closes idle connections shows here too.
+
+use std::collections::BTreeMap;
+use std::io::{self, IoSlice};
+use std::net::IpAddr;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll, ready};
+use std::time::{Duration, Instant};
+
+use laconic_store_budget::history::Link;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+
+use super::tcp::TcpMeter;
+use crate::tasks::locked;
+
+/// A connection in use asks the kernel this often.
+const PAUSE: Duration = Duration::from_millis(500);
+/// The most addresses between two calls of [`take`].
+const MAX_ADDRESSES: usize = 256;
+/// A client that ends its streams and then its connection does both within this time.
+const SILENCE: Duration = Duration::from_secs(1);
+const MAX_CUTS: usize = 4;
+
+/// What the connections of clients have shown.
+#[derive(Default)]
+pub struct Observed {
+    pub links: BTreeMap<IpAddr, Link>,
+    /// The connections that were closed with open streams, and how long they had been silent.
+    pub cuts: Vec<(IpAddr, Duration)>,
+}
+
+static OBSERVED: Mutex<Observed> =
+    Mutex::new(Observed { links: BTreeMap::new(), cuts: Vec::new() });
+
+/// All since the last call.
+pub fn take() -> Observed {
+    std::mem::take(&mut locked(&OBSERVED))
+}
+
+/// Counts the calls on one connection that stay open, such as watches.
+#[derive(Clone, Default)]
+pub struct OpenStreams(Arc<AtomicU32>);
+
+/// One of them, until this is dropped.
+pub struct OpenStream(OpenStreams);
+
+impl OpenStreams {
+    pub fn open(&self) -> OpenStream {
+        self.0.fetch_add(1, Ordering::Relaxed);
+        OpenStream(self.clone())
+    }
+
+    pub fn count(&self) -> u32 {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
+impl Drop for OpenStream {
+    fn drop(&mut self) {
+        self.0.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+struct Client {
+    address: IpAddr,
+    streams: OpenStreams,
+    meter: TcpMeter,
+    measured_at: Instant,
+    /// When bytes last passed in either direction.
+    active_at: Instant,
+}
+
+/// An accepted connection.
+pub struct Measured {
+    stream: TcpStream,
+    /// `None` if the caller is no client.
+    client: Option<Client>,
+}
+
+impl Measured {
+    pub fn new(stream: TcpStream, client: Option<IpAddr>, streams: OpenStreams) -> Measured {
+        let now = Instant::now();
+        let client = client.map(|address| {
+            let meter = TcpMeter::new(&stream);
+            Client { address, streams, meter, measured_at: now, active_at: now }
+        });
+        Measured { stream, client }
+    }
+
+    /// Bytes have passed. It asks the kernel, unless that was done within this `pause`.
+    fn measure(&mut self, pause: Duration) {
+        let Some(client) = &mut self.client else { return };
+        client.active_at = Instant::now();
+        if client.active_at < client.measured_at + pause {
+            return;
+        }
+        client.measured_at = client.active_at;
+        let figures = client.meter.take(&self.stream);
+        let links = &mut locked(&OBSERVED).links;
+        if links.len() < MAX_ADDRESSES || links.contains_key(&client.address) {
+            links.entry(client.address).or_default().merge(&figures);
+        }
+    }
+
+    fn on_closed(&self) {
+        let Some(client) = self.client.as_ref().filter(|it| it.streams.count() > 0) else { return };
+        let silence = client.active_at.elapsed();
+        let cuts = &mut locked(&OBSERVED).cuts;
+        if silence >= SILENCE && cuts.len() < MAX_CUTS {
+            cuts.push((client.address, silence));
+        }
+    }
+}
+
+impl Drop for Measured {
+    fn drop(&mut self) {
+        self.measure(Duration::ZERO);
+    }
+}
+
+impl AsyncRead for Measured {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context,
+        buffer: &mut ReadBuf,
+    ) -> Poll<io::Result<()>> {
+        let (before, has_room) = (buffer.filled().len(), buffer.remaining() > 0);
+        let result = ready!(Pin::new(&mut self.stream).poll_read(context, buffer));
+        if has_room && buffer.filled().len() == before {
+            self.on_closed();
+        }
+        self.measure(PAUSE);
+        Poll::Ready(result)
+    }
+}
+
+impl AsyncWrite for Measured {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        self.measure(PAUSE);
+        Pin::new(&mut self.stream).poll_write(context, bytes)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context,
+        parts: &[IoSlice],
+    ) -> Poll<io::Result<usize>> {
+        self.measure(PAUSE);
+        Pin::new(&mut self.stream).poll_write_vectored(context, parts)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(context)
+    }
+}

@@ -1,0 +1,138 @@
+//! What a member's threads measure for its history. The sampler reads it once a second.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use laconic_mvcc::Error;
+use laconic_mvcc::node::Node;
+use laconic_raft::Micros;
+use laconic_store_budget::history::{
+    Event, Holder, Level, MemberHistory, NodeReading, Packed, Work, WorkMeter, unix_now,
+};
+
+use super::held_locks::Locks;
+use super::holdings::Holdings;
+use crate::reply::{self, Reply};
+use crate::security::tls::der::Life;
+use crate::tasks::locked;
+
+/// The receiver of news takes it for the present, so it must be recent.
+const NEWS_FOR: Duration = Duration::from_secs(1);
+
+/// Something for the sampler to do.
+pub enum HistoryRequest {
+    /// The reply is the member's state, and its slices that are at most this old.
+    Read { age: Micros, reply: Reply<(MemberHistory, Vec<Packed>)> },
+    /// Save everything, because the member ends with this event.
+    Stop { event: Event, done: Reply<()> },
+}
+
+struct NodeFigures {
+    reading: NodeReading,
+    longest_turn: Micros,
+}
+
+/// What a member's threads measure for its history.
+pub struct Meters {
+    /// The writes of the log, and the jobs on the thread that applies entries.
+    pub syncs: Mutex<WorkMeter>,
+    pub applying: Mutex<WorkMeter>,
+    pub holdings: Arc<Holdings>,
+    pub locks: Locks,
+    node: Mutex<NodeFigures>,
+    /// When the oldest waiting request arrived.
+    oldest_request_at: AtomicU64,
+    /// The member's own certificates, by their files.
+    certificates: Mutex<Vec<(String, Life)>>,
+    /// What the other members are told, and since when.
+    news: Mutex<(String, Instant)>,
+    requests: Sender<HistoryRequest>,
+}
+
+impl Meters {
+    /// The meters of a member with this `node`, and the sampler's end of their requests.
+    pub fn new(node: &Node, now: Micros) -> (Meters, Receiver<HistoryRequest>) {
+        let (requests, queued) = channel();
+        let figures = NodeFigures { reading: NodeReading::of(node, now), longest_turn: Micros(0) };
+        let meters = Meters {
+            syncs: Mutex::default(),
+            applying: Mutex::default(),
+            holdings: Arc::default(),
+            locks: Locks::default(),
+            node: Mutex::new(figures),
+            oldest_request_at: AtomicU64::new(Micros::NEVER.0),
+            certificates: Mutex::default(),
+            news: Mutex::new((String::new(), Instant::now())),
+            requests,
+        };
+        (meters, queued)
+    }
+
+    /// The driver has read its node. It has taken no event for up to `longest_turn` before.
+    pub fn set_node(&self, reading: NodeReading, longest_turn: Micros) {
+        let mut figures = locked(&self.node);
+        figures.reading = reading;
+        figures.longest_turn = figures.longest_turn.max(longest_turn);
+    }
+
+    /// The latest reading, and the longest turn since the last call.
+    pub fn take_node(&self) -> (NodeReading, Micros) {
+        let mut figures = locked(&self.node);
+        (figures.reading.clone(), std::mem::take(&mut figures.longest_turn))
+    }
+
+    pub fn set_oldest_request(&self, at: Option<Micros>) {
+        self.oldest_request_at.store(at.unwrap_or(Micros::NEVER).0, Ordering::Relaxed);
+    }
+
+    /// How long the oldest request has waited.
+    pub fn longest_wait(&self, now: Micros) -> Micros {
+        now.since(Micros(self.oldest_request_at.load(Ordering::Relaxed)))
+    }
+
+    /// The syncs and the apply jobs since the last call.
+    pub fn take_work(&self, now: Micros) -> (Work, Work) {
+        (locked(&self.syncs).take(now), locked(&self.applying).take(now))
+    }
+
+    /// The members that this one calls from now on are told of `event`.
+    pub fn set_news(&self, event: &Event) {
+        *locked(&self.news) = (serde_json::to_string(event).unwrap_or_default(), Instant::now());
+    }
+
+    /// That event as JSON; empty once it is no news.
+    pub fn news(&self) -> String {
+        let (news, since) = &*locked(&self.news);
+        if since.elapsed() < NEWS_FOR { news.clone() } else { String::new() }
+    }
+
+    pub fn set_certificates(&self, lives: Vec<(String, Life)>) {
+        *locked(&self.certificates) = lives;
+    }
+
+    /// The certificate that ends first, of the member's own and that of this `client`.
+    pub fn certificate_level(&self, client: Option<(String, Life)>) -> Option<Level> {
+        let own = locked(&self.certificates).clone().into_iter();
+        let own = own.map(|(what, life)| (Holder { what, ..Holder::default() }, life));
+        let client = client.map(|(who, life)| (Holder { who, ..Holder::default() }, life));
+        let (holder, life) = own.chain(client).min_by_key(|(_, life)| life.until)?;
+        let age = (unix_now().0 / 1_000_000).saturating_sub(life.from);
+        Some(Level {
+            holders: vec![holder],
+            ..Level::new(age, life.until.saturating_sub(life.from))
+        })
+    }
+
+    /// Sends the sampler a `request` that has a reply, and waits for that.
+    pub async fn ask<T>(
+        &self,
+        request: impl FnOnce(Reply<T>) -> HistoryRequest,
+    ) -> Result<T, Error> {
+        let (reply, answer) = reply::channel();
+        // If the sampler has stopped, this drops the reply.
+        let _ = self.requests.send(request(reply));
+        answer.await
+    }
+}

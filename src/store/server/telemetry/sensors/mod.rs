@@ -1,0 +1,11 @@
+//! Measures what the doctor needs.
+//!
+//! The `meters` time the member's own work, and own the clients' `holdings` and `held_locks`.
+//! `client_links` measures the network to each client. `tcp` and `kernel` read Linux's figures.
+
+pub mod client_links;
+pub mod held_locks;
+pub mod holdings;
+pub mod kernel;
+pub mod meters;
+pub mod tcp;
