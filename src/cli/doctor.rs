@@ -53,7 +53,7 @@ pub fn run(_: &DoctorArguments) -> Result<ExitStatus, Failure> {
 
 #[cfg(feature = "serve")]
 pub fn run(arguments: &DoctorArguments) -> Result<ExitStatus, Failure> {
-    use laconic_store_budget::diagnosis::Status;
+    use laconic_doctor::Status;
     use laconic_store_budget::{Report, doctor, folder};
     use serde_json::json;
 

@@ -26,7 +26,7 @@ pub fn named(line: String, names: &BTreeMap<u8, String>) -> String {
     if names.is_empty() {
         return line;
     }
-    laconic_store_budget::with_names(&line, |member| names.get(&member.0).cloned())
+    laconic_history::counts::with_names(&line, |member| names.get(&member.0).cloned())
 }
 
 #[cfg(not(feature = "serve"))]

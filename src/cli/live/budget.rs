@@ -6,9 +6,10 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use humantime::format_duration;
+use laconic_history::counts::Observation;
+use laconic_history::{Detail, Evidence, Period, unix_now};
 use laconic_raft::Micros;
-use laconic_store_budget::history::{Evidence, Period, unix_now};
-use laconic_store_budget::{Detail, Observation, Report, folder};
+use laconic_store_budget::{Report, folder};
 use laconic_util::interrupt;
 
 use super::endpoints::find;

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use laconic_console::{Following, Storage};
+use laconic_history::Evidence;
 use laconic_server::Remote;
-use laconic_store_budget::history::Evidence;
 
 use super::endpoints::find;
 use super::source::Source;

@@ -2,9 +2,9 @@
 
 use std::time::{Duration, SystemTime};
 
-use laconic_store_budget::diagnosis::{Diagnosis, verdict};
-use laconic_store_budget::history::Period;
-use laconic_store_budget::leader_changes;
+use laconic_doctor::{Diagnosis, verdict};
+use laconic_history::Period;
+use laconic_history::counts::leader_changes;
 use laconic_util::words::wrap;
 use serde_json::json;
 

@@ -5,11 +5,11 @@ use std::io::BufReader;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use laconic_doctor::Diagnosis;
+use laconic_history::{Evidence, MemberHistory, Packed, Period, file, unix_now};
 use laconic_raft::Micros;
 use laconic_server::Remote;
-use laconic_store_budget::diagnosis::Diagnosis;
 use laconic_store_budget::folder;
-use laconic_store_budget::history::{Evidence, MemberHistory, Packed, Period, file, unix_now};
 
 use super::endpoints::find_first;
 use crate::cli::endpoints::Endpoints;

@@ -4,9 +4,9 @@ use laconic_budget::blocks::heading;
 use laconic_budget::words::{count, number, percent, time};
 use laconic_budget::{Block, text};
 use laconic_console::Following;
+use laconic_doctor::{Diagnosis, size, verdict};
+use laconic_history::{Evidence, Period, Stock, unix_now};
 use laconic_raft::Micros;
-use laconic_store_budget::diagnosis::{Diagnosis, size, verdict};
-use laconic_store_budget::history::{Evidence, Period, Stock, unix_now};
 use laconic_store_budget::{Report, busiest};
 
 use super::console::follow;

@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use laconic_history::Detail;
+use laconic_history::counts::Span;
 use laconic_instruments::trace::SpanFile;
 use laconic_raft::{Event, Kind, Member, Micros};
 use laconic_records::{Fact, Record};
-use laconic_store_budget::{Detail, Span, offsets};
+use laconic_store_budget::offsets;
 use serde_json::json;
 
 use super::endpoints::find;

@@ -1,10 +1,11 @@
 //! `laconic budget --verify`: replays the observed requests with each suggested setting.
 
+use laconic_history::counts::{Observation, mean_sync};
 use laconic_mvcc::control::Goals;
 use laconic_mvcc::node::Settings;
 use laconic_raft::Micros;
 use laconic_raft::tuning::Reads;
-use laconic_store_budget::{Finding, Observation, Verified, arrivals, leader_of, mean_sync};
+use laconic_store_budget::{Finding, Verified, arrivals, leader_of};
 use laconic_store_sim::{Arrival, Replay};
 
 /// The simulator keeps every write, so it replays at most this many, each at most this large.

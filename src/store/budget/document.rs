@@ -3,11 +3,12 @@
 use laconic_budget::blocks::{heading, table};
 use laconic_budget::words::{bytes, count, counted, limit, limited, number, percent, spaced, time};
 use laconic_budget::{Block, Chart, bar_chart};
+use laconic_doctor::{overview, size, verdict};
+use laconic_history::counts::part;
 
-use super::diagnosis::{overview, size, verdict};
 use super::findings::{Finding, Verified};
 use super::report::{Cost, Report, TradeOff};
-use super::shares::{HotKey, Share, part};
+use super::shares::{HotKey, Share};
 
 /// The names of the charts.
 pub const CHARTS: [&str; 3] = ["prefixes", "clients", "purposes"];

@@ -4,16 +4,14 @@ use std::collections::BTreeMap;
 
 use laconic_budget::bounds::fewest_batches;
 use laconic_budget::words::{bytes, count, number, percent, time};
+use laconic_history::counts::{Observation, Storage, Tally, part, table};
 use laconic_mvcc::control::{Delays, Goals, Plan};
 use laconic_mvcc::measure::Purpose;
 use laconic_mvcc::node::Settings;
 use laconic_raft::Micros;
 use serde::Serialize;
 
-use super::observation::{Observation, Storage};
-use super::shares::{FOR_READS, FOR_WRITES, part};
-use super::table;
-use super::tally::Tally;
+use super::shares::{FOR_READS, FOR_WRITES};
 use super::totals::{Totals, arrivals, leader_of};
 
 /// The wait that is suggested for writes.

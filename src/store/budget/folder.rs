@@ -5,10 +5,9 @@ use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
+use laconic_history::Evidence;
+use laconic_history::counts::Observation;
 use laconic_util::{private, text_file};
-
-use super::history::Evidence;
-use super::observation::Observation;
 
 const INNER: &str = "observations";
 /// The members' histories of the same time. Earlier versions read only the JSON files beside it.

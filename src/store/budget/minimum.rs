@@ -6,10 +6,8 @@
 
 use std::collections::BTreeMap;
 
+use laconic_history::counts::{Observation, Spent};
 use laconic_mvcc::measure::Purpose;
-
-use super::observation::Observation;
-use super::tally::Spent;
 
 /// The messages that serve one need.
 pub struct Need {
@@ -79,11 +77,9 @@ pub const NEEDS: [Need; 6] = [
     },
 ];
 
-impl Spent {
-    /// The minimum of all messages.
-    pub fn min_messages(&self) -> u64 {
-        NEEDS.iter().map(|need| (need.minimum)(self)).fold(0, u64::saturating_add)
-    }
+/// The minimum of all messages in `spent`.
+pub fn min_messages(spent: &Spent) -> u64 {
+    NEEDS.iter().map(|need| (need.minimum)(spent)).fold(0, u64::saturating_add)
 }
 
 /// A member is missing if it was observed for less than this share of the period.
@@ -158,8 +154,8 @@ mod tests {
         assert_eq!(limited(5, 4, 3), [10, 20, 10]);
 
         let mut spent = Spent { min_notice_messages: 7, min_idle_messages: 6, ..Spent::default() };
-        assert_eq!(spent.min_messages(), 13);
+        assert_eq!(min_messages(&spent), 13);
         Coverage { voters: 3, missing: 1 }.limit(&mut spent);
-        assert_eq!(spent.min_messages(), 3);
+        assert_eq!(min_messages(&spent), 3);
     }
 }

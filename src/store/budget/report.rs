@@ -5,19 +5,21 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use laconic_budget::report::LimitRow;
 use laconic_budget::{StatedBy, limits};
+use laconic_doctor::Diagnosis;
+use laconic_history::counts::table::Rows;
+use laconic_history::counts::{
+    ExplainedChange, NotableEvent, Observation, Sent, Storage, Tally, adjustment_words,
+    leader_changes, part,
+};
+use laconic_history::{Evidence, Period, Slice};
 use laconic_mvcc::measure::Purpose;
 use serde::Serialize;
 
-use super::changes::{ExplainedChange, leader_changes};
-use super::diagnosis::Diagnosis;
 use super::findings::{Finding, findings};
-use super::history::{Evidence, Period, Slice};
 use super::minimum::{NEEDS, Need};
-use super::observation::{NotableEvent, Observation, Sent, Storage, adjustment_words};
-use super::shares::{FOR_READS, FOR_WRITES, HotKey, Share, part};
-use super::table::Rows;
-use super::tally::Tally;
+use super::shares::{FOR_READS, FOR_WRITES, HotKey, Share};
 use super::totals::{Totals, leader_of};
+use crate::minimum::min_messages;
 
 /// How many of the latest slow requests and decisions are listed.
 const LATEST: usize = 5;
@@ -117,7 +119,7 @@ impl Costs {
             messages: Cost {
                 name: "messages",
                 spent: purposes.iter().map(|purpose| purpose.spent).sum(),
-                minimum: spent.min_messages(),
+                minimum: min_messages(spent),
             },
             syncs: Cost { name: "syncs", spent: spent.syncs, minimum: spent.min_syncs },
             bytes_sent: Cost {

@@ -7,12 +7,11 @@
 
 use std::cmp::Reverse;
 
+use laconic_history::Use;
+use laconic_history::counts::{Tally, part, table};
 use laconic_mvcc::measure::Purpose;
 use serde::Serialize;
 
-use super::history::Use;
-use super::table;
-use super::tally::Tally;
 use super::totals::Totals;
 
 const MAX_ROWS: usize = 12;
@@ -94,10 +93,6 @@ impl HotKey {
         };
         keys.into_iter().map(hot).collect()
     }
-}
-
-pub fn part(some: u64, all: u64) -> f64 {
-    if all == 0 { 0.0 } else { some as f64 / all as f64 }
 }
 
 impl Totals {

@@ -2,16 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use laconic_history::counts::table::MAX_ROWS;
+use laconic_history::counts::{NotableEvent, Observation, Sent, Spent, Tally, prefixes, printable};
+use laconic_history::{Detail, ServedRequest, Stage, Usage};
 use laconic_mvcc::measure::{Awaited, Heavy, Purpose, Timeline};
 use laconic_raft::{Cause, Disposition, Kind, Member, Micros, To, Why};
 use laconic_records::{Fact, Record};
 
-use crate::prefix::prefixes;
-use crate::table::MAX_ROWS;
-use crate::{
-    Detail, NotableEvent, Observation, Profile, Report, Sent, ServedRequest, Spent, Stage, Tally,
-    Usage, offsets, printable,
-};
+use crate::{Profile, Report, offsets};
 
 /// Counts a write that shared its batch with this many `others`.
 fn write(usage: &mut Usage, client: &str, key: String, others: u64) {

@@ -3,13 +3,12 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use laconic_history::counts::table::Rows;
+use laconic_history::counts::{MAX_ARRIVALS, Observation, Sent, Spent, Tally};
 use laconic_mvcc::measure::Purpose;
 use laconic_raft::Micros;
 
 use super::minimum::Coverage;
-use super::observation::{MAX_ARRIVALS, Observation, Sent};
-use super::table::Rows;
-use super::tally::{Spent, Tally};
 
 /// The sums over a cluster.
 pub struct Totals {
@@ -79,15 +78,6 @@ fn is_latest(one: &Observation, all: &[Observation]) -> bool {
 pub fn leader_of(all: &[Observation]) -> Option<&Observation> {
     let latest = all.iter().filter(|one| is_latest(one, all));
     latest.max_by_key(|one| (one.is_leader, one.started_us))
-}
-
-/// The mean time of a sync of these members' logs.
-pub fn mean_sync<'a>(members: impl IntoIterator<Item = &'a Observation>) -> Option<Micros> {
-    let mut spent = Spent::default();
-    for one in members {
-        spent.add(&one.spent);
-    }
-    spent.log_sync_us.checked_div(spent.log_syncs).map(Micros)
 }
 
 /// A write or a confirmed read that a member has observed.

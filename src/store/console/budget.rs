@@ -2,7 +2,7 @@
 
 use laconic_budget::Block;
 use laconic_budget::words::{count, number};
-use laconic_store_budget::diagnosis::size;
+use laconic_doctor::size;
 use laconic_store_budget::{CHARTS, Cost, Report, chart, details};
 
 use crate::markup::{Element, Html, quiet, tag};

@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
+use laconic_doctor::Diagnosis;
+use laconic_history::{Evidence, MemberHistory, Period};
 use laconic_raft::Micros;
-use laconic_store_budget::diagnosis::Diagnosis;
-use laconic_store_budget::history::{Evidence, MemberHistory, Period};
 
 /// Evidence is used again for this long, so that many pages ask the members no more than one does.
 const FRESH_FOR: Duration = Duration::from_millis(500);

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, SystemTime};
 
+use laconic_history::Period;
 use laconic_raft::Micros;
-use laconic_store_budget::history::Period;
 
 /// Round lengths of time, in seconds.
 const STEPS: [u64; 16] =

@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use laconic_store_budget::Tally;
-use laconic_store_budget::history::{Evidence, Slice};
+use laconic_history::counts::Tally;
+use laconic_history::{Evidence, Slice};
 
 use crate::grid::Grid;
 use crate::series::{Series, Unit, rates, slices, total};

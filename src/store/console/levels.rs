@@ -1,8 +1,8 @@
 //! How full everything is that can pile up or run out.
 
 use laconic_budget::words::capital;
-use laconic_store_budget::diagnosis::{Diagnosis, LevelRow, about, stock_amount, stock_label};
-use laconic_store_budget::history::Stock;
+use laconic_doctor::{Diagnosis, LevelRow, about, stock_amount, stock_label};
+use laconic_history::Stock;
 
 use crate::markup::{Element, meter, tag};
 

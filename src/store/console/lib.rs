@@ -1,5 +1,5 @@
 //! The console: a cluster's verdict, members, history and budget on one page. It only shows what
-//! `laconic_store_budget` has measured and judged.
+//! the history, the doctor and the budget have measured and judged.
 //!
 //! - `grid` divides the shown time into columns. `series` and `heat` fill them from the members'
 //!   slices, and `timeline` draws them with the report's `plot`s.

@@ -3,8 +3,8 @@
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use laconic_budget::html;
+use laconic_history::Evidence;
 use laconic_store_budget::Report;
-use laconic_store_budget::history::Evidence;
 use ring::digest::{SHA256, digest};
 
 use crate::markup::{Element, Html, tag};

@@ -1,7 +1,7 @@
 //! What the page asks for. It is in the page's URL, so a reload shows the same.
 
+use laconic_history::Period;
 use laconic_raft::Micros;
-use laconic_store_budget::history::Period;
 
 /// The longest window, which is as far as members remember.
 const WEEK: Micros = Micros::from_seconds(7 * 86_400);

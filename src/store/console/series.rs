@@ -1,9 +1,9 @@
 //! The cluster's figures in each column of the time axis.
 
 use laconic_budget::words::{bytes, number, time};
+use laconic_history::{Evidence, MemberHistory, Period, Slice};
 use laconic_raft::Micros;
-use laconic_store_budget::Coverage;
-use laconic_store_budget::history::{Evidence, MemberHistory, Period, Slice};
+use laconic_store_budget::{Coverage, min_messages};
 
 use crate::grid::Grid;
 
@@ -98,7 +98,7 @@ pub fn minimum_messages(evidence: &Evidence, slice: &Slice) -> u64 {
     let missing = voters.clone().filter(|rank| evidence.member(*rank).is_none_or(lacks_slice));
     let mut spent = slice.spent;
     Coverage { voters: voters.count() as u64, missing: missing.count() as u64 }.limit(&mut spent);
-    spent.min_messages()
+    min_messages(&spent)
 }
 
 /// A sum that the numbers in a damaged file cannot overflow.

@@ -1,8 +1,9 @@
 //! The figures behind the charts, and what the page does with hostile names.
 
+use laconic_history::counts::{Peer, Tally};
+use laconic_history::{Evidence, MemberHistory, Period, Slice, Use};
 use laconic_raft::Micros;
-use laconic_store_budget::history::{Evidence, MemberHistory, Period, Slice, Use};
-use laconic_store_budget::{Peer, Report, Tally};
+use laconic_store_budget::Report;
 
 use crate::following::join;
 use crate::grid::Grid;

@@ -2,8 +2,8 @@
 
 use laconic_budget::Chart;
 use laconic_budget::drawing::{Panel, bar, text};
-use laconic_store_budget::diagnosis::{Severity, Trouble};
-use laconic_store_budget::history::{Evidence, MemberHistory, Period, Slice};
+use laconic_doctor::{Severity, Trouble};
+use laconic_history::{Evidence, MemberHistory, Period, Slice};
 use serde::Serialize;
 
 use crate::grid::{Grid, clock};

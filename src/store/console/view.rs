@@ -1,8 +1,8 @@
 //! Puts the parts of the page together. The script replaces each part by its `data-part`.
 
+use laconic_doctor::Diagnosis;
+use laconic_history::{Evidence, Period};
 use laconic_store_budget::Report;
-use laconic_store_budget::diagnosis::Diagnosis;
-use laconic_store_budget::history::{Evidence, Period};
 
 use crate::budget::budget;
 use crate::culprits::culprits;

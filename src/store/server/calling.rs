@@ -4,8 +4,8 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use laconic_history::counts::printable;
 use laconic_mvcc::api::{AuthenticateRequest, AuthenticateResponse, Bytes};
-use laconic_store_budget::printable;
 use prost::Message;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;

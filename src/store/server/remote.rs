@@ -5,11 +5,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use hyper::StatusCode;
+use laconic_history::counts::{Observation, printable};
+use laconic_history::{Absent, Detail, Evidence, MemberHistory, Period, unix_now};
 use laconic_mvcc::api::Bytes;
 use laconic_raft::Micros;
 use laconic_records::{Record, frame};
-use laconic_store_budget::history::{Absent, Evidence, MemberHistory, Period, unix_now};
-use laconic_store_budget::{Detail, Observation, printable};
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinSet;
 use tokio_rustls::TlsConnector;

@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use laconic_history::{
+    History, NodeReading, ProbeMeter, Processor, SaveSchedule, ServedRequest, Usage, WorkMeter,
+};
 use laconic_mvcc::Error;
 use laconic_mvcc::measure::Timeline;
 use laconic_raft::Micros;
-use laconic_store_budget::history::{
-    History, NodeReading, ProbeMeter, Processor, SaveSchedule, WorkMeter,
-};
-use laconic_store_budget::{ServedRequest, Usage};
 
 use crate::judge::Call;
 

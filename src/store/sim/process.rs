@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use laconic_campaign::SharedFiles;
+use laconic_history::MemberHistory;
 use laconic_mvcc::Error;
 use laconic_mvcc::disk::{Disk, Recovered, SaveJob, SaveResult, WriteJob};
 use laconic_mvcc::frame::ReadResult;
@@ -13,7 +14,6 @@ use laconic_mvcc::state::{Outcome, ROOT, State};
 use laconic_mvcc::values::{Removal, ValueFiles};
 use laconic_raft::{Event, Index, Micros};
 use laconic_records::Fact;
-use laconic_store_budget::history::{self, MemberHistory};
 use laconic_wal::{StoreError, Written};
 
 use crate::balance::Balance;
@@ -256,7 +256,7 @@ impl Cluster {
             }
             Action::LeaderChanged(change) => {
                 self.meter(host, |it, now| {
-                    it.usage.record(now, history::Event::LeaderChanged { change })
+                    it.usage.record(now, laconic_history::Event::LeaderChanged { change })
                 });
                 self.changes.push(change);
             }

@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::{Response, StatusCode, Uri};
+use laconic_history::counts::{Observation, Storage};
+use laconic_history::{Detail, MemberHistory, Packed, unix_now};
 use laconic_mvcc::Error;
 use laconic_raft::Micros;
 use laconic_records::frame;
-use laconic_store_budget::history::{MemberHistory, Packed, unix_now};
-use laconic_store_budget::{Detail, Observation, Storage, folder};
+use laconic_store_budget::folder;
 use tonic::body::Body;
 
 use crate::driver::compactor::Retention;

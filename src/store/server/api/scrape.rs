@@ -1,9 +1,10 @@
 //! Answers a scrape. The gauges here are read from a view, so they cost the driver nothing.
 
+use laconic_history::Detail;
 use laconic_instruments::metrics::exposition::Format;
 use laconic_instruments::metrics::{Exporter, MetricsHandle};
 use laconic_mvcc::api::alarm;
-use laconic_store_budget::{Detail, Report};
+use laconic_store_budget::Report;
 use rustix::process::{Resource, getrlimit};
 
 use crate::flags::{ETCD_MINOR_VERSION, ETCD_VERSION};

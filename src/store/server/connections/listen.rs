@@ -7,7 +7,7 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use laconic_store_budget::history::{self, RequestError};
+use laconic_history::RequestError;
 use rustix::net::sockopt;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
@@ -74,10 +74,10 @@ pub fn take_rejections() -> Vec<(IpAddr, RequestError, u64)> {
 
 fn remember(reason: Rejection, from: IpAddr, detail: &impl Display) {
     let kind = match reason {
-        Rejection::Tls | Rejection::Plaintext => history::ErrorKind::Tls,
-        Rejection::Cluster => history::ErrorKind::Stranger,
-        Rejection::Limit => history::ErrorKind::TooManyConnections,
-        Rejection::Guests => history::ErrorKind::TooManyGuests,
+        Rejection::Tls | Rejection::Plaintext => laconic_history::ErrorKind::Tls,
+        Rejection::Cluster => laconic_history::ErrorKind::Stranger,
+        Rejection::Limit => laconic_history::ErrorKind::TooManyConnections,
+        Rejection::Guests => laconic_history::ErrorKind::TooManyGuests,
     };
     let mut rejected = locked(&REJECTED);
     // Beyond the limit, a connection counts for another address.

@@ -4,12 +4,12 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use laconic_history::counts::{NotableEvent, adjustment_words, explain};
+use laconic_history::{Event, NodeReading};
 use laconic_mvcc::disk::Disk;
 use laconic_mvcc::node::{Action, Adjustment, ApplyJob, Node};
 use laconic_raft::{Member, Micros};
 use laconic_records::{MonotonicClock, Record};
-use laconic_store_budget::history::{Event, NodeReading};
-use laconic_store_budget::{NotableEvent, adjustment_words, explain};
 use laconic_wal::Folder;
 use tokio::sync::mpsc;
 use tokio::time::timeout;

@@ -5,13 +5,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use laconic_history::counts::{Spent, printable, with_names};
 use laconic_instruments::metrics::{MetricsSink, core_status_json, family};
 use laconic_instruments::{RecordingCost, Sinks};
 use laconic_mvcc::measure::{Costs, Purpose};
 use laconic_mvcc::node::Node;
 use laconic_raft::{Event, Member, Micros, To};
 use laconic_records::{Fact, Membership, MonotonicClock, OperationKind, Record, Sink};
-use laconic_store_budget::{Spent, printable, with_names};
 use laconic_util::private;
 use tokio::sync::watch;
 

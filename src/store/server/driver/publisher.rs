@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
+use laconic_history::Event;
+use laconic_history::counts::member_name;
 use laconic_mvcc::api::alarm;
 use laconic_mvcc::node::Node;
 use laconic_mvcc::state::{Members, State};
 use laconic_raft::Member;
-use laconic_store_budget::history::Event;
-use laconic_store_budget::member_name;
 use tokio::sync::watch;
 
 use crate::failure::CLOSED;

@@ -5,13 +5,13 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use laconic_history::WorkMeter;
 use laconic_mvcc::api::alarm;
 use laconic_mvcc::disk::{Disk, SaveJob, SaveResult, Saved, WriteJob, check_last_segment};
 use laconic_mvcc::node::{Applied, ApplyJob};
 use laconic_mvcc::repair::RepairJob;
 use laconic_mvcc::values::{Removal, ValueFiles};
 use laconic_raft::Micros;
-use laconic_store_budget::history::WorkMeter;
 use laconic_wal::{Folder, StoreError, Written};
 use tokio::sync::oneshot;
 

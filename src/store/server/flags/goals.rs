@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use laconic_history::MemberHistory;
 use laconic_mvcc::control::Goals;
 use laconic_mvcc::node::Settings;
 use laconic_raft::Micros;
 use laconic_raft::tuning::Reads;
-use laconic_store_budget::history::MemberHistory;
 
 use super::supported::{Flags, SNAPSHOT_COUNT};
 use crate::failure::Failure;

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::Duration;
 
-use laconic_store_budget::history::file;
+use laconic_history::file;
 
 use crate::member::handle::Handle;
 use crate::security::tls::Tls;

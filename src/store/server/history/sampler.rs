@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
-use laconic_raft::Micros;
-use laconic_store_budget::history::{
+use laconic_history::{
     Disk, Ending, Event, History, Level, MemberHistory, NodeReading, Packed, Period, Processor,
     Save, SaveSchedule, Slice, Stock, file, unix_now,
 };
+use laconic_raft::Micros;
 use rustix::process::{Resource, getrlimit};
 
 use super::keeper::{Done, Job, Keeper};

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use laconic_doctor::time_of_day;
+use laconic_history::unix_now;
 use laconic_raft::Micros;
-use laconic_store_budget::diagnosis::time_of_day;
-use laconic_store_budget::history::unix_now;
 
 use super::restore;
 use crate::connections::listen;

@@ -4,6 +4,7 @@ use std::io::{self, Write as _};
 use std::sync::Arc;
 use std::time::Duration;
 
+use laconic_history::Event;
 use laconic_mvcc::Error;
 use laconic_mvcc::api::Member;
 use laconic_mvcc::command::Write;
@@ -12,7 +13,6 @@ use laconic_mvcc::node::{Node, Settings};
 use laconic_mvcc::state::{Members, State};
 use laconic_records::MonotonicClock;
 use laconic_store_budget::folder;
-use laconic_store_budget::history::Event;
 use laconic_util::supervision::Notice;
 use laconic_wal::Folder;
 use rustix::fs::Mode;

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use laconic_store_budget::history::Event;
+use laconic_history::Event;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
 

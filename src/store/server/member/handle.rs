@@ -3,6 +3,8 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use laconic_history::Stock;
+use laconic_history::counts::Observation;
 use laconic_instruments::metrics::MetricsHandle;
 use laconic_mvcc::Error;
 use laconic_mvcc::api::{AlarmRequest, ResponseHeader, alarm, alarm_action};
@@ -15,8 +17,6 @@ use laconic_mvcc::values::ValueFiles;
 use laconic_mvcc::watch::WatchIndex;
 use laconic_raft::{Configuration, Index, Member, MemberSet, Micros, Term};
 use laconic_records::{MonotonicClock, Record};
-use laconic_store_budget::Observation;
-use laconic_store_budget::history::Stock;
 use tokio::sync::{Semaphore, SemaphorePermit, mpsc, watch};
 use tokio_util::sync::CancellationToken;
 

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use laconic_doctor::size;
+use laconic_history::counts::{member_name, printable};
 use laconic_mvcc::api::{AlarmMember, HashRequest, HashResponse, Member, StatusResponse, alarm};
-use laconic_store_budget::diagnosis::size;
-use laconic_store_budget::{member_name, printable};
 use rustix::fs::statvfs;
 use tempfile::TempDir;
 

@@ -5,8 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use laconic_history::counts::printable;
 use laconic_mvcc::state::{Keys, Revision, State};
-use laconic_store_budget::printable;
 
 use super::report::Report;
 use crate::lifecycle::restore::describe;

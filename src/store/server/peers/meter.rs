@@ -5,8 +5,8 @@ use std::os::fd::OwnedFd;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use laconic_history::{Link, ProbeMeter};
 use laconic_raft::Micros;
-use laconic_store_budget::history::{Link, ProbeMeter};
 
 use super::handshake::UNANSWERED;
 use crate::tasks::locked;

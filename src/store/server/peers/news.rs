@@ -6,9 +6,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use laconic_history::Event;
 use laconic_mvcc::state::Slot;
 use laconic_raft::Member;
-use laconic_store_budget::history::Event;
 use rustix::fs::statvfs;
 use tokio::task::JoinSet;
 

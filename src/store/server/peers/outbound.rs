@@ -5,12 +5,12 @@ use std::io::{self, Write};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use laconic_history::counts::member_name;
+use laconic_history::{Event, Link, Slice};
 use laconic_mvcc::frame::{REPAIRS_SINCE, VERSION};
 use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::{Members, RANKS, Slot};
 use laconic_raft::{Member, Micros};
-use laconic_store_budget::history::{Event, Link, Slice};
-use laconic_store_budget::member_name;
 use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::time::timeout;

@@ -6,14 +6,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
+use laconic_history::counts::{NotableEvent, Span, member_name};
+use laconic_history::{ErrorKind, ReadHashes, RequestError, ServedRequest, Stage, Timing, Usage};
 use laconic_mvcc::api::{Event, Request, Response};
 use laconic_mvcc::state::Members;
 use laconic_raft::{Member, Micros};
 use laconic_records::MonotonicClock;
-use laconic_store_budget::history::{self, ErrorKind, RequestError};
-use laconic_store_budget::{
-    NotableEvent, ReadHashes, ServedRequest, Span, Stage, Timing, Usage, member_name,
-};
 use prost::Message;
 use tracing::Instrument;
 
@@ -149,7 +147,7 @@ impl Profiler {
     }
 
     /// Keeps an event for the history.
-    pub fn record(&self, event: history::Event) {
+    pub fn record(&self, event: laconic_history::Event) {
         self.with_usage(|usage| usage.record(self.clock.now(), event));
     }
 

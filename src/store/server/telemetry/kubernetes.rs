@@ -2,10 +2,10 @@
 
 use std::sync::{Arc, Mutex};
 
+use laconic_history::counts::controller::{controller_of, is_object};
+use laconic_history::counts::longest_prefix;
 use laconic_mvcc::api::{PutRequest, Request};
 use laconic_raft::Micros;
-use laconic_store_budget::controller::{controller_of, is_object};
-use laconic_store_budget::longest_prefix;
 
 use crate::tasks::locked;
 

@@ -1,6 +1,6 @@
 //! Compares a diagnosis with the faults that were injected.
 
-use laconic_store_budget::diagnosis::{Diagnosis, Severity, Trouble};
+use laconic_doctor::{Diagnosis, Severity, Trouble};
 
 use super::faults::{Fault, Injected};
 use super::recording::name_of;

@@ -8,19 +8,18 @@ mod recording;
 
 use laconic_campaign::panics::catch;
 use laconic_campaign::random_stream::RandomStream;
+use laconic_doctor::{Diagnosis, Status};
+use laconic_history::Period;
 use laconic_mvcc::command::Write;
 use laconic_mvcc::node::Settings;
 use laconic_raft::Micros;
-use laconic_store_budget::diagnosis::{Diagnosis, Status};
-use laconic_store_budget::history::Period;
-
-pub use grading::{Grade, Graded};
 
 use crate::case::Violation;
 use crate::cluster::{Cluster, Setup};
 use crate::judge::Call;
 use crate::workload::{get, put};
 use faults::{Fault, Injected};
+pub use grading::{Grade, Graded};
 use recording::EPOCH;
 
 /// By then the cluster has a leader.

@@ -1,12 +1,11 @@
 //! Stands in for the server's sampler. It has no kernel to ask, so the diagnosis gets less evidence
 //! here than on a real machine.
 
-use laconic_raft::Micros;
-use laconic_store_budget::Usage;
-use laconic_store_budget::history::{
+use laconic_history::{
     Absent, Ending, Event, Evidence, History, Link, MemberHistory, NodeReading, Packed, Period,
-    Processor, Save, SaveSchedule, Slice, file,
+    Processor, Save, SaveSchedule, Slice, Usage, file,
 };
+use laconic_raft::Micros;
 
 use crate::cluster::{Cluster, Host};
 use crate::meters::Meters;

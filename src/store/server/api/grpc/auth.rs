@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use laconic_history::Stage;
 use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::{AuthChange, Write};
 use laconic_mvcc::permissions::Need;
 use laconic_mvcc::state::{Auth, ROOT};
-use laconic_store_budget::Stage;
 
 use super::access::{self, CREDENTIALS};
 use super::{kv, users};

@@ -6,6 +6,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use laconic_history::counts::printable;
+use laconic_history::{Act, Event};
 use laconic_mvcc::Error;
 use laconic_mvcc::api::{Bytes, KeyValue, SnapshotResponse};
 use laconic_mvcc::etcd_file::{self, Head, Layout};
@@ -13,8 +15,6 @@ use laconic_mvcc::permissions::Need;
 use laconic_mvcc::recovery::with_whole_log;
 use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::{Auth, Keys, State, Version};
-use laconic_store_budget::history::{Act, Event};
-use laconic_store_budget::printable;
 use ring::digest::{Context, SHA256};
 use tokio::sync::Semaphore;
 

@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use hyper::header::HeaderName;
 use hyper::{HeaderMap, Uri};
+use laconic_history::{Act, ErrorKind, RequestError, Timing};
 use laconic_mvcc::Error;
 use laconic_mvcc::permissions::Need;
-use laconic_store_budget::Timing;
-use laconic_store_budget::history::{Act, ErrorKind, RequestError};
 use tokio::time::{Instant, timeout_at};
 use tonic::body::Body;
 use tonic::codec::CompressionEncoding::Gzip;

@@ -4,12 +4,12 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
+use laconic_history::Stock;
 use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
 use laconic_mvcc::permissions::Need;
 use laconic_mvcc::state::{Keys, Revision, Version};
 use laconic_mvcc::watch::Subscription;
-use laconic_store_budget::history::Stock;
 use tokio::sync::Notify;
 
 use super::access::{self, CREDENTIALS, Credentials};

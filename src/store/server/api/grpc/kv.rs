@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use laconic_history::counts::{longest_prefix, printable};
 use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::{Caller, Write};
 use laconic_mvcc::permissions::Need;
 use laconic_mvcc::state::{Outcome, State};
-use laconic_store_budget::{history, longest_prefix, printable};
 
 use super::{access, backlog};
 use crate::api::values::{self, Patience};
@@ -136,7 +136,7 @@ fn record_large_deletion(handle: &Handle, first_key: &[u8], response: &Response)
         Response::Txn(txn) if keys >= MANY_KEYS => &txn.header,
         _ => return,
     };
-    handle.profiler.record(history::Event::Deleted {
+    handle.profiler.record(laconic_history::Event::Deleted {
         who: printable(account::client().as_bytes()),
         what: printable(longest_prefix(first_key)),
         keys,

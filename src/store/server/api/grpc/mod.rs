@@ -31,7 +31,7 @@ mod watch_guard;
 mod watch_requests;
 
 use hyper::Request;
-use laconic_store_budget::history::{ErrorKind, RequestError};
+use laconic_history::{ErrorKind, RequestError};
 use tonic::Status;
 use tonic::body::Body;
 

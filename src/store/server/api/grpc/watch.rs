@@ -4,12 +4,12 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use laconic_history::{ErrorKind, RequestError, Stock};
 use laconic_mvcc::Error;
 use laconic_mvcc::api::filter::{NO_DELETE, NO_PUT};
 use laconic_mvcc::api::{Bytes, WatchCreateRequest, WatchRequest, WatchResponse};
 use laconic_mvcc::state::Keys;
 use laconic_mvcc::watch::{Watchers, refusal};
-use laconic_store_budget::history::{ErrorKind, RequestError, Stock};
 use tokio::sync::{Notify, SemaphorePermit};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 

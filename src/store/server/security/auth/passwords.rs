@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
+use laconic_history::counts::printable;
 use laconic_mvcc::Error;
 use laconic_mvcc::api::{Bytes, User};
-use laconic_store_budget::printable;
 use tokio::sync::Semaphore;
 use tokio::time::sleep_until;
 

@@ -12,9 +12,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::SystemTime;
 
+use laconic_doctor::time_of_day;
+use laconic_history::unix_now;
 use laconic_raft::Micros;
-use laconic_store_budget::diagnosis::time_of_day;
-use laconic_store_budget::history::unix_now;
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair};
 use tokio_rustls::rustls::client::Resumption;

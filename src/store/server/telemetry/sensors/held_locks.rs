@@ -6,11 +6,11 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
+use laconic_history::HeldLock;
+use laconic_history::counts::printable;
 use laconic_mvcc::api::{Bytes, Request};
 use laconic_mvcc::state::{Keys, Revision};
 use laconic_raft::Micros;
-use laconic_store_budget::history::HeldLock;
-use laconic_store_budget::printable;
 
 use crate::tasks::locked;
 

@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex};
 
+use laconic_history::counts::{longest_prefix, printable};
+use laconic_history::{Holder, LateStream, Level, Stock};
 use laconic_mvcc::state::Revision;
 use laconic_raft::Micros;
-use laconic_store_budget::history::{Holder, LateStream, Level, Stock};
-use laconic_store_budget::{longest_prefix, printable};
 
 use super::client_links::OpenStreams;
 use crate::security::tls::der::Life;

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use laconic_store_budget::Spent;
-use laconic_store_budget::history::{Level, MemoryKills, Processor};
+use laconic_history::counts::Spent;
+use laconic_history::{Level, MemoryKills, Processor};
 use rustix::time::{ClockId, clock_gettime};
 
 const CGROUPS: &str = "/sys/fs/cgroup";

@@ -5,12 +5,12 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use laconic_history::{
+    Event, Holder, Level, MemberHistory, NodeReading, Packed, Work, WorkMeter, unix_now,
+};
 use laconic_mvcc::Error;
 use laconic_mvcc::node::Node;
 use laconic_raft::Micros;
-use laconic_store_budget::history::{
-    Event, Holder, Level, MemberHistory, NodeReading, Packed, Work, WorkMeter, unix_now,
-};
 
 use super::held_locks::Locks;
 use super::holdings::Holdings;

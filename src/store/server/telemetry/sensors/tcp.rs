@@ -2,7 +2,7 @@
 
 use std::os::fd::AsFd;
 
-use laconic_store_budget::history::Link;
+use laconic_history::Link;
 use nix::sys::socket::getsockopt;
 use nix::sys::socket::sockopt::Get;
 use nix::{getsockopt_impl, libc, sockopt_impl};

@@ -1,0 +1,253 @@
+//! Finds the members that are down, or were.
+
+use laconic_history::{Ending, ErrorKind, Event, Link, Period};
+use laconic_raft::Micros;
+
+use crate::phrases::{rejection, time};
+use crate::restarts::{self, advice_after, failed_start, last_words};
+use crate::scene::{GAP, SECOND, Scene};
+use crate::suspect::{Resource, Suspect, runs_within, span};
+
+/// A connection that gets no answer is closed within this time.
+const NOTICE: Micros = Micros::from_seconds(5);
+
+/// A time in which a member did not answer the others.
+struct Silence {
+    period: Period,
+    /// What their connections to it showed.
+    link: Link,
+}
+
+/// Whether `link` shows that the other member does not answer.
+pub const fn is_silent(scene: &Scene, link: &Link) -> bool {
+    link.down_us > 0 || (link.probes == 0 && link.longest_probe_us >= 5 * scene.goal)
+}
+
+/// The times at which the member with this `rank` was silent, and has no history.
+fn silences(scene: &Scene, rank: u8) -> Vec<Silence> {
+    let slices =
+        scene.members().flat_map(|it| scene.around(it).iter().map(|slice| (it.state.rank, slice)));
+    let seen = slices.filter_map(|(witness, slice)| {
+        let link = slice.links.get(&rank).filter(|link| is_silent(scene, link))?;
+        let is_known =
+            was_running(scene, rank, slice.period) || scene.has_left(witness, slice.period.until);
+        let began = slice.period.until.since(Micros(link.longest_probe_us));
+        (!is_known).then_some((Period::new(slice.period.from.min(began), slice.period.until), link))
+    });
+    let silence = |run: Vec<(Period, &Link)>| {
+        let mut link = Link::default();
+        run.iter().for_each(|(_, figures)| link.merge(figures));
+        Silence { period: span(run.iter().map(|(period, _)| *period)), link }
+    };
+    runs_within(SECOND, seen, |(period, _)| *period).into_iter().map(silence).collect()
+}
+
+/// Whether some member has heard from `rank` in each second of `period`, and in the one after it.
+fn was_heard(scene: &Scene, rank: u8, period: Period) -> bool {
+    let is_heard = |link: &Link| link.received_bytes + link.probes > 0 && !is_silent(scene, link);
+    scene.members().any(|member| {
+        let slices = member.during(period.widened(Micros(0), SECOND));
+        let reaches_on =
+            slices.last().is_some_and(|last| last.period.from >= period.until.since(SECOND));
+        reaches_on && slices.iter().all(|slice| slice.links.get(&rank).is_some_and(is_heard))
+    })
+}
+
+/// Whether `rank` is known to have run throughout `period`.
+pub fn was_running(scene: &Scene, rank: u8, period: Period) -> bool {
+    if scene.evidence.member(rank).is_none() {
+        return was_heard(scene, rank, period);
+    }
+    let slices = scene.during(rank, period);
+    let (Some(first), Some(last)) = (slices.first(), slices.last()) else { return false };
+    let has_no_gap = slices.is_sorted_by(|one, next| one.period.until == next.period.from);
+    // The members end their last slices a moment apart.
+    let is_last = scene.evidence.is_live && period.until + SECOND >= scene.evidence.period().until;
+    let has_end = last.period.until >= period.until || is_last;
+    let mut events = slices.iter().flat_map(|slice| &slice.events);
+    let has_started = events.any(|(at, event)| is_start(event) && *at >= period.from);
+    first.period.from <= period.from && has_end && has_no_gap && !has_started
+}
+
+const fn is_start(event: &Event) -> bool {
+    matches!(event, Event::Started { .. })
+}
+
+/// What the other members' connections say about a member that cannot be asked.
+fn what_peers_saw(link: &Link) -> String {
+    if link.rejections > link.refusals + link.timeouts + link.unanswered {
+        return format!("Calls to it ended with: {}.", link.error);
+    }
+    let was_taking_data = link.tcp_delivered_bytes > 0 && link.tcp_retransmissions < 3;
+    let words = if link.refusals > link.unanswered + link.timeouts {
+        "Its machine answered the other members, but no process listened at its peer URL."
+    } else if was_taking_data || link.unanswered > link.timeouts {
+        "Its machine took the other members' calls, but the process did not answer: it was stopped \
+         or frozen."
+    } else {
+        "The other members got no answer from it: its machine was off or frozen, or the network \
+         to it was cut."
+    };
+    words.to_owned()
+}
+
+/// Says why the member of `suspect` is down: in its own last words, or from what the others saw.
+fn add_why(scene: &Scene, suspect: &mut Suspect, link: Option<&Link>) {
+    let rank = suspect.members[0];
+    let name = scene.name(rank);
+    let latest = link.map(|_| scene.latest_link_to(rank)).unwrap_or_default();
+    // What has happened since its last words says more than they do.
+    if let Some(failure) = failed_start(scene, rank, suspect.span()) {
+        suspect.words = format!("{name} does not answer, because it cannot start: {failure}.");
+        suspect.advice = advice_after(failure);
+        return;
+    }
+    if latest.rejections > latest.refusals + latest.timeouts + latest.unanswered {
+        let (why, advice) = rejection(&latest.error, &name, Some(&name));
+        suspect.words = format!(
+            "{name} does not answer, and the other members cannot connect to it: {why}. Their \
+             calls end with: {}.",
+            latest.error
+        );
+        suspect.advice = advice;
+        suspect.errors = &[ErrorKind::Tls, ErrorKind::Stranger];
+        return;
+    }
+    match (last_words(scene, rank), link) {
+        (Some((_, Ending::Failure(failure))), _) => {
+            suspect.add(&format!("It ended with: {failure}."));
+            suspect.advice = advice_after(&failure);
+        }
+        (Some(_), _) => {
+            suspect.add("It was asked to stop.");
+            suspect.advice = format!("Start {name}.");
+            if latest.timeouts + latest.unanswered > latest.refusals {
+                suspect.add(&what_peers_saw(&latest));
+            }
+        }
+        (None, Some(link)) => suspect.add(&what_peers_saw(link)),
+        (None, None) => {}
+    }
+}
+
+/// A member that does not answer now. `silence` is what the others have noticed.
+fn missing(scene: &Scene, rank: u8, reason: &str, silence: Option<Silence>) -> Suspect {
+    let name = scene.name(rank);
+    let period = silence.as_ref().map_or(scene.end(), |it| it.period.joined(scene.end()));
+    let link = silence.as_ref().map(|silence| &silence.link);
+    let mut suspect = Suspect::of_process("missing_member", scene, rank, [period]);
+    let unstarted = scene.peers().find(|(it, peer)| *it == rank && peer.name.is_empty());
+    if let Some((_, peer)) = unstarted {
+        suspect.words = format!("The member {name} was added, but has never joined.");
+        suspect.advice = format!("Start it, or run `etcdctl member remove {:x}`.", peer.id);
+        if let Some(link) = link.filter(|link| !link.error.is_empty()) {
+            suspect.add(&format!("Calls to it end with: {}.", link.error));
+        }
+        return suspect;
+    }
+    suspect.words = format!("{name} does not answer: it is down, or cannot be reached from here.");
+    suspect.advice =
+        format!("Start {name}. Its log and `laconic doctor FOLDER` may say why it ended.");
+    let latest = scene.latest_link_to(rank);
+    let is_heard = latest.received_bytes + latest.probes + latest.tcp_delivered_bytes > 0;
+    // An idle link carries nothing, but it would have closed if the process had ended.
+    let is_misdirected = reason.contains("refused") || reason.contains("another member");
+    let has_open_link = scene.sum(scene.end()).links.get(&rank).is_some_and(|it| it.down_us == 0);
+    if link.is_none() && (is_heard || (is_misdirected && has_open_link)) {
+        suspect.resource = Resource::None;
+        suspect.words = format!(
+            "{name} does not answer: it is running, and the other members reach it, but its client \
+             URL fails ({reason})."
+        );
+        suspect.advice = if is_misdirected {
+            format!("Correct --advertise-client-urls or --listen-client-urls of {name}.")
+        } else {
+            format!("Look for a firewall or a proxy in front of the client port of {name}.")
+        };
+    } else {
+        add_why(scene, &mut suspect, link);
+    }
+    suspect
+}
+
+/// A member that was silent, and whose own history does not say why.
+fn silent(scene: &Scene, rank: u8, silence: &Silence) -> Suspect {
+    let mut suspect = Suspect::of_process("missing_member", scene, rank, [silence.period]);
+    let length = time(silence.period.length().0);
+    suspect.words = format!("{} did not answer for {length}.", suspect.culprit);
+    if last_words(scene, rank).is_some_and(|(at, _)| at < silence.period.until) {
+        add_why(scene, &mut suspect, None);
+    } else if scene.evidence.member(rank).is_some() {
+        suspect.add("Its history ends without a stop, so it crashed or was killed.");
+    } else {
+        suspect.add(&what_peers_saw(&silence.link));
+        suspect.advice = "Its own folder knows more: run `laconic doctor FOLDER` there.".into();
+    }
+    suspect
+}
+
+/// A member whose own history ends with a failure that no other member has noticed.
+fn failed(scene: &Scene, rank: u8) -> Option<Suspect> {
+    let (at, Ending::Failure(failure)) = last_words(scene, rank)? else { return None };
+    let period = Period::new(at.since(SECOND), at + Micros(1));
+    let mut suspect = Suspect::of_process("crash", scene, rank, [period]);
+    suspect.words = format!("{} has ended with: {failure}.", suspect.culprit);
+    suspect.advice = advice_after(&failure);
+    Some(suspect)
+}
+
+/// The sentence with the last failure of `rank`, which must not be said twice.
+fn quoted_failure(scene: &Scene, rank: u8) -> String {
+    match last_words(scene, rank) {
+        Some((_, Ending::Failure(failure))) => format!(" It ended with: {failure}."),
+        _ => String::new(),
+    }
+}
+
+fn suspects_of(scene: &Scene, rank: u8) -> Vec<Suspect> {
+    let mut silences = silences(scene, rank);
+    let absent = scene.evidence.absent.iter().find(|it| it.rank == rank && scene.is_now());
+    let lasts = |silence: &mut Silence| {
+        absent.is_some() && silence.period.until + SECOND >= scene.end().from
+    };
+    let last_silence = silences.pop_if(lasts);
+    let restarts = restarts::restarts(scene, rank, |period| {
+        let noticed = silences.extract_if(.., |silence| silence.period.overlaps(period));
+        let lasting = last_silence.iter().filter(|silence| silence.period.overlaps(period));
+        noticed.map(|it| it.period.from).chain(lasting.map(|it| it.period.from)).min()
+    });
+    let mut found = restarts::suspects(scene, rank, &restarts);
+    if let Some(absent) = absent {
+        let mut missing = missing(scene, rank, &absent.reason, last_silence);
+        // A member that keeps crashing is one trouble, whether it is up or down at this moment.
+        let recently = missing.span().widened(GAP, Micros(0));
+        if let Some(crashes) = found.pop_if(|it| it.name == "crash" && it.was_seen_in(recently)) {
+            missing.add(&crashes.words.replace(&quoted_failure(scene, rank), ""));
+            if failed_start(scene, rank, missing.span()).is_none() {
+                missing.advice = crashes.advice;
+            }
+            missing.resource = crashes.resource;
+            missing.sightings.splice(..0, crashes.sightings);
+        }
+        found.push(missing);
+    }
+    // A member with a history that goes on has run all the time.
+    let known_until = scene.evidence.member(rank).map(|member| member.now + NOTICE);
+    silences.retain(|silence| known_until.is_none_or(|end| silence.period.until > end));
+    // Founders start a moment apart.
+    let is_founding = |silence: &Silence| {
+        let mut members = scene.members().map(|member| member.state.rank);
+        silence.period.length() < NOTICE
+            && members.any(|it| scene.is_joining(it, silence.period.from))
+    };
+    let long = silences.iter().filter(|it| it.period.length() > SECOND && !is_founding(it));
+    found.extend(long.map(|silence| silent(scene, rank, silence)));
+    if found.iter().all(|suspect| suspect.name != "missing_member") {
+        found.extend(failed(scene, rank));
+    }
+    found
+}
+
+pub fn suspects(scene: &Scene) -> Vec<Suspect> {
+    scene.peers().flat_map(|(rank, _)| suspects_of(scene, rank)).collect()
+}

@@ -1,0 +1,161 @@
+//! Finds slow syncs, slow reads, and slow applying of entries.
+
+use laconic_budget::words::counted;
+use laconic_history::{MemberHistory, Period, Processor, Slice, Work};
+use laconic_raft::Micros;
+
+use crate::phrases::{byte_rate, maintenance, time};
+use crate::scene::{SECOND, Scene};
+use crate::suspect::{Resource, Sighting, Suspect, runs_by_size, runs_within, span, warning_if};
+
+/// A member that writes this many bytes a second may be keeping its disk busy itself.
+const HEAVY_BYTES: f64 = 5e6;
+const ADVICE: &str = "Find what else uses that disk with `iostat -x 1` and `iotop`, and check its \
+                      limits on IOPS and throughput. Give the member a disk of its own.";
+
+/// A sync that takes this long is slow.
+const fn slow_sync(scene: &Scene) -> u64 {
+    scene.goal * 3 / 10
+}
+
+/// The times at which `delay` was at least `least`, unless the member lacked the CPU. The
+/// `usual` delay of a slice counts even then.
+fn sightings(
+    scene: &Scene,
+    member: &MemberHistory,
+    least: u64,
+    delay: impl Fn(&Slice) -> u64,
+    usual: impl Fn(&Slice) -> u64,
+) -> Vec<Vec<Sighting>> {
+    let rank = member.state.rank;
+    let slices = scene.around(member).iter().filter(|it| !scene.is_joining(rank, it.period.until));
+    let own = slices.filter_map(|slice| {
+        let longest =
+            Some(Sighting::of_delay(slice.period, delay(slice))).filter(|it| it.delay >= least);
+        let own = longest.filter(|it| !scene.lacked_cpu(rank, it.period, it.delay));
+        own.or(Some(Sighting::of_delay(slice.period, usual(slice))).filter(|it| it.delay >= least))
+    });
+    runs_by_size(own.collect(), |sighting| *sighting)
+}
+
+/// The mean time of a sync, if there were several and the lack of the CPU explains little of it.
+fn usual_sync(slice: &Slice) -> u64 {
+    let Processor { paused_us, run_queue_us, throttled_us, .. } = slice.processor;
+    let lacked = paused_us.max(throttled_us).max(run_queue_us / 2);
+    // The longest one may have lasted through a pause in the slice before.
+    let Work { count, time_us, longest_us } = slice.syncs;
+    let others = time_us.saturating_sub(longest_us);
+    if count >= 3 && 2 * lacked < others { others / (count - 1) } else { 0 }
+}
+
+fn slow_syncs(scene: &Scene, rank: u8, run: Vec<Sighting>) -> Suspect {
+    let period = span(run.iter().map(|sighting| sighting.period));
+    // The first sighting reaches back into a slice that was still calm.
+    let measured = Period::new(period.from + Micros(run[0].delay), period.until);
+    let sum = Slice::sum(scene.during(rank, measured));
+    let longest = run.iter().map(|sighting| sighting.delay).max().unwrap_or(0);
+    let mean = sum.syncs.mean_us();
+    let is_always_slow = mean >= slow_sync(scene);
+    let is_stall = longest >= 2 * scene.goal && (longest >= 5 * mean || sum.syncs.count <= 2);
+    let seen = if is_stall {
+        let long = run.iter().filter(|sighting| 3 * sighting.delay >= longest);
+        match runs_within(Micros(0), long, |sighting| sighting.period).len() {
+            1 => format!("a disk that stalled: a sync took {}", time(longest)),
+            stalls => format!(
+                "a disk that stalled {}: a sync took up to {}",
+                counted(stalls as u64, "time", "times"),
+                time(longest)
+            ),
+        }
+    } else {
+        format!("a slow disk: a sync takes {}, and up to {}", time(mean), time(longest))
+    };
+    let first = run[0].period;
+    let (kind, role) = if scene.leaders(first).contains(&rank) {
+        ("slow_leader_disk", "the leader")
+    } else {
+        ("slow_follower_disk", "a follower")
+    };
+    let is_lasting = is_always_slow && sum.syncs.time_us >= 7 * scene.goal;
+    let seconds = sum.period.seconds();
+    let name = scene.name(rank);
+    let mut suspect = Suspect {
+        members: vec![rank],
+        resource: Resource::Disk(rank),
+        words: format!("{name}, {role}, has {seen}."),
+        advice: ADVICE.to_owned(),
+        severity: warning_if(is_lasting || longest >= 8 * scene.goal),
+        may_be_load: sum.spent.bytes_written as f64 >= HEAVY_BYTES * seconds && !is_stall,
+        ..Suspect::new(kind, name, run)
+    };
+    if sum.spent.bytes_written as f64 >= HEAVY_BYTES * seconds {
+        suspect.add(&format!("It wrote {}.", byte_rate(sum.spent.bytes_written, seconds)));
+    }
+    suspect.add(&maintenance(&Slice::sum(scene.during(rank, period.widened(SECOND, SECOND)))));
+    suspect
+}
+
+/// How long reads from the disk can have delayed one request.
+fn read_delay(slice: &Slice) -> u64 {
+    let is_from_cache = slice.disk.read_us < 500 * slice.disk.reads;
+    let per_second = (slice.disk.read_us as f64 / slice.period.seconds().max(1.0)) as u64;
+    slice.disk.longest_read_us.max(if is_from_cache { 0 } else { per_second })
+}
+
+fn slow_reads(scene: &Scene, rank: u8, run: Vec<Sighting>) -> Suspect {
+    let disk = Slice::sum(scene.during(rank, span(run.iter().map(|it| it.period)))).disk;
+    let name = scene.name(rank);
+    let words = format!(
+        "{name} reads values slowly from its disk: {} took {} each, and up to {}.",
+        counted(disk.reads, "read", "reads"),
+        time(disk.read_us / disk.reads.max(1)),
+        time(disk.longest_read_us),
+    );
+    Suspect {
+        members: vec![rank],
+        resource: Resource::Reads(rank),
+        words,
+        advice: format!("Leave that machine more memory for its page cache. {ADVICE}"),
+        ..Suspect::new("slow_disk_reads", name, run)
+    }
+}
+
+/// The longest job, unless it has mostly waited for values from the disk.
+fn apply_delay(slice: &Slice) -> u64 {
+    let longest = slice.applying.longest_us;
+    if 2 * read_delay(slice) >= longest { 0 } else { longest }
+}
+
+fn slow_applying(scene: &Scene, rank: u8, run: Vec<Sighting>) -> Suspect {
+    let name = scene.name(rank);
+    let mut suspect = Suspect {
+        members: vec![rank],
+        resource: Resource::Applying(rank),
+        advice: "Split large transactions and deletions, and compact more often.".to_owned(),
+        may_be_load: true,
+        ..Suspect::new("slow_apply", name, run)
+    };
+    let longest = suspect.longest_delay();
+    suspect.severity = warning_if(longest >= 10 * scene.goal);
+    suspect.words = format!("{} took up to {} to apply entries.", suspect.culprit, time(longest));
+    let sum = scene.sum(suspect.span().widened(SECOND, SECOND));
+    if let Some(source) = sum.sources.iter().find(|source| source.operation == "compact") {
+        suspect.add(&format!("{} compacted the history at that time.", source.who));
+    }
+    suspect
+}
+
+pub fn suspects(scene: &Scene) -> Vec<Suspect> {
+    let mut found = Vec::new();
+    for member in scene.members() {
+        let rank = member.state.rank;
+        let syncs =
+            sightings(scene, member, slow_sync(scene), |slice| slice.syncs.longest_us, usual_sync);
+        found.extend(syncs.into_iter().map(|run| slow_syncs(scene, rank, run)));
+        let reads = sightings(scene, member, scene.goal / 2, read_delay, |_| 0);
+        found.extend(reads.into_iter().map(|run| slow_reads(scene, rank, run)));
+        let applying = sightings(scene, member, scene.goal / 2, apply_delay, |_| 0);
+        found.extend(applying.into_iter().map(|run| slow_applying(scene, rank, run)));
+    }
+    found
+}

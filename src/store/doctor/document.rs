@@ -1,0 +1,186 @@
+//! A diagnosis as headings, sentences and tables.
+
+use laconic_budget::Block;
+use laconic_budget::blocks::{heading, table};
+use laconic_budget::words::{count, counted, number, percent};
+use laconic_history::counts::part;
+use laconic_history::{Holder, Stock};
+
+use crate::phrases::{about, size, time, time_of_day, under};
+use crate::summary::{LevelRow, LinkRow, MemberRow, SymptomRow, Verdict};
+use crate::suspect::Severity;
+use crate::trouble::Trouble;
+
+/// Since when a trouble was seen, and whether it is over.
+pub fn when(trouble: &Trouble, verdict: &Verdict) -> String {
+    let (Some(first), Some(last)) = (trouble.periods.first(), trouble.periods.last()) else {
+        return String::new();
+    };
+    let began = time_of_day(first.from.max(verdict.period.from));
+    let ended = about(verdict.period.until.since(last.until).as_seconds());
+    match (trouble.periods.len(), trouble.is_ongoing) {
+        (1, true) => format!("Since {began}."),
+        (1, false) => format!("From {began} for {}; it ended {ended} ago.", about(first.seconds())),
+        (times, true) => format!("{times} times since {began}, and still going on."),
+        (times, false) => format!("{times} times since {began}; the last ended {ended} ago."),
+    }
+}
+
+fn entry(trouble: &Trouble, verdict: &Verdict) -> String {
+    let label = match trouble.severity {
+        Severity::Hurt => "",
+        Severity::Warning => "Warning: ",
+        Severity::Note => "Note: ",
+    };
+    let mut text = format!("{label}{} {}", trouble.words, when(trouble, verdict));
+    if !trouble.effect.is_empty() {
+        text += &format!(" {}", trouble.effect);
+    }
+    if !trouble.advice.is_empty() {
+        text += &format!(" What to do: {}", trouble.advice);
+    }
+    text
+}
+
+/// The verdict and the troubles. Every command shows them in these words.
+pub fn verdict(verdict: &Verdict, troubles: &[Trouble]) -> Vec<Block> {
+    let mut blocks = vec![Block::Paragraph(verdict.words.clone())];
+    if !troubles.is_empty() {
+        blocks.push(Block::List(troubles.iter().map(|it| entry(it, verdict)).collect()));
+    }
+    blocks
+}
+
+fn symptoms(rows: &[SymptomRow]) -> Vec<Block> {
+    if rows.is_empty() {
+        return Vec::new();
+    }
+    let row = |row: &SymptomRow| {
+        let counts = [row.requests, row.failed, row.slow, row.waiting].map(count);
+        [row.member.clone(), row.operation.clone()].into_iter().chain(counts).collect()
+    };
+    let head = ["member", "operation", "requests", "failed", "slow", "waiting"];
+    let mut blocks =
+        vec![heading("What clients suffered"), table(&head, 2, rows.iter().map(row).collect())];
+    let failing = rows.iter().filter(|row| !row.error.is_empty());
+    let mut errors = Vec::from_iter(failing.map(|row| format!("{}: {}", row.operation, row.error)));
+    errors.sort();
+    errors.dedup();
+    blocks.extend((!errors.is_empty()).then_some(Block::List(errors)));
+    blocks
+}
+
+fn link(row: &LinkRow) -> Option<String> {
+    match (row.is_open, row.figures.closes) {
+        (true, 0) => None,
+        (true, closes) => {
+            Some(format!("to {} closed {}", row.to, counted(closes, "time", "times")))
+        }
+        (false, _) => Some(format!("to {} is down", row.to)),
+    }
+}
+
+fn members(rows: &[MemberRow]) -> Vec<Block> {
+    let shown = |us: u64| if us == 0 { "-".to_owned() } else { time(us) };
+    let row = |row: &MemberRow| {
+        vec![
+            row.name.clone(),
+            row.role.to_owned(),
+            shown(row.p99_us.unwrap_or_default().0),
+            shown(row.mean_sync_us),
+            shown(row.longest_sync_us),
+            if row.cpu > 0.0 { size(row.bytes_written_per_day) } else { "-".into() },
+            if row.cpu > 0.0 { percent(row.cpu) } else { "-".into() },
+            shown(row.longest_pause_us),
+        ]
+    };
+    let head = ["member", "role", "p99", "sync", "longest", "writes/day", "CPU", "pause"];
+    let mut blocks = vec![heading("Members"), table(&head, 2, rows.iter().map(row).collect())];
+    let links = rows.iter().flat_map(|row| {
+        row.links
+            .iter()
+            .filter_map(link)
+            .map(|words| format!("The link from {} {words}.", row.name))
+    });
+    let links = Vec::from_iter(links);
+    blocks.extend((!links.is_empty()).then_some(Block::List(links)));
+    blocks
+}
+
+/// An amount of `stock` with its unit.
+pub fn stock_amount(stock: Stock, value: f64) -> String {
+    match stock {
+        Stock::Quota | Stock::Disk | Stock::Memory => size(value as u64),
+        _ => number(value, usize::from(value < 10.0)),
+    }
+}
+
+/// What reports call `stock`.
+pub const fn stock_label(stock: Stock) -> &'static str {
+    match stock {
+        Stock::Quota => "quota",
+        Stock::Disk => "disk",
+        Stock::Memory => "memory",
+        Stock::History => "revisions kept",
+        Stock::Keys => "keys",
+        Stock::Watchers => "watchers",
+        Stock::UnsentEvents => "revisions unsent",
+        Stock::Leases => "leases",
+        Stock::Waiters => "lock waiters",
+        Stock::Connections => "connections",
+        Stock::Streams => "streams of a connection",
+        Stock::Certificate => "certificate",
+        Stock::LostValues => "lost values",
+        Stock::Unknown => "other",
+    }
+}
+
+fn level(row: &LevelRow) -> Vec<String> {
+    let LevelRow { name, value, limit, .. } = *row;
+    let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
+    let (now, left) = match name {
+        Stock::Certificate => ("-".to_owned(), limit.checked_sub(value).map(|left| left as f64)),
+        _ => (stock_amount(name, value as f64), row.full_in_seconds),
+    };
+    vec![
+        stock_label(name).to_owned(),
+        row.member.clone(),
+        now,
+        or_dash((limit > 0).then(|| percent(part(value, limit).min(1.0)))),
+        or_dash(row.growth.map(|growth| format!("+{}/s", stock_amount(name, growth)))),
+        or_dash(left.map(about)),
+    ]
+}
+
+fn holders(row: &LevelRow) -> Option<String> {
+    let holder = |Holder { who, what, amount: held }: &Holder| {
+        let name = if who.is_empty() { what.clone() } else { format!("{who}{}", under(what)) };
+        match row.name {
+            Stock::Certificate => name,
+            stock => format!("{name} ({})", stock_amount(stock, *held as f64)),
+        }
+    };
+    let names = Vec::from_iter(row.holders.iter().map(holder));
+    (!names.is_empty()).then(|| format!("{}: {}", stock_label(row.name), names.join(", ")))
+}
+
+/// The tables of a diagnosis.
+pub fn overview(
+    symptom_rows: &[SymptomRow],
+    rows: &[MemberRow],
+    levels: &[LevelRow],
+) -> Vec<Block> {
+    let mut blocks = symptoms(symptom_rows);
+    blocks.extend(members(rows));
+    let levels = Vec::from_iter(levels.iter().filter(|row| row.value > 0));
+    if !levels.is_empty() {
+        let head = ["level", "highest at", "now", "of the limit", "trend", "left"];
+        blocks.push(heading("Levels"));
+        blocks.push(table(&head, 2, levels.iter().map(|row| level(row)).collect()));
+        let largest = Vec::from_iter(levels.into_iter().filter_map(holders));
+        if !largest.is_empty() {
+            blocks.extend([heading("Largest holders"), Block::List(largest)]);
+        }
+    }
+    blocks
+}

@@ -1,0 +1,380 @@
+//! Finds the links between members that are cut, lossy, full or long.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use laconic_budget::words::{counted, percent};
+use laconic_history::counts::part;
+use laconic_history::{ErrorKind, Link, Period, Slice};
+use laconic_raft::Micros;
+
+use crate::absence::{is_silent, was_running};
+use crate::client_links::blame_download;
+use crate::phrases::{byte_rate, list, rejection, size, time, top_writer};
+use crate::scene::{SECOND, Scene};
+use crate::suspect::{Resource, Sighting, Suspect, runs, runs_within, span, warning_if};
+
+/// TCP waits at least this long before it sends again.
+const RETRANSMISSION_US: u64 = 200_000;
+/// A closed connection costs the requests that were on it about this long.
+const CLOSE_US: u64 = 1_000_000;
+/// A connection to a member that was away is open again after this time.
+const REDIAL: Micros = Micros::from_seconds(4);
+/// A link is lossy if this part of its segments is sent again.
+const LOSS: f64 = 0.01;
+/// A lasting fault shows in this many seconds.
+const LASTING: f64 = 2.5;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Fault {
+    Rejected,
+    DropsLargePackets,
+    Cut,
+    Flapping,
+    Saturated,
+    Lossy,
+    Distant,
+}
+
+/// What the member `from` has measured on its link to `to`.
+struct Measured<'a> {
+    from: u8,
+    to: u8,
+    slice: &'a Slice,
+    link: &'a Link,
+    sighting: Sighting,
+}
+
+/// One fault between two members.
+struct Faulty {
+    fault: Fault,
+    /// The sender of the worse direction, and its receiver.
+    from: u8,
+    to: u8,
+    /// Whether the other direction shows nothing.
+    is_one_way: bool,
+    /// The figures of the worse direction, and their time.
+    link: Link,
+    seconds: f64,
+    sightings: Vec<Sighting>,
+}
+
+/// A round trip of this length makes a member distant.
+const fn far(scene: &Scene) -> u64 {
+    scene.goal * 4 / 10
+}
+
+fn measured<'a>(scene: &Scene, from: u8, to: u8, slice: &'a Slice) -> Option<Measured<'a>> {
+    let link = &slice.links[&to];
+    let is_broken = link.down_us + link.closes > 0;
+    let delay = [
+        link.longest_probe_us,
+        if link.tcp_retransmissions > 0 { RETRANSMISSION_US } else { 0 },
+        if is_broken { CLOSE_US } else { 0 },
+        if link.backlog_bytes >= Link::LONG_BACKLOG_BYTES { far(scene) } else { 0 },
+    ];
+    let delay = delay.into_iter().max().filter(|delay| *delay >= far(scene))?;
+    let mut sighting = Sighting::of_delay(slice.period, link.longest_probe_us);
+    let earlier = sighting.period.widened(if is_broken { REDIAL } else { Micros(0) }, Micros(0));
+    // A paused receiver delays its acknowledgements, and the sender then repeats a segment.
+    let explained = if is_broken { delay } else { link.longest_probe_us.max(far(scene)) };
+    let is_excused = |rank| {
+        let turns = scene.during(rank, earlier).iter().map(|it| it.processor.longest_turn_us);
+        scene.lacked_cpu(rank, earlier, explained) || 2 * turns.max().unwrap_or(0) >= explained
+    };
+    // A member that ends or starts closes and opens its connections itself.
+    let before = if is_broken { SECOND + SECOND } else { SECOND };
+    let around = sighting.period.widened(before, if link.closes > 0 { SECOND } else { Micros(0) });
+    let is_away = |rank| !was_running(scene, rank, around);
+    // A peer without a history may still be far, but it is not known to have run.
+    let is_judged = scene.evidence.member(to).is_some() || is_broken || is_silent(scene, link);
+    if is_excused(from) || is_excused(to) || (is_judged && (is_away(from) || is_away(to))) {
+        return None;
+    }
+    sighting.delay = if link.down_us > 0 { Sighting::ENDLESS } else { delay };
+    Some(Measured { from, to, slice, link, sighting })
+}
+
+fn seconds_with(run: &[Measured], shows: impl Fn(&Link) -> bool) -> f64 {
+    let directions = BTreeSet::from_iter(run.iter().map(|one| one.from));
+    let seconds = |from| {
+        let own = run.iter().filter(|one| one.from == from && shows(one.link));
+        own.map(|one| one.slice.period.seconds()).sum::<f64>()
+    };
+    directions.into_iter().map(seconds).fold(0.0, f64::max)
+}
+
+/// The fault of a link that has kept delivering, if its figures fit one.
+fn degradation(scene: &Scene, run: &[Measured]) -> Option<Fault> {
+    let is_losing = |link: &Link| link.tcp_retransmissions > 0 && link.tcp_delivered_bytes > 0;
+    let mut all = Link::default();
+    let period = span(run.iter().map(|one| one.slice.period));
+    for (from, to) in BTreeSet::from_iter(run.iter().map(|one| (one.from, one.to))) {
+        let slices = scene.during(from, period).iter();
+        slices.filter_map(|slice| slice.links.get(&to)).for_each(|link| all.merge(link));
+    }
+    let is_lossy = seconds_with(run, is_losing) >= LASTING
+        && part(all.tcp_retransmissions, all.tcp_segments) >= LOSS;
+    // A full link loses packets too, but only after its queue has made the round trip long.
+    let has_queue = all.tcp_round_trip_us >= far(scene) || !is_lossy;
+    let far_seconds = seconds_with(run, |link| link.fastest_probe_us >= far(scene));
+    if seconds_with(run, Link::is_full) >= LASTING
+        && has_queue
+        && all.longest_probe_us >= far(scene)
+    {
+        Some(Fault::Saturated)
+    } else if is_lossy {
+        Some(Fault::Lossy)
+    } else if far_seconds >= LASTING && 2.0 * far_seconds >= seconds_with(run, |_| true) {
+        Some(Fault::Distant)
+    } else {
+        None
+    }
+}
+
+/// The fault of a link that has stopped delivering, if its figures fit one.
+fn outage(scene: &Scene, run: &[Measured]) -> Option<Fault> {
+    // Otherwise the peer itself may have been the one that stopped.
+    run.iter().find(|one| was_running(scene, one.to, one.slice.period))?;
+    let mut all = Link::default();
+    run.iter().for_each(|one| all.merge(one.link));
+    // If the kernel saw no loss, a short silence is more likely a busy thread than the network.
+    let has_clean_tcp = all.tcp_segments > 0 && all.tcp_retransmissions == 0;
+    let is_long = all.longest_probe_us >= if has_clean_tcp { 10 } else { 3 } * scene.goal;
+    // If calls are refused or taken, the packets get through.
+    let is_rejected = all.refusals + all.unanswered + all.rejections > all.timeouts;
+    // A call that is still in progress shows nothing, while bytes come the other way.
+    let is_undecided = all.timeouts + all.tcp_retransmissions == 0 && all.received_bytes > 0;
+    if all.down_us >= CLOSE_US && is_rejected {
+        Some(Fault::Rejected)
+    } else if (all.down_us >= CLOSE_US / 2 && !is_undecided) || is_long {
+        Some(Fault::Cut)
+    } else {
+        (all.closes >= 3).then_some(Fault::Flapping)
+    }
+}
+
+fn faulty(scene: &Scene, fault: Fault, run: &[Measured]) -> Faulty {
+    let mut directions = BTreeMap::<(u8, u8), (Link, f64)>::new();
+    // The first and the last second of a distance also have fast probes.
+    for one in
+        run.iter().filter(|it| fault != Fault::Distant || it.link.fastest_probe_us >= far(scene))
+    {
+        let (link, seconds) = directions.entry((one.from, one.to)).or_default();
+        link.merge(one.link);
+        *seconds += one.slice.period.seconds();
+    }
+    let is_one_way = directions.len() == 1;
+    let worse = directions.into_iter().max_by_key(|(_, (link, _))| match fault {
+        Fault::Saturated => link.backlog_bytes,
+        Fault::Lossy => link.tcp_retransmissions,
+        Fault::Distant => link.probes,
+        Fault::DropsLargePackets => link.closes,
+        Fault::Rejected | Fault::Cut | Fault::Flapping => link.down_us + link.longest_probe_us,
+    });
+    let ((from, to), (link, seconds)) = worse.expect("a run is not empty");
+    let sightings = run.iter().map(|one| one.sighting).collect();
+    Faulty { fault, from, to, is_one_way, link, seconds, sightings }
+}
+
+/// Whether new connections always open, and then get stuck for good. Mere loss stops a handshake as
+/// often as anything else, and a full link keeps delivering.
+fn drops_large_packets(scene: &Scene, run: &[Measured]) -> bool {
+    let mut all = Link::default();
+    run.iter().for_each(|one| all.merge(one.link));
+    let is_stuck =
+        |link: &Link| link.longest_probe_us >= 10 * scene.goal && link.tcp_delivered_bytes == 0;
+    let opens_at_once = all.opens >= 2 && all.timeouts + all.unanswered == 0;
+    let is_mostly_stuck = 3.0 * seconds_with(run, is_stuck) >= seconds_with(run, |_| true);
+    opens_at_once && all.closes >= 2 && all.tcp_retransmissions > 0 && is_mostly_stuck
+}
+
+/// The faults in one incident between two members.
+fn faults(scene: &Scene, run: Vec<Measured>) -> Vec<Faulty> {
+    if drops_large_packets(scene, &run) {
+        return vec![faulty(scene, Fault::DropsLargePackets, &run)];
+    }
+    let is_stopped = |one: &Measured| {
+        one.link.down_us + one.link.closes > 0 || one.link.longest_probe_us >= 10 * scene.goal
+    };
+    let (stopped, slow): (Vec<_>, Vec<_>) = run.into_iter().partition(is_stopped);
+    let Some(fault) = degradation(scene, &slow) else {
+        let all = Vec::from_iter(stopped.into_iter().chain(slow));
+        return Vec::from_iter(outage(scene, &all).map(|fault| faulty(scene, fault, &all)));
+    };
+    // A lossy or full link also has its long silences.
+    let is_part_of_it = fault != Fault::Distant
+        && seconds_with(&stopped, |link| link.down_us > 0) < seconds_with(&slow, |_| true);
+    if is_part_of_it {
+        return vec![faulty(scene, fault, &Vec::from_iter(slow.into_iter().chain(stopped)))];
+    }
+    let cut = outage(scene, &stopped).map(|fault| faulty(scene, fault, &stopped));
+    cut.into_iter().chain([faulty(scene, fault, &slow)]).collect()
+}
+
+/// What the figures of a cut link say about its cause.
+fn why_cut(link: &Link) -> String {
+    if link.tcp_segments > 0 && link.tcp_retransmissions == 0 {
+        "TCP saw no loss, so a proxy in between has held the data back.".to_owned()
+    } else {
+        "Both were running, so the network has dropped their packets.".to_owned()
+    }
+}
+
+/// The kind of trouble, its words and the advice. `links` says in words where it is. `odd` is the
+/// member that is at one end of several such links, and of all.
+fn explain(
+    scene: &Scene,
+    worst: &Faulty,
+    links: &str,
+    odd: Option<u8>,
+) -> (&'static str, String, String) {
+    let Faulty { link, seconds, .. } = worst;
+    let (from, to) = (scene.name(worst.from), scene.name(worst.to));
+    let check = format!("Check the network {links}: firewall, routes, MTU and proxies.");
+    match worst.fault {
+        Fault::Rejected => {
+            let odd = odd.map(|rank| scene.name(rank));
+            let (why, advice) = rejection(&link.error, &to, odd.as_deref());
+            let words = format!(
+                "No connection opens {links}, although they are running: {why}. A call from {from} \
+                 to {to} ends with: {}.",
+                link.error
+            );
+            ("peer_unreachable", words, advice)
+        }
+        Fault::DropsLargePackets => {
+            let words = format!(
+                "The network {links} seems to drop large packets (MTU): connections open at once, \
+                 and then go silent while TCP repeats a segment. That happened {}.",
+                counted(link.closes, "time", "times"),
+            );
+            let advice = "Find the largest packet that passes with `ping -M do -s SIZE`, and lower \
+                          the MTU of the interface or the tunnel to that.";
+            ("mtu_mismatch", words, advice.to_owned())
+        }
+        Fault::Cut => {
+            let silent = time((link.down_us + link.longest_probe_us).min((seconds * 1e6) as u64));
+            let why = why_cut(link);
+            ("partition", format!("The network was cut {links} for {silent}. {why}"), check)
+        }
+        Fault::Flapping => {
+            let closes = counted(link.closes, "time", "times");
+            let words = format!(
+                "Connections {links} keep breaking: {closes}, although both members were running."
+            );
+            ("flapping_link", words, check)
+        }
+        Fault::Saturated => {
+            let words = format!(
+                "The network {links} is too slow for the writes: it carries {} from {from} to \
+                 {to}, while up to {} wait for it.",
+                byte_rate(link.tcp_delivered_bytes, *seconds),
+                size(link.backlog_bytes),
+            );
+            ("saturated_link", words, "Write less, or give that link more bandwidth.".to_owned())
+        }
+        Fault::Lossy => {
+            let loss = percent(part(link.tcp_retransmissions, link.tcp_segments).min(1.0));
+            let words = format!(
+                "The network {links} loses packets: TCP had to repeat {loss} of the segments from \
+                 {from} to {to}."
+            );
+            let advice = "Look for errors and drops with `ip -s link` and `mtr` on both machines.";
+            ("lossy_link", words, advice.to_owned())
+        }
+        Fault::Distant => {
+            let trip = time(link.fastest_probe_us);
+            let words = format!("A round trip over the network {links} takes {trip}.");
+            let advice = "If the distance is intended, start the members with --profile=regions. \
+                          Otherwise check the route with `mtr`.";
+            ("distant_member", words, advice.to_owned())
+        }
+    }
+}
+
+/// One suspect for the same fault on several links at the same time.
+fn suspect(scene: &Scene, mut all: Vec<Faulty>) -> Suspect {
+    all.sort_by(|one, other| other.seconds.total_cmp(&one.seconds));
+    let pairs = BTreeSet::from_iter(all.iter().map(|it| (it.from.min(it.to), it.from.max(it.to))));
+    let mut members = Vec::from_iter(BTreeSet::from_iter(pairs.iter().flat_map(|(a, b)| [*a, *b])));
+    let sightings = Vec::from_iter(all.iter().flat_map(|faulty| faulty.sightings.clone()));
+    let worst = &all[0];
+    let leaders = scene.leaders(worst.sightings[0].period);
+    let common = members.iter().filter(|it| pairs.iter().all(|(a, b)| a == *it || b == *it));
+    // Of a single pair, the follower is the one that the cluster loses.
+    let common = common.min_by_key(|rank| leaders.contains(rank)).copied();
+    let name = |rank: &u8| scene.name(*rank);
+    let is_directed = pairs.len() == 1 && worst.is_one_way && worst.link.received_bytes > 0;
+    let links = match common {
+        Some(_) if is_directed && worst.fault != Fault::Distant => {
+            format!("from {} to {}", name(&worst.from), name(&worst.to))
+        }
+        Some(one) => {
+            let others = members.iter().filter(|rank| **rank != one).map(name);
+            let both = if pairs.len() > 1 { "each of " } else { "" };
+            format!("between {} and {both}{}", name(&one), list(others))
+        }
+        None if pairs.len() == members.len() * (members.len() - 1) / 2 => {
+            format!("between {}", list(members.iter().map(name)))
+        }
+        None => list(pairs.iter().map(|(a, b)| format!("between {} and {}", name(a), name(b)))),
+    };
+    let odd = common.filter(|_| pairs.len() > 1);
+    let (kind, mut words, advice) = explain(scene, worst, &links, odd);
+    if let Some(one) = common.filter(|_| worst.fault == Fault::Distant) {
+        words = format!("{} is distant. {words}", name(&one));
+    }
+    if let Some(one) = odd {
+        members = vec![one];
+    }
+    let culprits = common.map_or_else(|| members.iter().map(name).collect(), |it| vec![name(&it)]);
+    let is_short = worst.fault == Fault::Cut
+        && worst.link.down_us == 0
+        && worst.link.longest_probe_us < 10 * scene.goal;
+    let mut suspect = Suspect {
+        members,
+        resource: Resource::Links(pairs.into_iter().collect()),
+        words,
+        advice,
+        severity: warning_if(!is_short),
+        errors: if worst.fault == Fault::Rejected {
+            &[ErrorKind::Tls, ErrorKind::Stranger]
+        } else {
+            &[]
+        },
+        ..Suspect::new(kind, culprits.join(", "), sightings)
+    };
+    let leads_now = |rank: &u8| scene.leaders(scene.end()) == [*rank];
+    if common.is_some_and(|it| leads_now(&it)) && worst.fault >= Fault::Flapping {
+        suspect.add("It is the leader, so every request depends on that.");
+        suspect.advice.insert_str(0, "Make another member the leader with `etcdctl move-leader`. ");
+    }
+    if matches!(worst.fault, Fault::Distant | Fault::Lossy) {
+        blame_download(scene, &mut suspect);
+    }
+    if worst.fault == Fault::Saturated {
+        suspect.add(&top_writer(&scene.sum(suspect.span())).unwrap_or_default().1);
+    }
+    suspect
+}
+
+pub fn suspects(scene: &Scene) -> Vec<Suspect> {
+    let mut pairs = BTreeMap::<(u8, u8), Vec<Measured>>::new();
+    for member in scene.members() {
+        let from = member.state.rank;
+        for slice in scene.around(member) {
+            let current = scene.peers().map(|(to, _)| to).filter(|to| slice.links.contains_key(to));
+            for one in current.filter_map(|to| measured(scene, from, to, slice)) {
+                pairs.entry((from.min(one.to), from.max(one.to))).or_default().push(one);
+            }
+        }
+    }
+    let incidents = pairs.into_values().flat_map(|all| runs(all, |one| one.slice.period));
+    let mut by_fault = BTreeMap::<Fault, Vec<Faulty>>::new();
+    for faulty in incidents.flat_map(|run| faults(scene, run)) {
+        by_fault.entry(faulty.fault).or_default().push(faulty);
+    }
+    let period = |faulty: &Faulty| -> Period { span(faulty.sightings.iter().map(|it| it.period)) };
+    let together = by_fault.into_values().flat_map(|all| runs_within(SECOND, all, period));
+    together.map(|all| suspect(scene, all)).collect()
+}

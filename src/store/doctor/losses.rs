@@ -1,0 +1,87 @@
+//! Finds what was taken away on request: many keys, or a member. The cluster works as it should
+//! then, but the request may have been a mistake.
+
+use std::collections::BTreeMap;
+
+use laconic_budget::words::{count, counted};
+use laconic_history::counts::part;
+use laconic_history::{Event, Period};
+use laconic_raft::Micros;
+
+use crate::phrases::under;
+use crate::scene::{SECOND, Scene};
+use crate::suspect::{Severity, Suspect};
+
+/// A smaller part of the keys is only worth a note.
+const MANY_KEYS: f64 = 0.1;
+
+fn deletion(at: Micros, event: &Event) -> Option<Suspect> {
+    let Event::Deleted { who, what, keys, left, revision } = event else { return None };
+    let mut suspect =
+        Suspect::warning("mass_deletion", who.clone(), Period::new(at, at + Micros(1)));
+    suspect.words = format!(
+        "{who} deleted {} keys{} with one request, and left {} in the store.",
+        count(*keys),
+        under(what),
+        count(*left),
+    );
+    suspect.advice = format!(
+        "If that was a mistake, stop all compaction. Until the next one, `etcdctl get --rev={}` \
+         still reads them.",
+        revision - 1
+    );
+    if part(*keys, keys + left) < MANY_KEYS {
+        suspect.severity = Some(Severity::Note);
+    }
+    Some(suspect)
+}
+
+fn removal(scene: &Scene, at: Micros, rank: u8, name: &str) -> Suspect {
+    let period = Period::new(at, at + Micros(1));
+    let mut suspect = Suspect::warning("member_removed", name.to_owned(), period);
+    let before = scene.sum(Period::new(at.since(SECOND + SECOND), at.since(SECOND) + Micros(1)));
+    let was_running = before.links.get(&rank).is_none_or(|link| link.down_us == 0);
+    suspect.words = format!("{name} was removed from the cluster");
+    suspect.words +=
+        if was_running { " while it was running, so its clients lose it." } else { "." };
+    let voters = scene.peers().filter(|(_, peer)| !peer.is_learner && peer.name != name).count();
+    let is_replaced = scene.peers().any(|(it, _)| it == rank) && scene.is_now();
+    let is_fragile = voters < 3 && !is_replaced;
+    if is_fragile {
+        let left = counted(voters as u64, "voting member is", "voting members are");
+        suspect.add(&format!("{left} left, so the cluster survives no failure."));
+    }
+    suspect.advice = "If that was a mistake, run `etcdctl member add`, and start it with an empty \
+                      folder. Otherwise take it out of the clients' endpoints."
+        .into();
+    if !is_fragile && !was_running {
+        suspect.severity = Some(Severity::Note);
+    }
+    suspect
+}
+
+/// The given endpoints at which no member is.
+fn dead_endpoints(scene: &Scene) -> Option<Suspect> {
+    let failures =
+        Some(&scene.evidence.dead_endpoints).filter(|all| !all.is_empty() && scene.is_now())?;
+    let mut suspect = Suspect::warning("dead_endpoint", String::new(), scene.end());
+    suspect.words = format!(
+        "All members answer, but not all the given endpoints ({}). Clients that use those fail.",
+        failures.join("; ")
+    );
+    suspect.advice =
+        "Give the clients the URLs of `etcdctl member list`, or repair the proxy.".into();
+    Some(suspect)
+}
+
+pub fn suspects(scene: &Scene) -> Vec<Suspect> {
+    let slices = scene.members().flat_map(|member| member.during(scene.period));
+    let events = slices.flat_map(|slice| &slice.events);
+    let mut found = Vec::from_iter(events.filter_map(|(at, event)| deletion(*at, event)));
+    // Each member sees a removal.
+    let removals = scene.evidence.removals().map(|(at, rank, name)| (name, (at, rank)));
+    let removals = BTreeMap::from_iter(removals);
+    found.extend(removals.into_iter().map(|(name, (at, rank))| removal(scene, at, rank, name)));
+    found.extend(dead_endpoints(scene));
+    found
+}

@@ -1,0 +1,91 @@
+//! Finds the times in which the whole cluster could not commit.
+
+use std::collections::BTreeSet;
+
+use laconic_budget::words::counted;
+use laconic_history::Period;
+
+use crate::phrases::{list, time};
+use crate::scene::{SECOND, Scene};
+use crate::suspect::{Resource, Severity, Sighting, Suspect};
+
+/// That the running cluster has no leader, unless a suspect explains that, and then says so.
+fn current(scene: &Scene, suspects: &mut [Suspect]) -> Option<Suspect> {
+    let voters = scene.peers().filter(|(_, peer)| !peer.is_learner).map(|(rank, _)| rank);
+    let is_absent = |rank: &u8| scene.evidence.absent.iter().any(|absent| absent.rank == *rank);
+    let (missing, present): (Vec<u8>, Vec<u8>) = voters.partition(is_absent);
+    let is_led = scene.members().any(|member| !member.state.is_leaderless);
+    if !scene.is_now() || is_led {
+        return None;
+    }
+    let names = |ranks: &[u8]| Vec::from_iter(ranks.iter().map(|it| scene.name(*it))).join(", ");
+    let is_current = |it: &&Suspect| it.resource != Resource::None && it.was_seen_in(scene.end());
+    let causes = Vec::from_iter(suspects.iter().filter(is_current).map(Suspect::span));
+    let mut suspect = if present.len() <= missing.len() {
+        let since = causes.iter().map(|cause| cause.from).max().unwrap_or(scene.end().from);
+        let period = Period::new(since, scene.period.until);
+        let mut suspect = Suspect::warning("lost_majority", names(&missing), period);
+        suspect.words = format!(
+            "The majority is lost: {} of {} are missing, so nothing can be committed.",
+            missing.len(),
+            counted((missing.len() + present.len()) as u64, "voting member", "voting members"),
+        );
+        let all = list(missing.iter().map(|rank| scene.name(*rank)));
+        suspect.advice = format!("Restart {all}, or follow docs/recover.md.");
+        suspect.members = missing;
+        suspect
+    } else if causes.is_empty() {
+        let mut suspect = Suspect::warning("no_leader", names(&present), scene.end());
+        suspect.words = "No member leads, although a majority is running.".into();
+        suspect.advice = "If this lasts, check the network between their peer URLs.".into();
+        suspect
+    } else {
+        let cause =
+            suspects.iter_mut().filter(|it| is_current(&&**it)).max_by_key(|it| it.severity);
+        cause?.add("No member leads, so nothing can be committed.");
+        return None;
+    };
+    suspect.severity = Some(Severity::Hurt);
+    Some(suspect)
+}
+
+/// The times in which so many members were down at once that the others had no majority.
+fn past(scene: &Scene, suspects: &[Suspect]) -> Option<Suspect> {
+    let is_voter = |rank: u8| scene.peers().any(|(it, peer)| it == rank && !peer.is_learner);
+    let mut absences = Vec::new();
+    for suspect in suspects {
+        let Resource::Process(rank) = suspect.resource else { continue };
+        let own = suspect.sightings.iter().filter(|it| it.delay == Sighting::ENDLESS);
+        absences.extend(own.filter(|_| is_voter(rank)).map(|it| (rank, it.period)));
+    }
+    // Each outage begins when a member goes down, and ends when one of those that are down is back.
+    let outages = absences.iter().filter_map(|(_, Period { from, .. })| {
+        let mut down = absences.clone();
+        down.retain(|(_, period)| (period.from..period.until).contains(from));
+        let ranks = BTreeSet::from_iter(down.iter().map(|(rank, _)| *rank));
+        let period = Period::new(*from, down.iter().map(|(_, period)| period.until).min()?);
+        let is_over = period.until + SECOND < scene.period.until && period.overlaps(scene.period);
+        (ranks.len() > scene.spare_voters().max(1) && is_over).then_some((period, ranks))
+    });
+    let (period, ranks) = outages.max_by_key(|(period, ranks)| (period.length(), ranks.len()))?;
+    let names = Vec::from_iter(ranks.iter().map(|rank| scene.name(*rank)));
+    let mut suspect = Suspect::warning("lost_majority", names.join(", "), period);
+    suspect.words = format!(
+        "The majority was lost for {}: {} were down at the same time, so nothing was committed.",
+        time(period.length().0),
+        list(names),
+    );
+    suspect.advice = "Stop one member at a time, and wait until it is ready again. Members should \
+                      not share a machine or its power."
+        .into();
+    suspect.members = ranks.into_iter().collect();
+    if scene.sum(period).shows_suffering() {
+        suspect.severity = Some(Severity::Hurt);
+    }
+    (period.length() >= SECOND).then_some(suspect)
+}
+
+pub fn add_suspects(scene: &Scene, suspects: &mut Vec<Suspect>) {
+    let found = current(scene, suspects).or_else(|| past(scene, suspects));
+    suspects.extend(found);
+}

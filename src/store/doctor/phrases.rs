@@ -1,0 +1,135 @@
+//! The parts of sentences that a diagnosis uses everywhere.
+
+use std::time::{Duration, SystemTime};
+
+use laconic_budget::words::{bytes, counted, number, percent};
+use laconic_history::counts::{Tally, part};
+use laconic_history::{Slice, Use};
+use laconic_raft::Micros;
+
+/// A delay in microseconds, with two or three digits.
+pub fn time(us: u64) -> String {
+    match us {
+        120_000_000.. => about(us as f64 / 1e6),
+        10_000_000.. => format!("{} s", number(us as f64 / 1e6, 0)),
+        1_000_000.. => format!("{} s", number(us as f64 / 1e6, 1)),
+        10_000.. => format!("{} ms", number(us as f64 / 1e3, 0)),
+        _ => format!("{} ms", number(us as f64 / 1e3, 1)),
+    }
+}
+
+/// A long time in the largest unit of which it has two.
+pub fn about(seconds: f64) -> String {
+    let units =
+        [(86_400.0, "day", "days"), (3_600.0, "hour", "hours"), (60.0, "minute", "minutes")];
+    let unit = units.into_iter().find(|(size, ..)| seconds >= 2.0 * size);
+    let (size, one, many) = unit.unwrap_or((1.0, "second", "seconds"));
+    counted((seconds / size).round().max(1.0) as u64, one, many)
+}
+
+/// A Unix time as `2026-01-31 09:41:07 UTC`.
+pub fn time_of_day(time: Micros) -> String {
+    // The library cannot write a year with five digits.
+    let seconds = (time.0 / 1_000_000).min(253_402_300_799);
+    let time = SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
+    humantime::format_rfc3339_seconds(time).to_string().replace('T', " ").replace('Z', " UTC")
+}
+
+/// `a`, `a and b`, or `a, b and c`.
+pub fn list(items: impl IntoIterator<Item = String>) -> String {
+    let items = Vec::from_iter(items);
+    match items.split_last() {
+        Some((last, rest)) if !rest.is_empty() => format!("{} and {last}", rest.join(", ")),
+        _ => items.concat(),
+    }
+}
+
+/// How many of `count` there are in each of these `seconds`.
+pub fn rate(count: u64, seconds: f64) -> String {
+    let rate = count as f64 / seconds;
+    number(rate, usize::from(rate < 10.0))
+}
+
+/// A number of bytes, also a large one.
+pub fn size(count: u64) -> String {
+    match count {
+        1_000_000_000.. => format!("{} GB", number(count as f64 / 1e9, 1)),
+        10_000_000.. => format!("{} MB", number(count as f64 / 1e6, 0)),
+        _ => bytes(count),
+    }
+}
+
+/// How many bytes of `count` there are in each of these `seconds`.
+pub fn byte_rate(count: u64, seconds: f64) -> String {
+    format!("{} a second", size((count as f64 / seconds) as u64))
+}
+
+/// ` under PREFIX`, or nothing if there is none.
+pub fn under(prefix: &str) -> String {
+    if prefix.is_empty() { String::new() } else { format!(" under {prefix}") }
+}
+
+/// The row with the most of a measure, if any has some.
+pub fn largest(rows: &[Use], of: impl Fn(&Tally) -> u64) -> Option<&Use> {
+    rows.iter().filter(|row| of(&row.tally) > 0).max_by_key(|row| of(&row.tally))
+}
+
+/// Who has written the most in `sum`, which is for the whole cluster, and that in a sentence.
+pub fn top_writer(sum: &Slice) -> Option<(String, String)> {
+    let mut writers = Vec::new();
+    for Use { who, tally, .. } in sum.sources.iter().cloned() {
+        Use { who, tally, ..Use::default() }.add_to(&mut writers);
+    }
+    let writer = largest(&writers, |tally| tally.bytes_written)?;
+    let own = Vec::from_iter(sum.sources.iter().filter(|row| row.who == writer.who).cloned());
+    let source = largest(&own, |tally| tally.bytes_written)?;
+    let written = source.tally.bytes_written;
+    // If the writes come from everywhere, naming one writer would mislead.
+    if part(written, sum.total.bytes_written) < 0.3 {
+        return None;
+    }
+    let key = largest(&sum.keys, |tally| tally.bytes_written)
+        .filter(|key| key.who == source.who && 2 * key.tally.bytes_written > written);
+    let place = key.map_or_else(|| under(&source.what), |key| format!(" to the key {}", key.what));
+    let share = percent(part(written, sum.total.bytes_written).min(1.0));
+    let words = format!("{} wrote {}{place}, {share} of the bytes.", source.who, size(written));
+    Some((source.who.clone(), words))
+}
+
+/// Why calls to the peer URL of the member `to` end with `error`, and what to do. `odd` is the one
+/// member that all failing calls have at one end.
+pub fn rejection(error: &str, to: &str, odd: Option<&str>) -> (String, String) {
+    let whose = odd.unwrap_or("the members");
+    if error.contains("ertificate") || error.contains("fatal alert") {
+        let why = match odd {
+            Some(odd) => format!("the peer certificate or the authority of {odd} does not fit"),
+            None => "their peer certificates or authorities do not fit".to_owned(),
+        };
+        let advice = format!(
+            "Check --peer-cert-file and --peer-trusted-ca-file of {whose} with `openssl x509 \
+             -text`. A certificate must be current, name the host of its peer URL, and come from \
+             an authority that all members trust."
+        );
+        (why, advice)
+    } else if error.contains("failed to lookup") {
+        let advice = format!("Repair the DNS for {whose}, or add the names to /etc/hosts.");
+        ("the host names in the peer URLs do not resolve (DNS)".to_owned(), advice)
+    } else {
+        let advice = format!(
+            "Compare the peer URL of {to} in `etcdctl member list` with its --listen-peer-urls, \
+             and correct it with `etcdctl member update`. If they agree, look for a firewall or a \
+             proxy in between."
+        );
+        (format!("the peer URL of {to} does not lead to it"), advice)
+    }
+}
+
+/// A sentence about the maintenance in `sum`, if there was any that needs the disk and the CPU.
+pub fn maintenance(sum: &Slice) -> String {
+    let jobs = [("defragment", "a defragmentation"), ("backup", "a backup")];
+    let found = jobs.into_iter().find_map(|(operation, job)| {
+        let source = sum.sources.iter().find(|source| source.operation == operation)?;
+        Some(format!("{} ran {job} at that time.", source.who))
+    });
+    found.unwrap_or_default()
+}

@@ -1,0 +1,112 @@
+//! Finds the members that did not get to run, and why.
+
+use laconic_budget::words::{count, number, percent};
+use laconic_history::{Processor, Slice};
+
+use crate::phrases::{size, time};
+use crate::scene::Scene;
+use crate::suspect::{Resource, Sighting, Suspect, runs_by_size, span, warning_if};
+
+/// A member that is held back for this part of the time is worth a warning.
+const NOTABLE_SHARE: f64 = 0.25;
+/// A member that uses this part of a CPU may be keeping the machine busy itself.
+const BUSY_SHARE: f64 = 0.15;
+/// Reading this many pages of memory from the disk in a second is swapping.
+const SWAP_FAULTS: f64 = 30.0;
+
+fn sighting(scene: &Scene, slice: &Slice) -> Option<Sighting> {
+    let processor = &slice.processor;
+    let per_second = |time: u64| (time as f64 / slice.period.seconds().max(1.0)) as u64;
+    let held_back = per_second(processor.throttled_us).max(per_second(processor.run_queue_us) / 2);
+    let delay = processor.longest_pause_us.max(processor.longest_turn_us).max(held_back / 2);
+    // A slice ends only when the process runs again, so it contains the whole pause.
+    (2 * delay >= scene.goal).then_some(Sighting { period: slice.period, delay })
+}
+
+/// The kind of trouble, its words after the member's name, and the advice.
+fn explain(figures: &Processor, seconds: f64) -> (&'static str, String, &'static str) {
+    let share = |time: u64| percent((time as f64 / 1e6 / seconds).min(1.0));
+    let longest = time(figures.longest_pause_us.max(figures.longest_turn_us));
+    let is_throttled = figures.throttled_us > 0 && 3 * figures.throttled_us >= figures.paused_us;
+    if is_throttled {
+        let share = share(figures.throttled_us);
+        let words =
+            format!("is throttled by its CPU limit: it did not run for {share} of the time.");
+        let advice = "Raise or remove the CPU limit of its container or service (resources.limits.\
+                      cpu, CPUQuota=).";
+        return ("throttled_process", words, advice);
+    }
+    if figures.major_faults as f64 >= SWAP_FAULTS * seconds {
+        let words = format!(
+            "is short of memory: it read {} pages of its own back from the disk, has {} in swap, \
+             and paused for up to {longest}.",
+            count(figures.major_faults),
+            size(figures.swapped_bytes),
+        );
+        return ("swapping_process", words, "Give it more memory, or turn off swap for it.");
+    }
+    if figures.run_queue_us >= figures.paused_us.max(figures.longest_turn_us / 2) {
+        let words = format!(
+            "lacks a CPU on its busy machine: its threads waited {} times as long as they ran.",
+            number(figures.run_queue_us as f64 / figures.used_us.max(1) as f64, 1),
+        );
+        let advice = "Find what uses that machine's CPUs with `top`. Move it away, or give the \
+                      member a higher priority (CPUWeight=, nice).";
+        return ("starved_process", words, advice);
+    }
+    if 2 * figures.longest_pause_us < figures.longest_turn_us {
+        let words = format!("was busy: its main thread took no message for up to {longest}.");
+        return ("busy_member", words, "See who keeps it busy with `laconic budget`.");
+    }
+    let causes = if 2 * figures.stolen_us >= figures.paused_us {
+        "the hypervisor gave its machine's CPUs to others"
+    } else {
+        "the process or its machine was stopped, frozen or throttled from outside"
+    };
+    let longest = time(figures.longest_pause_us);
+    let words = if figures.paused_us > 2 * figures.longest_pause_us {
+        let share = share(figures.paused_us);
+        format!("did not run for {share} of the time, in pauses of up to {longest}: {causes}.")
+    } else {
+        format!("did not run for {longest}: {causes}.")
+    };
+    let advice = "Look for a CPU limit, a snapshot or migration of the virtual machine, a frozen \
+                  container or a debugger at that time.";
+    ("paused_process", words, advice)
+}
+
+fn suspect(scene: &Scene, rank: u8, run: &[(&Slice, Sighting)]) -> Suspect {
+    let mut figures = Processor::default();
+    let mut seconds = 0.0;
+    for (slice, _) in run {
+        figures.merge(&slice.processor);
+        seconds += slice.period.seconds();
+    }
+    let (kind, words, advice) = explain(&figures, seconds);
+    let whole = span(run.iter().map(|(slice, _)| slice.period)).seconds();
+    let held_back = figures.paused_us.max(figures.throttled_us) as f64 / 1e6;
+    let is_lasting = whole >= 3.0 && held_back >= NOTABLE_SHARE * whole;
+    let is_busy = figures.used_us as f64 / 1e6 >= BUSY_SHARE * seconds;
+    let name = scene.name(rank);
+    Suspect {
+        members: vec![rank],
+        resource: Resource::Processor(rank),
+        words: format!("{name} {words}"),
+        advice: advice.to_owned(),
+        severity: warning_if(is_lasting || figures.longest_pause_us >= 5 * scene.goal),
+        may_be_load: kind == "busy_member" || (kind == "starved_process" && is_busy),
+        ..Suspect::new(kind, name, run.iter().map(|(_, sighting)| *sighting).collect())
+    }
+}
+
+pub fn suspects(scene: &Scene) -> Vec<Suspect> {
+    let mut found = Vec::new();
+    for member in scene.members() {
+        let rank = member.state.rank;
+        let slices = scene.around(member).iter();
+        let seen = slices.filter_map(|slice| Some((slice, sighting(scene, slice)?)));
+        let runs = runs_by_size(seen.collect(), |(_, sighting)| *sighting);
+        found.extend(runs.iter().map(|run| suspect(scene, rank, run)));
+    }
+    found
+}

@@ -1,0 +1,214 @@
+//! Finds how a member's processes have ended and started. A member that ends often loses its own
+//! history of that, so what it has told the others counts too.
+
+use laconic_budget::words::{counted, percent};
+use laconic_history::counts::part;
+use laconic_history::{Ending, Event, MemoryKills, Period, Stock};
+use laconic_raft::Micros;
+
+use crate::phrases::{size, time};
+use crate::scene::{SECOND, Scene};
+use crate::suspect::{Severity, Suspect};
+
+/// If no member has noticed an end, it is taken to be at most this long before the next start.
+const UNNOTICED: Micros = Micros::from_seconds(5);
+/// A member that ends with this part of its memory was probably killed for it.
+const FULL_MEMORY: f64 = 0.7;
+
+/// One start of a member that had run before.
+pub struct Restart {
+    /// From its end until it served again.
+    pub period: Period,
+    started_at: Micros,
+    ending: Ending,
+    memory_kills: Option<MemoryKills>,
+    /// The last memory that its history has, and the limit.
+    memory: Option<(u64, u64)>,
+}
+
+/// The starts, stops and readiness of the member with this `rank`, in order.
+fn life<'a>(scene: &Scene<'a>, rank: u8) -> Vec<(Micros, &'a Event)> {
+    let mut found = life_with_attempts(scene, rank);
+    found.retain(|(_, event)| !matches!(event, Event::FailedToStart { .. }));
+    found
+}
+
+/// The same, and the starts that have failed.
+fn life_with_attempts<'a>(scene: &Scene<'a>, rank: u8) -> Vec<(Micros, &'a Event)> {
+    let mut found = Vec::new();
+    for member in scene.members() {
+        for (at, event) in member.slices.iter().flat_map(|slice| &slice.events) {
+            match event {
+                Event::Heard { from, event } if *from == rank => found.push((*at, &**event)),
+                Event::Started { .. } | Event::Stopped { .. } | Event::Ready
+                    if member.state.rank == rank =>
+                {
+                    found.push((*at, event));
+                }
+                _ => {}
+            }
+        }
+    }
+    found.sort_by_key(|(at, _)| *at);
+    let mut last_start = None;
+    found.retain(|(_, event)| match event {
+        Event::Started { number, .. } => last_start.replace(*number) != Some(*number),
+        _ => true,
+    });
+    found
+}
+
+/// How the last process of `rank` has ended, if it has said so.
+pub fn last_words(scene: &Scene, rank: u8) -> Option<(Micros, Ending)> {
+    match life(scene, rank).last()? {
+        (at, Event::Stopped { failure }) => Some((*at, Ending::of_stop(failure))),
+        _ => None,
+    }
+}
+
+/// Why the last start of `rank` in `period` has failed, if it has.
+pub fn failed_start<'a>(scene: &Scene<'a>, rank: u8, period: Period) -> Option<&'a str> {
+    let life = life_with_attempts(scene, rank);
+    match life.into_iter().rfind(|(at, _)| *at < period.until)? {
+        (at, Event::FailedToStart { failure }) if at >= period.from => Some(failure),
+        _ => None,
+    }
+}
+
+/// The restarts of `rank`. `silent_since` finds when the others first missed it, if they did
+/// during a period.
+pub fn restarts(
+    scene: &Scene,
+    rank: u8,
+    mut silent_since: impl FnMut(Period) -> Option<Micros>,
+) -> Vec<Restart> {
+    let life = life(scene, rank);
+    let mut found = Vec::new();
+    for (place, (at, event)) in life.iter().enumerate() {
+        let Event::Started { after, memory_kills, .. } = event else { continue };
+        let before = life[..place].last();
+        let running_until = scene.evidence.member(rank).map_or(*at, |member| member.now);
+        let until = life.get(place + 1).map_or(running_until, |(at, _)| *at).max(*at + Micros(1));
+        let noticed_at = silent_since(Period::new(*at, *at).widened(SECOND + SECOND, SECOND));
+        if *after == Ending::Never {
+            continue;
+        }
+        let earlier = scene.during(rank, Period::new(Micros(0), *at));
+        let last = earlier.iter().rfind(|slice| slice.period.until <= *at);
+        let known_until = last.map(|slice| slice.period.until).max(before.map(|(at, _)| *at));
+        let (ended_at, ending) = match before {
+            Some((at, Event::Stopped { failure })) => (*at, Ending::of_stop(failure)),
+            _ => {
+                let ended_at = noticed_at.unwrap_or(at.since(UNNOTICED));
+                (ended_at.max(known_until.unwrap_or_default()), after.clone())
+            }
+        };
+        let memory = last.and_then(|slice| slice.levels.get(&Stock::Memory));
+        found.push(Restart {
+            period: Period::new(ended_at.min(*at), until),
+            started_at: *at,
+            ending,
+            memory_kills: *memory_kills,
+            memory: memory.map(|level| (level.peak, level.limit)),
+        });
+    }
+    found.retain(|restart| restart.period.overlaps(scene.period));
+    found
+}
+
+/// What to do about a member that has ended with `failure`.
+pub fn advice_after(failure: &str) -> String {
+    let remedy = if failure.contains("no free inode") {
+        "Delete small files from its disk, which `du --inodes` finds"
+    } else if failure.contains("No space left") || failure.contains("quota exceeded") {
+        "Free space on its disk"
+    } else {
+        "Remove the cause of that error"
+    };
+    format!("{remedy}, and start it again.")
+}
+
+fn add_memory(suspect: &mut Suspect, last: &Restart) {
+    let full = last.memory.filter(|(used, limit)| part(*used, *limit) >= FULL_MEMORY);
+    if let Some(MemoryKills { count, limit }) = last.memory_kills {
+        suspect.add(&format!(
+            "It runs out of memory: the kernel has killed {} in its cgroup, whose limit is now {}.",
+            counted(count, "process", "processes"),
+            size(limit),
+        ));
+    } else if let Some((used, limit)) = full {
+        let share = percent(part(used, limit));
+        suspect.add(&format!("It had used {share} of its {} of memory.", size(limit)));
+    } else {
+        return;
+    }
+    suspect.advice = "Raise its memory limit.".into();
+    match last.memory {
+        _ if full.is_some() => suspect.advice += " Its keys, history and watchers take the memory.",
+        Some((used, _)) => {
+            suspect.add(&format!(
+                "Its history ends at only {}, so something took the rest in a short time, and has \
+                 left no trace. Large lists without pages can do that.",
+                size(used)
+            ));
+            suspect.advice = "Look for clients that list without pages, or raise its limit.".into();
+        }
+        None => {}
+    }
+}
+
+fn suspect(scene: &Scene, rank: u8, restarts: &[&Restart]) -> Option<Suspect> {
+    let last = restarts.last()?;
+    let name = scene.name(rank);
+    let away = restarts.iter().map(|it| it.started_at.since(it.period.from).0).max();
+    let away = time(away.unwrap_or(0));
+    let how_often = match restarts.len() {
+        1 => format!(", and was away for {away}"),
+        times => format!(" {times} times, and was away for up to {away}"),
+    };
+    let periods = restarts.iter().map(|restart| restart.period);
+    let mut suspect = Suspect::of_process("crash", scene, rank, periods);
+    match &last.ending {
+        Ending::Stop => {
+            suspect.name = "restart";
+            suspect.words = format!("{name} was stopped and restarted{how_often}.");
+            if restarts.len() < 3 {
+                suspect.severity = Some(Severity::Note);
+            } else {
+                suspect.advice = "Find what stops it, such as a failing liveness probe.".into();
+            }
+        }
+        // An earlier version keeps no history, so an upgrade looks like this.
+        Ending::Never | Ending::Unknown if restarts.len() == 1 && last.memory_kills.is_none() => {
+            suspect.name = "restart";
+            suspect.words = format!("{name} restarted{how_often}. It has no history from before.");
+            suspect.severity = Some(Severity::Note);
+        }
+        Ending::Failure(failure) => {
+            suspect.words = format!("{name} failed{how_often}. It ended with: {failure}.");
+            suspect.advice = advice_after(failure).replace(", and start it again", "");
+        }
+        Ending::Crash | Ending::Never | Ending::Unknown => {
+            suspect.words = format!("{name} crashed or was killed{how_often}.");
+            suspect.advice = "Look into its log, and into `journalctl -k` for a lack of memory or \
+                              a reboot."
+                .into();
+            add_memory(&mut suspect, last);
+        }
+    }
+    if let Some(failure) = failed_start(scene, rank, Period::new(last.period.from, last.started_at))
+    {
+        suspect.add(&format!("In between, its start failed with: {failure}."));
+    }
+    let catching_up = last.period.until.since(last.started_at);
+    if catching_up >= UNNOTICED {
+        suspect.add(&format!("After its start, it could not serve for {}.", time(catching_up.0)));
+    }
+    Some(suspect)
+}
+
+/// One suspect for the orderly `restarts` of `rank`, and one for the others.
+pub fn suspects(scene: &Scene, rank: u8, restarts: &[Restart]) -> Vec<Suspect> {
+    let (orderly, others): (Vec<_>, _) = restarts.iter().partition(|it| it.ending == Ending::Stop);
+    [orderly, others].iter().filter_map(|same| suspect(scene, rank, same)).collect()
+}

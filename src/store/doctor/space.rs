@@ -1,0 +1,332 @@
+//! Finds a quota or a disk that is full or soon will be, and damaged data.
+
+use std::collections::BTreeSet;
+
+use laconic_budget::words::{counted, percent};
+use laconic_history::counts::part;
+use laconic_history::{ErrorKind, Event, Level, MemberHistory, Period, Slice, Stock};
+use laconic_raft::Micros;
+
+use crate::phrases::{about, byte_rate, size, top_writer};
+use crate::scene::Scene;
+use crate::suspect::{Severity, Suspect, span};
+use crate::trend::{Growth, USUAL_COMPACTION, lasting_growth};
+
+/// A quota or a disk is worth a warning at this part of its size, or this many seconds before it
+/// is full.
+const NEARLY_FULL: f64 = 0.8;
+const NEARLY_FULL_DISK: f64 = 0.9;
+const WARNING_SECONDS: f64 = 6.0 * 3_600.0;
+/// A quota that is full this soon is worth one at once.
+const URGENT_SECONDS: f64 = 3_600.0;
+/// With less than this free, and less than an eighth, a member raises the alarm.
+const RESERVED_BYTES: u64 = 128 << 20;
+/// A disk with this much free is no reason to worry, however large it is.
+const PLENTY_BYTES: u64 = 4 << 30;
+const COMPACT: &str = "etcdctl compact $(etcdctl endpoint status -w fields | awk \
+                       '/\"Revision\"/ {print $3; exit}')";
+const DISARM: &str = "`etcdctl alarm disarm`";
+
+/// The slices of `member` up to the end of the period.
+fn so_far<'a>(scene: &Scene, member: &'a MemberHistory) -> &'a [Slice] {
+    member.during(Period::new(Micros(0), scene.period.until))
+}
+
+/// When any member has shown this in the period.
+fn times(scene: &Scene, shows: impl Fn(&Slice) -> bool) -> Option<Period> {
+    let slices = scene.members().flat_map(|member| member.during(scene.period));
+    slices.filter(|slice| shows(slice)).map(|slice| slice.period).reduce(Period::joined)
+}
+
+fn has_error(slice: &Slice, kind: ErrorKind) -> bool {
+    slice.errors.iter().any(|failures| failures.kind == kind)
+}
+
+/// Adds what fills the quota and who has written it in `period`, and the advice that fits.
+fn add_holders(scene: &Scene, suspect: &mut Suspect, period: Period) {
+    let storage = scene.members().find_map(|member| member.state.storage.as_ref());
+    let storage = storage.filter(|it| it.live + it.old > 0 && scene.is_now());
+    let more = "raise `--quota-backend-bytes` on all members";
+    let retention = if scene.members().any(|member| member.compacts_within.is_some()) {
+        "shorten `--auto-compaction-retention`"
+    } else {
+        "set `--auto-compaction-retention=1h`"
+    };
+    let compact = format!("Compact the history with `{COMPACT}`, and {retention}. Or {more}.");
+    suspect.advice = format!("Delete what is not needed. {compact}");
+    if let Some(storage) = storage {
+        let all = storage.live + storage.old;
+        if let Some((prefix, live, old)) = storage.prefixes.first() {
+            suspect.add(&format!("{prefix} holds {} of it.", percent(part(live + old, all))));
+            if storage.live > storage.old {
+                suspect.advice = format!("Delete what is not needed under {prefix}. {compact}");
+            }
+        }
+        if storage.old >= storage.live {
+            let never =
+                if storage.was_compacted { "" } else { ": the history was never compacted" };
+            suspect.add(&format!("{} is old versions{never}.", percent(part(storage.old, all))));
+            suspect.advice = compact;
+        }
+    }
+    if let Some((who, words)) = top_writer(&scene.sum(period)) {
+        suspect.culprit = who;
+        suspect.add(&words);
+    }
+}
+
+/// The member with the least free part of its disk in `period`, if that raises the alarm.
+fn full_disk<'a>(scene: &Scene<'a>, period: Period) -> Option<(&'a MemberHistory, &'a Level)> {
+    let levels = scene.members().flat_map(|member| {
+        let slices = member.during(period).iter();
+        slices.filter_map(move |slice| Some((member, slice.levels.get(&Stock::Disk)?)))
+    });
+    let free = |level: &Level| level.limit.saturating_sub(level.peak);
+    let full = levels.filter(|(_, it)| free(it) < RESERVED_BYTES.min(it.limit / 8) * 9 / 8);
+    full.min_by_key(|(_, level)| free(level))
+}
+
+/// How much of the disk at `level` is used, and how much of that by the store of `member`.
+fn disk_words(scene: &Scene, member: &MemberHistory, level: &Level) -> String {
+    let quota = so_far(scene, member).last().and_then(|slice| slice.levels.get(&Stock::Quota));
+    let store = quota.map_or(0, |level| level.value);
+    let others = if 4 * store < level.peak { " Other files fill it." } else { "" };
+    format!(
+        "{} of {} are free, and the store has {}.{others}",
+        size(level.limit.saturating_sub(level.peak)),
+        size(level.limit),
+        size(store),
+    )
+}
+
+/// Why the alarm NOSPACE is active.
+fn no_space(scene: &Scene) -> Option<Suspect> {
+    let shows = |it: &Slice| it.standing.no_space_us > 0 || has_error(it, ErrorKind::NoSpace);
+    let period = times(scene, shows)?;
+    let quotas = scene.members().filter_map(|member| {
+        let levels = Slice::sum(member.during(period)).levels;
+        Some((member, levels.get(&Stock::Quota)?.clone()))
+    });
+    let quotas = Vec::from_iter(quotas);
+    let (member, quota) = quotas.iter().min_by_key(|(_, level)| level.limit)?;
+    let mut suspect = Suspect::warning("quota_full", member.state.name(), period);
+    suspect.severity = Some(Severity::Hurt);
+    suspect.errors = &[ErrorKind::NoSpace];
+    let alarm = "so the alarm NOSPACE refuses all puts";
+    let lasts = period.overlaps(scene.end());
+    let was_full = full_disk(scene, period);
+    if let Some((member, _)) = was_full.filter(|_| lasts && full_disk(scene, scene.end()).is_none())
+    {
+        suspect.name = "alarm_not_disarmed";
+        suspect.culprit = member.state.name();
+        suspect.words = format!(
+            "The disk of {} was full, and has room again. But the alarm NOSPACE is still active, \
+             and refuses all puts.",
+            suspect.culprit
+        );
+        suspect.advice = format!("Run {DISARM}.");
+    } else if let Some((member, level)) = was_full {
+        suspect.name = "disk_full";
+        suspect.culprit = member.state.name();
+        suspect.members = vec![member.state.rank];
+        let words = disk_words(scene, member, level);
+        suspect.words = format!("The disk of {} is full, {alarm}: {words}", suspect.culprit);
+        suspect.advice = format!("Free space on that disk, and then run {DISARM}.");
+    } else if lasts && part(quota.value, quota.limit) < NEARLY_FULL * 0.75 {
+        suspect.name = "alarm_not_disarmed";
+        suspect.words = format!(
+            "The alarm NOSPACE is still active and refuses all puts, although the store has only \
+             {} of its quota of {}.",
+            size(quota.value),
+            size(quota.limit),
+        );
+        suspect.advice = format!("Run {DISARM}.");
+    } else {
+        suspect.words = format!("The quota of {} is full, {alarm}.", size(quota.limit));
+        if let Some((_, other)) = quotas.iter().find(|(_, level)| level.limit > quota.limit) {
+            let name = member.state.name();
+            suspect
+                .add(&format!("That is the quota of {name}; others have {}.", size(other.limit)));
+        }
+        add_holders(scene, &mut suspect, Period::new(Micros(0), period.from + Micros(1_000_000)));
+        suspect.advice += &format!(" Then run {DISARM}.");
+    }
+    Some(suspect)
+}
+
+/// The last level of `stock`, and its growth and the seconds left if it is full soon.
+fn outlook(slices: &[Slice], stock: Stock) -> Option<(&Level, Option<(Growth, f64)>)> {
+    let level = slices.last()?.levels.get(&stock).filter(|level| level.limit > 0)?;
+    let growth = lasting_growth(slices, stock, level.limit);
+    let forecast = growth.and_then(|growth| Some((growth, growth.seconds_until(level.limit)?)));
+    Some((level, forecast.filter(|(_, seconds)| *seconds <= WARNING_SECONDS)))
+}
+
+/// A quota that is nearly full, or fills up. If a suspect writes most of it, that one says so.
+fn filling_quota(scene: &Scene, suspects: &mut [Suspect]) -> Option<Suspect> {
+    let limit = |it: &&MemberHistory| Some(it.slices.last()?.levels.get(&Stock::Quota)?.limit);
+    let member = scene.members().filter(|it| limit(it).is_some()).min_by_key(limit)?;
+    let (level, forecast) = outlook(so_far(scene, member), Stock::Quota)?;
+    let share = part(level.value, level.limit);
+    if share < NEARLY_FULL && forecast.is_none() {
+        return None;
+    }
+    let period = forecast.map_or(scene.end(), |(growth, _)| growth.period.joined(scene.end()));
+    let mut suspect = Suspect::warning("quota_filling", member.state.name(), period);
+    suspect.words =
+        format!("The store has {} of its quota of {}.", percent(share), size(level.limit));
+    if let Some((growth, seconds)) = forecast {
+        let rate = byte_rate(growth.per_second as u64, 1.0);
+        suspect.add(&format!("It grows by {rate}, and is full in about {}.", about(seconds)));
+    }
+    let written = if forecast.is_some() { period } else { Period::new(Micros(0), period.until) };
+    add_holders(scene, &mut suspect, written);
+    let is_the_writer = |it: &&mut Suspect| is_writer(it, &suspect) && it.severity.is_some();
+    if let Some((writer, (_, seconds))) = suspects.iter_mut().find(is_the_writer).zip(forecast) {
+        writer.add(&format!("It fills the quota in about {}.", about(seconds)));
+        return None;
+    }
+    // A compaction may be on its way, and nothing shows yet how much that frees.
+    let next_compaction = member.compacts_within.unwrap_or(USUAL_COMPACTION).as_seconds();
+    let is_premature = forecast.is_some_and(|(growth, seconds)| {
+        let can_wait =
+            if member.compacts_within.is_some() { next_compaction } else { URGENT_SECONDS };
+        growth.period.seconds() < 2.0 * next_compaction && seconds > can_wait
+    });
+    (share >= NEARLY_FULL || !is_premature).then_some(suspect)
+}
+
+/// Whether `other` is about the writes that `quota` blames.
+fn is_writer(other: &Suspect, quota: &Suspect) -> bool {
+    ["hot_key", "heavy_writer"].contains(&other.name) && other.culprit.contains(&quota.culprit)
+}
+
+fn filling_disk(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
+    let slices = so_far(scene, member);
+    let (level, forecast) = outlook(slices, Stock::Disk)?;
+    let free = level.limit.saturating_sub(level.value);
+    let is_nearly_full = part(level.value, level.limit) >= NEARLY_FULL_DISK && free < PLENTY_BYTES;
+    let forecast = forecast.filter(|(it, _)| it.seconds_until_disk_is_full(level.limit).is_some());
+    let lacks_room = slices.last()?.disk.lacks_room > 0;
+    if !is_nearly_full && !lacks_room && forecast.is_none() {
+        return None;
+    }
+    let period = forecast.map_or(scene.end(), |(growth, _)| growth.period.joined(scene.end()));
+    let mut suspect = Suspect::warning("disk_filling", member.state.name(), period);
+    suspect.members = vec![member.state.rank];
+    let words = disk_words(scene, member, level);
+    suspect.words = format!("The disk of {} runs out of space: {words}", suspect.culprit);
+    if let Some((_, seconds)) = forecast {
+        suspect.add(&format!("It is full in about {}.", about(seconds)));
+    }
+    if lacks_room {
+        suspect.add("The member cannot catch up, because the leader's snapshot does not fit.");
+    }
+    suspect.advice = "Free space on that disk; `du -x` shows what fills it.".into();
+    Some(suspect)
+}
+
+/// The alarm CORRUPT, which a move raises too.
+fn corruption(scene: &Scene) -> Option<Suspect> {
+    let corrupt = times(scene, |it| it.standing.corrupt_us > 0);
+    let closed = times(scene, |it| it.standing.closed_us > 0);
+    let refusing = times(scene, |it| has_error(it, ErrorKind::Corrupt));
+    let period = [corrupt, closed, refusing].into_iter().flatten().reduce(Period::joined)?;
+    let mut suspect = Suspect::warning("corrupt_cluster", String::new(), period);
+    suspect.severity = Some(Severity::Hurt);
+    suspect.errors = &[ErrorKind::Corrupt];
+    if closed.is_none() || corrupt.is_some() {
+        suspect.words = "The alarm CORRUPT was raised, which refuses requests for keys: the \
+                         members' states differ, or someone has raised it by hand."
+            .into();
+        suspect.advice =
+            "Compare `etcdctl endpoint hashkv --cluster`, and follow docs/recover.md.".into();
+        return Some(suspect);
+    }
+    Some(closed_for_move(scene, suspect))
+}
+
+/// Rewords the `suspect` of the alarm CORRUPT, if only a move has raised it.
+fn closed_for_move(scene: &Scene, mut suspect: Suspect) -> Suspect {
+    suspect.name = "closed_for_move";
+    let last_slices = scene.members().filter_map(|member| so_far(scene, member).last());
+    let newest = last_slices.max_by_key(|slice| slice.period.until);
+    if newest.is_some_and(|slice| slice.standing.closed_us > 0) {
+        suspect.words = "A move has closed the store, so requests for keys are refused.".into();
+        suspect.advice = "If `laconic-move` no longer runs, run it again, or undo the move.".into();
+    } else {
+        suspect.words = "The store was closed for a move, and is open again.".into();
+        suspect.severity = Some(Severity::Note);
+    }
+    suspect
+}
+
+/// A member that still runs on the open files of a deleted folder.
+fn lost_folder(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
+    let slices = member.during(scene.period).iter().filter(|slice| slice.disk.lacks_folder > 0);
+    let period = slices.map(|slice| slice.period).reduce(Period::joined)?;
+    let mut suspect = Suspect::warning("lost_folder", member.state.name(), period);
+    suspect.members = vec![member.state.rank];
+    suspect.words = format!(
+        "The data folder of {} was deleted or moved, so the member loses its data when it stops.",
+        suspect.culprit
+    );
+    suspect.advice = "Stop no member, and run `etcdctl snapshot save FILE` now. Then replace that \
+                      member, or restore all as in docs/recover.md."
+        .into();
+    Some(suspect)
+}
+
+fn damage(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
+    let mut periods = Vec::new();
+    let mut lines = BTreeSet::new();
+    let mut lost = 0;
+    for slice in member.during(scene.period) {
+        lost = slice.levels.get(&Stock::LostValues).map_or(0, |level| level.value);
+        let found = Vec::from_iter(slice.events.iter().filter_map(|(_, event)| match event {
+            Event::Damage { words } => Some(words),
+            _ => None,
+        }));
+        if lost > 0 || !found.is_empty() || has_error(slice, ErrorKind::Damaged) {
+            periods.push(slice.period);
+            lines.extend(found);
+        }
+    }
+    if periods.is_empty() {
+        return None;
+    }
+    let mut suspect = Suspect::warning("damaged_files", member.state.name(), span(periods));
+    suspect.members = vec![member.state.rank];
+    suspect.errors = &[ErrorKind::Damaged];
+    suspect.words = format!("{} has found damage on its disk.", suspect.culprit);
+    for line in lines.into_iter().take(2) {
+        suspect.add(&format!("It logged: {line}."));
+    }
+    suspect.advice =
+        "Check that disk with `smartctl` and `dmesg`. Replace it if this repeats.".into();
+    if lost > 0 {
+        suspect.add(&format!("{} no good copy.", counted(lost, "value has", "values have")));
+        suspect.advice += " Put or delete the lost keys, which its log names.";
+    }
+    Some(suspect)
+}
+
+/// Adds these suspects, and drops the writers that they name themselves.
+pub fn add_suspects(scene: &Scene, suspects: &mut Vec<Suspect>) {
+    let full = no_space(scene);
+    let is_full_now = full.as_ref().is_some_and(|full| full.was_seen_in(scene.end()));
+    if let Some(full) = full.as_ref().filter(|full| full.name == "quota_full") {
+        suspects.retain(|other| !is_writer(other, full));
+    }
+    if !is_full_now {
+        let filling = filling_quota(scene, suspects);
+        suspects.extend(filling);
+    }
+    if !is_full_now || full.as_ref().is_some_and(|full| full.name != "disk_full") {
+        suspects.extend(scene.members().filter_map(|member| filling_disk(scene, member)));
+    }
+    suspects.extend(full);
+    suspects.extend(corruption(scene));
+    let harm = |member| lost_folder(scene, member).or_else(|| damage(scene, member));
+    suspects.extend(scene.members().filter_map(harm));
+}

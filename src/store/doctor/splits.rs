@@ -1,0 +1,87 @@
+//! Finds members that belong to different clusters, although they are meant to be one.
+
+use std::collections::BTreeSet;
+
+use laconic_history::{Period, sign_of_split};
+
+use crate::phrases::list;
+use crate::scene::Scene;
+use crate::suspect::{Suspect, span};
+
+const ADVICE: &str = "Keep clients away from the side with the wrong data, and save a backup of \
+                      each side. Then replace its members: `etcdctl member remove`, `member add`, \
+                      and an empty folder with --initial-cluster-state=existing.";
+
+/// One refusal between two clusters.
+struct Sign<'a> {
+    period: Period,
+    /// The member that has seen it.
+    seen_by: u8,
+    /// The member that it has called; `None` if it was called itself.
+    called: Option<u8>,
+    error: &'a str,
+}
+
+fn signs<'a>(scene: &Scene<'a>) -> Vec<Sign<'a>> {
+    let mut found = Vec::new();
+    for member in scene.members() {
+        let seen_by = member.state.rank;
+        for slice in member.during(scene.period) {
+            let calls = slice.links.iter().map(|(to, link)| (Some(*to), &link.error));
+            let called = slice.errors.iter().map(|failures| (None, &failures.text));
+            let refusals = calls.chain(called).filter(|(_, error)| sign_of_split(error).is_some());
+            let period = slice.period;
+            found.extend(refusals.map(|(called, error)| Sign { period, seen_by, called, error }));
+        }
+    }
+    found
+}
+
+fn from_signs(scene: &Scene, signs: &[Sign]) -> Option<Suspect> {
+    let error = signs.last()?.error;
+    let strays = BTreeSet::from_iter(signs.iter().filter_map(|sign| sign.called));
+    let witnesses = BTreeSet::from_iter(signs.iter().map(|sign| sign.seen_by));
+    let members = if strays.is_empty() { &witnesses } else { &strays };
+    let names = Vec::from_iter(members.iter().map(|rank| scene.name(*rank)));
+    let period = span(signs.iter().map(|sign| sign.period));
+    let mut suspect = Suspect::warning("split_cluster", names.join(", "), period);
+    suspect.members = members.iter().copied().collect();
+    let names = list(names);
+    suspect.words = if strays.is_empty() {
+        format!("Members of another cluster call {names}, and take it for one of theirs.")
+    } else {
+        format!("What runs at the peer URL of {names} belongs to another cluster.")
+    };
+    suspect.add(&format!(
+        "The calls end with: {error}. So clients see different data on each side. That happens \
+         after a start with an empty folder, other --initial-cluster flags, a restore, or \
+         --force-new-cluster."
+    ));
+    Some(suspect)
+}
+
+/// Adds a split. It replaces the suspects that only see a member that does not answer.
+pub fn add_suspects(scene: &Scene, suspects: &mut Vec<Suspect>) {
+    let mut split = from_signs(scene, &signs(scene));
+    if scene.is_now() && !scene.evidence.foreign.is_empty() {
+        let urls = scene.evidence.foreign.join(", ");
+        let new = || Suspect::warning("split_cluster", urls.clone(), scene.end());
+        split.get_or_insert_with(new).add(&format!(
+            "The endpoints are not of one cluster: {urls} has other data than the first one."
+        ));
+    }
+    let Some(mut split) = split else { return };
+    let during = split.span();
+    let is_effect = |other: &mut Suspect| {
+        let is_same_member = other.members.iter().any(|rank| split.members.contains(rank));
+        let is_absence = ["missing_member", "peer_unreachable"].contains(&other.name);
+        is_absence && is_same_member && other.was_seen_in(during)
+    };
+    for effect in Vec::from_iter(suspects.extract_if(.., is_effect)) {
+        split.resource = effect.resource;
+        split.sightings.extend(effect.sightings);
+    }
+    split.sightings.sort_by_key(|sighting| sighting.period);
+    split.advice = ADVICE.into();
+    suspects.push(split);
+}

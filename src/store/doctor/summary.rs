@@ -1,0 +1,351 @@
+//! The verdict, and the tables that show a cluster at a glance.
+
+use std::collections::BTreeSet;
+
+use laconic_budget::words::{count, counted};
+use laconic_history::counts::{Peer, part};
+use laconic_history::{Holder, Link, MemberHistory, Period, Slice, Stock};
+use laconic_raft::Micros;
+use serde::Serialize;
+
+use crate::phrases::{about, time, time_of_day};
+use crate::piles::lease_holder;
+use crate::scene::Scene;
+use crate::suspect::Severity;
+use crate::symptoms::refused_connections;
+use crate::trend::{growth, lasting_growth};
+use crate::trouble::Trouble;
+
+/// The state of a cluster in one word.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Status {
+    /// No client has suffered, and nothing calls for action.
+    Healthy,
+    /// No client has suffered yet.
+    Warning,
+    /// Clients have suffered.
+    Hurt,
+    /// No member remembers this period.
+    Unknown,
+}
+
+/// The answer in short.
+#[derive(Clone, Debug, Serialize)]
+pub struct Verdict {
+    /// In one word.
+    pub status: Status,
+    /// In a few sentences.
+    pub words: String,
+    /// The time that the members remember of the period.
+    pub period: Period,
+    /// Whether clients suffered up to its end.
+    pub is_ongoing: bool,
+    /// A request that takes longer than this is slow.
+    pub latency_goal_us: u64,
+    /// The requests that ended in it.
+    pub requests: u64,
+    /// The requests and connections that failed or were refused.
+    pub failed: u64,
+    /// The requests that were answered slowly.
+    pub slow: u64,
+    /// The leases that expired.
+    pub expired_leases: u64,
+    /// The median time of a request.
+    pub median_us: Option<Micros>,
+    /// The 99th percentile.
+    pub p99_us: Option<Micros>,
+}
+
+/// The slices of the period, without those from before `member` had joined.
+fn served<'a>(scene: &Scene, member: &'a MemberHistory) -> impl Iterator<Item = &'a Slice> {
+    let slices = member.during(scene.period).iter();
+    slices.filter(|slice| !scene.is_joining(member.state.rank, slice.period.until))
+}
+
+impl Verdict {
+    pub(super) fn of(scene: &Scene, troubles: &[Trouble]) -> Verdict {
+        let sum = Slice::sum(scene.members().flat_map(|member| served(scene, member)));
+        let failed = sum.total.failed.max(troubles.iter().map(|trouble| trouble.failed).sum());
+        let is_hurt = |trouble: &&Trouble| trouble.severity == Severity::Hurt;
+        let is_ongoing = troubles.iter().any(|trouble| trouble.is_hurting);
+        let has_cause = troubles.iter().filter(is_hurt).any(|trouble| trouble.is_ongoing);
+        let (status, lead) = match troubles.iter().map(|trouble| trouble.severity).max() {
+            _ if scene.period.length() == Micros(0) => {
+                (Status::Unknown, "No member remembers this period.")
+            }
+            Some(Severity::Hurt) if is_ongoing && scene.is_now() => {
+                (Status::Hurt, "Clients are hurt.")
+            }
+            Some(Severity::Hurt) if has_cause && scene.is_now() => {
+                (Status::Hurt, "Clients were hurt, and the cause is still there.")
+            }
+            Some(Severity::Hurt) if !is_ongoing && !has_cause => {
+                (Status::Hurt, "Clients were hurt, and that is over.")
+            }
+            Some(Severity::Hurt) => (Status::Hurt, "Clients were hurt."),
+            Some(Severity::Warning) => {
+                (Status::Warning, "The members saw no client hurt, but there is trouble.")
+            }
+            _ if failed > 0 => {
+                (Status::Healthy, "The cluster has refused only a few wrong requests.")
+            }
+            _ => (Status::Healthy, "The cluster is healthy."),
+        };
+        let mut words = lead.to_owned();
+        let refused = refused_connections(sum.errors.iter());
+        let of_requests = sum.errors.iter().map(|failures| failures.count).sum::<u64>() - refused;
+        if status != Status::Unknown {
+            words += &format!(
+                " In {}, it had {}: {} failed, and {} took longer than {}.",
+                about(scene.period.seconds()),
+                counted(sum.total.requests, "request", "requests"),
+                count(of_requests.max(sum.total.failed)),
+                count(sum.total.slow),
+                time(scene.goal),
+            );
+        }
+        if refused > 0 {
+            words += &format!(" {} failed.", counted(refused, "connection", "connections"));
+        }
+        if !scene.evidence.is_live && status == Status::Healthy {
+            words += &format!(" Nothing is known after {}.", time_of_day(scene.period.until));
+        }
+        let earlier = scene.members().filter_map(|member| {
+            let before = member.during(Period::new(Micros(0), scene.period.from)).iter();
+            let before = before.filter(|it| !scene.is_joining(member.state.rank, it.period.from));
+            let last = before.rev().find(|slice| slice.shows_suffering());
+            last.map(|slice| slice.period.until).or(member.suffered_before)
+        });
+        if let Some(last) = earlier.max().filter(|_| status == Status::Healthy) {
+            let ago = about(scene.period.until.since(last).as_seconds());
+            words +=
+                &format!(" A request was last slow or failed {ago} before its end; see --since.");
+        }
+        Verdict {
+            status,
+            words,
+            period: scene.period,
+            is_ongoing,
+            latency_goal_us: scene.goal,
+            requests: sum.total.requests,
+            failed,
+            slow: sum.total.slow,
+            expired_leases: sum.standing.expired_leases,
+            median_us: sum.latency(0.5),
+            p99_us: sum.latency(0.99),
+        }
+    }
+}
+
+/// What the clients of one member suffered in one operation.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct SymptomRow {
+    /// The member.
+    pub member: String,
+    /// The operation.
+    pub operation: String,
+    /// All such requests.
+    pub requests: u64,
+    /// Those that failed or were refused.
+    pub failed: u64,
+    /// Those that were answered slowly. For `watch`, the watchers that were late.
+    pub slow: u64,
+    /// Those that still waited at the end. They are all in the row `(waiting)`.
+    pub waiting: u64,
+    /// The most frequent error.
+    pub error: String,
+}
+
+impl SymptomRow {
+    pub(super) fn all(scene: &Scene) -> Vec<SymptomRow> {
+        let mut rows = Vec::new();
+        for member in scene.members() {
+            let sum = Slice::sum(served(scene, member));
+            let row = |operation: &str| SymptomRow {
+                member: member.state.name(),
+                operation: operation.to_owned(),
+                ..SymptomRow::default()
+            };
+            let late: u64 = sum.late.iter().map(|late| late.watchers).sum();
+            let mut names = Vec::from_iter(sum.operations.iter().map(|it| it.operation.as_str()));
+            names.extend(sum.errors.iter().map(|failures| failures.operation.as_str()));
+            names.sort_unstable();
+            names.dedup();
+            for name in names {
+                let own = sum.operations.iter().find(|it| it.operation == name);
+                let tally = own.map(|own| own.tally).unwrap_or_default();
+                let errors = || sum.errors.iter().filter(|failures| failures.operation == name);
+                let failed = errors().map(|failures| failures.count).sum();
+                let commonest = errors().max_by_key(|failures| failures.count);
+                rows.push(SymptomRow {
+                    requests: tally.requests.max(failed),
+                    failed,
+                    slow: if name == "watch" { late } else { tally.slow },
+                    error: commonest.map(|failures| failures.text.clone()).unwrap_or_default(),
+                    ..row(name)
+                });
+            }
+            let last = member.during(scene.period).last().map(|slice| &slice.standing);
+            if let Some(last) = last.filter(|last| last.longest_wait_us >= scene.goal) {
+                rows.push(SymptomRow { waiting: last.waiting, ..row("(waiting)") });
+            }
+        }
+        rows.retain(|row| row.failed + row.slow + row.waiting > 0);
+        rows
+    }
+}
+
+/// One member's link to another.
+#[derive(Clone, Debug, Serialize)]
+pub struct LinkRow {
+    /// The other member.
+    pub to: String,
+    /// Whether it was open at the end of the period.
+    pub is_open: bool,
+    /// Its figures in the period.
+    pub figures: Link,
+}
+
+/// One member in the period.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct MemberRow {
+    /// Its name.
+    pub name: String,
+    /// `leader`, `follower`, `learner`, `no leader`, `missing`, or `unknown` without its history.
+    pub role: &'static str,
+    /// The version of its program.
+    pub version: String,
+    /// Its requests.
+    pub requests: u64,
+    /// The 99th percentile of their times.
+    pub p99_us: Option<Micros>,
+    /// The mean time of a sync of its log.
+    pub mean_sync_us: u64,
+    /// The longest.
+    pub longest_sync_us: u64,
+    /// What it would write to its disk in a day like this period.
+    pub bytes_written_per_day: u64,
+    /// The CPUs that it used.
+    pub cpu: f64,
+    /// The longest time for which it did not run.
+    pub longest_pause_us: u64,
+    /// Its links.
+    pub links: Vec<LinkRow>,
+}
+
+impl MemberRow {
+    pub(super) fn all(scene: &Scene) -> Vec<MemberRow> {
+        let row = |(rank, peer): (u8, &Peer)| {
+            let slices = scene.during(rank, scene.period);
+            let name = scene.name(rank);
+            let Some(last) = slices.last() else {
+                let is_absent = scene.evidence.absent.iter().any(|absent| absent.rank == rank);
+                let role = if is_absent { "missing" } else { "unknown" };
+                return MemberRow { name, role, ..MemberRow::default() };
+            };
+            let sum = Slice::sum(slices);
+            let seconds: f64 = slices.iter().map(|slice| slice.period.seconds()).sum();
+            let link = |(to, _)| {
+                let is_open = last.links.get(&to)?.down_us == 0;
+                Some(LinkRow { to: scene.name(to), is_open, figures: sum.links.get(&to)?.clone() })
+            };
+            MemberRow {
+                name,
+                role: match last.standing.leader {
+                    _ if peer.is_learner => "learner",
+                    Some(leader) if leader == rank => "leader",
+                    Some(_) => "follower",
+                    None => "no leader",
+                },
+                version: scene
+                    .evidence
+                    .member(rank)
+                    .map(|it| it.version.clone())
+                    .unwrap_or_default(),
+                requests: sum.total.requests,
+                p99_us: sum.latency(0.99),
+                mean_sync_us: sum.syncs.mean_us(),
+                longest_sync_us: sum.syncs.longest_us,
+                bytes_written_per_day: (sum.spent.bytes_written as f64 / seconds * 86_400.0) as u64,
+                cpu: sum.processor.used_us as f64 / 1e6 / seconds,
+                longest_pause_us: sum.processor.longest_pause_us,
+                links: scene.peers().filter_map(link).collect(),
+            }
+        };
+        scene.peers().map(row).collect()
+    }
+}
+
+/// One thing that can pile up or run out, at the member that has the most of it.
+#[derive(Clone, Debug, Serialize)]
+pub struct LevelRow {
+    /// What it is.
+    pub name: Stock,
+    /// That member.
+    pub member: String,
+    /// The amount at the end of the period.
+    pub value: u64,
+    /// The most that there can be; 0 if there is no limit.
+    pub limit: u64,
+    /// How much it grows in a second, if it does so steadily.
+    pub growth: Option<f64>,
+    /// In how many seconds it reaches the limit, if that can be told.
+    pub full_in_seconds: Option<f64>,
+    /// The largest holders.
+    pub holders: Vec<Holder>,
+}
+
+impl LevelRow {
+    fn of(scene: &Scene, member: &MemberHistory, stock: Stock) -> Option<LevelRow> {
+        let slices = member.during(Period::new(Micros(0), scene.period.until));
+        let level = slices.last()?.levels.get(&stock)?;
+        let growth = match stock {
+            Stock::Quota | Stock::Disk => lasting_growth(slices, stock, level.limit),
+            Stock::Certificate => None,
+            _ => growth(slices, stock),
+        };
+        let is_stopped = stock == Stock::Quota && slices.last()?.standing.no_space_us > 0;
+        let growth = growth.filter(|_| !is_stopped);
+        let forecast = growth.and_then(|growth| match stock {
+            Stock::Disk => growth.seconds_until_disk_is_full(level.limit),
+            _ => growth.seconds_until(level.limit),
+        });
+        let mut holders = level.holders.clone();
+        if stock == Stock::Quota {
+            let storage = scene.members().find_map(|member| member.state.storage.as_ref());
+            let prefixes = storage.iter().filter(|_| scene.is_now()).flat_map(|it| &it.prefixes);
+            holders.extend(prefixes.take(3).map(|(prefix, live, old)| Holder {
+                who: String::new(),
+                what: prefix.clone(),
+                amount: live + old,
+            }));
+        }
+        Some(LevelRow {
+            name: stock,
+            member: member.state.name(),
+            value: level.value,
+            limit: level.limit,
+            growth: growth.map(|growth| growth.per_second),
+            full_in_seconds: forecast,
+            holders,
+        })
+    }
+
+    pub(super) fn all(scene: &Scene) -> Vec<LevelRow> {
+        let last = scene.members().filter_map(|member| member.during(scene.period).last());
+        let stocks = BTreeSet::from_iter(last.flat_map(|it| it.levels.keys()));
+        let fullest = stocks.into_iter().filter_map(|stock| {
+            let rows = scene.members().filter_map(|member| LevelRow::of(scene, member, *stock));
+            rows.max_by_key(|row| ((part(row.value, row.limit) * 1e9) as u64, row.value))
+        });
+        let mut rows = Vec::from_iter(fullest);
+        if let Some(leases) = rows.iter_mut().find(|row| row.name == Stock::Leases && row.value > 0)
+        {
+            let granted = lease_holder(scene, Period::new(Micros(0), scene.period.until));
+            let held = |it: Holder| Holder { amount: it.amount.min(leases.value), ..it };
+            leases.holders = Vec::from_iter(granted.map(held));
+        }
+        rows
+    }
+}

@@ -1,0 +1,211 @@
+//! Something that may have hurt clients.
+
+use laconic_history::{ErrorKind, Period};
+use laconic_raft::Micros;
+use serde::Serialize;
+
+use crate::scene::{GAP, Scene};
+use crate::symptoms::Symptom;
+
+/// How much a trouble matters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Severity {
+    /// It is worth knowing, and needs no action.
+    Note,
+    /// No client has suffered from it yet.
+    Warning,
+    /// Clients have suffered from it.
+    Hurt,
+}
+
+/// Where a suspect sits on the path of a request. The numbers are ranks.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Resource {
+    /// A process that is down or starting.
+    Process(u8),
+    /// The CPU of a process.
+    Processor(u8),
+    /// The syncs of a disk.
+    Disk(u8),
+    /// The reads of a disk.
+    Reads(u8),
+    /// The thread that applies entries.
+    Applying(u8),
+    /// The links between these pairs.
+    Links(Vec<(u8, u8)>),
+    /// Clients that ask for much, and so delay everyone.
+    Load,
+    /// It delays no request.
+    None,
+}
+
+/// One time at which a suspect was seen.
+#[derive(Clone, Copy, Debug)]
+pub struct Sighting {
+    pub period: Period,
+    /// The longest delay that it can have caused then, in microseconds.
+    pub delay: u64,
+}
+
+impl Sighting {
+    /// The delay of what does not answer at all.
+    pub const ENDLESS: u64 = 3_600_000_000;
+
+    /// A `delay` that was measured in `period`. It can have begun that long before.
+    pub const fn of_delay(period: Period, delay: u64) -> Sighting {
+        Sighting { period: period.widened(Micros(delay), Micros(0)), delay }
+    }
+
+    /// A time in which nothing got through.
+    pub const fn of_outage(period: Period) -> Sighting {
+        Sighting { period, delay: Sighting::ENDLESS }
+    }
+
+    /// A time of something that is no delay itself.
+    pub const fn of(period: Period) -> Sighting {
+        Sighting { period, delay: 0 }
+    }
+}
+
+/// Something that may have hurt clients.
+#[derive(Clone, Debug)]
+pub struct Suspect {
+    /// Its kind, as in the manual.
+    pub name: &'static str,
+    /// The member, client or controller behind it.
+    pub culprit: String,
+    /// The ranks of the members that it is about.
+    pub members: Vec<u8>,
+    pub resource: Resource,
+    /// In order, and never empty.
+    pub sightings: Vec<Sighting>,
+    /// What was seen.
+    pub words: String,
+    /// What to do.
+    pub advice: String,
+    /// How much it matters if it has hurt no client; `None`: it is not worth a word then.
+    pub severity: Option<Severity>,
+    /// Whether a heavy load would cause the same figures.
+    pub may_be_load: bool,
+    /// The errors that it causes.
+    pub errors: &'static [ErrorKind],
+    /// What is blamed on it.
+    pub symptoms: Vec<Symptom>,
+    /// Whether it fits a symptom, even if another suspect fits better.
+    pub is_involved: bool,
+}
+
+impl Suspect {
+    /// A suspect without words, which delays nothing and is not worth a word by itself.
+    pub fn new(name: &'static str, culprit: String, mut sightings: Vec<Sighting>) -> Suspect {
+        assert!(!sightings.is_empty(), "{name} was never seen");
+        sightings.sort_by_key(|sighting| sighting.period);
+        Suspect {
+            name,
+            culprit,
+            members: Vec::new(),
+            resource: Resource::None,
+            sightings,
+            words: String::new(),
+            advice: String::new(),
+            severity: None,
+            may_be_load: false,
+            errors: &[],
+            symptoms: Vec::new(),
+            is_involved: false,
+        }
+    }
+
+    /// A suspect that is worth a warning by itself.
+    pub fn warning(name: &'static str, culprit: String, period: Period) -> Suspect {
+        let suspect = Suspect::new(name, culprit, vec![Sighting::of(period)]);
+        Suspect { severity: Some(Severity::Warning), ..suspect }
+    }
+
+    /// The member with this `rank`, which was down in these `periods`.
+    pub fn of_process(
+        name: &'static str,
+        scene: &Scene,
+        rank: u8,
+        periods: impl IntoIterator<Item = Period>,
+    ) -> Suspect {
+        let sightings = periods.into_iter().map(Sighting::of_outage).collect();
+        Suspect {
+            members: vec![rank],
+            resource: Resource::Process(rank),
+            severity: Some(Severity::Warning),
+            ..Suspect::new(name, scene.name(rank), sightings)
+        }
+    }
+
+    /// From its first sighting to its last.
+    pub fn span(&self) -> Period {
+        span(self.sightings.iter().map(|sighting| sighting.period))
+    }
+
+    pub fn was_seen_in(&self, period: Period) -> bool {
+        self.sightings.iter().any(|sighting| sighting.period.overlaps(period))
+    }
+
+    pub fn longest_delay(&self) -> u64 {
+        self.sightings.iter().map(|sighting| sighting.delay).max().unwrap_or(0)
+    }
+
+    /// Adds a sentence to its words.
+    pub fn add(&mut self, sentence: &str) {
+        if !sentence.is_empty() && !self.words.contains(sentence) {
+            self.words = format!("{} {sentence}", self.words).trim_start().to_owned();
+        }
+    }
+}
+
+/// A warning if `is_notable`.
+pub fn warning_if(is_notable: bool) -> Option<Severity> {
+    is_notable.then_some(Severity::Warning)
+}
+
+/// The shortest period that contains all of these.
+pub fn span(periods: impl IntoIterator<Item = Period>) -> Period {
+    periods.into_iter().reduce(Period::joined).unwrap_or_default()
+}
+
+/// Sorts `items` into runs, in each of which no gap is longer than `gap`.
+pub fn runs_within<T>(
+    gap: Micros,
+    items: impl IntoIterator<Item = T>,
+    period: impl Fn(&T) -> Period,
+) -> Vec<Vec<T>> {
+    let mut items = Vec::from_iter(items);
+    items.sort_by_key(&period);
+    let mut runs = Vec::<Vec<T>>::new();
+    let mut end = Micros(0);
+    for item in items {
+        let Period { from, until } = period(&item);
+        match runs.last_mut() {
+            Some(run) if from.since(end) <= gap => run.push(item),
+            _ => runs.push(vec![item]),
+        }
+        end = end.max(until);
+    }
+    runs
+}
+
+/// Sorts `items` into incidents, and keeps those apart whose delays are much shorter. A busy
+/// machine has these all the time, and they must not make a fault look longer than it was.
+pub fn runs_by_size<T>(items: Vec<T>, sighting: impl Fn(&T) -> Sighting + Copy) -> Vec<Vec<T>> {
+    let mut found = Vec::new();
+    for run in runs(items, |item| sighting(item).period) {
+        let worst = run.iter().map(|item| sighting(item).delay).max().unwrap_or(0);
+        let (large, small): (Vec<T>, _) =
+            run.into_iter().partition(|it| 4 * sighting(it).delay >= worst);
+        found.extend(runs(large, |item| sighting(item).period));
+        found.extend(runs_by_size(small, sighting));
+    }
+    found
+}
+
+/// Sorts `items` into incidents.
+pub fn runs<T>(items: impl IntoIterator<Item = T>, period: impl Fn(&T) -> Period) -> Vec<Vec<T>> {
+    runs_within(GAP, items, period)
+}

@@ -1,0 +1,92 @@
+//! Finds watchers whose events are late, and those that wait for a revision far ahead.
+
+use std::collections::BTreeMap;
+
+use laconic_budget::words::{count, counted};
+use laconic_history::{ErrorKind, LateStream};
+
+use crate::phrases::{time, under};
+use crate::refusals::AFTER_RESTORE;
+use crate::scene::Scene;
+use crate::suspect::{Severity, Sighting, Suspect, runs};
+
+fn suspect(scene: &Scene, rank: u8, run: &[(Sighting, &LateStream)]) -> Suspect {
+    let worst = run.iter().map(|(_, late)| *late).max_by_key(|late| late.late_us);
+    let worst = worst.expect("a run is not empty");
+    let LateStream { who, what, watchers, revisions, late_us, is_blocked, is_ahead } = worst;
+    let sightings = run.iter().map(|(sighting, _)| *sighting).collect();
+    let name = scene.name(rank);
+    if *is_ahead {
+        return Suspect {
+            words: format!(
+                "A watcher of {who}{} at {name} waits for a revision that is {} ahead of the \
+                 store, so it has missed all events for {}. That happens after a restore from a \
+                 backup.",
+                under(what),
+                count(*revisions),
+                time(*late_us),
+            ),
+            advice: AFTER_RESTORE.into(),
+            severity: Some(Severity::Hurt),
+            errors: &[ErrorKind::FutureRevision],
+            ..Suspect::new("future_revision", who.clone(), sightings)
+        };
+    }
+    let behind = format!(
+        "{} of {who}{} fell {} behind at {name}, and {} late for {}",
+        counted(*watchers, "watcher", "watchers"),
+        under(what),
+        counted(*revisions, "revision", "revisions"),
+        if *watchers == 1 { "was" } else { "were" },
+        time(*late_us),
+    );
+    let mut suspect = if *is_blocked {
+        Suspect {
+            words: format!("{behind}: the client does not read its watch events fast enough."),
+            advice: "Let that client take events off its stream at once, and work on them \
+                     elsewhere. Check the network to it."
+                .into(),
+            ..Suspect::new("slow_watcher", who.clone(), sightings)
+        }
+    } else {
+        Suspect {
+            words: format!("{behind}: the member does not find and send their events fast enough."),
+            advice: "Let that client use fewer watchers, and start them at a recent revision."
+                .into(),
+            may_be_load: true,
+            ..Suspect::new("late_watch_events", who.clone(), sightings)
+        }
+    };
+    suspect.severity = Some(Severity::Hurt);
+    // A compaction cancels a watcher that is behind.
+    suspect.errors = &[ErrorKind::Compacted];
+    suspect
+}
+
+pub fn suspects(scene: &Scene) -> Vec<Suspect> {
+    let mut streams = BTreeMap::<_, Vec<_>>::new();
+    for member in scene.members() {
+        let rank = member.state.rank;
+        for slice in scene.around(member) {
+            for late in &slice.late {
+                let sighting = Sighting::of_delay(slice.period, late.late_us);
+                // The client may come from a member that is further than this one.
+                let is_excused = if late.is_ahead {
+                    scene.is_behind(rank, slice)
+                } else {
+                    scene.lacked_cpu(rank, sighting.period, late.late_us)
+                };
+                if !is_excused {
+                    let stream = (rank, &late.who, &late.what, late.is_ahead);
+                    streams.entry(stream).or_default().push((sighting, late));
+                }
+            }
+        }
+    }
+    let mut found = Vec::new();
+    for ((rank, ..), all) in streams {
+        let runs = runs(all, |(sighting, _)| sighting.period);
+        found.extend(runs.iter().map(|run| suspect(scene, rank, run)));
+    }
+    found
+}

@@ -1,0 +1,166 @@
+//! Finds the controller behind a write of Kubernetes.
+//!
+//! The API server makes every write itself, but it notes who asked for it in the object's
+//! `managedFields`. The entry with the latest time is that of this write. A value is untrusted
+//! input, and only that name ever leaves it.
+
+use std::borrow::Cow;
+
+use prost::Message;
+use prost::bytes::Bytes;
+use serde::Deserialize;
+
+use super::prefix::printable;
+
+/// What stands for the controller if values are encrypted.
+pub const ENCRYPTED: &str = "(encrypted values)";
+const PROTOBUF_MAGIC: &[u8] = b"k8s\0";
+const ENCRYPTED_MAGIC: &[u8] = b"k8s:enc:";
+const MAX_NAME_BYTES: usize = 44;
+/// An object with more entries is not Kubernetes' own work, and would take much memory.
+const MAX_ENTRIES: usize = 64;
+
+/// The field `tag` of a protobuf message, each time that it occurs as bytes.
+fn fields(mut message: Bytes, tag: u32) -> impl Iterator<Item = Bytes> {
+    use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
+    std::iter::from_fn(move || {
+        loop {
+            let (found, kind) = decode_key(&mut message).ok()?;
+            if found == tag && kind == WireType::LengthDelimited {
+                let length = usize::try_from(decode_varint(&mut message).ok()?).ok()?;
+                return (length <= message.len()).then(|| message.split_to(length));
+            }
+            skip_field(kind, found, &mut message, DecodeContext::default()).ok()?;
+        }
+    })
+}
+
+/// Kubernetes' `ManagedFieldsEntry`.
+#[derive(Message)]
+struct ProtobufEntry {
+    #[prost(bytes = "bytes", tag = "1")]
+    manager: Bytes,
+    #[prost(message, optional, tag = "4")]
+    time: Option<ProtobufTime>,
+}
+
+#[derive(Message)]
+struct ProtobufTime {
+    #[prost(int64, tag = "1")]
+    seconds: i64,
+}
+
+fn in_protobuf(envelope: Bytes) -> Option<String> {
+    let object = fields(envelope, 2).next()?;
+    let metadata = fields(object, 1).next()?;
+    let entries = fields(metadata, 17).take(MAX_ENTRIES).flat_map(ProtobufEntry::decode);
+    latest(entries.map(|entry| (entry.time.map(|time| time.seconds), entry.manager)).collect())
+}
+
+#[derive(Deserialize)]
+struct JsonObject<'a> {
+    #[serde(borrow)]
+    metadata: JsonMetadata<'a>,
+}
+
+#[derive(Deserialize)]
+struct JsonMetadata<'a> {
+    #[serde(borrow, rename = "managedFields")]
+    entries: Vec<JsonEntry<'a>>,
+}
+
+#[derive(Deserialize)]
+struct JsonEntry<'a> {
+    #[serde(borrow)]
+    manager: Cow<'a, str>,
+    /// It is in UTC, so its text sorts as the time does.
+    time: Option<&'a str>,
+}
+
+fn in_json(value: &[u8]) -> Option<String> {
+    let entries = serde_json::from_slice::<JsonObject>(value).ok()?.metadata.entries;
+    let entries = entries.iter().take(MAX_ENTRIES);
+    latest(entries.map(|entry| (entry.time, entry.manager.as_bytes())).collect())
+}
+
+/// The name with the latest time. Times have whole seconds, so it can be one of two.
+fn latest<T: Ord + Copy>(entries: Vec<(T, impl AsRef<[u8]>)>) -> Option<String> {
+    let last = entries.iter().map(|(time, _)| *time).max()?;
+    let names = entries.iter().filter(|(time, _)| *time == last).map(|(_, name)| name.as_ref());
+    let mut names = Vec::from_iter(names.filter(|name| !name.is_empty()));
+    names.sort();
+    names.dedup();
+    let shown = names.iter().take(2).map(|name| printable(&name[..name.len().min(MAX_NAME_BYTES)]));
+    Some(Vec::from_iter(shown).join(" or ")).filter(|name| !name.is_empty())
+}
+
+/// Whether `value` looks like an object of Kubernetes.
+pub fn is_object(value: &[u8]) -> bool {
+    let starts = [PROTOBUF_MAGIC, ENCRYPTED_MAGIC, b"{\"apiVersion\"", b"{\"kind\""];
+    starts.iter().any(|start| value.starts_with(start))
+}
+
+/// The controller that has written `value`, if it is an object of Kubernetes that names one.
+pub fn controller_of(value: &Bytes) -> Option<String> {
+    if value.starts_with(PROTOBUF_MAGIC) {
+        in_protobuf(value.slice(PROTOBUF_MAGIC.len()..))
+    } else if value.starts_with(ENCRYPTED_MAGIC) {
+        Some(ENCRYPTED.to_owned())
+    } else {
+        in_json(value)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use prost::encoding::bytes::encode;
+
+    use super::*;
+
+    fn field(tag: u32, content: &[u8]) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        encode(tag, &content.to_vec(), &mut bytes);
+        bytes
+    }
+
+    fn object(entries: &[(&str, i64)]) -> Bytes {
+        let entry = |&(manager, seconds): &(&str, i64)| {
+            let manager = Bytes::copy_from_slice(manager.as_bytes());
+            field(
+                17,
+                &ProtobufEntry { manager, time: Some(ProtobufTime { seconds }) }.encode_to_vec(),
+            )
+        };
+        let metadata = [field(1, b"name"), entries.iter().flat_map(entry).collect()].concat();
+        let object = [field(1, &metadata), field(2, b"secret")].concat();
+        [PROTOBUF_MAGIC, &field(1, b"type"), &field(2, &object)].concat().into()
+    }
+
+    #[test]
+    fn the_latest_manager_is_the_controller() {
+        let of = |entries| controller_of(&object(entries));
+        assert_eq!(of(&[("kubectl", 5), ("shop", 9), ("helm", 7)]).unwrap(), "shop");
+        assert_eq!(of(&[("shop", 9), ("billing", 9), ("shop", 9)]).unwrap(), "billing or shop");
+        assert_eq!(of(&[]), None);
+        let json = r#"{"apiVersion":"v1","data":{"managedFields":[{"manager":"decoy"}]},"metadata":
+            {"managedFields":[{"manager":"shop","time":"2026-01-02T00:00:00Z","fieldsV1":{}},
+            {"manager":"helm","time":"2026-01-01T00:00:00Z"}]}}"#;
+        assert_eq!(controller_of(&json.into()).unwrap(), "shop");
+        assert_eq!(controller_of(&"k8s:enc:aescbc:v1:key:…".into()).unwrap(), ENCRYPTED);
+    }
+
+    #[test]
+    fn a_value_is_untrusted() {
+        let name = controller_of(&object(&[(&"\x1b[2J".repeat(1_000), 1)])).unwrap();
+        assert!(name.starts_with(r"\u{1b}[2J") && name.len() < 200);
+        let whole = object(&[("shop", 9)]);
+        for place in 0..whole.len() {
+            assert_eq!(controller_of(&whole.slice(..place)), None);
+            let mut changed = whole.to_vec();
+            changed[place] ^= 0xff;
+            assert!(controller_of(&changed.into()).is_none_or(|name| !name.contains("secret")));
+        }
+        let deep = format!("{{\"kind\":{}", "[".repeat(100_000));
+        assert_eq!(controller_of(&deep.into()), None);
+    }
+}

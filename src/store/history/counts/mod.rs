@@ -1,0 +1,23 @@
+//! What a member has counted since its start.
+//!
+//! It hands that out as an [`Observation`], with a [`table`] of `tally` rows for the clients, and
+//! one for the key prefixes that `prefix` finds. [`controller`] finds who is behind a write of
+//! Kubernetes. `changes` explains each change of leader, and `words` names times and members.
+
+mod changes;
+pub mod controller;
+mod observation;
+mod prefix;
+pub mod table;
+mod tally;
+mod words;
+
+pub use changes::{ExplainedChange, explain, leader_changes};
+pub use observation::{
+    MAX_ARRIVALS, NotableEvent, Observation, Peer, Sent, Span, Storage, adjustment_words, mean_sync,
+};
+pub(crate) use prefix::{MAX_NAME_BYTES, common_prefix};
+pub use prefix::{longest_prefix, prefixes, printable};
+pub use tally::{Spent, Tally, part};
+pub(crate) use words::shown;
+pub use words::{member_name, with_names};

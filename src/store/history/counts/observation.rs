@@ -1,0 +1,311 @@
+//! All that one member has counted. Members send it as JSON, and folders store it, so a field must
+//! keep its name and its meaning.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use laconic_budget::Limits;
+use laconic_mvcc::control::{Delays, Goals, Plan};
+use laconic_mvcc::measure::{LeaderChange, Purpose};
+use laconic_mvcc::node::Adjustment;
+use laconic_mvcc::state::Keys;
+use laconic_raft::{Member, Micros};
+use serde::{Deserialize, Serialize};
+
+use super::prefix::prefixes;
+use super::table::{self, Rows, Table};
+use super::tally::{Spent, Tally};
+use super::words::{member_name, shown};
+
+/// How many arrivals an observation has at most.
+pub const MAX_ARRIVALS: usize = 8_192;
+
+/// All that one member has counted in a period of one incarnation. Times are on its own clock.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Observation {
+    /// The cluster's ID, in hexadecimal digits.
+    pub cluster: String,
+    /// The member's rank.
+    pub rank: u8,
+    /// The number of its start.
+    pub incarnation: u32,
+    /// The Unix time of that start, in microseconds.
+    pub started_us: u64,
+    /// The start of the period.
+    pub from: Micros,
+    /// Its end.
+    pub until: Micros,
+    /// The current members, by rank.
+    pub members: BTreeMap<u8, Peer>,
+    /// Whether it leads.
+    pub is_leader: bool,
+    /// Whether it knows no leader.
+    pub is_leaderless: bool,
+    /// Its controller's goals.
+    pub goals: Goals,
+    /// Its election timeout.
+    pub timeout: Micros,
+    /// Its heartbeat interval.
+    pub heartbeat: Micros,
+    /// What a leader's controller has measured, and aims at.
+    pub plan: Option<(Delays, Plan)>,
+    /// The limits in its profile.
+    pub limits: Limits,
+    /// What it has spent.
+    pub spent: Spent,
+    /// The messages that it has sent.
+    pub sent: Vec<Sent>,
+    /// All requests of its clients.
+    pub total: Tally,
+    /// The requests of each client.
+    pub clients: Rows,
+    /// The requests under each key prefix. A key counts in all its prefixes.
+    pub prefixes: Rows,
+    /// The requests of each operation.
+    pub operations: Rows,
+    /// How many requests took up to each time, and longer than the time before.
+    pub latencies: BTreeMap<u64, u64>,
+    /// The latest notable events.
+    #[serde(rename = "happenings")]
+    pub events: Vec<(Micros, NotableEvent)>,
+    /// The latest writes and confirmed reads: their time, and the size of a write.
+    pub arrivals: Vec<(Micros, Option<u32>)>,
+    /// The latest sampled requests.
+    pub spans: Vec<Span>,
+    /// What fills the quota.
+    pub storage: Option<Storage>,
+}
+
+/// A member as another sees it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Peer {
+    /// Its ID in etcd's API.
+    pub id: u64,
+    /// Whether it has no vote.
+    pub is_learner: bool,
+    /// Its name.
+    pub name: String,
+    /// Where it serves clients.
+    pub client_urls: Vec<String>,
+    /// The round trip to it, if the observer leads.
+    pub round_trip: Option<Micros>,
+}
+
+/// The messages of one type and cause.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Sent {
+    /// What they are for.
+    pub purpose: Purpose,
+    /// Their type.
+    pub kind: String,
+    /// Their cause.
+    pub cause: String,
+    /// How many.
+    pub messages: u64,
+    /// Their size together.
+    pub bytes: u64,
+}
+
+impl Sent {
+    /// Adds these messages to the row with their type and cause, or to a new row.
+    pub fn add_to(self, rows: &mut Vec<Sent>) {
+        match rows.iter_mut().find(|row| row.is_like(&self)) {
+            Some(row) => {
+                row.messages += self.messages;
+                row.bytes += self.bytes;
+            }
+            None => rows.push(self),
+        }
+    }
+
+    fn is_like(&self, other: &Sent) -> bool {
+        self.purpose == other.purpose && self.kind == other.kind && self.cause == other.cause
+    }
+}
+
+/// A notable event in a member.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum NotableEvent {
+    /// Its process did not run for this long.
+    Paused(Micros),
+    /// Its controller has decided.
+    Adjusted(Adjustment),
+    /// It has found a new leader.
+    LeaderChanged(LeaderChange),
+    /// A request was slow, for this reason.
+    Slow(String),
+    /// This read returned very much.
+    HugeRead(String),
+    /// This write was very large, or deleted very many keys.
+    HugeWrite(String),
+}
+
+/// A sampled request.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Span {
+    /// The request in words.
+    pub name: String,
+    /// When it arrived.
+    pub began: Micros,
+    /// How long it took.
+    pub took: Micros,
+    /// Its stages, with their times.
+    pub stages: Vec<(String, Micros)>,
+    /// When a thread entered and left its `tracing` span.
+    #[serde(default)]
+    pub runs: Vec<(Micros, Micros)>,
+}
+
+/// What fills the quota.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Storage {
+    /// The quota.
+    pub quota: u64,
+    /// The bytes of the current versions, as the quota counts them.
+    pub live: u64,
+    /// The bytes of the old versions, which a compaction would free.
+    pub old: u64,
+    /// Whether the history was ever compacted.
+    pub was_compacted: bool,
+    /// Whether the member compacts it by itself.
+    #[serde(default)]
+    pub compacts_itself: bool,
+    /// The prefixes with at least a hundredth of all, largest first: name, live and old bytes.
+    pub prefixes: Vec<(String, u64, u64)>,
+}
+
+impl Storage {
+    /// Counts what `keys` store. It looks at every version, so it can take long.
+    pub fn of(keys: &Keys, quota: u64) -> Storage {
+        // A table counts tallies, so two of their counters stand for live and old bytes.
+        let mut rows = Table::default();
+        let mut total = Tally::default();
+        for (version, size, is_live) in keys.stored() {
+            let tally = if is_live {
+                Tally { bytes_written: size, ..Tally::default() }
+            } else {
+                Tally { bytes_returned: size, ..Tally::default() }
+            };
+            total.add(&tally);
+            for prefix in prefixes(version.key()) {
+                rows.add(prefix, &tally);
+            }
+        }
+        let size = |tally: &Tally| tally.bytes_written + tally.bytes_returned;
+        let rows = rows.rows().into_iter().map(|(name, row)| (name, row.tally)).collect();
+        let mut found = table::longest(rows, |tally| size(tally) > size(&total) / 100);
+        found.sort_by_key(|(_, tally)| Reverse(size(tally)));
+        let row = |(name, tally): (_, Tally)| (name, tally.bytes_written, tally.bytes_returned);
+        Storage {
+            quota,
+            live: total.bytes_written,
+            old: total.bytes_returned,
+            was_compacted: keys.compacted() > 0,
+            compacts_itself: false,
+            prefixes: found.into_iter().map(row).collect(),
+        }
+    }
+}
+
+impl Observation {
+    /// The name of the member with this rank.
+    pub fn name_of(&self, rank: u8) -> String {
+        let known = self.members.get(&rank).map(|peer| member_name(&peer.name, peer.id));
+        known.unwrap_or_else(|| Member(rank).to_string())
+    }
+
+    /// This member's name.
+    pub fn name(&self) -> String {
+        self.name_of(self.rank)
+    }
+
+    /// The length of the period.
+    pub const fn length(&self) -> Micros {
+        self.until.since(self.from)
+    }
+
+    /// Only who the member is, and its role and settings.
+    #[must_use]
+    pub fn without_counts(&self) -> Observation {
+        Observation {
+            cluster: self.cluster.clone(),
+            rank: self.rank,
+            incarnation: self.incarnation,
+            members: self.members.clone(),
+            is_leader: self.is_leader,
+            is_leaderless: self.is_leaderless,
+            goals: self.goals,
+            timeout: self.timeout,
+            heartbeat: self.heartbeat,
+            plan: self.plan,
+            limits: self.limits,
+            storage: self.storage.clone(),
+            ..Observation::default()
+        }
+    }
+
+    /// The part after `before`, an earlier observation of the same incarnation.
+    pub fn since(mut self, before: &Observation) -> Observation {
+        self.from = before.until;
+        self.spent = self.spent.without(&before.spent);
+        self.total = self.total.without(&before.total);
+        for sent in &mut self.sent {
+            if let Some(old) = before.sent.iter().find(|old| old.is_like(sent)) {
+                sent.messages = sent.messages.saturating_sub(old.messages);
+                sent.bytes = sent.bytes.saturating_sub(old.bytes);
+            }
+        }
+        self.sent.retain(|sent| sent.messages > 0);
+        table::since(&mut self.clients, &before.clients);
+        table::since(&mut self.prefixes, &before.prefixes);
+        table::since(&mut self.operations, &before.operations);
+        for (limit, count) in &mut self.latencies {
+            *count = count.saturating_sub(before.latencies.get(limit).copied().unwrap_or(0));
+        }
+        self.events.retain(|(at, _)| *at > before.until);
+        self.arrivals.retain(|(at, _)| *at > before.until);
+        self
+    }
+}
+
+/// The mean time of a sync of these members' logs.
+pub fn mean_sync<'a>(members: impl IntoIterator<Item = &'a Observation>) -> Option<Micros> {
+    let mut spent = Spent::default();
+    for one in members {
+        spent.add(&one.spent);
+    }
+    spent.log_sync_us.checked_div(spent.log_syncs).map(Micros)
+}
+
+/// A decision of the controller, with its reason.
+pub fn adjustment_words(adjustment: &Adjustment, goals: &Goals) -> String {
+    match *adjustment {
+        Adjustment::BatchWait(Micros(0)) => "writes no longer wait: they come alone".into(),
+        Adjustment::BatchWait(wait) => {
+            format!("writes wait up to {} for others: several clients write", shown(wait))
+        }
+        Adjustment::Timers(Delays { round_trip, sync, pause, .. }, plan) => {
+            let failover = shown(plan.failover);
+            let mut words = format!(
+                "the election timeout is {} and the heartbeat interval {}: a round trip takes {}, \
+                 a sync {}",
+                shown(plan.timeout),
+                shown(plan.heartbeat),
+                shown(round_trip),
+                shown(sync),
+            );
+            if pause > Micros(0) {
+                words += &format!(", and a member has paused for {}", shown(pause));
+            }
+            match goals.failover.filter(|goal| *goal < plan.failover).map(shown) {
+                Some(goal) => format!(
+                    "{words}; a failover needs {failover}, so the goal of {goal} cannot be met"
+                ),
+                None => words,
+            }
+        }
+    }
+}

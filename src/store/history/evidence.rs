@@ -1,0 +1,192 @@
+//! The histories of all members, on one clock. `doctor --out` saves them as gzipped JSON.
+
+use std::io::{self, Read, Write};
+
+use flate2::Compression;
+use flate2::read::MultiGzDecoder;
+use flate2::write::GzEncoder;
+use laconic_raft::Micros;
+use serde::{Deserialize, Serialize};
+
+use crate::counts::Observation;
+use crate::events::Event;
+use crate::period::Period;
+use crate::slice::Slice;
+
+/// The version of a saved file.
+const VERSION: u32 = 1;
+const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
+const MAX_JSON_BYTES: u64 = 256 << 20;
+
+/// What one member remembers.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct MemberHistory {
+    /// Its name, its role and its settings, as they were last. The counts are empty.
+    pub state: Observation,
+    /// The version of its program.
+    pub version: String,
+    /// A request that takes longer than this is slow.
+    pub latency_goal: Micros,
+    /// Within how long it compacts the history by itself, if it does.
+    pub compacts_within: Option<Micros>,
+    /// Whether it takes clients only on loopback, although it advertises another address.
+    pub is_only_local: bool,
+    /// Its limit on open files, if that allows fewer connections than `--max-connections`.
+    pub open_files: Option<u64>,
+    /// The time on the clock of its slices when it handed them out.
+    pub now: Micros,
+    /// How far its machine's time of day is ahead of the reader's, in microseconds.
+    pub clock_ahead_us: i64,
+    /// When a client last suffered before these slices.
+    pub suffered_before: Option<Micros>,
+    /// Its slices, in order. It did not run in a gap, or has lost that part in a crash.
+    pub slices: Vec<Slice>,
+}
+
+impl MemberHistory {
+    /// The goal of a member that states none.
+    pub const DEFAULT_LATENCY_GOAL: Micros = Micros::from_millis(100);
+
+    /// The slices that overlap `period`.
+    pub fn during(&self, period: Period) -> &[Slice] {
+        let first = self.slices.partition_point(|slice| slice.period.until <= period.from);
+        let rest = &self.slices[first..];
+        &rest[..rest.partition_point(|slice| slice.period.from < period.until)]
+    }
+
+    /// Moves all times to the reader's clock, on which the member answered during `asked`.
+    pub fn align(&mut self, asked: Period) {
+        let shift = self.now.clamp(asked.from, asked.until).0 as i64 - self.now.0 as i64;
+        let moved = |time: &mut Micros| time.0 = time.0.saturating_add_signed(shift);
+        self.clock_ahead_us -= shift;
+        moved(&mut self.now);
+        self.suffered_before.iter_mut().for_each(moved);
+        for slice in &mut self.slices {
+            moved(&mut slice.period.from);
+            moved(&mut slice.period.until);
+            slice.events.iter_mut().for_each(|(at, _)| moved(at));
+        }
+    }
+}
+
+/// A member that was asked, and did not answer.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Absent {
+    /// Its rank.
+    pub rank: u8,
+    /// What the attempt ended with.
+    pub reason: String,
+}
+
+/// All that a diagnosis is made of.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Evidence {
+    /// The history of each member that answered, or whose folder was read.
+    pub members: Vec<MemberHistory>,
+    /// The members that did not answer. A folder says nothing about the others.
+    pub absent: Vec<Absent>,
+    /// The given endpoints that belong to another cluster.
+    pub foreign: Vec<String>,
+    /// The given endpoints that did not answer, and are no member's: each with its error.
+    pub dead_endpoints: Vec<String>,
+    /// Whether the members were running, so that their states are those at the end.
+    pub is_live: bool,
+    /// The period that it was fetched for. Its slices begin earlier, so that trends show.
+    pub asked: Option<Period>,
+    /// Why it is incomplete.
+    pub problems: Vec<String>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Saved<E> {
+    laconic_evidence: u32,
+    #[serde(flatten)]
+    evidence: E,
+}
+
+impl Evidence {
+    /// The time from the first slice to the last.
+    pub fn period(&self) -> Period {
+        let ends = self.members.iter().flat_map(|it| [it.slices.first(), it.slices.last()]);
+        ends.flatten().map(|slice| slice.period).reduce(Period::joined).unwrap_or_default()
+    }
+
+    /// The history of the member with this rank.
+    pub fn member(&self, rank: u8) -> Option<&MemberHistory> {
+        self.members.iter().find(|member| member.state.rank == rank)
+    }
+
+    /// The member whose list of members and settings count: the leader, or else the latest.
+    pub fn authority(&self) -> Option<&MemberHistory> {
+        // A member that was forced to go on alone leads too.
+        let led = |member: &MemberHistory| {
+            (self.is_live && member.state.is_leader).then_some(member.state.members.len())
+        };
+        self.members.iter().max_by_key(|member| (led(member), member.now))
+    }
+
+    /// When each member saw a removal, and the rank and the name of the removed one.
+    pub fn removals(&self) -> impl Iterator<Item = (Micros, u8, &str)> {
+        let slices = self.members.iter().flat_map(|member| &member.slices);
+        slices.flat_map(|slice| &slice.events).filter_map(|(at, event)| match event {
+            Event::Removed { rank, name } => Some((*at, *rank, name.as_str())),
+            _ => None,
+        })
+    }
+
+    /// The name of the member with this rank.
+    pub fn name_of(&self, rank: u8) -> String {
+        let knower = self.member(rank).or(self.authority());
+        if knower.is_some_and(|member| !member.state.members.contains_key(&rank))
+            && let Some((_, _, name)) = self.removals().filter(|(_, it, _)| *it == rank).last()
+        {
+            return name.to_owned();
+        }
+        knower.map_or_else(|| rank.to_string(), |member| member.state.name_of(rank))
+    }
+
+    /// The content of a file with this evidence.
+    pub fn encode(&self) -> Vec<u8> {
+        let saved = Saved { laconic_evidence: VERSION, evidence: self };
+        let json = serde_json::to_vec(&saved).expect("its maps have simple keys");
+        let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
+        encoder.write_all(&json).and_then(|()| encoder.finish()).expect("memory has room")
+    }
+
+    /// Reads such a file, also after it was unpacked.
+    ///
+    /// # Errors
+    /// Why it is none, in words.
+    pub fn decode(mut input: impl io::BufRead) -> Result<Evidence, String> {
+        const FOREIGN: &str = "not a file of `laconic doctor --out`";
+        let is_packed = input.fill_buf().map_err(|it| it.to_string())?.starts_with(&GZIP_MAGIC);
+        let input: Box<dyn Read> =
+            if is_packed { Box::new(MultiGzDecoder::new(input)) } else { Box::new(input) };
+        let mut json = Vec::new();
+        let read = input.take(MAX_JSON_BYTES).read_to_end(&mut json);
+        read.map_err(|error| format!("cannot be read to its end: {error}"))?;
+        let json = json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&json);
+
+        #[derive(Deserialize)]
+        struct Head {
+            laconic_evidence: u32,
+        }
+        let head: Head = serde_json::from_slice(json).map_err(|_| FOREIGN)?;
+        if head.laconic_evidence > VERSION {
+            return Err("was saved by a later version of Laconic".to_owned());
+        }
+        let evidence: Evidence =
+            serde_json::from_slice(json).map_err(|error| format!("{FOREIGN}: {error}"))?;
+        let is_in_order = |member: &MemberHistory| {
+            let times = member.slices.iter().flat_map(|it| [it.period.from, it.period.until]);
+            times.is_sorted()
+        };
+        if evidence.members.is_empty() || !evidence.members.iter().all(is_in_order) {
+            return Err(format!("{FOREIGN}: it has no members, or their times go back"));
+        }
+        Ok(evidence)
+    }
+}

@@ -1,0 +1,119 @@
+//! Replaces the names in evidence by numbers, for a bug report.
+
+use std::collections::HashMap;
+
+use crate::errors::sign_of_split;
+use crate::events::{Ending, Event};
+use crate::evidence::Evidence;
+use crate::slice::Slice;
+
+const HIDDEN: &str = "(hidden)";
+/// Kubernetes has chosen these parts of keys, and the diagnosis knows some of them.
+const PUBLIC_PARTS: [&str; 4] = ["registry", "leases", "events", "health"];
+
+/// Gives equal names equal numbers.
+#[derive(Default)]
+struct Numbers(HashMap<String, usize>);
+
+impl Numbers {
+    fn hide(&mut self, kind: &str, name: &mut String) {
+        if !name.is_empty() {
+            let next = self.0.len() + 1;
+            *name = format!("{kind}{}", self.0.entry(std::mem::take(name)).or_insert(next));
+        }
+    }
+
+    /// Hides each part of a key by itself, so that prefixes still contain each other.
+    fn hide_key(&mut self, key: &mut String) {
+        let mut hidden = String::new();
+        for part in key.split_inclusive(['/', ':']) {
+            let mut name = part.trim_end_matches(['/', ':']).to_owned();
+            let separator = &part[name.len()..];
+            if !PUBLIC_PARTS.contains(&name.as_str()) {
+                self.hide("k", &mut name);
+            }
+            hidden += &name;
+            hidden += separator;
+        }
+        *key = hidden;
+    }
+
+    fn hide_pair(&mut self, who: &mut String, what: &mut String) {
+        self.hide("client-", who);
+        self.hide_key(what);
+    }
+
+    fn hide_slice(&mut self, slice: &mut Slice) {
+        for row in slice.tables_mut().into_iter().flatten() {
+            self.hide_pair(&mut row.who, &mut row.what);
+        }
+        for row in &mut slice.errors {
+            self.hide_pair(&mut row.who, &mut row.what);
+            // The store's own errors have fixed texts. Any other can contain a name.
+            if !row.text.starts_with("etcdserver:") {
+                hide_text(&mut row.text);
+            }
+        }
+        for row in &mut slice.late {
+            self.hide_pair(&mut row.who, &mut row.what);
+        }
+        for (mut address, link) in std::mem::take(&mut slice.client_links) {
+            self.hide("client-", &mut address);
+            slice.client_links.insert(address, link);
+        }
+        for row in &mut slice.locks {
+            self.hide_pair(&mut row.who, &mut row.what);
+        }
+        for holder in slice.levels.values_mut().flat_map(|level| &mut level.holders) {
+            self.hide_pair(&mut holder.who, &mut holder.what);
+        }
+        slice.links.values_mut().for_each(|link| hide_text(&mut link.error));
+        slice.events.iter_mut().for_each(|(_, event)| self.hide_event(event));
+    }
+
+    fn hide_event(&mut self, event: &mut Event) {
+        match event {
+            Event::Stopped { failure }
+            | Event::FailedToStart { failure }
+            | Event::Started { after: Ending::Failure(failure), .. }
+            | Event::SnapshotSent { failure, .. } => hide_text(failure),
+            Event::Damage { words }
+            | Event::HugeRead { words }
+            | Event::HugeWrite { words }
+            | Event::Slow { words } => hide_text(words),
+            Event::Acted { who, .. } | Event::StreamsCut { who, .. } => self.hide("client-", who),
+            Event::Deleted { who, what, .. } => self.hide_pair(who, what),
+            Event::Removed { name, .. } => self.hide("member-", name),
+            Event::Heard { event, .. } => self.hide_event(event),
+            Event::Started { .. } | Event::Ready | Event::LeaderChanged { .. } | Event::Unknown => {
+            }
+        }
+    }
+}
+
+fn hide_text(text: &mut String) {
+    if !text.is_empty() {
+        sign_of_split(text).unwrap_or(HIDDEN).clone_into(text);
+    }
+}
+
+impl Evidence {
+    /// Replaces the names of members, clients, controllers, keys and files by numbers, and removes
+    /// URLs and all free text.
+    pub fn hide_names(&mut self) {
+        let mut numbers = Numbers::default();
+        self.problems.iter_mut().chain(&mut self.foreign).for_each(hide_text);
+        self.dead_endpoints.iter_mut().for_each(hide_text);
+        self.absent.iter_mut().for_each(|absent| hide_text(&mut absent.reason));
+        for member in &mut self.members {
+            for peer in member.state.members.values_mut() {
+                numbers.hide("member-", &mut peer.name);
+                peer.client_urls.clear();
+            }
+            for (prefix, ..) in member.state.storage.iter_mut().flat_map(|it| &mut it.prefixes) {
+                numbers.hide_key(prefix);
+            }
+            member.slices.iter_mut().for_each(|slice| numbers.hide_slice(slice));
+        }
+    }
+}

@@ -1,0 +1,154 @@
+//! Everything that can pile up or run out in a member.
+
+use serde::{Deserialize, Serialize};
+
+use crate::figures::is_default;
+
+/// Something that can pile up or run out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Stock {
+    /// The bytes that count for the quota.
+    Quota,
+    /// The used bytes of the file system.
+    Disk,
+    /// The process's own memory, in bytes.
+    Memory,
+    /// The revisions since the last compaction.
+    History,
+    /// The current keys.
+    Keys,
+    /// The watchers.
+    Watchers,
+    /// The revisions by which the latest watch stream is behind.
+    UnsentEvents,
+    /// The leases.
+    Leases,
+    /// The clients that wait for a lock or an election.
+    Waiters,
+    /// The connections of clients.
+    Connections,
+    /// The open streams on the connection that has the most.
+    Streams,
+    /// The seconds that have passed of the life of the certificate that ends first.
+    Certificate,
+    /// The values of which no good copy is left.
+    LostValues,
+    /// One that only a later version knows.
+    #[serde(other)]
+    Unknown,
+}
+
+/// One of those who hold the most of a [`Stock`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Holder {
+    /// The client, if it is known.
+    #[serde(skip_serializing_if = "is_default")]
+    pub who: String,
+    /// The prefix or the file, if there is one.
+    #[serde(skip_serializing_if = "is_default")]
+    pub what: String,
+    /// How much it holds.
+    pub amount: u64,
+}
+
+/// How much there is of a [`Stock`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Level {
+    /// The amount at the end of the slice.
+    pub value: u64,
+    /// The largest amount within the slice.
+    pub peak: u64,
+    /// The most that there can be; 0 if there is no limit.
+    #[serde(skip_serializing_if = "is_default")]
+    pub limit: u64,
+    /// The largest holders at the peak, the largest first.
+    #[serde(skip_serializing_if = "is_default")]
+    pub holders: Vec<Holder>,
+}
+
+impl Level {
+    /// A level without known holders.
+    pub const fn new(value: u64, limit: u64) -> Level {
+        Level { value, peak: value, limit, holders: Vec::new() }
+    }
+
+    /// Adds the level of a `later` time.
+    pub fn merge(&mut self, later: &Level) {
+        self.value = later.value;
+        self.limit = later.limit;
+        if later.peak >= self.peak {
+            self.peak = later.peak;
+            self.holders.clone_from(&later.holders);
+        }
+    }
+}
+
+/// The watch streams of one client whose events are late.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct LateStream {
+    /// The client.
+    pub who: String,
+    /// The prefix that most of its watchers have.
+    pub what: String,
+    /// How many watchers are late.
+    pub watchers: u64,
+    /// By how many revisions.
+    pub revisions: u64,
+    /// For how long they have not been up to date.
+    pub late_us: u64,
+    /// Whether the member has mostly waited for the client to read.
+    pub is_blocked: bool,
+    /// Whether it is not behind, but waits for a revision that is this many ahead.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_ahead: bool,
+}
+
+impl LateStream {
+    const MAX_ROWS: usize = 4;
+
+    /// Adds this to `rows`, which keep the worst of each client and prefix.
+    pub fn add_to(self, rows: &mut Vec<LateStream>) {
+        match rows.iter_mut().find(|row| (&row.who, &row.what) == (&self.who, &self.what)) {
+            Some(row) if row.late_us <= self.late_us => *row = self,
+            Some(_) => {}
+            None => rows.push(self),
+        }
+        rows.sort_by_key(|row| std::cmp::Reverse(row.late_us));
+        rows.truncate(LateStream::MAX_ROWS);
+    }
+}
+
+/// A lock that clients wait for, and whose holder has not changed meanwhile.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct HeldLock {
+    /// The client that holds it.
+    pub who: String,
+    /// Its name, with a slash.
+    pub what: String,
+    /// The holder's lease.
+    pub lease: i64,
+    /// How many clients wait.
+    pub waiters: u64,
+    /// For how long some have waited for this holder.
+    pub waited_us: u64,
+}
+
+impl HeldLock {
+    const MAX_ROWS: usize = 4;
+
+    /// Adds this to `rows`, which keep the longest wait for each lock.
+    pub fn add_to(self, rows: &mut Vec<HeldLock>) {
+        match rows.iter_mut().find(|row| row.what == self.what) {
+            Some(row) if row.waited_us <= self.waited_us => *row = self,
+            Some(_) => {}
+            None => rows.push(self),
+        }
+        rows.sort_by_key(|row| std::cmp::Reverse((row.waiters, row.waited_us)));
+        rows.truncate(HeldLock::MAX_ROWS);
+    }
+}

@@ -1,0 +1,44 @@
+//! What a member counts, and remembers of its past.
+//!
+//! Each [`ServedRequest`] goes into the member's [`Usage`], which keeps its [`counts`].
+//!
+//! Each second becomes a [`Slice`]: what the clients did and suffered (`uses`, `errors`), how each
+//! resource fared (`figures`), how full everything is (`levels`), and the `events`. `meters` and
+//! `node` measure for it. The [`History`] merges slices as they age, and `file` stores them. The
+//! histories of all members are the [`Evidence`] for a diagnosis.
+
+pub mod counts;
+mod errors;
+mod events;
+mod evidence;
+mod figures;
+pub mod file;
+mod hiding;
+mod levels;
+mod memory;
+mod meters;
+mod node;
+mod observations;
+mod period;
+mod saving;
+mod served;
+mod slice;
+#[cfg(test)]
+mod tests;
+mod usage;
+mod uses;
+
+pub use errors::{ErrorKind, Failures, RequestError, sign_of_split};
+pub use events::{Act, Ending, Event, MemoryKills};
+pub use evidence::{Absent, Evidence, MemberHistory};
+pub use figures::{Disk, Link, Processor, Standing, Work};
+pub use levels::{HeldLock, Holder, LateStream, Level, Stock};
+pub use memory::{History, Packed};
+pub use meters::{ProbeMeter, WorkMeter};
+pub use node::NodeReading;
+pub use period::{Period, unix_now};
+pub use saving::{Save, SaveSchedule};
+pub use served::{ReadHashes, ServedRequest, Stage, Timing};
+pub use slice::{Slice, SlowRequests, Wait};
+pub use usage::{Detail, Usage};
+pub use uses::{Sender, Use, UseTable};

@@ -1,0 +1,160 @@
+//! A member's slices of the last week, in a fixed amount of memory.
+
+use std::io::{Read, Write};
+use std::sync::Arc;
+
+use flate2::Compression;
+use flate2::read::DeflateDecoder;
+use flate2::write::DeflateEncoder;
+use laconic_raft::Micros;
+
+use crate::events::{Ending, Event};
+use crate::period::Period;
+use crate::slice::Slice;
+
+const MINUTE: u64 = 60;
+const HOUR: u64 = 60 * MINUTE;
+const WEEK: Micros = Micros::from_seconds(7 * 24 * HOUR);
+/// From each age on, slices are merged into windows of this many seconds.
+const TIERS: [(u64, u64); 4] =
+    [(5 * MINUTE, 10), (30 * MINUTE, MINUTE), (3 * HOUR, 10 * MINUTE), (24 * HOUR, HOUR)];
+/// No slice or header unpacks to more.
+const MAX_UNPACKED_BYTES: u64 = 4 << 20;
+
+/// `value` as compressed JSON.
+pub(super) fn deflate(value: &impl serde::Serialize) -> Vec<u8> {
+    let json = serde_json::to_vec(value).expect("its maps have simple keys");
+    let mut encoder = DeflateEncoder::new(Vec::new(), Compression::new(3));
+    encoder.write_all(&json).and_then(|()| encoder.finish()).expect("memory has room")
+}
+
+/// The value that [`deflate`] has made these bytes of.
+pub(super) fn inflate<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Option<T> {
+    let mut json = Vec::new();
+    DeflateDecoder::new(bytes).take(MAX_UNPACKED_BYTES).read_to_end(&mut json).ok()?;
+    serde_json::from_slice(&json).ok()
+}
+
+/// A compressed slice. A clone takes constant time.
+#[derive(Clone, Debug)]
+pub struct Packed {
+    period: Period,
+    shows_suffering: bool,
+    /// How many of the [`TIERS`] it has passed.
+    tier: usize,
+    pub(super) bytes: Arc<[u8]>,
+}
+
+impl Packed {
+    /// Compresses `slice`.
+    pub fn of(slice: &Slice) -> Packed {
+        Packed::with_bytes(slice, &deflate(slice))
+    }
+
+    pub(super) fn with_bytes(slice: &Slice, bytes: &[u8]) -> Packed {
+        let shows_suffering = slice.shows_suffering();
+        Packed { period: slice.period, shows_suffering, tier: 0, bytes: bytes.into() }
+    }
+
+    /// The slice again.
+    pub fn unpack(&self) -> Slice {
+        inflate(&self.bytes).expect("it was packed or checked by this process")
+    }
+}
+
+/// A member's slices: by the second for the last minutes, and coarser back to a week.
+#[derive(Debug, Default)]
+pub struct History {
+    /// The oldest first. They do not overlap.
+    slices: Vec<Packed>,
+}
+
+impl History {
+    /// Beyond this size, the oldest slices become coarser than their age demands.
+    pub const MAX_BYTES: usize = 2 << 20;
+
+    /// The history with these slices, which are in order.
+    pub const fn new(slices: Vec<Packed>) -> History {
+        History { slices }
+    }
+
+    /// The end of the last slice.
+    pub fn end(&self) -> Option<Micros> {
+        self.slices.last().map(|last| last.period.until)
+    }
+
+    /// How the process has ended that made the last slice.
+    pub fn ending(&self) -> Ending {
+        let Some(last) = self.slices.last() else { return Ending::Unknown };
+        let ending = last.unpack().events.into_iter().rev().find_map(|(_, event)| match event {
+            Event::Stopped { failure } => Some(Ending::of_stop(&failure)),
+            Event::Started { .. } => Some(Ending::Crash),
+            _ => None,
+        });
+        ending.unwrap_or(Ending::Crash)
+    }
+
+    /// The size of all slices.
+    pub fn bytes(&self) -> usize {
+        self.slices.iter().map(|slice| slice.bytes.len()).sum()
+    }
+
+    /// Adds the newest slice, and merges or drops the old ones that are due.
+    pub fn push(&mut self, slice: Packed) {
+        let now = slice.period.until;
+        assert!(self.end() <= Some(slice.period.from), "slices overlap");
+        self.slices.push(slice);
+        self.slices.retain(|slice| now.since(slice.period.until) < WEEK);
+        for tier in 0..TIERS.len() {
+            self.coarsen(tier, now);
+        }
+        while self.bytes() > History::MAX_BYTES && self.slices.len() > 1 {
+            self.merge_shortest_pair();
+        }
+    }
+
+    /// Condenses the oldest window that has become too old for this `tier`. One in each call is
+    /// enough, and keeps the call short after a start.
+    fn coarsen(&mut self, tier: usize, now: Micros) {
+        let (age, width) = TIERS[tier];
+        let width = Micros::from_seconds(width).0;
+        let Some(first) = self.slices.iter().position(|slice| slice.tier == tier) else { return };
+        let window_end = Micros((self.slices[first].period.from.0 / width + 1) * width);
+        if now.since(window_end) < Micros::from_seconds(age) {
+            return;
+        }
+        let is_within = |slice: &&Packed| slice.tier == tier && slice.period.from < window_end;
+        let end = first + self.slices[first..].iter().take_while(is_within).count();
+        let slices = Vec::from_iter(self.slices[first..end].iter().map(Packed::unpack));
+        // A member did not run in a gap, and a slice across it would hide that.
+        let runs = slices.chunk_by(|one, next| one.period.until == next.period.from);
+        let condensed = runs.flat_map(Slice::condense);
+        let packed = condensed.map(|slice| Packed { tier: tier + 1, ..Packed::of(&slice) });
+        self.slices.splice(first..end, Vec::from_iter(packed));
+    }
+
+    /// Merges the two neighbours that are shortest for their age.
+    fn merge_shortest_pair(&mut self) {
+        let now = self.end().unwrap_or_default();
+        let relative_length = |first: &usize| {
+            let both = self.slices[*first].period.joined(self.slices[first + 1].period);
+            (both.seconds() / now.since(both.from).as_seconds().max(1e-6) * 1e9) as u64
+        };
+        let first = (0..self.slices.len() - 1).min_by_key(relative_length).expect("two slices");
+        let later = self.slices.remove(first + 1).unpack();
+        let mut sum = Slice::sum([&self.slices[first].unpack(), &later]);
+        sum.trim();
+        self.slices[first] = Packed { tier: self.slices[first].tier, ..Packed::of(&sum) };
+    }
+
+    /// The slices that end after `from`.
+    pub fn since(&self, from: Micros) -> &[Packed] {
+        &self.slices[self.slices.partition_point(|slice| slice.period.until <= from)..]
+    }
+
+    /// When a client last suffered before `time`.
+    pub fn last_suffering_before(&self, time: Micros) -> Option<Micros> {
+        let earlier = self.slices.iter().filter(|slice| slice.period.until <= time);
+        earlier.rev().find(|slice| slice.shows_suffering).map(|slice| slice.period.until)
+    }
+}

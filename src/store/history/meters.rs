@@ -1,0 +1,108 @@
+//! Time work while it is in progress, so that work which never ends shows too.
+
+use laconic_raft::Micros;
+
+use crate::figures::{Link, Work};
+
+/// Times the jobs that one thread does after each other.
+#[derive(Debug, Default)]
+pub struct WorkMeter {
+    began: Option<Micros>,
+    ended: Work,
+}
+
+impl WorkMeter {
+    /// A job begins.
+    pub const fn begin(&mut self, now: Micros) {
+        self.began = Some(now);
+    }
+
+    /// It ends.
+    pub fn end(&mut self, now: Micros) {
+        let Some(began) = self.began.take() else { return };
+        let took = now.since(began).0;
+        self.ended.merge(&Work { count: 1, time_us: took, longest_us: took });
+    }
+
+    /// The work since the last call.
+    pub fn take(&mut self, now: Micros) -> Work {
+        let mut work = std::mem::take(&mut self.ended);
+        let age = self.began.map_or(0, |began| now.since(began).0);
+        work.longest_us = work.longest_us.max(age);
+        work
+    }
+}
+
+/// Follows the connection to one member, and times its probes.
+///
+/// A probe asks the other member for a receipt, which needs no disk there. Members probe only
+/// while something is slow, so a healthy link carries none.
+#[derive(Debug, Default)]
+pub struct ProbeMeter {
+    /// Since when the connection is not open, or since the last slice if that is later.
+    down_since: Option<Micros>,
+    /// When the unanswered probe was sent.
+    asked_at: Option<Micros>,
+    next_probe_at: Micros,
+    link: Link,
+}
+
+impl ProbeMeter {
+    /// The shortest time between two probes.
+    const PAUSE: Micros = Micros::from_millis(200);
+
+    /// The connection is wanted, but not open.
+    pub fn on_down(&mut self, now: Micros) {
+        self.down_since.get_or_insert(now);
+    }
+
+    /// It has opened.
+    pub fn on_open(&mut self, now: Micros) {
+        self.link.down_us += self.down_since.take().map_or(0, |since| now.since(since).0);
+        self.link.opens += 1;
+    }
+
+    /// It has closed.
+    pub fn on_closed(&mut self, now: Micros) {
+        let unanswered = self.asked_at.take().map_or(0, |asked_at| now.since(asked_at).0);
+        self.link.merge(&Link { closes: 1, longest_probe_us: unanswered, ..Link::default() });
+        self.on_down(now);
+    }
+
+    /// Adds figures that the caller has measured.
+    pub fn add(&mut self, figures: &Link) {
+        self.link.merge(figures);
+    }
+
+    /// Whether to send a probe now. If so, its time runs.
+    pub fn begin_probe(&mut self, now: Micros) -> bool {
+        let is_free = self.down_since.is_none() && self.asked_at.is_none();
+        let is_due = is_free && now >= self.next_probe_at;
+        if is_due {
+            self.asked_at = Some(now);
+            self.next_probe_at = now + ProbeMeter::PAUSE;
+        }
+        is_due
+    }
+
+    /// A receipt has arrived.
+    pub fn on_receipt(&mut self, now: Micros) {
+        let Some(asked_at) = self.asked_at.take() else { return };
+        let took = now.since(asked_at).0.max(1);
+        let probe =
+            Link { probes: 1, fastest_probe_us: took, longest_probe_us: took, ..Link::default() };
+        self.link.merge(&probe);
+    }
+
+    /// The figures since the last call.
+    pub fn take(&mut self, now: Micros) -> Link {
+        let mut link = std::mem::take(&mut self.link);
+        if let Some(since) = &mut self.down_since {
+            link.down_us += now.since(*since).0;
+            *since = now;
+        }
+        let unanswered = self.asked_at.map_or(0, |asked_at| now.since(asked_at).0);
+        link.longest_probe_us = link.longest_probe_us.max(unanswered);
+        link
+    }
+}

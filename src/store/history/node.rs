@@ -1,0 +1,146 @@
+//! Reads the figures that only a member's node knows.
+
+use laconic_mvcc::api::{AlarmMember, Member, alarm};
+use laconic_mvcc::node::Node;
+use laconic_raft::Micros;
+use laconic_records::type_name;
+
+use crate::counts::{Observation, Peer, Sent, Spent};
+use crate::levels::{Level, Stock};
+use crate::slice::Slice;
+
+/// The length that precedes each frame on a connection.
+const FRAMING_BYTES: u64 = 4;
+
+/// A node's figures at one moment.
+#[derive(Clone, Debug, Default)]
+pub struct NodeReading {
+    /// Its state, and its costs since its start.
+    pub observation: Observation,
+    leader: Option<u8>,
+    waiting: u64,
+    oldest_request_at: Option<Micros>,
+    has_no_space: bool,
+    is_corrupt: bool,
+    is_closed: bool,
+    expired_leases: u64,
+    lapsed_leases: u64,
+    levels: [u64; 4],
+}
+
+fn sent(node: &Node) -> Vec<Sent> {
+    let mut rows = Vec::new();
+    for (&(purpose, kind, why), traffic) in &node.costs().sent {
+        let sent = Sent {
+            purpose,
+            kind: type_name(kind, why).into(),
+            cause: why.cause().name().into(),
+            messages: traffic.messages,
+            bytes: traffic.bytes + FRAMING_BYTES * traffic.messages,
+        };
+        // Acknowledgements and refusals share a row.
+        sent.add_to(&mut rows);
+    }
+    rows
+}
+
+fn spent(node: &Node) -> Spent {
+    let costs = node.costs();
+    let minimum = costs.minimum;
+    Spent {
+        commits: costs.commits,
+        overlaps: costs.overlaps,
+        log_syncs: costs.syncs,
+        log_sync_us: costs.sync_time.0,
+        syncs: costs.syncs,
+        bytes_written: costs.written,
+        min_quorum_messages: minimum.quorum_messages,
+        min_follower_messages: minimum.follower_messages,
+        min_notice_messages: minimum.notice_messages,
+        min_idle_messages: minimum.idle_messages,
+        min_syncs: minimum.syncs,
+        min_bytes_sent: minimum.bytes_sent,
+        min_bytes_written: minimum.bytes_written,
+    }
+}
+
+fn observe(node: &Node, now: Micros) -> Observation {
+    let raft = node.raft();
+    let peers = node.state().members.current().map(|(rank, member)| {
+        let round_trip = node.round_trip(rank).filter(|_| raft.is_leader());
+        let Member { id, name, client_urls, is_learner, .. } = member.clone();
+        (rank.0, Peer { id, is_learner, name, client_urls, round_trip })
+    });
+    Observation {
+        rank: raft.member().0,
+        members: peers.collect(),
+        incarnation: node.incarnation(),
+        until: now,
+        goals: node.goals(),
+        timeout: raft.tuning().election_timeout_min(),
+        heartbeat: raft.tuning().heartbeat_interval(),
+        plan: node.plan(),
+        is_leader: raft.is_leader(),
+        is_leaderless: raft.trusted_leader().is_none(),
+        spent: spent(node),
+        sent: sent(node),
+        ..Observation::default()
+    }
+}
+
+impl NodeReading {
+    /// Reads `node`. The time does not grow with its store.
+    pub fn of(node: &Node, now: Micros) -> NodeReading {
+        let state = node.state();
+        let keys = &state.keys;
+        let history = keys.revision() - keys.compacted().max(0);
+        NodeReading {
+            observation: observe(node, now),
+            leader: node.raft().trusted_leader().map(|leader| leader.0),
+            waiting: node.waiting_requests() as u64,
+            oldest_request_at: node.oldest_request_at(),
+            has_no_space: state.has_alarm(alarm::NO_SPACE),
+            is_corrupt: state
+                .alarms
+                .list(alarm::CORRUPT)
+                .iter()
+                .any(|it| *it != AlarmMember::CLOSED),
+            is_closed: state.alarms.is_closed(),
+            expired_leases: node.costs().expired_leases,
+            lapsed_leases: node.costs().lapsed_leases,
+            levels: [state.size(), history as u64, keys.count() as u64, state.leases.len() as u64],
+        }
+    }
+
+    /// Fills `slice` with what has happened since the reading `before`.
+    pub fn fill(&self, before: &NodeReading, quota: u64, slice: &mut Slice) {
+        let recent = self.observation.clone().since(&before.observation);
+        for (rank, link) in &mut slice.links {
+            let round_trip = recent.members.get(rank).and_then(|peer| peer.round_trip);
+            link.round_trip_us = round_trip.unwrap_or_default().0;
+        }
+        slice.spent = recent.spent;
+        slice.sent = recent.sent;
+
+        let length = slice.period.length().0;
+        let time_if = |holds: bool| if holds { length } else { 0 };
+        let standing = &mut slice.standing;
+        standing.leader = self.leader;
+        standing.leaderless_us = time_if(self.leader.is_none());
+        standing.no_space_us = time_if(self.has_no_space);
+        standing.corrupt_us = time_if(self.is_corrupt);
+        standing.closed_us = time_if(self.is_closed);
+        standing.waiting = self.waiting;
+        standing.longest_wait_us = self.oldest_request_at.map_or(0, |at| recent.until.since(at).0);
+        standing.expired_leases = self.expired_leases - before.expired_leases;
+        standing.lapsed_leases = self.lapsed_leases - before.lapsed_leases;
+
+        let [size, history, keys, leases] = self.levels;
+        slice.levels.extend([
+            (Stock::Quota, Level::new(size, quota)),
+            (Stock::History, Level::new(history, 0)),
+            (Stock::Keys, Level::new(keys, 0)),
+            (Stock::Leases, Level::new(leases, 0)),
+        ]);
+    }
+}

@@ -1,0 +1,109 @@
+//! Decides when a history is written, so that it adds at most 1 % to the member's writes.
+//!
+//! Each byte that the member writes earns an allowance. A calm time is saved when that suffices,
+//! and as one slice if it does not suffice for all seconds. Trouble is often followed by a crash,
+//! so it is saved at once and on credit. An idle member saves nothing.
+
+use laconic_raft::Micros;
+
+use crate::memory::{History, Packed};
+use crate::slice::Slice;
+
+/// The member writes this many bytes for each byte of allowance. That leaves a margin below 1 %.
+const BYTES_PER_ALLOWANCE: u64 = 125;
+/// The kernel writes whole pages, and an append changes the last old one too.
+const PAGE_BYTES: u64 = 4_096;
+const MAX_ALLOWANCE: i64 = 1 << 20;
+const MAX_DEBT: i64 = 1 << 20;
+/// For each such part of the debt, the next save of trouble waits a second longer.
+const DEBT_PER_SECOND: u64 = 16 << 10;
+const CALM_PAUSE: Micros = Micros::from_seconds(5);
+const MAX_UNSAVED: usize = 30;
+/// The file is rewritten from the merged slices before it grows beyond this.
+const MAX_FILE_BYTES: u64 = 2 * History::MAX_BYTES as u64;
+
+/// What to write.
+#[derive(Debug)]
+pub enum Save {
+    /// These slices follow those in the file.
+    Append(Vec<Packed>),
+    /// The whole history replaces the file.
+    Rewrite,
+}
+
+/// Decides when a history is written.
+#[derive(Debug)]
+pub struct SaveSchedule {
+    unsaved: Vec<Slice>,
+    /// The bytes that may be written. It is negative after trouble.
+    allowance: i64,
+    saved_at: Micros,
+    /// The size of the file; `None` if it must be rewritten.
+    file_bytes: Option<u64>,
+}
+
+fn size(slices: &[Packed]) -> u64 {
+    slices.iter().map(|slice| slice.bytes.len() as u64).sum()
+}
+
+const fn cost(bytes: u64) -> i64 {
+    (bytes.next_multiple_of(PAGE_BYTES) + PAGE_BYTES) as i64
+}
+
+impl SaveSchedule {
+    /// The schedule for a file of this size; `None` if there is no good one.
+    pub const fn new(file_bytes: Option<u64>) -> SaveSchedule {
+        SaveSchedule { unsaved: Vec::new(), allowance: 0, saved_at: Micros(0), file_bytes }
+    }
+
+    /// Takes the newest slice.
+    pub fn add(&mut self, slice: Slice) {
+        let earned = (slice.spent.bytes_written / BYTES_PER_ALLOWANCE) as i64;
+        self.allowance = (self.allowance + earned).min(MAX_ALLOWANCE);
+        if self.unsaved.len() >= MAX_UNSAVED {
+            self.unsaved = Slice::condense(&self.unsaved);
+        }
+        self.unsaved.push(slice);
+    }
+
+    /// What to write now, if anything. The caller must then call [`SaveSchedule::on_saved`].
+    pub fn due(&mut self) -> Option<Save> {
+        let newest = self.unsaved.last()?;
+        let waited = newest.period.until.since(self.saved_at);
+        let is_writing = newest.spent.log_syncs > 0;
+        let has_trouble = self.unsaved.iter().any(Slice::is_notable);
+        let debt = (-self.allowance).max(0) as u64;
+        let is_urgent = has_trouble
+            && (is_writing || newest.shows_suffering())
+            && waited >= Micros::from_seconds(debt / DEBT_PER_SECOND);
+        let credit = if is_urgent { MAX_DEBT } else { 0 };
+        let is_due = is_urgent || (is_writing && waited >= CALM_PAUSE);
+        if !is_due || self.allowance + credit < cost(1) {
+            return None;
+        }
+        let mut slices = Vec::from_iter(self.unsaved.iter().map(Packed::of));
+        if !is_urgent && cost(size(&slices)) > self.allowance {
+            slices = Slice::condense(&self.unsaved).iter().map(Packed::of).collect();
+        }
+        (cost(size(&slices)) <= self.allowance + credit).then(|| self.begin(slices))
+    }
+
+    /// What to write because the member stops.
+    pub fn last(&mut self) -> Save {
+        self.begin(self.unsaved.iter().map(Packed::of).collect())
+    }
+
+    fn begin(&mut self, slices: Vec<Packed>) -> Save {
+        self.saved_at = self.unsaved.last().map_or(self.saved_at, |last| last.period.until);
+        self.unsaved.clear();
+        // The header and the framing need some room too.
+        let fits = |bytes: u64| bytes + size(&slices) + (64 << 10) <= MAX_FILE_BYTES;
+        if self.file_bytes.is_some_and(fits) { Save::Append(slices) } else { Save::Rewrite }
+    }
+
+    /// A save has tried to write this many bytes. The file then has `file_bytes`, unless it failed.
+    pub fn on_saved(&mut self, bytes: u64, file_bytes: Option<u64>) {
+        self.allowance -= cost(bytes);
+        self.file_bytes = file_bytes;
+    }
+}

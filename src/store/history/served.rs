@@ -1,0 +1,227 @@
+//! One request that a member has served, and why it took so long.
+
+use std::sync::Arc;
+
+use laconic_budget::words::{bytes, counted, time};
+use laconic_mvcc::api::Bytes;
+use laconic_mvcc::measure::{Awaited, Heavy, Timeline};
+use laconic_raft::{Member, Micros};
+
+use crate::counts::{Tally, prefixes, printable, shown};
+use crate::errors::RequestError;
+use crate::events::Act;
+use crate::slice::Wait;
+
+/// Where a request spends time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stage {
+    /// Waiting for its turn.
+    Queue,
+    /// Waiting for the cluster to agree.
+    Agreement(Awaited),
+    /// Waiting for entries to be applied.
+    Apply,
+    /// Reading keys.
+    Read,
+    /// Waiting for its password to be hashed, behind those of others.
+    Password,
+    /// Waiting for the client to take the response.
+    Send,
+}
+
+impl Stage {
+    /// The stage in words. `name` gives a member's name.
+    pub fn words(self, name: impl Fn(Member) -> String) -> String {
+        match self {
+            Stage::Queue => "the queue".into(),
+            Stage::Agreement(Awaited::Leader) => "forwarding to the leader".into(),
+            Stage::Agreement(Awaited::Disk) => "this disk".into(),
+            Stage::Agreement(Awaited::Follower(member)) => format!("follower {}", name(member)),
+            Stage::Agreement(Awaited::Quorum) => "waiting for a quorum".into(),
+            Stage::Apply => "applying".into(),
+            Stage::Read => "reading the keys".into(),
+            Stage::Password => "hashing passwords".into(),
+            Stage::Send => "sending the response".into(),
+        }
+    }
+}
+
+/// Whether the duration of a request says anything about the member's speed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Timing {
+    /// The client expects a quick answer.
+    #[default]
+    Timed,
+    /// The request waits on purpose, as a watch or a lock does.
+    Untimed,
+}
+
+/// Identifies a read and its result, so that polling can be found without keeping either.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ReadHashes {
+    /// A hash of the client and of what it asked.
+    pub question: u64,
+    /// A hash that changes when the result does.
+    pub answer: u64,
+}
+
+/// One request that a member has served.
+#[derive(Clone, Debug, Default)]
+pub struct ServedRequest {
+    /// The name of its client.
+    pub client: Arc<str>,
+    /// The controller of Kubernetes that has asked for it, if its value names one.
+    pub controller: Option<Arc<str>>,
+    /// What it does, if that can explain trouble that follows.
+    pub act: Option<Act>,
+    /// Whether its client is etcd's Go client, which takes responses of any size.
+    pub is_go_client: bool,
+    /// Why it has failed.
+    pub error: Option<RequestError>,
+    /// Its operation.
+    pub operation: &'static str,
+    /// Its first key, if it has one.
+    pub key: Bytes,
+    /// When it arrived.
+    pub began: Micros,
+    /// What it has done.
+    pub tally: Tally,
+    /// The keys in its response.
+    pub keys: u64,
+    /// Whether its duration counts.
+    pub timing: Timing,
+    /// Its hashes, if it is a read.
+    pub read_hashes: Option<ReadHashes>,
+    /// The time of each stage, in order.
+    pub stages: Vec<(Stage, Micros)>,
+    /// Whether there was no leader at some time.
+    pub saw_election: bool,
+    /// A heavy write that it waited for.
+    pub behind_write: Option<Arc<Heavy>>,
+    /// A read that it waited for, in words.
+    pub behind_read: Option<Arc<str>>,
+}
+
+/// One request's part of the messages that it shared with others.
+fn millionths_of_batch(timeline: &Timeline) -> u64 {
+    1_000_000_u64.checked_div(timeline.shared_by.into()).unwrap_or(0)
+}
+
+fn under(key: &[u8]) -> String {
+    prefixes(key).last().map_or(String::new(), |prefix| format!(" under {}", printable(prefix)))
+}
+
+impl ServedRequest {
+    /// Adds the time of a stage. A lock can wait many times, but keeps few stages.
+    pub fn spend(&mut self, stage: Stage, time: Micros) {
+        match self.stages.iter_mut().find(|(known, _)| *known == stage) {
+            Some((_, sum)) => *sum += time,
+            None => self.stages.push((stage, time)),
+        }
+    }
+
+    /// Adds a write that the member has made for it.
+    pub fn add_write(&mut self, timeline: Timeline) {
+        if timeline.is_agreed {
+            self.tally.commits += 1;
+            self.tally.batch_parts += millionths_of_batch(&timeline);
+        }
+        self.add_stages(timeline);
+    }
+
+    /// Adds a read that the leader has confirmed for it.
+    pub fn add_read(&mut self, timeline: Timeline) {
+        if timeline.is_agreed {
+            self.tally.reads += 1;
+            self.tally.confirmation_parts += millionths_of_batch(&timeline);
+        }
+        self.add_stages(timeline);
+    }
+
+    fn add_stages(&mut self, timeline: Timeline) {
+        self.spend(Stage::Queue, timeline.queue);
+        self.spend(Stage::Agreement(timeline.awaited), timeline.agreement);
+        self.spend(Stage::Apply, timeline.apply);
+        if timeline.saw_election {
+            self.saw_election = true;
+        }
+        if timeline.behind.is_some() {
+            self.behind_write = timeline.behind;
+        }
+    }
+
+    /// The controller behind it, or else its client.
+    pub fn sender(&self) -> &Arc<str> {
+        self.controller.as_ref().unwrap_or(&self.client)
+    }
+
+    /// How long it may take under this latency `goal`. Its own size and kind need their time.
+    pub fn patience(&self, goal: Micros) -> Micros {
+        const BYTES_PER_US: u64 = 20;
+        const US_PER_KEY: u64 = 10;
+        let goals = match self.operation {
+            "defragment" => return Micros::NEVER,
+            "compact" | "maintenance" => 50,
+            "login" => 10,
+            _ => 1,
+        };
+        let bytes = self.tally.bytes_written + self.tally.bytes_returned;
+        Micros(goals * goal.0 + bytes / BYTES_PER_US + self.keys * US_PER_KEY)
+    }
+
+    /// What it has spent most of its time on.
+    pub fn wait(&self) -> Wait {
+        let staged: u64 = self.stages.iter().map(|(_, spent)| spent.0).sum();
+        let longest = self.stages.iter().max_by_key(|(_, spent)| *spent);
+        match longest.filter(|(_, spent)| spent.0 >= self.tally.busy_us.saturating_sub(staged)) {
+            None | Some((Stage::Password, _)) => Wait::Other,
+            Some((Stage::Queue | Stage::Agreement(_), _)) if self.saw_election => Wait::Leader,
+            Some((Stage::Queue, _)) => Wait::Queue,
+            Some((Stage::Agreement(Awaited::Leader), _)) => Wait::Leader,
+            Some((Stage::Agreement(Awaited::Disk), _)) => Wait::Disk,
+            Some((Stage::Agreement(Awaited::Follower(member)), _)) => Wait::Follower(member.0),
+            Some((Stage::Agreement(Awaited::Quorum), _)) => Wait::Quorum,
+            Some((Stage::Apply, _)) => Wait::Apply,
+            Some((Stage::Read, _)) => Wait::Read,
+            Some((Stage::Send, _)) => Wait::Send,
+        }
+    }
+
+    /// The request in a few words. They name a prefix, never a value.
+    pub fn words(&self) -> String {
+        let size = match (self.keys, self.tally.bytes_written) {
+            (2.., _) => format!(" of {}", counted(self.keys, "key", "keys")),
+            (_, written @ 10_000..) => format!(" of {}", bytes(written)),
+            _ => String::new(),
+        };
+        let client = printable(self.sender().as_bytes());
+        format!("a {}{size}{} from {client}", self.operation, under(&self.key))
+    }
+
+    /// One sentence on why it was slow.
+    pub fn explain(&self, name: impl Fn(Member) -> String) -> String {
+        let took = time(self.tally.busy_us as f64);
+        let mut line = format!("{} took {took}", self.words());
+        if let Some((stage, spent)) = self.stages.iter().max_by_key(|(_, spent)| *spent) {
+            line += &format!("; {} took {}", stage.words(&name), shown(*spent));
+        }
+        if let Some(Heavy { origin, operation, key, keys, bytes: size, .. }) =
+            self.behind_write.as_deref()
+        {
+            let size = match keys {
+                2.. => format!(" of {}", counted(*keys, "key", "keys")),
+                _ if key.is_empty() => String::new(),
+                _ => format!(" of {}", bytes(*size)),
+            };
+            let prefix = under(key);
+            let origin = name(*origin);
+            line += &format!("; it waited behind a {operation}{size}{prefix} sent to {origin}");
+        } else if let Some(read) = &self.behind_read {
+            line += &format!("; it waited behind {read}");
+        }
+        if self.saw_election {
+            line += "; there was no leader for a part of it";
+        }
+        line
+    }
+}

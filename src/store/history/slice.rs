@@ -1,0 +1,273 @@
+//! All that one member has measured in one period. Members send it as JSON, and folders store it,
+//! so a field must keep its name and its meaning.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, HashMap};
+use std::mem::discriminant;
+
+use laconic_raft::Micros;
+use serde::{Deserialize, Serialize};
+
+use crate::counts::{Sent, Spent, Tally};
+use crate::errors::Failures;
+use crate::events::Event;
+use crate::figures::{Disk, Link, Processor, Standing, Work, is_default};
+use crate::levels::{HeldLock, LateStream, Level, Stock};
+use crate::period::Period;
+use crate::uses::Use;
+
+/// A delay of this length is worth keeping apart from the calm time around it.
+const NOTABLE_US: u64 = 100_000;
+
+/// How many rows each list of a sum keeps at least.
+const SUMMED_ROWS: usize = 128;
+
+/// What a slow request has spent most of its time on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Wait {
+    /// Its turn.
+    Queue,
+    /// The leader's answer, or an election.
+    Leader,
+    /// This member's disk.
+    Disk,
+    /// The answer of the follower with this rank.
+    Follower(u8),
+    /// Any quorum.
+    Quorum,
+    /// The entries before it.
+    Apply,
+    /// Reading keys.
+    Read,
+    /// The client, which did not take the response.
+    Send,
+    /// None of the stages: its own upload, its password, or a thread to run on.
+    Other,
+}
+
+/// The slow requests that waited for the same thing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SlowRequests {
+    /// That thing.
+    pub wait: Wait,
+    /// How many.
+    pub count: u64,
+    /// The time of the slowest.
+    pub longest_us: u64,
+}
+
+impl SlowRequests {
+    /// Adds these to the row with the same wait, or to a new row.
+    pub fn add_to(self, rows: &mut Vec<SlowRequests>) {
+        match rows.iter_mut().find(|row| row.wait == self.wait) {
+            Some(row) => {
+                row.count += self.count;
+                row.longest_us = row.longest_us.max(self.longest_us);
+            }
+            None => rows.push(self),
+        }
+    }
+}
+
+/// All that one member has measured in one period. Two adjacent slices merge into one.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Slice {
+    /// That period.
+    pub period: Period,
+    /// All requests that ended in it.
+    #[serde(serialize_with = "Tally::without_zeros")]
+    pub total: Tally,
+    /// How many took up to each time, and longer than the time before.
+    #[serde(skip_serializing_if = "is_default")]
+    pub latencies: BTreeMap<u64, u64>,
+    /// Those that took longer than the latency goal.
+    #[serde(skip_serializing_if = "is_default")]
+    pub slow: Vec<SlowRequests>,
+    /// Those that failed, and the connections that were rejected.
+    #[serde(skip_serializing_if = "is_default")]
+    pub errors: Vec<Failures>,
+    /// The watch streams that were late.
+    #[serde(skip_serializing_if = "is_default")]
+    pub late: Vec<LateStream>,
+    /// The locks of its clients that others have long waited for.
+    #[serde(skip_serializing_if = "is_default")]
+    pub locks: Vec<HeldLock>,
+    /// The kernel's figures for the addresses of clients whose network was slow, full or lossy.
+    #[serde(skip_serializing_if = "is_default")]
+    pub client_links: BTreeMap<String, Link>,
+    /// The requests by operation.
+    #[serde(skip_serializing_if = "is_default")]
+    pub operations: Vec<Use>,
+    /// The requests of the busiest clients.
+    #[serde(skip_serializing_if = "is_default")]
+    pub clients: Vec<Use>,
+    /// The requests under the busiest prefixes. A key counts in all its prefixes.
+    #[serde(skip_serializing_if = "is_default")]
+    pub prefixes: Vec<Use>,
+    /// The busiest combinations of client or controller, operation and longest prefix. New
+    /// connections and new watchers count here too.
+    #[serde(skip_serializing_if = "is_default")]
+    pub sources: Vec<Use>,
+    /// The busiest single keys, by client or controller.
+    #[serde(skip_serializing_if = "is_default")]
+    pub keys: Vec<Use>,
+    /// What the member has spent.
+    #[serde(serialize_with = "Spent::without_zeros")]
+    pub spent: Spent,
+    /// The messages that it has sent.
+    #[serde(skip_serializing_if = "is_default")]
+    pub sent: Vec<Sent>,
+    /// Its place in the cluster.
+    pub standing: Standing,
+    /// Whether it got to run.
+    pub processor: Processor,
+    /// The writes of its log, each with its sync.
+    pub syncs: Work,
+    /// The rest about its disk.
+    pub disk: Disk,
+    /// Its jobs that apply entries.
+    pub applying: Work,
+    /// Its connection to each other rank.
+    pub links: BTreeMap<u8, Link>,
+    /// What can pile up or run out.
+    pub levels: BTreeMap<Stock, Level>,
+    /// Its events, oldest first.
+    #[serde(skip_serializing_if = "is_default")]
+    pub events: Vec<(Micros, Event)>,
+}
+
+impl Slice {
+    /// One slice for all of these. Its lists can be longer than a history keeps them.
+    pub fn sum<'a>(slices: impl IntoIterator<Item = &'a Slice>) -> Slice {
+        let mut slices = slices.into_iter();
+        let mut sum = slices.next().cloned().unwrap_or_default();
+        for slice in slices {
+            sum.merge(slice);
+        }
+        sum
+    }
+
+    fn merge(&mut self, later: &Slice) {
+        self.period = self.period.joined(later.period);
+        self.total.add(&later.total);
+        for (limit, count) in &later.latencies {
+            *self.latencies.entry(*limit).or_default() += count;
+        }
+        later.slow.iter().for_each(|row| row.add_to(&mut self.slow));
+        later.errors.iter().for_each(|row| row.clone().add_to(&mut self.errors));
+        later.late.iter().for_each(|row| row.clone().add_to(&mut self.late));
+        later.locks.iter().for_each(|row| row.clone().add_to(&mut self.locks));
+        for (own, added) in self.tables_mut().into_iter().zip(later.tables()) {
+            added.iter().for_each(|row| row.add_to(own));
+        }
+        // Each addition searches its list, so endless names must not make that long.
+        if self.sources.len() > 2 * SUMMED_ROWS {
+            Use::fold_smallest(&mut self.sources, SUMMED_ROWS);
+        }
+        for rows in self.tables_mut().into_iter().filter(|rows| rows.len() > 2 * SUMMED_ROWS) {
+            Use::keep_largest(rows, SUMMED_ROWS);
+        }
+        self.spent.add(&later.spent);
+        later.sent.iter().for_each(|row| row.clone().add_to(&mut self.sent));
+        self.standing.merge(&later.standing);
+        self.processor.merge(&later.processor);
+        self.syncs.merge(&later.syncs);
+        self.disk.merge(&later.disk);
+        self.applying.merge(&later.applying);
+        for (rank, link) in &later.links {
+            self.links.entry(*rank).or_default().merge(link);
+        }
+        for (address, link) in &later.client_links {
+            self.client_links.entry(address.clone()).or_default().merge(link);
+        }
+        for (stock, level) in &later.levels {
+            self.levels.entry(*stock).or_default().merge(level);
+        }
+        self.events.extend(later.events.iter().cloned());
+    }
+
+    const fn tables(&self) -> [&Vec<Use>; 5] {
+        [&self.operations, &self.clients, &self.prefixes, &self.sources, &self.keys]
+    }
+
+    pub(super) const fn tables_mut(&mut self) -> [&mut Vec<Use>; 5] {
+        let Slice { operations, clients, prefixes, sources, keys, .. } = self;
+        [operations, clients, prefixes, sources, keys]
+    }
+
+    /// Adds the `link` to the client at `address`, if it shows more than a healthy one does.
+    pub fn add_client_link(&mut self, address: String, link: Link, latency_goal: Micros) {
+        if link.tcp_retransmissions > 0 || link.is_far_for_a_client(latency_goal) || link.is_full()
+        {
+            self.client_links.insert(address, link);
+        }
+    }
+
+    /// Shortens the lists to what a history keeps.
+    pub fn trim(&mut self) {
+        let mut links = Vec::from_iter(std::mem::take(&mut self.client_links));
+        links.sort_by_key(|(_, link)| Reverse(link.tcp_segments));
+        self.client_links.extend(links.into_iter().take(4));
+        Use::keep_largest(&mut self.operations, 16);
+        Use::keep_largest(&mut self.clients, 8);
+        Use::keep_largest(&mut self.prefixes, 24);
+        Use::fold_smallest(&mut self.sources, 12);
+        Use::keep_largest(&mut self.keys, 8);
+        let mut seen = HashMap::new();
+        self.events.reverse();
+        self.events.retain(|(_, event)| {
+            let count = seen.entry(discriminant(event)).or_insert(0);
+            *count += 1;
+            *count <= event.kept()
+        });
+        self.events.reverse();
+    }
+
+    /// Whether a request failed, was slow or is overdue, or a watcher was late.
+    pub fn shows_suffering(&self) -> bool {
+        let is_overdue = self.standing.longest_wait_us >= NOTABLE_US;
+        is_overdue || !(self.slow.is_empty() && self.errors.is_empty() && self.late.is_empty())
+    }
+
+    /// Whether a diagnosis may need to know exactly when this was.
+    pub fn is_notable(&self) -> bool {
+        let longest = self.processor.longest_pause_us.max(self.syncs.longest_us);
+        let has_bad_link = self.links.values().any(|link| link.down_us + link.closes > 0);
+        let has_event = self.events.iter().any(|(_, event)| !event.is_routine());
+        self.shows_suffering() || longest >= NOTABLE_US || has_bad_link || has_event
+    }
+
+    /// The ranks whose links should be probed, because something that may depend on them was slow.
+    pub fn links_to_probe(&self, latency_goal: Micros) -> impl Iterator<Item = u8> {
+        let is_suspicious = move |link: &Link| {
+            let is_far = 4 * link.round_trip_us.max(link.tcp_round_trip_us) >= latency_goal.0;
+            let is_used = link.sent_bytes > 0;
+            (is_used && is_far) || link.tcp_retransmissions > 0 || !self.slow.is_empty()
+        };
+        self.links.iter().filter(move |(_, link)| is_suspicious(link)).map(|(rank, _)| *rank)
+    }
+
+    /// At most three slices for these: the notable time, and the calm before and after it.
+    pub fn condense(slices: &[Slice]) -> Vec<Slice> {
+        let first = slices.iter().position(Slice::is_notable).unwrap_or(slices.len());
+        let end = slices.iter().rposition(Slice::is_notable).map_or(first, |last| last + 1);
+        let parts = [&slices[..first], &slices[first..end], &slices[end..]];
+        let mut sums =
+            Vec::from_iter(parts.into_iter().filter(|it| !it.is_empty()).map(Slice::sum));
+        sums.iter_mut().for_each(Slice::trim);
+        sums
+    }
+
+    /// The time within which `share` of the requests were answered.
+    pub fn latency(&self, share: f64) -> Option<Micros> {
+        let wanted = (self.latencies.values().sum::<u64>() as f64 * share).max(1.0);
+        let mut seen = 0;
+        let enough = self.latencies.iter().find(|(_, count)| {
+            seen += **count;
+            seen as f64 >= wanted
+        });
+        enough.map(|(limit, _)| Micros(*limit))
+    }
+}

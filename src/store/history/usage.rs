@@ -1,0 +1,279 @@
+//! What a member's clients have done, in a fixed amount of memory.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use laconic_raft::Micros;
+
+use crate::counts::table::Table;
+use crate::counts::{
+    MAX_ARRIVALS, NotableEvent, Observation, Span, Tally, longest_prefix, prefixes, printable,
+};
+use crate::errors::{Failures, RequestError};
+use crate::events::Event;
+use crate::evidence::MemberHistory;
+use crate::period::Period;
+use crate::served::{ReadHashes, ServedRequest, Timing};
+use crate::slice::{Slice, SlowRequests};
+use crate::uses::{Sender, Use, UseTable};
+
+const MAX_EVENTS: usize = 64;
+const MAX_SPANS: usize = 512;
+/// How many recent reads are remembered, to find those that are repeated.
+const READS: usize = 4_096;
+
+/// How much an observation contains.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Detail {
+    /// Sums and notable events.
+    Summary,
+    /// Also the latest arrivals and spans, which are much larger.
+    Full,
+}
+
+/// What a member's clients have done.
+#[derive(Default)]
+pub struct Usage {
+    /// `None`: the default.
+    latency_goal: Option<Micros>,
+    /// The part of the next slice that is counted request by request.
+    recent: Recent,
+    /// This and `latencies` lack what is in `recent`.
+    total: Tally,
+    clients: Table,
+    prefixes: Table,
+    operations: Table,
+    latencies: BTreeMap<u64, u64>,
+    /// The latest reads, each in the slot that its question's hash selects.
+    reads: Vec<ReadHashes>,
+    // Each kind of event has its own ring, so that frequent ones do not push out rare ones.
+    leader_events: VecDeque<(Micros, NotableEvent)>,
+    member_events: VecDeque<(Micros, NotableEvent)>,
+    request_events: VecDeque<(Micros, NotableEvent)>,
+    arrivals: VecDeque<(Micros, Option<u32>)>,
+    spans: VecDeque<Span>,
+}
+
+#[derive(Default)]
+struct Recent {
+    slice: Slice,
+    sources: UseTable,
+    keys: UseTable,
+}
+
+fn keep<T>(ring: &mut VecDeque<T>, max: usize, item: T) {
+    if ring.len() == max {
+        ring.pop_front();
+    }
+    ring.push_back(item);
+}
+
+/// `time`, rounded up by at most an eighth.
+fn bucket(time: u64) -> u64 {
+    time.next_multiple_of(1 << time.max(8).ilog2().saturating_sub(3))
+}
+
+impl Usage {
+    /// No requests yet. One that takes longer than `latency_goal` is slow.
+    pub fn new(latency_goal: Micros) -> Usage {
+        Usage { latency_goal: Some(latency_goal), ..Usage::default() }
+    }
+
+    /// Counts a request.
+    pub fn add(&mut self, served: &ServedRequest) {
+        let mut tally = Tally { keys: served.keys, ..served.tally };
+        if let Some(read) = served.read_hashes {
+            // The first read allocates the slots.
+            self.reads.resize(READS, ReadHashes::default());
+            let slot = &mut self.reads[read.question as usize % READS];
+            tally.polls = u64::from(*slot == read);
+            *slot = read;
+        }
+        match served.timing {
+            Timing::Timed => self.add_latency(served, &mut tally),
+            Timing::Untimed => tally.busy_us = 0,
+        }
+        if let Some(error) = &served.error {
+            tally.failed = 1;
+            self.add_error(served.sender(), served.operation, &served.key, error, 1);
+        } else if let Some(act) = served.act {
+            let who = printable(served.client.as_bytes());
+            self.record(served.began, Event::Acted { who, act });
+        }
+        if tally.commits + tally.reads > 0 {
+            let size = (tally.commits > 0).then_some(tally.bytes_written as u32);
+            keep(&mut self.arrivals, MAX_ARRIVALS, (served.began, size));
+        }
+        self.count(&served.client, served.operation, &tally);
+        let prefix = self.count_key(&served.key, &tally);
+        let sender = Sender { name: served.sender(), is_controller: served.controller.is_some() };
+        self.recent.sources.add_source(sender, served.operation, prefix, &tally);
+        if !served.key.is_empty() && served.keys <= 1 {
+            self.recent.keys.add_key(sender, &served.key, &tally);
+        }
+    }
+
+    fn add_latency(&mut self, served: &ServedRequest, tally: &mut Tally) {
+        let took = tally.busy_us;
+        *self.recent.slice.latencies.entry(bucket(took)).or_default() += 1;
+        let goal = self.latency_goal.unwrap_or(MemberHistory::DEFAULT_LATENCY_GOAL);
+        if took > goal.0 && took > served.patience(goal).0 {
+            // A request that has failed counts as that, but still shows where the time went.
+            tally.slow = served.error.is_none().into();
+            let slow = SlowRequests { wait: served.wait(), count: tally.slow, longest_us: took };
+            slow.add_to(&mut self.recent.slice.slow);
+        }
+    }
+
+    /// Counts errors of `who`. Call it only for those that end no request, such as rejected
+    /// connections and refused watchers.
+    pub fn add_error(
+        &mut self,
+        who: &str,
+        operation: &str,
+        key: &[u8],
+        error: &RequestError,
+        count: u64,
+    ) {
+        let failures = Failures {
+            kind: error.kind,
+            text: error.text.chars().filter(|letter| !letter.is_control()).take(200).collect(),
+            who: printable(who.as_bytes()),
+            operation: operation.to_owned(),
+            what: printable(longest_prefix(key)),
+            count,
+        };
+        failures.add_to(&mut self.recent.slice.errors);
+    }
+
+    /// Counts something of `client` that is no request, such as a new connection or watcher.
+    pub fn add_action(&mut self, client: &Arc<str>, action: &'static str, key: &[u8]) {
+        let one = Tally { requests: 1, ..Tally::default() };
+        self.recent.sources.add_source(Sender::client(client), action, longest_prefix(key), &one);
+    }
+
+    /// Counts the events that a stream sends at once: the key and the size of each.
+    pub fn add_events<'a>(
+        &mut self,
+        client: &Arc<str>,
+        events: impl Iterator<Item = (&'a [u8], u64)>,
+    ) {
+        let mut events = events.peekable();
+        while let Some((key, mut bytes_returned)) = events.next() {
+            // Neighbours mostly count in the same rows, which are then looked up once.
+            let prefix = longest_prefix(key);
+            let mut count = 1;
+            while let Some((_, bytes)) = events.next_if(|(key, _)| longest_prefix(key) == prefix) {
+                bytes_returned += bytes;
+                count += 1;
+            }
+            let tally = Tally { events: count, bytes_returned, ..Tally::default() };
+            self.count_key(key, &tally);
+            self.count(client, "watch", &tally);
+            self.recent.sources.add_source(Sender::client(client), "watch", prefix, &tally);
+        }
+    }
+
+    fn count(&mut self, client: &str, operation: &str, tally: &Tally) {
+        self.recent.slice.total.add(tally);
+        self.clients.add(client.as_bytes(), tally);
+        self.operations.add(operation.as_bytes(), tally);
+    }
+
+    /// Counts `tally` in all prefixes of `key`, and returns the longest.
+    fn count_key<'a>(&mut self, key: &'a [u8], tally: &Tally) -> &'a [u8] {
+        let counted = prefixes(key).inspect(|prefix| self.prefixes.add(prefix, tally));
+        counted.last().unwrap_or_default()
+    }
+
+    /// Keeps an event for the history. `at` is on the member's own clock.
+    pub fn record(&mut self, at: Micros, event: Event) {
+        self.recent.slice.events.push((at, event));
+        if self.recent.slice.events.len() > 2 * MAX_EVENTS {
+            self.recent.slice.trim();
+        }
+    }
+
+    /// The clients' part of the slice for `period`: all since the last call. `started` is the Unix
+    /// time at which the member's own clock showed 0.
+    pub fn take_slice(&mut self, period: Period, started: Micros) -> Slice {
+        let Recent { mut slice, sources, keys } = std::mem::take(&mut self.recent);
+        self.total.add(&slice.total);
+        for (limit, count) in &slice.latencies {
+            *self.latencies.entry(*limit).or_default() += count;
+        }
+        slice.period = period;
+        for (at, _) in &mut slice.events {
+            *at = (started + *at).clamp(period.from, period.until);
+        }
+        if slice.total != Tally::default() {
+            let row = |tally| Use { tally, ..Use::default() };
+            let operations = self.operations.take_recent();
+            slice.operations =
+                operations.map(|(operation, it)| Use { operation, ..row(it) }).collect();
+            slice.clients =
+                self.clients.take_recent().map(|(who, it)| Use { who, ..row(it) }).collect();
+            slice.prefixes =
+                self.prefixes.take_recent().map(|(what, it)| Use { what, ..row(it) }).collect();
+        }
+        slice.sources = sources.into_uses();
+        slice.keys = keys.into_uses();
+        slice
+    }
+
+    /// Keeps a notable event.
+    pub fn note(&mut self, at: Micros, event: NotableEvent) {
+        match event.clone() {
+            NotableEvent::LeaderChanged(change) => self.record(at, Event::LeaderChanged { change }),
+            NotableEvent::Slow(words) => self.record(at, Event::Slow { words }),
+            NotableEvent::HugeRead(words) => self.record(at, Event::HugeRead { words }),
+            NotableEvent::HugeWrite(words) => self.record(at, Event::HugeWrite { words }),
+            // The history has figures for these.
+            NotableEvent::Paused(_) | NotableEvent::Adjusted(_) => {}
+        }
+        let ring = match event {
+            NotableEvent::LeaderChanged(_) => &mut self.leader_events,
+            NotableEvent::Paused(_) | NotableEvent::Adjusted(_) => &mut self.member_events,
+            NotableEvent::Slow(_) | NotableEvent::HugeRead(_) | NotableEvent::HugeWrite(_) => {
+                &mut self.request_events
+            }
+        };
+        keep(ring, MAX_EVENTS, (at, event));
+    }
+
+    /// Keeps a sampled request.
+    pub fn keep_span(&mut self, span: Span) {
+        keep(&mut self.spans, MAX_SPANS, span);
+    }
+
+    /// How many requests and events there have been.
+    pub const fn activity(&self) -> u64 {
+        let recent = &self.recent.slice.total;
+        self.total.requests + self.total.events + recent.requests + recent.events
+    }
+
+    /// The part of an observation that is about the clients.
+    pub fn observe(&self, detail: Detail) -> Observation {
+        let rings = [&self.leader_events, &self.member_events, &self.request_events];
+        let mut events = Vec::from_iter(rings.into_iter().flatten().cloned());
+        events.sort_by_key(|(at, _)| *at);
+        let mut observation = Observation {
+            total: self.total,
+            clients: self.clients.rows(),
+            prefixes: self.prefixes.rows(),
+            operations: self.operations.rows(),
+            latencies: self.latencies.clone(),
+            events,
+            ..Observation::default()
+        };
+        observation.total.add(&self.recent.slice.total);
+        for (limit, count) in &self.recent.slice.latencies {
+            *observation.latencies.entry(*limit).or_default() += count;
+        }
+        if detail == Detail::Full {
+            observation.arrivals.extend(&self.arrivals);
+            observation.spans.extend(self.spans.iter().cloned());
+        }
+        observation
+    }
+}

@@ -1,0 +1,215 @@
+//! Who did what to which keys.
+
+use std::hash::BuildHasher;
+use std::sync::Arc;
+
+use rustc_hash::{FxBuildHasher, FxHashMap};
+use serde::{Deserialize, Serialize};
+
+use crate::counts::{MAX_NAME_BYTES, Tally, common_prefix, printable};
+use crate::figures::is_default;
+
+/// Some requests that have a client, an operation or a key in common. The other names are empty.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Use {
+    /// Their client or controller.
+    #[serde(skip_serializing_if = "is_default")]
+    pub who: String,
+    /// Whether that is a controller of Kubernetes.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_controller: bool,
+    /// Their operation.
+    #[serde(skip_serializing_if = "is_default")]
+    pub operation: String,
+    /// Their key or prefix.
+    #[serde(skip_serializing_if = "is_default")]
+    pub what: String,
+    /// What they have done.
+    #[serde(serialize_with = "Tally::without_zeros")]
+    pub tally: Tally,
+}
+
+/// Rows are kept for their part in any of these.
+const MEASURES: [fn(&Tally) -> u64; 8] = [
+    |it| it.requests,
+    |it| it.commits,
+    |it| it.events,
+    |it| it.bytes_written,
+    |it| it.bytes_returned,
+    |it| it.read_us,
+    |it| it.conflicts,
+    |it| it.failed + it.slow,
+];
+
+impl Use {
+    /// Adds these requests to the row with the same names, or to a new row.
+    pub fn add_to(&self, rows: &mut Vec<Use>) {
+        let is_same = |row: &&mut Use| {
+            (&row.what, &row.who, &row.operation) == (&self.what, &self.who, &self.operation)
+        };
+        match rows.iter_mut().find(is_same) {
+            Some(row) => row.tally.add(&self.tally),
+            None => rows.push(self.clone()),
+        }
+    }
+
+    /// Keeps the `count` rows that have the largest part in any measure, the largest first. A
+    /// prefix has at least the part of the longer ones in it, so it outlives them.
+    pub fn keep_largest(rows: &mut Vec<Use>, count: usize) {
+        let sums = MEASURES.map(|of| rows.iter().map(|row| of(&row.tally) as f64).sum::<f64>());
+        let importance = |row: &Use| {
+            let parts = MEASURES.iter().zip(sums).map(|(of, sum)| of(&row.tally) as f64 / sum);
+            // A measure that no row has gives no number, which `max` ignores.
+            (parts.fold(0.0, f64::max) * 1e9) as u64
+        };
+        rows.sort_by_cached_key(|row| {
+            let names = (row.what.clone(), row.who.clone(), row.operation.clone());
+            (std::cmp::Reverse(importance(row)), names)
+        });
+        rows.truncate(count);
+    }
+
+    /// Does the same, but keeps the sum of the other rows of each client and operation, under the
+    /// prefix that they share. A client with many small rows may be the busiest.
+    pub fn fold_smallest(rows: &mut Vec<Use>, count: usize) {
+        Use::keep_largest(rows, usize::MAX);
+        let mut sums = Vec::<Use>::new();
+        for row in rows.split_off(count.min(rows.len())) {
+            match sums.iter_mut().find(|it| (&it.who, &it.operation) == (&row.who, &row.operation))
+            {
+                Some(sum) => {
+                    let shared = common_prefix(sum.what.as_bytes(), row.what.as_bytes());
+                    sum.what.truncate(shared);
+                    sum.tally.add(&row.tally);
+                }
+                None => sums.push(row),
+            }
+        }
+        Use::keep_largest(&mut sums, count / 2);
+        sums.iter().for_each(|sum| sum.add_to(rows));
+    }
+}
+
+struct Row {
+    who: Arc<str>,
+    is_controller: bool,
+    operation: &'static str,
+    what: Vec<u8>,
+    tally: Tally,
+}
+
+impl Row {
+    fn new(who: Sender, operation: &'static str, what: &[u8], tally: &Tally) -> Row {
+        let Sender { name, is_controller } = who;
+        Row { who: name.clone(), is_controller, operation, what: what.into(), tally: *tally }
+    }
+}
+
+/// A client or a controller.
+#[derive(Clone, Copy)]
+pub struct Sender<'a> {
+    /// Its name.
+    pub name: &'a Arc<str>,
+    /// Whether it is a controller of Kubernetes.
+    pub is_controller: bool,
+}
+
+impl Sender<'_> {
+    /// The client with this `name`.
+    pub const fn client(name: &Arc<str>) -> Sender<'_> {
+        Sender { name, is_controller: false }
+    }
+}
+
+/// Counts the [`Use`]s of one slice, in a fixed amount of memory.
+#[derive(Default)]
+pub struct UseTable {
+    /// By the hash of their names, so that a request with known names copies nothing.
+    rows: FxHashMap<u64, Row>,
+    /// The requests that have found the table full since it last made room.
+    missed: usize,
+}
+
+impl UseTable {
+    const MAX_ROWS: usize = 128;
+    /// Endless new names must cost little, so a full table makes room only after this many.
+    const MISSES: usize = 8 * UseTable::MAX_ROWS;
+
+    /// Counts what `who` has done to the key or prefix `what`. Returns whether it found room.
+    pub fn add(
+        &mut self,
+        who: Sender,
+        operation: &'static str,
+        what: &[u8],
+        tally: &Tally,
+    ) -> bool {
+        let what = &what[..what.len().min(MAX_NAME_BYTES)];
+        let hash = FxBuildHasher.hash_one((&**who.name, operation, what));
+        if let Some(row) = self.rows.get_mut(&hash) {
+            row.tally.add(tally);
+            return true;
+        }
+        if self.rows.len() >= UseTable::MAX_ROWS {
+            return false;
+        }
+        self.rows.insert(hash, Row::new(who, operation, what, tally));
+        true
+    }
+
+    /// Counts a use of `key`. A full table makes room now and then, for a key that has become busy.
+    pub fn add_key(&mut self, who: Sender, key: &[u8], tally: &Tally) {
+        if !self.add(who, "", key, tally) {
+            self.missed += tally.weight().max(1) as usize;
+            if self.missed >= UseTable::MISSES {
+                self.make_room();
+                self.add(who, "", key, tally);
+            }
+        }
+    }
+
+    /// Counts a use of `prefix`. In a full table, it joins the client's other such uses.
+    pub fn add_source(
+        &mut self,
+        who: Sender,
+        operation: &'static str,
+        prefix: &[u8],
+        tally: &Tally,
+    ) {
+        if self.add(who, operation, prefix, tally) {
+            return;
+        }
+        let hash = FxBuildHasher.hash_one((&**who.name, operation));
+        let has_room = self.rows.len() < 2 * UseTable::MAX_ROWS;
+        match self.rows.get_mut(&hash) {
+            Some(rest) => {
+                rest.what.truncate(common_prefix(&rest.what, prefix));
+                rest.tally.add(tally);
+            }
+            None if has_room => {
+                drop(self.rows.insert(hash, Row::new(who, operation, prefix, tally)))
+            }
+            None => {}
+        }
+    }
+
+    /// Drops the less busy half.
+    fn make_room(&mut self) {
+        self.missed = 0;
+        let mut weights = Vec::from_iter(self.rows.values().map(|row| row.tally.weight()));
+        let (_, median, _) = weights.select_nth_unstable(UseTable::MAX_ROWS / 2);
+        self.rows.retain(|_, row| row.tally.weight() > *median);
+    }
+
+    /// All rows.
+    pub fn into_uses(self) -> Vec<Use> {
+        let named = self.rows.into_values().map(|row| Use {
+            who: printable(row.who.as_bytes()),
+            is_controller: row.is_controller,
+            operation: row.operation.to_owned(),
+            what: printable(&row.what),
+            tally: row.tally,
+        });
+        named.collect()
+    }
+}
