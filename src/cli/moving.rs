@@ -103,7 +103,7 @@ pub use served::run;
 
 #[cfg(feature = "serve")]
 mod served {
-    use laconic_server::moving::{Move, Options, Program, Report};
+    use laconic_admin::moving::{Move, Options, Program, Report};
 
     use crate::cli::failure::{ExitStatus, Failure};
     use crate::cli::live::credentials;

@@ -3,8 +3,8 @@
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
+use laconic_admin::{Client, Credentials};
 use laconic_mvcc::api::{PutRequest, PutResponse, RangeRequest, RangeResponse, StatusResponse};
-use laconic_server::{Client, Credentials};
 use serde_json::json;
 
 use crate::cli::failure::Failure;

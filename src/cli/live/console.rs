@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use laconic_admin::Remote;
 use laconic_console::{Following, Storage};
 use laconic_history::Evidence;
-use laconic_server::Remote;
 
 use super::endpoints::find;
 use super::source::Source;

@@ -1,6 +1,6 @@
 //! Finds the cluster that the flags name.
 
-use laconic_server::{Credentials, Remote};
+use laconic_admin::{Credentials, Remote};
 
 use crate::cli::endpoints::Endpoints;
 use crate::cli::failure::Failure;

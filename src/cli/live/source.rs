@@ -5,10 +5,10 @@ use std::io::BufReader;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use laconic_admin::Remote;
 use laconic_doctor::Diagnosis;
 use laconic_history::{Evidence, MemberHistory, Packed, Period, file, unix_now};
 use laconic_raft::Micros;
-use laconic_server::Remote;
 use laconic_store_budget::folder;
 
 use super::endpoints::find_first;

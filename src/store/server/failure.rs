@@ -29,11 +29,13 @@ pub(crate) const CLOSED: &str =
     "the store is closed for a move, and refuses clients: finish the move, or undo it";
 
 impl Failure {
-    pub(crate) fn input(place: impl Display, cause: impl Display) -> Failure {
+    /// The flag or file `place` is wrong.
+    pub fn input(place: impl Display, cause: impl Display) -> Failure {
         Failure::Input(format!("{place}: {cause}"))
     }
 
-    pub(crate) fn environment(place: impl Display, cause: impl Display) -> Failure {
+    /// The port, disk or member `place` has failed.
+    pub fn environment(place: impl Display, cause: impl Display) -> Failure {
         Failure::Environment(format!("{place}: {cause}"))
     }
 }

@@ -16,18 +16,15 @@
 //! | `flags` | reads etcd's flags, variables and configuration file |
 
 mod api;
-mod calling;
-mod client;
 mod connections;
 mod driver;
 mod failure;
 mod flags;
+pub mod for_admin;
 mod history;
 mod lifecycle;
 mod member;
-pub mod moving;
 mod peers;
-mod remote;
 mod reply;
 mod security;
 mod tasks;
@@ -35,8 +32,5 @@ mod telemetry;
 #[cfg(test)]
 mod testing;
 
-pub use calling::Credentials;
-pub use client::Client;
 pub use failure::Failure;
 pub use lifecycle::serve;
-pub use remote::Remote;

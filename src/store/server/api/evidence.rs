@@ -19,8 +19,11 @@ use crate::tasks;
 use crate::telemetry::sensors::kernel::count_disk_writes;
 use crate::telemetry::sensors::meters::HistoryRequest;
 
+/// The path of a member's counts, as JSON.
 pub const OBSERVATION: &str = "/laconic/observation";
+/// The path of a member's latest records, as frames.
 pub const RECORDS: &str = "/laconic/records";
+/// The path of a member's history, as JSON.
 pub const HISTORY: &str = "/laconic/history";
 pub const PATHS: [&str; 3] = [OBSERVATION, RECORDS, HISTORY];
 const DRIVER_TIMEOUT: Duration = Duration::from_secs(1);

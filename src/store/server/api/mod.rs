@@ -6,7 +6,7 @@
 
 pub mod dispatch;
 pub mod evidence;
-pub mod gateway;
+mod gateway;
 mod grpc;
 mod pages;
 mod scrape;

@@ -27,10 +27,13 @@ pub type Environment = BTreeMap<String, String>;
 
 /// What the command line asks for.
 pub enum Invocation {
+    /// Print this help or version.
     Print(String),
-    /// Run a member, after logging the warnings.
+    /// Run a member.
     Serve {
+        /// Its settings.
         flags: Box<Flags>,
+        /// A line for each setting that is ignored.
         warnings: Vec<String>,
     },
 }

@@ -334,7 +334,7 @@ fn sampling(text: &str) -> Result<u64, &'static str> {
 }
 
 impl Flags {
-    pub fn profile(&self) -> Profile {
+    pub(crate) fn profile(&self) -> Profile {
         self.profile.unwrap_or_default()
     }
 
@@ -366,6 +366,7 @@ impl Flags {
         (!is_reached).then(|| sorted(given).join(","))
     }
 
+    /// The data folder.
     pub fn folder(&self) -> PathBuf {
         self.data_dir.clone().unwrap_or_else(|| format!("{}.etcd", self.name).into())
     }

@@ -9,9 +9,11 @@ use hyper::Uri;
 /// `http://HOST:PORT` or `https://HOST:PORT`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Url {
+    /// Whether the scheme is `https`.
     pub is_tls: bool,
     /// A name or an IP address, without brackets.
     pub host: String,
+    /// The TCP port.
     pub port: u16,
 }
 

@@ -27,7 +27,7 @@ use super::grpc::{self, Backlog, Call, max_message_bytes};
 use crate::tasks;
 use schema::{Method, SCHEMA};
 use streams::Responses;
-pub use streams::frame;
+use streams::frame;
 
 /// The part of `path` that names a method, with its slash; `None` if it is not the gateway's.
 fn method_path(path: &str) -> Option<&str> {

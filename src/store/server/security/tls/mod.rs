@@ -67,6 +67,7 @@ pub struct Tls {
 }
 
 impl Tls {
+    /// The certificates of the client ports; `None` without TLS.
     pub fn for_clients(flags: &Flags) -> Result<Option<Arc<Tls>>, Failure> {
         if flags.client_cert_auth && flags.trusted_ca_file.is_none() {
             return Err(Failure::input("--client-cert-auth", "needs --trusted-ca-file"));
@@ -86,6 +87,7 @@ impl Tls {
         Tls::new(sources, "--")
     }
 
+    /// The certificates between members; `None` without TLS.
     pub fn for_peers(flags: &Flags) -> Result<Option<Arc<Tls>>, Failure> {
         if flags.peer_client_cert_auth && flags.peer_cert_file.is_none() {
             return Err(Failure::input("--peer-client-cert-auth", "needs --peer-cert-file"));

@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use laconic_history::counts::printable;
 use laconic_mvcc::state::{Keys, Revision, State};
+use laconic_server::for_admin::describe;
 
 use super::report::Report;
-use crate::lifecycle::restore::describe;
 
 /// A line names this many of the things that differ.
 const EXAMPLES: usize = 3;

@@ -22,16 +22,18 @@ use laconic_mvcc::api::{
     SnapshotResponse, StatusResponse, alarm_action,
 };
 use laconic_mvcc::state::State;
+use laconic_server::Failure;
+use laconic_server::for_admin::{
+    Environment, Flags, Invocation, describe, environment, read_flags, restore_only,
+    snapshot_contents, unpack, variables_of,
+};
 use rustix::fs::Mode;
 use rustix::process::umask;
 use tempfile::NamedTempFile;
 
-use crate::calling::Credentials;
 use crate::client::Client;
-use crate::failure::Failure;
-pub use crate::flags::Program;
-use crate::flags::{self, Environment, Flags, Invocation};
-use crate::lifecycle::{bootstrap, restore, unpacking};
+use crate::connection::Credentials;
+pub use laconic_server::for_admin::Program;
 pub use report::Report;
 
 /// Where the settings come from, and how to reach the store.
@@ -69,8 +71,8 @@ impl Move {
         // A snapshot has all secrets of its store.
         umask(Mode::RWXG | Mode::RWXO);
         let variables = match options.pid {
-            Some(pid) => flags::variables_of(pid, options.target)?,
-            None => flags::environment(),
+            Some(pid) => variables_of(pid, options.target)?,
+            None => environment(),
         };
         let mut moving = Move { options, variables };
         if moving.options.pid.is_some() {
@@ -113,7 +115,7 @@ impl Move {
 
     /// The settings, and the warnings about them.
     fn flags(&self) -> Result<(Flags, Vec<String>), Failure> {
-        match flags::read(&self.options.flags, &self.variables)? {
+        match read_flags(&self.options.flags, &self.variables)? {
             Invocation::Serve { flags, warnings } => Ok((*flags, warnings)),
             Invocation::Print(_) => Err(Failure::input("--", "must be followed by settings")),
         }
@@ -184,7 +186,7 @@ impl Move {
         }
         let kept = file.as_file().sync_all().and_then(|()| Ok(file.persist_noclobber(path)?));
         kept.map_err(|error| Failure::environment(path.display(), error))?;
-        Ok(restore::describe(&state))
+        Ok(describe(&state))
     }
 
     /// Restores the snapshot at `path` into the empty `folder`, and describes it.
@@ -192,14 +194,14 @@ impl Move {
     /// # Errors
     /// If the snapshot or the settings are invalid, or the disk fails.
     pub fn restore(&self, path: &Path, folder: &Path) -> Result<String, Failure> {
-        self.restore_state(path, folder).map(|state| restore::describe(&state))
+        self.restore_state(path, folder).map(|state| describe(&state))
     }
 
     fn restore_state(&self, path: &Path, folder: &Path) -> Result<State, Failure> {
         let (mut flags, _) = self.flags()?;
         flags.restore = Some(path.to_owned());
         flags.data_dir = Some(folder.to_owned());
-        bootstrap::restore_only(&flags)
+        restore_only(&flags)
     }
 
     /// Compares the member at each endpoint with the snapshot at `path`.
@@ -208,7 +210,7 @@ impl Move {
     /// If the snapshot is invalid, or a member does not answer.
     pub fn verify(&self, path: &Path) -> Result<Report, Failure> {
         let folder = folder_of(path);
-        let saved = restore::contents(path, unpacking::open(path, &folder)?)?;
+        let saved = snapshot_contents(path, unpack(path, &folder)?)?;
         let mut report = Report::default();
         for mut client in self.clients()? {
             let (_, running) = current_state(&mut client, &folder)?;
@@ -277,7 +279,7 @@ fn download(client: &mut Client, folder: &Path) -> Result<NamedTempFile, Failure
 fn current_state(client: &mut Client, folder: &Path) -> Result<(NamedTempFile, State), Failure> {
     let file = download(client, folder)?;
     let opened = File::open(&file).map_err(|it| Failure::environment(folder.display(), it))?;
-    let state = restore::contents(Path::new(&client.url().to_string()), opened)?;
+    let state = snapshot_contents(Path::new(&client.url().to_string()), opened)?;
     Ok((file, state))
 }
 

@@ -7,17 +7,16 @@ use std::time::{Duration, Instant};
 use laconic_doctor::size;
 use laconic_history::counts::{member_name, printable};
 use laconic_mvcc::api::{AlarmMember, HashRequest, HashResponse, Member, StatusResponse, alarm};
+use laconic_server::Failure;
+use laconic_server::for_admin::{
+    Flags, Tls, describe, listed_members, problems_of_settings, try_handshake,
+};
 use rustix::fs::statvfs;
 use tempfile::TempDir;
 
 use super::report::Report;
 use super::{Move, Program, alarms, current_state, initial_cluster, members, status};
 use crate::client::Client;
-use crate::failure::Failure;
-use crate::flags::Flags;
-use crate::lifecycle::restore::describe;
-use crate::lifecycle::{founding, preflight};
-use crate::security::tls::{self, Tls};
 
 /// What a new member needs besides its data: etcd's two log files, or Laconic's log and reserve.
 const SPARE_BYTES: u64 = 128 << 20;
@@ -57,13 +56,13 @@ impl Move {
         client: &Client,
         report: &mut Report,
     ) -> Result<(), Failure> {
-        let mut problems = preflight::problems(flags);
+        let mut problems = problems_of_settings(flags);
         // etcd accepts some certificates of clients that Laconic refuses.
         let (_, credentials) = self.access()?;
         if let Ok(Some(tls)) = Tls::for_clients(flags)
             && let Some(connector) = credentials.connector()?.filter(|_| client.url().is_tls)
             && let Err(cause) =
-                tls::try_handshake(&connector, &tls.current().acceptor, &client.url().host)
+                try_handshake(&connector, &tls.current().acceptor, &client.url().host)
         {
             problems.push(format!("this client could not connect to Laconic: {cause}"));
         }
@@ -170,7 +169,7 @@ fn hash_at(
 
 /// The new cluster is founded from `--initial-cluster`, so that must have today's members.
 fn check_list(flags: &Flags, members: &[Member], report: &mut Report) {
-    let listed = match founding::listed(flags) {
+    let listed = match listed_members(flags) {
         Ok(listed) => Vec::from_iter(listed.current().map(|(_, member)| member.clone())),
         Err(failure) => return report.problem(failure),
     };

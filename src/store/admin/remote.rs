@@ -1,24 +1,19 @@
-//! The client side of `explain`: finds the members of a running cluster, and asks them.
+//! Finds the members of a running cluster, and fetches what they have counted and remember.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use hyper::StatusCode;
 use laconic_history::counts::{Observation, printable};
-use laconic_history::{Absent, Detail, Evidence, MemberHistory, Period, unix_now};
-use laconic_mvcc::api::Bytes;
+use laconic_history::{Absent, Detail, Evidence, MemberHistory, unix_now};
 use laconic_raft::Micros;
 use laconic_records::{Record, frame};
-use tokio::runtime::{Builder, Runtime};
+use laconic_server::Failure;
+use laconic_server::for_admin::{HISTORY, OBSERVATION, RECORDS, Url};
+use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
-use tokio_rustls::TlsConnector;
 
-use crate::api::evidence::{HISTORY, OBSERVATION, RECORDS};
-use crate::calling::{Credentials, Error, endpoint_urls, log_in, open, read_body};
-use crate::failure::Failure;
-use crate::flags::Url;
-use crate::tasks::locked;
+use crate::connection::{self, Access, Answer, Credentials, Error};
 
 /// Counting the storage of a large state takes a while.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
@@ -48,54 +43,16 @@ struct KnownMember {
     url: Option<Url>,
 }
 
-/// How to get into a member.
-#[derive(Clone)]
-struct Access {
-    connector: Option<TlsConnector>,
-    /// The request for a token, as a gRPC frame.
-    login: Option<Bytes>,
-    /// The last token from each URL. A login takes the member a password check.
-    tokens: Arc<Mutex<BTreeMap<String, String>>>,
-}
-
-/// A member's answer, and the time in which it made it.
-struct Answer {
-    bytes: Vec<u8>,
-    made: Period,
-}
-
 async fn fetch(url: &Url, access: Access, path: &str) -> Result<Answer, Error> {
-    let mut sender = open(url, access.connector).await?;
-    let mut kept = locked(&access.tokens).remove(&url.to_string());
-    loop {
-        let may_be_outdated = kept.is_some();
-        let token = match (kept.take(), access.login.clone()) {
-            (None, Some(login)) => log_in(url, &mut sender, login).await?,
-            (token, _) => token,
-        };
-        let mut request = hyper::Request::get(format!("{url}{path}"));
-        if let Some(token) = &token {
-            request = request.header("token", token);
+    let answer = access.get(url, path).await?;
+    match answer.status {
+        status if status.is_success() => Ok(answer),
+        StatusCode::FORBIDDEN => Err(NEEDS_ROOT.into()),
+        StatusCode::SERVICE_UNAVAILABLE => {
+            let hint = "`laconic doctor FOLDER` reads its history without a quorum";
+            Err(format!("{}; {hint}", printable(&answer.bytes)).into())
         }
-        let asked_at = unix_now();
-        let (response, _) = sender.clone().ready().await?.send_request(request.body(())?, true)?;
-        let response = response.await?;
-        let made = Period::new(asked_at, unix_now().max(asked_at));
-        match response.status() {
-            status if status.is_success() => {
-                locked(&access.tokens).extend(token.map(|token| (url.to_string(), token)));
-                return Ok(Answer { bytes: read_body(response.into_body()).await?, made });
-            }
-            StatusCode::FORBIDDEN if may_be_outdated => {}
-            StatusCode::FORBIDDEN => return Err(NEEDS_ROOT.into()),
-            StatusCode::SERVICE_UNAVAILABLE => {
-                let cause =
-                    String::from_utf8_lossy(&read_body(response.into_body()).await?).into_owned();
-                let hint = "`laconic doctor FOLDER` reads its history without a quorum";
-                return Err(format!("{}; {hint}", printable(cause.as_bytes())).into());
-            }
-            status => return Err(format!("it answers {status}; {OLD_VERSION}").into()),
-        }
+        status => Err(format!("it answers {status}; {OLD_VERSION}").into()),
     }
 }
 
@@ -116,12 +73,10 @@ impl Remote {
     /// # Errors
     /// If an endpoint or a file is invalid, or no member answers.
     pub fn find(endpoints: &[String], credentials: &Credentials) -> Result<Remote, Failure> {
-        let connector = credentials.connector()?;
-        let runtime = Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(|error| Failure::environment("cannot start", error))?;
-        let urls = endpoint_urls(endpoints, connector.is_some())?;
-        let login = credentials.login_frame();
-        let access = Access { connector, login, tokens: Arc::default() };
+        let access = Access::new(credentials)?;
+        let runtime = connection::runtime()?;
+        let urls = endpoints.iter().map(|endpoint| access.url_of(endpoint));
+        let urls = urls.collect::<Result<Vec<Url>, Failure>>()?;
         let mut remote = Remote {
             runtime,
             access,

@@ -1,0 +1,124 @@
+//! A small blocking client of etcd's API, for the steps of a move and for the demo's load.
+
+use std::io;
+use std::time::{Duration, Instant};
+
+use laconic_server::Failure;
+use laconic_server::for_admin::Url;
+use prost::Message;
+use tokio::runtime::Runtime;
+use tokio::time::timeout;
+use tonic::Code;
+
+use crate::connection::{self, Access, Connection, Credentials, Error, code_of};
+
+/// A member may read its whole store before it answers.
+const SILENCE: Duration = Duration::from_secs(120);
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+
+/// A client of one member of Laconic or etcd.
+pub struct Client {
+    runtime: Runtime,
+    url: Url,
+    access: Access,
+    connection: Option<Connection>,
+    /// For how long a call is repeated while the member cannot serve it.
+    patience: Duration,
+}
+
+/// Whether a later call may succeed, because the member is starting or has no leader yet.
+fn may_pass(error: &Error) -> bool {
+    matches!(
+        code_of(error),
+        None | Some(Code::Unavailable | Code::DeadlineExceeded | Code::Unknown)
+    )
+}
+
+impl Client {
+    /// A client of the member at `endpoint`. It connects at its first call, and repeats a call for
+    /// the time `patience`.
+    ///
+    /// # Errors
+    /// If the endpoint or a file is invalid.
+    pub fn new(
+        endpoint: &str,
+        credentials: &Credentials,
+        patience: Duration,
+    ) -> Result<Client, Failure> {
+        let access = Access::new(credentials)?;
+        let url = access.url_of(endpoint)?;
+        Ok(Client { runtime: connection::runtime()?, url, access, connection: None, patience })
+    }
+
+    pub(crate) const fn url(&self) -> &Url {
+        &self.url
+    }
+
+    /// Calls a `method` such as `KV/Put`. The request must be safe to repeat.
+    ///
+    /// # Errors
+    /// If the member refuses, or cannot serve it in time.
+    pub fn call<R: Message + Default>(
+        &mut self,
+        method: &str,
+        request: &impl Message,
+    ) -> Result<R, Failure> {
+        let began = Instant::now();
+        loop {
+            let answer = self.connect().and_then(|open| self.wait(open.call(method, request)));
+            match answer {
+                Ok(answer) => return Ok(answer),
+                Err(error) => {
+                    self.connection = None;
+                    if !may_pass(&error) || began.elapsed() >= self.patience {
+                        return Err(self.failure(&error));
+                    }
+                }
+            }
+            std::thread::sleep(RETRY_PAUSE);
+        }
+    }
+
+    /// Calls a `method` that answers with a stream, and passes each response to `take`. The inner
+    /// error is that of `take`.
+    pub(crate) fn stream<R: Message + Default>(
+        &mut self,
+        method: &str,
+        mut take: impl FnMut(R) -> io::Result<()>,
+    ) -> Result<io::Result<()>, Failure> {
+        let begun = self.connect().and_then(|open| self.wait(open.stream(method, Vec::new())));
+        let mut responses = begun.map_err(|error| self.failure(&error))?;
+        loop {
+            let next = self.wait(responses.next());
+            let Some(response) = next.map_err(|error| self.failure(&error))? else {
+                return Ok(Ok(()));
+            };
+            if let Err(error) = take(response) {
+                return Ok(Err(error));
+            }
+        }
+    }
+
+    fn failure(&self, error: &Error) -> Failure {
+        let text = error.to_string();
+        let lacks_root = ["permission denied", "user name is empty", "user name not found"];
+        if lacks_root.iter().any(|cause| text.contains(cause)) {
+            return Failure::input(&self.url, format!("{text}; this needs root: see --user"));
+        }
+        Failure::environment(&self.url, text)
+    }
+
+    /// The open connection, or else a new one.
+    fn connect(&mut self) -> Result<Connection, Error> {
+        if let Some(open) = &self.connection {
+            return Ok(open.clone());
+        }
+        let opened = self.wait(self.access.connect(&self.url, None))?;
+        self.connection = Some(opened.clone());
+        Ok(opened)
+    }
+
+    fn wait<T>(&self, step: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+        self.runtime.block_on(async { timeout(SILENCE, step).await.map_err(|_| "it is silent")? })
+    }
+}

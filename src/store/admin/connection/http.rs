@@ -1,0 +1,87 @@
+//! Opens an HTTP/2 connection to a member. It uses h2, because hyper's client cannot wait for a
+//! ping.
+
+use std::io;
+use std::time::Duration;
+
+use laconic_server::for_admin::{Url, VISIT};
+use prost::bytes::Bytes;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+pub const MAX_ANSWER_BYTES: usize = 64 << 20;
+const HANG_UP: &str = "it closes the connection: check that this is a client port, that the \
+                       scheme is right (https needs --cacert), and that it trusts --cert";
+
+pub type Sender = h2::client::SendRequest<Bytes>;
+pub type Error = Box<dyn std::error::Error + Send + Sync>;
+
+trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+
+/// Whether the other side has closed the connection without a word.
+fn is_hang_up(error: &Error) -> bool {
+    use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+    let of_http = || error.downcast_ref::<h2::Error>()?.get_io();
+    let cause = error.downcast_ref::<io::Error>().or_else(of_http);
+    cause.is_some_and(|it| matches!(it.kind(), BrokenPipe | ConnectionReset | UnexpectedEof))
+}
+
+/// Opens a connection to the member at `url`.
+pub async fn open(url: &Url, connector: Option<TlsConnector>) -> Result<Sender, Error> {
+    let opened = tokio::time::timeout(CONNECT_TIMEOUT, open_or_visit(url, connector)).await;
+    opened.map_err(|_| "it does not answer")?
+}
+
+async fn open_or_visit(url: &Url, connector: Option<TlsConnector>) -> Result<Sender, Error> {
+    let mut opened = open_with(&[], url, connector.clone()).await;
+    if opened.as_ref().is_err_and(is_hang_up) {
+        // The member may have no connection left.
+        opened = open_with(&[VISIT], url, connector).await.or(opened);
+    }
+    opened.map_err(|error| if is_hang_up(&error) { HANG_UP.into() } else { error })
+}
+
+/// Opens a connection whose `first` bytes are these.
+async fn open_with(
+    first: &[u8],
+    url: &Url,
+    connector: Option<TlsConnector>,
+) -> Result<Sender, Error> {
+    let mut stream = TcpStream::connect((url.host.as_str(), url.port)).await?;
+    stream.write_all(first).await?;
+    match connector.filter(|_| url.is_tls) {
+        Some(connector) => {
+            start_http(connector.connect(url.host.clone().try_into()?, stream).await?).await
+        }
+        None if url.is_tls => Err("https needs --cacert".into()),
+        None => start_http(stream).await,
+    }
+}
+
+async fn start_http(stream: impl Stream + 'static) -> Result<Sender, Error> {
+    // The box saves compiling HTTP/2 twice.
+    let stream: Box<dyn Stream> = Box::new(stream);
+    let mut builder = h2::client::Builder::new();
+    builder.initial_window_size(8 << 20).initial_connection_window_size(8 << 20);
+    let (sender, mut connection) = builder.handshake(stream).await?;
+    let pong = connection.ping_pong();
+    tokio::spawn(connection);
+    // The kernel accepts connections even for a process that is paused.
+    pong.ok_or("no ping")?.ping(h2::Ping::opaque()).await?;
+    Ok(sender.ready().await?)
+}
+
+pub async fn read_body(mut body: h2::RecvStream) -> Result<Vec<u8>, Error> {
+    let mut bytes = Vec::new();
+    while let Some(chunk) = body.data().await.transpose()? {
+        body.flow_control().release_capacity(chunk.len())?;
+        bytes.extend(chunk);
+        if bytes.len() > MAX_ANSWER_BYTES {
+            return Err("its answer is too large".into());
+        }
+    }
+    Ok(bytes)
+}

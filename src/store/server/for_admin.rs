@@ -1,0 +1,16 @@
+//! What `laconic_admin` shares with the server.
+//!
+//! A caller needs a member's paths and its rules for TLS. A move must judge settings and snapshots
+//! exactly as the new member will.
+
+pub use crate::api::evidence::{HISTORY, OBSERVATION, RECORDS};
+pub use crate::connections::listen::VISIT;
+pub use crate::flags::{
+    Environment, Flags, Invocation, Program, Url, environment, read as read_flags, variables_of,
+};
+pub use crate::lifecycle::bootstrap::restore_only;
+pub use crate::lifecycle::founding::listed as listed_members;
+pub use crate::lifecycle::preflight::problems as problems_of_settings;
+pub use crate::lifecycle::restore::{contents as snapshot_contents, describe};
+pub use crate::lifecycle::unpacking::open as unpack;
+pub use crate::security::tls::{Tls, check_not_expired, connector, try_handshake};
