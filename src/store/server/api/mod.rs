@@ -1,8 +1,7 @@
 //! Serves clients, on threads of their own.
 //!
 //! `dispatch` passes each request to `grpc`, to the JSON `gateway`, or to the plain `pages`, which
-//! include the `scrape` of metrics. `evidence` answers the doctor and the budget. `values` reads
-//! from the disk for a response.
+//! include the `scrape` of metrics. `evidence` answers the doctor and the budget.
 
 pub mod dispatch;
 pub mod evidence;
@@ -10,4 +9,3 @@ mod gateway;
 mod grpc;
 mod pages;
 mod scrape;
-mod values;

@@ -7,3 +7,4 @@ pub mod contact;
 pub mod handle;
 pub mod identity;
 pub mod inbox;
+pub mod values;

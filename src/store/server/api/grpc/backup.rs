@@ -20,9 +20,9 @@ use tokio::sync::Semaphore;
 
 use super::access;
 use super::stream::{Requests, Responses};
-use crate::api::values::Patience;
 use crate::flags::ETCD_VERSION;
 use crate::member::handle::{Handle, View};
+use crate::member::values::Patience;
 use crate::tasks;
 use crate::telemetry::{account, damage};
 

@@ -15,8 +15,8 @@ use tokio::sync::Notify;
 use super::access::{self, CREDENTIALS, Credentials};
 use super::stream::{Requests, Responses};
 use super::{kv, lease};
-use crate::api::values;
 use crate::member::handle::Handle;
+use crate::member::values;
 use crate::tasks;
 
 /// The lease of a candidate that brings none, in seconds.

@@ -10,8 +10,8 @@ use laconic_mvcc::permissions::Need;
 use laconic_mvcc::state::{Outcome, State};
 
 use super::{access, backlog};
-use crate::api::values::{self, Patience};
 use crate::member::handle::Handle;
+use crate::member::values::{self, Patience};
 use crate::telemetry::account;
 use crate::telemetry::metrics::SERIES;
 use crate::telemetry::sensors::held_locks;
