@@ -33,7 +33,7 @@ fn life<'a>(scene: &Scene<'a>, rank: u8) -> Vec<(Micros, &'a Event)> {
     found
 }
 
-/// The same, and the starts that have failed.
+/// The starts, failed starts, stops and readiness of the member with this `rank`, in order.
 fn life_with_attempts<'a>(scene: &Scene<'a>, rank: u8) -> Vec<(Micros, &'a Event)> {
     let mut found = Vec::new();
     for member in scene.members() {

@@ -31,7 +31,8 @@ impl Growth {
         (seconds <= REACH * self.period.seconds()).then_some(seconds)
     }
 
-    /// The same for a disk. Others may share it, and have bursts of minutes, such as a download.
+    /// In how many seconds a disk reaches `limit`, if that is soon. Other programs may share the
+    /// disk, and write in bursts of minutes, such as a download.
     pub fn seconds_until_disk_is_full(&self, limit: u64) -> Option<f64> {
         self.seconds_until(limit).filter(|seconds| *seconds <= 20.0 * self.period.seconds())
     }

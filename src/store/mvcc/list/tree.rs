@@ -211,8 +211,8 @@ impl<T: Marked> List<T> {
         self.descend(None, is_before)
     }
 
-    /// The same, but faster, for a list that is sorted by key. `is_before` must hold for all items
-    /// with a lower key than `key`, and for none with a higher one.
+    /// A faster [`Self::search`] for a list that is sorted by key. `is_before` must hold for all
+    /// items with a lower key than `key`, and for none with a higher one.
     pub fn search_key(&self, key: &[u8], is_before: impl Fn(&T) -> bool) -> (usize, Option<&T>) {
         self.descend(Some(key), is_before)
     }

@@ -51,7 +51,7 @@ pub fn variables_of(pid: u32, program: Program) -> Result<Environment, Failure> 
     of_sources(&Vec::from_iter(arguments), &environment, &base, program)
 }
 
-/// The same for a process with these `arguments` and this `environment`, in the folder `base`.
+/// The settings of a process with these `arguments` and this `environment`, in the folder `base`.
 fn of_sources(
     arguments: &[String],
     environment: &Environment,

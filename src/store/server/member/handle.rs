@@ -174,9 +174,9 @@ pub enum DriverEvent {
     Write(Write, Option<Caller>, Waiter<Outcome>),
     /// Wait until the view has every write that was answered before.
     Read(Waiter<ReadResult>),
-    /// The same, for a watch request.
+    /// Wait until the view has every write that was answered before a watch request.
     CatchUp(Waiter<ReadResult>),
-    /// Wait until it has every such change of users or roles.
+    /// Wait until the view has every change of users or roles that was answered before.
     ReadUsers(Waiter<ReadResult>),
     /// Ask the leader about a lease or a member.
     Query(Query, Waiter<ReadResult>),

@@ -31,13 +31,13 @@ impl<E> Inbox<E> {
         self.bell.notify_one();
     }
 
-    /// The same, from a thread that may block.
+    /// Passes an event to the driver at once, from a thread that may block.
     pub fn blocking_send(&self, event: E) {
         let _ = self.queue.blocking_send(event);
         self.bell.notify_one();
     }
 
-    /// The same, unless the queue is full.
+    /// Passes an event to the driver at once, unless the queue is full.
     pub fn try_send(&self, event: E) {
         let _ = self.queue.try_send(event);
         self.bell.notify_one();

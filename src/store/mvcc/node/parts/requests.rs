@@ -25,7 +25,7 @@ pub enum Work {
     Write(Arc<[u8]>),
     /// A linearizable read.
     Read,
-    /// The same, for a watch request.
+    /// A linearizable read for a watch request.
     CatchUp,
     /// A question that only the leader can answer.
     Query(Query),

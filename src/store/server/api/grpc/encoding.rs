@@ -47,7 +47,7 @@ impl CostFlag {
     }
 }
 
-/// The same `body`. While a poll of it is `costly`, another thread serves the other clients.
+/// Wraps `body`. While a poll of it is `costly`, another thread serves the other clients.
 pub fn aside(body: Body, costly: CostFlag) -> Body {
     Body::new(Aside { body, costly, threads: PollSemaphore::new(THREADS.clone()) })
 }
