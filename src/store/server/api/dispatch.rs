@@ -22,6 +22,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tonic::body::Body;
 
+use super::context::Api;
 use super::gateway::{self, browsers};
 use super::grpc::access::{self, CREDENTIALS, Credentials};
 use super::grpc::{self, Call, Client};
@@ -32,7 +33,7 @@ use crate::connections::listen::{
     Connection, ConnectionInfo, HANDSHAKE_TIMEOUT, Serve, Stream, reject,
 };
 use crate::member::contact::Standing;
-use crate::member::handle::{Handle, View};
+use crate::member::view::View;
 use crate::security::guests::{Counted, Protocol};
 use crate::security::tls::der;
 use crate::tasks;
@@ -74,7 +75,7 @@ enum Leaving {
 /// Serves the connections of one kind of port.
 #[derive(Clone)]
 pub struct ClientService {
-    handle: Arc<Handle>,
+    api: Arc<Api>,
     kind: PortKind,
     /// By this time a member that has just started should know a leader.
     elected_by: Instant,
@@ -97,8 +98,8 @@ struct Session {
 
 impl ClientService {
     /// What to run for each connection on a port of this `kind`.
-    pub fn for_port(handle: Arc<Handle>, kind: PortKind, elected_by: Instant) -> Serve {
-        let service = ClientService { handle, kind, elected_by };
+    pub fn for_port(api: Arc<Api>, kind: PortKind, elected_by: Instant) -> Serve {
+        let service = ClientService { api, kind, elected_by };
         Arc::new(move |connection, info| Box::pin(service.clone().serve(connection, info)))
     }
 
@@ -108,7 +109,7 @@ impl ClientService {
 
     async fn serve(self, mut connection: Connection, info: ConnectionInfo) {
         let leave = match self.kind {
-            PortKind::Clients => self.handle.stopping.child_token(),
+            PortKind::Clients => self.api.stopping.child_token(),
             // A metrics port answers until the process exits.
             PortKind::Metrics => CancellationToken::new(),
         };
@@ -118,8 +119,8 @@ impl ClientService {
         let Some(Ok(Ok(_))) = leave.run_until_cancelled(start).await else { return };
         let (input, output) = tokio::io::split(connection);
         let input = Cursor::new(first).chain(input);
-        let user = info.common_name().filter(|_| self.handle.flags.client_cert_auth);
-        let visit = self.handle.guests.admit();
+        let user = info.common_name().filter(|_| self.api.flags.client_cert_auth);
+        let visit = self.api.audience.guests.admit();
         let credentials = Credentials::new(info.address, user);
         let name = Arc::from(info.name());
         let _counted = self.has_grpc().then(|| self.count_connection(&name, &info));
@@ -160,8 +161,8 @@ impl ClientService {
 
     /// Counts a connection for the history, until the result is dropped.
     fn count_connection(&self, client: &Arc<str>, info: &ConnectionInfo) -> Holding {
-        self.handle.profiler.with_usage(|usage| usage.add_action(client, "connect", &[]));
-        let holding = self.handle.meters.holdings.open(Stock::Connections, client.clone());
+        self.api.profiler.with_usage(|usage| usage.add_action(client, "connect", &[]));
+        let holding = self.api.meters.holdings.open(Stock::Connections, client.clone());
         holding.add(&[]);
         holding.set_connection(info.certificate.as_ref().and_then(der::life), info.streams.clone());
         holding
@@ -171,7 +172,7 @@ impl ClientService {
     /// delays that until it is ready. Without a leader that may be never, and the operator needs a
     /// backup, so the delay is then short. So is that of a member that is cut off.
     async fn delay_handshake(&self) {
-        let mut views = self.handle.subscribe_to_views();
+        let mut views = self.api.node.subscribe_to_views();
         let until = Instant::now() + LEADERLESS_DELAY;
         let can_serve = |view: &Arc<View>| view.is_ready && view.standing != Standing::CutOff;
         tokio::select! {
@@ -208,7 +209,7 @@ impl Session {
                 return Ok(());
             }
         }
-        let streams = self.service.handle.flags.max_concurrent_streams;
+        let streams = self.service.api.flags.max_concurrent_streams;
         let mut builder = http2::Builder::new(TokioExecutor::new());
         builder
             .max_concurrent_streams((streams > 0).then_some(streams))
@@ -256,7 +257,7 @@ impl Session {
     }
 
     async fn dispatch(&self, request: Request<Incoming>) -> grpc::Answer {
-        let handle = &self.service.handle;
+        let api = &self.service.api;
         let kind = request.headers().get(CONTENT_TYPE);
         let wants_grpc = kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
         let is_grpc = wants_grpc && self.service.has_grpc();
@@ -265,9 +266,9 @@ impl Session {
         if is_grpc && request.version() == hyper::Version::HTTP_2 {
             return self.call(request).await;
         }
-        let origin = browsers::allowed_origin(&handle.flags, request.headers());
+        let origin = browsers::allowed_origin(&api.flags, request.headers());
         // The boxes keep these futures from enlarging that of every gRPC call.
-        let mut answer = match browsers::intercept(&handle.flags, &self.connection, &request) {
+        let mut answer = match browsers::intercept(&api.flags, &self.connection, &request) {
             Some(answer) => answer,
             None if is_grpc => Box::pin(self.call(request)).await,
             None => Box::pin(self.answer_http(request)).await,
@@ -279,7 +280,7 @@ impl Session {
     }
 
     async fn call(&self, request: Request<Incoming>) -> grpc::Answer {
-        let handle = &self.service.handle;
+        let api = &self.service.api;
         let path = request.uri().path();
         if grpc::needs_no_quorum(path) || path.starts_with("/grpc.health.") {
             if path.ends_with("/Snapshot") {
@@ -288,10 +289,9 @@ impl Session {
         } else if let Some(leaving) = self.refusal(&request) {
             return Box::pin(self.send_elsewhere(&request, leaving)).await;
         }
-        let call =
-            Call::open(handle.clone(), &self.client, request.uri().clone(), request.headers());
+        let call = Call::open(api.clone(), &self.client, request.uri().clone(), request.headers());
         let answer = grpc::route(call.await, &self.backlog, request.map(Body::new)).await;
-        if handle.is_cut_off() && grpc::was_sent_away(&answer) {
+        if api.node.is_cut_off() && grpc::was_sent_away(&answer) {
             self.leave.cancel();
         }
         answer
@@ -299,13 +299,13 @@ impl Session {
 
     /// How to refuse a call that needs a quorum, if this member cannot serve it.
     fn refusal(&self, request: &Request<Incoming>) -> Option<Leaving> {
-        let handle = &self.service.handle;
+        let api = &self.service.api;
         let headers = request.headers();
         // A client that requires a leader expects etcd's error.
-        let is_sent_away = handle.is_cut_off()
+        let is_sent_away = api.node.is_cut_off()
             && !grpc::requires_leader(headers)
             && grpc::is_sent_away(request.uri().path(), headers);
-        if !self.is_admitted.get_or_init(|| handle.view().is_ready && !is_sent_away) {
+        if !self.is_admitted.get_or_init(|| api.node.view().is_ready && !is_sent_away) {
             Some(Leaving::NothingStarted)
         } else {
             is_sent_away.then_some(Leaving::AfterRunningCalls)
@@ -314,20 +314,20 @@ impl Session {
 
     /// Counts a request for a version of the API that is not served.
     fn count_if_unserved(&self, path: &str) {
-        let handle = &self.service.handle;
-        let is_served = handle.flags.enable_grpc_gateway && gateway::owns(path);
+        let api = &self.service.api;
+        let is_served = api.flags.enable_grpc_gateway && gateway::owns(path);
         let version =
             path.split('/').nth(1).filter(|it| it.starts_with("v2") || it.starts_with("v3"));
         if let Some(version) = version.filter(|_| !is_served && self.service.has_grpc()) {
             let error =
                 RequestError::new(ErrorKind::Unserved, format!("404: /{version} is not served"));
-            handle.profiler.count_error(&self.client.name, "HTTP", &[], error);
+            api.profiler.count_error(&self.client.name, "HTTP", &[], error);
         }
     }
 
     async fn answer_http(&self, request: Request<Incoming>) -> grpc::Answer {
         self.count_if_unserved(request.uri().path());
-        let handle = &self.service.handle;
+        let api = &self.service.api;
         let has_grpc = self.service.has_grpc();
         let path = request.uri().path();
         // These name keys, so they are only for clients that could read all with gRPC. A web page
@@ -336,29 +336,29 @@ impl Session {
         if may_read_keys && evidence::PATHS.contains(&path) {
             return self.explain(&request).await;
         }
-        let has_gateway = has_grpc && handle.flags.enable_grpc_gateway;
+        let has_gateway = has_grpc && api.flags.enable_grpc_gateway;
         if !has_gateway || !gateway::owns(path) {
-            return pages::answer(handle, request.uri(), request.headers()).await;
+            return pages::answer(api, request.uri(), request.headers()).await;
         }
         let open = async |uri: Uri, headers: HeaderMap| {
-            if !handle.view().is_ready && !grpc::needs_no_quorum(uri.path()) {
+            if !api.node.view().is_ready && !grpc::needs_no_quorum(uri.path()) {
                 return Err(Status::unavailable(Error::NoLeader.to_string()));
             }
-            Ok(Call::open(handle.clone(), &self.client, uri, &headers).await)
+            Ok(Call::open(api.clone(), &self.client, uri, &headers).await)
         };
         gateway::answer(request, &self.backlog, open).await
     }
 
     /// Answers a request for the live budget, the history or the latest records.
     async fn explain(&self, request: &Request<Incoming>) -> grpc::Answer {
-        let handle = &self.service.handle;
+        let api = &self.service.api;
         let credentials = self.client.credentials.with(request.headers());
-        match CREDENTIALS.scope(credentials, access::confirm(handle, Need::Root)).await {
+        match CREDENTIALS.scope(credentials, access::confirm(api, Need::Root)).await {
             Ok(()) => {
-                if handle.is_auth_enabled() {
+                if api.node.is_auth_enabled() {
                     self.client.visit.on_authenticated();
                 }
-                evidence::answer(handle, request.uri()).await
+                evidence::answer(api, request.uri()).await
             }
             Err(error @ (Error::CutOff | Error::Timeout)) => {
                 pages::text(StatusCode::SERVICE_UNAVAILABLE, error)
@@ -372,7 +372,7 @@ impl Session {
     async fn send_elsewhere(&self, request: &Request<Incoming>, leaving: Leaving) -> grpc::Answer {
         let operation = grpc::operation(request.uri().path());
         let error = RequestError::new(ErrorKind::Unavailable, "this member cannot serve now");
-        self.service.handle.profiler.count_error(&self.client.name, operation, &[], error);
+        self.service.api.profiler.count_error(&self.client.name, operation, &[], error);
         let is_http2 = request.version() == hyper::Version::HTTP_2;
         // The Go client retries the status below more often than a refused connection.
         let prefers_status = grpc::is_go_client(request.headers());

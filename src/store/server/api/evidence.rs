@@ -13,8 +13,9 @@ use laconic_records::frame;
 use laconic_store_budget::folder;
 use tonic::body::Body;
 
+use super::context::Api;
 use crate::driver::compactor::Retention;
-use crate::member::handle::{DriverEvent, Handle};
+use crate::member::events::DriverEvent;
 use crate::tasks;
 use crate::telemetry::sensors::kernel::count_disk_writes;
 use crate::telemetry::sensors::meters::HistoryRequest;
@@ -30,14 +31,14 @@ const DRIVER_TIMEOUT: Duration = Duration::from_secs(1);
 const SAVE_EVERY: Duration = Duration::from_secs(10);
 
 /// All that this member has counted since its start.
-async fn observe(handle: &Handle, detail: Detail) -> Result<Observation, Error> {
-    let usage = handle.profiler.with_usage(|usage| usage.observe(detail));
-    let mut node = handle.ask(DriverEvent::ReadNode).await?;
+async fn observe(api: &Api, detail: Detail) -> Result<Observation, Error> {
+    let usage = api.profiler.with_usage(|usage| usage.observe(detail));
+    let mut node = api.node.ask(DriverEvent::ReadNode).await?;
     count_disk_writes(&mut node.spent);
     Ok(Observation {
-        cluster: format!("{:x}", handle.identity.cluster_id),
-        started_us: unix_now().since(handle.profiler.clock.now()).0,
-        limits: handle.flags.profile().budget,
+        cluster: format!("{:x}", api.node.identity.cluster_id),
+        started_us: unix_now().since(api.profiler.clock.now()).0,
+        limits: api.flags.profile().budget,
         total: usage.total,
         clients: usage.clients,
         prefixes: usage.prefixes,
@@ -51,49 +52,49 @@ async fn observe(handle: &Handle, detail: Detail) -> Result<Observation, Error> 
 }
 
 /// What this member remembers of this last time, up to now.
-async fn history(handle: &Handle, age: Micros) -> Result<MemberHistory, Error> {
+async fn history(api: &Api, age: Micros) -> Result<MemberHistory, Error> {
     // A driver that is stuck is a reason to ask, so its last figures must do then.
-    let _ = tokio::time::timeout(DRIVER_TIMEOUT, handle.ask(DriverEvent::ReadNode)).await;
-    let (state, slices) = handle.meters.ask(|reply| HistoryRequest::Read { age, reply }).await?;
+    let _ = tokio::time::timeout(DRIVER_TIMEOUT, api.node.ask(DriverEvent::ReadNode)).await;
+    let (state, slices) = api.meters.ask(|reply| HistoryRequest::Read { age, reply }).await?;
     let unpack =
         move || MemberHistory { slices: slices.iter().map(Packed::unpack).collect(), ..state };
     tasks::blocking(unpack).await.ok_or(Error::Stopped)
 }
 
-async fn with_storage(handle: &Handle, observation: Observation) -> Result<Observation, Error> {
-    let quota = handle.flags.quota();
-    let storage = handle.scan(move |state| Ok(Storage::of(&state.keys, quota))).await?;
-    let compacts_itself = Retention::of(&handle.flags).is_ok_and(|it| it.is_some());
+async fn with_storage(api: &Api, observation: Observation) -> Result<Observation, Error> {
+    let quota = api.flags.quota();
+    let storage = api.scan(move |state| Ok(Storage::of(&state.keys, quota))).await?;
+    let compacts_itself = Retention::of(&api.flags).is_ok_and(|it| it.is_some());
     Ok(Observation { storage: Some(Storage { compacts_itself, ..storage }), ..observation })
 }
 
-async fn body(handle: &Handle, uri: &Uri) -> Result<Vec<u8>, Error> {
+async fn body(api: &Api, uri: &Uri) -> Result<Vec<u8>, Error> {
     if uri.path() == RECORDS {
-        let records = handle.ask(DriverEvent::Recent).await?;
+        let records = api.node.ask(DriverEvent::Recent).await?;
         return Ok(records.iter().flat_map(frame::encode).collect());
     }
     let words = || uri.query().unwrap_or_default().split('&');
     let has = |word| words().any(|given| given == word);
     if uri.path() == HISTORY {
         let age = words().find_map(|word| word.strip_prefix("age_us=")?.parse().ok());
-        let mut history = history(handle, age.map_or(Micros::NEVER, Micros)).await?;
+        let mut history = history(api, age.map_or(Micros::NEVER, Micros)).await?;
         if has("storage") {
-            history.state = with_storage(handle, history.state).await?;
+            history.state = with_storage(api, history.state).await?;
         }
         let encoded = tasks::blocking(move || serde_json::to_vec(&history).ok()).await;
         return encoded.flatten().ok_or(Error::Stopped);
     }
     let detail = if has("details") { Detail::Full } else { Detail::Summary };
-    let mut observation = observe(handle, detail).await?;
+    let mut observation = observe(api, detail).await?;
     if has("storage") {
-        observation = with_storage(handle, observation).await?;
+        observation = with_storage(api, observation).await?;
     }
     serde_json::to_vec(&observation).map_err(|_| Error::Stopped)
 }
 
 /// Answers a request for one of [`PATHS`]. The caller must be allowed to read keys.
-pub async fn answer(handle: &Handle, uri: &Uri) -> Response<Body> {
-    let body = body(handle, uri).await;
+pub async fn answer(api: &Api, uri: &Uri) -> Response<Body> {
+    let body = body(api, uri).await;
     let status = if body.is_ok() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     let body = http_body_util::Full::from(body.unwrap_or_else(|error| error.to_string().into()));
     let mut response = Response::new(Body::new(body));
@@ -109,14 +110,14 @@ pub enum StorageCount {
 }
 
 /// Stores the observation in the folders of `--out` and `--black-box`.
-pub async fn save(handle: &Handle, storage: StorageCount) -> Result<(), Error> {
-    let folders = Vec::from_iter(handle.flags.out.iter().chain(&handle.flags.black_box).cloned());
+pub async fn save(api: &Api, storage: StorageCount) -> Result<(), Error> {
+    let folders = Vec::from_iter(api.flags.out.iter().chain(&api.flags.black_box).cloned());
     if folders.is_empty() {
         return Ok(());
     }
-    let mut observation = observe(handle, Detail::Full).await?;
+    let mut observation = observe(api, Detail::Full).await?;
     if storage == StorageCount::Include {
-        observation = with_storage(handle, observation).await?;
+        observation = with_storage(api, observation).await?;
     }
     let write = move || {
         for path in folders {
@@ -130,16 +131,16 @@ pub async fn save(handle: &Handle, storage: StorageCount) -> Result<(), Error> {
 
 /// Saves regularly until the member stops, unless nothing has happened: an idle member writes
 /// nothing.
-pub async fn keep_saving(handle: Arc<Handle>) {
-    if handle.subscribe_to_views().wait_for(|view| view.is_ready).await.is_err() {
+pub async fn keep_saving(api: Arc<Api>) {
+    if api.node.subscribe_to_views().wait_for(|view| view.is_ready).await.is_err() {
         return;
     }
     let mut saved = None;
     loop {
-        let activity = handle.profiler.with_usage(|usage| usage.activity());
-        let progress = Some((handle.view().state.index, activity));
+        let activity = api.profiler.with_usage(|usage| usage.activity());
+        let progress = Some((api.node.view().state.index, activity));
         if progress != saved {
-            if save(&handle, StorageCount::Skip).await.is_err() {
+            if save(&api, StorageCount::Skip).await.is_err() {
                 return;
             }
             saved = progress;

@@ -8,9 +8,10 @@ use laconic_mvcc::api::alarm;
 use serde_json::json;
 use tonic::body::Body;
 
+use super::context::Api;
 use super::scrape;
 use crate::flags::{ETCD_MINOR_VERSION, ETCD_VERSION};
-use crate::member::handle::{DriverEvent, Handle};
+use crate::member::events::DriverEvent;
 use crate::telemetry::metrics::{self, SERIES, families};
 
 const JSON: &str = "application/json";
@@ -61,29 +62,29 @@ fn has_parameter(uri: &Uri, key: &str, value: &str) -> bool {
 }
 
 /// Answers a request that is neither for gRPC nor for the gateway.
-pub async fn answer(handle: &Handle, uri: &Uri, headers: &HeaderMap) -> Response<Body> {
+pub async fn answer(api: &Api, uri: &Uri, headers: &HeaderMap) -> Response<Body> {
     match uri.path() {
-        "/health" => health(handle, uri).await,
+        "/health" => health(api, uri).await,
         "/version" => {
             let cluster = format!("{ETCD_MINOR_VERSION}.0");
             let versions =
                 json!({"etcdserver": ETCD_VERSION, "etcdcluster": cluster, "storage": cluster});
             page(StatusCode::OK, JSON, versions.to_string())
         }
-        "/status" => match handle.ask(DriverEvent::Observe).await {
+        "/status" => match api.node.ask(DriverEvent::Observe).await {
             Ok(status) => page(StatusCode::OK, JSON, status.json),
             Err(error) => text(StatusCode::SERVICE_UNAVAILABLE, error),
         },
-        "/metrics" => match handle.ask(DriverEvent::Observe).await {
+        "/metrics" => match api.node.ask(DriverEvent::Observe).await {
             Ok(status) => {
                 let format = wanted_format(headers);
-                let series = scrape::render(handle, status.metrics, format);
+                let series = scrape::render(api, status.metrics, format);
                 page(StatusCode::OK, format.content_type(), series)
             }
             Err(error) => text(StatusCode::SERVICE_UNAVAILABLE, error),
         },
         path => match Probe::at(path) {
-            Some(probe) => probe.run(handle, uri).await,
+            Some(probe) => probe.run(api, uri).await,
             None => {
                 let known = "/health, /livez, /readyz, /version, /status, /metrics and the v3 API";
                 text(StatusCode::NOT_FOUND, format!("not found: HTTP serves {known}\n"))
@@ -92,8 +93,8 @@ pub async fn answer(handle: &Handle, uri: &Uri, headers: &HeaderMap) -> Response
     }
 }
 
-async fn health(handle: &Handle, uri: &Uri) -> Response<Body> {
-    let (status, verdict) = match check_health(handle, uri).await {
+async fn health(api: &Api, uri: &Uri) -> Response<Body> {
+    let (status, verdict) = match check_health(api, uri).await {
         Ok(()) => {
             SERIES.healthy.increment(1);
             (StatusCode::OK, json!({"health": "true", "reason": ""}))
@@ -106,15 +107,15 @@ async fn health(handle: &Handle, uri: &Uri) -> Response<Body> {
     page(status, JSON, verdict.to_string())
 }
 
-async fn check_health(handle: &Handle, uri: &Uri) -> Result<(), String> {
+async fn check_health(api: &Api, uri: &Uri) -> Result<(), String> {
     for (kind, name) in [(alarm::NO_SPACE, "NOSPACE"), (alarm::CORRUPT, "CORRUPT")] {
-        if handle.view().state.has_alarm(kind) && !has_parameter(uri, "exclude", name) {
+        if api.node.view().state.has_alarm(kind) && !has_parameter(uri, "exclude", name) {
             return Err(format!("ALARM {name}"));
         }
     }
     let is_local = has_parameter(uri, "serializable", "true");
     let read = if is_local { Check::SerializableRead } else { Check::LinearizableRead };
-    read.run(handle).await
+    read.run(api).await
 }
 
 impl Check {
@@ -128,35 +129,35 @@ impl Check {
     }
 
     /// The error is the reason for the failure.
-    async fn run(self, handle: &Handle) -> Result<(), String> {
+    async fn run(self, api: &Api) -> Result<(), String> {
         let read_failed = |error: Error| format!("RANGE ERROR:{error}");
         match self {
-            Check::DataCorruption if handle.view().state.has_alarm(alarm::CORRUPT) => {
+            Check::DataCorruption if api.node.view().state.has_alarm(alarm::CORRUPT) => {
                 Err("ALARM CORRUPT".into())
             }
-            Check::NonLearner if handle.is_learner() => Err("not supported for learner".into()),
+            Check::NonLearner if api.node.is_learner() => Err("not supported for learner".into()),
             Check::LinearizableRead => {
                 // These causes are known at once. The read would only time out.
-                if let Some(cause) = why_not_serving(handle).await {
+                if let Some(cause) = why_not_serving(api).await {
                     return Err(cause.into());
                 }
-                handle.linearizable().await.map_err(read_failed)?;
+                api.node.linearizable().await.map_err(read_failed)?;
                 Ok(())
             }
             // A local read needs only a view, so check that the driver still makes them.
-            _ => handle.with_node(|_, _| ()).await.map_err(read_failed),
+            _ => api.node.with_node(|_, _| ()).await.map_err(read_failed),
         }
     }
 }
 
-async fn why_not_serving(handle: &Handle) -> Option<&'static str> {
-    if handle.stopping.is_cancelled() {
+async fn why_not_serving(api: &Api) -> Option<&'static str> {
+    if api.stopping.is_cancelled() {
         Some("STOPPING")
-    } else if handle.view().leader.is_none() {
+    } else if api.node.view().leader.is_none() {
         Some("RAFT NO LEADER")
-    } else if !handle.view().is_ready {
+    } else if !api.node.view().is_ready {
         Some("CATCHING UP")
-    } else if handle.with_node(|node, now| node.is_stalled(now)).await == Ok(true) {
+    } else if api.node.with_node(|node, now| node.is_stalled(now)).await == Ok(true) {
         Some("DISK STALLED")
     } else {
         None
@@ -177,7 +178,7 @@ impl Probe {
         Some(Probe { checks: std::slice::from_ref(check), ..probe })
     }
 
-    async fn run(&self, handle: &Handle, uri: &Uri) -> Response<Body> {
+    async fn run(&self, api: &Api, uri: &Uri) -> Response<Body> {
         let mut lines = String::new();
         let mut has_failed = false;
         for check in self.checks {
@@ -185,7 +186,7 @@ impl Probe {
             if has_parameter(uri, "exclude", name) {
                 continue;
             }
-            let result = check.run(handle).await;
+            let result = check.run(api).await;
             self.count(name, &result);
             match result {
                 Ok(()) => lines += &format!("[+]{name} ok\n"),

@@ -7,26 +7,26 @@ use laconic_mvcc::api::alarm;
 use laconic_store_budget::Report;
 use rustix::process::{Resource, getrlimit};
 
+use super::context::Api;
 use crate::flags::{ETCD_MINOR_VERSION, ETCD_VERSION};
-use crate::member::handle::Handle;
 use crate::telemetry::metrics::answers;
 use crate::telemetry::metrics::families::*;
 use crate::telemetry::metrics::series::{self, gauge};
 
 /// The text of `/metrics`. `from_records` has the series that the driver keeps.
-pub fn render(handle: &Handle, from_records: MetricsHandle, format: Format) -> String {
-    set_state(handle);
-    set_members(handle);
-    set_alarms(handle);
-    let all = answers::handle().into_iter().chain([from_records, series::all(), busiest(handle)]);
+pub fn render(api: &Api, from_records: MetricsHandle, format: Format) -> String {
+    set_state(api);
+    set_members(api);
+    set_alarms(api);
+    let all = answers::handle().into_iter().chain([from_records, series::all(), busiest(api)]);
     MetricsHandle::render_all(&Vec::from_iter(all), format)
 }
 
-fn set_state(handle: &Handle) {
-    let state = &handle.view().state;
+fn set_state(api: &Api) {
+    let state = &api.node.view().state;
     for (family, value) in [
-        (&IS_LEARNER, handle.is_learner().into()),
-        (&QUOTA, handle.flags.quota()),
+        (&IS_LEARNER, api.node.is_learner().into()),
+        (&QUOTA, api.flags.quota()),
         (&SIZE, state.size()),
         (&SIZE_IN_USE, state.size()),
         (&FOLDER_BYTES, state.keys.files().map_or(0, |files| files.space().folder_bytes())),
@@ -35,7 +35,7 @@ fn set_state(handle: &Handle) {
         // A history that was never compacted has a negative number.
         (&COMPACTED, state.keys.compacted().max(0) as u64),
         (&AUTH_REVISION, state.auth.revision()),
-        (&WATCHERS, handle.watcher_count() as u64),
+        (&WATCHERS, api.watcher_count() as u64),
         (&MAX_FILES, getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)),
     ] {
         gauge(family, &[]).set(value as f64);
@@ -44,22 +44,22 @@ fn set_state(handle: &Handle) {
     gauge(&CLUSTER_VERSION, &[ETCD_MINOR_VERSION]).set(1);
 }
 
-fn set_alarms(handle: &Handle) {
-    let state = &handle.view().state;
+fn set_alarms(api: &Api) {
+    let state = &api.node.view().state;
     for (kind, name) in [(alarm::NO_SPACE, "NOSPACE"), (alarm::CORRUPT, "CORRUPT")] {
         gauge(&ALARM, &[name]).set(u8::from(state.has_alarm(kind)));
     }
 }
 
-fn set_members(handle: &Handle) {
-    let view = handle.view();
-    let own = format!("{:x}", handle.identity.member_id);
+fn set_members(api: &Api) {
+    let view = api.node.view();
+    let own = format!("{:x}", api.node.identity.member_id);
     gauge(&SERVER_ID, &[&own]).set(1);
     for (rank, slot) in view.state.members.ranked() {
         let other = format!("{:x}", slot.member.id);
         let is_member = !slot.is_removed();
         gauge(&KNOWN_PEERS, &[&own, &other]).set(u8::from(is_member));
-        if rank != handle.identity.me() {
+        if rank != api.node.identity.me() {
             let is_active = is_member && view.connected.contains(rank);
             gauge(&ACTIVE_PEERS, &[&own, &other]).set(u8::from(is_active));
         }
@@ -68,13 +68,13 @@ fn set_members(handle: &Handle) {
 
 /// The series of `--metrics-names`. The busiest names change, and an exporter never drops a series,
 /// so each scrape gets a new one.
-fn busiest(handle: &Handle) -> MetricsHandle {
+fn busiest(api: &Api) -> MetricsHandle {
     let exporter = Exporter::default();
-    let count = handle.flags.metrics_names.into();
+    let count = api.flags.metrics_names.into();
     if count == 0 {
         return exporter.handle();
     }
-    let usage = handle.profiler.with_usage(|usage| usage.observe(Detail::Summary));
+    let usage = api.profiler.with_usage(|usage| usage.observe(Detail::Summary));
     for (rows, requests, commits, events) in [
         (&usage.clients, &CLIENT_REQUESTS, &CLIENT_COMMITS, &CLIENT_EVENTS),
         (&usage.prefixes, &PREFIX_REQUESTS, &PREFIX_COMMITS, &PREFIX_EVENTS),

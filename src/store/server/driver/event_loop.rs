@@ -19,11 +19,15 @@ use super::publisher::Publisher;
 use super::waiting::Waiting;
 use super::workers::{self, Workers};
 use crate::failure::{Failure, REPLACE};
-use crate::member::handle::{DriverChannels, DriverEvent, Handle, LinkState};
+use crate::flags::Flags;
+use crate::member::audience::Audience;
+use crate::member::contact::Contact;
+use crate::member::events::{DriverEvent, LinkState};
+use crate::member::handle::{DriverChannels, Handle};
 use crate::peers::Peers;
 use crate::tasks;
 use crate::telemetry::account::name_of;
-use crate::telemetry::damage;
+use crate::telemetry::{Telemetry, damage};
 
 /// The most events in one turn.
 const TURN_EVENTS: usize = 256;
@@ -49,11 +53,24 @@ pub enum Exit {
     Removed,
 }
 
+/// The parts that a driver works with. It gives each of its own threads only some of them.
+pub struct Wiring {
+    pub handle: Arc<Handle>,
+    pub flags: Arc<Flags>,
+    pub telemetry: Telemetry,
+    pub audience: Arc<Audience>,
+    pub peers: Arc<Peers>,
+    pub waiting: Waiting,
+}
+
 /// Owns a member's node. Nothing on its thread may block, or heartbeats would be late.
 pub struct Driver {
     node: Node,
     clock: MonotonicClock,
     handle: Arc<Handle>,
+    flags: Arc<Flags>,
+    telemetry: Telemetry,
+    audience: Arc<Audience>,
     events: mpsc::Receiver<DriverEvent>,
     peers: Arc<Peers>,
     workers: Workers,
@@ -79,22 +96,32 @@ impl Driver {
     /// Opens the instruments, and starts the threads that work on `disk`.
     pub fn new(
         node: Node,
-        clock: MonotonicClock,
         disk: Disk<Folder>,
-        handle: Arc<Handle>,
         channels: DriverChannels,
-        peers: Arc<Peers>,
-        waiting: Waiting,
+        wiring: Wiring,
     ) -> Result<Driver, Failure> {
-        let instruments = Instruments::open(&handle, clock);
+        let Wiring { handle, flags, telemetry, audience, peers, waiting } = wiring;
+        let profiler = telemetry.profiler.clone();
+        let clock = profiler.clock;
+        let instruments = Instruments::open(&handle, &flags, clock);
+        let contact = Contact::new(handle.identity.me(), clock.now(), flags.last_survivor);
         Ok(Driver {
             node,
             clock,
             events: channels.events,
-            workers: Workers::start(disk, &handle)?,
+            workers: Workers::start(disk, flags.folder(), &handle, &telemetry)?,
             instruments,
-            publisher: Publisher::new(channels.views, handle.clone(), peers.clone()),
+            publisher: Publisher::new(
+                channels.views,
+                audience.clone(),
+                profiler,
+                peers.clone(),
+                contact,
+            ),
             handle,
+            flags,
+            telemetry,
+            audience,
             peers,
             waiting,
             recent: VecDeque::new(),
@@ -132,7 +159,7 @@ impl Driver {
     }
 
     fn failure(&self, cause: impl std::fmt::Display) -> Failure {
-        Failure::environment(self.handle.flags.folder().display(), cause)
+        Failure::environment(self.flags.folder().display(), cause)
     }
 
     /// Whether this member was removed, and has had the time to answer its last requests.
@@ -149,8 +176,8 @@ impl Driver {
         if self.leave_at.is_none() {
             self.leave_at = Some(self.clock.now() + LEAVE_AFTER);
             // It may not have applied its removal.
-            let (rank, name) = (self.handle.identity.me().0, self.handle.flags.name.clone());
-            self.handle.profiler.record(Event::Removed { rank, name });
+            let (rank, name) = (self.handle.identity.me().0, self.flags.name.clone());
+            self.telemetry.profiler.record(Event::Removed { rank, name });
         }
     }
 
@@ -181,7 +208,7 @@ impl Driver {
         self.longest_turn = self.longest_turn.max(pause);
         if pause >= SHORTEST_PAUSE {
             self.node.on_pause(now, pause);
-            self.handle.profiler.note(NotableEvent::Paused(pause));
+            self.telemetry.profiler.note(NotableEvent::Paused(pause));
             tracing::warn!("this process did not run for {:.2} s", pause.as_seconds());
         }
         now
@@ -192,7 +219,7 @@ impl Driver {
         if self.publisher.sends_clients_away() {
             self.node.send_clients_away();
         }
-        self.node.set_audience(self.handle.watch_index.audience());
+        self.node.set_audience(self.audience.watch_index.audience());
         let actions = self.node.turn(self.clock.now());
         // An answered client must find its result in the view.
         self.publisher.publish(&self.node);
@@ -201,8 +228,8 @@ impl Driver {
         }
         self.waiting.flush();
         self.instruments.flush();
-        self.handle.meters.set_oldest_request(self.node.oldest_request_at());
-        if self.awake_at >= self.read_at + READING_PAUSE && !self.handle.profiler.is_off {
+        self.telemetry.meters.set_oldest_request(self.node.oldest_request_at());
+        if self.awake_at >= self.read_at + READING_PAUSE && !self.telemetry.profiler.is_off {
             self.read_node(self.awake_at);
         }
     }
@@ -211,7 +238,7 @@ impl Driver {
     fn read_node(&mut self, now: Micros) -> NodeReading {
         self.read_at = now;
         let reading = NodeReading::of(&self.node, now);
-        self.handle.meters.set_node(reading.clone(), std::mem::take(&mut self.longest_turn));
+        self.telemetry.meters.set_node(reading.clone(), std::mem::take(&mut self.longest_turn));
         reading
     }
 
@@ -263,7 +290,7 @@ impl Driver {
             DriverEvent::Link(member, state) => self.on_link(now, member, state),
             DriverEvent::Ready => {
                 self.publisher.set_ready();
-                self.handle.profiler.record(Event::Ready);
+                self.telemetry.profiler.record(Event::Ready);
             }
             DriverEvent::ReadNode(reply) => reply.send(Ok(self.read_node(now).observation)),
             DriverEvent::Removed => self.on_removed(),
@@ -311,18 +338,18 @@ impl Driver {
             Action::Repair(job) => self.workers.repair(job),
             Action::Damage(event) => {
                 let words = damage::report(event, &self.node.state().members);
-                self.handle.profiler.record(Event::Damage { words });
+                self.telemetry.profiler.record(Event::Damage { words });
             }
             Action::Apply(job) => self.apply(job),
             Action::Written(id, result, timeline) => self.waiting.on_written(id, result, timeline),
             Action::Read(id, result, timeline) => self.waiting.on_read(id, result, timeline),
-            Action::Record(_) if self.handle.profiler.is_off => {}
+            Action::Record(_) if self.telemetry.profiler.is_off => {}
             Action::Record(record) => self.record(record),
             Action::Adjusted(adjustment) => self.on_adjusted(adjustment),
             Action::LeaderChanged(change) => {
                 let name = |rank| name_of(&self.node.state().members, Member(rank));
                 tracing::info!("{}", explain(change, name).words);
-                self.handle.profiler.note(NotableEvent::LeaderChanged(change));
+                self.telemetry.profiler.note(NotableEvent::LeaderChanged(change));
             }
         }
     }
@@ -350,6 +377,6 @@ impl Driver {
                 }
             }
         }
-        self.handle.profiler.note(NotableEvent::Adjusted(adjustment));
+        self.telemetry.profiler.note(NotableEvent::Adjusted(adjustment));
     }
 }

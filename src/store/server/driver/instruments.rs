@@ -17,7 +17,9 @@ use tokio::sync::watch;
 
 use super::lag::Lags;
 use crate::flags::Flags;
-use crate::member::handle::{Handle, Status, View};
+use crate::member::events::Status;
+use crate::member::handle::Handle;
+use crate::member::view::View;
 use crate::telemetry::account::name_of;
 use crate::telemetry::metrics::{self, DiskFigures, SERIES, families};
 use crate::telemetry::sensors::kernel::count_disk_writes;
@@ -103,11 +105,11 @@ fn keep_previous(folder: &Path, source: Member, extension: &str) {
 }
 
 impl Instruments {
-    pub fn open(handle: &Handle, clock: MonotonicClock) -> Instruments {
+    pub fn open(handle: &Handle, flags: &Arc<Flags>, clock: MonotonicClock) -> Instruments {
         metrics::set_clock(clock);
         let source = handle.identity.me();
-        let out = handle.flags.out.as_deref();
-        let boxes = handle.flags.black_box.as_deref();
+        let out = flags.out.as_deref();
+        let boxes = flags.black_box.as_deref();
         if let Some(out) = out {
             keep_previous(&out.join("records"), source, "bin");
         }
@@ -117,14 +119,14 @@ impl Instruments {
         let ranks = Membership::of_ranks(source, handle.identity.known.slots.len());
         let started = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs_f64();
         let started = started - clock.now().as_seconds();
-        let metrics = new_sink(&ranks, &handle.flags, started);
+        let metrics = new_sink(&ranks, flags, started);
         let sinks = Sinks::open(out, boxes, &ranks, clock.start_us(), metrics, |_, error| {
             tracing::warn!("{error}; continuing without this file");
         });
         Instruments {
             ranks,
             sinks,
-            flags: handle.flags.clone(),
+            flags: flags.clone(),
             views: handle.subscribe_to_views(),
             lags: Lags::default(),
             cost: RecordingCost::default(),

@@ -12,4 +12,4 @@ mod publisher;
 pub mod waiting;
 mod workers;
 
-pub use event_loop::{Driver, Exit};
+pub use event_loop::{Driver, Exit, Wiring};

@@ -12,10 +12,13 @@ use laconic_raft::Member;
 use tokio::sync::watch;
 
 use crate::failure::CLOSED;
+use crate::member::audience::Audience;
 use crate::member::contact::{Contact, Standing};
-use crate::member::handle::{Handle, LinkState, View};
+use crate::member::events::LinkState;
+use crate::member::view::View;
 use crate::peers::Peers;
 use crate::tasks;
+use crate::telemetry::account::Profiler;
 
 /// Freeing this many keys takes longer than handing them to another thread.
 const MANY_KEYS: usize = 1_000;
@@ -23,7 +26,8 @@ const MANY_KEYS: usize = 1_000;
 /// The only writer of a member's view. The driver owns it.
 pub struct Publisher {
     views: watch::Sender<Arc<View>>,
-    handle: Arc<Handle>,
+    audience: Arc<Audience>,
+    profiler: Arc<Profiler>,
     peers: Arc<Peers>,
     contact: Contact,
     /// Rings for the thread that runs [`wake_streams`].
@@ -33,18 +37,19 @@ pub struct Publisher {
 impl Publisher {
     pub fn new(
         views: watch::Sender<Arc<View>>,
-        handle: Arc<Handle>,
+        audience: Arc<Audience>,
+        profiler: Arc<Profiler>,
         peers: Arc<Peers>,
+        contact: Contact,
     ) -> Publisher {
         let (bell, rung) = sync_channel(1);
-        let own = handle.clone();
-        let first = handle.view();
-        handle.watch_index.advance(&first.state.keys);
-        handle.guests.set_auth_enabled(first.state.auth.is_enabled);
-        let now = handle.profiler.clock.now();
-        let contact = Contact::new(handle.identity.me(), now, handle.flags.last_survivor);
-        tasks::in_background(move || wake_streams(&own, first, &rung));
-        Publisher { views, handle, peers, contact, bell }
+        let own = audience.clone();
+        let latest = views.subscribe();
+        let first = views.borrow().clone();
+        audience.watch_index.advance(&first.state.keys);
+        audience.guests.set_auth_enabled(first.state.auth.is_enabled);
+        tasks::in_background(move || wake_streams(&own, &latest, first, &rung));
+        Publisher { views, audience, profiler, peers, contact, bell }
     }
 
     fn change(&self, change: impl FnOnce(&mut View)) {
@@ -87,15 +92,15 @@ impl Publisher {
     fn record_removals(&self, old: &Members, new: &Members) {
         for (rank, member) in old.current().filter(|(_, member)| new.find(member.id).is_err()) {
             let name = member_name(&member.name, member.id);
-            self.handle.profiler.record(Event::Removed { rank: rank.0, name });
+            self.profiler.record(Event::Removed { rank: rank.0, name });
         }
     }
 
     /// Publishes a new view if clients could see a difference, and wakes those that it concerns.
     pub fn publish(&mut self, node: &Node) {
-        let old = self.handle.view();
+        let old = self.views.borrow().clone();
         let state = node.state();
-        let now = self.handle.profiler.clock.now();
+        let now = self.profiler.clock.now();
         let standing =
             self.contact.update(now, node, &*self.peers, old.connected, old.not_upgraded);
         let leader = node.raft().trusted_leader().filter(|_| standing != Standing::CutOff);
@@ -109,16 +114,16 @@ impl Publisher {
             return;
         }
         self.views.send_replace(Arc::new(View { leader, standing, ..old.updated(node) }));
-        self.handle.guests.set_auth_enabled(state.auth.is_enabled);
+        self.audience.guests.set_auth_enabled(state.auth.is_enabled);
 
-        let has_woken_watchers = self.handle.watch_index.advance_if_quick(&state.keys);
+        let has_woken_watchers = self.audience.watch_index.advance_if_quick(&state.keys);
         let has_same_users = Arc::ptr_eq(&old.state.auth, &state.auth);
         if !has_woken_watchers || !has_same_leader || !has_same_users {
             self.ring();
         }
         if !Arc::ptr_eq(&old.state.members, &state.members) {
             self.peers.learn(&state.members);
-            self.handle.profiler.learn(&state.members);
+            self.profiler.learn(&state.members);
             if old.is_ready {
                 self.record_removals(&old.state.members, &state.members);
             }
@@ -139,20 +144,25 @@ impl Publisher {
 
 /// Wakes the streams that the latest view concerns, whenever the bell has `rung`. There may be
 /// thousands, so the core's thread must not do it.
-fn wake_streams(handle: &Handle, first: Arc<View>, rung: &Receiver<()>) {
+fn wake_streams(
+    audience: &Audience,
+    latest: &watch::Receiver<Arc<View>>,
+    first: Arc<View>,
+    rung: &Receiver<()>,
+) {
     let service_of = |view: &View| (view.term, view.leader, view.standing, view.is_ready);
     let mut service = service_of(&first);
     // As the last owner of earlier users and roles, this thread also frees them.
     let mut auth = first.state.auth.clone();
     drop(first);
     while rung.recv().is_ok() {
-        let view = handle.view();
+        let view = latest.borrow().clone();
         if service != service_of(&view) || !Arc::ptr_eq(&auth, &view.state.auth) {
             service = service_of(&view);
             auth = view.state.auth.clone();
-            handle.announce_rare_change();
+            audience.announce_rare_change();
         }
-        handle.watch_index.advance(&view.state.keys);
+        audience.watch_index.advance(&view.state.keys);
     }
 }
 

@@ -9,7 +9,7 @@ use rustc_hash::FxHashMap;
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc;
 
-use crate::member::handle::Waiter;
+use crate::member::events::Waiter;
 use crate::tasks;
 use crate::telemetry::metrics::SERIES;
 

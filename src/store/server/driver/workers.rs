@@ -1,5 +1,6 @@
 //! The threads that use the disk and apply entries, so that neither delays the core.
 
+use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::thread;
@@ -12,15 +13,17 @@ use laconic_mvcc::node::{Applied, ApplyJob};
 use laconic_mvcc::repair::RepairJob;
 use laconic_mvcc::values::{Removal, ValueFiles};
 use laconic_raft::Micros;
+use laconic_records::MonotonicClock;
 use laconic_wal::{Folder, StoreError, Written};
 use tokio::sync::oneshot;
 
 use crate::failure::Failure;
-use crate::member::handle::{DriverEvent, Handle};
+use crate::member::events::DriverEvent;
+use crate::member::handle::Handle;
 use crate::member::identity;
 use crate::tasks::locked;
-use crate::telemetry::damage;
 use crate::telemetry::metrics::{DiskFigures, SERIES};
+use crate::telemetry::{Telemetry, damage};
 
 /// A write that takes this long is logged.
 const SLOW_WRITE: Duration = Duration::from_secs(1);
@@ -62,10 +65,10 @@ fn spawn<J: Send + 'static>(
 }
 
 /// Runs `job`, and lets `meter` show it while it runs.
-fn timed<T>(handle: &Handle, meter: &Mutex<WorkMeter>, job: impl FnOnce() -> T) -> T {
-    locked(meter).begin(handle.profiler.clock.now());
+fn timed<T>(clock: MonotonicClock, meter: &Mutex<WorkMeter>, job: impl FnOnce() -> T) -> T {
+    locked(meter).begin(clock.now());
     let result = job();
-    locked(meter).end(handle.profiler.clock.now());
+    locked(meter).end(clock.now());
     result
 }
 
@@ -121,24 +124,32 @@ fn write(disk: &mut Disk<Folder>, job: &WriteJob) -> Result<Written, StoreError>
     Ok(Written { bytes, took: Micros(took.as_micros() as u64) })
 }
 
-fn keep_log(mut disk: Disk<Folder>, jobs: Receiver<LogJob>, handle: &Handle) {
+fn keep_log(
+    mut disk: Disk<Folder>,
+    jobs: Receiver<LogJob>,
+    handle: &Handle,
+    telemetry: &Telemetry,
+) {
     let mut unchecked = 0;
     for job in jobs {
         match job {
-            LogJob::Write(job) => match timed(handle, &handle.meters.syncs, || {
-                write(&mut disk, &job)
-            }) {
-                Ok(written) => {
-                    let event = DriverEvent::call(move |node, now| node.on_written(now, written));
-                    handle.inbox.blocking_send(event);
-                    unchecked += written.bytes;
+            LogJob::Write(job) => {
+                match timed(telemetry.profiler.clock, &telemetry.meters.syncs, || {
+                    write(&mut disk, &job)
+                }) {
+                    Ok(written) => {
+                        let event =
+                            DriverEvent::call(move |node, now| node.on_written(now, written));
+                        handle.inbox.blocking_send(event);
+                        unchecked += written.bytes;
+                    }
+                    // After a failed write the disk's content is unknown, so the member must stop.
+                    Err(error) => {
+                        handle.inbox.blocking_send(DriverEvent::Stop(Err(error.into())));
+                        return;
+                    }
                 }
-                // After a failed write the disk's content is unknown, so the member must stop.
-                Err(error) => {
-                    handle.inbox.blocking_send(DriverEvent::Stop(Err(error.into())));
-                    return;
-                }
-            },
+            }
             LogJob::Seal(done) => {
                 // This fails if the driver has given up waiting.
                 let _ = done.send(disk.seal());
@@ -191,20 +202,25 @@ fn remove_unused(values: &ValueFiles, patience: Duration) -> Option<Removal> {
 }
 
 /// A member without a folder goes on, because its open files may be the last copy of the store.
-fn check_folder(handle: &Handle) {
-    let is_gone = identity::is_gone(&handle.flags.folder());
+fn check_folder(folder: &Path) {
+    let is_gone = identity::is_gone(folder);
     if DiskFigures::set_lacks_folder(is_gone) && is_gone {
         tracing::error!("{}", damage::NO_FOLDER);
     }
 }
 
-fn keep_snapshots(jobs: &Receiver<Box<SaveJob>>, log: &Sender<LogJob>, handle: &Handle) {
+fn keep_snapshots(
+    jobs: &Receiver<Box<SaveJob>>,
+    log: &Sender<LogJob>,
+    handle: &Handle,
+    folder: &Path,
+) {
     let values = handle.value_files().expect("a member's state has files");
     loop {
         check_last_segment(&handle.view().state.keys);
         let lost_values = handle.view().state.keys.lost().len() as u64;
         DiskFigures::set_measured(values.space().room().ok(), lost_values);
-        check_folder(handle);
+        check_folder(folder);
         let job = match jobs.recv_timeout(REMOVAL_PAUSE) {
             Ok(job) => job,
             Err(RecvTimeoutError::Timeout) => {
@@ -236,10 +252,10 @@ fn keep_repairing(jobs: Receiver<Box<RepairJob>>, handle: &Handle) {
     }
 }
 
-fn keep_applying(jobs: Receiver<Box<ApplyJob>>, handle: &Handle) {
+fn keep_applying(jobs: Receiver<Box<ApplyJob>>, handle: &Handle, telemetry: &Telemetry) {
     for job in jobs {
         let began = Instant::now();
-        let result = timed(handle, &handle.meters.applying, || job.run());
+        let result = timed(telemetry.profiler.clock, &telemetry.meters.applying, || job.run());
         handle.inbox.blocking_send(applied(result, began));
     }
 }
@@ -252,14 +268,21 @@ fn queue<J>(thread: &Sender<J>, job: J) {
 
 impl Workers {
     /// Starts the threads. Each reports the end of a job to the driver.
-    pub fn start(disk: Disk<Folder>, handle: &Arc<Handle>) -> Result<Workers, Failure> {
+    pub fn start(
+        disk: Disk<Folder>,
+        folder: PathBuf,
+        handle: &Arc<Handle>,
+        telemetry: &Telemetry,
+    ) -> Result<Workers, Failure> {
         let own = handle.clone();
-        let log = spawn("log", move |jobs| keep_log(disk, jobs, &own))?;
+        let timing = telemetry.clone();
+        let log = spawn("log", move |jobs| keep_log(disk, jobs, &own, &timing))?;
         let own = handle.clone();
         let retire = log.clone();
-        let save = spawn("snapshot", move |jobs| keep_snapshots(&jobs, &retire, &own))?;
+        let save = spawn("snapshot", move |jobs| keep_snapshots(&jobs, &retire, &own, &folder))?;
         let own = handle.clone();
-        let apply = spawn("apply", move |jobs| keep_applying(jobs, &own))?;
+        let timing = telemetry.clone();
+        let apply = spawn("apply", move |jobs| keep_applying(jobs, &own, &timing))?;
         let own = handle.clone();
         let repair = spawn("repair", move |jobs| keep_repairing(jobs, &own))?;
         Ok(Workers { log, save, repair, apply })

@@ -1,7 +1,7 @@
 //! The thread that does the history's work on the disk.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use laconic_history::file;
 
-use crate::member::handle::Handle;
 use crate::security::tls::Tls;
 use crate::telemetry::sensors::kernel::HISTORY_SYNCS;
+use crate::telemetry::sensors::meters::Meters;
 
 /// How often the certificates' files are looked at.
 const CERTIFICATE_PAUSE: Duration = Duration::from_secs(5);
@@ -37,16 +37,21 @@ pub struct Keeper {
     is_busy: bool,
 }
 
-fn keep(handle: &Handle, tls: &[Arc<Tls>], jobs: &Receiver<Job>, results: &Sender<Done>) {
-    let folder: PathBuf = handle.flags.folder();
+fn keep(
+    folder: &Path,
+    meters: &Meters,
+    tls: &[Arc<Tls>],
+    jobs: &Receiver<Job>,
+    results: &Sender<Done>,
+) {
     let mut has_warned = false;
     loop {
-        handle.meters.set_certificates(tls.iter().flat_map(|tls| tls.current().lives).collect());
+        meters.set_certificates(tls.iter().flat_map(|tls| tls.current().lives).collect());
         let (written, records) = match jobs.recv_timeout(CERTIFICATE_PAUSE) {
-            Ok(Job::Append(records)) => (file::append(&folder, &records), records),
+            Ok(Job::Append(records)) => (file::append(folder, &records), records),
             Ok(Job::Replace(records)) => {
                 HISTORY_SYNCS.fetch_add(1, Ordering::Relaxed);
-                (file::replace(&folder, &records), records)
+                (file::replace(folder, &records), records)
             }
             Err(RecvTimeoutError::Timeout) => continue,
             Err(RecvTimeoutError::Disconnected) => return,
@@ -63,11 +68,11 @@ fn keep(handle: &Handle, tls: &[Arc<Tls>], jobs: &Receiver<Job>, results: &Sende
 
 impl Keeper {
     /// Starts the thread. It also follows the certificates in `tls`.
-    pub fn start(handle: Arc<Handle>, tls: Vec<Arc<Tls>>) -> io::Result<Keeper> {
+    pub fn start(folder: PathBuf, meters: Arc<Meters>, tls: Vec<Arc<Tls>>) -> io::Result<Keeper> {
         let (jobs, queued) = channel();
         let (done, results) = channel();
         let thread = std::thread::Builder::new().name("history-file".into());
-        thread.spawn(move || keep(&handle, &tls, &queued, &done))?;
+        thread.spawn(move || keep(&folder, &meters, &tls, &queued, &done))?;
         Ok(Keeper { jobs, results, is_busy: false })
     }
 

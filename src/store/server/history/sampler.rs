@@ -19,6 +19,7 @@ use crate::flags::{Flags, Url};
 use crate::member::handle::Handle;
 use crate::peers::Peers;
 use crate::security::tls::Tls;
+use crate::telemetry::Telemetry;
 use crate::telemetry::metrics::{self, DiskFigures, families};
 use crate::telemetry::sensors::client_links;
 use crate::telemetry::sensors::kernel::{Kernel, count_disk_writes, memory_kills};
@@ -35,8 +36,11 @@ const SHORTEST_SLICE: Micros = Micros::from_millis(50);
 /// How long a member that stops waits for each of its last two saves.
 const LAST_SAVE: Duration = Duration::from_millis(400);
 
-/// What the sampler reads besides the member's handle.
+/// What the sampler reads.
 pub struct Sources {
+    pub handle: Arc<Handle>,
+    pub flags: Arc<Flags>,
+    pub telemetry: Telemetry,
     pub peers: Arc<Peers>,
     pub tls: Vec<Arc<Tls>>,
     /// The most connections of clients.
@@ -54,8 +58,8 @@ pub struct Past {
 
 impl Past {
     /// Reads the file, records this start, and makes that the news for the other members.
-    pub fn load(handle: &Handle, incarnation: u32) -> Past {
-        let stored = file::read(&handle.flags.folder()).unwrap_or_default();
+    pub fn load(handle: &Handle, flags: &Flags, telemetry: &Telemetry, incarnation: u32) -> Past {
+        let stored = file::read(&flags.folder()).unwrap_or_default();
         let cluster = format!("{:x}", handle.identity.cluster_id);
         // A folder can be restored into another cluster, whose ranks mean other members.
         let is_own = stored.state.is_some_and(|last| last.state.cluster == cluster);
@@ -67,13 +71,15 @@ impl Past {
         let is_abrupt = matches!(after, Ending::Crash | Ending::Unknown);
         let memory_kills = memory_kills().filter(|_| is_abrupt);
         let started = Event::Started { after, number: incarnation, memory_kills };
-        handle.meters.set_news(&started);
-        handle.profiler.with_usage(|usage| usage.record(Micros(0), started));
+        telemetry.meters.set_news(&started);
+        telemetry.profiler.with_usage(|usage| usage.record(Micros(0), started));
         Past { history, file_bytes: stored.intact_bytes.filter(|_| is_own) }
     }
 }
 
 struct Sampler {
+    flags: Arc<Flags>,
+    telemetry: Telemetry,
     handle: Arc<Handle>,
     peers: Arc<Peers>,
     max_connections: u64,
@@ -95,20 +101,17 @@ struct Sampler {
 }
 
 /// Starts the threads. They run until the member asks for its last save.
-pub fn start(
-    handle: Arc<Handle>,
-    sources: Sources,
-    requests: Receiver<HistoryRequest>,
-) -> io::Result<()> {
-    let keeper = Keeper::start(handle.clone(), sources.tls.clone())?;
+pub fn start(sources: Sources, requests: Receiver<HistoryRequest>) -> io::Result<()> {
+    let meters = sources.telemetry.meters.clone();
+    let keeper = Keeper::start(sources.flags.folder(), meters, sources.tls.clone())?;
     count_disk_writes(&mut Default::default());
     let thread = std::thread::Builder::new().name("history".into());
-    thread.spawn(move || Sampler::new(handle, sources, keeper).run(&requests)).map(drop)
+    thread.spawn(move || Sampler::new(sources, keeper).run(&requests)).map(drop)
 }
 
 impl Sampler {
-    fn new(handle: Arc<Handle>, sources: Sources, keeper: Keeper) -> Sampler {
-        let started = unix_now().since(handle.profiler.clock.now());
+    fn new(sources: Sources, keeper: Keeper) -> Sampler {
+        let started = unix_now().since(sources.telemetry.profiler.clock.now());
         let Past { history, file_bytes } = sources.past;
         Sampler {
             // The time of day can go back, but a history cannot.
@@ -124,12 +127,14 @@ impl Sampler {
             reading: NodeReading::default(),
             pauses: Processor::default(),
             is_busy: true,
-            handle,
+            handle: sources.handle,
+            flags: sources.flags,
+            telemetry: sources.telemetry,
         }
     }
 
     fn now(&self) -> Micros {
-        self.handle.profiler.clock.now()
+        self.telemetry.profiler.clock.now()
     }
 
     /// The end of the current second. All members end their slices at about the same time.
@@ -141,9 +146,7 @@ impl Sampler {
     fn run(mut self, requests: &Receiver<HistoryRequest>) {
         loop {
             let request = self.sleep(requests);
-            if self.handle.meters.longest_wait(self.now()).0
-                >= self.handle.flags.latency_goal().0 / 2
-            {
+            if self.telemetry.meters.longest_wait(self.now()).0 >= self.flags.latency_goal().0 / 2 {
                 self.is_busy = true;
                 self.peers.probe_all();
             }
@@ -189,7 +192,7 @@ impl Sampler {
     fn sample(&mut self) {
         let slice = self.measure();
         self.is_busy = slice.total.requests + slice.spent.log_syncs + slice.standing.waiting > 0;
-        self.peers.probe_suspicious(&slice, self.handle.flags.latency_goal());
+        self.peers.probe_suspicious(&slice, self.flags.latency_goal());
         self.history.push(Packed::of(&slice));
         self.schedule.add(slice);
         self.collect_save(Duration::ZERO);
@@ -201,7 +204,8 @@ impl Sampler {
     }
 
     fn measure(&mut self) -> Slice {
-        let Handle { profiler, meters, flags, .. } = &*self.handle;
+        let Telemetry { profiler, meters } = &self.telemetry;
+        let flags = &self.flags;
         let now = self.now();
         let period = Period::new(self.started + self.sampled_at, self.started + now);
         self.sampled_at = now;
@@ -232,7 +236,8 @@ impl Sampler {
     }
 
     fn measure_holdings(&self, now: Micros, slice: &mut Slice) {
-        let Handle { meters, flags, .. } = &*self.handle;
+        let meters = &self.telemetry.meters;
+        let flags = &self.flags;
         let revision = self.handle.view().state.keys.revision();
         let census = meters.holdings.census(now, revision, flags.latency_goal());
         metrics::gauge(&families::SLOW_WATCHERS, &[]).set(census.late_watchers as f64);
@@ -260,14 +265,14 @@ impl Sampler {
         let now = self.started + self.now();
         let mut state = self.reading.observation.without_counts();
         state.cluster = format!("{:x}", self.handle.identity.cluster_id);
-        state.limits = self.handle.flags.profile().budget;
-        let is_short_of_files = self.max_connections < self.handle.flags.max_connections.into();
+        state.limits = self.flags.profile().budget;
+        let is_short_of_files = self.max_connections < self.flags.max_connections.into();
         MemberHistory {
             state,
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            latency_goal: self.handle.flags.latency_goal(),
+            latency_goal: self.flags.latency_goal(),
             compacts_within: self.compacts_within,
-            is_only_local: is_only_local(&self.handle.flags),
+            is_only_local: is_only_local(&self.flags),
             open_files: getrlimit(Resource::Nofile).current.filter(|_| is_short_of_files),
             now,
             clock_ahead_us: unix_now().0 as i64 - now.0 as i64,
@@ -298,7 +303,7 @@ impl Sampler {
     }
 
     fn stop(&mut self, event: Event) {
-        self.handle.profiler.record(event);
+        self.telemetry.profiler.record(event);
         self.sample();
         self.collect_save(LAST_SAVE);
         if !self.keeper.is_busy() {

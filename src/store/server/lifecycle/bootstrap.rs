@@ -14,8 +14,7 @@ use super::founding::{founder, new_identity};
 use super::{rebuild, restore};
 use crate::failure::{Failure, REPLACE};
 use crate::flags::Flags;
-use crate::member::handle::random;
-use crate::member::identity::{self, Identity, Origin};
+use crate::member::identity::{self, Identity, Origin, random};
 use crate::peers::{Dialled, Hello, dial};
 use crate::security::tls::Tls;
 

@@ -13,8 +13,8 @@ use laconic_wal::Folder;
 
 use crate::failure::{Failure, REPLACE};
 use crate::flags::Flags;
-use crate::member::handle::{Handle, random};
-use crate::member::identity::Identity;
+use crate::member::handle::Handle;
+use crate::member::identity::{Identity, random};
 use crate::peers::{Dialled, Hello, dial};
 use crate::security::tls::Tls;
 use crate::telemetry::metrics::{self, DiskFigures, families};

@@ -22,22 +22,25 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use super::{bootstrap, etcd_data, founding, preflight, rebuild, restore, stop};
+use crate::api::context::Api;
 use crate::api::dispatch::{ClientService, PortKind};
 use crate::api::evidence;
 use crate::connections::listen::{self, Port};
 use crate::driver::compactor::Retention;
 use crate::driver::waiting::Waiting;
-use crate::driver::{Driver, Exit};
+use crate::driver::{Driver, Exit, Wiring};
 use crate::failure::{CLOSED, Failure};
 use crate::flags::{self, Flags, Invocation, sorted};
 use crate::history::{self, Past, Sources};
-use crate::member::handle::{DriverEvent, Handle, View, random};
-use crate::member::identity::{self, Identity};
+use crate::member::events::DriverEvent;
+use crate::member::handle::Handle;
+use crate::member::identity::{self, Identity, random};
+use crate::member::view::View;
 use crate::peers::{Peers, Unapplied, report_failed_start};
 use crate::security::auth::Tokens;
 use crate::security::tls::Tls;
 use crate::tasks;
-use crate::telemetry::logging;
+use crate::telemetry::{Telemetry, logging};
 
 /// The most connections on the peer ports, and on the metrics ports.
 const OTHER_CONNECTIONS: usize = 128;
@@ -181,12 +184,7 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
     let [client_tls, peer_tls] = tls;
 
     let me = identity.me();
-    tracing::info!(
-        "starting member {} ({:x}) of cluster {:x}; its ID in metrics and records is {me}",
-        flags.name,
-        identity.member_id,
-        identity.cluster_id
-    );
+    log_start(&identity, &flags);
     warn_of_refusals(&recovered.state, &flags);
     let clock = MonotonicClock::start();
     let request_timeout = Duration::from_micros(settings.request_timeout.0);
@@ -195,54 +193,76 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
     let loss_after = recovered.loss.is_some().then(|| recovered.stored.log.last_index());
     let repairs = Vec::from_iter(recovered.repairs.iter().map(ToString::to_string));
     let node = Node::new(me, settings, random(), clock.now(), recovered);
-    let (handle, channels, history_requests) =
-        Handle::new(flags, identity, tokens, &node, clock, request_timeout);
+    let (handle, channels) = Handle::new(identity, &node, request_timeout);
+    let (telemetry, history_requests) = Telemetry::new(&flags, &node, clock);
+    let api = Api::new(handle.clone(), flags.clone(), &telemetry, tokens);
     let logged = Unapplied::of(&node).members();
-    check_peer_urls(&handle, &logged);
-    let past = Past::load(&handle, node.incarnation());
-    let peers = Peers::start(handle.clone(), peer_tls.clone(), &logged);
-    let waiting = Waiting::new(client_threads);
-    let driver = Driver::new(node, clock, disk, handle.clone(), channels, peers.clone(), waiting)?;
-    for path in handle.flags.out.iter().chain(&handle.flags.black_box) {
+    check_peer_urls(&handle.identity, &flags, &logged);
+    let past = Past::load(&handle, &flags, &telemetry, node.incarnation());
+    let peers =
+        Peers::start(handle.clone(), flags.clone(), telemetry.clone(), peer_tls.clone(), &logged);
+    let wiring = Wiring {
+        handle: handle.clone(),
+        flags: flags.clone(),
+        telemetry: telemetry.clone(),
+        audience: api.audience.clone(),
+        peers: peers.clone(),
+        waiting: Waiting::new(client_threads),
+    };
+    let driver = Driver::new(node, disk, channels, wiring)?;
+    for path in flags.out.iter().chain(&flags.black_box) {
         folder::restrict(path);
     }
 
-    let max_connections = client_room(&handle.flags);
+    let max_connections = client_room(&flags);
     let tls = client_tls.into_iter().chain(peer_tls).collect();
     let sources = Sources {
+        handle: handle.clone(),
+        flags: flags.clone(),
+        telemetry: telemetry.clone(),
         peers: peers.clone(),
         tls,
         max_connections: max_connections as u64,
         compacts_within: retention.map(Retention::longest_delay),
         past,
     };
-    if handle.flags.no_instruments {
+    if flags.no_instruments {
         drop(history_requests);
     } else {
-        history::start(handle.clone(), sources, history_requests).map_err(cannot_start_threads)?;
+        history::start(sources, history_requests).map_err(cannot_start_threads)?;
     }
     for repair in repairs {
-        handle.profiler.record(Event::Damage { words: repair });
+        telemetry.profiler.record(Event::Damage { words: repair });
     }
 
     let room = Arc::new(Semaphore::new(OTHER_CONNECTIONS));
     for port in peer_ports {
         tasks::spawn(port.accept(room.clone(), peers.service()));
     }
-    let drained = client_ports.serve(&handle, max_connections, elected_by, client_threads);
-    tasks::spawn_on(client_threads, evidence::keep_saving(handle.clone()));
+    let drained = client_ports.serve(&api, max_connections, elected_by, client_threads);
+    tasks::spawn_on(client_threads, evidence::keep_saving(api.clone()));
     if let Some(retention) = retention {
         tasks::spawn(retention.enforce(handle.clone()));
     }
     if let Some(readable) = loss_after {
         tasks::spawn(rebuild::report_recovery(handle.clone(), readable));
     }
-    tasks::spawn(announce(handle.clone()));
-    tasks::spawn(stop::on_signal(handle.clone(), drained));
-    tasks::spawn(stop::on_removal(handle.clone()));
+    tasks::spawn(announce(handle, flags));
+    tasks::spawn(stop::on_signal(api.clone(), drained));
+    tasks::spawn(stop::on_removal(api.clone()));
     let exit = driver.run().await;
-    stop::say_farewell(&handle, &peers, exit.as_ref().err()).await;
+    stop::say_farewell(&api, &peers, exit.as_ref().err()).await;
     exit
+}
+
+fn log_start(identity: &Identity, flags: &Flags) {
+    let me = identity.me();
+    tracing::info!(
+        "starting member {} ({:x}) of cluster {:x}; its ID in metrics and records is {me}",
+        flags.name,
+        identity.member_id,
+        identity.cluster_id
+    );
 }
 
 /// A member that is ready may still refuse every put.
@@ -261,11 +281,11 @@ fn warn_of_refusals(state: &State, flags: &Flags) {
 }
 
 /// The other members call the stored URLs, so a change of the flags alone cuts this one off.
-fn check_peer_urls(handle: &Handle, logged: &Members) {
-    let id = handle.identity.member_id;
-    let found = logged.find(id).or_else(|_| handle.identity.known.find(id));
+fn check_peer_urls(identity: &Identity, flags: &Flags, logged: &Members) {
+    let id = identity.member_id;
+    let found = logged.find(id).or_else(|_| identity.known.find(id));
     let Ok((_, Member { peer_urls: stored, .. })) = found else { return };
-    if let Some(given) = handle.flags.moved_peer_urls(stored) {
+    if let Some(given) = flags.moved_peer_urls(stored) {
         tracing::warn!(
             "the flags give the peer URLs {given}, but the other members call {}: change the flags \
              back, or run `etcdctl member update {id:x} --peer-urls={given}`",
@@ -295,18 +315,18 @@ impl ClientPorts {
     /// have ended.
     fn serve(
         self,
-        handle: &Arc<Handle>,
+        api: &Arc<Api>,
         max: usize,
         elected_by: Instant,
         threads: &Runtime,
     ) -> impl Future<Output = ()> + use<> {
-        let service = |kind| ClientService::for_port(handle.clone(), kind, elected_by);
-        let own = handle.clone();
+        let service = |kind| ClientService::for_port(api.clone(), kind, elected_by);
+        let own = api.node.clone();
         tasks::spawn_on(threads, async move { own.inbox.ring_for_clients().await });
         let room = Arc::new(Semaphore::new(max));
         for port in self.clients {
             let accept = port.accept(room.clone(), service(PortKind::Clients));
-            let stopping = handle.stopping.clone();
+            let stopping = api.stopping.clone();
             tasks::spawn_on(threads, async move {
                 stopping.run_until_cancelled(accept).await;
             });
@@ -323,9 +343,9 @@ impl ClientPorts {
 }
 
 /// Publishes this member's name and URLs. Once that is applied, it has caught up and may serve.
-async fn announce(handle: Arc<Handle>) {
+async fn announce(handle: Arc<Handle>, flags: Arc<Flags>) {
     let Flags { name, advertise_client_urls: advertised, listen_client_urls, supervised, .. } =
-        &*handle.flags;
+        &*flags;
     let client_urls = sorted(if advertised.is_empty() { listen_client_urls } else { advertised });
     let member = Member {
         id: handle.identity.member_id,

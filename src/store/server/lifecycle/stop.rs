@@ -8,9 +8,10 @@ use laconic_history::Event;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
 
+use crate::api::context::Api;
 use crate::api::evidence::{self, StorageCount};
 use crate::failure::Failure;
-use crate::member::handle::{DriverEvent, Handle};
+use crate::member::events::DriverEvent;
 use crate::peers::{Peers, last_words};
 use crate::tasks;
 use crate::telemetry::sensors::meters::HistoryRequest;
@@ -21,7 +22,7 @@ const SAVE_TIMEOUT: Duration = Duration::from_secs(1);
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Waits for a signal, and then for `drained`: the end of all client connections.
-pub async fn on_signal(handle: Arc<Handle>, drained: impl Future) {
+pub async fn on_signal(api: Arc<Api>, drained: impl Future) {
     let listen = |kind| signal(kind).expect("SIGTERM and SIGINT can always be handled");
     let mut terminate = listen(SignalKind::terminate());
     let mut interrupt = listen(SignalKind::interrupt());
@@ -30,10 +31,10 @@ pub async fn on_signal(handle: Arc<Handle>, drained: impl Future) {
     tokio::select! {
         _ = terminate.recv() => {}
         _ = interrupt.recv() => {}
-        _ = orphaned, if handle.flags.supervised => {}
+        _ = orphaned, if api.flags.supervised => {}
     }
     tracing::info!("stopping");
-    handle.stopping.cancel();
+    api.stopping.cancel();
     tokio::select! {
         waited = timeout(DRAIN_TIMEOUT, drained) => if waited.is_err() {
             tracing::warn!("closing the client connections that are still open");
@@ -42,41 +43,41 @@ pub async fn on_signal(handle: Arc<Handle>, drained: impl Future) {
         _ = interrupt.recv() => {}
     }
     // One member's count is enough, and it takes long.
-    let storage = if handle.is_leader() { StorageCount::Include } else { StorageCount::Skip };
-    transfer_leadership(&handle).await;
+    let storage = if api.node.is_leader() { StorageCount::Include } else { StorageCount::Skip };
+    transfer_leadership(&api).await;
     // The budget is not worth delaying the exit for.
-    let _ = timeout(SAVE_TIMEOUT, evidence::save(&handle, storage)).await;
-    handle.inbox.send(DriverEvent::Stop(Ok(()))).await;
+    let _ = timeout(SAVE_TIMEOUT, evidence::save(&api, storage)).await;
+    api.node.inbox.send(DriverEvent::Stop(Ok(()))).await;
 }
 
 /// Tells the history and the other members that this one ends, with this `failure` or without one.
-pub async fn say_farewell(handle: &Handle, peers: &Arc<Peers>, failure: Option<&Failure>) {
-    let failure = failure.map(|failure| last_words(&handle.flags, failure)).unwrap_or_default();
+pub async fn say_farewell(api: &Api, peers: &Arc<Peers>, failure: Option<&Failure>) {
+    let failure = failure.map(|failure| last_words(&api.flags, failure)).unwrap_or_default();
     let event = Event::Stopped { failure };
-    let saved = handle.meters.ask(|done| HistoryRequest::Stop { event: event.clone(), done });
+    let saved = api.meters.ask(|done| HistoryRequest::Stop { event: event.clone(), done });
     // The history is not worth delaying the exit for.
     let (_, ()) = tokio::join!(timeout(SAVE_TIMEOUT, saved), peers.say_farewell(&event));
 }
 
 /// Sends the clients of a removed member elsewhere before it exits.
-pub async fn on_removal(handle: Arc<Handle>) {
-    let mut views = handle.subscribe_to_views();
-    let id = handle.identity.member_id;
+pub async fn on_removal(api: Arc<Api>) {
+    let mut views = api.node.subscribe_to_views();
+    let id = api.node.identity.member_id;
     // Until it has caught up, a new member's state may not list it yet.
     let _ = views.wait_for(|view| view.is_ready && view.state.members.find(id).is_err()).await;
-    handle.stopping.cancel();
+    api.stopping.cancel();
 }
 
 /// Spares the other members' clients the wait for an election.
-async fn transfer_leadership(handle: &Handle) {
-    let connected = handle.view().connected;
-    if !handle.is_leader() || connected.len() == 1 {
+async fn transfer_leadership(api: &Api) {
+    let connected = api.node.view().connected;
+    if !api.node.is_leader() || connected.len() == 1 {
         return;
     }
-    handle.tell_node(move |node, now| node.hand_over(now, connected)).await;
-    let replaced = handle.until(|view| {
+    api.node.tell_node(move |node, now| node.hand_over(now, connected)).await;
+    let replaced = api.node.until(|view| {
         let is_alone = view.connected.len() == 1;
-        is_alone || view.leader.is_some_and(|leader| leader != handle.identity.me())
+        is_alone || view.leader.is_some_and(|leader| leader != api.node.identity.me())
     });
     // If the transfer fails, the others elect a leader as after a crash.
     let _ = timeout(TRANSFER_TIMEOUT, replaced).await;

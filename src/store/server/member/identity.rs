@@ -194,3 +194,8 @@ pub fn write_file(folder: &mut Folder, name: &str, content: &[u8]) -> io::Result
     folder.rename(unfinished, name)?;
     folder.sync_folder()
 }
+
+/// A random number for IDs and seeds.
+pub fn random() -> u64 {
+    std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), ())
+}

@@ -1,10 +1,14 @@
 //! A running member, as the threads around its driver see it.
 //!
-//! They reach the driver's `inbox` through a `handle`. `identity` says which member this is, and
-//! `contact` decides whether it is cut off.
+//! A `handle` shows them the latest `view`, and puts their `events` into the driver's `inbox`. The
+//! driver wakes its `audience`. `values` reads from the disk, and waits for repairs. `identity`
+//! says which member this is, and `contact` decides whether it is cut off.
 
+pub mod audience;
 pub mod contact;
+pub mod events;
 pub mod handle;
 pub mod identity;
 pub mod inbox;
 pub mod values;
+pub mod view;

@@ -8,7 +8,8 @@ use laconic_mvcc::api::{KeyValue, Request, Response};
 use laconic_mvcc::state::{Draft, Keys, Version};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-use super::handle::{DriverEvent, Handle};
+use super::events::DriverEvent;
+use super::handle::Handle;
 use crate::tasks;
 
 /// The pause before a read is repeated. It doubles each time, up to the longest.

@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use super::handshake::{Dialled, Hello, dial};
 use super::logged::Unapplied;
 use crate::connections::listen::ConnectionInfo;
-use crate::flags::Url;
+use crate::flags::{Flags, Url};
 use crate::member::handle::Handle;
 use crate::security::tls::{Tls, is_valid_for};
 use crate::tasks;
@@ -25,13 +25,14 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 /// Whether `caller` may act as the member in `claimed`. Without TLS, anyone may.
 pub async fn may_act_as(
     handle: &Handle,
+    flags: &Flags,
     tls: Option<&Arc<Tls>>,
     caller: &ConnectionInfo,
     rank: Member,
     claimed: &Slot,
 ) -> bool {
     let (Some(tls), Some(certificate)) = (tls, &caller.certificate) else { return true };
-    if handle.flags.peer_skip_client_san_verification {
+    if flags.peer_skip_client_san_verification {
         return true;
     }
     let fits = |slot: &Slot| {
@@ -58,12 +59,13 @@ pub async fn may_act_as(
         return false;
     }
     // The caller may be the leader, so only a third member can confirm the change.
-    is_listed_elsewhere(handle, tls, &logged, is_listed).await
+    is_listed_elsewhere(handle, flags, tls, &logged, is_listed).await
 }
 
 /// Asks all members that this one has heard of for their lists. Returns whether one `is_listed`.
 async fn is_listed_elsewhere(
     handle: &Handle,
+    flags: &Flags,
     tls: &Arc<Tls>,
     logged: &Members,
     is_listed: impl Fn(&Members) -> bool,
@@ -73,7 +75,7 @@ async fn is_listed_elsewhere(
         .filter(|slot| !slot.is_removed() && slot.member.id != handle.identity.member_id)
         .flat_map(|slot| slot.member.peer_urls.clone())
         .collect();
-    urls.extend(handle.flags.initial_cluster.iter().map(|(_, url)| url.to_string()));
+    urls.extend(flags.initial_cluster.iter().map(|(_, url)| url.to_string()));
     let mut answers = JoinSet::new();
     // Only TLS proves who answers.
     for url in urls.into_iter().filter(|url| url.starts_with("https")) {

@@ -20,7 +20,7 @@ use super::outbound::Peers;
 use super::wire::Receiver;
 use crate::connections::listen::{Connection, ConnectionInfo, HANDSHAKE_TIMEOUT, Serve, reject};
 use crate::member::contact::Links;
-use crate::member::handle::DriverEvent;
+use crate::member::events::DriverEvent;
 use crate::tasks;
 use crate::telemetry::damage::NO_ROOM_FOR_SNAPSHOT;
 use crate::telemetry::metrics::{self, DiskFigures, Rejection, families};
@@ -151,7 +151,7 @@ impl Peers {
         if hello.version < 2 && self.handle.has_users_or_roles() {
             return Admission::Refused(TOO_OLD.to_owned());
         }
-        if !may_act_as(&self.handle, self.tls.as_ref(), caller, rank, slot).await {
+        if !may_act_as(&self.handle, &self.flags, self.tls.as_ref(), caller, rank, slot).await {
             return Admission::Refused(format!(
                 "the certificate is not valid for a known peer URL of member {:x}",
                 slot.member.id
@@ -166,7 +166,7 @@ impl Peers {
         let received = metrics::counter(&families::PEER_BYTES_RECEIVED, &[&id]);
         // A removed member learns of its removal when it connects again.
         while !self.handle.view().is_removed(from, slot.since) {
-            let on_heard = || self.signs(from).on_heard(self.handle.profiler.clock.now());
+            let on_heard = || self.signs(from).on_heard(self.telemetry.profiler.clock.now());
             let on_bytes = || {
                 on_heard();
                 // If the driver's queue is full, the next notice will do.

@@ -59,7 +59,7 @@ impl Peers {
     /// Records the news in a `Hello` of the member `from`.
     pub(super) fn on_news(&self, from: Member, news: &str) {
         if let Some(event @ (Event::Started { .. } | Event::Stopped { .. })) = parse(news) {
-            self.handle.profiler.record(Event::Heard { from: from.0, event: event.into() });
+            self.telemetry.profiler.record(Event::Heard { from: from.0, event: event.into() });
         }
     }
 
@@ -72,14 +72,16 @@ impl Peers {
         let (from, slot) = (Member(rank as u8), &view.state.members.slots[rank]);
         // A second process of a member that runs fails too, and means nothing.
         let is_down = !view.connected.contains(from);
-        if is_down && may_act_as(&self.handle, self.tls.as_ref(), caller, from, slot).await {
-            self.handle.profiler.record(Event::Heard { from: from.0, event: event.into() });
+        if is_down
+            && may_act_as(&self.handle, &self.flags, self.tls.as_ref(), caller, from, slot).await
+        {
+            self.telemetry.profiler.record(Event::Heard { from: from.0, event: event.into() });
         }
     }
 
     /// Tells the members that this one is connected to that it ends with this `event`.
     pub async fn say_farewell(self: &Arc<Peers>, event: &Event) {
-        self.handle.meters.set_news(event);
+        self.telemetry.meters.set_news(event);
         let connected = self.handle.view().connected;
         let others = connected.iter().filter(|rank| *rank != self.handle.identity.me());
         let mut calls = JoinSet::new();

@@ -20,11 +20,14 @@ use super::blocking::{Blocking, SILENCE_TIMEOUT};
 use super::handshake::{Dialled, Hello, TOO_OLD, dial, write_message};
 use super::meter::LinkMeter;
 use super::wire::{MAX_FRAME_BYTES, translate, watch_receipts};
+use crate::flags::Flags;
 use crate::member::contact::{Links, Signs};
-use crate::member::handle::{DriverEvent, Handle, LinkState};
+use crate::member::events::{DriverEvent, LinkState};
+use crate::member::handle::Handle;
 use crate::member::values::Patience;
 use crate::security::tls::Tls;
 use crate::tasks::{self, locked};
+use crate::telemetry::Telemetry;
 use crate::telemetry::metrics::{self, families};
 
 /// The limits of the queue to one member. Further frames are dropped, and the core resends.
@@ -87,6 +90,8 @@ pub(super) enum Traffic {
 /// The links to all ranks.
 pub struct Peers {
     pub(super) handle: Arc<Handle>,
+    pub(super) flags: Arc<Flags>,
+    pub(super) telemetry: Telemetry,
     pub(super) tls: Option<Arc<Tls>>,
     links: Vec<PeerLink>,
 }
@@ -103,9 +108,15 @@ impl Links for Peers {
 
 impl Peers {
     /// Starts to connect. `logged` are the members after the whole log, committed or not.
-    pub fn start(handle: Arc<Handle>, tls: Option<Arc<Tls>>, logged: &Members) -> Arc<Peers> {
+    pub fn start(
+        handle: Arc<Handle>,
+        flags: Arc<Flags>,
+        telemetry: Telemetry,
+        tls: Option<Arc<Tls>>,
+        logged: &Members,
+    ) -> Arc<Peers> {
         let (links, queues): (Vec<_>, Vec<_>) = (0..RANKS).map(|_| PeerLink::new()).unzip();
-        let peers = Arc::new(Peers { handle, tls, links });
+        let peers = Arc::new(Peers { handle, flags, telemetry, tls, links });
         peers.learn(&peers.handle.identity.known);
         peers.learn(&peers.handle.view().state.members);
         for (rank, slot) in logged.ranked() {
@@ -161,7 +172,7 @@ impl Peers {
 
     /// Times a receipt from `member`. Unlike a check, this never closes the connection.
     fn probe(&self, member: Member) {
-        if self.meter(member).begin_probe(self.handle.profiler.clock.now()) {
+        if self.meter(member).begin_probe(self.telemetry.profiler.clock.now()) {
             self.send(member, Vec::new());
         }
     }
@@ -238,7 +249,7 @@ impl Peers {
             version: VERSION,
             origin: identity.origin,
             is_for_snapshot: traffic == Traffic::Beside,
-            news: self.handle.meters.news(),
+            news: self.telemetry.meters.news(),
             name: String::new(),
         };
         let mut dialled = dial(&to.member.peer_urls, self.tls.as_deref(), &hello).await?;
@@ -280,7 +291,7 @@ impl Peers {
             let id = format!("{:x}", slot.member.id);
             let name = member_name(&slot.member.name, slot.member.id);
             let failures = metrics::counter(&families::PEER_FAILURES, &[&id]);
-            link.meter.on_dialling(self.handle.profiler.clock.now());
+            link.meter.on_dialling(self.telemetry.profiler.clock.now());
             let connected = self.connect(&slot, Traffic::Frames).await;
             let is_refused = |error: &io::Error| error.kind() == io::ErrorKind::ConnectionRefused;
             link.signs.set_down(connected.as_ref().is_err_and(is_refused));
@@ -299,7 +310,7 @@ impl Peers {
                     if is_silent {
                         tracing::warn!("the connection to member {name} has gone silent");
                     }
-                    link.meter.on_closed(self.handle.profiler.clock.now());
+                    link.meter.on_closed(self.telemetry.profiler.clock.now());
                     self.report(rank, LinkState::Closed).await;
                 }
                 Err(error) => {
@@ -329,7 +340,7 @@ impl Peers {
         queued: &mut mpsc::Receiver<Queued>,
     ) -> bool {
         let PeerLink { signs, meter, doubt, .. } = &self.links[rank.rank()];
-        let clock = self.handle.profiler.clock;
+        let clock = self.telemetry.profiler.clock;
         let version = welcome.version;
         let on_receipt = || {
             signs.on_receipt(clock.now());
@@ -411,7 +422,7 @@ impl Peers {
             Some(error) => tracing::warn!("cannot send a snapshot to member {name}: {error}"),
         }
         let failure = failure.unwrap_or_default();
-        self.handle.profiler.record(Event::SnapshotSent { to: to.0, failure });
+        self.telemetry.profiler.record(Event::SnapshotSent { to: to.0, failure });
         self.handle.tell_node(move |node, now| node.on_snapshot_sent(now, to, index)).await;
     }
 }

@@ -12,3 +12,34 @@ pub mod logging;
 pub mod metrics;
 pub mod sensors;
 mod spans;
+
+use std::sync::Arc;
+use std::sync::mpsc::Receiver;
+
+use laconic_mvcc::node::Node;
+use laconic_records::MonotonicClock;
+
+use crate::flags::Flags;
+use account::Profiler;
+use sensors::meters::{HistoryRequest, Meters};
+
+/// Where the parts of a member report what they do.
+#[derive(Clone)]
+pub struct Telemetry {
+    pub profiler: Arc<Profiler>,
+    pub meters: Arc<Meters>,
+}
+
+impl Telemetry {
+    /// The telemetry of a member with this `node`, and the sampler's end of its requests.
+    pub fn new(
+        flags: &Flags,
+        node: &Node,
+        clock: MonotonicClock,
+    ) -> (Telemetry, Receiver<HistoryRequest>) {
+        let profiler = Arc::new(Profiler::new(flags, clock));
+        profiler.learn(&node.state().members);
+        let (meters, requests) = Meters::new(node, clock.now());
+        (Telemetry { profiler, meters: Arc::new(meters) }, requests)
+    }
+}

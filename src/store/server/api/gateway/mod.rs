@@ -178,7 +178,7 @@ async fn translate(method: &Method, body: Incoming, call: &Call) -> Result<Body,
         Ok(frame) => Ok(Body::new(Full::new(frame))),
         Err(status) => {
             if status.code() == Code::OutOfRange {
-                streams::discard(requests, 2 * max_message_bytes(call.handle())).await;
+                streams::discard(requests, 2 * max_message_bytes(call.api())).await;
             }
             Err(call.unreadable(status))
         }

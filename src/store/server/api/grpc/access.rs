@@ -15,8 +15,8 @@ use laconic_mvcc::permissions::Need;
 use laconic_mvcc::state::{Outcome, State};
 
 use super::users;
+use crate::api::context::Api;
 use crate::member::contact::Standing;
-use crate::member::handle::Handle;
 use crate::security::auth::Origin;
 use crate::tasks;
 
@@ -60,8 +60,8 @@ impl Credentials {
     }
 
     /// Why they name no user in `state`, if they do not.
-    pub fn refusal_in(&self, handle: &Handle, state: &State) -> Option<Error> {
-        let caller = self.caller(handle, state);
+    pub fn refusal_in(&self, api: &Api, state: &State) -> Option<Error> {
+        let caller = self.caller(api, state);
         caller.and_then(|caller| state.permit(caller.as_ref(), Need::User)).err()
     }
 
@@ -79,7 +79,7 @@ impl Credentials {
         self.refusal
     }
 
-    fn caller(&self, handle: &Handle, state: &State) -> Result<Option<Caller>, Error> {
+    fn caller(&self, api: &Api, state: &State) -> Result<Option<Caller>, Error> {
         let Some(token) = &self.token else {
             let named = |name: &str| Caller { user: name.to_owned(), ..Caller::default() };
             return Ok(self.name.as_deref().map(named));
@@ -87,7 +87,7 @@ impl Credentials {
         if let Some(caller) = token.caller.get() {
             return Ok(Some(caller.clone()));
         }
-        let caller = handle.tokens.verify(&state.auth, &token.text).ok_or(Error::InvalidToken)?;
+        let caller = api.tokens.verify(&state.auth, &token.text).ok_or(Error::InvalidToken)?;
         Ok(Some(token.caller.get_or_init(|| caller).clone()))
     }
 }
@@ -114,35 +114,31 @@ fn need_of(path: &str) -> Need<'static> {
 }
 
 /// Checks a call of the method at `path`, before its handler runs.
-pub async fn admit(handle: &Handle, path: &str) -> Result<(), Error> {
+pub async fn admit(api: &Api, path: &str) -> Result<(), Error> {
     match need_of(path) {
-        need @ Need::Root => confirm(handle, need).await,
-        need if path.ends_with("/Alarm") => confirm(handle, need).await,
-        need => require(handle, need).await.map(drop),
+        need @ Need::Root => confirm(api, need).await,
+        need if path.ends_with("/Alarm") => confirm(api, need).await,
+        need => require(api, need).await.map(drop),
     }
 }
 
 /// Checks the current call against `state`. Returns its caller, if authentication is on. A need for
 /// keys or leases can take long to check, and belongs to [`check_keys`].
-pub fn check(handle: &Handle, state: &State, need: Need) -> Result<Option<Caller>, Error> {
+pub fn check(api: &Api, state: &State, need: Need) -> Result<Option<Caller>, Error> {
     if !state.auth.is_enabled || matches!(need, Need::Nothing) {
         return Ok(None);
     }
-    let caller = current_caller(handle, state)?;
+    let caller = current_caller(api, state)?;
     state.permit(caller.as_ref(), need)?;
     Ok(caller)
 }
 
 /// Does what [`check`] does, without delaying other clients (rule R69).
-pub async fn check_keys(
-    handle: &Handle,
-    state: &State,
-    need: Need<'_>,
-) -> Result<Option<Caller>, Error> {
+pub async fn check_keys(api: &Api, state: &State, need: Need<'_>) -> Result<Option<Caller>, Error> {
     if !state.auth.is_enabled {
         return Ok(None);
     }
-    let caller = current_caller(handle, state)?;
+    let caller = current_caller(api, state)?;
     match state.permit_if_quick(caller.as_ref(), need) {
         Some(verdict) => verdict?,
         None => Box::pin(tasks::aside(|| state.permit(caller.as_ref(), need))).await?,
@@ -151,8 +147,8 @@ pub async fn check_keys(
 }
 
 /// Who makes the current call; `None` if it has shown nothing.
-fn current_caller(handle: &Handle, state: &State) -> Result<Option<Caller>, Error> {
-    CREDENTIALS.try_with(|shown| shown.caller(handle, state)).unwrap_or(Ok(None))
+fn current_caller(api: &Api, state: &State) -> Result<Option<Caller>, Error> {
+    CREDENTIALS.try_with(|shown| shown.caller(api, state)).unwrap_or(Ok(None))
 }
 
 /// Checks a stream that has passed before against `state`. Only its user's permissions count, so a
@@ -160,89 +156,85 @@ fn current_caller(handle: &Handle, state: &State) -> Result<Option<Caller>, Erro
 ///
 /// A stream from before authentication was turned on has no valid token, because none could be
 /// issued. It gets an error after which clients log in and resume it.
-pub fn check_again(handle: &Handle, state: &State, need: Need) -> Result<(), Error> {
+pub fn check_again(api: &Api, state: &State, need: Need) -> Result<(), Error> {
     if !state.auth.is_enabled {
         return Ok(());
     }
-    let Ok(Some(Caller { user, .. })) = current_caller(handle, state) else {
+    let Ok(Some(Caller { user, .. })) = current_caller(api, state) else {
         return Err(Error::AuthTurnedOn);
     };
     state.permit(Some(&Caller { user, ..Caller::default() }), need)
 }
 
 /// Fails if the current call has named no user at its start.
-pub fn check_identity(handle: &Handle) -> Result<(), Error> {
+pub fn check_identity(api: &Api) -> Result<(), Error> {
     match CREDENTIALS.try_with(Credentials::refusal) {
-        Ok(Some(error)) if handle.is_auth_enabled() => Err(error),
+        Ok(Some(error)) if api.node.is_auth_enabled() => Err(error),
         _ => Ok(()),
     }
 }
 
 /// Checks the current call against this member's state. That may lack a recent grant or login, so a
 /// denial counts only after it has caught up, if it can.
-pub async fn require(handle: &Handle, need: Need<'_>) -> Result<Option<Caller>, Error> {
-    if matches!(need, Need::Nothing) || !handle.is_auth_enabled() {
+pub async fn require(api: &Api, need: Need<'_>) -> Result<Option<Caller>, Error> {
+    if matches!(need, Need::Nothing) || !api.node.is_auth_enabled() {
         return Ok(None);
     }
-    check_identity(handle)?;
+    check_identity(api)?;
     let (checked, can_catch_up) = {
-        let view = handle.view();
+        let view = api.node.view();
         let has_leader = view.is_ready && view.leader.is_some();
         let can_catch_up = has_leader || view.standing == Standing::LastSurvivor;
-        (check_keys(handle, &view.state, need).await, can_catch_up)
+        (check_keys(api, &view.state, need).await, can_catch_up)
     };
     if checked.is_ok() || !can_catch_up {
         return checked;
     }
     // Without the box, this rare step would enlarge the future of every call.
-    match Box::pin(users::current(handle)).await {
-        Ok(state) => check_keys(handle, &state, need).await,
+    match Box::pin(users::current(api)).await {
+        Ok(state) => check_keys(api, &state, need).await,
         Err(_) => checked,
     }
 }
 
 /// Checks the current call against users and roles that have every acknowledged change. It is for
 /// an action that is not checked again in the log, or by a linearizable read.
-pub async fn confirm(handle: &Handle, need: Need<'_>) -> Result<(), Error> {
-    if !handle.has_users_or_roles() {
+pub async fn confirm(api: &Api, need: Need<'_>) -> Result<(), Error> {
+    if !api.node.has_users_or_roles() {
         return Ok(());
     }
-    check_identity(handle)?;
-    let state = match Box::pin(users::current(handle)).await {
+    check_identity(api)?;
+    let state = match Box::pin(users::current(api)).await {
         Ok(state) => state,
         // All that this member has was open to every client.
-        Err(_) if !handle.is_auth_enabled() => return Ok(()),
+        Err(_) if !api.node.is_auth_enabled() => return Ok(()),
         Err(error) => return Err(error),
     };
-    match check_keys(handle, &state, need).await {
+    match check_keys(api, &state, need).await {
         // Only the users are current. A lease may have lost a forbidden key since this state.
         Err(Error::PermissionDenied) if matches!(need, Need::WriteLease(_)) => {
-            check_keys(handle, &handle.linearizable().await?.state, need).await.map(drop)
+            check_keys(api, &api.node.linearizable().await?.state, need).await.map(drop)
         }
         checked => checked.map(drop),
     }
 }
 
 /// Makes a write for the current call.
-pub async fn write(handle: &Handle, write: Write) -> Result<Outcome, Error> {
-    let caller = require(handle, write.need()).await?;
-    write_as(handle, write, caller).await
+pub async fn write(api: &Api, write: Write) -> Result<Outcome, Error> {
+    let caller = require(api, write.need()).await?;
+    write_as(api, write, caller).await
 }
 
 /// Makes a write for the current call, whose `caller` is the result of [`require`].
-pub async fn write_as(
-    handle: &Handle,
-    write: Write,
-    caller: Option<Caller>,
-) -> Result<Outcome, Error> {
-    let may_be_enabled = caller.is_none() && handle.has_users_or_roles();
+pub async fn write_as(api: &Api, write: Write, caller: Option<Caller>) -> Result<Outcome, Error> {
+    let may_be_enabled = caller.is_none() && api.node.has_users_or_roles();
     // The copy is for a second attempt. A cluster without users never pays for it.
     let copy = may_be_enabled.then(|| Box::new(write.clone()));
-    match (handle.write_as(write, caller).await, copy) {
+    match (api.node.write_as(write, caller).await, copy) {
         // Authentication was turned on just before the write, which therefore had no effect.
         (Err(Error::UserEmpty), Some(write)) => {
-            let caller = check_keys(handle, &handle.view().state, write.need()).await?;
-            Box::pin(handle.write_as(*write, Some(caller.ok_or(Error::UserEmpty)?))).await
+            let caller = check_keys(api, &api.node.view().state, write.need()).await?;
+            Box::pin(api.node.write_as(*write, Some(caller.ok_or(Error::UserEmpty)?))).await
         }
         (result, _) => result,
     }

@@ -12,61 +12,62 @@ use laconic_mvcc::state::{Auth, ROOT};
 
 use super::access::{self, CREDENTIALS};
 use super::{kv, users};
-use crate::member::handle::{Handle, View};
+use crate::api::context::Api;
+use crate::member::view::View;
 use crate::security::auth::new_key;
 use crate::telemetry::account;
 
 type Changed = Result<HeaderResponse, Error>;
 
-async fn change(handle: &Handle, change: AuthChange) -> Changed {
+async fn change(api: &Api, change: AuthChange) -> Changed {
     let write = Write::from(change);
-    if write.encoded_len() > handle.flags.max_request_bytes as usize {
+    if write.encoded_len() > api.flags.max_request_bytes as usize {
         return Err(Error::TooLarge);
     }
-    if !handle.view().state.auth.is_used() {
+    if !api.node.view().state.auth.is_used() {
         // A member with version 1 of the peer protocol cannot read such an entry. It is refused
         // once the cluster has a user or a role, so no entry may come before the one that adds the
         // first.
-        let mut trial = handle.linearizable().await?.state.clone();
+        let mut trial = api.node.linearizable().await?.state.clone();
         if !trial.auth.is_used() {
             trial.apply(write.clone())?;
             if !trial.auth.is_used() {
-                return Ok(HeaderResponse { header: handle.header() });
+                return Ok(HeaderResponse { header: api.header() });
             }
-            until_upgraded(handle).await?;
+            until_upgraded(api).await?;
         }
     }
-    kv::write(handle, write).await
+    kv::write(api, write).await
 }
 
 /// Waits until every member that has ever served is connected, and speaks the current protocol.
 /// Any other cannot serve before it has announced its client URLs, and is refused from then on.
-async fn until_upgraded(handle: &Handle) -> Result<(), Error> {
+async fn until_upgraded(api: &Api) -> Result<(), Error> {
     let are_connected = |view: &View| {
         let mut members = view.state.members.current();
         members.all(|(rank, member)| member.client_urls.is_empty() || view.connected.contains(rank))
     };
-    let known = handle.until(are_connected).await;
-    let view = handle.view();
+    let known = api.node.until(are_connected).await;
+    let view = api.node.view();
     let mut members = view.state.members.current();
     let is_upgraded = known.is_ok() && members.all(|(rank, _)| !view.not_upgraded.contains(rank));
     if is_upgraded { Ok(()) } else { Err(Error::NotUpgraded) }
 }
 
 /// The users and roles with every acknowledged change, if the caller has what it needs.
-async fn read(handle: &Handle, need: Need<'_>) -> Result<Arc<Auth>, Error> {
-    let state = &handle.linearizable().await?.state;
-    access::check(handle, state, need).map(|_| state.auth.clone())
+async fn read(api: &Api, need: Need<'_>) -> Result<Arc<Auth>, Error> {
+    let state = &api.node.linearizable().await?.state;
+    access::check(api, state, need).map(|_| state.auth.clone())
 }
 
 pub async fn authenticate(
-    handle: Arc<Handle>,
+    api: Arc<Api>,
     request: AuthenticateRequest,
 ) -> Result<AuthenticateResponse, Error> {
-    let mut auth = match users::current(&handle).await {
+    let mut auth = match users::current(&api).await {
         Ok(state) => state.auth,
         // The client then goes on without a token, which every member can judge.
-        Err(_) if !handle.is_auth_enabled() => return Err(Error::AuthNotEnabled),
+        Err(_) if !api.node.is_auth_enabled() => return Err(Error::AuthNotEnabled),
         Err(error) => return Err(error),
     };
     if !auth.is_enabled {
@@ -78,92 +79,92 @@ pub async fn authenticate(
         served.client = format!("{} at {}", request.name, served.client).into()
     });
     let origin = CREDENTIALS.with(|it| it.origin.clone());
-    let check = handle.passwords.check(&user, &request.password, &origin);
+    let check = api.passwords.check(&user, &request.password, &origin);
     account::in_stage(Stage::Password, check).await?;
-    if handle.tokens.lacks_key(&auth) {
-        if handle.tokens.lacks_key(&handle.view().state.auth) {
-            handle.write(AuthChange::TokenKey(new_key()?).into()).await?;
+    if api.tokens.lacks_key(&auth) {
+        if api.tokens.lacks_key(&api.node.view().state.auth) {
+            api.node.write(AuthChange::TokenKey(new_key()?).into()).await?;
         }
-        auth = handle.view().state.auth.clone();
+        auth = api.node.view().state.auth.clone();
     }
-    let token = handle.tokens.issue(&auth, &user)?;
-    Ok(AuthenticateResponse { header: handle.header(), token })
+    let token = api.tokens.issue(&auth, &user)?;
+    Ok(AuthenticateResponse { header: api.header(), token })
 }
 
-pub async fn status(handle: Arc<Handle>, (): ()) -> Result<AuthStatusResponse, Error> {
-    let auth = read(&handle, Need::Nothing).await?;
+pub async fn status(api: Arc<Api>, (): ()) -> Result<AuthStatusResponse, Error> {
+    let auth = read(&api, Need::Nothing).await?;
     Ok(AuthStatusResponse {
-        header: handle.header(),
+        header: api.header(),
         enabled: auth.is_enabled,
         auth_revision: auth.revision(),
     })
 }
 
-pub async fn enable(handle: Arc<Handle>, (): ()) -> Changed {
-    change(&handle, AuthChange::Enable(true)).await
+pub async fn enable(api: Arc<Api>, (): ()) -> Changed {
+    change(&api, AuthChange::Enable(true)).await
 }
 
-pub async fn disable(handle: Arc<Handle>, (): ()) -> Changed {
-    change(&handle, AuthChange::Enable(false)).await
+pub async fn disable(api: Arc<Api>, (): ()) -> Changed {
+    change(&api, AuthChange::Enable(false)).await
 }
 
-pub async fn add_user(handle: Arc<Handle>, request: UserAddRequest) -> Changed {
+pub async fn add_user(api: Arc<Api>, request: UserAddRequest) -> Changed {
     let options = Some(request.options.unwrap_or_default());
     let mut user = User { name: request.name, options, ..User::default() };
     if user.has_password() {
-        let hash = handle.passwords.hash(request.password);
+        let hash = api.passwords.hash(request.password);
         user.password = account::in_stage(Stage::Password, hash).await?;
     }
-    change(&handle, AuthChange::AddUser(user)).await
+    change(&api, AuthChange::AddUser(user)).await
 }
 
-pub async fn change_password(handle: Arc<Handle>, request: ChangePasswordRequest) -> Changed {
+pub async fn change_password(api: Arc<Api>, request: ChangePasswordRequest) -> Changed {
     let ChangePasswordRequest { name, password, hashed_password } = request;
     // As in etcd, an empty password leaves an empty hash, which no password matches.
     let password = if hashed_password.is_empty() && !password.is_empty() {
-        account::in_stage(Stage::Password, handle.passwords.hash(password)).await?
+        account::in_stage(Stage::Password, api.passwords.hash(password)).await?
     } else {
         BASE64_STANDARD.decode(hashed_password).map_err(|_| Error::NoPasswordUser)?.into()
     };
-    change(&handle, AuthChange::SetPassword(User { name, password, ..User::default() })).await
+    change(&api, AuthChange::SetPassword(User { name, password, ..User::default() })).await
 }
 
-pub async fn delete_user(handle: Arc<Handle>, request: Name) -> Changed {
-    change(&handle, AuthChange::DeleteUser(request.name)).await
+pub async fn delete_user(api: Arc<Api>, request: Name) -> Changed {
+    change(&api, AuthChange::DeleteUser(request.name)).await
 }
 
-pub async fn grant_role(handle: Arc<Handle>, request: UserRoleRequest) -> Changed {
-    change(&handle, AuthChange::GrantRole(request)).await
+pub async fn grant_role(api: Arc<Api>, request: UserRoleRequest) -> Changed {
+    change(&api, AuthChange::GrantRole(request)).await
 }
 
-pub async fn revoke_role(handle: Arc<Handle>, request: UserRoleRequest) -> Changed {
-    change(&handle, AuthChange::RevokeRole(request)).await
+pub async fn revoke_role(api: Arc<Api>, request: UserRoleRequest) -> Changed {
+    change(&api, AuthChange::RevokeRole(request)).await
 }
 
-pub async fn add_role(handle: Arc<Handle>, request: Name) -> Changed {
-    change(&handle, AuthChange::AddRole(request.name)).await
+pub async fn add_role(api: Arc<Api>, request: Name) -> Changed {
+    change(&api, AuthChange::AddRole(request.name)).await
 }
 
-pub async fn delete_role(handle: Arc<Handle>, request: Name) -> Changed {
-    change(&handle, AuthChange::DeleteRole(request.name)).await
+pub async fn delete_role(api: Arc<Api>, request: Name) -> Changed {
+    change(&api, AuthChange::DeleteRole(request.name)).await
 }
 
-pub async fn grant_permission(handle: Arc<Handle>, request: GrantPermissionRequest) -> Changed {
-    change(&handle, AuthChange::GrantPermission(request)).await
+pub async fn grant_permission(api: Arc<Api>, request: GrantPermissionRequest) -> Changed {
+    change(&api, AuthChange::GrantPermission(request)).await
 }
 
-pub async fn revoke_permission(handle: Arc<Handle>, request: RevokePermissionRequest) -> Changed {
-    change(&handle, AuthChange::RevokePermission(request)).await
+pub async fn revoke_permission(api: Arc<Api>, request: RevokePermissionRequest) -> Changed {
+    change(&api, AuthChange::RevokePermission(request)).await
 }
 
-pub async fn get_user(handle: Arc<Handle>, request: Name) -> Result<NamesResponse, Error> {
-    let auth = read(&handle, Need::Named(&request.name)).await?;
+pub async fn get_user(api: Arc<Api>, request: Name) -> Result<NamesResponse, Error> {
+    let auth = read(&api, Need::Named(&request.name)).await?;
     let user = auth.users.get(&request.name).ok_or(Error::UserNotFound)?;
-    Ok(NamesResponse { header: handle.header(), names: user.roles.clone() })
+    Ok(NamesResponse { header: api.header(), names: user.roles.clone() })
 }
 
-pub async fn get_role(handle: Arc<Handle>, request: Name) -> Result<RoleGetResponse, Error> {
-    let auth = read(&handle, Need::Role(&request.name)).await?;
+pub async fn get_role(api: Arc<Api>, request: Name) -> Result<RoleGetResponse, Error> {
+    let auth = read(&api, Need::Role(&request.name)).await?;
     let role = auth.roles.get(&request.name).ok_or(Error::RoleNotFound)?;
     // The role `root` stores no permissions, but etcd shows one for all keys.
     let everything = Permission {
@@ -172,15 +173,15 @@ pub async fn get_role(handle: Arc<Handle>, request: Name) -> Result<RoleGetRespo
         range_end: Bytes::from_static(&[0]),
     };
     let permissions = if role.name == ROOT { vec![everything] } else { role.permissions.clone() };
-    Ok(RoleGetResponse { header: handle.header(), permissions })
+    Ok(RoleGetResponse { header: api.header(), permissions })
 }
 
-pub async fn list_users(handle: Arc<Handle>, (): ()) -> Result<NamesResponse, Error> {
-    let names = read(&handle, Need::Root).await?.users.values().map(|it| it.name.clone()).collect();
-    Ok(NamesResponse { header: handle.header(), names })
+pub async fn list_users(api: Arc<Api>, (): ()) -> Result<NamesResponse, Error> {
+    let names = read(&api, Need::Root).await?.users.values().map(|it| it.name.clone()).collect();
+    Ok(NamesResponse { header: api.header(), names })
 }
 
-pub async fn list_roles(handle: Arc<Handle>, (): ()) -> Result<NamesResponse, Error> {
-    let names = read(&handle, Need::Root).await?.roles.values().map(|it| it.name.clone()).collect();
-    Ok(NamesResponse { header: handle.header(), names })
+pub async fn list_roles(api: Arc<Api>, (): ()) -> Result<NamesResponse, Error> {
+    let names = read(&api, Need::Root).await?.roles.values().map(|it| it.name.clone()).collect();
+    Ok(NamesResponse { header: api.header(), names })
 }

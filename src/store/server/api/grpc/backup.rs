@@ -20,9 +20,10 @@ use tokio::sync::Semaphore;
 
 use super::access;
 use super::stream::{Requests, Responses};
+use crate::api::context::Api;
 use crate::flags::ETCD_VERSION;
-use crate::member::handle::{Handle, View};
 use crate::member::values::Patience;
+use crate::member::view::View;
 use crate::tasks;
 use crate::telemetry::{account, damage};
 
@@ -41,20 +42,20 @@ fn is_cut_off(view: &View) -> bool {
 
 /// A snapshot with every acknowledged write. Without a quorum, it has this member's whole log
 /// instead (rule R57).
-async fn take(handle: &Handle) -> Result<Snapshot, Error> {
+async fn take(api: &Api) -> Result<Snapshot, Error> {
     let has_quorum = tokio::select! {
         biased;
-        read = handle.linearizable() => match read {
+        read = api.node.linearizable() => match read {
             Ok(_) => true,
-            Err(Error::Timeout | Error::CutOff) if handle.view().leader.is_none() => false,
+            Err(Error::Timeout | Error::CutOff) if api.node.view().leader.is_none() => false,
             Err(error) => return Err(error),
         },
-        Ok(()) = handle.until(is_cut_off) => false,
+        Ok(()) = api.node.until(is_cut_off) => false,
     };
     if has_quorum {
-        return handle.with_node(|node, _| node.snapshot()).await;
+        return api.node.with_node(|node, _| node.snapshot()).await;
     }
-    let parts = handle.with_node(|node, _| {
+    let parts = api.node.with_node(|node, _| {
         // A damaged log may end long before the last write, or before the first user (rule R67).
         let is_whole = node.raft().loss().is_none();
         is_whole.then(|| (node.state().clone(), node.raft().log().clone()))
@@ -75,20 +76,20 @@ async fn take(handle: &Handle) -> Result<Snapshot, Error> {
 }
 
 pub async fn snapshot(
-    handle: Arc<Handle>,
+    api: Arc<Api>,
     mut requests: Requests<()>,
     responses: Responses<SnapshotResponse>,
 ) -> Result<(), Error> {
     while requests.next().await.is_some() {}
     let _permit = BACKUPS.try_acquire().map_err(|_| Error::TooManyRequests)?;
-    let snapshot = take(&handle).await?.pin();
+    let snapshot = take(&api).await?.pin();
     // The state that admitted the call may have been older than the first user.
-    access::check(&handle, &snapshot.state, Need::Root)?;
+    access::check(&api, &snapshot.state, Need::Root)?;
     // The call counts only at its end, and can delay others long before that.
     let who = printable(account::client().as_bytes());
-    handle.profiler.record(Event::Acted { who, act: Act::Backup });
-    let header = handle.header_at(snapshot.state.keys.revision());
-    let own = handle.clone();
+    api.profiler.record(Event::Acted { who, act: Act::Backup });
+    let header = api.header_at(snapshot.state.keys.revision());
+    let own = api.clone();
     let send = move |blob: &[u8], remaining: usize| {
         let response = SnapshotResponse {
             header: header.clone(),
@@ -99,13 +100,13 @@ pub async fn snapshot(
         let sent = send_unless_stalled(&own, &responses, response);
         tokio::runtime::Handle::current().block_on(sent).map_err(io::Error::other)
     };
-    let sent = tasks::blocking(move || send_backup(&handle, &snapshot.state, send)).await;
+    let sent = tasks::blocking(move || send_backup(&api, &snapshot.state, send)).await;
     let cause = |error: io::Error| error.downcast::<Error>().unwrap_or(Error::Unreadable);
     sent.ok_or(Error::Stopped)?.map_err(cause)
 }
 
 async fn send_unless_stalled(
-    handle: &Handle,
+    api: &Api,
     responses: &Responses<SnapshotResponse>,
     response: SnapshotResponse,
 ) -> Result<(), Error> {
@@ -114,7 +115,7 @@ async fn send_unless_stalled(
         if let Ok(sent) = tokio::time::timeout(STALL_TIMEOUT, &mut sending).await {
             return sent;
         }
-        if handle.value_files().is_some_and(|files| files.has_unused()) {
+        if api.node.value_files().is_some_and(|files| files.has_unused()) {
             tracing::warn!("ended a backup whose reader has stopped, to free its files");
             return Err(Error::BackupStalled);
         }
@@ -123,7 +124,7 @@ async fn send_unless_stalled(
 
 /// Reads the versions of a backup twice: to measure it, and to send it.
 struct Reader<'a> {
-    handle: &'a Handle,
+    api: &'a Api,
     keys: &'a Keys,
     /// Whether a lost value may still be left out. The second pass must match the first.
     may_leave_out: Cell<bool>,
@@ -140,7 +141,7 @@ impl Reader<'_> {
 
     fn load(&self, position: usize, version: &Version) -> Result<Option<KeyValue>, Error> {
         if !self.left_out.borrow().contains(&position) {
-            match Patience::new(self.handle).load(self.keys, version) {
+            match Patience::new(&self.api.node).load(self.keys, version) {
                 Err(Error::Unreadable) if self.may_leave_out.get() => {}
                 loaded => return loaded.map(Some),
             }
@@ -157,7 +158,7 @@ impl Reader<'_> {
 
 /// Sends the database, and then its SHA-256. `send` also gets the number of bytes that remain.
 fn send_backup(
-    handle: &Handle,
+    api: &Api,
     state: &State,
     send: impl Fn(&[u8], usize) -> io::Result<()>,
 ) -> io::Result<()> {
@@ -167,8 +168,8 @@ fn send_backup(
         auth: Auth::clone(&state.auth),
         is_closed: state.alarms.is_closed(),
     };
-    let may_leave_out = handle.flags.backup_without_lost_values.into();
-    let reader = Reader { handle, keys: &state.keys, may_leave_out, left_out: RefCell::default() };
+    let may_leave_out = api.flags.backup_without_lost_values.into();
+    let reader = Reader { api, keys: &state.keys, may_leave_out, left_out: RefCell::default() };
     let layout = Layout::of(&head, reader.versions())?;
     reader.may_leave_out.set(false);
     let mut remaining = layout.bytes() as usize;

@@ -19,7 +19,7 @@ use super::codec::{Encode, ResponseCodec};
 use super::errors::{status, unreadable_request};
 use super::meter::{CallKind, Meter, timeout_of};
 use super::retry::{is_go_client, learner_code, not_started};
-use crate::member::handle::Handle;
+use crate::api::context::Api;
 use crate::security::guests::{self, GuestCall, Visit};
 use crate::tasks::BoxFuture;
 use crate::telemetry::account::Account;
@@ -58,8 +58,8 @@ fn is_open_ended(path: &str) -> bool {
 }
 
 /// The largest gRPC message that this member reads from a user.
-pub fn max_message_bytes(handle: &Handle) -> usize {
-    handle.flags.max_request_bytes as usize + OVERHEAD_BYTES
+pub fn max_message_bytes(api: &Api) -> usize {
+    api.flags.max_request_bytes as usize + OVERHEAD_BYTES
 }
 
 /// What the budget calls the method at `path`.
@@ -108,7 +108,7 @@ pub struct Client {
 /// What is known of a call before its body is read.
 #[derive(Clone)]
 pub struct Call {
-    handle: Arc<Handle>,
+    api: Arc<Api>,
     account: Arc<Account>,
     credentials: Credentials,
     /// Its room, if it has no user and its connection has one.
@@ -126,11 +126,11 @@ pub struct Call {
 
 impl Call {
     /// Starts a call of the method at `uri`, and finds out who makes it.
-    pub async fn open(handle: Arc<Handle>, client: &Client, uri: Uri, headers: &HeaderMap) -> Call {
+    pub async fn open(api: Arc<Api>, client: &Client, uri: Uri, headers: &HeaderMap) -> Call {
         let path = uri.path();
         let waits_on_purpose = is_open_ended(path) || path.ends_with("/Snapshot");
         let timing = if waits_on_purpose { Timing::Untimed } else { Timing::Timed };
-        let account = Account::open(&handle.profiler, &client.name, operation(path), timing);
+        let account = Account::open(&api.profiler, &client.name, operation(path), timing);
         let is_go_client = is_go_client(headers);
         {
             let mut served = account.served();
@@ -139,7 +139,7 @@ impl Call {
         }
         let mut call = Call {
             account,
-            handle,
+            api,
             credentials: client.credentials.with(headers),
             guest: None,
             _stream: is_open_ended(path).then(|| client.streams.open().into()),
@@ -150,7 +150,7 @@ impl Call {
             uses_gzip: headers.get(&ENCODING).is_some_and(|name| name == "gzip"),
             timeout: timeout_of(headers),
         };
-        if call.handle.is_auth_enabled() {
+        if call.api.node.is_auth_enabled() {
             // Without the box, this step would enlarge the future of every call.
             Box::pin(call.identify(&client.visit)).await;
         }
@@ -159,11 +159,11 @@ impl Call {
 
     /// Decides whether the call has a user, and so whether it gets a user's limits (rule R70).
     async fn identify(&mut self, visit: &Arc<Visit>) {
-        let mut refusal = self.credentials.refusal_in(&self.handle, &self.handle.view().state);
+        let mut refusal = self.credentials.refusal_in(&self.api, &self.api.node.view().state);
         // A guest's connection has counted this call already.
         let guest = (refusal.is_some() && !visit.is_guest()).then(|| visit.open_call());
         if refusal.is_some() && !access::is_open_to_all(self.path()) {
-            let required = access::require(&self.handle, Need::User);
+            let required = access::require(&self.api, Need::User);
             refusal = CREDENTIALS.scope(self.credentials.clone(), required).await.err();
         }
         match refusal {
@@ -188,7 +188,7 @@ impl Call {
     pub fn max_message_bytes(&self) -> usize {
         match self.credentials.refusal() {
             Some(_) => guests::MAX_MESSAGE_BYTES,
-            None => max_message_bytes(&self.handle),
+            None => max_message_bytes(&self.api),
         }
     }
 
@@ -249,8 +249,8 @@ impl Call {
         self.status(Error::TooManyRequests, CallKind::Unary)
     }
 
-    pub fn handle(&self) -> &Arc<Handle> {
-        &self.handle
+    pub fn api(&self) -> &Arc<Api> {
+        &self.api
     }
 
     pub fn account(&self) -> &Arc<Account> {
@@ -262,7 +262,7 @@ impl Call {
         if let (CallKind::Unary, Some(timeout)) = (kind, self.timeout) {
             self.account.set_timeout(timeout);
         }
-        let path = (!self.handle.profiler.is_off).then(|| self.uri.path());
+        let path = (!self.api.profiler.is_off).then(|| self.uri.path());
         Meter::start(kind, path, self.timeout)
     }
 
@@ -280,25 +280,25 @@ impl Call {
 
     /// Runs `handler` if this member may serve the call, and the client may make it.
     pub async fn serve<T>(&self, handler: BoxFuture<Result<T, Error>>) -> Result<T, Error> {
-        let handle = &self.handle;
+        let api = &self.api;
         let path = self.uri.path();
-        if self.requires_leader && handle.view().leader.is_none() {
-            return Err(if handle.is_cut_off() { Error::CutOff } else { Error::NoLeader });
+        if self.requires_leader && api.node.view().leader.is_none() {
+            return Err(if api.node.is_cut_off() { Error::CutOff } else { Error::NoLeader });
         }
         // A range is refused later, unless it is serializable.
         let is_for_learners = needs_no_quorum(path) || path.contains("KV/Range");
-        if !is_for_learners && handle.is_learner() {
+        if !is_for_learners && api.node.is_learner() {
             return Err(Error::NotForLearner);
         }
         let permitted = CREDENTIALS.scope(self.credentials.clone(), async {
-            if handle.has_users_or_roles() {
+            if api.node.has_users_or_roles() {
                 // Without the box, this rare step would enlarge the future of every call.
-                Box::pin(access::admit(handle, path)).await?;
+                Box::pin(access::admit(api, path)).await?;
             }
             handler.await
         });
         let stopped = async {
-            handle.stopping.cancelled().await;
+            api.stopping.cancelled().await;
             tokio::time::sleep(OPEN_ENDED_GRACE).await;
         };
         tokio::select! {
@@ -316,10 +316,10 @@ impl Call {
         if !self.requires_leader && !is_resumed {
             return std::future::pending().await;
         }
-        let mut changes = self.handle.subscribe_to_rare_changes();
+        let mut changes = self.api.audience.subscribe_to_rare_changes();
         let mut deadline = None;
-        while !self.handle.is_cut_off() {
-            let lacks_leader = self.requires_leader && self.handle.view().leader.is_none();
+        while !self.api.node.is_cut_off() {
+            let lacks_leader = self.requires_leader && self.api.node.view().leader.is_none();
             deadline = lacks_leader.then(|| deadline.unwrap_or(Instant::now() + LEADERLESS_FOR));
             let changed = changes.changed();
             let has_ended = match deadline {

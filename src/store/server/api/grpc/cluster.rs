@@ -9,18 +9,19 @@ use laconic_mvcc::frame::{Query, ReadResult};
 use laconic_raft::MemberSet;
 
 use super::access;
+use crate::api::context::Api;
 use crate::flags::{Url, sorted};
-use crate::member::handle::{Handle, random};
+use crate::member::identity::random;
 use crate::telemetry::metrics::SERIES;
 
 /// Each handshake between members carries a member's URLs, so they are limited to this size.
 const MAX_URL_BYTES: usize = 4 << 10;
 
-fn members(handle: &Handle) -> MembersResponse {
+fn members(api: &Api) -> MembersResponse {
     let mut members =
-        Vec::from_iter(handle.view().state.members.current().map(|(_, member)| member.clone()));
+        Vec::from_iter(api.node.view().state.members.current().map(|(_, member)| member.clone()));
     members.sort_by_key(|member| member.id);
-    MembersResponse { header: handle.header_at(0), members }
+    MembersResponse { header: api.header_at(0), members }
 }
 
 /// The peer URLs of a request, as the member list stores them.
@@ -33,10 +34,7 @@ fn checked(urls: &[String]) -> Result<Vec<String>, Error> {
 }
 
 /// A new member counts only after it has caught up, so adding one never costs the quorum.
-pub async fn add(
-    handle: Arc<Handle>,
-    request: MemberAddRequest,
-) -> Result<MemberAddResponse, Error> {
+pub async fn add(api: Arc<Api>, request: MemberAddRequest) -> Result<MemberAddResponse, Error> {
     let member = Member {
         // 0 stands for no member in etcd's API.
         id: random().max(1),
@@ -44,13 +42,13 @@ pub async fn add(
         is_learner: request.is_learner,
         ..Member::default()
     };
-    access::write(&handle, Write::AddMember(member.clone())).await?;
-    let MembersResponse { header, members } = members(&handle);
+    access::write(&api, Write::AddMember(member.clone())).await?;
+    let MembersResponse { header, members } = members(&api);
     Ok(MemberAddResponse { header, member: Some(member), members })
 }
 
-pub async fn remove(handle: Arc<Handle>, request: MemberId) -> Result<MembersResponse, Error> {
-    let view = handle.linearizable().await?;
+pub async fn remove(api: Arc<Api>, request: MemberId) -> Result<MembersResponse, Error> {
+    let view = api.node.linearizable().await?;
     let (rank, _) = view.state.members.find(request.id)?;
     let remaining = view.configured.voters.without(MemberSet::only(rank));
     if remaining.is_empty() {
@@ -60,43 +58,37 @@ pub async fn remove(handle: Arc<Handle>, request: MemberId) -> Result<MembersRes
     if would_lose_quorum {
         return Err(Error::Unhealthy);
     }
-    access::write(&handle, Write::RemoveMember(request.id)).await?;
+    access::write(&api, Write::RemoveMember(request.id)).await?;
     // The operator may switch the member off next, so wait until no quorum needs it.
-    match handle.until(|view| !view.configured.has(rank)).await {
-        Err(Error::Stopped) if rank == handle.identity.me() => {}
+    match api.node.until(|view| !view.configured.has(rank)).await {
+        Err(Error::Stopped) if rank == api.node.identity.me() => {}
         waited => waited?,
     }
-    Ok(members(&handle))
+    Ok(members(&api))
 }
 
-pub async fn update(
-    handle: Arc<Handle>,
-    request: MemberUpdateRequest,
-) -> Result<MembersResponse, Error> {
+pub async fn update(api: Arc<Api>, request: MemberUpdateRequest) -> Result<MembersResponse, Error> {
     let member =
         Member { id: request.id, peer_urls: checked(&request.peer_urls)?, ..Member::default() };
-    access::write(&handle, Write::UpdateMember(member)).await?;
-    Ok(members(&handle))
+    access::write(&api, Write::UpdateMember(member)).await?;
+    Ok(members(&api))
 }
 
-pub async fn list(
-    handle: Arc<Handle>,
-    request: MemberListRequest,
-) -> Result<MembersResponse, Error> {
+pub async fn list(api: Arc<Api>, request: MemberListRequest) -> Result<MembersResponse, Error> {
     if request.linearizable {
-        handle.linearizable().await?;
+        api.node.linearizable().await?;
     }
-    Ok(members(&handle))
+    Ok(members(&api))
 }
 
-pub async fn promote(handle: Arc<Handle>, request: MemberId) -> Result<MembersResponse, Error> {
-    let is_caught_up = handle.query(Query::CaughtUp(request.id)).await? == ReadResult::CaughtUp;
-    let (rank, _) = handle.view().state.members.find(request.id)?;
-    if handle.view().is_learner(request.id) && !is_caught_up {
+pub async fn promote(api: Arc<Api>, request: MemberId) -> Result<MembersResponse, Error> {
+    let is_caught_up = api.node.query(Query::CaughtUp(request.id)).await? == ReadResult::CaughtUp;
+    let (rank, _) = api.node.view().state.members.find(request.id)?;
+    if api.node.view().is_learner(request.id) && !is_caught_up {
         return Err(Error::LearnerNotReady);
     }
-    access::write(&handle, Write::PromoteMember(request.id)).await?;
+    access::write(&api, Write::PromoteMember(request.id)).await?;
     SERIES.promotions.increment(1);
-    handle.until(|view| view.configured.voters.contains(rank)).await?;
-    Ok(members(&handle))
+    api.node.until(|view| view.configured.voters.contains(rank)).await?;
+    Ok(members(&api))
 }

@@ -15,7 +15,7 @@ use tokio::sync::Notify;
 use super::access::{self, CREDENTIALS, Credentials};
 use super::stream::{Requests, Responses};
 use super::{kv, lease};
-use crate::member::handle::Handle;
+use crate::api::context::Api;
 use crate::member::values;
 use crate::tasks;
 
@@ -54,13 +54,13 @@ impl Queue {
 
     async fn first(
         &self,
-        handle: &Handle,
+        api: &Api,
         keys: &Keys,
         revision: Revision,
     ) -> Result<Option<KeyValue>, Error> {
         let oldest = self.lowest(keys, revision, |version| Some(version.create_revision())).await;
         let Some(version) = oldest else { return Ok(None) };
-        values::load(handle, keys, &version).await.map(Some)
+        values::load(&api.node, keys, &version).await.map(Some)
     }
 
     /// The candidate just before the one that was created at `revision`.
@@ -101,11 +101,12 @@ struct Changes {
 }
 
 impl Changes {
-    fn of(handle: &Handle, start: &Bytes, end: &Bytes) -> Changes {
+    fn of(api: &Api, start: &Bytes, end: &Bytes) -> Changes {
         let woken = Arc::new(Notify::new());
         let waker = woken.clone();
-        let subscription = handle.watch_index.subscribe(start, end, move || waker.notify_one());
-        handle.on_new_watcher();
+        let subscription =
+            api.audience.watch_index.subscribe(start, end, move || waker.notify_one());
+        api.node.on_new_watcher();
         Changes { subscription, woken }
     }
 
@@ -152,16 +153,16 @@ fn delete(candidate: &LeaderKey) -> TxnRequest {
 
 /// Deletes a candidate's key if its client stops waiting.
 struct Withdrawal {
-    handle: Arc<Handle>,
+    api: Arc<Api>,
     credentials: Credentials,
     /// `None` once the candidate no longer waits.
     deletion: Option<TxnRequest>,
 }
 
 impl Withdrawal {
-    fn of(handle: &Arc<Handle>, candidate: &LeaderKey) -> Withdrawal {
+    fn of(api: &Arc<Api>, candidate: &LeaderKey) -> Withdrawal {
         let deletion = Some(delete(candidate));
-        Withdrawal { handle: handle.clone(), credentials: CREDENTIALS.get(), deletion }
+        Withdrawal { api: api.clone(), credentials: CREDENTIALS.get(), deletion }
     }
 
     fn cancel(mut self) {
@@ -172,7 +173,7 @@ impl Withdrawal {
 impl Drop for Withdrawal {
     fn drop(&mut self) {
         let Some(deletion) = self.deletion.take() else { return };
-        let delete = kv::txn(self.handle.clone(), deletion);
+        let delete = kv::txn(self.api.clone(), deletion);
         let delete = CREDENTIALS.scope(self.credentials.clone(), delete);
         tasks::spawn(async move {
             // If this fails, the key goes with its lease.
@@ -182,129 +183,120 @@ impl Drop for Withdrawal {
 }
 
 /// Creates the candidate's key, or finds the one from an earlier call with the same lease.
-async fn enqueue(handle: &Arc<Handle>, request: CampaignRequest) -> Result<LeaderKey, Error> {
+async fn enqueue(api: &Arc<Api>, request: CampaignRequest) -> Result<LeaderKey, Error> {
     let CampaignRequest { name, mut lease, value } = request;
     if lease == 0 {
         let request = LeaseGrantRequest { ttl: DEFAULT_TTL, id: 0 };
-        lease = lease::grant(handle.clone(), request).await?.id;
+        lease = lease::grant(api.clone(), request).await?.id;
     }
     let key = [&name, format!("/{lease:x}").as_bytes()].concat().into();
     let mut candidate = LeaderKey { name, key, create_revision: 0, lease };
-    match kv::txn(handle.clone(), put(&candidate, value.clone())).await {
+    match kv::txn(api.clone(), put(&candidate, value.clone())).await {
         Err(Error::LeaseNotFound) => return Err(Error::SessionNotFound),
         result => result?,
     };
-    let own = handle.view().state.keys.get(&candidate.key).ok_or(Error::SessionExpired)?.clone();
+    let own = api.node.view().state.keys.get(&candidate.key).ok_or(Error::SessionExpired)?.clone();
     candidate.create_revision = own.create_revision();
     if !own.has_value(&value) {
-        kv::txn(handle.clone(), put(&candidate, value)).await?;
+        kv::txn(api.clone(), put(&candidate, value)).await?;
     }
     Ok(candidate)
 }
 
-pub async fn campaign(
-    handle: Arc<Handle>,
-    request: CampaignRequest,
-) -> Result<CampaignResponse, Error> {
+pub async fn campaign(api: Arc<Api>, request: CampaignRequest) -> Result<CampaignResponse, Error> {
     let queue = Queue::of(&request.name);
-    access::require(&handle, queue.need()).await?;
-    let own = enqueue(&handle, request).await?;
-    let withdrawal = Withdrawal::of(&handle, &own);
-    let waiting = handle.holding(Stock::Waiters);
+    access::require(&api, queue.need()).await?;
+    let own = enqueue(&api, request).await?;
+    let withdrawal = Withdrawal::of(&api, &own);
+    let waiting = api.holding(Stock::Waiters);
     waiting.add(&own.key);
     // Each candidate waits only for the one before it, so a release wakes one and not all.
     loop {
-        let Some(other) = queue.before(&handle.view().state.keys, own.create_revision).await else {
+        let Some(other) = queue.before(&api.node.view().state.keys, own.create_revision).await
+        else {
             break;
         };
         let key = Bytes::copy_from_slice(other.key());
-        let mut changes = Changes::of(&handle, &key, &Bytes::new());
-        while exists(&handle.view().state.keys, &key, other.create_revision()) {
+        let mut changes = Changes::of(&api, &key, &Bytes::new());
+        while exists(&api.node.view().state.keys, &key, other.create_revision()) {
             changes.next().await;
         }
     }
-    let keys = &handle.linearizable().await?.state.keys;
+    let keys = &api.node.linearizable().await?.state.keys;
     withdrawal.cancel();
     if !exists(keys, &own.key, own.create_revision) {
         return Err(Error::SessionExpired);
     }
-    Ok(CampaignResponse { header: handle.header_at(keys.revision()), leader: Some(own) })
+    Ok(CampaignResponse { header: api.header_at(keys.revision()), leader: Some(own) })
 }
 
-pub async fn lock(handle: Arc<Handle>, request: CampaignRequest) -> Result<LockResponse, Error> {
-    let CampaignResponse { header, leader } = campaign(handle, request).await?;
+pub async fn lock(api: Arc<Api>, request: CampaignRequest) -> Result<LockResponse, Error> {
+    let CampaignResponse { header, leader } = campaign(api, request).await?;
     Ok(LockResponse { header, key: leader.unwrap_or_default().key })
 }
 
-pub async fn unlock(handle: Arc<Handle>, key: Bytes) -> Result<HeaderResponse, Error> {
+pub async fn unlock(api: Arc<Api>, key: Bytes) -> Result<HeaderResponse, Error> {
     let request = DeleteRangeRequest { key, ..Default::default() };
-    Ok(HeaderResponse { header: kv::delete_range(handle, request).await?.header })
+    Ok(HeaderResponse { header: kv::delete_range(api, request).await?.header })
 }
 
-pub async fn proclaim(
-    handle: Arc<Handle>,
-    request: ProclaimRequest,
-) -> Result<HeaderResponse, Error> {
+pub async fn proclaim(api: Arc<Api>, request: ProclaimRequest) -> Result<HeaderResponse, Error> {
     let leader = request.leader.ok_or(Error::NoLeaderKey)?;
-    let TxnResponse { header, succeeded, .. } =
-        kv::txn(handle, put(&leader, request.value)).await?;
+    let TxnResponse { header, succeeded, .. } = kv::txn(api, put(&leader, request.value)).await?;
     if succeeded { Ok(HeaderResponse { header }) } else { Err(Error::NotElected) }
 }
 
-pub async fn resign(
-    handle: Arc<Handle>,
-    request: ProclaimRequest,
-) -> Result<HeaderResponse, Error> {
+pub async fn resign(api: Arc<Api>, request: ProclaimRequest) -> Result<HeaderResponse, Error> {
     let leader = request.leader.ok_or(Error::NoLeaderKey)?;
-    Ok(HeaderResponse { header: kv::txn(handle, delete(&leader)).await?.header })
+    Ok(HeaderResponse { header: kv::txn(api, delete(&leader)).await?.header })
 }
 
-pub async fn leader(handle: Arc<Handle>, name: Bytes) -> Result<LeaderResponse, Error> {
+pub async fn leader(api: Arc<Api>, name: Bytes) -> Result<LeaderResponse, Error> {
     let queue = Queue::of(&name);
-    let state = &handle.linearizable().await?.state;
-    access::check_keys(&handle, state, queue.need()).await?;
+    let state = &api.node.linearizable().await?.state;
+    access::check_keys(&api, state, queue.need()).await?;
     let keys = &state.keys;
-    let first = queue.first(&handle, keys, keys.revision()).await?.ok_or(Error::NoCandidate)?;
-    Ok(LeaderResponse { header: handle.header_at(keys.revision()), kv: Some(first) })
+    let first = queue.first(&api, keys, keys.revision()).await?.ok_or(Error::NoCandidate)?;
+    Ok(LeaderResponse { header: api.header_at(keys.revision()), kv: Some(first) })
 }
 
 /// Sends the current leader, and then each proclamation and each new leader.
 pub async fn observe(
-    handle: Arc<Handle>,
+    api: Arc<Api>,
     mut requests: Requests<Bytes>,
     responses: Responses<LeaderResponse>,
 ) -> Result<(), Error> {
     let Some(name) = requests.next().await else { return Ok(()) };
     let queue = Queue::of(&name);
-    access::require(&handle, queue.need()).await?;
-    let mut rare_changes = handle.subscribe_to_rare_changes();
-    let mut changes = Changes::of(&handle, &queue.start, &queue.end);
+    access::require(&api, queue.need()).await?;
+    let mut rare_changes = api.audience.subscribe_to_rare_changes();
+    let mut changes = Changes::of(&api, &queue.start, &queue.end);
     let (mut seen, mut leader) = {
-        let state = &handle.linearizable().await?.state;
-        access::check_again(&handle, state, queue.need())?;
+        let state = &api.node.linearizable().await?.state;
+        access::check_again(&api, state, queue.need())?;
         let revision = state.keys.revision();
-        (revision, queue.first(&handle, &state.keys, revision).await?)
+        (revision, queue.first(&api, &state.keys, revision).await?)
     };
     let mut sent = None;
     loop {
         if leader.is_some() && leader != sent {
             sent.clone_from(&leader);
-            let response = LeaderResponse { header: handle.header_at(seen), kv: leader.clone() };
+            let response = LeaderResponse { header: api.header_at(seen), kv: leader.clone() };
             responses.send(response).await?;
         }
-        if seen == handle.view().state.keys.revision() {
+        if seen == api.node.view().state.keys.revision() {
             tokio::select! {
                 first = changes.next() => seen = seen.max(first - 1),
                 // The client may have lost its permission.
                 _ = rare_changes.changed() => {}
             }
         }
-        let state = &handle.view().state;
-        access::check_again(&handle, state, queue.need())?;
+        let state = &api.node.view().state;
+        access::check_again(&api, state, queue.need())?;
         match queue.next_change(&state.keys, seen, leader.as_ref()).await {
             Some(revision) => {
                 seen = revision;
-                leader = queue.first(&handle, &state.keys, seen).await?;
+                leader = queue.first(&api, &state.keys, seen).await?;
             }
             None => seen = state.keys.revision(),
         }

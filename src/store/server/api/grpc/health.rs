@@ -5,39 +5,39 @@ use std::sync::Arc;
 use laconic_mvcc::Error;
 
 use super::stream::{Requests, Responses};
+use crate::api::context::Api;
 use crate::member::contact::Standing;
-use crate::member::handle::Handle;
 
 const SERVING: u32 = 1;
 const NOT_SERVING: u32 = 2;
 const SERVICE_UNKNOWN: u32 = 3;
 
 /// A member without a leader still serves during an election, because requests wait for its end.
-fn verdict(handle: &Handle) -> u32 {
-    let view = handle.view();
+fn verdict(api: &Api) -> u32 {
+    let view = api.node.view();
     if view.is_ready && view.standing == Standing::InContact { SERVING } else { NOT_SERVING }
 }
 
-pub async fn check(handle: Arc<Handle>, service: String) -> Result<u32, Error> {
-    if service.is_empty() { Ok(verdict(&handle)) } else { Err(Error::UnknownService) }
+pub async fn check(api: Arc<Api>, service: String) -> Result<u32, Error> {
+    if service.is_empty() { Ok(verdict(&api)) } else { Err(Error::UnknownService) }
 }
 
 pub async fn watch(
-    handle: Arc<Handle>,
+    api: Arc<Api>,
     mut requests: Requests<String>,
     responses: Responses<u32>,
 ) -> Result<(), Error> {
     let Some(service) = requests.next().await else { return Ok(()) };
     // Whatever else the client sends is then dropped, and not kept.
     drop(requests);
-    let mut changes = handle.subscribe_to_rare_changes();
+    let mut changes = api.audience.subscribe_to_rare_changes();
     let mut sent = None;
     loop {
-        let current = if service.is_empty() { verdict(&handle) } else { SERVICE_UNKNOWN };
+        let current = if service.is_empty() { verdict(&api) } else { SERVICE_UNKNOWN };
         if sent.replace(current) != Some(current) {
             responses.send(current).await?;
         }
-        if handle.stopping.run_until_cancelled(changes.changed()).await.is_none() {
+        if api.stopping.run_until_cancelled(changes.changed()).await.is_none() {
             break;
         }
     }

@@ -10,38 +10,38 @@ use laconic_mvcc::permissions::Need;
 use laconic_mvcc::state::{Outcome, State};
 
 use super::{access, backlog};
-use crate::member::handle::Handle;
+use crate::api::context::Api;
 use crate::member::values::{self, Patience};
 use crate::telemetry::account;
 use crate::telemetry::metrics::SERIES;
 use crate::telemetry::sensors::held_locks;
 
 /// Refuses a write of `bytes` that would exceed the quota, and raises the alarm.
-pub async fn check_quota(handle: &Handle, bytes: usize) -> Result<(), Error> {
-    if handle.view().state.has_alarm(alarm::NO_SPACE) {
+pub async fn check_quota(api: &Api, bytes: usize) -> Result<(), Error> {
+    if api.node.view().state.has_alarm(alarm::NO_SPACE) {
         // The alarm may just have been cleared at another member.
-        if handle.linearizable().await?.state.has_alarm(alarm::NO_SPACE) {
+        if api.node.linearizable().await?.state.has_alarm(alarm::NO_SPACE) {
             return Err(Error::NoSpace);
         }
     }
     let size = {
-        let state = &handle.view().state;
+        let state = &api.node.view().state;
         // Only a later revision can free these deletions, so they must not prevent it.
         state.size() - state.keys.compacted_deletion_bytes()
     };
-    if size + bytes as u64 <= handle.flags.quota() {
+    if size + bytes as u64 <= api.flags.quota() {
         return Ok(());
     }
-    handle.write(handle.no_space_alarm()).await?;
+    api.node.write(api.node.no_space_alarm()).await?;
     Err(Error::NoSpace)
 }
 
 /// Makes a write that returns only a header.
-pub async fn write(handle: &Handle, write: Write) -> Result<HeaderResponse, Error> {
-    let Outcome::Done(revision) = access::write(handle, write).await? else {
+pub async fn write(api: &Api, write: Write) -> Result<HeaderResponse, Error> {
+    let Outcome::Done(revision) = access::write(api, write).await? else {
         unreachable!("this write has no result")
     };
-    Ok(HeaderResponse { header: handle.header_at(revision) })
+    Ok(HeaderResponse { header: api.header_at(revision) })
 }
 
 fn writes(request: &Request) -> bool {
@@ -54,62 +54,58 @@ pub fn only_reads(txn: &TxnRequest) -> bool {
 
 /// Refuses a write that would be too much for the other members (rule R56). Returns it, and
 /// the size of its ranges.
-async fn check_cost(handle: &Handle, request: Request) -> Result<(Request, u64), Error> {
-    if request.is_deep() && !handle.view().not_upgraded.is_empty() {
+async fn check_cost(api: &Api, request: Request) -> Result<(Request, u64), Error> {
+    if request.is_deep() && !api.node.view().not_upgraded.is_empty() {
         return Err(Error::TooManyOps);
     }
     if request.has_wide_read() {
-        handle.scan(|state| state.check_cost(&request).map(|bytes| (request, bytes))).await
+        api.scan(|state| state.check_cost(&request).map(|bytes| (request, bytes))).await
     } else {
-        handle.view().state.check_cost(&request).map(|bytes| (request, bytes))
+        api.node.view().state.check_cost(&request).map(|bytes| (request, bytes))
     }
 }
 
-async fn execute(handle: &Handle, request: Request) -> Result<Response, Error> {
-    let profiler = &handle.profiler;
+async fn execute(api: &Api, request: Request) -> Result<Response, Error> {
+    let profiler = &api.profiler;
     let controller = profiler.controllers.of(&request, || profiler.clock.now());
     account::update(|served| {
         served.key = request.first_key().cloned().unwrap_or_default();
         served.controller = controller;
     });
-    request.check(handle.flags.max_txn_ops)?;
-    if writes(&request) {
-        write_keys(handle, request).await
-    } else {
-        read_keys(handle, request).await
-    }
+    request.check(api.flags.max_txn_ops)?;
+    if writes(&request) { write_keys(api, request).await } else { read_keys(api, request).await }
 }
 
-async fn write_keys(handle: &Handle, request: Request) -> Result<Response, Error> {
+async fn write_keys(api: &Api, request: Request) -> Result<Response, Error> {
     // The order of these checks decides which error a client sees, so it is etcd's.
     let bytes = request.encoded_len();
-    if bytes > handle.flags.max_request_bytes as usize {
+    if bytes > api.flags.max_request_bytes as usize {
         return Err(Error::TooLarge);
     }
-    let caller = access::require(handle, Need::Keys(&request)).await?;
+    let caller = access::require(api, Need::Keys(&request)).await?;
     // Deletions pass a full store, because they are the way out.
     if request.has_put() {
         SERIES.count_put_bytes(&request);
-        check_quota(handle, bytes).await?;
+        check_quota(api, bytes).await?;
     }
-    let (request, range_bytes) = check_cost(handle, request).await?;
+    let (request, range_bytes) = check_cost(api, request).await?;
     backlog::reserve_for_write(range_bytes).await;
     let dependencies = if request.needs_values() {
-        Box::pin(values::check_dependencies(handle, &request)).await?
+        Box::pin(values::check_dependencies(&api.node, &request)).await?
     } else {
         None
     };
     let first_key = request.first_key().cloned().unwrap_or_default();
     let candidate = held_locks::candidate_key(&request);
-    let outcome = access::write_as(handle, Write::Keys(request.into()), caller).await?;
+    let outcome = access::write_as(api, Write::Keys(request.into()), caller).await?;
     drop(dependencies);
     if let Some(key) = candidate {
-        handle.meters.locks.add(key, account::client());
+        api.meters.locks.add(key, account::client());
     }
     let Outcome::Keys(draft) = outcome else { unreachable!("a write of keys returns a response") };
     let is_needless = draft.is_needless();
-    let response = values::complete(handle, draft).await.map_err(Error::after_effect)?;
-    record_large_deletion(handle, &first_key, &response);
+    let response = values::complete(&api.node, draft).await.map_err(Error::after_effect)?;
+    record_large_deletion(api, &first_key, &response);
     account::update(|served| match &response {
         Response::DeleteRange(deletion) => served.keys = deletion.deleted as u64,
         Response::Txn(txn) if !txn.succeeded => served.tally.conflicts = 1,
@@ -128,7 +124,7 @@ fn deleted(response: &Response) -> u64 {
 }
 
 /// Lets the history remember who has deleted many keys, and from which revision they can be read.
-fn record_large_deletion(handle: &Handle, first_key: &[u8], response: &Response) {
+fn record_large_deletion(api: &Api, first_key: &[u8], response: &Response) {
     const MANY_KEYS: u64 = 100;
     let keys = deleted(response);
     let header = match response {
@@ -136,11 +132,11 @@ fn record_large_deletion(handle: &Handle, first_key: &[u8], response: &Response)
         Response::Txn(txn) if keys >= MANY_KEYS => &txn.header,
         _ => return,
     };
-    handle.profiler.record(laconic_history::Event::Deleted {
+    api.profiler.record(laconic_history::Event::Deleted {
         who: printable(account::client().as_bytes()),
         what: printable(longest_prefix(first_key)),
         keys,
-        left: handle.view().state.keys.count() as u64,
+        left: api.node.view().state.keys.count() as u64,
         revision: header.as_ref().map_or(0, |header| header.revision),
     });
 }
@@ -163,40 +159,36 @@ fn highest_revision(request: &Request) -> i64 {
     }
 }
 
-async fn read_keys(handle: &Handle, request: Request) -> Result<Response, Error> {
+async fn read_keys(api: &Api, request: Request) -> Result<Response, Error> {
     // A call without a user must not hold its request while it waits (rule R70).
-    access::check_identity(handle)?;
+    access::check_identity(api)?;
     if !is_serializable(&request) {
-        if handle.is_learner() {
+        if api.node.is_learner() {
             return Err(Error::NotForLearner);
         }
-        handle.linearizable().await?;
+        api.node.linearizable().await?;
     } else {
-        handle.catch_up_with(highest_revision(&request)).await;
+        api.node.catch_up_with(highest_revision(&request)).await;
     }
-    let caller = access::require(handle, Need::Keys(&request)).await?;
+    let caller = access::require(api, Need::Keys(&request)).await?;
     let is_one_key = matches!(&request, Request::Range(range) if range.range_end.is_empty());
     // One key is found more quickly than another thread is woken.
     if !is_one_key || request.needs_values() {
-        return Box::pin(scan_keys(handle, request, caller)).await;
+        return Box::pin(scan_keys(api, request, caller)).await;
     }
     let draft = {
-        let state = &handle.view().state;
+        let state = &api.node.view().state;
         // The state that is read may be newer than the one that was checked above.
         state.permit(caller.as_ref(), Need::Keys(&request))?;
         state.draft(&request)?
     };
-    let response = values::complete(handle, draft).await?;
+    let response = values::complete(&api.node, draft).await?;
     account::update(|served| account::note_read(served, &request, &response));
     Ok(response)
 }
 
 /// Answers a read that may take long.
-async fn scan_keys(
-    handle: &Handle,
-    request: Request,
-    caller: Option<Caller>,
-) -> Result<Response, Error> {
+async fn scan_keys(api: &Api, request: Request, caller: Option<Caller>) -> Result<Response, Error> {
     let account = account::current();
     let request = Arc::new(request);
     let read = move |state: &State| {
@@ -207,9 +199,9 @@ async fn scan_keys(
         }
         Ok(response)
     };
-    let mut patience = Patience::new(handle);
+    let mut patience = Patience::new(&api.node);
     loop {
-        let response = handle.scan(read.clone()).await;
+        let response = api.scan(read.clone()).await;
         if !patience.waits_after(response.as_ref().err().copied()).await {
             return response;
         }
@@ -218,13 +210,13 @@ async fn scan_keys(
 
 macro_rules! method {
     ($name:ident, $variant:ident, $request:ty, $response:ty) => {
-        pub async fn $name(handle: Arc<Handle>, request: $request) -> Result<$response, Error> {
-            let answer = execute(&handle, Request::$variant(request)).await?;
+        pub async fn $name(api: Arc<Api>, request: $request) -> Result<$response, Error> {
+            let answer = execute(&api, Request::$variant(request)).await?;
             SERIES.count_operations(&answer);
             let Response::$variant(mut response) = answer else {
                 unreachable!("a response has the type of its request")
             };
-            handle.complete(&mut response.header);
+            api.complete(&mut response.header);
             Ok(response)
         }
     };
@@ -236,12 +228,9 @@ method!(delete_range, DeleteRange, DeleteRangeRequest, DeleteRangeResponse);
 method!(txn, Txn, TxnRequest, TxnResponse);
 
 /// Every compaction is `physical`: this member has dropped the versions when it answers.
-pub async fn compact(
-    handle: Arc<Handle>,
-    request: CompactionRequest,
-) -> Result<HeaderResponse, Error> {
-    let response = write(&handle, Write::Compact(request.revision)).await?;
+pub async fn compact(api: Arc<Api>, request: CompactionRequest) -> Result<HeaderResponse, Error> {
+    let response = write(&api, Write::Compact(request.revision)).await?;
     // A large compaction can take longer than any request timeout.
-    while handle.until(|view| !view.state.keys.is_compacting()).await == Err(Error::Timeout) {}
+    while api.node.until(|view| !view.state.keys.is_compacting()).await == Err(Error::Timeout) {}
     Ok(response)
 }

@@ -12,7 +12,8 @@ use tokio::sync::{Semaphore, mpsc};
 use super::access::{self, CREDENTIALS};
 use super::kv::{check_quota, write};
 use super::stream::{Requests, Responses};
-use crate::member::handle::{Handle, random};
+use crate::api::context::Api;
+use crate::member::identity::random;
 use crate::tasks;
 use crate::telemetry::account;
 use crate::telemetry::metrics::SERIES;
@@ -34,21 +35,18 @@ fn new_lease_id() -> i64 {
     (random() >> 2 | 1 << 62) as i64
 }
 
-pub async fn grant(
-    handle: Arc<Handle>,
-    request: LeaseGrantRequest,
-) -> Result<LeaseResponse, Error> {
-    check_quota(&handle, 0).await?;
+pub async fn grant(api: Arc<Api>, request: LeaseGrantRequest) -> Result<LeaseResponse, Error> {
+    check_quota(&api, 0).await?;
     let id = if request.id == 0 { new_lease_id() } else { request.id };
     let ttl = request.ttl.max(MIN_TTL);
     let HeaderResponse { header } =
-        write(&handle, Write::Grant(LeaseGrantRequest { ttl, id })).await?;
+        write(&api, Write::Grant(LeaseGrantRequest { ttl, id })).await?;
     SERIES.grants.increment(1);
     Ok(LeaseResponse { header, id, ttl })
 }
 
-pub async fn revoke(handle: Arc<Handle>, request: LeaseId) -> Result<HeaderResponse, Error> {
-    let response = write(&handle, Write::Revoke(request.id)).await?;
+pub async fn revoke(api: Arc<Api>, request: LeaseId) -> Result<HeaderResponse, Error> {
+    let response = write(&api, Write::Revoke(request.id)).await?;
     SERIES.revocations.increment(1);
     Ok(response)
 }
@@ -56,7 +54,7 @@ pub async fn revoke(handle: Arc<Handle>, request: LeaseId) -> Result<HeaderRespo
 /// Starts each renewal when it arrives, and answers in order. A client renews all its leases on one
 /// stream, and they would expire if each waited for the one before it.
 pub async fn keep_alive(
-    handle: Arc<Handle>,
+    api: Arc<Api>,
     mut requests: Requests<LeaseId>,
     responses: Responses<LeaseResponse>,
 ) -> Result<(), Error> {
@@ -71,7 +69,7 @@ pub async fn keep_alive(
                 room = SHARED_UNSENT.clone().acquire_owned() => room,
             };
             let permit = RENEWALS.acquire().await;
-            let renewal = CREDENTIALS.scope(CREDENTIALS.get(), renew(handle.clone(), id));
+            let renewal = CREDENTIALS.scope(CREDENTIALS.get(), renew(api.clone(), id));
             // In a task of its own, it frees its permit even if the client reads no answers.
             let renewal = async move {
                 let _permit = permit;
@@ -92,13 +90,13 @@ pub async fn keep_alive(
     Ok(())
 }
 
-async fn renew(handle: Arc<Handle>, id: i64) -> Result<LeaseResponse, Error> {
+async fn renew(api: Arc<Api>, id: i64) -> Result<LeaseResponse, Error> {
     // The leader does not know the caller, so this check is the only one.
-    access::confirm(&handle, Need::WriteLease(id)).await?;
+    access::confirm(&api, Need::WriteLease(id)).await?;
     SERIES.renewals.increment(1);
     // Taken first, so that the lease was not revoked at or before this revision.
-    let header = handle.header();
-    let ttl = match handle.query(Query::Renew(id)).await? {
+    let header = api.header();
+    let ttl = match api.node.query(Query::Renew(id)).await? {
         ReadResult::Renewed { ttl } => ttl,
         // This is how etcd reports a missing lease.
         _ => {
@@ -110,15 +108,15 @@ async fn renew(handle: Arc<Handle>, id: i64) -> Result<LeaseResponse, Error> {
 }
 
 pub async fn time_to_live(
-    handle: Arc<Handle>,
+    api: Arc<Api>,
     request: LeaseTimeToLiveRequest,
 ) -> Result<LeaseTimeToLiveResponse, Error> {
     let id = request.id;
-    let result = handle.query(Query::Remaining(id)).await?;
-    let state = &handle.view().state;
+    let result = api.node.query(Query::Remaining(id)).await?;
+    let state = &api.node.view().state;
     let need = if request.keys { Need::ReadLease(id) } else { Need::User };
-    access::check_keys(&handle, state, need).await?;
-    let header = handle.header_at(state.keys.revision());
+    access::check_keys(&api, state, need).await?;
+    let header = api.header_at(state.keys.revision());
     let missing =
         LeaseTimeToLiveResponse { header: header.clone(), id, ttl: -1, ..Default::default() };
     let ReadResult::Remaining { seconds: ttl } = result else { return Ok(missing) };
@@ -137,15 +135,15 @@ pub async fn time_to_live(
 
 /// As in etcd, the lease that expires first comes first. Only the leader knows the deadlines, so a
 /// follower sorts by the time to live, and then by age.
-pub async fn list(handle: Arc<Handle>, (): ()) -> Result<LeaseLeasesResponse, Error> {
-    let state = &handle.linearizable().await?.state;
-    access::check_keys(&handle, state, Need::ReadLeases).await?;
+pub async fn list(api: Arc<Api>, (): ()) -> Result<LeaseLeasesResponse, Error> {
+    let state = &api.node.linearizable().await?.state;
+    access::check_keys(&api, state, Need::ReadLeases).await?;
     let mut timed = Vec::with_capacity(state.leases.len());
     let mut unasked = state.leases.iter().peekable();
     // The core's thread gets a few at a time, so that its other work passes in between.
     while unasked.peek().is_some() {
         let part = Vec::from_iter(unasked.by_ref().take(tasks::FEW_ITEMS));
-        let part = handle.with_node(move |node, _| {
+        let part = api.node.with_node(move |node, _| {
             Vec::from_iter(part.into_iter().map(|lease| (node.lease_deadline(lease.id), lease)))
         });
         timed.extend(part.await?);
@@ -155,5 +153,5 @@ pub async fn list(handle: Arc<Handle>, (): ()) -> Result<LeaseLeasesResponse, Er
         timed.into_iter().map(|(_, lease)| LeaseId { id: lease.id }).collect()
     });
     let leases = sorted.await;
-    Ok(LeaseLeasesResponse { header: handle.header(), leases })
+    Ok(LeaseLeasesResponse { header: api.header(), leases })
 }

@@ -8,7 +8,7 @@ use prost::Message;
 
 use super::kv;
 use super::stream::{Requests, Responses};
-use crate::member::handle::Handle;
+use crate::api::context::Api;
 
 /// The keys of the first chunk. Later chunks grow or shrink towards `--max-request-bytes`.
 const FIRST_KEYS: usize = 10;
@@ -33,7 +33,7 @@ fn check(request: &RangeRequest) -> Result<(), Error> {
 }
 
 pub async fn range_stream(
-    handle: Arc<Handle>,
+    api: Arc<Api>,
     mut requests: Requests<RangeRequest>,
     responses: Responses<RangeStreamResponse>,
 ) -> Result<(), Error> {
@@ -47,7 +47,7 @@ pub async fn range_stream(
     loop {
         part.limit = keys.min(left) as i64;
         let RangeResponse { header, kvs, more, count } =
-            kv::range(handle.clone(), part.clone()).await?;
+            kv::range(api.clone(), part.clone()).await?;
         let (header, count) = first.get_or_insert((header, count)).clone();
         left -= kvs.len();
         let Some(last) = kvs.last().filter(|_| more && left > 0) else {
@@ -61,7 +61,7 @@ pub async fn range_stream(
             part.revision = header.map_or(0, |header| header.revision);
         }
         let range_response = RangeResponse { kvs, ..RangeResponse::default() };
-        let fitting = keys * handle.flags.max_request_bytes as usize;
+        let fitting = keys * api.flags.max_request_bytes as usize;
         keys = (fitting / range_response.encoded_len().max(1)).clamp(1, 2 * keys);
         responses.send(RangeStreamResponse { range_response }).await?;
     }

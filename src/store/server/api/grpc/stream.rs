@@ -20,7 +20,7 @@ use super::call::{Answer, Call};
 use super::codec::decode;
 use super::encoding::{self, CostFlag};
 use super::meter::CallKind;
-use crate::member::handle::Handle;
+use crate::api::context::Api;
 use crate::tasks::{self, BoxFuture};
 use crate::telemetry::metrics::SERIES;
 
@@ -33,7 +33,7 @@ pub struct Input {
     pub request: hyper::Request<Body>,
 }
 
-type Handler<Q, R, F> = fn(Arc<Handle>, Requests<Q>, Responses<R>) -> F;
+type Handler<Q, R, F> = fn(Arc<Api>, Requests<Q>, Responses<R>) -> F;
 
 impl Input {
     /// Passes the streams to `handler`. It is dropped when the client leaves.
@@ -178,7 +178,7 @@ where
         let requests = Requests { messages, failure: failure.clone(), request: PhantomData };
         // With room for one batch, a client that does not read stops its handler.
         let (sender, batches) = mpsc::channel(1);
-        let handler = (self.handler)(call.handle().clone(), requests, Responses(sender.clone()));
+        let handler = (self.handler)(call.api().clone(), requests, Responses(sender.clone()));
         let handler = Box::pin(handler);
         let watched = sender.clone();
         let client_left = Box::pin(async move { watched.closed().await });

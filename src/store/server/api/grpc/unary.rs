@@ -19,7 +19,7 @@ use super::codec::{AnyResponse, decode};
 use super::encoding::{self, CostFlag};
 use super::meter::{CallKind, Meter};
 use super::parts;
-use crate::member::handle::Handle;
+use crate::api::context::Api;
 use crate::tasks::BoxFuture;
 use crate::telemetry::account::Account;
 use crate::telemetry::metrics::SERIES;
@@ -32,7 +32,7 @@ type Started = Result<BoxFuture<Result<Output, Error>>, Status>;
 
 /// A request that is not decoded yet.
 pub struct Input<'a> {
-    handle: &'a Arc<Handle>,
+    api: &'a Arc<Api>,
     backlog: &'a Backlog,
     meter: &'a Meter,
     message: Bytes,
@@ -54,22 +54,22 @@ impl Output {
 
 impl Input<'_> {
     /// Passes the request to `handler`.
-    pub fn pass_to<Q, R, F>(self, handler: fn(Arc<Handle>, Q) -> F) -> Started
+    pub fn pass_to<Q, R, F>(self, handler: fn(Arc<Api>, Q) -> F) -> Started
     where
         Q: Message + Default + 'static,
         R: Message + 'static,
         F: Future<Output = Result<R, Error>> + Send + 'static,
     {
         let request = decode(self.message)?;
-        let handle = self.handle.clone();
-        Ok(Box::pin(async move { Ok(Output::new(handler(handle, request).await?, None)) }))
+        let api = self.api.clone();
+        Ok(Box::pin(async move { Ok(Output::new(handler(api, request).await?, None)) }))
     }
 
     /// Passes the request to a `handler` whose response can be large. That waits for room in the
     /// connection's backlog.
     pub fn pass_to_large<Q, R, F>(
         self,
-        handler: fn(Arc<Handle>, Q) -> F,
+        handler: fn(Arc<Api>, Q) -> F,
         only_reads: fn(&Q) -> bool,
     ) -> Started
     where
@@ -78,7 +78,7 @@ impl Input<'_> {
         F: Future<Output = Result<R, Error>> + Send + 'static,
     {
         let request: Q = decode(self.message)?;
-        let handle = self.handle.clone();
+        let api = self.api.clone();
         let backlog = self.backlog.clone();
         let is_read = only_reads(&request);
         if is_read {
@@ -86,10 +86,10 @@ impl Input<'_> {
         }
         Ok(Box::pin(async move {
             if !is_read {
-                let (response, reserved) = backlog.around_write(handler(handle, request)).await?;
+                let (response, reserved) = backlog.around_write(handler(api, request)).await?;
                 return Ok(Output::new(response, reserved));
             }
-            let read = || handler(handle.clone(), request.clone());
+            let read = || handler(api.clone(), request.clone());
             let (response, reservation) = backlog.fit(read).await?;
             Ok(Output::new(response, reservation))
         }))
@@ -160,13 +160,13 @@ impl Unary<'_> {
     ) -> Result<Output, Status> {
         let message = requests.message().await.map_err(|cause| self.call.unreadable(cause))?;
         let message = message.ok_or_else(|| Status::internal("the request is missing"))?;
-        let handle = self.call.handle();
-        if parts::are_too_many(self.call.path(), &message, handle.flags.max_txn_ops) {
+        let api = self.call.api();
+        if parts::are_too_many(self.call.path(), &message, api.flags.max_txn_ops) {
             return Err(self.call.status(Error::TooManyOps, CallKind::Unary));
         }
         // The body ends first, so that a call that never ends holds only its bytes.
         requests.trailers().await?;
-        let handler = (self.start)(Input { handle, backlog: self.backlog, meter, message })?;
+        let handler = (self.start)(Input { api, backlog: self.backlog, meter, message })?;
         self.call.serve(handler).await.map_err(|error| self.call.status(error, CallKind::Unary))
     }
 }

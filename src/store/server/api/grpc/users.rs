@@ -8,8 +8,8 @@ use laconic_mvcc::state::{Auth, State};
 use laconic_raft::{Index, Term};
 use tokio::sync::Mutex;
 
+use crate::api::context::Api;
 use crate::member::contact::Standing;
-use crate::member::handle::Handle;
 use crate::tasks;
 
 /// This member's state, with users and roles that have every acknowledged change.
@@ -17,38 +17,38 @@ use crate::tasks;
 /// # Errors
 /// If this member has no leader, unless it is the last survivor. That one judges by its whole log,
 /// so that the operator can log in and take a backup.
-pub async fn current(handle: &Handle) -> Result<State, Error> {
-    let mut changes = handle.subscribe_to_rare_changes();
-    let mut confirmed = std::pin::pin!(handle.confirm_users());
+pub async fn current(api: &Api) -> Result<State, Error> {
+    let mut changes = api.audience.subscribe_to_rare_changes();
+    let mut confirmed = std::pin::pin!(api.node.confirm_users());
     loop {
-        match handle.view().standing {
+        match api.node.view().standing {
             Standing::InContact => {}
             Standing::CutOff => return Err(Error::CutOff),
             Standing::LastSurvivor => {
-                let auth = of_whole_log(handle).await?;
-                return Ok(State { auth, ..handle.view().state.clone() });
+                let auth = of_whole_log(api).await?;
+                return Ok(State { auth, ..api.node.view().state.clone() });
             }
         }
         tokio::select! {
             biased;
-            confirmed = &mut confirmed => return confirmed.map(|()| handle.view().state.clone()),
+            confirmed = &mut confirmed => return confirmed.map(|()| api.node.view().state.clone()),
             _ = changes.changed() => {}
         }
     }
 }
 
 /// The users and roles after the last entry of this member's log.
-async fn of_whole_log(handle: &Handle) -> Result<Arc<Auth>, Error> {
+async fn of_whole_log(api: &Api) -> Result<Arc<Auth>, Error> {
     /// Any client can ask for them with a login, so they are computed once for each log.
     static LAST: Mutex<Option<(Term, Index, Arc<Auth>)>> = Mutex::const_new(None);
     let mut last = LAST.lock().await;
-    let end = handle.with_node(|node, _| node.raft().log().last()).await?;
+    let end = api.node.with_node(|node, _| node.raft().log().last()).await?;
     if let Some((term, index, auth)) = &*last
         && (*term, *index) == (end.term, end.index)
     {
         return Ok(auth.clone());
     }
-    let parts = handle.with_node(|node, _| (node.state().clone(), node.raft().log().clone()));
+    let parts = api.node.with_node(|node, _| (node.state().clone(), node.raft().log().clone()));
     let (state, log) = parts.await?;
     let end = log.last();
     // Unlike a thread of its own, this cannot be cancelled and then started again by many clients.

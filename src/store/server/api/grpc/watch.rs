@@ -16,7 +16,7 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 use super::stream::{Requests, Responses};
 use super::watch_guard::{WatchGuard, admit};
 use super::watch_requests::WatchRequests;
-use crate::member::handle::Handle;
+use crate::api::context::Api;
 use crate::member::values::Patience;
 use crate::tasks;
 use crate::telemetry::account;
@@ -29,16 +29,16 @@ const TOO_MANY: &str = "too many watchers";
 /// Serves one stream. No view is held while it waits, so a client that never reads keeps no old
 /// state alive.
 pub async fn watch(
-    handle: Arc<Handle>,
+    api: Arc<Api>,
     requests: Requests<WatchRequest>,
     responses: Responses<WatchResponse>,
 ) -> Result<(), Error> {
     let _counted = WatchStream::open();
-    let mut requests = WatchRequests::new(handle.clone(), requests);
+    let mut requests = WatchRequests::new(api.clone(), requests);
     let woken = Arc::new(Notify::new());
-    let mut stream = StreamWatchers::new(&handle, woken.clone());
-    let mut rare_changes = handle.subscribe_to_rare_changes();
-    let mut ticks = progress_ticks(handle.flags.watch_progress_notify_interval);
+    let mut stream = StreamWatchers::new(&api, woken.clone());
+    let mut rare_changes = api.audience.subscribe_to_rare_changes();
+    let mut ticks = progress_ticks(api.flags.watch_progress_notify_interval);
     // A client may close its side and still want events.
     let mut is_client_sending = true;
     loop {
@@ -58,7 +58,7 @@ pub async fn watch(
             _ = rare_changes.changed() => {}
         }
         for response in &mut ready {
-            handle.complete(&mut response.header);
+            api.complete(&mut response.header);
             SERIES.events.increment(response.events.len() as u64);
         }
         if !ready.is_empty() {
@@ -82,7 +82,7 @@ fn progress_ticks(flag: Duration) -> Interval {
 
 /// The watchers of one stream, with their permissions and their places under `--max-watchers`.
 struct StreamWatchers<'a> {
-    handle: &'a Handle,
+    api: &'a Api,
     watchers: Watchers,
     guard: WatchGuard,
     permits: Vec<SemaphorePermit<'a>>,
@@ -101,12 +101,13 @@ fn waits_for_lock(request: &WatchCreateRequest, keys: &Keys) -> bool {
 
 impl<'a> StreamWatchers<'a> {
     /// `woken` is notified when a watcher may have new events.
-    fn new(handle: &'a Handle, woken: Arc<Notify>) -> StreamWatchers<'a> {
-        let max_bytes = handle.flags.max_request_bytes as usize;
-        let watchers = Watchers::new(&handle.watch_index, max_bytes, move || woken.notify_one());
-        let guard = WatchGuard::new(&handle.view().state);
-        let holding = handle.holding(Stock::Watchers);
-        StreamWatchers { handle, watchers, guard, permits: Vec::new(), holding, waiters: None }
+    fn new(api: &'a Api, woken: Arc<Notify>) -> StreamWatchers<'a> {
+        let max_bytes = api.flags.max_request_bytes as usize;
+        let watchers =
+            Watchers::new(&api.audience.watch_index, max_bytes, move || woken.notify_one());
+        let guard = WatchGuard::new(&api.node.view().state);
+        let holding = api.holding(Stock::Watchers);
+        StreamWatchers { api, watchers, guard, permits: Vec::new(), holding, waiters: None }
     }
 
     /// The responses that are due in the current view.
@@ -128,8 +129,8 @@ impl<'a> StreamWatchers<'a> {
 
     /// Shows the history a watcher that waits for a revision in the future.
     fn show_latest_start(&self) {
-        let revision = self.handle.view().state.keys.revision();
-        let now = self.handle.profiler.clock.now();
+        let revision = self.api.node.view().state.keys.revision();
+        let now = self.api.profiler.clock.now();
         self.holding.set_skipped(now, self.watchers.before_latest_start(), revision);
     }
 
@@ -144,7 +145,7 @@ impl<'a> StreamWatchers<'a> {
         let Some(revision) = events.map(|version| version.mod_revision).min() else {
             return responses.send_all(ready).await;
         };
-        let clock = self.handle.profiler.clock;
+        let clock = self.api.profiler.clock;
         self.holding.begin_send(clock.now(), revision, self.watchers.behind());
         responses.send_all(ready).await?;
         self.holding.end_send(clock.now(), self.watchers.behind() > 0);
@@ -173,11 +174,11 @@ impl<'a> StreamWatchers<'a> {
             RequestError::new(error.map_or(other, ErrorKind::of), reason.clone())
         };
         let prefix = self.holding.prefix();
-        self.handle.profiler.count_error(&account::client(), "watch", &prefix, error);
+        self.api.profiler.count_error(&account::client(), "watch", &prefix, error);
     }
 
     async fn poll_patiently(&mut self) -> Result<Vec<WatchResponse>, Error> {
-        let mut patience = Patience::new(self.handle);
+        let mut patience = Patience::new(&self.api.node);
         loop {
             let ready = tasks::aside_for_disk(|| self.poll_slowly()).await;
             if !patience.waits_after(ready.as_ref().err().copied()).await {
@@ -187,27 +188,27 @@ impl<'a> StreamWatchers<'a> {
     }
 
     fn poll_if_quick(&mut self) -> Option<Vec<WatchResponse>> {
-        let state = &self.handle.view().state;
+        let state = &self.api.node.view().state;
         if self.guard.has_checked(state) { self.watchers.poll_if_quick(&state.keys) } else { None }
     }
 
     fn poll_slowly(&mut self) -> Result<Vec<WatchResponse>, Error> {
-        let state = &self.handle.view().state;
+        let state = &self.api.node.view().state;
         // Permissions come first, so that no event is read from a state that forbids it.
-        let revoked = self.guard.revoke(self.handle, state, &mut self.watchers)?;
+        let revoked = self.guard.revoke(self.api, state, &mut self.watchers)?;
         // A poll can fail, and must not take these with it. The next one follows at once.
         if revoked.is_empty() { self.watchers.poll(&state.keys) } else { Ok(revoked) }
     }
 
     async fn on_request(&mut self, request: WatchRequest) -> Option<WatchResponse> {
         if request.progress.is_some() {
-            self.watchers.request_progress(&self.handle.view().state.keys);
+            self.watchers.request_progress(&self.api.node.view().state.keys);
         }
         if let Some(create) = request.create {
             return Some(self.create(create).await);
         }
         let id = request.cancel?.watch_id;
-        self.watchers.cancel(&self.handle.view().state.keys, id)
+        self.watchers.cancel(&self.api.node.view().state.keys, id)
     }
 
     async fn create(&mut self, mut request: WatchCreateRequest) -> WatchResponse {
@@ -217,24 +218,24 @@ impl<'a> StreamWatchers<'a> {
         // A list may repeat a filter a million times.
         request.filters =
             [NO_PUT, NO_DELETE].into_iter().filter(|it| request.filters.contains(it)).collect();
-        let admitted = admit(self.handle, &request).await;
-        let keys = &self.handle.view().state.keys;
+        let admitted = admit(self.api, &request).await;
+        let keys = &self.api.node.view().state.keys;
         if let Err(reason) = admitted {
             return refusal(keys, &reason);
         }
-        let Some(permit) = self.handle.reserve_watcher() else {
+        let Some(permit) = self.api.reserve_watcher() else {
             return refusal(keys, TOO_MANY);
         };
         self.permits.push(permit);
         self.holding.add(&request.key);
         let client = account::client();
-        self.handle.profiler.with_usage(|it| it.add_action(&client, "new watcher", &request.key));
+        self.api.profiler.with_usage(|it| it.add_action(&client, "new watcher", &request.key));
         let lock = waits_for_lock(&request, keys).then(|| request.key.clone());
         let response = self.watchers.create(keys, request);
-        self.handle.on_new_watcher();
+        self.api.node.on_new_watcher();
         self.show_latest_start();
         if let Some(key) = lock.filter(|_| !response.canceled) {
-            let open = || (HashSet::new(), self.handle.holding(Stock::Waiters));
+            let open = || (HashSet::new(), self.api.holding(Stock::Waiters));
             let (ids, holding) = self.waiters.get_or_insert_with(open);
             ids.insert(response.watch_id);
             holding.add(&key);
@@ -246,7 +247,7 @@ impl<'a> StreamWatchers<'a> {
 impl Drop for StreamWatchers<'_> {
     fn drop(&mut self) {
         if self.watchers.count() > tasks::FEW_ITEMS {
-            let none = Watchers::new(&self.handle.watch_index, 0, || ());
+            let none = Watchers::new(&self.api.audience.watch_index, 0, || ());
             let many = std::mem::replace(&mut self.watchers, none);
             tasks::in_background(move || drop(many));
         }

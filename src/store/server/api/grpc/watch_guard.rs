@@ -11,7 +11,7 @@ use laconic_mvcc::watch::Watchers;
 
 use super::access;
 use super::errors::status;
-use crate::member::handle::Handle;
+use crate::api::context::Api;
 
 pub struct WatchGuard {
     /// The users and roles under which all watchers were allowed.
@@ -24,13 +24,13 @@ fn reason(error: Error) -> String {
 }
 
 /// Checks a new watcher. The error is the reason to refuse it.
-pub async fn admit(handle: &Handle, request: &WatchCreateRequest) -> Result<(), String> {
+pub async fn admit(api: &Api, request: &WatchCreateRequest) -> Result<(), String> {
     if request.start_revision < 0 {
         return Err(Error::Compacted.to_string());
     }
     // As in etcd, an empty key stands for the smallest one.
     let key = if request.key.is_empty() { Bytes::from_static(&[0]) } else { request.key.clone() };
-    access::require(handle, Need::Read(&key, &request.range_end)).await.map_err(reason)?;
+    access::require(api, Need::Read(&key, &request.range_end)).await.map_err(reason)?;
     Ok(())
 }
 
@@ -51,7 +51,7 @@ impl WatchGuard {
     /// If the client must open a new stream.
     pub fn revoke(
         &mut self,
-        handle: &Handle,
+        api: &Api,
         state: &State,
         watchers: &mut Watchers,
     ) -> Result<Vec<WatchResponse>, Error> {
@@ -60,10 +60,10 @@ impl WatchGuard {
         }
         let before = std::mem::replace(&mut self.checked, state.auth.clone());
         if !before.is_enabled {
-            access::check_again(handle, state, Need::User)?;
+            access::check_again(api, state, Need::User)?;
         }
         let denied = Vec::from_iter(watchers.ranges().filter_map(|(id, key, end)| {
-            let denial = access::check_again(handle, state, Need::Read(key, end)).err()?;
+            let denial = access::check_again(api, state, Need::Read(key, end)).err()?;
             Some((id, denial))
         }));
         let cancel = |(id, denial)| {

@@ -11,7 +11,7 @@ use laconic_mvcc::node::Node;
 use prost::Message;
 
 use super::stream::Requests;
-use crate::member::handle::Handle;
+use crate::api::context::Api;
 use crate::tasks::BoxFuture;
 
 /// The requests that have arrived together share one question to the leader, up to this size.
@@ -21,7 +21,7 @@ const REQUEST_BYTES: usize = 128;
 
 /// The requests of one stream, in their order.
 pub struct WatchRequests {
-    handle: Arc<Handle>,
+    api: Arc<Api>,
     requests: Requests<WatchRequest>,
     /// The requests that are read, and not handed out yet.
     taken: VecDeque<WatchRequest>,
@@ -35,15 +35,15 @@ fn starts_now(request: &WatchRequest) -> bool {
 }
 
 /// Brings this member up to date for new watchers, or else only for progress notifications.
-async fn catch_up(handle: Arc<Handle>, has_new_watcher: bool) {
-    if has_new_watcher || handle.with_node(Node::on_progress_request).await != Ok(true) {
-        handle.catch_up().await;
+async fn catch_up(api: Arc<Api>, has_new_watcher: bool) {
+    if has_new_watcher || api.node.with_node(Node::on_progress_request).await != Ok(true) {
+        api.node.catch_up().await;
     }
 }
 
 impl WatchRequests {
-    pub const fn new(handle: Arc<Handle>, requests: Requests<WatchRequest>) -> WatchRequests {
-        WatchRequests { handle, requests, taken: VecDeque::new(), catching_up: None }
+    pub const fn new(api: Arc<Api>, requests: Requests<WatchRequest>) -> WatchRequests {
+        WatchRequests { api, requests, taken: VecDeque::new(), catching_up: None }
     }
 
     /// As [`Requests::next`]. A call that is cancelled loses nothing, so the stream can send events
@@ -52,13 +52,13 @@ impl WatchRequests {
         if self.taken.is_empty() {
             let request = self.requests.next().await?;
             let needs_current_revision = starts_now(&request) || request.progress.is_some();
-            if !needs_current_revision || !self.handle.may_lack_commits() {
+            if !needs_current_revision || !self.api.node.may_lack_commits() {
                 return Some(request);
             }
             self.taken.push_back(request);
             self.take_arrived();
             let has_new_watcher = self.taken.iter().any(starts_now);
-            self.catching_up = Some(Box::pin(catch_up(self.handle.clone(), has_new_watcher)));
+            self.catching_up = Some(Box::pin(catch_up(self.api.clone(), has_new_watcher)));
         }
         if let Some(catching_up) = &mut self.catching_up {
             catching_up.await;

@@ -1,0 +1,114 @@
+//! What all calls of clients share.
+
+use std::sync::Arc;
+
+use laconic_history::Stock;
+use laconic_mvcc::Error;
+use laconic_mvcc::api::ResponseHeader;
+use laconic_mvcc::state::State;
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio_util::sync::CancellationToken;
+
+use crate::flags::Flags;
+use crate::member::audience::Audience;
+use crate::member::handle::Handle;
+use crate::member::identity::Identity;
+use crate::security::auth::{Passwords, Tokens};
+use crate::telemetry::Telemetry;
+use crate::telemetry::account::{self, Profiler, ScanWait};
+use crate::telemetry::sensors::holdings::Holding;
+use crate::telemetry::sensors::meters::Meters;
+
+/// Each long read holds its result in memory, so only this many run at a time.
+const CONCURRENT_SCANS: usize = 8;
+
+/// What all calls of clients share. The public parts never change, or guard themselves.
+pub struct Api {
+    pub node: Arc<Handle>,
+    pub flags: Arc<Flags>,
+    pub profiler: Arc<Profiler>,
+    pub meters: Arc<Meters>,
+    pub audience: Arc<Audience>,
+    pub passwords: Passwords,
+    pub tokens: Tokens,
+    /// Cancelled when this member stops taking clients.
+    pub stopping: CancellationToken,
+    /// Room for watchers.
+    watchers: Semaphore,
+    /// Room for reads that may take long.
+    scans: Arc<Semaphore>,
+}
+
+impl Api {
+    pub fn new(
+        node: Arc<Handle>,
+        flags: Arc<Flags>,
+        telemetry: &Telemetry,
+        tokens: Tokens,
+    ) -> Arc<Api> {
+        Arc::new(Api {
+            node,
+            profiler: telemetry.profiler.clone(),
+            meters: telemetry.meters.clone(),
+            audience: Arc::default(),
+            passwords: Passwords::new(flags.bcrypt_cost),
+            tokens,
+            stopping: CancellationToken::new(),
+            watchers: Semaphore::new(flags.max_watchers as usize),
+            scans: Arc::new(Semaphore::new(CONCURRENT_SCANS)),
+            flags,
+        })
+    }
+
+    /// Begins to count what the client of the current call holds of `stock`.
+    pub fn holding(&self, stock: Stock) -> Holding {
+        self.meters.holdings.open(stock, account::client())
+    }
+
+    /// A place for one more watcher; `None` at `--max-watchers`.
+    pub fn reserve_watcher(&self) -> Option<SemaphorePermit<'_>> {
+        self.watchers.try_acquire().ok()
+    }
+
+    pub fn watcher_count(&self) -> usize {
+        self.flags.max_watchers as usize - self.watchers.available_permits()
+    }
+
+    /// Runs a read that may take long on a thread of its own.
+    pub async fn scan<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&State) -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
+        let was_behind_others = self.scans.available_permits() == 0;
+        let asked_at = self.profiler.clock.now();
+        let permit = self.scans.clone().acquire_owned().await;
+        let wait = ScanWait { asked_at, admitted_at: self.profiler.clock.now(), was_behind_others };
+        let view = self.node.view();
+        let account = account::current();
+        let scan = move || {
+            // The thread keeps the permit, so a client that leaves cannot start more of them.
+            let _permit = permit;
+            match account {
+                Some(account) => account.run_scan(wait, || read(&view.state)),
+                None => read(&view.state),
+            }
+        };
+        tokio::task::spawn_blocking(scan).await.map_err(|_| Error::Stopped)?
+    }
+
+    /// The header of a response at `revision`.
+    pub fn header_at(&self, revision: i64) -> Option<ResponseHeader> {
+        let Identity { cluster_id, member_id, .. } = self.node.identity;
+        Some(ResponseHeader { cluster_id, member_id, revision, raft_term: self.node.term() })
+    }
+
+    /// The header of a response at the current revision.
+    pub fn header(&self) -> Option<ResponseHeader> {
+        self.header_at(self.node.view().state.keys.revision())
+    }
+
+    /// Completes a header that has only its revision.
+    pub fn complete(&self, header: &mut Option<ResponseHeader>) {
+        *header = self.header_at(header.take().unwrap_or_default().revision);
+    }
+}

@@ -1,0 +1,119 @@
+//! What the other threads send to the driver.
+
+use std::sync::{Arc, Weak};
+
+use laconic_history::counts::Observation;
+use laconic_instruments::metrics::MetricsHandle;
+use laconic_mvcc::Error;
+use laconic_mvcc::command::{Caller, Write};
+use laconic_mvcc::frame::{Query, ReadResult};
+use laconic_mvcc::measure::Timeline;
+use laconic_mvcc::node::Node;
+use laconic_mvcc::state::Outcome;
+use laconic_raft::{Member, Micros};
+use laconic_records::Record;
+
+use crate::failure::Failure;
+use crate::reply::Reply;
+use crate::telemetry::account::Account;
+
+/// A change of the connection on which this member sends to another.
+#[derive(Clone, Copy)]
+pub enum LinkState {
+    Open { version: u32 },
+    Closed,
+    Unreachable,
+}
+
+/// Who pays for a request to the driver.
+pub(super) enum Payer {
+    /// The member itself.
+    Member,
+    /// A call whose account stays open until the answer, also if its client leaves.
+    Call(Arc<Account>),
+    /// A call that may go on without the answer. It pays only if it has not ended by then.
+    ImpatientCall(Weak<Account>),
+}
+
+impl Payer {
+    fn into_account(self) -> Option<Arc<Account>> {
+        match self {
+            Payer::Member => None,
+            Payer::Call(account) => Some(account),
+            Payer::ImpatientCall(account) => account.upgrade(),
+        }
+    }
+}
+
+/// A client that waits for a write or a read.
+pub struct Waiter<T> {
+    pub(super) reply: Reply<T>,
+    pub(super) payer: Payer,
+}
+
+impl<T> Waiter<T> {
+    /// Whether it waits on the clients' threads. The member's own requests must not depend on them.
+    pub const fn is_client(&self) -> bool {
+        !matches!(self.payer, Payer::Member)
+    }
+
+    pub fn has_left(&self) -> bool {
+        self.reply.is_closed()
+    }
+
+    pub fn answer_write(self, result: Result<T, Error>, timeline: Timeline) {
+        if let Some(account) = self.payer.into_account() {
+            account.served().add_write(timeline);
+        }
+        self.reply.send(result);
+    }
+
+    pub fn answer_read(self, result: Result<T, Error>, timeline: Timeline) {
+        if let Some(account) = self.payer.into_account() {
+            account.served().add_read(timeline);
+        }
+        self.reply.send(result);
+    }
+}
+
+/// What the driver reports about its node.
+pub struct Status {
+    /// The text of `/status`.
+    pub json: String,
+    /// The series that are computed from the node's records.
+    pub metrics: MetricsHandle,
+}
+
+type NodeCall = Box<dyn FnOnce(&mut Node, Micros) + Send>;
+
+/// Something for the driver to handle.
+pub enum DriverEvent {
+    Write(Write, Option<Caller>, Waiter<Outcome>),
+    /// Wait until the view has every write that was answered before.
+    Read(Waiter<ReadResult>),
+    /// Wait until the view has every write that was answered before a watch request.
+    CatchUp(Waiter<ReadResult>),
+    /// Wait until the view has every change of users or roles that was answered before.
+    ReadUsers(Waiter<ReadResult>),
+    /// Ask the leader about a lease or a member.
+    Query(Query, Waiter<ReadResult>),
+    Call(NodeCall),
+    Link(Member, LinkState),
+    /// This member has caught up, and may serve clients.
+    Ready,
+    /// Another member reports that this one was removed.
+    Removed,
+    /// Refresh the gauges, and report.
+    Observe(Reply<Status>),
+    /// The reply is the node's state and costs. The history gets them too.
+    ReadNode(Reply<Observation>),
+    /// The reply is the latest records.
+    Recent(Reply<Vec<Record>>),
+    Stop(Result<(), Failure>),
+}
+
+impl DriverEvent {
+    pub fn call(call: impl FnOnce(&mut Node, Micros) + Send + 'static) -> DriverEvent {
+        DriverEvent::Call(Box::new(call))
+    }
+}

@@ -1,0 +1,70 @@
+//! What the other threads see of the node.
+
+use laconic_mvcc::node::Node;
+use laconic_mvcc::state::State;
+use laconic_raft::{Configuration, Index, Member, MemberSet, Term};
+
+use super::contact::Standing;
+
+/// An immutable view of a member.
+#[derive(Clone)]
+pub struct View {
+    pub state: State,
+    pub term: Term,
+    pub commit: Index,
+    /// `None` also while this member is cut off from its leader.
+    pub leader: Option<Member>,
+    pub standing: Standing,
+    /// The core's committed configuration.
+    pub configured: Configuration,
+    /// This member, and those that it has a connection to.
+    pub connected: MemberSet,
+    /// The members that it has tried and failed to connect to.
+    pub unreachable: MemberSet,
+    /// The members that spoke version 1 of the peer protocol when they were last connected.
+    pub not_upgraded: MemberSet,
+    /// Whether this member has caught up since its start.
+    pub is_ready: bool,
+}
+
+impl View {
+    /// The first view of the member with the rank `me`.
+    pub(super) fn first(node: &Node, me: Member) -> View {
+        let raft = node.raft();
+        View {
+            state: node.state().clone(),
+            term: raft.term(),
+            commit: raft.commit(),
+            leader: raft.trusted_leader(),
+            standing: Standing::InContact,
+            configured: raft.configuration(),
+            connected: MemberSet::only(me),
+            unreachable: MemberSet::EMPTY,
+            not_upgraded: MemberSet::EMPTY,
+            is_ready: false,
+        }
+    }
+
+    /// This view with the current state of `node`.
+    pub fn updated(&self, node: &Node) -> View {
+        let raft = node.raft();
+        View {
+            state: node.state().clone(),
+            term: raft.term(),
+            commit: raft.commit(),
+            leader: raft.trusted_leader(),
+            configured: raft.configuration(),
+            ..*self
+        }
+    }
+
+    /// Whether the member with this `id` is a learner.
+    pub fn is_learner(&self, id: u64) -> bool {
+        self.state.members.find(id).is_ok_and(|(_, member)| member.is_learner)
+    }
+
+    /// Whether the member with this rank and first incarnation is removed, and no quorum needs it.
+    pub fn is_removed(&self, rank: Member, since: u32) -> bool {
+        since < self.configured.since(rank) || self.configured.has_let_go(rank, since)
+    }
+}
