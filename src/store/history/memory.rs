@@ -18,6 +18,8 @@ const WEEK: Micros = Micros::from_seconds(7 * 24 * HOUR);
 /// From each age on, slices are merged into windows of this many seconds.
 const TIERS: [(u64, u64); 4] =
     [(5 * MINUTE, 10), (30 * MINUTE, MINUTE), (3 * HOUR, 10 * MINUTE), (24 * HOUR, HOUR)];
+/// Keeps two runs apart whose real distance is unknown.
+const PAUSE: Micros = Micros::from_millis(1);
 /// No slice or header unpacks to more.
 const MAX_UNPACKED_BYTES: u64 = 4 << 20;
 
@@ -60,6 +62,23 @@ impl Packed {
     pub fn unpack(&self) -> Slice {
         inflate(&self.bytes).expect("it was packed or checked by this process")
     }
+
+    fn continues_in(&self, next: &Packed) -> bool {
+        self.period.until == next.period.from
+    }
+
+    fn move_back(&mut self, by: Micros) {
+        let mut slice = self.unpack();
+        slice.period = Period::new(slice.period.from.since(by), slice.period.until.since(by));
+        for (at, _) in &mut slice.events {
+            *at = at.since(by);
+        }
+        *self = Packed { tier: self.tier, ..Packed::of(&slice) };
+    }
+}
+
+fn length_of(slices: &[Packed]) -> Micros {
+    Micros(slices.iter().map(|slice| slice.period.length().0).sum())
 }
 
 /// A member's slices: by the second for the last minutes, and coarser back to a week.
@@ -101,26 +120,60 @@ impl History {
 
     /// Adds the newest slice, and merges or drops the old ones that are due.
     pub fn push(&mut self, slice: Packed) {
-        let now = slice.period.until;
         assert!(self.end() <= Some(slice.period.from), "slices overlap");
         self.slices.push(slice);
-        self.slices.retain(|slice| now.since(slice.period.until) < WEEK);
+        let oldest = self.time_at_age(WEEK);
+        self.slices.retain(|slice| slice.period.until > oldest);
         for tier in 0..TIERS.len() {
-            self.coarsen(tier, now);
+            self.coarsen(tier);
         }
         while self.bytes() > History::MAX_BYTES && self.slices.len() > 1 {
             self.merge_shortest_pair();
         }
     }
 
+    /// The time since which the member has run for `age`; 0 if the history is shorter. The gaps
+    /// between its runs do not count, because a wrong clock can make one of any length.
+    fn time_at_age(&self, mut age: Micros) -> Micros {
+        for Packed { period, .. } in self.slices.iter().rev() {
+            if age <= period.length() {
+                return period.until.since(age);
+            }
+            age = age.since(period.length());
+        }
+        Micros(0)
+    }
+
+    /// Moves the runs that a wrong clock has put into the future to just before `now`, and returns
+    /// whether there were any. If they do not fit between the earlier slices and `now`, the present
+    /// clock is taken to be the wrong one, and nothing changes.
+    pub fn move_back_to(&mut self, now: Micros) -> bool {
+        let first = self.slices.partition_point(|slice| slice.period.from < now);
+        let (past, future) = self.slices.split_at_mut(first);
+        let Some(last) = past.last() else { return false };
+        let needed = future.chunk_by(Packed::continues_in).map(|run| length_of(run).0 + PAUSE.0);
+        let mut from = now.since(Micros(needed.sum()));
+        if future.is_empty() || from <= last.period.until {
+            return false;
+        }
+        for run in future.chunk_by_mut(Packed::continues_in) {
+            let ahead = run[0].period.from.since(from);
+            for slice in run.iter_mut() {
+                slice.move_back(ahead);
+            }
+            from = from + length_of(run) + PAUSE;
+        }
+        true
+    }
+
     /// Condenses the oldest window that has become too old for this `tier`. One in each call is
     /// enough, and keeps the call short after a start.
-    fn coarsen(&mut self, tier: usize, now: Micros) {
+    fn coarsen(&mut self, tier: usize) {
         let (age, width) = TIERS[tier];
         let width = Micros::from_seconds(width).0;
         let Some(first) = self.slices.iter().position(|slice| slice.tier == tier) else { return };
         let window_end = Micros((self.slices[first].period.from.0 / width + 1) * width);
-        if now.since(window_end) < Micros::from_seconds(age) {
+        if window_end > self.time_at_age(Micros::from_seconds(age)) {
             return;
         }
         let is_within = |slice: &&Packed| slice.tier == tier && slice.period.from < window_end;

@@ -68,6 +68,49 @@ fn r73_a_history_that_is_too_large_becomes_coarser_and_loses_no_time() {
     assert_eq!(unpacked(&history).iter().map(|it| it.total.requests).sum::<u64>(), count + 1);
 }
 
+const YEAR: u64 = 365 * 86_400;
+
+/// The history of runs that start at these seconds, and last ten seconds each.
+fn runs(starts: &[u64]) -> History {
+    let mut history = History::default();
+    for second in starts.iter().flat_map(|&start| start..start + 10) {
+        let mut slice = slice(second, second + 1);
+        slice.events.push((slice.period.from, Event::Ready));
+        history.push(Packed::of(&slice));
+    }
+    history
+}
+
+#[test]
+fn r73_a_clock_that_is_ahead_neither_drops_nor_merges_the_past() {
+    for ahead in [86_400, 10 * YEAR] {
+        assert!(unpacked(&runs(&[0, ahead])).starts_with(&unpacked(&runs(&[0]))), "{ahead}");
+    }
+}
+
+#[test]
+fn r73_a_right_clock_brings_runs_back_from_the_future() {
+    let mut history = runs(&[0, YEAR, 10 * YEAR]);
+    assert!(history.move_back_to(Micros::from_seconds(START + 100)));
+    history.push(Packed::of(&slice(100, 101)));
+
+    let slices = unpacked(&history);
+    assert!(slices.starts_with(&unpacked(&runs(&[0]))));
+    assert!(slices[..30].iter().all(|slice| slice.events[0].0 == slice.period.from));
+    assert_eq!(slices.chunk_by(|one, next| one.period.until == next.period.from).count(), 4);
+    let saved = file::encode(&MemberHistory::default(), history.since(Micros(0)));
+    assert_eq!(file::decode(&saved).slices.len(), 31);
+}
+
+#[test]
+fn r73_a_clock_that_is_behind_changes_no_slice() {
+    for now in [0, START - YEAR, START + 5, START + 15, START + 25] {
+        let mut history = runs(&[0, 20]);
+        assert!(!history.move_back_to(Micros::from_seconds(now)), "{now}");
+        assert_eq!(unpacked(&history), unpacked(&runs(&[0, 20])));
+    }
+}
+
 /// Runs a schedule on `slices`. Returns the pages that it has written, and what a crash leaves.
 fn saved(slices: impl Iterator<Item = Slice>) -> (u64, Vec<Slice>) {
     let mut schedule = SaveSchedule::new(Some(0));

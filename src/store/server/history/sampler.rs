@@ -63,7 +63,8 @@ impl Past {
         let cluster = format!("{:x}", handle.identity.cluster_id);
         // A folder can be restored into another cluster, whose ranks mean other members.
         let is_own = stored.state.is_some_and(|last| last.state.cluster == cluster);
-        let history = History::new(if is_own { stored.slices } else { Vec::new() });
+        let mut history = History::new(if is_own { stored.slices } else { Vec::new() });
+        let was_ahead = history.move_back_to(unix_now().since(telemetry.profiler.clock.now()));
         // A move restores the folder before this start. That is no earlier run of the member.
         let has_moved = !is_own && handle.view().state.alarms.is_closed();
         let is_new = has_moved || incarnation <= handle.identity.since.max(1);
@@ -73,7 +74,8 @@ impl Past {
         let started = Event::Started { after, number: incarnation, memory_kills };
         telemetry.meters.set_news(&started);
         telemetry.profiler.with_usage(|usage| usage.record(Micros(0), started));
-        Past { history, file_bytes: stored.intact_bytes.filter(|_| is_own) }
+        let may_append = is_own && !was_ahead;
+        Past { history, file_bytes: stored.intact_bytes.filter(|_| may_append) }
     }
 }
 
