@@ -19,6 +19,8 @@ use crate::peers::{Dialled, Hello, dial};
 use crate::security::tls::Tls;
 
 const SEGMENT_BYTES: usize = 1 << 20;
+/// `--force-new-cluster` skips this many terms, which clients may have seen at the lost members.
+const UNSEEN_TERMS: u64 = 1_000;
 
 /// Opens the member's folder, and repairs it if it is damaged. At a first start it finds the
 /// member's identity.
@@ -164,7 +166,7 @@ async fn force_new_cluster(
 ) -> Result<(), Failure> {
     let refused = |cause| Failure::input("--force-new-cluster", cause);
     let whole = recovery::with_whole_log(recovered.state.clone(), recovered.stored.log.clone());
-    let alone = recovery::alone(whole, identity.member_id, recovered.stored.term)
+    let alone = recovery::alone(whole, identity.member_id, recovered.stored.term + UNSEEN_TERMS)
         .ok_or_else(|| refused("this member has not received the log: use another member"))?;
     let index = alone.state.index;
     let slots = alone.state.members.slots.iter();

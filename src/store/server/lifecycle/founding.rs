@@ -74,22 +74,31 @@ pub fn founder(flags: &Flags, origin: Origin) -> Result<Identity, Failure> {
     NewMember::of(flags, None, origin)?.first_identity()
 }
 
+fn ids_of(members: &Members) -> BTreeSet<u64> {
+    members.current().map(|(_, member)| member.id).collect()
+}
+
 struct NewMember<'a> {
     listed: Members,
     own_urls: Vec<String>,
     origin: Origin,
+    is_restored: bool,
     tls: Option<&'a Tls>,
 }
 
 impl<'a> NewMember<'a> {
     fn of(flags: &Flags, tls: Option<&'a Tls>, origin: Origin) -> Result<NewMember<'a>, Failure> {
         let own_urls = sorted(&flags.initial_advertise_peer_urls);
-        Ok(NewMember { listed: listed(flags)?, own_urls, origin, tls })
+        let is_restored = flags.restore.is_some();
+        Ok(NewMember { listed: listed(flags)?, own_urls, origin, is_restored, tls })
     }
 
+    /// A restored cluster counts its terms from 1 again. Clients such as Patroni reject a lower
+    /// term under a known ID, so its ID also depends on its snapshot (rule R57).
     fn cluster_id(&self) -> u64 {
-        let ids: BTreeSet<u64> = self.listed.current().map(|(_, member)| member.id).collect();
-        id_of(&ids.into_iter().flat_map(u64::to_be_bytes).collect::<Vec<u8>>())
+        let snapshot = self.is_restored.then_some(self.origin.state);
+        let numbers = ids_of(&self.listed).into_iter().chain(snapshot);
+        id_of(&Vec::from_iter(numbers.flat_map(u64::to_be_bytes)))
     }
 
     fn others(&self) -> impl Iterator<Item = &Member> {
@@ -109,7 +118,7 @@ impl<'a> NewMember<'a> {
         for other in self.others() {
             // The others may not have started yet.
             let Ok(cluster) = self.ask(other).await else { continue };
-            if cluster.cluster_id == self.cluster_id() {
+            if ids_of(&cluster.initial) == ids_of(&self.listed) {
                 match self.identity_in(cluster) {
                     Ok(identity) => return Ok(identity),
                     Err(cause) => refusal = Some(cause),

@@ -126,7 +126,10 @@ impl Peers {
     /// Decides on a caller that claims to be the member in `slot`.
     async fn admit(&self, hello: &Hello, slot: &Slot, caller: &ConnectionInfo) -> Admission {
         let identity = &self.handle.identity;
-        if hello.cluster_id != identity.cluster_id {
+        // Founders with different snapshots have different cluster IDs, but get the advice below.
+        let conflict = identity.origin.conflict(hello.origin);
+        let has_other_origin = hello.to == identity.member_id && conflict.is_some();
+        if hello.cluster_id != identity.cluster_id && !has_other_origin {
             return Admission::Refused(format!(
                 "a member of cluster {:x} called one of cluster {:x}",
                 hello.cluster_id, identity.cluster_id
@@ -141,7 +144,7 @@ impl Peers {
         }
         // The members that `--force-new-cluster` has left out must not take this for a removal.
         // They may have writes that the operator still wants.
-        if let Some(conflict) = identity.origin.conflict(hello.origin) {
+        if let Some(conflict) = conflict {
             return Admission::Refused(conflict.to_owned());
         }
         let rank = Member(hello.rank as u8);
