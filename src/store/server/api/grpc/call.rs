@@ -20,6 +20,8 @@ use super::errors::{status, unreadable_request};
 use super::meter::{CallKind, Meter, timeout_of};
 use super::retry::{is_go_client, learner_code, not_started};
 use crate::api::context::Api;
+use crate::member::contact::Standing;
+use crate::member::view::View;
 use crate::security::guests::{self, GuestCall, Visit};
 use crate::tasks::BoxFuture;
 use crate::telemetry::account::Account;
@@ -27,7 +29,7 @@ use crate::telemetry::sensors::client_links::{OpenStream, OpenStreams};
 
 /// gRPC accepts this much more than the largest request, as in etcd.
 const OVERHEAD_BYTES: usize = 512 << 10;
-/// A stream that requires a leader is closed after this time without one.
+/// A stream that requires a leader is closed after this time without a quorum.
 const LEADERLESS_FOR: Duration = Duration::from_secs(3);
 /// How long a stopping member lets an open-ended call run. Many are short, such as one renewal.
 const OPEN_ENDED_GRACE: Duration = Duration::from_millis(500);
@@ -283,7 +285,7 @@ impl Call {
         let api = &self.api;
         let path = self.uri.path();
         if self.requires_leader && api.node.view().leader.is_none() {
-            return Err(if api.node.is_cut_off() { Error::CutOff } else { Error::NoLeader });
+            Box::pin(self.wait_for_election()).await?;
         }
         // A range is refused later, unless it is serializable.
         let is_for_learners = needs_no_quorum(path) || path.contains("KV/Range");
@@ -308,8 +310,24 @@ impl Call {
         }
     }
 
+    /// Waits for a leader while one may come within the failover goal. The clients of a dead leader
+    /// arrive during the election, and many give up for good after "no leader".
+    async fn wait_for_election(&self) -> Result<(), Error> {
+        let mut changes = self.api.audience.subscribe_to_rare_changes();
+        loop {
+            let View { leader, standing, is_ready, .. } = *self.api.node.view();
+            match standing {
+                _ if leader.is_some() => return Ok(()),
+                Standing::CutOff => return Err(Error::CutOff),
+                Standing::InContact if is_ready => {}
+                Standing::InContact | Standing::LastSurvivor => return Err(Error::NoLeader),
+            }
+            changes.changed().await.map_err(|_| Error::Stopped)?;
+        }
+    }
+
     /// Ends with the error that sends a stream to another member: when it requires a leader, and
-    /// there has been none for [`LEADERLESS_FOR`], or as soon as this member is cut off. The Go
+    /// none has been possible for [`LEADERLESS_FOR`], or as soon as this member is cut off. The Go
     /// client resumes a watch by itself, so that one need not require a leader.
     pub async fn until_leaderless(&self) -> Error {
         let is_resumed = self.is_go_client && self.path().ends_with("Watch/Watch");
@@ -319,7 +337,8 @@ impl Call {
         let mut changes = self.api.audience.subscribe_to_rare_changes();
         let mut deadline = None;
         while !self.api.node.is_cut_off() {
-            let lacks_leader = self.requires_leader && self.api.node.view().leader.is_none();
+            let lacks_quorum = self.api.node.view().standing == Standing::LastSurvivor;
+            let lacks_leader = self.requires_leader && lacks_quorum;
             deadline = lacks_leader.then(|| deadline.unwrap_or(Instant::now() + LEADERLESS_FOR));
             let changed = changes.changed();
             let has_ended = match deadline {
