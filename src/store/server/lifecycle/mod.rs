@@ -4,7 +4,7 @@
 //! - `bootstrap` opens the folder, unless it has `etcd_data`.
 //! - At the first start, `founding` finds the member's identity. `restore` can give it the data of
 //!   a snapshot, which may need `unpacking`.
-//! - At a later start, `rebuild` deals with damaged files.
+//! - At a later start, `rebuild` deals with damaged files. `token_file` keeps clients logged in.
 
 pub mod bootstrap;
 mod etcd_data;
@@ -14,6 +14,7 @@ mod rebuild;
 pub mod restore;
 mod serve;
 mod stop;
+mod token_file;
 pub mod unpacking;
 
 pub use serve::serve;

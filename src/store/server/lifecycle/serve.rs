@@ -21,7 +21,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
-use super::{bootstrap, etcd_data, founding, preflight, rebuild, restore, stop};
+use super::{bootstrap, etcd_data, founding, preflight, rebuild, restore, stop, token_file};
 use crate::api::context::Api;
 use crate::api::dispatch::{ClientService, PortKind};
 use crate::api::evidence;
@@ -239,6 +239,7 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
     for port in peer_ports {
         tasks::spawn(port.accept(room.clone(), peers.service()));
     }
+    token_file::start(api.clone());
     let drained = client_ports.serve(&api, max_connections, elected_by, client_threads);
     tasks::spawn_on(client_threads, evidence::keep_saving(api.clone()));
     if let Some(retention) = retention {

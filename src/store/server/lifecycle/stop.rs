@@ -8,6 +8,7 @@ use laconic_history::Event;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
 
+use super::token_file;
 use crate::api::context::Api;
 use crate::api::evidence::{self, StorageCount};
 use crate::failure::Failure;
@@ -45,8 +46,10 @@ pub async fn on_signal(api: Arc<Api>, drained: impl Future) {
     // One member's count is enough, and it takes long.
     let storage = if api.node.is_leader() { StorageCount::Include } else { StorageCount::Skip };
     transfer_leadership(&api).await;
-    // The budget is not worth delaying the exit for.
-    let _ = timeout(SAVE_TIMEOUT, evidence::save(&api, storage)).await;
+    // Neither the budget nor the tokens are worth delaying the exit for.
+    let saved =
+        async { tokio::join!(evidence::save(&api, storage), token_file::save(api.clone())) };
+    let _ = timeout(SAVE_TIMEOUT, saved).await;
     api.node.inbox.send(DriverEvent::Stop(Ok(()))).await;
 }
 

@@ -166,6 +166,14 @@ pub fn check_again(api: &Api, state: &State, need: Need) -> Result<(), Error> {
     state.permit(Some(&Caller { user, ..Caller::default() }), need)
 }
 
+/// Counts a request on an open stream as a use of its token. Some clients open a broken stream
+/// again with the same token, and never log in for that.
+pub fn touch_token(api: &Api) {
+    if let Ok(Some(token)) = CREDENTIALS.try_with(|shown| shown.token.clone()) {
+        api.tokens.touch(&api.node.view().state.auth, &token.text);
+    }
+}
+
 /// Fails if the current call has named no user at its start.
 pub fn check_identity(api: &Api) -> Result<(), Error> {
     match CREDENTIALS.try_with(Credentials::refusal) {

@@ -91,6 +91,7 @@ pub async fn keep_alive(
 }
 
 async fn renew(api: Arc<Api>, id: i64) -> Result<LeaseResponse, Error> {
+    access::touch_token(&api);
     // The leader does not know the caller, so this check is the only one.
     access::confirm(&api, Need::WriteLease(id)).await?;
     SERIES.renewals.increment(1);

@@ -25,6 +25,7 @@ fn reason(error: Error) -> String {
 
 /// Checks a new watcher. The error is the reason to refuse it.
 pub async fn admit(api: &Api, request: &WatchCreateRequest) -> Result<(), String> {
+    access::touch_token(api);
     if request.start_revision < 0 {
         return Err(Error::Compacted.to_string());
     }

@@ -29,7 +29,7 @@ pub enum Tokens {
 }
 
 /// The time since 1970. Tokens travel between members, so a monotonic clock would not do.
-fn now() -> Duration {
+pub fn now() -> Duration {
     SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default()
 }
 
@@ -59,6 +59,20 @@ impl Tokens {
         match self {
             Tokens::Simple(simple) => simple.issue(auth, caller, now()),
             Tokens::Jwt(jwt) => jwt.issue(auth, &caller, now()),
+        }
+    }
+
+    /// Counts a use of `token`, which keeps a simple one alive.
+    pub fn touch(&self, auth: &Auth, token: &str) {
+        if self.simple().is_some() {
+            self.verify(auth, token);
+        }
+    }
+
+    pub const fn simple(&self) -> Option<&Simple> {
+        match self {
+            Tokens::Simple(simple) => Some(simple),
+            Tokens::Jwt(_) => None,
         }
     }
 

@@ -11,6 +11,7 @@ use laconic_mvcc::api::Bytes;
 use laconic_mvcc::command::Caller;
 use laconic_mvcc::state::Auth;
 use prost::Message;
+use ring::digest::SHA256_OUTPUT_LEN;
 use ring::hmac;
 use ring::rand::{SystemRandom, generate};
 
@@ -33,6 +34,9 @@ pub struct Simple {
     used_at: Mutex<HashMap<Vec<u8>, Duration>>,
 }
 
+/// A signature, and the time of its last use in nanoseconds.
+const USE_BYTES: usize = SHA256_OUTPUT_LEN + size_of::<u64>();
+
 /// A random key for the signatures of a whole cluster.
 pub fn new_key() -> Result<Bytes, Error> {
     let key = generate::<[u8; 32]>(&SystemRandom::new()).map_err(|_| Error::CannotSign)?;
@@ -54,6 +58,33 @@ impl Simple {
         let claims = Claims { caller, issued_ns: now.as_nanos() as u64 }.encode_to_vec();
         let signature = hmac::sign(&key_of(auth).ok_or(Error::AuthNotEnabled)?, &claims);
         Ok(format!("{}.{}", BASE64.encode(&claims), BASE64.encode(signature)))
+    }
+
+    pub const fn ttl(&self) -> Duration {
+        self.ttl
+    }
+
+    /// The last use of each token, for [`Simple::restore_uses`].
+    pub fn encode_uses(&self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        for (signature, time) in locked(&self.used_at).iter() {
+            bytes.extend(signature);
+            bytes.extend((time.as_nanos() as u64).to_le_bytes());
+        }
+        bytes
+    }
+
+    /// Takes over the uses that an earlier process has seen.
+    pub fn restore_uses(&self, bytes: &[u8], now: Duration) {
+        let mut used_at = locked(&self.used_at);
+        for one in bytes.chunks_exact(USE_BYTES) {
+            let (signature, time) = one.split_last_chunk().expect("a use ends with its time");
+            let time = Duration::from_nanos(u64::from_le_bytes(*time));
+            // A damaged time in the future would keep its token valid for ever.
+            if now.checked_sub(time).is_some_and(|age| age < self.ttl) {
+                used_at.insert(signature.to_vec(), time);
+            }
+        }
     }
 
     /// Who has `token`; `None` if it is forged or has expired. Each use extends its life.

@@ -87,6 +87,25 @@ fn a_simple_token_lives_as_long_as_it_is_used() {
 }
 
 #[test]
+fn a_restart_keeps_a_token_in_use_and_revives_no_other() {
+    let auth = cluster();
+    let member = Simple::new(60);
+    let [used, idle] = [0, 1].map(|seconds| member.issue(&auth, alice(), at(seconds)).unwrap());
+    for (token, seconds) in [(&idle, 2), (&used, 50), (&used, 100)] {
+        assert!(member.verify(&auth, token, at(seconds)).is_some());
+    }
+    let is_valid_after_restart = |token, seconds| {
+        let restarted = Simple::new(60);
+        restarted.restore_uses(&member.encode_uses(), at(seconds));
+        restarted.verify(&auth, token, at(seconds)).is_some()
+    };
+    assert!(is_valid_after_restart(&used, 159));
+    assert!(!is_valid_after_restart(&used, 160));
+    assert!(!is_valid_after_restart(&idle, 101));
+    assert!(!is_valid_after_restart(&used, 99), "its use is in the future");
+}
+
+#[test]
 fn a_simple_token_in_use_outlives_many_others() {
     let auth = cluster();
     let member = Simple::new(60);
