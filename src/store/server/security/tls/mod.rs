@@ -45,6 +45,18 @@ pub struct TlsConfigs {
     pub lives: Vec<(String, der::Life)>,
     /// When each file was last changed before it was read.
     modified: Vec<Option<SystemTime>>,
+    /// Why newer files could not be read.
+    failure: Option<String>,
+}
+
+impl TlsConfigs {
+    /// Logs each `failure` once, and not at each connection.
+    fn report(&mut self, failure: String) {
+        if self.failure.as_ref() != Some(&failure) {
+            tracing::warn!("{failure}; the previous certificate stays in use");
+            self.failure = Some(failure);
+        }
+    }
 }
 
 /// What the flags say about one kind of connection.
@@ -132,11 +144,11 @@ impl Tls {
         let modified = self.sources.modified();
         let mut loaded = locked(&self.loaded);
         if loaded.modified != modified {
-            // Invalid files are then reported once, and not at each connection.
-            loaded.modified = modified;
             match self.sources.load() {
                 Ok(new) => *loaded = new,
-                Err(error) => tracing::warn!("{error}; the previous certificate stays in use"),
+                // A new owner or mode can end the error without a new time,
+                // so each call tries again.
+                Err(error) => loaded.report(error.to_string()),
             }
         }
         loaded.clone()
@@ -269,6 +281,7 @@ impl Sources {
             connector: Arc::new(client).into(),
             lives: self.lives(),
             modified,
+            failure: None,
         })
     }
 }

@@ -280,6 +280,14 @@ async fn renewed_files_apply_and_broken_ones_do_not() {
     assert_eq!(handshake(&client, &server, "a.test").await.as_deref(), Ok("old"));
     replace(&holder.key_file, std::fs::read(&renewed.key_file).unwrap(), 2);
     assert_eq!(handshake(&client, &server, "a.test").await.as_deref(), Ok("new"));
+
+    // A file can become usable without a new time, as after `chown`.
+    let newest = authority.issue("newest", "b.test");
+    replace(&holder.certificate_file, std::fs::read(&newest.certificate_file).unwrap(), 3);
+    replace(&holder.key_file, Vec::new(), 3);
+    assert_eq!(handshake(&client, &server, "a.test").await.as_deref(), Ok("new"));
+    replace(&holder.key_file, std::fs::read(&newest.key_file).unwrap(), 3);
+    assert_eq!(handshake(&client, &server, "a.test").await.as_deref(), Ok("newest"));
 }
 
 #[test]
