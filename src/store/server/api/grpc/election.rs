@@ -3,6 +3,7 @@
 
 use std::cell::Cell;
 use std::sync::Arc;
+use std::time::Duration;
 
 use laconic_history::Stock;
 use laconic_mvcc::Error;
@@ -21,6 +22,8 @@ use crate::tasks;
 
 /// The lease of a candidate that brings none, in seconds.
 const DEFAULT_TTL: i64 = 60;
+/// The pause before a failed withdrawal is repeated.
+const WITHDRAWAL_PAUSE: Duration = Duration::from_secs(1);
 
 /// The range of the candidates' keys.
 struct Queue {
@@ -125,14 +128,13 @@ fn exists(keys: &Keys, key: &[u8], create_revision: Revision) -> bool {
     keys.get(key).is_some_and(|version| version.create_revision() == create_revision)
 }
 
+fn is_created_at(key: Bytes, create_revision: Revision) -> Compare {
+    Compare { target: compare_target::CREATE, key, create_revision, ..Compare::default() }
+}
+
 /// A transaction that runs `request` if the candidate's key has its create revision.
 fn if_unchanged(candidate: &LeaderKey, request: Request) -> TxnRequest {
-    let compare = Compare {
-        target: compare_target::CREATE,
-        key: candidate.key.clone(),
-        create_revision: candidate.create_revision,
-        ..Compare::default()
-    };
+    let compare = is_created_at(candidate.key.clone(), candidate.create_revision);
     TxnRequest { compare: vec![compare], success: vec![request.into()], failure: Vec::new() }
 }
 
@@ -151,39 +153,81 @@ fn delete(candidate: &LeaderKey) -> TxnRequest {
     if_unchanged(candidate, Request::DeleteRange(request))
 }
 
-/// Deletes a candidate's key if its client stops waiting.
+/// One call's write of its candidate's key. All calls with the same lease share that key.
+struct Claim {
+    candidate: LeaderKey,
+    /// The revision of the write. A later one shows that another call has taken the key over.
+    revision: Revision,
+}
+
+impl Claim {
+    /// The transaction that deletes the key; `None` if another call may rely on it.
+    async fn deletion(&self, keys: &Keys) -> Option<TxnRequest> {
+        let LeaderKey { name, key, create_revision, .. } = &self.candidate;
+        if keys.get(key)?.revision() != self.revision {
+            return None;
+        }
+        let mut deletion = delete(&self.candidate);
+        deletion.compare.push(Compare {
+            target: compare_target::MOD,
+            key: key.clone(),
+            mod_revision: self.revision,
+            ..Compare::default()
+        });
+        if self.revision != *create_revision {
+            // An earlier call may have won with this key, unless a rival is still before it.
+            let rival = Queue::of(name).before(keys, *create_revision).await?;
+            let key = Bytes::copy_from_slice(rival.key());
+            deletion.compare.push(is_created_at(key, rival.create_revision()));
+        }
+        Some(deletion)
+    }
+
+    /// Deletes the key. It would block the queue, so this also waits for a missing leader.
+    async fn withdraw(self, api: Arc<Api>) {
+        loop {
+            let deletion = self.deletion(&api.node.view().state.keys).await;
+            let Some(deletion) = deletion else { return };
+            match kv::txn(api.clone(), deletion).await {
+                // The next view shows whether anything is left to do.
+                Ok(_) => {}
+                Err(Error::CutOff | Error::NoLeader | Error::Timeout | Error::TooManyRequests) => {
+                    tokio::time::sleep(WITHDRAWAL_PAUSE).await;
+                }
+                // The key then goes with its lease.
+                Err(_) => return,
+            }
+        }
+    }
+}
+
+/// Withdraws a claim if its call ends while it waits.
 struct Withdrawal {
     api: Arc<Api>,
     credentials: Credentials,
     /// `None` once the candidate no longer waits.
-    deletion: Option<TxnRequest>,
+    claim: Option<Claim>,
 }
 
 impl Withdrawal {
-    fn of(api: &Arc<Api>, candidate: &LeaderKey) -> Withdrawal {
-        let deletion = Some(delete(candidate));
-        Withdrawal { api: api.clone(), credentials: CREDENTIALS.get(), deletion }
+    fn of(api: &Arc<Api>, claim: Claim) -> Withdrawal {
+        Withdrawal { api: api.clone(), credentials: CREDENTIALS.get(), claim: Some(claim) }
     }
 
     fn cancel(mut self) {
-        self.deletion = None;
+        self.claim = None;
     }
 }
 
 impl Drop for Withdrawal {
     fn drop(&mut self) {
-        let Some(deletion) = self.deletion.take() else { return };
-        let delete = kv::txn(self.api.clone(), deletion);
-        let delete = CREDENTIALS.scope(self.credentials.clone(), delete);
-        tasks::spawn(async move {
-            // If this fails, the key goes with its lease.
-            let _ = delete.await;
-        });
+        let Some(claim) = self.claim.take() else { return };
+        tasks::spawn(CREDENTIALS.scope(self.credentials.clone(), claim.withdraw(self.api.clone())));
     }
 }
 
-/// Creates the candidate's key, or finds the one from an earlier call with the same lease.
-async fn enqueue(api: &Arc<Api>, request: CampaignRequest) -> Result<LeaderKey, Error> {
+/// Writes the candidate's key. One from an earlier call with the same lease keeps its place.
+async fn enqueue(api: &Arc<Api>, request: CampaignRequest) -> Result<Claim, Error> {
     let CampaignRequest { name, mut lease, value } = request;
     if lease == 0 {
         let request = LeaseGrantRequest { ttl: DEFAULT_TTL, id: 0 };
@@ -191,23 +235,43 @@ async fn enqueue(api: &Arc<Api>, request: CampaignRequest) -> Result<LeaderKey, 
     }
     let key = [&name, format!("/{lease:x}").as_bytes()].concat().into();
     let mut candidate = LeaderKey { name, key, create_revision: 0, lease };
-    match kv::txn(api.clone(), put(&candidate, value.clone())).await {
+    let mut write = put(&candidate, value);
+    // An existing key is written too, so that no earlier call can withdraw it any more.
+    write.failure.clone_from(&write.success);
+    let revision = match kv::txn(api.clone(), write).await {
         Err(Error::LeaseNotFound) => return Err(Error::SessionNotFound),
-        result => result?,
+        result => result?.header.unwrap_or_default().revision,
     };
-    let own = api.node.view().state.keys.get(&candidate.key).ok_or(Error::SessionExpired)?.clone();
-    candidate.create_revision = own.create_revision();
-    if !own.has_value(&value) {
-        kv::txn(api.clone(), put(&candidate, value)).await?;
+    let created = api.node.view().state.keys.get(&candidate.key).map(|own| own.create_revision());
+    candidate.create_revision =
+        created.filter(|it| *it <= revision).ok_or(Error::SessionExpired)?;
+    Ok(Claim { candidate, revision })
+}
+
+/// Waits until the key of `rival` is gone. A member that is cut off would never see that.
+async fn until_gone(api: &Api, rival: &Version) -> Result<(), Error> {
+    let key = Bytes::copy_from_slice(rival.key());
+    let mut changes = Changes::of(api, &key, &Bytes::new());
+    let mut rare_changes = api.audience.subscribe_to_rare_changes();
+    while exists(&api.node.view().state.keys, &key, rival.create_revision()) {
+        if api.node.is_cut_off() {
+            // `CutOff` would tell the client that its call has not started.
+            return Err(Error::NoLeader);
+        }
+        tokio::select! {
+            _ = changes.next() => {}
+            _ = rare_changes.changed() => {}
+        }
     }
-    Ok(candidate)
+    Ok(())
 }
 
 pub async fn campaign(api: Arc<Api>, request: CampaignRequest) -> Result<CampaignResponse, Error> {
     let queue = Queue::of(&request.name);
     access::require(&api, queue.need()).await?;
-    let own = enqueue(&api, request).await?;
-    let withdrawal = Withdrawal::of(&api, &own);
+    let claim = enqueue(&api, request).await?;
+    let own = claim.candidate.clone();
+    let withdrawal = Withdrawal::of(&api, claim);
     let waiting = api.holding(Stock::Waiters);
     waiting.add(&own.key);
     // Each candidate waits only for the one before it, so a release wakes one and not all.
@@ -216,11 +280,7 @@ pub async fn campaign(api: Arc<Api>, request: CampaignRequest) -> Result<Campaig
         else {
             break;
         };
-        let key = Bytes::copy_from_slice(other.key());
-        let mut changes = Changes::of(&api, &key, &Bytes::new());
-        while exists(&api.node.view().state.keys, &key, other.create_revision()) {
-            changes.next().await;
-        }
+        until_gone(&api, &other).await?;
     }
     let keys = &api.node.linearizable().await?.state.keys;
     withdrawal.cancel();
