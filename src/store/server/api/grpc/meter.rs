@@ -90,8 +90,9 @@ struct MethodSeries {
     method: String,
     counted: Counted,
     started: Counter,
-    /// These appear when the first call ends.
-    succeeded: OnceLock<Counter>,
+    /// It exists from the first call on, because etcd's dashboard subtracts it from `started`.
+    succeeded: Counter,
+    /// It appears when the first call ends.
     seconds: OnceLock<Latency>,
 }
 
@@ -116,7 +117,7 @@ impl MethodSeries {
             method: method.to_owned(),
             counted: Counted::of(service, method),
             started: metrics::counter(&CALLS_STARTED, &[kind, service, method]),
-            succeeded: OnceLock::new(),
+            succeeded: metrics::counter(&CALLS_HANDLED, &[kind, service, method, "OK"]),
             seconds: OnceLock::new(),
         }));
         all.push((path.to_owned(), series));
@@ -126,11 +127,15 @@ impl MethodSeries {
     fn count_end(&self, code: Code, took: Duration) {
         let MethodSeries { kind, service, method, .. } = self;
         let seconds = || Latency(metrics::histogram(&CALL_SECONDS, &[kind, service, method]));
-        self.seconds.get_or_init(seconds).observe(took);
+        // etcd's alert on slow unary calls must not fire because a client waits for a lock.
+        let is_candidate = self.counted == Counted::Waiting(OperationKind::Put);
+        if !is_candidate {
+            self.seconds.get_or_init(seconds).observe(took);
+        }
         let handled = |code: &str| metrics::counter(&CALLS_HANDLED, &[kind, service, method, code]);
         // The labels have Go's names of the codes. Only two differ from tonic's.
         match code {
-            Code::Ok => self.succeeded.get_or_init(|| handled("OK")).increment(1),
+            Code::Ok => self.succeeded.increment(1),
             Code::Cancelled => handled("Canceled").increment(1),
             code => handled(&format!("{code:?}")).increment(1),
         }
