@@ -136,11 +136,12 @@ pub fn write(
 fn small_buckets(head: &Head) -> [(&'static str, Vec<Pair>); 9] {
     let Head { compacted, leases, auth, is_closed } = head;
     let pair = |key: &str, value: &[u8]| (key.as_bytes().to_vec(), value.to_vec());
-    // etcd 3.6 takes a file with a term and a configuration for one of 3.5. Restoring replaces
-    // both, and the index.
+    // Restoring replaces the configuration, the index and the term.
     let mut meta = vec![
         pair("confState", br#"{"voters":[1],"auto_leave":false}"#),
         pair("consistent_index", &1_u64.to_be_bytes()),
+        // etcd 3.7 upgrades this version, and 3.6 would refuse a later one.
+        pair("storageVersion", b"3.6.0"),
         pair("term", &1_u64.to_be_bytes()),
     ];
     if *compacted != NEVER_COMPACTED {

@@ -15,8 +15,9 @@ const FIRST_KEYS: usize = 10;
 
 fn check(request: &RangeRequest) -> Result<(), Error> {
     Request::Range(request.clone()).check(0)?;
-    let is_sorted =
-        request.sort_target != sort_target::KEY || request.sort_order == sort_order::DESCEND;
+    let is_by_key =
+        request.sort_target == sort_target::KEY && request.sort_order != sort_order::DESCEND;
+    let is_sorted = request.sort_order != sort_order::NONE && !is_by_key;
     let filters = [
         request.min_mod_revision,
         request.max_mod_revision,
@@ -32,6 +33,18 @@ fn check(request: &RangeRequest) -> Result<(), Error> {
     }
 }
 
+/// The keys of `part` that come before `end`, sorted by `target`. As in etcd, a target without an
+/// order sorts each chunk by itself.
+async fn sorted(
+    api: &Arc<Api>,
+    part: &RangeRequest,
+    end: &Bytes,
+    target: i32,
+) -> Result<Vec<KeyValue>, Error> {
+    let request = RangeRequest { range_end: end.clone(), sort_target: target, ..part.clone() };
+    Ok(kv::range(api.clone(), request).await?.kvs)
+}
+
 pub async fn range_stream(
     api: Arc<Api>,
     mut requests: Requests<RangeRequest>,
@@ -40,26 +53,34 @@ pub async fn range_stream(
     let Some(request) = requests.next().await else { return Ok(()) };
     check(&request)?;
     let mut left = if request.limit > 0 { request.limit as usize } else { usize::MAX };
-    let mut part = request;
+    let target = request.sort_target;
+    let mut part = RangeRequest { sort_target: sort_target::KEY, ..request };
     let mut keys = FIRST_KEYS;
     // The last chunk carries the header and the count of the first, which covers the whole range.
     let mut first = None;
     loop {
         part.limit = keys.min(left) as i64;
-        let RangeResponse { header, kvs, more, count } =
+        let RangeResponse { header, mut kvs, more, count } =
             kv::range(api.clone(), part.clone()).await?;
         let (header, count) = first.get_or_insert((header, count)).clone();
         left -= kvs.len();
-        let Some(last) = kvs.last().filter(|_| more && left > 0) else {
-            let range_response = RangeResponse { header, kvs, more, count };
-            return responses.send(RangeStreamResponse { range_response }).await;
-        };
-        part.key = [&last.key, &[0][..]].concat().into();
         // The first chunk has fixed the revision, so the others need not ask the leader again.
         part.serializable = true;
         if part.revision <= 0 {
-            part.revision = header.map_or(0, |header| header.revision);
+            part.revision = header.as_ref().map_or(0, |header| header.revision);
         }
+        let next = kvs.last().map(|last| Bytes::from([&last.key, &[0][..]].concat()));
+        if let Some(end) = &next
+            && target != sort_target::KEY
+            && !part.range_end.is_empty()
+        {
+            kvs = sorted(&api, &part, end, target).await?;
+        }
+        let Some(next) = next.filter(|_| more && left > 0) else {
+            let range_response = RangeResponse { header, kvs, more, count };
+            return responses.send(RangeStreamResponse { range_response }).await;
+        };
+        part.key = next;
         let range_response = RangeResponse { kvs, ..RangeResponse::default() };
         let fitting = keys * api.flags.max_request_bytes as usize;
         keys = (fitting / range_response.encoded_len().max(1)).clamp(1, 2 * keys);
