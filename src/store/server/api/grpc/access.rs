@@ -42,13 +42,21 @@ pub struct Credentials {
     token: Option<Arc<Token>>,
     /// Why they name no user, if that was found at the start of their call.
     refusal: Option<Error>,
+    /// Whether their login must return a token, even while authentication is off.
+    pub needs_token: bool,
 }
 
 impl Credentials {
     /// The credentials of a connection.
     pub fn new(address: IpAddr, name: Option<String>) -> Credentials {
         let origin = Origin::new(address);
-        Credentials { origin, name: name.map(Arc::from), token: None, refusal: None }
+        Credentials {
+            origin,
+            name: name.map(Arc::from),
+            token: None,
+            refusal: None,
+            needs_token: false,
+        }
     }
 
     /// The credentials of one request on this connection. A token counts more than the certificate.

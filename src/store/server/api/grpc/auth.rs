@@ -60,6 +60,15 @@ async fn read(api: &Api, need: Need<'_>) -> Result<Arc<Auth>, Error> {
     access::check(api, state, need).map(|_| state.auth.clone())
 }
 
+/// The answer to a login while authentication is off. A client that needs a token gets one that is
+/// never valid, and so logs in again once authentication is on.
+fn needless_login(api: &Api) -> Result<AuthenticateResponse, Error> {
+    if !CREDENTIALS.with(|shown| shown.needs_token) {
+        return Err(Error::AuthNotEnabled);
+    }
+    Ok(AuthenticateResponse { header: api.header(), token: "none".to_owned() })
+}
+
 pub async fn authenticate(
     api: Arc<Api>,
     request: AuthenticateRequest,
@@ -67,11 +76,11 @@ pub async fn authenticate(
     let mut auth = match users::current(&api).await {
         Ok(state) => state.auth,
         // The client then goes on without a token, which every member can judge.
-        Err(_) if !api.node.is_auth_enabled() => return Err(Error::AuthNotEnabled),
+        Err(_) if !api.node.is_auth_enabled() => return needless_login(&api),
         Err(error) => return Err(error),
     };
     if !auth.is_enabled {
-        return Err(Error::AuthNotEnabled);
+        return needless_login(&api);
     }
     let user = auth.users.get(&request.name).ok_or(Error::AuthFailed)?.clone();
     // A name that is no user may be a password in the wrong field, so it is never kept.

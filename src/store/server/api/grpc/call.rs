@@ -18,7 +18,7 @@ use super::access::{self, CREDENTIALS, Credentials};
 use super::codec::{Encode, ResponseCodec};
 use super::errors::{status, unreadable_request};
 use super::meter::{CallKind, Meter, timeout_of};
-use super::retry::{is_go_client, learner_code, not_started};
+use super::retry::{is_go_client, learner_code, needs_first_token, not_started};
 use crate::api::context::Api;
 use crate::member::contact::Standing;
 use crate::member::view::View;
@@ -152,6 +152,9 @@ impl Call {
             uses_gzip: headers.get(&ENCODING).is_some_and(|name| name == "gzip"),
             timeout: timeout_of(headers),
         };
+        if call.path().ends_with("/Authenticate") {
+            call.credentials.needs_token = needs_first_token(headers);
+        }
         if call.api.node.is_auth_enabled() {
             // Without the box, this step would enlarge the future of every call.
             Box::pin(call.identify(&client.visit)).await;

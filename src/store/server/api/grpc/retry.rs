@@ -24,6 +24,11 @@ pub fn learner_code(headers: &HeaderMap) -> Code {
     }
 }
 
+/// Whether the client never sends a token if its first login has brought none.
+pub fn needs_first_token(headers: &HeaderMap) -> bool {
+    go_client_version(headers).is_some_and(|version| version < (3, 5))
+}
+
 pub fn is_go_client(headers: &HeaderMap) -> bool {
     go_client_version(headers).is_some()
 }
