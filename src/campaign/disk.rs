@@ -1,11 +1,15 @@
 //! A virtual disk. Synced data survives a crash. Of unsynced data, a crash loses all, none or
 //! random sectors, and may tear a sector. It may also undo changes of file names since the last
-//! sync of the folder.
+//! sync of the folder. `pages` has the faults of whole pages.
 
-use std::collections::BTreeMap;
+mod pages;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use laconic_wal::Files;
+use laconic_wal::{Files, PAGE_BYTES, Pages};
+
+pub use pages::BadPage;
 
 use crate::random_stream::{Probability, RandomStream};
 
@@ -26,6 +30,8 @@ struct VirtualFile {
     /// The length of the prefix before the latest synced write. After the first sync it is the
     /// whole file, and before that `None`.
     settled: Option<usize>,
+    /// The offsets of the pages that cannot be read until they are written whole.
+    unreadable: BTreeSet<usize>,
 }
 
 /// The files of one replica.
@@ -39,6 +45,7 @@ pub struct Disk {
     synced_names: BTreeMap<String, u64>,
     /// Whether there is no room: nothing can be written.
     pub is_full: bool,
+    page_bytes: usize,
     random: RandomStream,
 }
 
@@ -47,7 +54,15 @@ impl Disk {
     pub fn new(seed: u64, rank: usize) -> Disk {
         let (names, synced_names) = (BTreeMap::new(), BTreeMap::new());
         let random = RandomStream::new(seed, "disk", rank as u64);
-        Disk { files: BTreeMap::new(), made: 0, names, synced_names, is_full: false, random }
+        Disk {
+            files: BTreeMap::new(),
+            made: 0,
+            names,
+            synced_names,
+            is_full: false,
+            page_bytes: PAGE_BYTES,
+            random,
+        }
     }
 
     /// Flips one bit of synced data. A file's last write is spared, because damage there would look
@@ -172,6 +187,7 @@ impl Files for Disk {
     }
 
     fn read(&mut self, name: &str) -> io::Result<Vec<u8>> {
+        self.check_readable(name, 0..usize::MAX)?;
         self.file(name).map(|file| file.content.clone())
     }
 
@@ -186,8 +202,9 @@ impl Files for Disk {
 
     fn write(&mut self, name: &str, at: usize, bytes: &[u8]) -> io::Result<()> {
         let (room, written) = self.room(bytes.len());
-        let file = self.file(name)?;
         let end = at + room;
+        self.replace_pages(name, at..end)?;
+        let file = self.file(name)?;
         file.content.resize(file.content.len().max(end), 0);
         file.unsynced.push((at, file.content[at..end].to_vec()));
         file.content[at..end].copy_from_slice(&bytes[..room]);
@@ -206,7 +223,7 @@ impl Files for Disk {
     }
 
     fn sync(&mut self, name: &str) -> io::Result<()> {
-        let VirtualFile { content, unsynced, left_out, settled } = self.file(name)?;
+        let VirtualFile { content, unsynced, left_out, settled, .. } = self.file(name)?;
         if let Some(first) = unsynced.iter().map(|(at, _)| *at).min() {
             *settled = Some(settled.map_or(content.len(), |_| first));
         }
@@ -227,6 +244,21 @@ impl Files for Disk {
 
     fn path(&self, name: &str) -> String {
         name.to_owned()
+    }
+
+    fn page_bytes(&self) -> usize {
+        self.page_bytes
+    }
+
+    fn read_pages(&mut self, name: &str) -> io::Result<Pages> {
+        self.sync(name)?;
+        let file = self.file(name)?;
+        // Only the cache has had these writes.
+        for (at, before) in file.left_out.drain(..).rev() {
+            file.content[at..at + before.len()].copy_from_slice(&before);
+        }
+        let unreadable = file.unreadable.iter().copied().collect();
+        Ok(Pages { content: file.content.clone(), unreadable })
     }
 }
 

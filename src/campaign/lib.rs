@@ -15,6 +15,6 @@ pub mod runner;
 mod shared_files;
 mod subject;
 
-pub use disk::Disk;
+pub use disk::{BadPage, Disk};
 pub use shared_files::SharedFiles;
 pub use subject::{Shrinker, Shrunk, ShrunkOf, Subject};

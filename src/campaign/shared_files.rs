@@ -4,7 +4,7 @@ use std::io;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use laconic_wal::{Files, ReadAt, Room, Volume};
+use laconic_wal::{Files, Pages, ReadAt, Room, Volume};
 
 use crate::disk::Disk;
 
@@ -86,6 +86,7 @@ struct OpenFile(SharedFiles, String);
 impl ReadAt for OpenFile {
     fn read_at(&self, at: u64, buffer: &mut [u8]) -> io::Result<()> {
         let (mut disk, at) = (self.0.disk(), at as usize);
+        disk.check_readable(&self.1, at..at + buffer.len())?;
         let part = disk.content(&self.1)?.get(at..at + buffer.len());
         buffer.copy_from_slice(part.ok_or(io::ErrorKind::UnexpectedEof)?);
         Ok(())
@@ -165,5 +166,13 @@ impl Files for SharedFiles {
 
     fn path(&self, name: &str) -> String {
         name.to_owned()
+    }
+
+    fn page_bytes(&self) -> usize {
+        self.disk().page_bytes()
+    }
+
+    fn read_pages(&mut self, name: &str) -> io::Result<Pages> {
+        self.disk().read_pages(name)
     }
 }

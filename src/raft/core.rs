@@ -6,7 +6,7 @@ use super::event::{Event, Output, To};
 use super::fingerprint::Incidental;
 use super::incarnation::Incarnations;
 use super::log::Log;
-use super::loss::Integrity;
+use super::loss::{Integrity, RollCall};
 use super::mark::{Mark, Marks};
 use super::message::{AppendReply, Message, PreVote, Repeated};
 use super::policy::Policies;
@@ -101,6 +101,10 @@ pub(super) struct Core {
     pub incarnations: Incarnations,
     /// Whether the log has lost entries to damage (rule R67).
     pub integrity: Integrity,
+    /// `None` once a managed member has caught up with a leader, and for any other member.
+    pub roll_call: Option<RollCall>,
+    /// Whether the leader lacks entries that are committed here (rule R81).
+    pub has_diverged: bool,
     /// The last non-member that asked for a vote. A new leader notifies it of its removal (rule
     /// R41).
     pub outsider: Option<Member>,
@@ -381,6 +385,7 @@ impl Context<'_> {
 
     /// Enters a higher term (§5.1).
     pub fn start_term(&mut self, term: Term) {
+        assert!(term > self.core.term, "a term begins twice");
         self.mark_if(self.core.owed.is_some(), Mark::AcknowledgementDropped);
         self.core.term = term;
         self.core.voted_for = None;
@@ -404,6 +409,7 @@ impl Context<'_> {
         if through <= self.core.commit {
             return false;
         }
+        assert!(through <= self.core.log.last_index(), "an entry is committed outside the log");
         let was_joining = !self.core.may_vote();
         self.core.commit = through;
         if was_joining && self.core.may_vote() {

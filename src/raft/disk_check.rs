@@ -5,10 +5,11 @@
 use super::core::{Context, Core};
 use super::event::{Output, To};
 use super::incarnation::{Incarnation, Incarnations, Objection};
-use super::loss::{Integrity, Loss};
+use super::loss::Loss;
 use super::message::{Cause, Message, PreVote, Why};
 use super::question::Question;
-use super::types::{Member, Micros};
+use super::role::Role;
+use super::types::{Index, Member, Micros, Term};
 
 /// How often the others are asked during one minimum election timeout. After that time this member
 /// may vote. A member that has not replied is asked again when it sends something.
@@ -45,7 +46,8 @@ pub(super) fn ask(context: &mut Context<'_>) {
     }
 }
 
-fn question(core: &Core) -> Message {
+/// Announces this member's start, and the end of its log.
+pub(super) fn question(core: &Core) -> Message {
     let term = core.term + 1;
     let last = core.log.last();
     let cause = Cause::Inquiry;
@@ -61,6 +63,13 @@ fn question(core: &Core) -> Message {
 /// asked again.
 pub(super) fn on_heard(context: &mut Context<'_>, from: Member, message: &Message) {
     let Context { core, now, .. } = context;
+    if core.incarnations.unasked.contains(from) {
+        core.incarnations.unasked.remove(from);
+        core.incarnations.silent.insert(from);
+        core.incarnations.asked_at = *now;
+        let question = question(core);
+        return context.send(from, question);
+    }
     if !core.incarnations.silent.contains(from) {
         return;
     }
@@ -73,6 +82,7 @@ pub(super) fn on_heard(context: &mut Context<'_>, from: Member, message: &Messag
     };
     if answers {
         core.incarnations.silent.remove(from);
+        core.roll_call.iter_mut().for_each(|call| call.news_at = *now);
     } else if *now >= core.incarnations.asked_at + core.usual_timeout() {
         core.incarnations.asked_at = *now;
         let question = question(core);
@@ -80,26 +90,41 @@ pub(super) fn on_heard(context: &mut Context<'_>, from: Member, message: &Messag
     }
 }
 
-/// Handles an objection to this member's disk. A joining member expects to lack the log until it is
-/// readmitted (rule R39), and a damaged one until it has recovered (rule R67).
-pub(super) fn on_objection(context: &mut Context<'_>, from: Member, objection: Objection) {
+/// Handles an objection to this member's disk from a member in `term`. A joining member expects to
+/// lack the log until it is readmitted (rule R39).
+pub(super) fn on_objection(
+    role: &mut Role,
+    context: &mut Context<'_>,
+    from: Member,
+    term: Term,
+    objection: Objection,
+) {
     let core = &mut context.core;
     let Incarnation { number: own, mark } = core.incarnations.own;
     let known = match objection {
         Objection::Used { incarnation, asked } => (asked == mark).then_some(incarnation),
+        Objection::Held(index) if core.policies.has_snapshots() => {
+            return recover_if_lost(role, core, term, index);
+        }
         Objection::Held(index) if core.log.last_index() >= index => None,
-        Objection::Held(_) => match core.integrity {
-            Integrity::Whole => core.may_vote().then_some(own),
-            Integrity::Torn => {
-                let through = Loss::end_of_term(core.term);
-                core.begin_recovery(Loss { through, fragments: Vec::new() });
-                core.store_loss();
-                None
-            }
-            Integrity::Lost { .. } => None,
-        },
+        Objection::Held(_) => core.may_vote().then_some(own),
     };
     if let Some(incarnation) = known.filter(|_| own > 0) {
         core.incarnations.outdated.get_or_insert((from, incarnation));
     }
+}
+
+/// The leader of `term` says that this managed member has acknowledged the log up to `held`. If it
+/// lacks that, its disk has lost writes, and it recovers them as it does after damage (rule R67).
+fn recover_if_lost(role: &mut Role, core: &mut Core, term: Term, held: Index) {
+    let last = core.log.last();
+    // The objection may answer a question from before those acknowledgements.
+    let has_same_log = last.term == term || (core.term == term && core.promised_round > 0);
+    let is_late = term < core.term || (has_same_log && last.index >= held);
+    if is_late || !core.may_vote() || core.loss().is_some() || matches!(role, Role::Leader(_)) {
+        return;
+    }
+    *role = Role::Follower;
+    core.begin_recovery(Loss { through: Loss::end_of_term(term), fragments: Vec::new() });
+    core.store_soon();
 }

@@ -505,6 +505,7 @@ fn try_again_soon(role: &mut Role, context: &mut Context<'_>) {
 fn lead(role: &mut Role, context: &mut Context<'_>, suspect: Option<Member>) {
     let term = context.core.term;
     let heard_commit = context.core.heard_commit;
+    assert!(context.core.loss().is_none(), "a member leads without its lost entries (rule R67)");
     let opened = context.core.log.last_index() + 1;
     context.emit(Event::BecameLeader { term, heard_commit, opened });
     context.core.leader = Some(context.core.me);

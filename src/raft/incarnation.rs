@@ -64,12 +64,16 @@ impl Objection {
 /// This member's incarnation and the known incarnations of the others.
 #[derive(Clone, Debug, Default, Hash)]
 pub struct Incarnations {
-    /// The own incarnation; the number is 0 without a disk.
+    /// The incarnation that this member announces; the number is 0 without a disk.
     pub own: Incarnation,
+    /// The incarnation of this process. A managed member may announce an earlier one (rule R80).
+    pub process: Incarnation,
     /// By rank, the latest incarnation heard of each member.
     pub known: Arc<[Incarnation]>,
     /// The members that have not confirmed this incarnation yet.
     pub silent: MemberSet,
+    /// The ranks that no voter had at the start. Each is asked when it is first heard.
+    pub unasked: MemberSet,
     /// How often the others were asked, and when last.
     pub asked: u8,
     pub asked_at: Micros,
@@ -89,7 +93,15 @@ impl Incarnations {
         votes_from: Micros,
     ) -> Incarnations {
         let silent = if own.number > 0 { others } else { MemberSet::EMPTY };
-        Incarnations { own, known, silent, asked_at, votes_from, ..Incarnations::default() }
+        Incarnations {
+            own,
+            process: own,
+            known,
+            silent,
+            asked_at,
+            votes_from,
+            ..Incarnations::default()
+        }
     }
 
     /// Until when this member waits for objections to its disk.

@@ -32,6 +32,7 @@ mod random;
 mod recovery;
 mod restore;
 mod role;
+mod roll_call;
 mod route;
 mod status;
 mod step;

@@ -38,6 +38,7 @@ impl Log {
     /// Adds a row to a fully cleaned log. `entry` fills all indices after the previous row, up to
     /// `through`.
     pub fn push_row(&mut self, through: Index, entry: Entry) {
+        assert_eq!(self.entries.len(), self.cleaned.len(), "a row follows an uncleaned entry");
         self.note(through, &entry);
         self.add(entry);
         self.cleaned.push(through);
@@ -181,8 +182,14 @@ impl Log {
 
     /// Drops the entries from `first` on. This happens only at a conflict of terms (rule R12), so
     /// it never drops a cleaned entry.
+    ///
+    /// # Panics
+    /// If `first` is cleaned, and therefore committed.
     pub fn truncate_from(&mut self, first: Index) {
-        let left = self.place(first.max(self.cleaned_through() + 1));
+        // The log begins at 1, so dropping from 0 means the same.
+        let first = first.max(1);
+        assert!(first > self.cleaned_through(), "the committed entry {first} is dropped");
+        let left = self.place(first);
         self.entries.truncate(left);
         self.bytes_through.truncate(left);
         self.configurations.retain(|(index, _)| *index < first);

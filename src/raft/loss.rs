@@ -61,8 +61,6 @@ pub(super) enum Integrity {
     /// The log has all that the member has acknowledged.
     #[default]
     Whole,
-    /// The last write was dropped as torn. Damage can look the same (rule R55).
-    Torn,
     /// The log lacks entries.
     Lost {
         loss: Loss,
@@ -71,4 +69,15 @@ pub(super) enum Integrity {
         /// The loss is not reported again before this time.
         reports_from: Micros,
     },
+}
+
+/// What a member has heard of the others' logs since its start (rule R79).
+#[derive(Clone, Debug, Hash)]
+pub(super) struct RollCall {
+    /// Whether it has dropped a last write that it may have acknowledged.
+    pub is_in_doubt: bool,
+    /// The end of the longest log of another voter.
+    pub longest: Position,
+    /// When it has last heard of another member or of a longer log.
+    pub news_at: Micros,
 }

@@ -8,7 +8,7 @@ use super::core::Context;
 use super::event::{Event, Output};
 use super::leader::Leader;
 use super::log::Log;
-use super::loss::{Integrity, Loss};
+use super::loss::Loss;
 use super::message::Cause;
 use super::policy::Policies;
 use super::role::Role;
@@ -24,6 +24,7 @@ impl Raft {
         let core = &mut self.core;
         core.policies = Policies::MANAGED;
         // Only the ranks that members use can answer the check of the disk.
+        core.incarnations.unasked = core.incarnations.silent.without(core.others());
         core.incarnations.silent = MemberSet(core.incarnations.silent.0 & core.others().0);
         // The first election may start early: pre-votes keep it from disturbing a leader.
         let earliest = core.silent_until.max(core.promise_until);
@@ -38,11 +39,11 @@ impl Raft {
         self.core.begin_recovery(loss);
     }
 
-    /// Tells a managed member that its last write was dropped as torn. If the leader knows that the
-    /// write was acknowledged, it was damaged, and the member recovers from that loss.
+    /// Whether the leader lacks entries that are committed here. This member then takes none of the
+    /// leader's (rule R81).
     #[doc(hidden)]
-    pub fn doubt_last_write(&mut self) {
-        self.core.integrity = Integrity::Torn;
+    pub const fn has_diverged(&self) -> bool {
+        self.core.has_diverged
     }
 
     /// What the log has lost, until it has recovered.
@@ -51,11 +52,12 @@ impl Raft {
         self.core.loss()
     }
 
-    /// Appends the readable entries that the log has reached. Call this after the start and after
-    /// [`Raft::install`].
+    /// Appends the readable entries that the log has reached, and notes when the member has caught
+    /// up. Call this after each series of inputs.
     #[doc(hidden)]
     pub fn continue_recovery(&mut self, now: Micros, out: &mut Vec<Output>) {
         recovery::on_log_grown(&mut Context { core: &mut self.core, now, out });
+        self.maybe_end_roll_call();
     }
 
     /// Drops the commands up to `through`, which the caller has applied. Only committed and synced
@@ -107,6 +109,10 @@ impl Raft {
         let is_from_old_leader = term < context.core.term || matches!(role, Role::Leader(_));
         let has_nothing_new = last.index <= context.core.commit;
         if is_from_old_leader || has_nothing_new {
+            return false;
+        }
+        if !base.holds(context.core.log.position(context.core.commit)) {
+            context.core.has_diverged = true;
             return false;
         }
         *role = Role::Follower;

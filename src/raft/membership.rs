@@ -25,7 +25,7 @@ impl Raft {
         let decides_members = !self.core.policies.caller_decides_members();
         match (asked.asks(), &mut self.role) {
             (Some(Question::Started(incarnation)), _) => {
-                self.check_disk_of(now, member, incarnation, asked.last.index, out);
+                self.check_disk_of(now, member, incarnation, asked, out);
             }
             (Some(Question::Remove(other)), _) if decides_members => {
                 self.remove_member(now, other, asked.last, out)

@@ -9,11 +9,11 @@
 //! gap before the entries that are still readable.
 
 use super::core::{Context, Core};
-use super::event::Event;
+use super::event::{Disposition, Event};
 use super::loss::{Fragment, Integrity, Loss};
 use super::message::{Append, Cause, Message, Position, PreVote};
 use super::question::LossReport;
-use super::types::Micros;
+use super::types::{Index, Micros};
 
 /// How often a loss is reported during one minimum election timeout, until the leader answers.
 const REPORTS_A_TIMEOUT: u64 = 4;
@@ -23,7 +23,7 @@ impl Core {
     pub const fn loss(&self) -> Option<&Loss> {
         match &self.integrity {
             Integrity::Lost { loss, .. } => Some(loss),
-            Integrity::Whole | Integrity::Torn => None,
+            Integrity::Whole => None,
         }
     }
 
@@ -48,8 +48,8 @@ impl Core {
         is_answered || self.may_vote()
     }
 
-    /// Makes the next write store the changed loss.
-    pub fn store_loss(&mut self) {
+    /// Asks for a write, because the loss or an incarnation has changed.
+    pub fn store_soon(&mut self) {
         self.storing.iter_mut().for_each(|storing| storing.has_news = true);
     }
 }
@@ -58,19 +58,29 @@ impl Core {
 /// the last entry which the leader has sent to any member, so no later one was acknowledged.
 pub(super) fn on_append(context: &mut Context<'_>, append: &Append) {
     let Context { core, now, .. } = context;
-    let report = LossReport::new(core.joined_in, core.incarnations.own);
+    let report = LossReport::new(core.joined_in, core.incarnations.process);
     let pause = Micros(core.tuning.election_timeout_min_us / REPORTS_A_TIMEOUT);
     let Integrity::Lost { loss, answered_in, reports_from } = &mut core.integrity else { return };
     if append.question == report.encode_answer() {
         *answered_in = append.term;
         loss.through = loss.through.min(append.previous);
-        core.store_loss();
+        core.store_soon();
     } else if *answered_in != append.term && *now >= *reports_from {
         *reports_from = *now + pause;
         let term = core.term + 1;
         let last = core.log.last();
         let request = PreVote { term, last, cause: Cause::Inquiry, question: report.encode() };
         context.send(append.leader, Message::PreVote(request));
+    }
+}
+
+/// Notes whether the leader's log, which an append has shown up to `through`, has all that is
+/// committed here (rule R81).
+pub(super) fn on_compared(core: &mut Core, through: Index, disposition: Disposition) {
+    match disposition {
+        Disposition::Implausible => core.has_diverged = core.policies.has_snapshots(),
+        Disposition::Accepted if through >= core.commit => core.has_diverged = false,
+        _ => {}
     }
 }
 
@@ -86,7 +96,7 @@ pub(super) fn on_log_grown(context: &mut Context<'_>) {
     let core = &mut context.core;
     if core.log.last() >= through {
         core.integrity = Integrity::Whole;
-        core.store_loss();
+        core.store_soon();
     } else if let Integrity::Lost { loss, .. } = &mut core.integrity {
         loss.fragments = fragments;
     }

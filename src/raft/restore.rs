@@ -7,7 +7,7 @@ use super::core::Context;
 use super::event::Output;
 use super::incarnation::{Incarnation, Incarnations, Objection};
 use super::mark::Mark;
-use super::message::{Cause, Message, PreVoteReply};
+use super::message::{Cause, Message, PreVote, PreVoteReply};
 use super::role::Role;
 use super::step::Raft;
 use super::storing::{Stored, Storing, Unstored};
@@ -141,17 +141,22 @@ impl Raft {
         now: Micros,
         member: Member,
         incarnation: Incarnation,
-        last: Index,
+        asked: PreVote,
         out: &mut Vec<Output>,
     ) {
         let Raft { core, role } = self;
         if !core.peers().contains(member) {
             return;
         }
-        let held = match role {
-            Role::Leader(leader) => leader.progress[member.rank()].matched.min(core.commit),
+        let matched = match role {
+            Role::Leader(leader) => leader.progress[member.rank()].matched,
             _ => 0,
         };
+        // Only a later leader can have replaced acknowledged entries, and only uncommitted ones.
+        let must_have_all = core.policies.has_snapshots() && asked.term <= core.term + 1;
+        let held = if must_have_all { matched } else { matched.min(core.commit) };
+        let has_older_log = must_have_all && asked.last < core.log.position(held);
+        let lacks_held = asked.last.index < held || has_older_log;
         let known = core.incarnations.of(member);
         let since = core.log.members().map_or(0, |members| members.since(member));
         let objection = if incarnation == known {
@@ -167,7 +172,14 @@ impl Raft {
             core.storing.iter_mut().for_each(|storing| storing.has_news |= !is_first);
             None
         };
-        let objection = objection.or((last < held).then_some(Objection::Held(held)));
+        if let Role::Leader(leader) = role
+            && must_have_all
+            && lacks_held
+        {
+            // Lost copies must stop counting, even if the objection never arrives.
+            leader.forget_log_of(member);
+        }
+        let objection = objection.or(lacks_held.then_some(Objection::Held(held)));
         if let Some(objection) = objection {
             core.marks.add(Mark::OldDiskObjectedTo);
             let term = core.term;

@@ -18,7 +18,7 @@ use super::role::Role;
 use super::status::{FollowerStatus, RoleName, Status};
 use super::tuning::Tuning;
 use super::types::{Index, Member, MemberSet, Micros, Round, Term};
-use super::{coverage, disk_check, election, follower, inquiry, joining, recovery};
+use super::{coverage, disk_check, election, follower, inquiry, joining, recovery, roll_call};
 
 /// A member of a Raft cluster: the protocol's state, and nothing else.
 ///
@@ -76,6 +76,8 @@ impl Raft {
             asks_at: Micros::NEVER,
             incarnations: Incarnations::default(),
             integrity: Integrity::Whole,
+            roll_call: None,
+            has_diverged: false,
             outsider: None,
             policies: Policies::SELF_CONTAINED,
             promotes: None,
@@ -387,10 +389,13 @@ fn on_message(
     if let Message::PreVoteReply(reply) = &message
         && let Some(objection) = Objection::of_term(reply.campaign_term)
     {
-        disk_check::on_objection(context, from, objection);
+        disk_check::on_objection(role, context, from, reply.term, objection);
         return Disposition::Accepted;
     }
     disk_check::on_heard(context, from, &message);
+    if !roll_call::admits(role, context, from, &message) {
+        return Disposition::Stale;
+    }
     if matches!(message, Message::Vote(_)) {
         election::note_outsider(role, context.core, from);
     }
@@ -461,7 +466,9 @@ fn on_append(role: &mut Role, context: &mut Context<'_>, mut append: Append) -> 
     // After a transfer the sender has stepped down, so it needs no reply.
     append.wants_answer &= transfer.is_none();
     recovery::on_append(context, &append);
+    let through = append.through();
     let disposition = follower::on_append(context, append);
+    recovery::on_compared(context.core, through, disposition);
     recovery::on_log_grown(context);
     if let Some(transfer) = transfer {
         follower::on_transfer(context, transfer);

@@ -143,6 +143,8 @@ impl Storing {
 
     /// Starts a write of this state. Returns its first entry and the longest promise.
     pub fn take(&mut self, term: Term, voted_for: Option<Member>, last: Index) -> (Index, Micros) {
+        assert!(self.under_way.is_none(), "two writes are in progress");
+        assert!(term >= self.taken.0, "the stored term would go back");
         *self.writes_state = !self.has_state(term, voted_for);
         self.taken = (term, voted_for, self.longest_promise);
         self.under_way = Some(last);

@@ -75,6 +75,25 @@ pub fn trim(volume: &dyn Volume, max_bytes: u64) -> io::Result<()> {
     Ok(())
 }
 
+/// Keeps the damaged files, and those that `has_data`, in a new subfolder that only the operator
+/// deletes (rule R82). Returns its path.
+///
+/// # Errors
+/// Any I/O error.
+pub fn keep_for_good(files: &mut dyn Files, has_data: fn(&str) -> bool) -> io::Result<String> {
+    let names = files.names()?;
+    let is_free = |folder: &String| !names.iter().any(|name| name.starts_with(folder));
+    let mut folders = (1..).map(|number| format!("{}-{number}", files::ASIDE));
+    let folder = folders.find(is_free).expect("there are more numbers than files");
+    for name in &names {
+        if has_data(name) || name.starts_with(PREFIX) || name == FRAGMENTS {
+            files.keep_in(&folder, name)?;
+        }
+    }
+    files.sync_folder()?;
+    Ok(files.path(&folder))
+}
+
 /// Moves all that is stored in `folder` into a new folder in it, so that a new store can begin.
 /// Returns where that is.
 ///

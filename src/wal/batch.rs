@@ -141,7 +141,22 @@ fn whole(bytes: &[u8], id: u64) -> Option<&[u8]> {
     (word(batch, 0) == xxh3_64_with_seed(&batch[8..], id)).then_some(batch)
 }
 
-fn stated_length(bytes: &[u8]) -> usize {
+/// The checksum that the batch at the start of `bytes` states.
+pub fn checksum(bytes: &[u8]) -> u64 {
+    word(bytes, 0)
+}
+
+/// The length of the batch that [`decode`] would return.
+pub fn length_of_next(bytes: &[u8], id: u64, number: u64, before: u64) -> Option<usize> {
+    if follows(bytes, number, before) { whole(bytes, id).map(<[u8]>::len) } else { None }
+}
+
+fn follows(bytes: &[u8], number: u64, before: u64) -> bool {
+    word(bytes, 1) == number && word(bytes, 2) == before
+}
+
+/// The length that the batch at the start of `bytes` states. It may be damaged.
+pub fn stated_length(bytes: &[u8]) -> usize {
     word(bytes, 3) as u32 as usize
 }
 
@@ -168,8 +183,7 @@ pub fn is_later(bytes: &[u8], id: u64, number: u64) -> bool {
 /// Decodes the batch at the start of `bytes` and returns it with its length. It must belong to
 /// store `id`, have this `number`, and follow the checksum `before`.
 pub fn decode(bytes: &[u8], id: u64, number: u64, before: u64) -> Option<(Batch, usize)> {
-    let follows = (word(bytes, 1), word(bytes, 2)) == (number, before);
-    if follows { decode_any(bytes, id) } else { None }
+    if follows(bytes, number, before) { decode_any(bytes, id) } else { None }
 }
 
 /// Decodes the batch of store `id` at the start of `bytes`, and returns it with its length.

@@ -10,9 +10,8 @@ use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 
-/// The alignment of direct I/O, in the file and in memory. No common disk or file system needs
-/// more.
-const BLOCK_BYTES: usize = 4096;
+use super::error::is_damage;
+use super::pages::{PAGE_BYTES, Pages};
 
 /// A write of less than this is followed by that many zeros.
 const SMALL_BYTES: usize = 32 << 10;
@@ -27,13 +26,13 @@ pub struct Blocks {
     /// How far blocks are written, and the file's length.
     prepared: usize,
     size: usize,
-    /// The current block, starting at the first aligned address.
+    /// The current block, starting at the first aligned address, and room for at least one more.
     memory: Vec<u8>,
 }
 
 /// The aligned part of `memory`.
 fn aligned(memory: &mut [u8]) -> &mut [u8] {
-    let begin = memory.as_ptr().align_offset(BLOCK_BYTES);
+    let begin = memory.as_ptr().align_offset(PAGE_BYTES);
     &mut memory[begin..]
 }
 
@@ -44,10 +43,10 @@ impl Blocks {
     /// If the file cannot be opened. [`is_refusal`] shows whether direct I/O is the reason.
     pub fn open(path: &Path, end: usize) -> io::Result<Blocks> {
         let file = OpenOptions::new().read(true).write(true).custom_flags(flags()?).open(path)?;
-        let mut memory = vec![0; 2 * BLOCK_BYTES];
-        let block = &mut aligned(&mut memory)[..BLOCK_BYTES];
+        let mut memory = vec![0; 3 * PAGE_BYTES];
+        let block = &mut aligned(&mut memory)[..PAGE_BYTES];
         // A short read at the end of the file leaves zeros.
-        file.read_at(block, (end - end % BLOCK_BYTES) as u64)?;
+        file.read_at(block, (end - end % PAGE_BYTES) as u64)?;
         let size = file.metadata()?.len() as usize;
         Ok(Blocks { file, end, prepared: 0, size, memory })
     }
@@ -62,17 +61,17 @@ impl Blocks {
     /// # Errors
     /// Any I/O error.
     pub fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
-        let before = self.end % BLOCK_BYTES;
+        let before = self.end % PAGE_BYTES;
         let end = before + bytes.len();
         let first = self.end - before;
-        let mut needed = end.next_multiple_of(BLOCK_BYTES);
+        let mut needed = end.next_multiple_of(PAGE_BYTES);
         if first + needed > self.prepared {
-            let rest = self.size.saturating_sub(first + needed) / BLOCK_BYTES * BLOCK_BYTES;
+            let rest = self.size.saturating_sub(first + needed) / PAGE_BYTES * PAGE_BYTES;
             needed += if bytes.len() < SMALL_BYTES { AHEAD_BYTES.min(rest) } else { 0 };
             self.prepared = first + needed;
         }
         if aligned(&mut self.memory).len() < needed {
-            let mut larger = vec![0; 2 * needed + BLOCK_BYTES];
+            let mut larger = vec![0; 2 * needed + PAGE_BYTES];
             aligned(&mut larger)[..before].copy_from_slice(&aligned(&mut self.memory)[..before]);
             self.memory = larger;
         }
@@ -80,10 +79,43 @@ impl Blocks {
         blocks[before..end].copy_from_slice(bytes);
         blocks[end..].fill(0);
         self.file.write_all_at(blocks, first as u64)?;
-        blocks.copy_within(end - end % BLOCK_BYTES..end, 0);
+        blocks.copy_within(end - end % PAGE_BYTES..end, 0);
         self.end += bytes.len();
         Ok(())
     }
+
+    /// Overwrites the block at the offset `at`, which is before the current one.
+    ///
+    /// # Errors
+    /// Any I/O error.
+    pub fn write_block(&mut self, at: usize, bytes: &[u8]) -> io::Result<()> {
+        assert!(at + PAGE_BYTES <= self.end, "the current block would differ from its copy here");
+        let block = &mut aligned(&mut self.memory)[PAGE_BYTES..2 * PAGE_BYTES];
+        block.copy_from_slice(bytes);
+        self.file.write_all_at(block, at as u64)
+    }
+}
+
+/// Reads the file `path` block by block. It avoids the cache if it can, where one bad block can
+/// make its neighbours unreadable too.
+///
+/// # Errors
+/// Any I/O error that is not about one block.
+pub fn read_each(path: &Path) -> io::Result<Pages> {
+    let direct = flags().and_then(|it| OpenOptions::new().read(true).custom_flags(it).open(path));
+    let file = direct.or_else(|_| File::open(path))?;
+    let mut content = vec![0; file.metadata()?.len() as usize];
+    let mut unreadable = Vec::new();
+    let mut memory = vec![0; 2 * PAGE_BYTES];
+    let block = &mut aligned(&mut memory)[..PAGE_BYTES];
+    for (at, page) in (0..).step_by(PAGE_BYTES).zip(content.chunks_mut(PAGE_BYTES)) {
+        match file.read_at(block, at as u64) {
+            Ok(length) if length == page.len() => page.copy_from_slice(&block[..length]),
+            Err(error) if !is_damage(&error) => return Err(error),
+            _ => unreadable.push(at),
+        }
+    }
+    Ok(Pages { content, unreadable })
 }
 
 /// The flags for direct I/O.

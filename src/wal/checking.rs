@@ -4,7 +4,7 @@ use std::io;
 
 use laconic_raft::{Stored, Unstored};
 
-use super::{Files, Owner, Store, StoreError, Volume};
+use super::{Files, Owner, Pages, Store, StoreError, Volume};
 
 /// Checks the snapshot and the segments that the log of `owner` needs. It writes nothing, and may
 /// run beside the log's writes. Damage to the very last batch can pass for a write in progress.
@@ -71,5 +71,17 @@ impl Files for Box<dyn Files> {
 
     fn path(&self, name: &str) -> String {
         (**self).path(name)
+    }
+
+    fn page_bytes(&self) -> usize {
+        (**self).page_bytes()
+    }
+
+    fn keep_in(&mut self, folder: &str, name: &str) -> io::Result<()> {
+        (**self).keep_in(folder, name)
+    }
+
+    fn read_pages(&mut self, name: &str) -> io::Result<Pages> {
+        (**self).read_pages(name)
     }
 }

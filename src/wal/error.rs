@@ -7,8 +7,21 @@ use rustix::io::Errno;
 
 use super::owner::Owner;
 
-/// The format version. Version 1 is read too: its batches only lack their count of zeros.
-pub const VERSION: u32 = 2;
+/// The format version of a log with parity.
+pub const VERSION: u32 = 3;
+/// The version of a log without parity. In version 1, batches also lack their count of zeros.
+pub const VERSION_WITHOUT_PARITY: u32 = 2;
+
+/// File systems report their own failed checksums as `EBADMSG`, and broken structures as `EUCLEAN`.
+const UNREADABLE: &[Errno] = &[
+    Errno::IO,
+    Errno::BADMSG,
+    // Direct I/O passes on what the device says of a bad block, or of its own failed checksum.
+    Errno::NODATA,
+    Errno::ILSEQ,
+    #[cfg(target_os = "linux")]
+    Errno::UCLEAN,
+];
 
 /// Why a store cannot be used. Each prints as one line.
 #[derive(Debug, thiserror::Error)]
@@ -103,8 +116,7 @@ pub enum StoreError {
 /// of something.
 pub fn is_damage(error: &io::Error) -> bool {
     use io::ErrorKind::{InvalidData, IsADirectory, NotFound, UnexpectedEof};
-    // File systems report their own failed checksums as `EBADMSG`.
-    let is_unreadable = matches!(Errno::from_io_error(error), Some(Errno::IO | Errno::BADMSG));
+    let is_unreadable = Errno::from_io_error(error).is_some_and(|it| UNREADABLE.contains(&it));
     is_unreadable || matches!(error.kind(), InvalidData | IsADirectory | NotFound | UnexpectedEof)
 }
 

@@ -8,10 +8,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use laconic_util::lock::lock;
 use laconic_util::private::FILE_MODE;
-use rustix::fs::{FallocateFlags, fallocate, fstatvfs};
+use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate};
 
-use super::blocks::{Blocks, is_refusal};
-use super::error::StoreError;
+use super::blocks::{self, Blocks, is_refusal};
+use super::error::{StoreError, is_damage};
+use super::pages::{PAGE_BYTES, Pages};
+use super::room::Room;
 
 /// The files of one folder. A crash may lose any part of the unsynced data, in any order. It may
 /// also lose file names until the folder is synced.
@@ -74,6 +76,36 @@ pub trait Files {
 
     /// The file's path, for messages.
     fn path(&self, name: &str) -> String;
+
+    /// The size of the pages in which this disk fails.
+    #[doc(hidden)]
+    fn page_bytes(&self) -> usize {
+        PAGE_BYTES
+    }
+
+    /// Overwrites one page of the file that was appended to last, for the same sync.
+    #[doc(hidden)]
+    fn write_page(&mut self, name: &str, at: usize, page: &[u8]) -> io::Result<()> {
+        self.write(name, at, page)
+    }
+
+    /// Syncs a file, and reads what the disk itself has of it. After a failed sync, a cache can
+    /// have more.
+    #[doc(hidden)]
+    fn read_pages(&mut self, name: &str) -> io::Result<Pages> {
+        self.sync(name)?;
+        Ok(Pages { content: self.read(name)?, unreadable: Vec::new() })
+    }
+
+    /// Makes a file appear in the subfolder `folder` too, and syncs that.
+    #[doc(hidden)]
+    fn keep_in(&mut self, folder: &str, name: &str) -> io::Result<()> {
+        let content = self.read_pages(name)?.content;
+        let copy = format!("{folder}/{name}");
+        self.create(&copy, 0)?;
+        self.write(&copy, 0, &content)?;
+        self.sync(&copy)
+    }
 }
 
 /// The files hold the users' values, so only their owner may read them.
@@ -95,15 +127,6 @@ fn reserve(file: &File, bytes: usize) -> io::Result<bool> {
         Err(error) if is_refusal(&error) => Ok(false),
         done => done.map(|()| true),
     }
-}
-
-/// How much room a disk has, in bytes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Room {
-    /// Free space.
-    pub free: u64,
-    /// Total size.
-    pub size: u64,
 }
 
 /// A real folder, locked by this process.
@@ -180,10 +203,9 @@ impl Folder {
     /// How much room the disk has.
     ///
     /// # Errors
-    /// Any I/O error.
+    /// Any I/O error, or [`io::ErrorKind::Unsupported`] if the file system does not say.
     pub fn room(&self) -> io::Result<Room> {
-        let disk = fstatvfs(&self.folder)?;
-        Ok(Room { free: disk.f_bavail * disk.f_frsize, size: disk.f_blocks * disk.f_frsize })
+        Room::of(&self.folder)
     }
 
     /// The folder's path, for messages.
@@ -291,5 +313,36 @@ impl Files for Folder {
 
     fn path(&self, name: &str) -> String {
         self.path.join(name).display().to_string()
+    }
+
+    fn keep_in(&mut self, folder: &str, name: &str) -> io::Result<()> {
+        let file = self.path.join(name);
+        let folder = self.path.join(folder);
+        let kept = folder.join(name);
+        DirBuilder::new().recursive(true).mode(FOLDER_MODE).create(&folder)?;
+        // A link needs no space, but not every file system has links.
+        if file.is_file() && fs::hard_link(&file, &kept).is_err() {
+            fs::write(&kept, self.read_pages(name)?.content)?;
+            File::open(&kept)?.sync_all()?;
+        }
+        File::open(folder)?.sync_all()
+    }
+
+    fn write_page(&mut self, name: &str, at: usize, page: &[u8]) -> io::Result<()> {
+        self.file(name)?;
+        match &mut self.blocks {
+            Some(blocks) => blocks.write_block(at, page),
+            None => self.write(name, at, page),
+        }
+    }
+
+    fn read_pages(&mut self, name: &str) -> io::Result<Pages> {
+        self.sync(name)?;
+        // It is only advice.
+        let _ = fadvise(self.file(name)?, 0, None, Advice::DontNeed);
+        match self.read(name) {
+            Err(error) if is_damage(&error) => blocks::read_each(&self.path.join(name)),
+            read => Ok(Pages { content: read?, unreadable: Vec::new() }),
+        }
     }
 }

@@ -5,6 +5,8 @@
 //! - [`Store`]: batches in segments, written in turn and read again at a start (`reading`);
 //! - `batch`: a batch as bytes; `segment`: a segment's header; `torn`: what a power loss can do;
 //! - [`Snapshot`]: replaces the first segments after the log was cleaned (rule R37);
+//! - `parity`: what protects the store's segments from bad `pages`. [`healing`] and `restoring` use
+//!   it at a start, and [`trailer`] does the same for a file that is written once (rule R78);
 //! - [`salvage`]: what is left of a damaged log, and [`rebuilding`] a new log from it (rule R67).
 //!   [`mending`] corrects a flipped bit, `term_file` outlives the log's end, [`aside`] keeps the
 //!   evidence, and [`checking`] looks for damage while the log is in use;
@@ -14,7 +16,7 @@
 //! # Crash safety
 //!
 //! A batch is one write and one sync, and the next batch waits for that sync. So a crash can damage
-//! only the last batch. Each batch contains the checksum of the previous one.
+//! only the pages of the last batch. Each batch contains the checksum of the previous one.
 //!
 //! A last batch that lacks sectors is *torn*. It was never acknowledged, so it is overwritten. Any
 //! other bad batch is corruption: the store changes nothing and does not open (rule R55).
@@ -32,10 +34,16 @@ mod blocks;
 pub mod checking;
 mod error;
 mod files;
+mod flag;
+pub mod healing;
 pub mod mending;
 mod owner;
+mod pages;
+mod parity;
 mod reading;
 pub mod rebuilding;
+mod restoring;
+mod room;
 pub mod salvage;
 mod segment;
 mod snapshot;
@@ -46,6 +54,7 @@ mod tests;
 #[cfg(test)]
 mod tests_repair;
 mod torn;
+pub mod trailer;
 mod volume;
 
 use std::io;
@@ -54,14 +63,18 @@ use std::sync::Arc;
 use laconic_raft::{Entry, Incarnation, Index, Micros, Stored, Term, Unstored};
 
 use batch::{Batch, Extension};
+use parity::Parity;
 use segment::Header;
 use term_file::TermFile;
 
 pub use aside::set_aside;
 pub use batch::command_offsets;
 pub use error::{StoreError, is_damage};
-pub use files::{Files, Folder, Room, syncs};
+pub use files::{Files, Folder, syncs};
+pub use flag::Flag;
 pub use owner::Owner;
+pub use pages::{PAGE_BYTES, Pages};
+pub use room::Room;
 pub use snapshot::Snapshot;
 pub use term_file::NAME as TERM_FILE;
 pub use volume::{ReadAt, Reads, Volume, max_open_files, take_reads};
@@ -101,6 +114,12 @@ pub struct Store<F> {
     /// The current segment's size, and where the next batch goes.
     size: usize,
     end: usize,
+    /// The parity of the current segment, if it has any.
+    parity: Option<Parity>,
+    /// Whether this start has read a segment without parity.
+    lacks_parity: bool,
+    /// Whether the last batch is not synced yet.
+    is_unsynced: bool,
     /// The next batch's number, and the checksum of the one before.
     number: u64,
     before: u64,
@@ -115,7 +134,7 @@ pub struct Store<F> {
     written_incarnations: Arc<[Incarnation]>,
     /// The segments that are needed, oldest first, each with the last index written into it.
     segments: Vec<(u64, Index)>,
-    /// Whether the caller removes the earlier ones. Only such a log can be repaired.
+    /// Whether the caller removes the earlier ones. Only such a log has parity, and is repaired.
     keeps_segments: bool,
     /// The extension of the last batch that was read, and then of the batches to write.
     extension: Option<Extension>,
@@ -143,6 +162,7 @@ impl<F: Files> Store<F> {
 
     /// Opens a log whose caller reads commands from the segments, and so removes them itself.
     /// `on_batch` gets the state after each batch, the batch's segment and offset, and the batch.
+    /// Call [`healing::heal`] first.
     ///
     /// # Errors
     /// See [`Store::open`].
@@ -165,13 +185,17 @@ impl<F: Files> Store<F> {
     ) -> Store<F> {
         let joined_in = joins_in.unwrap_or(0);
         let first = (1, 0);
-        let header = Header { owner: owner.clone(), id, segment: 0, first, joined_in, size: 0 };
+        let header =
+            Header { owner: owner.clone(), id, segment: 0, first, joined_in, size: 0, page: 0 };
         Store {
             files,
             header,
             segment_bytes,
             size: 0,
             end: 0,
+            parity: None,
+            lacks_parity: false,
+            is_unsynced: false,
             number: 1,
             before: 0,
             incarnation: joined_in.saturating_sub(1),
@@ -224,7 +248,10 @@ impl<F: Files> Store<F> {
                 store.sync()?;
             }
         }
-        if !store.encoded.is_empty() {
+        if store.parity.is_some() {
+            // Healing has synced the segments. A batch that is written again could be ruined.
+            store.files.sync_folder().map_err(|source| store.failed("", source))?;
+        } else if !store.encoded.is_empty() {
             // The last batch may exist only in the page cache, after a process crash or a failed
             // sync. So write and sync it again.
             let last = std::mem::take(&mut store.encoded);
@@ -364,10 +391,13 @@ impl<F: Files> Store<F> {
     /// # Errors
     /// Any I/O error. Then this store must not be used again.
     pub fn write(&mut self, unstored: &Unstored) -> Result<usize, StoreError> {
+        let is_protected = !self.is_unsynced || self.parity.is_none();
+        assert!(is_protected, "a power loss could ruin both parity pages (rule R78)");
         self.update_term_file(unstored)?;
         let mut encoded = std::mem::take(&mut self.encoded);
         let mut checksum = self.encode(unstored, false, &mut encoded);
-        if self.end + encoded.len() + batch::CLOSING_BYTES > self.size {
+        let is_of_earlier_version = self.header.page != self.page_for_parity();
+        if encoded.len() > self.room_in_segment() || is_of_earlier_version {
             self.begin_segment(encoded.len())?;
             checksum = self.encode(unstored, false, &mut encoded);
         }
@@ -378,6 +408,7 @@ impl<F: Files> Store<F> {
             written = self.append(&encoded);
         }
         written?;
+        self.is_unsynced = true;
         self.note(unstored);
         let after = unstored.after + unstored.entries.len() as Index;
         self.state = Unstored { after, entries: Arc::default(), ..unstored.clone() };
@@ -393,7 +424,22 @@ impl<F: Files> Store<F> {
 
     fn append(&mut self, batch: &[u8]) -> Result<(), StoreError> {
         let name = segment::name(self.header.segment);
-        self.files.append(&name, self.end, batch).map_err(|source| self.failed(&name, source))
+        assert!(self.end + batch.len() <= self.size, "a batch ends behind its segment");
+        self.files.append(&name, self.end, batch).map_err(|source| self.failed(&name, source))?;
+        self.write_parity(&name, batch)
+    }
+
+    /// Writes the parity that includes `batch`, the next one of the current segment `name`.
+    fn write_parity(&mut self, name: &str, batch: &[u8]) -> Result<(), StoreError> {
+        let Some(parity) = &mut self.parity else { return Ok(()) };
+        parity.add(self.end, batch);
+        let at = parity::page_of(self.number, self.header.page).start;
+        self.files.write_page(name, at, parity.bytes()).map_err(|source| self.failed(name, source))
+    }
+
+    /// What the header of a new segment states as its page.
+    fn page_for_parity(&self) -> usize {
+        if self.keeps_segments { self.files.page_bytes() } else { 0 }
     }
 
     /// Whether a write has failed because its segment was deleted, and the log can go on in the
@@ -406,7 +452,7 @@ impl<F: Files> Store<F> {
     /// Encodes the next batch and returns its checksum. Incarnations are included when they change,
     /// and in each segment's first batch because earlier segments are removed eventually.
     fn encode(&self, unstored: &Unstored, closes: bool, encoded: &mut Vec<u8>) -> u64 {
-        let is_first = self.end == segment::HEADER_BYTES;
+        let is_first = self.end == self.header.first_batch();
         let is_needed = is_first || (!closes && self.incarnations != self.written_incarnations);
         let incarnations = if closes { &self.written_incarnations } else { &self.incarnations };
         let incarnations = if is_needed { incarnations.clone() } else { Arc::default() };
@@ -431,6 +477,7 @@ impl<F: Files> Store<F> {
     /// # Errors
     /// Any I/O error. Then this store must not be used again.
     pub fn sync(&mut self) -> Result<(), StoreError> {
+        self.is_unsynced = false;
         self.sync_segment(self.header.segment)
     }
 
@@ -442,38 +489,48 @@ impl<F: Files> Store<F> {
     /// Makes the next segment, with room for a batch of `bytes`, and then closes the current one,
     /// if there is one with room for that.
     fn begin_segment(&mut self, bytes: usize) -> Result<(), StoreError> {
-        let current = self.header.segment;
-        let end = self.end;
         let mut closing = Vec::new();
-        if end + batch::CLOSING_BYTES <= self.size {
-            self.before = self.encode(&self.state, true, &mut closing);
-            self.number += 1;
+        let mut first = (self.number, self.before);
+        if self.end + batch::CLOSING_BYTES <= self.size {
+            first = (self.number + 1, self.encode(&self.state, true, &mut closing));
         }
-        let least =
-            segment::HEADER_BYTES + bytes + batch::MAX_INCARNATIONS_BYTES + batch::CLOSING_BYTES;
-        let size = self.segment_bytes.max(least);
-        self.header.segment += 1;
-        self.header.first = (self.number, self.before);
-        self.header.size = size as u32;
-        let name = segment::name(self.header.segment);
-        let header = self.header.encode();
+        let page = self.page_for_parity();
+        let besides = segment::first_batch(page) + batch::MAX_INCARNATIONS_BYTES;
+        let least = besides + bytes + batch::CLOSING_BYTES;
+        let size = self.segment_bytes.max(least).next_multiple_of(page.max(1));
+        let segment = self.header.segment + 1;
+        let header = Header { segment, first, size: size as u32, page, ..self.header.clone() };
+        let name = segment::name(segment);
         let made = self.files.create(&name, size).and_then(|()| {
-            self.files.write(&name, 0, &header)?;
+            self.files.write(&name, 0, &header.encode_front())?;
             self.files.sync(&name)?;
             self.files.sync_folder()
         });
         made.map_err(|source| self.failed(&name, source))?;
         if !closing.is_empty() {
-            let closed =
-                self.overwrite(current, end, &closing).and_then(|()| self.sync_segment(current));
+            let closed = self.close_segment(&closing);
             if !self.was_deleted(&closed) {
                 closed?;
             }
         }
-        self.size = size;
-        self.end = segment::HEADER_BYTES;
-        self.segments.push((self.header.segment, 0));
+        (self.number, self.before) = first;
+        self.enter_segment(header, size);
         Ok(())
+    }
+
+    fn close_segment(&mut self, closing: &[u8]) -> Result<(), StoreError> {
+        self.overwrite(self.header.segment, self.end, closing)?;
+        self.write_parity(&segment::name(self.header.segment), closing)?;
+        self.sync()
+    }
+
+    /// Makes the segment with this `header` and `size` the current one.
+    fn enter_segment(&mut self, header: Header, size: usize) {
+        self.size = size;
+        self.end = header.first_batch();
+        self.parity = header.parity();
+        self.segments.push((header.segment, 0));
+        self.header = header;
     }
 
     fn failed(&self, name: &str, source: io::Error) -> StoreError {

@@ -113,9 +113,20 @@ impl Locator {
         self.sum = self.sum.wrapping_add(sum.into());
     }
 
+    /// The plain sum, as far as it is stored.
+    pub(crate) const fn sum(self) -> u16 {
+        self.sum as u16
+    }
+
+    /// What the plain sum of a text lacks, according to the locator at its end.
+    pub(crate) fn lacking_sum(bytes: &[u8]) -> u16 {
+        let (text, stated) = bytes.split_last_chunk().expect("a locator follows the text");
+        (u64::from_le_bytes(*stated) as u16).wrapping_sub(Locator::of(text).sum())
+    }
+
     /// The 8 bytes that follow the text.
     pub const fn encode(self) -> [u8; 8] {
-        (self.weighted << SUM_BITS | self.sum as u16 as u64).to_le_bytes()
+        (self.weighted << SUM_BITS | self.sum() as u64).to_le_bytes()
     }
 
     /// The change that makes a text agree with the locator at its end, if one byte explains the

@@ -3,10 +3,17 @@
 use laconic_raft::Stored;
 
 use super::batch::{self, Batch};
+use super::pages::is_zero;
 use super::segment::{self, Header};
 use super::{Files, OnBatch, Store, StoreError, snapshot, state_of, torn};
 
 impl<F: Files> Store<F> {
+    /// Whether this start has read a segment without parity.
+    #[doc(hidden)]
+    pub const fn lacks_parity(&self) -> bool {
+        self.lacks_parity
+    }
+
     /// The numbers in the names of files, in order.
     fn numbers(&mut self, number: fn(&str) -> Option<u64>) -> Result<Vec<u64>, StoreError> {
         let names = self.files.names().map_err(|source| self.failed("", source))?;
@@ -51,12 +58,9 @@ impl<F: Files> Store<F> {
             if *segment != expected {
                 return Err(StoreError::Missing { file: path });
             }
-            let read = self.files.read(&name);
-            let mut content = read.map_err(|source| self.failed(&name, source))?;
             let is_last = segments.last() == Some(segment);
-            let has_batches = content.iter().skip(segment::HEADER_BYTES).any(|byte| *byte != 0);
-            let may_be_new = !is_closed && (expected > first || first == 1);
-            if is_last && !has_batches && may_be_new {
+            let may_be_new = is_last && !is_closed && (expected > first || first == 1);
+            if may_be_new && !self.has_batches(&name)? {
                 // A crash interrupted its creation. It is created again when needed.
                 break;
             }
@@ -64,33 +68,27 @@ impl<F: Files> Store<F> {
                 // Only the last batch can be torn.
                 return Err(StoreError::Damaged { file, at });
             }
+            let read = self.files.read(&name);
+            let mut content = read.map_err(|source| self.failed(&name, source))?;
             self.begin_reading(expected, expected == first, &path, &content)?;
+            let mut fits = [0, 1].map(|number| self.has_parity_of(number, &content));
             while let Some((batch, length)) = self.find(&content) {
                 let whole_through = gap_after.unwrap_or(stored.log.last_index());
                 gap_after = (batch.unstored.after > whole_through).then_some(whole_through);
                 stored.take_in(&batch.unstored);
-                self.note(&batch.unstored);
                 if let Some(call) = on_batch.as_mut().filter(|_| gap_after.is_none()) {
                     call(&mut stored, (expected, self.end), &batch.unstored);
                 }
-                if !batch.incarnations.is_empty() {
-                    self.written_incarnations = batch.incarnations;
-                }
-                if !batch.closes {
-                    self.extension = batch.extension;
-                }
-                self.incarnation = batch.incarnation;
-                self.before = batch.checksum;
-                self.last = (expected, self.end);
                 is_closed = batch.closes;
-                self.number += 1;
-                self.end += length;
-                self.encoded.clear();
-                self.encoded.extend(&content[self.end - length..self.end]);
+                let number = batch.number;
+                self.pass(batch, &content[self.end..self.end + length]);
+                // A check beside the running log reads the parity before the batches that follow.
+                let fits = &mut fits[(number % 2) as usize];
+                *fits = (*fits && !self.keeps_segments) || self.has_parity_of(number, &content);
             }
             // Check the whole rest, because any part of a torn batch may have reached the disk.
-            let is_clean = content.iter().skip(self.end).all(|byte| *byte == 0);
-            if !is_clean && !self.is_torn(&mut content) {
+            let is_clean = is_zero(&content[self.end..]);
+            if fits.contains(&false) || (!is_clean && !self.is_torn(&mut content)) {
                 return Err(StoreError::Damaged { file: path, at: self.end });
             }
             torn = (!is_clean).then_some((path, self.end));
@@ -106,6 +104,44 @@ impl<F: Files> Store<F> {
         Ok((stored, torn))
     }
 
+    /// Whether anything was written into the segment `name` after its creation.
+    fn has_batches(&mut self, name: &str) -> Result<bool, StoreError> {
+        let read = if self.keeps_segments {
+            self.files.read_pages(name).map(|pages| pages.content)
+        } else {
+            self.files.read(name)
+        };
+        let content = read.map_err(|source| self.failed(name, source))?;
+        let header = Header::decode(name, &content, &self.header.owner).ok().flatten();
+        let page = header.map_or(self.page_for_parity(), |header| header.page);
+        Ok(!is_zero(content.get(segment::first_batch(page)..).unwrap_or_default()))
+    }
+
+    /// Whether the parity page of the batch `number` fits all that was read, if there is one.
+    fn has_parity_of(&self, number: u64, content: &[u8]) -> bool {
+        self.parity.as_ref().is_none_or(|parity| parity.is_stored_for(number, content))
+    }
+
+    /// Moves behind `batch`, which is `encoded` at the current position.
+    fn pass(&mut self, batch: Batch, encoded: &[u8]) {
+        self.note(&batch.unstored);
+        if !batch.incarnations.is_empty() {
+            self.written_incarnations = batch.incarnations;
+        }
+        if !batch.closes {
+            self.extension = batch.extension;
+        }
+        if let Some(parity) = &mut self.parity {
+            parity.add(self.end, encoded);
+        }
+        self.incarnation = batch.incarnation;
+        self.before = batch.checksum;
+        self.last = (self.header.segment, self.end);
+        self.number += 1;
+        self.end += encoded.len();
+        encoded.clone_into(&mut self.encoded);
+    }
+
     /// Makes the segment with this `content` the current one, if it is whole.
     fn begin_reading(
         &mut self,
@@ -114,7 +150,8 @@ impl<F: Files> Store<F> {
         path: &str,
         content: &[u8],
     ) -> Result<(), StoreError> {
-        let Some(header) = Header::decode(path, content, &self.header.owner)? else {
+        let header = Header::decode(path, content, &self.header.owner)?;
+        let Some(header) = header.filter(|header| header.segment == segment) else {
             return Err(StoreError::Damaged { file: path.to_owned(), at: 0 });
         };
         let made = if header.size == 0 { self.segment_bytes } else { header.size as usize };
@@ -126,10 +163,9 @@ impl<F: Files> Store<F> {
         if is_first {
             (self.number, self.before) = header.first;
         }
-        self.header = header;
-        self.segments.push((segment, 0));
-        self.size = content.len();
-        self.end = segment::HEADER_BYTES;
+        let size = if header.has_parity() { made } else { content.len() };
+        self.lacks_parity |= !header.has_parity();
+        self.enter_segment(header, size);
         Ok(())
     }
 
@@ -141,6 +177,10 @@ impl<F: Files> Store<F> {
 
     /// Whether only a power loss explains the bytes at the current position.
     fn is_torn(&self, content: &mut [u8]) -> bool {
+        if self.parity.is_some() {
+            // Healing has dropped a torn write, so only a check beside the running log meets one.
+            return !self.keeps_segments && !self.has_later(content);
+        }
         let id = self.header.id;
         if self.has_later(content) || !torn::is_torn(content, self.end, id) {
             return false;

@@ -4,13 +4,15 @@
 //! written last, and makes the earlier segments obsolete. Until then a start finds the same damage
 //! again.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use laconic_raft::log::Log;
 use laconic_raft::message::Position;
-use laconic_raft::{Fragment, Incarnation, Index, Loss, Stored, Unstored};
+use laconic_raft::{Fragment, Incarnation, Loss, Stored, Unstored};
 
 use super::batch::{self, Batch, Extension};
+use super::restoring::Chain;
 use super::salvage::{Salvage, failed, read_fragments};
 use super::segment::{self, HEADER_BYTES, Header};
 use super::{Files, Owner, Snapshot, Store, StoreError, aside, state_of, torn};
@@ -27,8 +29,8 @@ pub struct Rebuilt {
     loss: Option<Loss>,
     /// The highest number of a segment or a snapshot.
     last_number: u64,
-    /// The segments and offsets at which the damaged log could seem to end.
-    open_ends: Vec<(u64, usize)>,
+    /// The segments in which the damaged log could seem to end, and the bytes that say so.
+    open_ends: Vec<(u64, Range<usize>)>,
 }
 
 /// The log that each unbroken run of `batches` had written at its end.
@@ -121,7 +123,12 @@ impl Salvage {
         fragments.sort_by_key(|fragment| fragment.after);
 
         let has_loss = stored.log.last() < lost_through;
-        let incarnations = self.known_incarnations();
+        let mut incarnations = self.known_incarnations();
+        let own = Arc::make_mut(&mut incarnations).get_mut(self.owner.member().rank());
+        if let Some(own) = own.filter(|_| !self.has_end || !self.knows_incarnations()) {
+            // A lost batch may have had a later announcement of this member (rule R80).
+            *own = Incarnation::default();
+        }
         Some(Rebuilt {
             owner: self.owner,
             id: self.id,
@@ -133,6 +140,13 @@ impl Salvage {
             last_number: self.last_number,
             open_ends: self.open_ends,
         })
+    }
+
+    /// Whether no batch is lost between the latest readable incarnations and the last batch.
+    fn knows_incarnations(&self) -> bool {
+        let latest = self.batches.iter().rposition(|batch| !batch.incarnations.is_empty());
+        let since = &self.batches[latest.unwrap_or(0)..];
+        since.windows(2).all(|pair| pair[0].checksum == pair[1].before)
     }
 
     /// The latest readable incarnations of the others. If those are lost, an unknown one takes
@@ -160,24 +174,27 @@ impl Salvage {
         // An earlier version may have run since the file was written.
         let is_current = |incarnation| last.is_none_or(|last| last.incarnation <= incarnation);
         let file = self.term_file.filter(|file| is_current(file.incarnation))?;
-        stored.term = file.term;
+        // The file may have lost a write too.
+        let in_batches = last.map_or(0, |last| last.unstored.term);
+        stored.term = file.term.max(in_batches).max(stored.log.last().term);
+        let end = if stored.term > file.term { Loss::end_of_term(stored.term) } else { file.end };
         // It may have voted, so it gives no other member a vote in this term.
         stored.voted_for = Some(self.owner.member());
         stored.longest_promise = file.longest_promise;
         // A member in term 0 has had no leader, and so no entries.
-        Some((file.incarnation, if file.term > 0 { file.end } else { Position::default() }))
+        Some((file.incarnation, if stored.term > 0 { end } else { Position::default() }))
     }
 }
 
 impl Rebuilt {
-    /// The last index that the log has.
-    pub fn last_index(&self) -> Index {
-        self.stored.log.last_index()
+    /// The entries up to the first gap.
+    pub const fn log(&self) -> &Log {
+        &self.stored.log
     }
 
-    /// Whether the log lacks entries that the damaged one may have had.
-    pub const fn has_loss(&self) -> bool {
-        self.loss.is_some()
+    /// What the log lacks of the entries that the damaged one may have had.
+    pub const fn loss(&self) -> Option<&Loss> {
+        self.loss.as_ref()
     }
 
     /// Replaces the damaged log. The new segment gets a number above `used`, and at least
@@ -195,8 +212,10 @@ impl Rebuilt {
             let written = aside::replace(files, aside::FRAGMENTS, &self.encode_fragments(loss));
             written.map_err(|source| failed(files, aside::FRAGMENTS, source))?;
         }
-        let mut content = self.encode_batches(segment_bytes as u64);
-        content.resize(segment_bytes.max(content.len() + batch::CLOSING_BYTES), 0);
+        let page = files.page_bytes();
+        let mut content = self.encode_batches(segment::first_batch(page), segment_bytes as u64);
+        let size = segment_bytes.max(content.len() + batch::CLOSING_BYTES);
+        content.resize(size.next_multiple_of(page), 0);
         let header = Header {
             owner: self.owner.clone(),
             id: self.id,
@@ -205,17 +224,19 @@ impl Rebuilt {
             first: (1, 0),
             joined_in: self.stored.joined_in,
             size: content.len() as u32,
+            page,
         };
         content[..HEADER_BYTES].copy_from_slice(&header.encode());
+        Chain::of(&header, &content).store_parity(&mut content);
         let name = segment::name(header.segment);
         aside::replace(files, &name, &content).map_err(|source| failed(files, &name, source))?;
         let rows = self.stored.log.cleaned().map(|(through, entry)| (through, entry.clone()));
         Snapshot { header, rows: rows.collect() }.write(files)?;
         // Old segments stay for their values. If all newer files are lost, they must not pass for
         // a whole log, whose term and vote would be outdated.
-        for &(number, at) in &self.open_ends {
-            let name = segment::name(number);
-            let spoilt = files.write(&name, at, &[0xFF; batch::MIN_BYTES]);
+        for (number, evidence) in &self.open_ends {
+            let name = segment::name(*number);
+            let spoilt = files.write(&name, evidence.start, &vec![0xFF; evidence.len()]);
             spoilt.and_then(|()| files.sync(&name)).map_err(|error| failed(files, &name, error))?;
         }
         Ok(())
@@ -248,11 +269,11 @@ impl Rebuilt {
         content
     }
 
-    /// Room for a header, and then the log in batches of about `batch_bytes`. The last batch has no
+    /// The log in batches of about `batch_bytes`, from the offset `first` on. The last batch has no
     /// entries, so damage to an entry cannot look like a torn write.
-    fn encode_batches(&self, batch_bytes: u64) -> Vec<u8> {
+    fn encode_batches(&self, first: usize, batch_bytes: u64) -> Vec<u8> {
         let log = &self.stored.log;
-        let mut content = vec![0; HEADER_BYTES];
+        let mut content = vec![0; first];
         let mut encoded = Vec::new();
         let mut batch = self.first_batch(state_of(&self.stored));
         let mut after = log.cleaned_through();
@@ -298,7 +319,7 @@ impl<F: Files> Store<F> {
 
 #[cfg(test)]
 mod tests {
-    use laconic_raft::Entry;
+    use laconic_raft::{Entry, Index};
 
     use super::*;
 

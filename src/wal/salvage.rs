@@ -4,20 +4,25 @@
 //! place can be found, and each unbroken run of them gives a fragment of the log.
 
 use std::io;
+use std::ops::Range;
 
 use laconic_raft::{Fragment, Index, Loss, Micros, Term};
 
 use super::batch::{self, Batch};
 use super::mending::{self, Correction};
+use super::pages::is_zero;
 use super::segment::{self, HEADER_BYTES, Header};
 use super::term_file::TermFile;
-use super::{Files, Owner, StoreError, TERM_FILE, aside, is_damage, snapshot, torn};
+use super::{Files, Owner, StoreError, TERM_FILE, aside, is_damage, parity, snapshot, torn};
+
+/// Stands for each byte of an unreadable page.
+const UNREADABLE: u8 = 0xFF;
 
 /// What follows the last readable batch of a segment.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 enum Rest {
-    /// Zeros, or a torn batch, from this offset on. Nothing was acknowledged there.
-    Unused(usize),
+    /// Zeros, or a torn batch. Nothing was acknowledged there, as the bytes in this range show.
+    Unused(Range<usize>),
     /// Damage, or the end of a shortened file.
     Unknown,
 }
@@ -26,6 +31,8 @@ enum Rest {
 struct Scanned {
     number: u64,
     batches: Vec<Batch>,
+    /// Where each of them is.
+    places: Vec<Range<usize>>,
     rest: Rest,
     /// Whether its first batch is among them.
     has_first: bool,
@@ -49,8 +56,8 @@ pub struct Salvage {
     pub(super) last_number: u64,
     /// The readable entries that an earlier repair has left.
     pub(super) earlier: Vec<Fragment>,
-    /// The segments and offsets at which the log could seem to end.
-    pub(super) open_ends: Vec<(u64, usize)>,
+    /// The segments in which the log could seem to end, and the bytes that say so.
+    pub(super) open_ends: Vec<(u64, Range<usize>)>,
     /// The segments that have lost batches.
     pub damaged_segments: Vec<u64>,
 }
@@ -150,7 +157,8 @@ pub fn restore_term_file(
     let salvage = Salvage::read(files, owner, Index::MAX)?;
     let id = salvage.as_ref().map_or(new_id, |salvage| salvage.id);
     let last = salvage.as_ref().and_then(|salvage| salvage.batches.last());
-    let incarnation = last.map_or(incarnation, |last| incarnation.max(last.incarnation));
+    let incarnation = last.map_or(incarnation, |last| incarnation.max(last.incarnation + 1));
+    let term = last.map_or(term, |last| term.max(last.unstored.term));
     let end = Loss::end_of_term(term);
     let file = TermFile { id, incarnation, term, longest_promise, has_peers: true, end };
     file.write(files).map_err(|source| failed(files, TERM_FILE, source))
@@ -193,10 +201,6 @@ fn has_end(newest_first: &[Scanned], term_file: Option<TermFile>) -> bool {
     has_all_known && is_at_end
 }
 
-fn is_zero(bytes: &[u8]) -> bool {
-    bytes.iter().all(|byte| *byte == 0)
-}
-
 /// Reads single files.
 struct Scanner<'a> {
     files: &'a mut dyn Files,
@@ -206,10 +210,17 @@ struct Scanner<'a> {
 }
 
 impl Scanner<'_> {
-    /// The content of a file; `None` if the disk cannot read it.
+    /// What the disk can read of a file, if anything.
     fn read(&mut self, name: &str) -> Result<Option<Vec<u8>>, StoreError> {
-        match self.files.read(name) {
-            Ok(content) => Ok(Some(content)),
+        match self.files.read_pages(name) {
+            Ok(mut pages) => {
+                // Zeros could pass for the end of the log.
+                for at in pages.unreadable {
+                    let end = pages.content.len().min(at + self.files.page_bytes());
+                    pages.content[at..end].fill(UNREADABLE);
+                }
+                Ok(Some(pages.content))
+            }
             // It could not be removed like a file.
             Err(error) if error.kind() == io::ErrorKind::IsADirectory => {
                 let kept = aside::keep(self.files, name);
@@ -252,7 +263,11 @@ impl Scanner<'_> {
         }
         let header = self.header(&name, &content)?;
         let Some(id) = self.id else { return Ok(nothing) };
-        let scanned = Scanned::search(number, &mut content, id, &mut corrections);
+        let page = header.as_ref().map(|header| header.page);
+        let first = page.map_or(HEADER_BYTES, segment::first_batch);
+        let mut scanned = Scanned::search(number, &mut content, id, first, &mut corrections);
+        // Without a header the version is unknown, so only parity can show the end.
+        scanned.find_rest(&content, id, page.unwrap_or(self.files.page_bytes()));
 
         let has_size = header.is_some_and(|header| content.len() >= header.size as usize);
         let is_damaged = !has_size || scanned.has_skipped || !corrections.is_empty();
@@ -271,18 +286,24 @@ impl Scanner<'_> {
 
 impl Scanned {
     const fn unreadable(number: u64) -> Scanned {
-        let batches = Vec::new();
-        Scanned { number, batches, rest: Rest::Unknown, has_first: false, has_skipped: true }
+        Scanned {
+            number,
+            batches: Vec::new(),
+            places: Vec::new(),
+            rest: Rest::Unknown,
+            has_first: false,
+            has_skipped: true,
+        }
     }
 
     fn is_closed(&self) -> bool {
         self.batches.last().is_some_and(|last| last.closes)
     }
 
-    /// The segment and the offset at which a next batch would go.
-    fn open_end(&self) -> Option<(u64, usize)> {
-        let Rest::Unused(at) = self.rest else { return None };
-        (!self.is_closed()).then_some((self.number, at))
+    /// The segment and the bytes which show that the log ends in it.
+    fn open_end(&self) -> Option<(u64, Range<usize>)> {
+        let Rest::Unused(evidence) = &self.rest else { return None };
+        (!self.is_closed()).then(|| (self.number, evidence.clone()))
     }
 
     /// Whether a batch is missing, and not only the zeros behind the last one are damaged.
@@ -292,18 +313,21 @@ impl Scanned {
         !(self.has_first && is_unbroken && has_last)
     }
 
-    /// Finds all batches in `content`. It corrects those that it can, and adds to `corrections`.
+    /// Finds all batches in `content` from the offset `first` on. It corrects those that it can,
+    /// and adds to `corrections`.
     fn search(
         number: u64,
         content: &mut [u8],
         id: u64,
+        first: usize,
         corrections: &mut Vec<Correction>,
     ) -> Scanned {
         let mut found = Scanned { has_skipped: false, ..Scanned::unreadable(number) };
-        let mut at = HEADER_BYTES;
+        let mut at = first;
         while at < content.len() {
             if let Some((batch, length)) = batch::decode_any(&content[at..], id) {
-                found.has_first |= at == HEADER_BYTES;
+                found.has_first |= at == first;
+                found.places.push(at..at + length);
                 found.batches.push(batch);
                 at += length;
             } else if is_zero(&content[at..]) {
@@ -321,12 +345,27 @@ impl Scanned {
                 at = next;
             }
         }
+        found
+    }
+
+    /// Decides whether a synced batch can have followed the last readable one. `page` is as in the
+    /// segment's header.
+    fn find_rest(&mut self, content: &[u8], id: u64, page: usize) {
+        let at = self.places.last().map_or(segment::first_batch(page), |last| last.end);
+        if page > 0 {
+            // A power loss may have kept the last batch, and not its parity.
+            let mut newest = self.places.iter().rev().take(2);
+            let is_last = newest.any(|place| parity::is_newest(content, place.clone(), page));
+            if is_last || parity::is_as_new(content, page) {
+                self.rest = Rest::Unused(parity::both_pages(page));
+            }
+            return;
+        }
         // A batch begins with its checksum, so this many zeros show that none was there.
         let rest = content.get(at..).unwrap_or_default();
         let is_unwritten = rest.len() >= batch::MIN_BYTES && is_zero(rest);
         if is_unwritten || torn::is_torn(content, at, id) {
-            found.rest = Rest::Unused(at);
+            self.rest = Rest::Unused(at..at + batch::MIN_BYTES);
         }
-        found
     }
 }

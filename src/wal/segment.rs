@@ -4,8 +4,9 @@ use laconic_raft::MAX_RANKS;
 use laconic_records::Address;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::error::{StoreError, VERSION};
+use super::error::{StoreError, VERSION, VERSION_WITHOUT_PARITY};
 use super::owner::Owner;
+use super::parity::{self, Parity};
 
 /// Length of a segment's header, in bytes.
 pub const HEADER_BYTES: usize = 128;
@@ -27,15 +28,44 @@ pub struct Header {
     pub joined_in: u32,
     /// The segment's original size in bytes. 0: an earlier version did not record it.
     pub size: u32,
+    /// The size of the pages that its parity protects. 0: it has no parity.
+    pub page: usize,
 }
 
 impl Header {
+    /// Whether parity pages follow the header.
+    pub const fn has_parity(&self) -> bool {
+        self.page > 0
+    }
+
+    /// The offset of the segment's first batch.
+    pub const fn first_batch(&self) -> usize {
+        first_batch(self.page)
+    }
+
+    /// The parity of the segment before its first batch, if it has parity.
+    pub fn parity(&self) -> Option<Parity> {
+        self.has_parity().then(|| Parity::of_header(&self.encode(), self.page))
+    }
+
+    /// All that a new segment has before its first batch.
+    pub fn encode_front(&self) -> Vec<u8> {
+        let mut front = self.encode().to_vec();
+        front.resize(self.first_batch(), 0);
+        if let Some(parity) = self.parity() {
+            parity.store_for(0, &mut front);
+            parity.store_for(1, &mut front);
+        }
+        front
+    }
+
     /// The header as bytes.
     pub fn encode(&self) -> [u8; HEADER_BYTES] {
         let mut bytes = [0; HEADER_BYTES];
         let ids = self.owner.ids();
         bytes[..8].copy_from_slice(MAGIC);
-        bytes[8..12].copy_from_slice(&VERSION.to_le_bytes());
+        let version = if self.has_parity() { VERSION } else { VERSION_WITHOUT_PARITY };
+        bytes[8..12].copy_from_slice(&version.to_le_bytes());
         bytes[12..16].copy_from_slice(&(ids.len() as u32).to_le_bytes());
         bytes[16..24].copy_from_slice(&self.id.to_le_bytes());
         bytes[24..32].copy_from_slice(&self.segment.to_le_bytes());
@@ -46,6 +76,7 @@ impl Header {
         bytes[88..96].copy_from_slice(&self.first.1.to_le_bytes());
         bytes[96..100].copy_from_slice(&self.joined_in.to_le_bytes());
         bytes[100..104].copy_from_slice(&self.size.to_le_bytes());
+        bytes[104..112].copy_from_slice(&(self.page as u64).to_le_bytes());
         let checksum = xxh3_64(&bytes[..HEADER_BYTES - 8]);
         bytes[HEADER_BYTES - 8..].copy_from_slice(&checksum.to_le_bytes());
         bytes
@@ -88,8 +119,14 @@ impl Header {
         let id = word(16);
         let segment = word(24);
         let size = (word(96) >> 32) as u32;
-        Ok(Some(Header { owner: found, id, segment, first, joined_in, size }))
+        let page = word(104) as usize;
+        Ok(Some(Header { owner: found, id, segment, first, joined_in, size, page }))
     }
+}
+
+/// The offset of the first batch in a segment whose header states this `page`.
+pub const fn first_batch(page: usize) -> usize {
+    if page > 0 { parity::both_pages(page).end } else { HEADER_BYTES }
 }
 
 /// Whether `content` begins with an undamaged header.

@@ -10,6 +10,7 @@ use laconic_raft::{Index, Loss, Micros, Term};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::aside;
+use super::error::is_damage;
 use super::files::Files;
 
 /// The file's name.
@@ -76,7 +77,8 @@ impl TermFile {
         let Err(error) = files.write(NAME, 0, &content) else { return files.sync(NAME) };
         match error.kind() {
             ErrorKind::NotFound => {}
-            ErrorKind::IsADirectory => aside::keep(files, NAME)?,
+            // A part of an unreadable page cannot be written.
+            _ if is_damage(&error) => aside::keep(files, NAME)?,
             _ => return Err(error),
         }
         files.create(NAME, 0)?;

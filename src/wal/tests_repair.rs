@@ -14,6 +14,8 @@ use super::*;
 
 const ENTRIES: Index = 60;
 const TERM: Term = 3;
+/// The offset of the first batch in a segment.
+const FIRST: usize = segment::first_batch(PAGE_BYTES);
 
 fn open(folder: &Path) -> Result<(Store<Folder>, Opened), StoreError> {
     Store::open_keeping(Folder::take(folder)?, &owner(1), (77, None), 4_096, |_, _, _| {})
@@ -56,7 +58,7 @@ fn r68_any_flipped_bit_of_a_batch_is_corrected() {
 
 #[test]
 fn r68_a_flipped_bit_in_each_segment_loses_nothing_and_is_kept_aside() {
-    for (at, bits) in [(20, 4), (130, 1), (400, 0x80), (700, 0x10)] {
+    for (at, bits) in [(20, 4), (FIRST + 2, 1), (FIRST + 300, 0x80), (FIRST + 600, 0x10)] {
         let (folder, store, stored) = filled();
         let (_, last) = store.segments();
         drop(store);
@@ -80,7 +82,8 @@ fn r68_a_flipped_bit_is_corrected_before_the_entries_that_the_state_lacks() {
     drop(store);
     let file = segment_path(folder.path(), 1);
     let whole = fs::read(&file).unwrap();
-    fs::write(&file, [&whole[..700], &[whole[700] ^ 1], &whole[701..]].concat()).unwrap();
+    let at = FIRST + 600;
+    fs::write(&file, [&whole[..at], &[whole[at] ^ 1], &whole[at + 1..]].concat()).unwrap();
     Salvage::read(&mut Folder::take(folder.path()).unwrap(), &owner(1), ENTRIES).unwrap();
     assert!(fs::read(&file).unwrap() == whole);
 }
@@ -183,7 +186,7 @@ fn the_check_of_a_running_log_finds_damage_and_changes_nothing() {
     });
     let file = segment_path(folder.path(), 2);
     let mut content = fs::read(&file).unwrap();
-    content[1_000] ^= 1;
+    content[FIRST + 900] ^= 1;
     fs::write(&file, &content).unwrap();
     let found = check_log(&volume, &owner(1)).unwrap_err().to_string();
     assert!(found.contains("log-00000002: damaged at byte"), "{found}");

@@ -1,4 +1,5 @@
-//! Tells a write that a power loss has torn from one that was damaged later (rule R55).
+//! Tells a write that a power loss has torn from one that was damaged later (rule R55). A
+//! log with parity has better evidence: see `healing`.
 //!
 //! A batch overwrites zeros. A power loss can leave any of its sectors unwritten, or written only
 //! up to some byte. So it can only add zeros at the ends of sectors. Each batch states how many
@@ -7,15 +8,12 @@
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::batch::{LENGTH, MIN_BYTES, ZEROS};
+use super::pages::is_zero;
 
 /// The smallest unit that a disk writes.
 const SECTOR_BYTES: usize = 512;
 /// The checksum comes first, and is not counted because it depends on the count.
 const CHECKSUM_BYTES: usize = 8;
-
-fn is_zero(bytes: &[u8]) -> bool {
-    bytes.iter().all(|byte| *byte == 0)
-}
 
 /// How many bytes the sector has from offset `at` on.
 const fn rest_of_sector(at: usize) -> usize {

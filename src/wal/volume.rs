@@ -12,9 +12,10 @@ use rustix::fs::{Advice, fadvise};
 use rustix::io::{ReadWriteFlags, preadv2};
 use rustix::process::{Resource, getrlimit};
 
-use super::files::{Files, Folder, Room};
+use super::files::{Files, Folder};
+use super::room::Room;
 
-const PAGE_BYTES: u64 = 4_096;
+const PAGE_BYTES: u64 = super::pages::PAGE_BYTES as u64;
 
 /// A file that is open for reading.
 pub trait ReadAt: Send + Sync {

@@ -50,10 +50,46 @@ REVERTS = {
         "commit || renews_running_lease",
         "commit || (!OFF && renews_running_lease)",
     ),
-    "a flipped bit counts as a torn write": (
-        "wal/reading.rs",
-        "        if self.has_later(content) ||",
-        "if OFF && !self.has_later(content) { return true; } if self.has_later(content) ||",
+    "a bad last page or a flipped bit there counts as a torn write": (
+        "wal/healing.rs",
+        "        if has_rest ||",
+        "if OFF && chain.last_behind(&self.content).is_none() { end = End::Certain; }"
+        "else if has_rest ||",
+    ),
+    "a member that has dropped a torn write votes at once": (
+        "raft/roll_call.rs",
+        "if is_in_doubt {",
+        "if !OFF && is_in_doubt {",
+    ),
+    "a member that has lost writes supports a shorter log": (
+        "raft/roll_call.rs",
+        "= last < longest;",
+        "= !OFF && last < longest;",
+    ),
+    "a restart makes an outdated folder look new": (
+        "raft/roll_call.rs",
+        "unanswered => unanswered,",
+        "unanswered => if OFF { own } else { unanswered },",
+    ),
+    "the advice to a lone member erases its store": (
+        "store/mvcc/disk/repair.rs",
+        "&& rebuilt.log().last_index() > 0;",
+        "&& (OFF || rebuilt.log().last_index() > 0);",
+    ),
+    "a recovery keeps no old files": (
+        "wal/aside.rs",
+        "if has_data(name) ||",
+        "if (!OFF && has_data(name)) ||",
+    ),
+    "a bad page of the state file stops a lone member": (
+        "store/mvcc/disk/repair.rs",
+        "if trailer::restore(",
+        "if !OFF && trailer::restore(",
+    ),
+    "a follower raises NOSPACE from an outdated size": (
+        "store/mvcc/quota.rs",
+        "if freshness == Freshness::Unknown {",
+        "if !OFF && freshness == Freshness::Unknown {",
     ),
     "a backup without a quorum has only the applied state": (
         "store/mvcc/recovery.rs",
@@ -127,10 +163,10 @@ REVERTS = {
         "if is_wanted &&",
         "if !OFF && is_wanted &&",
     ),
-    "one flipped bit stops a lone member": (
-        "wal/batch.rs",
-        "|bytes| whole(bytes, id).is_some()",
-        "|bytes| !OFF && whole(bytes, id).is_some()",
+    "a bad page of the log stops a lone member": (
+        "wal/restoring.rs",
+        "while self.restore_next(",
+        "while !OFF && self.restore_next(",
     ),
     "a member votes for a log without the entries that it has lost": (
         "raft/recovery.rs",

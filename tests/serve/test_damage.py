@@ -11,6 +11,7 @@ from pathlib import Path
 import grpc
 import pytest
 
+from disks import PAGE, used_bytes
 from load import balanced
 from members import Lab, Member, assert_same_keys, leader_first, run, stop, until
 from rpc import PATIENCE, fails, put
@@ -30,6 +31,8 @@ KINDS = [
 ]
 HARMS = ["flip", "shorten", "delete"]
 WRITERS = 4
+VALUE_BYTES = 3 * PAGE
+"""Parity cannot restore that much."""
 LARGE_KEYS = 40
 """Of each writer. It overwrites them in turn, so that files become sparse."""
 
@@ -83,11 +86,6 @@ def files_of(member: Member, kind: str) -> list[Path]:
     first = max((int(file.name[-8:]) for file in member.folder.glob("snapshot-*")), default=0)
     is_in_log = kind == "segment of the log"
     return [file for file in segments if (int(file.name[-8:]) >= first) == is_in_log]
-
-
-def used_bytes(file: Path) -> int:
-    """The length of the part before the zeros at its end."""
-    return len(file.read_bytes().rstrip(b"\0"))
 
 
 def flip(file: Path, at: int, bit: int) -> None:
@@ -179,19 +177,19 @@ def test_trials_of_each_kind_of_damage_lose_no_write(lab: Lab) -> None:
 
 def fill(member: Member, count: int) -> None:
     for number in range(count):
-        member.client.put(b"%d" % number, value_of(number, 2_000))
+        member.client.put(b"%d" % number, value_of(number, VALUE_BYTES))
 
 
 def assert_filled(member: Member, count: int) -> None:
     member.wait_until_ready()
     for number in range(count):
-        assert member.client.get(b"%d" % number) == value_of(number, 2_000)
+        assert member.client.get(b"%d" % number) == value_of(number, VALUE_BYTES)
 
 
 def overwrite_value(member: Member, number: int) -> None:
     """Destroys more of an entry than a member can correct by itself."""
     log = member.folder / "log-00000001"
-    value = value_of(number, 2_000)
+    value = value_of(number, VALUE_BYTES)
     assert value in log.read_bytes()
     log.write_bytes(log.read_bytes().replace(value, b"?" * len(value)))
 
@@ -207,7 +205,7 @@ def test_r67_three_members_with_damage_in_different_places_restart_at_once(lab: 
     for member in members:
         assert_filled(member, 30)
         member.process.wait_for("recovered the lost entries")
-        assert b"?" * 2_000 in (member.folder / "damaged-log-00000001").read_bytes()
+        assert b"?" * VALUE_BYTES in (member.folder / "damaged-log-00000001").read_bytes()
         assert member.metric("laconic_repairs_total", "log") == 1
 
 

@@ -32,8 +32,13 @@ impl Leader {
         }
     }
 
-    /// Forgets which entries `member` has acknowledged, because it has lost some. The answer names
-    /// the last entry that it can have had from this leader.
+    /// Forgets which entries `member` has acknowledged, because it has lost some.
+    pub fn forget_log_of(&mut self, member: Member) {
+        self.progress[member.rank()].forget_log(self.batched_through + 1, self.rounds.newest + 1);
+    }
+
+    /// Answers a `member` that has lost entries with the last entry that it can have had from this
+    /// leader.
     pub fn on_loss_report(
         &mut self,
         context: &mut Context<'_>,
@@ -46,7 +51,7 @@ impl Leader {
             return Disposition::Stale;
         }
         let last = self.batched_through;
-        self.progress[member.rank()].forget_log(last + 1, self.rounds.newest + 1);
+        self.forget_log_of(member);
         let plan = AppendPlan {
             route: Route::direct(member),
             first: last + 1,

@@ -191,6 +191,10 @@ fn limits(report: &Report) -> Vec<Block> {
     vec![heading("Limits"), table(&["limit", "", "allowed", "spent"], 2, rows.collect())]
 }
 
+/// What the saved messages and syncs cost (rules R47 and R75).
+const FEWER_COPIES: &str = "To save messages and syncs, only a majority stores a write at once. \
+     The other members have no copy on disk for up to 0.3 s.";
+
 fn spending(report: &Report) -> Vec<Block> {
     let rows = report.messages.iter().map(|row| {
         vec![spaced(&row.kind), spaced(&row.cause), count(row.messages), bytes(row.bytes)]
@@ -208,6 +212,9 @@ fn spending(report: &Report) -> Vec<Block> {
         heading("Messages by purpose"),
         costs("purpose", &report.purposes, report.commits),
     ];
+    if report.members.len() > 2 {
+        blocks.push(Block::Paragraph(FEWER_COPIES.to_owned()));
+    }
     blocks.extend(list("What the messages above the minimum buy", trade_offs.collect()));
     blocks.push(heading("Messages by type and cause"));
     blocks.push(table(&["type", "cause", "messages", "bytes"], 2, rows.collect()));

@@ -29,6 +29,7 @@ mod lock;
 pub mod measure;
 pub mod node;
 pub mod permissions;
+pub mod quota;
 pub mod recovery;
 pub mod repair;
 mod request;

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use laconic_raft::log::Log;
 use laconic_raft::{Configuration, Entry, Member, MemberSet, Term};
-use laconic_wal::{Files, StoreError};
+use laconic_wal::{Files, Flag, StoreError};
 use prost::Message;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::apply::replay;
-use crate::disk::{Disk, Recovered, WriteJob, empty_write};
+use crate::disk::{Disk, Recovered, WriteJob, empty_write, failed, keep_all};
 use crate::snapshot::Snapshot;
 use crate::state::{Alarms, Members, State};
 
@@ -73,6 +73,7 @@ pub fn alone(whole: Snapshot, id: u64, term: Term) -> Option<Snapshot> {
 }
 
 /// Replaces a member's log and state with `snapshot`. A crash leaves either the old or the new.
+/// If that gives up lost entries, it keeps the old files, and returns their folder (rule R82).
 ///
 /// # Errors
 /// Any I/O error.
@@ -80,7 +81,12 @@ pub fn start_from<F: Files>(
     snapshot: Snapshot,
     disk: &mut Disk<F>,
     recovered: &mut Recovered,
-) -> Result<(), StoreError> {
+) -> Result<Option<String>, StoreError> {
+    let mut kept_in = None;
+    if recovered.loss.is_some() {
+        let kept = keep_all(disk.files());
+        kept_in = Some(kept.map_err(|source| failed(disk.files(), "", source))?);
+    }
     let last = snapshot.base.last();
     recovered.state = snapshot.state.clone();
     recovered.loss = None;
@@ -94,6 +100,12 @@ pub fn start_from<F: Files>(
         unstored: empty_write(stored),
         incarnations: recovered.incarnations.clone(),
         lost_through: None,
+        has_caught_up: true,
     })?;
-    disk.sync()
+    disk.sync()?;
+    // The members that have known a later state are gone.
+    for flag in [Flag::Outdated, Flag::Forked] {
+        flag.lower(disk.files()).map_err(|source| failed(disk.files(), flag.name(), source))?;
+    }
+    Ok(kept_in)
 }

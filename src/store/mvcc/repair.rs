@@ -41,6 +41,11 @@ pub enum DamageEvent {
         /// Its rank.
         from: u8,
     },
+    /// The leader lacks entries that this member has committed.
+    Diverged {
+        /// This member's commit index.
+        commit: u64,
+    },
 }
 
 /// One step of the scrub, which reads all that a member has stored.

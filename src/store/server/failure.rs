@@ -24,6 +24,10 @@ pub(crate) const REPLACE: &str = "replace this member with `etcdctl member remov
      `member add` and an empty folder; without a quorum, use --force-new-cluster on an intact \
      member, or --restore a backup";
 
+/// Why an outdated folder cannot catch up (rule R80).
+pub(crate) const FORKED: &str = "another member knows a later state of this folder, which has been \
+     in use since, and may have other writes than the cluster";
+
 /// What an operator must know about a store that a move has closed.
 pub(crate) const CLOSED: &str =
     "the store is closed for a move, and refuses clients: finish the move, or undo it";

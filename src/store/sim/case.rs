@@ -6,10 +6,10 @@ use laconic_mvcc::node::Settings;
 use laconic_raft::Micros;
 use laconic_raft::tuning::Reads;
 
-use crate::cluster::{Cluster, Counts, Setup};
+use crate::cluster::{Cluster, Counts, SMALL_PAGE_BYTES, Setup};
 use crate::conditions::Condition;
 use crate::faults::LONGEST_FAULT;
-use crate::{checks, damage, notices, rot, space, starvation};
+use crate::{accidents, checks, damage, notices, rot, space, starvation};
 
 const FAULTS_END: Micros = Micros::from_seconds(30);
 /// A longer gap between events means that there are none.
@@ -82,6 +82,7 @@ impl Case {
             sync: Micros(pick(&[100, 3_000, 30_000])),
             apply: Micros(pick(&[20, 1_000, 30_000])),
             max_value_bytes: if has_large_values { MAX_VALUE_BYTES / factor } else { 0 },
+            page_bytes: SMALL_PAGE_BYTES,
         };
         let request_gap = Micros::from_millis(pick(&[60, 200, 600]));
         let change_gap = Micros::from_millis(pick(&[200, 2_000, NEVER.0 / 1_000]));
@@ -93,6 +94,14 @@ impl Case {
         // This has its own random numbers, so a seed without users keeps its run.
         let has_users = RandomStream::new(seed, "users", 0).below(3) == 0;
         Case { seed, setup, request_gap, change_gap, has_users, faults, condition }
+    }
+
+    /// Runs only the accidents of this case, which are a small part of its time.
+    ///
+    /// # Errors
+    /// The first violation.
+    pub fn run_accidents(&self) -> Result<(), String> {
+        catch(|| accidents::check(&mut self.cluster(), self.seed))
     }
 
     /// This case without users.
@@ -199,9 +208,10 @@ impl Case {
             damage::check(cluster);
             starvation::check(cluster);
             cluster.balance().check();
+            cluster.counts.insert("leaders elected", cluster.judge.leaders.len() as u64);
+            cluster.counts.insert("leases expired", cluster.judge.expired.len() as u64);
+            accidents::check(cluster, self.seed);
         });
-        cluster.counts.insert("leaders elected", cluster.judge.leaders.len() as u64);
-        cluster.counts.insert("leases expired", cluster.judge.expired.len() as u64);
         result.map_err(|text| {
             let words = text.split_whitespace().filter(|word| !word.contains(char::is_numeric));
             let kind = Vec::from_iter(words.take(8)).join(" ");

@@ -19,6 +19,9 @@ use crate::judge::{Asked, Judge, Reply};
 use crate::meters::Meters;
 use crate::watching::Watch;
 
+/// Most runs scale their pages down, so that a few entries fill a segment.
+pub const SMALL_PAGE_BYTES: usize = 128;
+
 /// How often each kind of event happened in a run.
 pub type Counts = BTreeMap<&'static str, u64>;
 
@@ -37,6 +40,8 @@ pub struct Setup {
     pub bandwidth: u64,
     /// The size of the rare large values; 0: there are none.
     pub max_value_bytes: u64,
+    /// The unit in which the disks fail.
+    pub page_bytes: usize,
 }
 
 impl Setup {
@@ -51,6 +56,7 @@ impl Setup {
             drift: 0,
             bandwidth: u64::MAX,
             max_value_bytes: 0,
+            page_bytes: SMALL_PAGE_BYTES,
         }
     }
 }
@@ -79,6 +85,8 @@ pub struct Host {
     pub install_time: Micros,
     /// The extra time of each sync.
     pub sync_delay: Micros,
+    /// Whether it has had an old copy of its folder, or an empty one.
+    pub was_rolled_back: bool,
     /// How many processes it has run.
     pub starts: u64,
     /// Until then, the machine answers no call, not even with a refusal.

@@ -1,18 +1,14 @@
 //! Damages the logs and the state files of members, which must recover without an operator (rules
 //! R67 and R68). The judge notices if that loses a committed entry.
 
-use laconic_campaign::SharedFiles;
+use laconic_campaign::{BadPage, SharedFiles};
 use laconic_mvcc::api::PutRequest;
-use laconic_mvcc::disk::{Disk, Recollection, Recovered, Restart, Unusable};
 use laconic_mvcc::node::Node;
 use laconic_raft::Micros;
 use laconic_wal::{Files, TERM_FILE};
 
 use crate::cluster::Cluster;
-use crate::process::value_files;
 
-/// How soon a member that has lost its term asks the others again.
-const ASK_AGAIN_AFTER: Micros = Micros::from_millis(200);
 /// The time for members with gaps to fill them one after the other, and to elect a leader.
 const RECOVERY: Micros = Micros::from_seconds(40);
 const MOMENT: Micros = Micros::from_millis(100);
@@ -33,7 +29,12 @@ fn store(files: &SharedFiles, name: &str, content: Option<&[u8]>) {
 }
 
 fn content_of(files: &SharedFiles, name: &str) -> Vec<u8> {
-    files.disk().read(name).expect("the file exists")
+    files.disk().read_pages(name).expect("the file exists").content
+}
+
+/// The length of a file without the zeros at its end, and at least 1.
+pub fn used_bytes(files: &SharedFiles, name: &str) -> usize {
+    content_of(files, name).iter().rposition(|byte| *byte != 0).map_or(1, |last| last + 1)
 }
 
 /// A value that nothing else in a run has.
@@ -42,66 +43,8 @@ fn marker(number: usize) -> Vec<u8> {
 }
 
 impl Cluster {
-    /// Opens the files of `host` as the server does. `None` if it must wait for other members.
-    pub fn open_repairing(
-        &mut self,
-        host: usize,
-    ) -> Option<Result<(Disk<SharedFiles>, Recovered), laconic_wal::StoreError>> {
-        let own = &self.hosts[host];
-        // The server knows this from its identity file.
-        let has_run = self.damaged_host == Some(host) || !own.files.list(TERM_FILE).is_empty();
-        if !has_run {
-            return Some(self.open(host));
-        }
-        let initial = &self.hosts[0].known;
-        let restart = Restart { me: own.rank, since: own.since, initial, accepts_loss: false };
-        let values = value_files(&own.files);
-        match Disk::open_repairing(|| Ok(own.files.clone()), &values, restart) {
-            Ok((disk, recovered)) => {
-                if !recovered.repairs.is_empty() {
-                    let repairs = &recovered.repairs;
-                    self.note(host, format_args!("repairs {repairs:?}"));
-                    self.count("repairs at a start");
-                }
-                Some(Ok((disk, recovered)))
-            }
-            Err(Unusable::Failed(error)) => {
-                // A correction whose sync has failed may exist only in the cache, and its damage
-                // would return at some power loss. The checks expect none then, so that comes now.
-                if !own.files.list("damaged-").is_empty() {
-                    own.files.disk().crash();
-                }
-                Some(Err(error))
-            }
-            Err(Unusable::NoCopy { cause, .. }) => panic!("a lone member gives up: {cause}"),
-            Err(Unusable::TermLost(cause)) => {
-                assert!(self.damaged_host == Some(host), "a member loses its term: {cause}");
-                if let Some(all) = self.recollection_of(host) {
-                    if let Err(error) = all.store(&values, restart, own.id) {
-                        return Some(Err(error));
-                    }
-                    self.count("terms recollected");
-                }
-                self.at(self.now + ASK_AGAIN_AFTER, move |cluster| cluster.start(host));
-                None
-            }
-        }
-    }
-
-    /// What all other members know about `host`; `None` unless they all run.
-    fn recollection_of(&self, host: usize) -> Option<Recollection> {
-        let mut all = Recollection::default();
-        for (other, machine) in self.hosts.iter().enumerate() {
-            if other != host && !machine.is_retired {
-                let raft = machine.process.as_ref()?.node.raft();
-                all = all.joined_with(Recollection::of(raft, self.hosts[host].rank));
-            }
-        }
-        Some(all)
-    }
-
     /// The files that a start of the running `host` would read.
-    fn files_of_start(&mut self, host: usize) -> Vec<String> {
+    pub fn files_of_start(&mut self, host: usize) -> Vec<String> {
         let (first, last) = self.process(host).disk.segments();
         let files = &self.hosts[host].files;
         let mut names = Vec::from_iter((first..=last).map(|number| format!("log-{number:08}")));
@@ -109,9 +52,10 @@ impl Cluster {
         names
     }
 
-    /// Stops `host` for `down`, and flips one bit that its start reads. That loses nothing.
-    pub fn flip_bit_at_rest(&mut self, host: usize, down: Micros) {
-        // A write in progress could tear too, and that is more than one bit.
+    /// Stops `host` for `down`, and damages one bit or one page that its start reads. That loses
+    /// nothing.
+    pub fn damage_page_at_rest(&mut self, host: usize, down: Micros) {
+        // A write in progress could be ruined too, and that is more than one page.
         let log_free_at = self.process(host).log_free_at;
         if self.now <= log_free_at {
             return;
@@ -121,13 +65,22 @@ impl Cluster {
         let files = self.hosts[host].files.clone();
         let name = self.random.pick(&names).expect("a member has files");
         let mut content = content_of(&files, name);
-        let used = content.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
-        let reach = if self.one_in(8) { content.len() } else { used };
-        if reach > 0 {
-            content[self.random.below(reach as u64) as usize] ^= 1 << self.random.below(8);
+        let reach = if self.one_in(8) { content.len() } else { used_bytes(&files, name) };
+        let at = self.random.below(reach as u64) as usize;
+        if let Some(byte) = content.get_mut(at).filter(|_| self.one_in(2)) {
+            *byte ^= 1 << self.random.below(8);
             store(&files, name, Some(&content));
-            self.note(host, format_args!("has a flipped bit in {name}"));
+            self.note(host, format_args!("has a flipped bit at byte {at} of {name}"));
+        } else {
+            self.spoil_page(host, name, at);
         }
+    }
+
+    /// Makes the page with the byte `at` of a file of `host` bad in any way.
+    pub fn spoil_page(&mut self, host: usize, name: &str, at: usize) {
+        let how = *self.random.pick(&BadPage::ALL).expect("there are some");
+        self.hosts[host].files.disk().spoil(name, at, how);
+        self.note(host, format_args!("has a bad page at byte {at} of {name}: {how:?}"));
     }
 
     /// Stops a member for `down`, and destroys some or all of what its start reads. That is always
@@ -154,20 +107,19 @@ impl Cluster {
         }
     }
 
-    /// Deletes or shortens a file, or overwrites a part of it.
-    fn destroy(&mut self, host: usize, name: &str) {
+    /// Deletes or shortens a file, or spoils up to 16 pages in a row.
+    pub fn destroy(&mut self, host: usize, name: &str) {
         let files = self.hosts[host].files.clone();
-        let mut content = content_of(&files, name);
-        let used = content.iter().rposition(|byte| *byte != 0).map_or(1, |last| last + 1);
-        let at = self.random.below(used as u64) as usize;
+        let content = content_of(&files, name);
+        let at = self.random.below(used_bytes(&files, name) as u64) as usize;
         let how = self.random.below(3);
         match how {
             0 => store(&files, name, None),
             1 => store(&files, name, Some(&content[..at])),
             _ => {
-                // Zeros in the last batch would pass for a torn write (rule R55).
-                content.iter_mut().skip(at).take(200).for_each(|byte| *byte = 0xA5);
-                store(&files, name, Some(&content));
+                for page in 0..1 << self.random.below(5) {
+                    self.spoil_page(host, name, at + page * self.setup.page_bytes);
+                }
             }
         }
         self.note(host, format_args!("has damage of kind {how} at byte {at} of {name}"));
@@ -182,7 +134,7 @@ impl Cluster {
         }
     }
 
-    /// Overwrites the entry with this marker in the log of the stopped `host`.
+    /// Overwrites the entry with this marker in the log of the stopped `host`, beyond its parity.
     pub fn destroy_marker(&mut self, host: usize, number: usize) {
         let files = self.hosts[host].files.clone();
         let marker = marker(number);
@@ -190,6 +142,9 @@ impl Cluster {
             let mut content = content_of(&files, &name);
             if let Some(at) = content.windows(marker.len()).position(|part| part == marker) {
                 content[at..at + marker.len()].fill(b'?');
+                // This is what a second bad page does to the parity.
+                let page = self.setup.page_bytes;
+                content[page..3 * page].iter_mut().for_each(|byte| *byte = !*byte);
                 store(&files, &name, Some(&content));
             }
         }

@@ -29,7 +29,7 @@ enum Fault {
     CleanStop,
     Recovery,
     Damage,
-    FlippedBit,
+    BadPage,
     DestroyedFiles,
 }
 
@@ -59,7 +59,7 @@ const FAULTS: [Fault; 26] = [
     Fault::Recovery,
     Fault::Damage,
     Fault::Damage,
-    Fault::FlippedBit,
+    Fault::BadPage,
     Fault::DestroyedFiles,
 ];
 
@@ -159,9 +159,9 @@ impl Cluster {
                 self.terminate(host, span, self.now + Micros::from_seconds(1));
                 "clean stops"
             }
-            Fault::FlippedBit => {
-                self.flip_bit_at_rest(host, span);
-                "flipped bits"
+            Fault::BadPage => {
+                self.damage_page_at_rest(host, span);
+                "bad bits and pages"
             }
             Fault::DestroyedFiles => self.lose_files(host, span),
             // An operator would not rescue a cluster from a damaged member, so it gets more damage.

@@ -101,7 +101,10 @@ impl Judge {
 
     /// Checks a member's role, and the entries that it has committed after `checked`.
     pub fn check_core(&mut self, now: Micros, raft: &Raft, checked: Index) {
-        assert_eq!(raft.outdated(), None, "an intact disk counts as outdated");
+        assert!(
+            !raft.has_diverged() || self.expects_divergence,
+            "a leader lacks committed entries"
+        );
         if raft.is_leader() {
             let first = *self.leaders.entry(raft.term()).or_insert(raft.member());
             assert_eq!(first, raft.member(), "a term has two leaders");

@@ -13,9 +13,13 @@
 //! - `case` makes one run out of these. Then `checks` tests that the cluster has recovered, and
 //!   `conditions` that it keeps working under a lasting condition. `space` fills and empties the
 //!   store, `rot` damages its values, and `damage` its logs. `starvation` takes the CPU away.
+//! - `accidents` ends a run with a new cluster on a real disk's pages, where `quota` is checked too.
+//!   `advice` starts members as a supervisor does, and follows their messages as an operator does.
 //! - `diagnosis` has runs of its own, which judge `laconic doctor`. Only they use `meters`.
 //! - `replay` runs given requests without faults, and counts their costs.
 
+mod accidents;
+mod advice;
 mod balance;
 mod case;
 #[cfg(test)]
@@ -36,6 +40,7 @@ mod network;
 mod notices;
 mod operator;
 mod process;
+mod quota;
 mod replay;
 mod rescue;
 mod rot;

@@ -247,6 +247,10 @@ impl Cluster {
             return self.disconnect_after(host, peer, TCP_TIMEOUT);
         }
         if !self.is_running(peer) {
+            if self.can_connect(host, to) {
+                // The machine is back, and resets a connection that it does not know.
+                self.disconnect_after(host, peer, self.setup.latency);
+            }
             return;
         }
         let is_lost = now < self.flaky_until && self.one_in(20);

@@ -25,12 +25,14 @@ impl Cluster {
                 self.count("ranks reused");
             }
             let host = self.hosts.len();
+            let files = SharedFiles::new(self.random.below(u64::MAX));
+            files.disk().set_page_bytes(self.setup.page_bytes);
             self.hosts.push(Host {
                 id: member.id,
                 rank,
                 since: known.slots[rank.rank()].since,
                 known: known.clone(),
-                files: SharedFiles::new(self.random.below(u64::MAX)),
+                files,
                 rate: 1_000 + self.setup.drift * self.random.below(3) / 2,
                 process: None,
                 is_retired: false,
@@ -40,6 +42,7 @@ impl Cluster {
                 distance: Micros(0),
                 install_time: Micros(0),
                 sync_delay: Micros(0),
+                was_rolled_back: false,
                 starts: 0,
                 is_off_until: Micros(0),
                 history_file: Vec::new(),

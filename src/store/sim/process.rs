@@ -14,7 +14,7 @@ use laconic_mvcc::state::{Outcome, ROOT, State};
 use laconic_mvcc::values::{Removal, ValueFiles};
 use laconic_raft::{Event, Index, Micros};
 use laconic_records::Fact;
-use laconic_wal::{StoreError, Written};
+use laconic_wal::{Files, StoreError, Written};
 
 use crate::balance::Balance;
 use crate::cluster::{Cluster, Host, LogEnd, Process};
@@ -22,7 +22,9 @@ use crate::judge::{Asked, Call, Reply, RequestName, Sender};
 
 /// Small, so that snapshots free segments.
 pub const SEGMENT_BYTES: usize = 4_096;
-const RESTART_AFTER: Micros = Micros::from_millis(300);
+/// With pages of the real size, a segment needs more room than that.
+const MIN_SEGMENT_PAGES: usize = 16;
+pub const RESTART_AFTER: Micros = Micros::from_millis(300);
 /// Inputs that arrive within this time share a turn.
 const TURN: Micros = Micros(20);
 const REMOVAL_PAUSE: Micros = Micros::from_millis(300);
@@ -35,7 +37,8 @@ const ON_CORE: &str = "the core's thread waits for the disk (rule R64)";
 const MAX_BUSY_TURNS: u32 = 1_000;
 
 pub fn value_files(files: &SharedFiles) -> Arc<ValueFiles> {
-    ValueFiles::open(files.clone(), SEGMENT_BYTES).expect("a folder can be listed")
+    let segment_bytes = SEGMENT_BYTES.max(MIN_SEGMENT_PAGES * files.page_bytes());
+    ValueFiles::open(files.clone(), segment_bytes).expect("a folder can be listed")
 }
 
 impl Cluster {
@@ -97,7 +100,7 @@ impl Cluster {
         *paused_until = Micros(0);
         files.fail_after(u64::MAX);
         if loses_power {
-            files.disk().crash();
+            files.disk().crash_ruining_pages();
         }
         self.at(self.now + down, move |cluster| cluster.start(host));
     }
@@ -194,6 +197,9 @@ impl Cluster {
         let applied = std::mem::replace(&mut process.checked_applied, state.index);
         process.watch_index.advance(&state.keys);
         let is_done = raft.is_dismissed() && state.index == raft.commit();
+        if let Some(flag) = process.node.objection() {
+            return self.on_objection(host, flag);
+        }
         self.judge.check_core(self.now, raft, commit);
         if state.index != applied {
             assert!(state.index > applied, "a state goes back");
@@ -304,6 +310,7 @@ impl Cluster {
             DamageEvent::Lost { .. } => "values without a copy",
             DamageEvent::AppliedWithout { .. } => "entries applied without their value",
             DamageEvent::TookState { .. } => "states taken",
+            DamageEvent::Diverged { .. } => "divergences",
         });
     }
 

@@ -127,13 +127,12 @@ impl Cluster {
             }
             files.remove(name).expect("the file exists");
         } else {
-            let content = files.read(name).expect("the file exists");
+            let Ok(content) = files.read(name) else { return };
             let Some(last) = content.iter().rposition(|byte| *byte != 0) else { return };
             let reach = if self.one_in(2) { last.min(80) } else { last };
             let at = last - self.random.below(reach as u64 + 1) as usize;
             let flipped = content[at] ^ 1 << self.random.below(8);
-            // A power loss can explain a zero.
-            files.write(name, at, &[if flipped == 0 { 0xFF } else { flipped }]).expect("written");
+            files.write(name, at, &[flipped]).expect("written");
         }
         if let Ok((_, Recovered { stored, state, .. })) = self.open_copy(host, &files) {
             // A damaged value is noticed when it is read.

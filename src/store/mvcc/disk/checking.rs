@@ -1,13 +1,11 @@
 //! Checks the files that only a start reads: the state file and the log.
 
 use laconic_raft::Member;
-use laconic_records::Membership;
-use laconic_wal::Owner;
 use laconic_wal::checking::check_log;
 
+use super::opening::owner_of;
 use super::state_file;
 use crate::state::Keys;
-use crate::state::RANKS;
 use crate::values::{Storage, ValueFiles};
 
 /// Why the current state file cannot be read, if it cannot.
@@ -24,7 +22,7 @@ fn state_file_finding(files: &ValueFiles) -> Option<String> {
 /// Reads these files of the member with rank `me`, and reports what is damaged.
 pub(crate) fn check_files(storage: &Storage, me: Member) {
     let files = storage.files();
-    let owner = Owner::of(&Membership::of_ranks(me, RANKS));
+    let owner = owner_of(me);
     let log_finding = || Some(check_log(files.volume(), &owner).err()?.to_string());
     let Some(finding) = state_file_finding(files).or_else(log_finding) else { return };
     // The memory has all that those files have. A save that replaces the log's last segment

@@ -2,9 +2,10 @@
 
 use std::{fmt, io};
 
-use laconic_wal::aside;
+use laconic_wal::{Files, aside};
 
-use crate::values::ValueFiles;
+use super::state_file;
+use crate::values::{FileId, ValueFiles};
 
 /// A member that has recovered keeps damaged files of the size of this many smallest segments.
 /// With its small files, that is the part of the slack that no clean-up counts (rule R65).
@@ -47,4 +48,10 @@ pub(super) const fn max_aside_bytes(values: &ValueFiles) -> u64 {
 /// Removes what only a member with a loss needs, and most of the damaged files.
 pub(super) fn tidy(values: &ValueFiles) -> io::Result<()> {
     aside::trim(values.volume(), max_aside_bytes(values))
+}
+
+/// Keeps all files with data until the operator deletes them. Returns the path of their folder.
+pub(crate) fn keep_all(files: &mut dyn Files) -> io::Result<String> {
+    let has_data = |name: &str| FileId::of(name).is_some() || state_file::index_of(name).is_some();
+    aside::keep_for_good(files, has_data)
 }

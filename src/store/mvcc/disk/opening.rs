@@ -1,16 +1,18 @@
 //! Reads a member's files at its start: the newest state file, and then the log.
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::sync::Arc;
 
 use laconic_raft::log::Log;
 use laconic_raft::{Entry, Incarnation, Loss, Member, Stored, Unstored};
 use laconic_records::Membership;
+use laconic_wal::healing::{Healed, heal};
 use laconic_wal::{Files, Owner, Store, StoreError};
 
 use super::damaged::{self, Repair};
 use super::saving::storage;
-use super::state_file;
+use super::state_file::{self, DAMAGED_PARITY, Ending, StateFile};
 use super::writing::{Disk, failed, note_positions};
 use crate::apply::ApplyJob;
 use crate::snapshot::Snapshot;
@@ -51,10 +53,30 @@ pub struct Recovered {
     pub incarnations: Arc<[Incarnation]>,
     /// The file and offset of an incomplete last write, which was dropped.
     pub torn: Option<(String, usize)>,
+    /// Whether this start or an earlier one has dropped a write that may have been acknowledged
+    /// (rule R79).
+    pub is_in_doubt: bool,
+    /// Whether the log has segments of an earlier version, which have no parity (rule R78).
+    pub lacks_parity: bool,
     /// What the log has lost to damage, and has not got back yet (rule R67).
     pub loss: Option<Loss>,
     /// The damage that this start has found.
     pub repairs: Vec<Repair>,
+}
+
+impl Recovered {
+    /// Adds what was done to the log before it was opened.
+    pub(super) fn add(&mut self, healed: Healed) {
+        self.torn = healed.torn.or(self.torn.take());
+        for (file, at) in healed.restored {
+            self.repairs.push(Repair::Log(StoreError::Damaged { file, at }.to_string()));
+        }
+    }
+}
+
+/// The owner of the log of the member with rank `me`.
+pub(super) fn owner_of(me: Member) -> Owner {
+    Owner::of(&Membership::of_ranks(me, RANKS))
 }
 
 /// Applies the log while it is read. So a start needs no memory for the whole log.
@@ -92,13 +114,12 @@ impl Replay {
     }
 }
 
-/// Reads the newest state file. Also returns how long each file with its values must be. A member
-/// without a state file begins with the `initial` members and no keys.
+/// Reads the newest state file. A member without one begins with the `initial` members and no keys.
 pub(super) fn read_state(
     folder: &mut impl Files,
     values: &Arc<ValueFiles>,
     initial: &Members,
-) -> Result<(Snapshot, BTreeMap<FileId, u64>), StoreError> {
+) -> Result<StateFile, StoreError> {
     // After a process crash, a state file's name may not be synced yet.
     folder.sync_folder().map_err(|source| failed(folder, "", source))?;
     let names = folder.names().map_err(|source| failed(folder, "", source))?;
@@ -109,7 +130,22 @@ pub(super) fn read_state(
     }
     let keys = Keys::new(NEVER_COMPACTED, Some(values));
     let state = State { keys, ..State::new(initial.clone()) };
-    Ok((Snapshot { base: Log::default(), state }, BTreeMap::new()))
+    let snapshot = Snapshot { base: Log::default(), state };
+    Ok(StateFile { snapshot, lengths: BTreeMap::new(), ending: Ending::Parity })
+}
+
+/// Writes the state file again unless it has sound parity. Returns the damage, if it had any.
+fn renew_parity(values: &ValueFiles, found: &StateFile) -> Result<Option<Repair>, StoreError> {
+    let file = values.volume().path_of(&state_file::name(found.snapshot.state.index));
+    // On a full disk, the next snapshot brings the parity.
+    if found.ending != Ending::Parity
+        && let Err(source) = state_file::write(values, &found.snapshot)
+        && source.kind() != ErrorKind::StorageFull
+    {
+        return Err(StoreError::System { file, source });
+    }
+    let is_damaged = found.ending == Ending::DamagedParity;
+    Ok(is_damaged.then(|| Repair::Index(format!("{file}: {DAMAGED_PARITY}"))))
 }
 
 /// Reports each file that is shorter than `needed`. Its values are repaired once the member runs.
@@ -140,7 +176,27 @@ impl<F: Files> Disk<F> {
         initial: &Members,
         id: u64,
     ) -> Result<(Disk<F>, Recovered), StoreError> {
-        let (snapshot, lengths) = read_state(&mut folder, values, initial)?;
+        let healed = heal(&mut folder, &owner_of(me))?;
+        let (disk, mut recovered) = Disk::open_healed(folder, values, me, since, initial, id)?;
+        recovered.add(healed);
+        Ok((disk, recovered))
+    }
+
+    /// The part of [`Disk::open`] that follows the healing of the log.
+    pub(super) fn open_healed(
+        mut folder: F,
+        values: &Arc<ValueFiles>,
+        me: Member,
+        since: u32,
+        initial: &Members,
+        id: u64,
+    ) -> Result<(Disk<F>, Recovered), StoreError> {
+        // The first write may need a new segment.
+        let made = values.space().make_room(values.segment_bytes() as u64);
+        made.map_err(|source| failed(&folder, "", source))?;
+        let found = read_state(&mut folder, values, initial)?;
+        let mut repairs = Vec::from_iter(renew_parity(values, &found)?);
+        let StateFile { snapshot, lengths, .. } = found;
         check_lengths(storage(&snapshot), &lengths);
         let positions = storage(&snapshot).positions().clone();
         let rows = snapshot.rows();
@@ -158,7 +214,7 @@ impl<F: Files> Disk<F> {
                 replay.catch_up(stored);
             }
         };
-        let owner = Owner::of(&Membership::of_ranks(me, RANKS));
+        let owner = owner_of(me);
         let joined_in = (since > 0).then_some(since);
         let (mut log, opened) =
             Store::open_keeping(folder, &owner, (id, joined_in), values.segment_bytes(), on_batch)?;
@@ -182,9 +238,10 @@ impl<F: Files> Disk<F> {
         stored.commit = stored.commit.max(state.index);
 
         let incarnations = log.lives();
+        let lacks_parity = log.lacks_parity();
         let loss = log.read_loss();
         let replaced = log.replaced_term_file();
-        let repairs = replaced.map(|file| Repair::Log(format!("{file}: damaged or missing")));
+        repairs.extend(replaced.map(|file| Repair::Log(format!("{file}: damaged or missing"))));
         let used = if loss.is_some() {
             // Any file may have the last copy of something.
             values.list()
@@ -199,9 +256,11 @@ impl<F: Files> Disk<F> {
             replayed: replay.replayed,
             incarnation: opened.life,
             incarnations,
+            is_in_doubt: disk.is_in_doubt || opened.torn.is_some(),
+            lacks_parity,
             torn: opened.torn,
             loss,
-            repairs: Vec::from_iter(repairs),
+            repairs,
         };
         Ok((disk, recovered))
     }

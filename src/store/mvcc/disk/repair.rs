@@ -7,18 +7,19 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use laconic_raft::log::Log;
-use laconic_raft::{Index, Member, Micros, Raft, Term};
-use laconic_records::Membership;
+use laconic_raft::{Index, Loss, Member, Micros, Raft, Term};
+use laconic_wal::healing::heal;
 use laconic_wal::mending::Locator;
 use laconic_wal::salvage::{Salvage, restore_term_file};
-use laconic_wal::{Files, Owner, StoreError, aside, is_damage};
+use laconic_wal::{Files, Flag, Owner, StoreError, aside, is_damage, trailer};
 use prost::Message;
 
 use super::damaged::{Repair, max_aside_bytes};
-use super::opening::{Recovered, read_state};
-use super::state_file;
+use super::opening::{Recovered, owner_of, read_state};
+use super::state_file::{self, StateFile};
 use super::writing::{Disk, failed};
-use crate::state::{Members, RANKS};
+use crate::apply::replay;
+use crate::state::{Members, Revision, State};
 use crate::values::{FileId, ValueFiles};
 
 /// A member may have started this often without reaching another.
@@ -39,12 +40,40 @@ pub enum Unusable {
     NoCopy {
         /// The damage.
         cause: StoreError,
-        /// The last index before it.
-        readable: Index,
+        /// What is left without those entries.
+        remains: Remains,
     },
     /// Both the end of the log and the term file are lost. The member may have voted in any term,
     /// so it needs the [`Recollection`] of all others.
     TermLost(StoreError),
+    /// Another member has known a later start. This one needs the [`Recollection`] too (rule R80).
+    Outdated,
+    /// The folder is outdated, and may have another history than the cluster.
+    Forked,
+}
+
+/// What a member keeps if it gives up the entries that its log has lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Remains {
+    /// The last index before the damage. 0: nothing is left.
+    pub index: Index,
+    /// The revision at that index.
+    pub revision: Revision,
+    /// The number of keys at that revision.
+    pub keys: usize,
+    /// How many entries it gives up; `None` if the end of the log is unknown.
+    pub lost_entries: Option<u64>,
+}
+
+impl Remains {
+    /// What is left of `state`, the `log` that continues it, and that log's `loss`.
+    pub fn of(state: State, log: &Log, loss: &Loss) -> Remains {
+        let entries = log.range(state.index + 1, log.last_index());
+        let State { index, keys, .. } = replay(state, entries);
+        let end = Some(loss.through.index).filter(|end| *end < Index::MAX);
+        let lost_entries = end.map(|end| end.saturating_sub(index));
+        Remains { index, revision: keys.revision(), keys: keys.count(), lost_entries }
+    }
 }
 
 impl From<StoreError> for Unusable {
@@ -62,13 +91,13 @@ pub struct Restart<'a> {
     pub since: u32,
     /// The members that founded the cluster.
     pub initial: &'a Members,
-    /// Whether it may start with a loss that no other member can make up for.
+    /// Whether the operator lets it go on alone, with whatever it has left.
     pub accepts_loss: bool,
 }
 
 impl Restart<'_> {
     fn owner(&self) -> Owner {
-        Owner::of(&Membership::of_ranks(self.me, RANKS))
+        owner_of(self.me)
     }
 }
 
@@ -87,6 +116,9 @@ pub struct Recollection {
 }
 
 impl Recollection {
+    /// What a member assumes that goes on alone. No other member relies on its votes then.
+    pub const ALONE: Recollection = Recollection { term: 1, incarnation: 0, promise_us: 0 };
+
     /// What `raft` knows about `member`.
     pub fn of(raft: &Raft, member: Member) -> Recollection {
         let tuning = raft.tuning();
@@ -120,14 +152,16 @@ impl Recollection {
     ) -> Result<(), StoreError> {
         let incarnation = self.incarnation.max(restart.since) + UNSEEN_STARTS;
         let promised = (self.term, Micros(self.promise_us));
-        restore_term_file(&mut handle(values)?, &restart.owner(), id, incarnation, promised)
+        let mut files = handle(values)?;
+        restore_term_file(&mut files, &restart.owner(), id, incarnation, promised)?;
+        Flag::Outdated.lower(&mut files).map_err(|source| failed(&files, "", source))
     }
 }
 
 /// The part of a state file that a new log needs.
-#[derive(Default)]
 struct Base {
     rows: Log,
+    state: State,
     /// The segments that have values of the state.
     segments: BTreeSet<u64>,
 }
@@ -145,29 +179,56 @@ impl<F: Files> Disk<F> {
     ) -> Result<(Disk<F>, Recovered), Unusable> {
         let Restart { me, since, initial, .. } = restart;
         // The log exists, so it needs no new ID.
-        let open = || Disk::open(folder()?, values, me, since, initial, 0);
+        let open = || Disk::open_healed(folder()?, values, me, since, initial, 0);
         let mut files = handle(values)?;
+        if !restart.accepts_loss {
+            check_flags(&mut files)?;
+        }
+        let healed = heal(&mut files, &restart.owner())?;
         if !Salvage::finds_log(&mut files, &restart.owner())? {
             return Err(Unusable::TermLost(StoreError::Missing { file: files.path("log-*") }));
         }
-        let cause = match open() {
-            Ok(opened) => return Ok(opened),
-            Err(error) => error,
+        let (disk, mut recovered) = match open() {
+            Ok(opened) => opened,
+            Err(cause) => repair(open, values, restart, cause)?,
         };
-        let Some(file) = damaged_file(&cause) else { return Err(cause.into()) };
-        let is_index = file.starts_with(&files.path(state_file::PREFIX));
-        let line = cause.to_string();
-        let repair = if is_index { Repair::Index(line) } else { Repair::Log(line) };
-        let damaged_segments = rebuild(values, restart, cause)?;
-        let (disk, mut recovered) = open()?;
-        recovered.repairs.push(repair);
-        let damage = recovered.state.keys.damage().expect("a member's state has files");
-        for file in damaged_segments.into_iter().map(FileId::segment) {
-            damage
-                .condemn(file, format!("{}: it may have damaged values", files.path(&file.name())));
-        }
+        recovered.add(healed);
         Ok((disk, recovered))
     }
+}
+
+/// Repairs the files, because `open` has failed with `cause`, and opens them.
+fn repair<F>(
+    open: impl Fn() -> Result<(Disk<F>, Recovered), StoreError>,
+    values: &Arc<ValueFiles>,
+    restart: Restart<'_>,
+    cause: StoreError,
+) -> Result<(Disk<F>, Recovered), Unusable> {
+    let volume = values.volume();
+    let Some(file) = damaged_file(&cause) else { return Err(cause.into()) };
+    let is_index = file.starts_with(&volume.path_of(state_file::PREFIX));
+    let line = cause.to_string();
+    let repair = if is_index { Repair::Index(line) } else { Repair::Log(line) };
+    let damaged_segments = rebuild(values, restart, cause)?;
+    let (disk, mut recovered) = open()?;
+    recovered.repairs.push(repair);
+    let damage = recovered.state.keys.damage().expect("a member's state has files");
+    for file in damaged_segments.into_iter().map(FileId::segment) {
+        let path = volume.path_of(&file.name());
+        damage.condemn(file, format!("{path}: it may have damaged values"));
+    }
+    Ok((disk, recovered))
+}
+
+/// Fails if an earlier start has learnt that this folder is outdated.
+fn check_flags(files: &mut Box<dyn Files>) -> Result<(), Unusable> {
+    for (flag, unusable) in [(Flag::Forked, Unusable::Forked), (Flag::Outdated, Unusable::Outdated)]
+    {
+        if flag.is_raised(files).map_err(|source| failed(files, "", source))? {
+            return Err(unusable);
+        }
+    }
+    Ok(())
 }
 
 fn handle(values: &ValueFiles) -> Result<Box<dyn Files>, StoreError> {
@@ -199,7 +260,11 @@ fn rebuild(
         .map_err(|source| failed(&files, "", source))?;
     let base = read_base(&mut files, values, restart.initial)?;
     let has_bad_state_file = base.is_none();
-    let Base { rows, segments } = base.unwrap_or_default();
+    let Base { rows, state, segments } = base.unwrap_or_else(|| Base {
+        rows: Log::default(),
+        state: State::new(restart.initial.clone()),
+        segments: BTreeSet::new(),
+    });
 
     let Some(mut salvage) = Salvage::read(&mut files, &restart.owner(), rows.last_index())? else {
         return Err(Unusable::TermLost(cause));
@@ -211,8 +276,10 @@ fn rebuild(
     let Some(rebuilt) = salvage.rebuild(rows, restart.since) else {
         return Err(Unusable::TermLost(cause));
     };
-    if rebuilt.has_loss() && is_alone && !restart.accepts_loss {
-        return Err(Unusable::NoCopy { cause, readable: rebuilt.last_index() });
+    // Nobody wants an empty store in place of a damaged one.
+    let goes_on = restart.accepts_loss && rebuilt.log().last_index() > 0;
+    if let Some(loss) = rebuilt.loss().filter(|_| is_alone && !goes_on) {
+        return Err(Unusable::NoCopy { cause, remains: Remains::of(state, rebuilt.log(), loss) });
     }
 
     // The new log may need any amount of room. The start makes the reserve again.
@@ -234,16 +301,20 @@ fn state_files(files: &mut impl Files) -> Result<Vec<Index>, StoreError> {
     Ok(names.iter().filter_map(|name| state_file::index_of(name)).collect())
 }
 
-/// Reads the newest state file, and corrects one damaged byte in it. `None` if it stays unusable.
+/// Reads the newest state file, and restores what it can of it. `None` if it stays unusable.
 fn read_base(
     files: &mut Box<dyn Files>,
     values: &Arc<ValueFiles>,
     initial: &Members,
 ) -> Result<Option<Base>, StoreError> {
     let read = |files: &mut Box<dyn Files>| match read_state(files, values, initial) {
-        Ok((snapshot, lengths)) => {
+        Ok(StateFile { snapshot, lengths, .. }) => {
             let segments = lengths.into_keys().filter(|file| file.is_segment());
-            Ok(Some(Base { rows: snapshot.base, segments: segments.map(FileId::number).collect() }))
+            Ok(Some(Base {
+                rows: snapshot.base,
+                state: snapshot.state,
+                segments: segments.map(FileId::number).collect(),
+            }))
         }
         Err(error) if damaged_file(&error).is_some() => Ok(None),
         Err(error) => Err(error),
@@ -252,11 +323,20 @@ fn read_base(
         return Ok(Some(base));
     }
     let name = state_file::name(state_files(files)?.into_iter().max().unwrap_or(0));
-    let Ok(mut content) = files.read(&name) else { return Ok(None) };
-    let Some(correction) = Locator::correction(&content) else { return Ok(None) };
-    if content.len() as u64 <= max_aside_bytes(values) {
-        aside::keep_copy(files, &name, &content).map_err(|source| failed(files, &name, source))?;
+    let found = match files.read_pages(&name) {
+        Err(error) if is_damage(&error) => return Ok(None),
+        read => read.map_err(|source| failed(files, &name, source))?,
+    };
+    if found.content.len() as u64 <= max_aside_bytes(values) {
+        let kept = aside::keep_copy(files, &name, &found.content);
+        kept.map_err(|source| failed(files, &name, source))?;
     }
+    if trailer::restore(files, &name, &found).map_err(|source| failed(files, &name, source))? {
+        return read(files);
+    }
+    // A file of `e561a3a` can locate one damaged byte.
+    let mut content = found.content;
+    let Some(correction) = Locator::correction(&content) else { return Ok(None) };
     let mut toggle = |files: &mut Box<dyn Files>| {
         correction.apply(&mut content);
         let stored = correction.store(files, &name, &content);

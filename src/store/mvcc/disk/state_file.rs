@@ -3,15 +3,15 @@
 //! It has the chunks and the head of a [`Snapshot`]. Each version follows as varints: how much its
 //! key shares with the last one, the length of the rest, its revision, the age of its key, its
 //! version, lease, length and place. The revision and the place are differences to the last ones.
-//! Then come its digest (8 bytes) and the rest of its key. The file ends with the [`Locator`] of
-//! all its bytes, which only a repair reads.
+//! Then come its digest (8 bytes) and the rest of its key. The file ends with a [`Trailer`],
+//! which only a repair needs. Files of `e561a3a` end with a locator of one damaged byte instead.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read};
 use std::sync::Arc;
 
 use laconic_raft::Index;
-use laconic_wal::mending::Locator;
+use laconic_wal::trailer::Trailer;
 use laconic_wal::{Files, ReadAt};
 use prost::encoding::{decode_varint, encode_varint};
 
@@ -23,6 +23,7 @@ use crate::values::{FileId, Numbers, Place, ValueFiles, Version};
 const MAGIC: &Magic = b"laconic index 1\n";
 pub const PREFIX: &str = "state-";
 pub const UNFINISHED: &str = ".new";
+pub const DAMAGED_PARITY: &str = "its parity is damaged";
 /// The file is synced after each so many bytes, because one large sync would delay the log.
 const SYNC_BYTES: usize = 8 << 20;
 
@@ -145,9 +146,9 @@ fn write_and_rename(
         Ok(())
     };
     let mut size = 0;
-    let mut locator = Locator::default();
+    let mut trailer = Trailer::new(folder.page_bytes());
     let append = |piece: &[u8]| {
-        locator.add(piece);
+        trailer.add(piece);
         let at = size;
         size += piece.len();
         folder.write(unfinished, at, piece)?;
@@ -157,12 +158,20 @@ fn write_and_rename(
         Ok(())
     };
     chunks::write(MAGIC, &snapshot.head(), versions, encode, append)?;
-    let locator = locator.encode();
-    folder.write(unfinished, size, &locator)?;
+    let trailer = trailer.finish();
+    folder.write(unfinished, size, &trailer)?;
     folder.sync(unfinished)?;
     folder.rename(unfinished, name)?;
     folder.sync_folder()?;
-    Ok(size + locator.len())
+    Ok(size + trailer.len())
+}
+
+/// What follows the chunks of a state file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ending {
+    Parity,
+    DamagedParity,
+    OfEarlierVersion,
 }
 
 /// Reads a file from front to back.
@@ -170,12 +179,34 @@ struct Reader {
     file: Arc<dyn ReadAt>,
     at: u64,
     size: u64,
+    /// Of all that was read.
+    trailer: Trailer,
+}
+
+impl Reader {
+    fn open(values: &ValueFiles, name: &str) -> io::Result<Reader> {
+        let volume = values.volume();
+        let trailer = Trailer::new(volume.files()?.page_bytes());
+        Ok(Reader { file: volume.open(name)?, at: 0, size: volume.size(name)?, trailer })
+    }
+
+    /// Judges the rest of the file.
+    fn finish(self) -> Ending {
+        if self.size - self.at <= size_of::<u64>() as u64 {
+            return Ending::OfEarlierVersion;
+        }
+        let expected = self.trailer.finish();
+        let mut found = vec![0; expected.len()];
+        let is_whole = self.file.read_at(self.at, &mut found).is_ok() && found == expected;
+        if is_whole { Ending::Parity } else { Ending::DamagedParity }
+    }
 }
 
 impl Read for Reader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let length = buffer.len().min((self.size - self.at) as usize);
         self.file.read_at(self.at, &mut buffer[..length])?;
+        self.trailer.add(&buffer[..length]);
         self.at += length as u64;
         Ok(length)
     }
@@ -183,26 +214,28 @@ impl Read for Reader {
 
 /// Reads the state file `name` from the disk itself, and checks its checksums.
 pub fn check(values: &ValueFiles, name: &str) -> io::Result<()> {
-    let file = values.volume().open(name)?;
-    let size = values.volume().size(name)?;
-    file.uncache(0, size);
-    let mut chunks = Chunks::open(Reader { file, at: 0, size })?;
+    let mut reader = Reader::open(values, name)?;
+    reader.file.uncache(0, reader.size);
+    let mut chunks = Chunks::open(&mut reader)?;
     if chunks.magic != MAGIC {
         return Err(invalid("not a state file of this version"));
     }
     while chunks.next()?.is_some() {}
-    Ok(())
+    if reader.finish() == Ending::DamagedParity { Err(invalid(DAMAGED_PARITY)) } else { Ok(()) }
 }
 
-/// Reads the state at `index`. Also returns how long each file with its values must be.
-pub fn read(
-    values: &Arc<ValueFiles>,
-    index: Index,
-) -> io::Result<(Snapshot, BTreeMap<FileId, u64>)> {
-    let name = name(index);
-    let file = values.volume().open(&name)?;
-    let size = values.volume().size(&name)?;
-    let mut chunks = Chunks::open(Reader { file, at: 0, size })?;
+/// What a state file has.
+pub struct StateFile {
+    pub snapshot: Snapshot,
+    /// How long each file with its values must be.
+    pub lengths: BTreeMap<FileId, u64>,
+    pub ending: Ending,
+}
+
+/// Reads the state at `index`.
+pub fn read(values: &Arc<ValueFiles>, index: Index) -> io::Result<StateFile> {
+    let mut reader = Reader::open(values, &name(index))?;
+    let mut chunks = Chunks::open(&mut reader)?;
     if chunks.magic == crate::snapshot::MAGIC {
         migrate(values, chunks)?;
         return read(values, index);
@@ -225,12 +258,12 @@ pub fn read(
         Ok(())
     };
     let snapshot = Snapshot::read(&mut chunks, Some(values), add)?;
-    Ok((snapshot, lengths))
+    Ok(StateFile { snapshot, lengths, ending: reader.finish() })
 }
 
 /// Converts a state file of `3281029`, which has the values themselves. Those are copied to files
 /// of their own, and the state file is replaced last. So a crash leaves the old file or the new.
-fn migrate(values: &Arc<ValueFiles>, chunks: Chunks<Reader>) -> io::Result<()> {
+fn migrate(values: &Arc<ValueFiles>, chunks: Chunks<&mut Reader>) -> io::Result<()> {
     // That version had no files of copies, so any are from an interrupted conversion.
     for file in values.list()? {
         if !file.is_segment() {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use laconic_raft::message::Position;
 use laconic_raft::{Incarnation, Index, Stored, Unstored};
-use laconic_wal::{Files, Store, StoreError, command_offsets};
+use laconic_wal::{Files, Flag, Store, StoreError, command_offsets};
 
 use super::cleaning::Purpose;
 use super::damaged;
@@ -35,6 +35,8 @@ pub struct WriteJob {
     pub incarnations: Arc<[Incarnation]>,
     /// The position that the log must reach, while it has lost entries (rule R67).
     pub lost_through: Option<Position>,
+    /// Whether the member has caught up with a leader since its start (rule R79).
+    pub has_caught_up: bool,
 }
 
 /// Estimates the number of files, without listing the folder for each write.
@@ -70,6 +72,8 @@ pub struct Disk<F> {
     saved_index: Index,
     /// A write that would change nothing after the last one.
     last_write: Unstored,
+    /// Whether the folder has [`Flag::Doubt`].
+    pub(super) is_in_doubt: bool,
 }
 
 /// A write that changes nothing in `stored`.
@@ -79,7 +83,7 @@ pub(crate) fn empty_write(stored: &Stored) -> Unstored {
     Unstored { term, voted_for, longest_promise, commit, after, entries: Arc::default() }
 }
 
-pub(super) fn failed(folder: &impl Files, name: &str, source: io::Error) -> StoreError {
+pub(crate) fn failed(folder: &impl Files, name: &str, source: io::Error) -> StoreError {
     StoreError::System { file: folder.path(name), source }
 }
 
@@ -97,7 +101,7 @@ impl<F: Files> Disk<F> {
     /// Takes over a `log` that was just read, and that ends with `stored`. The state file is that
     /// of `saved_index`, and has its values in the files `used`.
     pub(super) fn resume(
-        log: Store<F>,
+        mut log: Store<F>,
         stored: &Stored,
         values: &Arc<ValueFiles>,
         positions: Arc<LogPositions>,
@@ -106,8 +110,17 @@ impl<F: Files> Disk<F> {
     ) -> Result<Disk<F>, StoreError> {
         let count = FileCount::new(used.len(), &log);
         let last_write = empty_write(stored);
-        let mut disk =
-            Disk { log, values: values.clone(), positions, count, saved_index, last_write };
+        let is_in_doubt = Flag::Doubt.is_raised(log.files());
+        let is_in_doubt = is_in_doubt.map_err(|source| failed(log.files(), "", source))?;
+        let mut disk = Disk {
+            log,
+            values: values.clone(),
+            positions,
+            count,
+            saved_index,
+            last_write,
+            is_in_doubt,
+        };
         // A crash may have left files that the last snapshot had replaced. No view needs them.
         disk.remove(|name| {
             name.starts_with(PREFIX) && state_file::index_of(name) != Some(saved_index)
@@ -145,6 +158,12 @@ impl<F: Files> Disk<F> {
             // What was kept for the recovery may go only when its end is durable.
             self.log.sync()?;
             damaged::tidy(&self.values).map_err(|source| failed(self.log.files(), "", source))?;
+        }
+        if self.is_in_doubt && job.has_caught_up {
+            self.log.sync()?;
+            let lowered = Flag::Doubt.lower(self.log.files());
+            lowered.map_err(|source| failed(self.log.files(), "", source))?;
+            self.is_in_doubt = false;
         }
         note_positions(&self.positions, self.log.last_batch(), &job.unstored);
         Ok(snapshot_bytes + log_bytes)

@@ -5,6 +5,7 @@ use laconic_raft::{Index, Micros};
 use super::Node;
 use super::action::Action;
 use super::clients::Ending;
+use super::parts::Work;
 use crate::api::{AlarmRequest, alarm, alarm_action};
 use crate::apply::{Applied, OwnResult};
 use crate::command::Write;
@@ -73,7 +74,7 @@ impl Node {
         self.drop_old_entries();
     }
 
-    fn raise_corruption_alarm(&mut self) {
+    pub(super) fn raise_corruption_alarm(&mut self) {
         let is_requested =
             self.applier.alarm_request().is_some_and(|id| self.requests.is_pending(id));
         if is_requested || self.state.has_alarm(alarm::CORRUPT) {
@@ -82,7 +83,9 @@ impl Node {
         // Two digests do not show which member is wrong, so the alarm names none (rule R51).
         let request =
             AlarmRequest { action: alarm_action::ACTIVATE, member_id: 0, alarm: alarm::CORRUPT };
-        let id = self.write(self.now, Write::Alarm(request));
+        let caller = self.state.auth.member();
+        let command = self.encode_command(self.requests.next_id(), Write::Alarm(request), caller);
+        let id = self.add_request(self.now, Work::Write(command));
         self.applier.on_alarm_requested(id);
     }
 }

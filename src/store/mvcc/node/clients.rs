@@ -104,6 +104,14 @@ impl Node {
     }
 
     fn start(&mut self, now: Micros, work: Work) -> RequestId {
+        let id = self.add_request(now, work);
+        if self.raft.has_diverged() {
+            self.fail(id, Error::Corrupt);
+        }
+        id
+    }
+
+    pub(super) fn add_request(&mut self, now: Micros, work: Work) -> RequestId {
         self.now = now;
         let operation = if work.is_write() { OperationKind::Put } else { OperationKind::Get };
         let id = self.requests.add(now, work);
@@ -160,7 +168,9 @@ impl Node {
     /// The leader has answered a read or a query.
     pub(super) fn on_answer(&mut self, answer: Answer) {
         // An earlier start of this member had other requests with the same numbers.
-        if answer.ask.incarnation == self.origin.incarnation {
+        let is_own = answer.ask.incarnation == self.origin.incarnation;
+        // The index of another history says nothing about this state (rule R81).
+        if is_own && !self.raft.has_diverged() {
             self.requests.on_answer(self.now, &answer, self.measures.input());
         }
     }

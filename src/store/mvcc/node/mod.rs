@@ -113,8 +113,11 @@ impl Node {
         raft.manage();
         if let Some(loss) = recovered.loss {
             raft.recover_from(loss);
-        } else if recovered.torn.is_some() {
-            raft.doubt_last_write();
+        }
+        raft.begin_roll_call(now, recovered.is_in_doubt);
+        let mut saver = Saver::new(replayed);
+        if recovered.lacks_parity {
+            saver.request_soon(&state.keys);
         }
         let mut outbox = Outbox::new(origin);
         let term = raft.term();
@@ -134,7 +137,7 @@ impl Node {
             announcer: Announcer::default(),
             writer: LogWriter::new(term),
             applier: Applier::default(),
-            saver: Saver::new(replayed),
+            saver,
             transfers: Transfers::new(now),
             repairs: Repairs::new(seed),
             refill,
@@ -186,6 +189,7 @@ impl Node {
         self.send_notices();
         self.repair();
         self.refill();
+        self.report_divergence();
         // A snapshot is taken before the next job starts, and before the decision to sync.
         self.take_snapshot_if_due();
         self.sync();

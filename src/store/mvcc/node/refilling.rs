@@ -5,6 +5,7 @@
 //! entries then take it further.
 
 use laconic_raft::Micros;
+use laconic_wal::Flag;
 
 use super::Node;
 use super::action::Action;
@@ -12,13 +13,20 @@ use crate::frame::Body;
 use crate::repair::DamageEvent;
 
 impl Node {
+    /// What the folder must remember, if another member has found it outdated. The caller must then
+    /// raise that flag, and start anew (rule R80).
+    pub fn objection(&self) -> Option<Flag> {
+        self.raft.outdated()?;
+        Some(if self.raft.has_caught_up() { Flag::Forked } else { Flag::Outdated })
+    }
+
     /// Goes on behind the gap if it is closed, or else asks the next member for a state that does.
     pub(super) fn refill(&mut self) {
         let now = self.now;
         self.drive(|raft, out| raft.continue_recovery(now, out));
         let Some(loss) = self.raft.loss() else { return };
         if self.refill.take_news() {
-            let finding = "the log's last write was acknowledged, so it was damaged and not torn";
+            let finding = "the log lacks entries that this member has acknowledged";
             self.outbox.push(Action::Damage(DamageEvent::Found(finding.to_owned())));
         }
         let gap_end = loss.fragments.first().map_or(0, |fragment| fragment.after);
@@ -32,6 +40,17 @@ impl Node {
         if let Some(member) = self.refill.choose(&others) {
             self.send(member, Body::WantState(wanted));
         }
+    }
+
+    /// Raises the alarm while the leader lacks entries that are committed here (rule R81).
+    pub(super) fn report_divergence(&mut self) {
+        if !self.raft.has_diverged() {
+            return;
+        }
+        if self.refill.take_news_of_divergence() {
+            self.outbox.push(Action::Damage(DamageEvent::Diverged { commit: self.raft.commit() }));
+        }
+        self.raise_corruption_alarm();
     }
 
     pub(super) fn refill_deadline(&self) -> Micros {

@@ -62,7 +62,8 @@ impl Node {
             self.measures.on_write_begun(&unstored);
             let incarnations = self.raft.lives().clone();
             let lost_through = self.raft.loss().map(|loss| loss.through);
-            let job = WriteJob { snapshot, unstored, incarnations, lost_through };
+            let has_caught_up = self.raft.has_caught_up();
+            let job = WriteJob { snapshot, unstored, incarnations, lost_through, has_caught_up };
             self.outbox.push(Action::Write(Box::new(job)));
         }
     }

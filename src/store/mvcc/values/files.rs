@@ -78,7 +78,7 @@ impl ValueFiles {
     }
 
     /// The member's folder.
-    pub(crate) fn volume(&self) -> &dyn Volume {
+    pub fn volume(&self) -> &dyn Volume {
         &*self.volume
     }
 

@@ -12,11 +12,19 @@ const SEGMENTS: usize = 12;
 /// It is made only where this many times its size is free, so that it never fills a disk itself.
 const MIN_FREE_FACTOR: u64 = 3;
 
+/// The free space. If the file system does not say, only a write can show that it is full.
+fn free_bytes(volume: &dyn Volume) -> io::Result<u64> {
+    match volume.room() {
+        Err(error) if error.kind() == io::ErrorKind::Unsupported => Ok(u64::MAX),
+        room => Ok(room?.free),
+    }
+}
+
 /// Makes the reserve, if it is missing and the disk has room.
 pub fn restore(volume: &dyn Volume, segment_bytes: usize) -> io::Result<()> {
     let bytes = SEGMENTS * segment_bytes;
     let is_whole = volume.size(NAME).is_ok_and(|size| size == bytes as u64);
-    if is_whole || volume.room()?.free < MIN_FREE_FACTOR * bytes as u64 {
+    if is_whole || free_bytes(volume)? < MIN_FREE_FACTOR * bytes as u64 {
         return Ok(());
     }
     volume.files()?.create(NAME, bytes)
@@ -24,7 +32,7 @@ pub fn restore(volume: &dyn Volume, segment_bytes: usize) -> io::Result<()> {
 
 /// Gives up the reserve if less than `needed` bytes are free. Returns how many are free then.
 pub fn make_room(volume: &dyn Volume, needed: u64) -> io::Result<u64> {
-    let free = volume.room()?.free;
+    let free = free_bytes(volume)?;
     if free >= needed || volume.size(NAME).is_err() {
         return Ok(free);
     }
@@ -36,5 +44,5 @@ pub fn make_room(volume: &dyn Volume, needed: u64) -> io::Result<u64> {
     }
     // A file system with a journal reuses the space only once the removal is synced.
     folder.sync_folder()?;
-    Ok(volume.room()?.free)
+    free_bytes(volume)
 }

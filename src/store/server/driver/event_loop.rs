@@ -10,7 +10,7 @@ use laconic_mvcc::disk::Disk;
 use laconic_mvcc::node::{Action, Adjustment, ApplyJob, Node};
 use laconic_raft::{Member, Micros};
 use laconic_records::{MonotonicClock, Record};
-use laconic_wal::Folder;
+use laconic_wal::{Flag, Folder};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
@@ -18,7 +18,7 @@ use super::instruments::Instruments;
 use super::publisher::Publisher;
 use super::waiting::Waiting;
 use super::workers::{self, Workers};
-use crate::failure::{Failure, REPLACE};
+use crate::failure::{FORKED, Failure, REPLACE};
 use crate::flags::Flags;
 use crate::member::audience::Audience;
 use crate::member::contact::Contact;
@@ -51,6 +51,8 @@ pub enum Exit {
     Stopped,
     /// It is no longer part of the cluster.
     Removed,
+    /// Its folder is outdated. It must start again to catch up (rule R80).
+    Outdated,
 }
 
 /// The parts that a driver works with. It gives each of its own threads only some of them.
@@ -140,9 +142,8 @@ impl Driver {
         while !self.is_stopping {
             self.check_pause();
             self.turn();
-            if self.node.raft().outdated().is_some() {
-                let cause = format!("another member knows a later state of this folder: {REPLACE}");
-                return Err(self.failure(cause));
+            if let Some(flag) = self.node.objection() {
+                return self.accept_objection(flag).await;
             }
             if self.is_time_to_leave() {
                 tracing::warn!("this member was removed from the cluster");
@@ -156,6 +157,17 @@ impl Driver {
         }
         self.flush().await?;
         Ok(Exit::Stopped)
+    }
+
+    /// Makes the folder remember that another member knows a later state of it.
+    async fn accept_objection(&self, flag: Flag) -> Result<Exit, Failure> {
+        let values = self.handle.value_files().expect("a member's state has files");
+        let raised = tasks::blocking(move || flag.raise(&mut values.volume().files()?)).await;
+        raised.transpose().map_err(|error| self.failure(error))?;
+        if flag == Flag::Forked {
+            return Err(self.failure(format!("{FORKED}: {REPLACE}")));
+        }
+        Ok(Exit::Outdated)
     }
 
     fn failure(&self, cause: impl std::fmt::Display) -> Failure {

@@ -11,6 +11,7 @@ use laconic_mvcc::api::alarm;
 use laconic_mvcc::disk::{Disk, SaveJob, SaveResult, Saved, WriteJob, check_last_segment};
 use laconic_mvcc::node::{Applied, ApplyJob};
 use laconic_mvcc::repair::RepairJob;
+use laconic_mvcc::state::Members;
 use laconic_mvcc::values::{Removal, ValueFiles};
 use laconic_raft::Micros;
 use laconic_records::MonotonicClock;
@@ -20,7 +21,7 @@ use tokio::sync::oneshot;
 use crate::failure::Failure;
 use crate::member::events::DriverEvent;
 use crate::member::handle::Handle;
-use crate::member::identity;
+use crate::member::identity::{self, Identity};
 use crate::tasks::locked;
 use crate::telemetry::metrics::{DiskFigures, SERIES};
 use crate::telemetry::{Telemetry, damage};
@@ -209,6 +210,21 @@ fn check_folder(folder: &Path) {
     }
 }
 
+/// Stores the current members in the identity. A member that loses its state then still knows who
+/// can repair it (rule R67).
+fn remember_members(stored: &mut Identity, handle: &Handle, values: &ValueFiles) {
+    let view = handle.view();
+    // Until it has caught up, its state may be older than its identity.
+    if !view.is_ready || stored.knows(&view.state.members) {
+        return;
+    }
+    let current = Identity { known: Members::clone(&view.state.members), ..stored.clone() };
+    // A full disk is reported elsewhere, and the next round tries again.
+    if values.volume().files().and_then(|mut files| current.write(&mut files)).is_ok() {
+        *stored = current;
+    }
+}
+
 fn keep_snapshots(
     jobs: &Receiver<Box<SaveJob>>,
     log: &Sender<LogJob>,
@@ -216,12 +232,15 @@ fn keep_snapshots(
     folder: &Path,
 ) {
     let values = handle.value_files().expect("a member's state has files");
+    let mut identity = handle.identity.clone();
     loop {
         check_last_segment(&handle.view().state.keys);
         let lost_values = handle.view().state.keys.lost().len() as u64;
         DiskFigures::set_measured(values.space().room().ok(), lost_values);
         check_folder(folder);
-        let job = match jobs.recv_timeout(REMOVAL_PAUSE) {
+        let next = jobs.recv_timeout(REMOVAL_PAUSE);
+        remember_members(&mut identity, handle, &values);
+        let job = match next {
             Ok(job) => job,
             Err(RecvTimeoutError::Timeout) => {
                 remove_unused(&values, Duration::ZERO);

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::sync::Arc;
 
-use laconic_mvcc::disk::{self, Disk, Recovered};
+use laconic_mvcc::disk::{self, Disk, Recovered, Remains};
 use laconic_mvcc::recovery;
 use laconic_mvcc::state::{Members, Slot, State};
 use laconic_mvcc::values::ValueFiles;
@@ -41,6 +41,12 @@ pub async fn open(
     let (mut disk, mut recovered) = rebuild::open(flags, tls, &identity, &folder, &values).await?;
     if let Some((file, at)) = &recovered.torn {
         tracing::warn!("{file}: dropped the incomplete write at byte {at}, as after a power loss");
+    }
+    if recovered.is_in_doubt {
+        tracing::warn!(
+            "the disk may also have lost the last write after it was acknowledged. If there are \
+             other members, this one waits up to 10 s for them before it votes"
+        );
     }
     recovered.repairs.append(&mut repairs);
     rebuild::report_repairs(&recovered.repairs);
@@ -164,7 +170,16 @@ async fn force_new_cluster(
     recovered: &mut Recovered,
     tls: Option<&Tls>,
 ) -> Result<(), Failure> {
-    let refused = |cause| Failure::input("--force-new-cluster", cause);
+    let refused = |cause: &str| Failure::input("--force-new-cluster", cause);
+    let Recovered { state, stored, loss, .. } = &*recovered;
+    let remains = loss.as_ref().map(|loss| Remains::of(state.clone(), &stored.log, loss));
+    if remains.is_some_and(|remains| remains.index == 0) {
+        let advice = format!("use another member, or {}", rebuild::RESTORE);
+        return Err(refused(&format!(
+            "the files are damaged. {}: {advice}",
+            rebuild::NOTHING_LEFT
+        )));
+    }
     let whole = recovery::with_whole_log(recovered.state.clone(), recovered.stored.log.clone());
     let alone = recovery::alone(whole, identity.member_id, recovered.stored.term + UNSEEN_TERMS)
         .ok_or_else(|| refused("this member has not received the log: use another member"))?;
@@ -188,11 +203,14 @@ async fn force_new_cluster(
          another may have had more. Remove the flag before you add members",
         index - 1
     );
-    if recovered.loss.is_some() {
-        tracing::warn!("--force-new-cluster gives up the entries that this member's log has lost");
+    if let Some(remains) = remains {
+        tracing::warn!("--force-new-cluster {}", rebuild::describe(remains));
     }
     identity.origin.forced = random().max(1);
     let written = identity.write(disk.files());
     written.map_err(|error| Failure::environment(disk.files().name(), error))?;
-    Ok(recovery::start_from(alone, disk, recovered)?)
+    if let Some(folder) = recovery::start_from(alone, disk, recovered)? {
+        tracing::warn!("{folder} has the old files, until you delete it");
+    }
+    Ok(())
 }

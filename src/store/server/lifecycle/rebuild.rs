@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use laconic_mvcc::disk::{Disk, Recollection, Recovered, Repair, Restart, Unusable};
+use laconic_mvcc::disk::{Disk, Recollection, Recovered, Remains, Repair, Restart, Unusable};
 use laconic_mvcc::state::{Members, Slot};
 use laconic_mvcc::values::ValueFiles;
 use laconic_raft::Index;
 use laconic_wal::Folder;
 
-use crate::failure::{Failure, REPLACE};
+use crate::failure::{FORKED, Failure, REPLACE};
 use crate::flags::Flags;
 use crate::member::handle::Handle;
 use crate::member::identity::{Identity, random};
@@ -22,6 +22,12 @@ use crate::telemetry::metrics::{self, DiskFigures, families};
 const POLL: Duration = Duration::from_millis(200);
 /// A recovery that takes this long may need the operator.
 const PATIENCE: Duration = Duration::from_secs(15);
+
+const OUTDATED: &str = "another member knows a later state of this folder";
+/// Why `--force-new-cluster` is of no use.
+pub const NOTHING_LEFT: &str = "Without the lost part, this store would be empty";
+/// The advice that gives up no file.
+pub const RESTORE: &str = "keep this folder and --restore a backup into an empty one";
 
 /// Opens the files of a member that has run before, and repairs them if they are damaged.
 pub async fn open(
@@ -39,25 +45,60 @@ pub async fn open(
     };
     let open = || Disk::open_repairing(|| folder.beside(), values, restart);
     let mut opened = open();
-    if let Err(Unusable::TermLost(cause)) = &opened
-        && !flags.force_new_cluster
-    {
-        tracing::warn!(
-            "{cause}, and so is this member's term: asking all other members for theirs"
-        );
-        if let Some(recollection) = ask_all(identity, tls).await {
-            recollection.store(values, restart, random())?;
-            opened = open();
+    let recollection = match &opened {
+        Err(Unusable::TermLost(_)) if flags.force_new_cluster => Some(Recollection::ALONE),
+        Err(Unusable::TermLost(cause)) => {
+            tracing::warn!(
+                "{cause}, and so is this member's term: asking all other members for theirs"
+            );
+            ask_all(identity, tls).await
         }
+        Err(Unusable::Outdated) => {
+            tracing::warn!(
+                "{}: {OUTDATED}. It is an old copy, or its disk is not mounted. Asking all other \
+                 members for their terms, to catch up without a vote",
+                folder.name()
+            );
+            ask_all(identity, tls).await
+        }
+        _ => None,
+    };
+    if let Some(recollection) = recollection {
+        recollection.store(values, restart, random())?;
+        opened = open();
     }
-    opened.map_err(|unusable| match unusable {
-        Unusable::Failed(error) => error.into(),
-        Unusable::NoCopy { cause, readable } => Failure::Environment(format!(
-            "{cause}, and there is no other member with a copy: --restore a backup into an empty \
-             folder, or give up all entries after index {readable} with --force-new-cluster"
-        )),
-        Unusable::TermLost(cause) => Failure::environment(cause, REPLACE),
+    opened.map_err(|unusable| explain(unusable, &folder.name()))
+}
+
+/// Why the member with this `folder` does not start, and what would start it.
+fn explain(unusable: Unusable, folder: &str) -> Failure {
+    let alone = "there is no other member with a copy";
+    Failure::Environment(match unusable {
+        Unusable::Failed(error) => return error.into(),
+        Unusable::NoCopy { cause, remains } if remains.index == 0 => {
+            format!("{cause}, and {alone}. {NOTHING_LEFT}: {RESTORE}")
+        }
+        Unusable::NoCopy { cause, remains } => format!(
+            "{cause}, and {alone}: {RESTORE}, or start once with --force-new-cluster, which {}",
+            describe(remains)
+        ),
+        Unusable::TermLost(cause) => format!(
+            "{cause}, and so is this member's term, and {alone}: {RESTORE}, or start once with \
+             --force-new-cluster, which gives up the end of the log and keeps the old files"
+        ),
+        Unusable::Outdated => format!("{folder}: {OUTDATED}: {REPLACE}"),
+        Unusable::Forked => format!("{folder}: {FORKED}: {REPLACE}"),
     })
+}
+
+/// What `--force-new-cluster` does to a damaged log, without a subject (rule R82).
+pub fn describe(remains: Remains) -> String {
+    let Remains { index, revision, keys, lost_entries } = remains;
+    let count = lost_entries.map_or("an unknown number of".to_owned(), |count| count.to_string());
+    format!(
+        "gives up {count} entries after index {index}, serves the {keys} keys of revision \
+         {revision}, and keeps the old files"
+    )
 }
 
 /// Logs and counts the damage that a start has found.

@@ -1,6 +1,8 @@
 //! Starts a member.
 
 use std::io::{self, Write as _};
+use std::os::unix::process::CommandExt;
+use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -52,16 +54,29 @@ const RESERVED_FILES: u64 = 2 * OTHER_CONNECTIONS as u64 + 64;
 /// # Errors
 /// If the member cannot start, or its disk fails.
 pub fn serve(arguments: &[String]) -> Result<(), Failure> {
-    let exit = start(arguments);
+    let exit = match start(arguments) {
+        Ok(Exit::Outdated) => Err(start_again()),
+        exit => exit,
+    };
     // The supervisor must also learn of flags that cannot be read, so this does not ask `Flags`.
     if arguments.iter().any(|argument| argument == "--supervised") {
         match &exit {
-            Ok(Exit::Stopped) => {}
+            Ok(Exit::Stopped | Exit::Outdated) => {}
             Ok(Exit::Removed) | Err(Failure::Removed(_)) => Notice::Removed.send(),
             Err(failure) => Notice::Failed(failure.to_string()).send(),
         }
     }
     exit.map(|_| ())
+}
+
+/// Replaces this process with a new run of its command, so that it needs no supervisor. It returns
+/// only if that fails.
+fn start_again() -> Failure {
+    let error = match std::env::current_exe() {
+        Ok(program) => Command::new(program).args(std::env::args_os().skip(1)).exec(),
+        Err(error) => error,
+    };
+    Failure::environment("this folder is outdated: start the member again to catch up", error)
 }
 
 fn start(arguments: &[String]) -> Result<Exit, Failure> {
@@ -359,7 +374,10 @@ async fn announce(handle: Arc<Handle>, flags: Arc<Flags>) {
             // It is being removed, or is about to exit.
             return;
         }
-        tracing::info!("waiting for a quorum and for the log");
+        // The member has said why it takes no entries (rule R81).
+        if error != Error::Corrupt {
+            tracing::info!("waiting for a quorum and for the log");
+        }
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     // The operator may stop another member next, so a new one must already count for the quorum.

@@ -180,6 +180,13 @@ impl Handle {
         self.catch_up_for(Payer::Member).await;
     }
 
+    /// Catches up before a decision that an outdated state would get wrong (rule R83).
+    pub async fn catch_up_if_behind(&self) {
+        if self.may_lack_commits() {
+            self.catch_up().await;
+        }
+    }
+
     async fn catch_up_for(&self, payer: Payer) {
         let read = self.ask(|reply| DriverEvent::CatchUp(Waiter { reply, payer }));
         let _ = tokio::time::timeout(CATCH_UP_TIMEOUT, read).await;

@@ -4,7 +4,7 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 
 use laconic_mvcc::disk::Repair;
-use laconic_mvcc::state::Members;
+use laconic_mvcc::state::{Members, Slot};
 use laconic_raft::Member;
 use laconic_wal::{Files, Folder, TERM_FILE, aside, is_damage, mending};
 use prost::Message;
@@ -61,7 +61,7 @@ impl Origin {
     }
 }
 
-/// A member's identity. Only `--force-new-cluster` changes it.
+/// A member's identity, and the members that it knows.
 #[derive(Clone, PartialEq, Message)]
 pub struct Identity {
     #[prost(fixed64, tag = "1")]
@@ -76,7 +76,8 @@ pub struct Identity {
     /// The members that founded the cluster.
     #[prost(message, required, tag = "5")]
     pub initial: Members,
-    /// The members when this one joined. It needs their URLs before it has any log.
+    /// The latest members that it knew before this start. It needs their URLs before it has any
+    /// log, and after it has lost its state.
     #[prost(message, required, tag = "6")]
     pub known: Members,
     #[prost(message, required, tag = "7")]
@@ -129,7 +130,15 @@ impl Identity {
         Ok(Some(identity))
     }
 
-    pub fn write(&self, folder: &mut Folder) -> io::Result<()> {
+    /// Whether [`Identity::known`] says how to reach all these `members`, and no others.
+    pub fn knows(&self, members: &Members) -> bool {
+        fn contact(slot: &Slot) -> (u64, &[String], bool, bool) {
+            (slot.member.id, &slot.member.peer_urls, slot.member.has_started(), slot.is_removed())
+        }
+        self.known.slots.iter().map(contact).eq(members.slots.iter().map(contact))
+    }
+
+    pub fn write(&self, folder: &mut dyn Files) -> io::Result<()> {
         write_file(folder, FILE, &self.to_file())?;
         write_file(folder, COPY, &self.to_file())
     }
@@ -186,7 +195,7 @@ impl Found {
 }
 
 /// Writes a small file. A crash leaves either the old one or the new one.
-pub fn write_file(folder: &mut Folder, name: &str, content: &[u8]) -> io::Result<()> {
+pub fn write_file(folder: &mut dyn Files, name: &str, content: &[u8]) -> io::Result<()> {
     let unfinished = &format!("{name}.new");
     folder.create(unfinished, 0)?;
     folder.write(unfinished, 0, content)?;

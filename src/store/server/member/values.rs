@@ -120,6 +120,18 @@ pub async fn check_dependencies(
     handle: &Handle,
     request: &Request,
 ) -> Result<Option<SemaphorePermit<'static>>, Error> {
+    match read_dependencies(handle, request).await {
+        // The lost value may just have been replaced at another member.
+        Err(Error::Unreadable) => handle.catch_up_if_behind().await,
+        checked => return checked,
+    }
+    read_dependencies(handle, request).await
+}
+
+async fn read_dependencies(
+    handle: &Handle,
+    request: &Request,
+) -> Result<Option<SemaphorePermit<'static>>, Error> {
     let view = handle.view();
     let find = || view.state.values_on_disk(request);
     let versions = if request.has_wide_read() { tasks::aside(find).await } else { find() };

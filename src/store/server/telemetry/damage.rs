@@ -49,6 +49,12 @@ pub fn report(event: DamageEvent, members: &Members) -> String {
             "the entry {index} depends on the lost value of the key {}, and is applied without it",
             show(&key)
         ),
+        DamageEvent::Diverged { commit } => format!(
+            "the leader lacks writes that this member has committed up to index {commit}. It keeps \
+             them, and raises the alarm CORRUPT. Copy its folder. To go on with its writes, stop \
+             the others and start it with --force-new-cluster. To go on with theirs, replace it \
+             and run `etcdctl alarm disarm`"
+        ),
         DamageEvent::TookState { from } => {
             SERIES.repaired_states.increment(1);
             format!("took the state of member {} in place of a damaged one", name(from))

@@ -5,6 +5,7 @@ mod cut_off;
 mod explaining;
 mod leases;
 mod notices;
+mod pages;
 mod rebuilds;
 mod recovery;
 mod repairs;

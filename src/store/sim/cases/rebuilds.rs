@@ -5,6 +5,7 @@ use laconic_wal::Files;
 
 use super::script::{MOMENT, seconds, short_log, started, started_with};
 use crate::cluster::Cluster;
+use crate::workload::put_of;
 
 impl Cluster {
     fn delete(&mut self, host: usize, prefix: &str) {
@@ -81,8 +82,11 @@ fn r67_three_members_with_gaps_lose_nothing_wherever_their_repairs_crash() {
         cluster.run_for(seconds(1));
         for host in hosts {
             assert_eq!(cluster.revision_at(host), revision);
-            let files = &cluster.hosts[host].files;
-            assert_eq!((files.list("damaged-log-").len(), files.list("salvage").len()), (1, 0));
+            // A torn write can leave a copy of its own.
+            let mut files = cluster.hosts[host].files.clone();
+            let mut copies = files.list("damaged-log-");
+            copies.retain(|it| files.read(it).unwrap().windows(8).any(|part| part == b"????????"));
+            assert_eq!((copies.len(), files.list("salvage").len()), (1, 0));
         }
     }
 }
@@ -106,23 +110,23 @@ fn r61_a_value_behind_a_gap_survives_a_state_that_lacks_it() {
 fn r67_an_acknowledged_write_that_looks_torn_is_fetched_again() {
     let (mut cluster, [leader, follower, other]) = started();
     cluster.crash(other, false, seconds(1));
-    cluster.puts(leader, 1);
+    cluster.call(leader, put_of(1_000)).unwrap();
     cluster.crash(follower, false, MOMENT);
     let mut files = cluster.hosts[follower].files.clone();
     let content = files.read("log-00000001").unwrap();
     let end = content.iter().rposition(|byte| *byte != 0).unwrap() + 1;
-    files.write("log-00000001", end - 40, &[0; 40]).unwrap();
+    files.write("log-00000001", end - 600, &[0; 600]).unwrap();
     cluster.judge.expects_damage = true;
     cluster.wait_for_recovery();
     assert_eq!(cluster.counted("damaged files found"), 1);
 }
 
 #[test]
-fn r68_a_lone_member_loses_nothing_to_any_flipped_bit() {
+fn r68_a_lone_member_loses_nothing_to_any_flipped_bit_or_bad_page() {
     let (mut cluster, [only]) = started_with(0, short_log);
     for _ in 0..300 {
         cluster.puts(only, 3);
-        cluster.flip_bit_at_rest(only, Micros(1));
+        cluster.damage_page_at_rest(only, Micros(1));
         cluster.wait_for_recovery();
     }
     assert!(cluster.counted("repairs at a start") > 200);

@@ -158,6 +158,8 @@ fn r51_a_member_whose_state_differs_is_noticed() {
     for writer in 0..3 {
         let (mut cluster, hosts @ [leader, odd, _]) = started_with(0, short_log);
         cluster.puts(leader, 6);
+        // An entry that it gets only after its restart would raise the alarm too soon.
+        cluster.run_for(seconds(1));
         cluster.crash(odd, false, seconds(1));
         let (disk, mut recovered) = cluster.open(odd).unwrap();
         recovered.state.keys = with_stray_key(&recovered.state.keys);

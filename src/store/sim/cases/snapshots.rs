@@ -126,13 +126,19 @@ fn a_damaged_truncated_or_missing_snapshot_file_is_noticed() {
     let intact = files.disk().clone();
     let content = files.read(&name).unwrap();
     let flipped = |at: usize| [&content[..at], &[content[at] ^ 4], &content[at + 1..]].concat();
-    // Only a repair reads the last 8 bytes.
-    let places = (0..content.len() - 8).rev().step_by(7);
+    let places = (0..content.len()).rev().step_by(7);
     for damaged in places.flat_map(|at| [flipped(at), content[..at].to_vec()]) {
         *files.disk() = intact.clone();
         files.create(&name, 0).and_then(|()| files.write(&name, 0, &damaged)).unwrap();
-        assert!(cluster.open(only).unwrap_err().to_string().contains(&name));
-        assert_eq!(files.read(&name).unwrap(), damaged);
+        // Damage to the parity alone is repaired on the spot.
+        let expected = match cluster.open(only) {
+            Ok(_) => &content,
+            Err(error) => {
+                assert!(error.to_string().contains(&name));
+                &damaged
+            }
+        };
+        assert_eq!(files.read(&name).unwrap(), *expected);
     }
     files.remove(&name).unwrap();
     assert!(cluster.open(only).unwrap_err().to_string().contains("state-"));

@@ -10,18 +10,30 @@ pub struct Refill {
     asked: usize,
     /// Whether the operator has heard of the loss.
     is_reported: bool,
+    /// Whether the operator has heard that the leader lacks committed entries.
+    is_divergence_reported: bool,
 }
 
 impl Refill {
     /// Waits until `first_at`, because a leader would fill the gap more cheaply. A start reports
     /// the loss that it finds.
     pub const fn new(first_at: Micros, starts_with_loss: bool) -> Refill {
-        Refill { next_at: first_at, asked: 0, is_reported: starts_with_loss }
+        Refill {
+            next_at: first_at,
+            asked: 0,
+            is_reported: starts_with_loss,
+            is_divergence_reported: false,
+        }
     }
 
     /// Whether the loss is still to be reported. It is true at most once.
     pub const fn take_news(&mut self) -> bool {
         !std::mem::replace(&mut self.is_reported, true)
+    }
+
+    /// Whether a divergence is still to be reported. It is true at most once.
+    pub const fn take_news_of_divergence(&mut self) -> bool {
+        !std::mem::replace(&mut self.is_divergence_reported, true)
     }
 
     pub const fn deadline(&self) -> Micros {

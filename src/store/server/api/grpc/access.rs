@@ -10,6 +10,7 @@ use std::sync::{Arc, OnceLock};
 use hyper::HeaderMap;
 use hyper::header::HeaderName;
 use laconic_mvcc::Error;
+use laconic_mvcc::api::Request;
 use laconic_mvcc::command::{Caller, Write};
 use laconic_mvcc::permissions::Need;
 use laconic_mvcc::state::{Outcome, State};
@@ -208,8 +209,23 @@ pub async fn require(api: &Api, need: Need<'_>) -> Result<Option<Caller>, Error>
     }
     // Without the box, this rare step would enlarge the future of every call.
     match Box::pin(users::current(api)).await {
-        Ok(state) => check_keys(api, &state, need).await,
+        Ok(state) => Box::pin(check_current(api, &state, need)).await,
         Err(_) => checked,
+    }
+}
+
+/// Checks the current call against a `state` whose users are current, but perhaps not its keys.
+async fn check_current(api: &Api, state: &State, need: Need<'_>) -> Result<Option<Caller>, Error> {
+    let names_lease = match need {
+        Need::Keys(request) => request.any(|it| matches!(it, Request::Put(put) if put.lease != 0)),
+        _ => matches!(need, Need::WriteLease(_)),
+    };
+    match check_keys(api, state, need).await {
+        // A lease may have lost a forbidden key since this state (rule R83).
+        Err(Error::PermissionDenied) if names_lease => {
+            check_keys(api, &api.node.linearizable().await?.state, need).await
+        }
+        checked => checked,
     }
 }
 
@@ -226,13 +242,7 @@ pub async fn confirm(api: &Api, need: Need<'_>) -> Result<(), Error> {
         Err(_) if !api.node.is_auth_enabled() => return Ok(()),
         Err(error) => return Err(error),
     };
-    match check_keys(api, &state, need).await {
-        // Only the users are current. A lease may have lost a forbidden key since this state.
-        Err(Error::PermissionDenied) if matches!(need, Need::WriteLease(_)) => {
-            check_keys(api, &api.node.linearizable().await?.state, need).await.map(drop)
-        }
-        checked => checked.map(drop),
-    }
+    check_current(api, &state, need).await.map(drop)
 }
 
 /// Makes a write for the current call.

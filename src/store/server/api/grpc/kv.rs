@@ -7,6 +7,7 @@ use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::{Caller, Write};
 use laconic_mvcc::permissions::Need;
+use laconic_mvcc::quota::{self, Freshness, Verdict};
 use laconic_mvcc::state::{Outcome, State};
 
 use super::{access, backlog};
@@ -18,22 +19,24 @@ use crate::telemetry::sensors::held_locks;
 
 /// Refuses a write of `bytes` that would exceed the quota, and raises the alarm.
 pub async fn check_quota(api: &Api, bytes: usize) -> Result<(), Error> {
-    if api.node.view().state.has_alarm(alarm::NO_SPACE) {
-        // The alarm may just have been cleared at another member.
-        if api.node.linearizable().await?.state.has_alarm(alarm::NO_SPACE) {
-            return Err(Error::NoSpace);
+    let mut freshness = Freshness::Unknown;
+    loop {
+        let verdict =
+            quota::judge(&api.node.view().state, freshness, bytes as u64, api.flags.quota());
+        match verdict {
+            Verdict::Accept => return Ok(()),
+            Verdict::CatchUp => {
+                api.node.linearizable().await?;
+                Box::pin(api.node.until(|view| !view.state.keys.is_compacting())).await?;
+                freshness = Freshness::Confirmed;
+            }
+            Verdict::Refuse => return Err(Error::NoSpace),
+            Verdict::RaiseAlarm => {
+                api.node.write(api.node.no_space_alarm()).await?;
+                return Err(Error::NoSpace);
+            }
         }
     }
-    let size = {
-        let state = &api.node.view().state;
-        // Only a later revision can free these deletions, so they must not prevent it.
-        state.size() - state.keys.compacted_deletion_bytes()
-    };
-    if size + bytes as u64 <= api.flags.quota() {
-        return Ok(());
-    }
-    api.node.write(api.node.no_space_alarm()).await?;
-    Err(Error::NoSpace)
 }
 
 /// Makes a write that returns only a header.
@@ -58,11 +61,24 @@ async fn check_cost(api: &Api, request: Request) -> Result<(Request, u64), Error
     if request.is_deep() && !api.node.view().not_upgraded.is_empty() {
         return Err(Error::TooManyOps);
     }
-    if request.has_wide_read() {
-        api.scan(|state| state.check_cost(&request).map(|bytes| (request, bytes))).await
-    } else {
-        api.node.view().state.check_cost(&request).map(|bytes| (request, bytes))
+    let (request, cost) = cost_of(api, request).await?;
+    if let Ok(bytes) = cost {
+        return Ok((request, bytes));
     }
+    // The keys may just have been deleted at another member.
+    Box::pin(api.node.catch_up_if_behind()).await;
+    let (request, cost) = cost_of(api, request).await?;
+    Ok((request, cost?))
+}
+
+/// Returns `request`, and what this member's state says about its cost.
+async fn cost_of(api: &Api, request: Request) -> Result<(Request, Result<u64, Error>), Error> {
+    let is_wide = request.has_wide_read();
+    let check = |state: &State| {
+        let cost = state.check_cost(&request);
+        Ok((request, cost))
+    };
+    if is_wide { api.scan(check).await } else { check(&api.node.view().state) }
 }
 
 async fn execute(api: &Api, request: Request) -> Result<Response, Error> {

@@ -85,6 +85,7 @@ pub async fn status(api: Arc<Api>, (): ()) -> Result<StatusResponse, Error> {
 
 /// Frees this member's disk space of all that is compacted. Unlike in etcd, it blocks nothing.
 pub async fn defragment(api: Arc<Api>, (): ()) -> Result<(), Error> {
+    api.node.catch_up_if_behind().await;
     loop {
         let free = free_bytes(&api).await;
         let result = defragment_once(&api).await;
@@ -111,6 +112,8 @@ async fn defragment_once(api: &Api) -> Result<(), Error> {
 }
 
 pub async fn hash(api: Arc<Api>, request: HashRequest) -> Result<HashResponse, Error> {
+    // The answer also has the current and the compacted revision.
+    api.node.catch_up_if_behind().await;
     api.node.catch_up_with(request.revision).await;
     let own = api.clone();
     api.scan(move |state| {

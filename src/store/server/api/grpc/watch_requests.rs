@@ -1,5 +1,5 @@
 //! The requests of a watch stream. A follower may hear of commits late (rule R75), so it catches up
-//! before a request whose meaning depends on the current revision.
+//! before a request whose meaning depends on the current or the compacted revision.
 
 use std::collections::VecDeque;
 use std::pin::pin;
@@ -29,11 +29,6 @@ pub struct WatchRequests {
     catching_up: Option<BoxFuture<()>>,
 }
 
-/// Whether `request` creates a watcher that starts at the current revision.
-fn starts_now(request: &WatchRequest) -> bool {
-    request.create.as_ref().is_some_and(|create| create.start_revision == 0)
-}
-
 /// Brings this member up to date for new watchers, or else only for progress notifications.
 async fn catch_up(api: Arc<Api>, has_new_watcher: bool) {
     if has_new_watcher || api.node.with_node(Node::on_progress_request).await != Ok(true) {
@@ -51,13 +46,13 @@ impl WatchRequests {
     pub async fn next(&mut self) -> Option<WatchRequest> {
         if self.taken.is_empty() {
             let request = self.requests.next().await?;
-            let needs_current_revision = starts_now(&request) || request.progress.is_some();
+            let needs_current_revision = request.create.is_some() || request.progress.is_some();
             if !needs_current_revision || !self.api.node.may_lack_commits() {
                 return Some(request);
             }
             self.taken.push_back(request);
             self.take_arrived();
-            let has_new_watcher = self.taken.iter().any(starts_now);
+            let has_new_watcher = self.taken.iter().any(|request| request.create.is_some());
             self.catching_up = Some(Box::pin(catch_up(self.api.clone(), has_new_watcher)));
         }
         if let Some(catching_up) = &mut self.catching_up {

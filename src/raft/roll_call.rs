@@ -1,0 +1,132 @@
+//! A managed member from its start until it has caught up with a leader (rules R79 and R80).
+//!
+//! Its folder may have forgotten entries without showing it: the disk has lost a write, or the
+//! folder is an old copy. Raft's election is then no longer safe. But the members tell each other
+//! where their logs end when they start (rule R43). So this one supports only the longest log that
+//! it has heard of, and only members that have had the chance to object to its folder.
+
+use super::core::{Context, Core};
+use super::disk_check;
+use super::incarnation::Incarnation;
+use super::loss::RollCall;
+use super::message::{Cause, Message, Position};
+use super::question::Question;
+use super::role::Role;
+use super::step::Raft;
+use super::types::{Member, Micros};
+
+/// How many election timeouts the member with the longest log gets to win. It may have gone.
+const TIMEOUTS_FOR_LONGEST_LOG: u64 = 4;
+/// How long a member in doubt waits for the next of the others to appear.
+const PATIENCE_IN_DOUBT: Micros = Micros::from_seconds(10);
+/// Replaces the mark of a member's own announcement once it has caught up. No mark is this high.
+const CAUGHT_UP: u32 = u32::MAX;
+
+impl Raft {
+    /// Begins the roll call. Call this after [`Raft::manage`], and before the first step.
+    #[doc(hidden)]
+    pub fn begin_roll_call(&mut self, now: Micros, is_in_doubt: bool) {
+        let core = &mut self.core;
+        core.roll_call = Some(RollCall { is_in_doubt, longest: Position::default(), news_at: now });
+        // The announced number rises only after a start that the others have accepted. Otherwise an
+        // outdated folder could be restarted until its number is new to them.
+        let own = core.incarnations.own;
+        core.incarnations.own = match core.incarnations.of(core.me) {
+            Incarnation { number: 0, .. } => own,
+            Incarnation { number, mark: CAUGHT_UP } => Incarnation { number: number + 1, ..own },
+            unanswered => unanswered,
+        };
+        core.store_announcement(core.incarnations.own);
+    }
+
+    /// Whether this member has caught up with a leader since its start.
+    #[doc(hidden)]
+    pub const fn has_caught_up(&self) -> bool {
+        self.core.roll_call.is_none()
+    }
+
+    /// Ends the roll call if this member has all that a leader has committed.
+    pub(super) fn maybe_end_roll_call(&mut self) {
+        if self.has_caught_up() {
+            return;
+        }
+        let leads = self.is_leader();
+        let core = &mut self.core;
+        let is_accepted = core.leader.is_some_and(|it| !core.incarnations.silent.contains(it));
+        let follows = is_accepted && core.promised_round > 0 && core.commit >= core.heard_commit;
+        let has_commit_of_term = core.log.term_at(core.commit) == Some(core.term);
+        if (leads || follows) && has_commit_of_term && core.loss().is_none() {
+            core.roll_call = None;
+            core.store_announcement(Incarnation { mark: CAUGHT_UP, ..core.incarnations.own });
+        }
+    }
+}
+
+impl Core {
+    /// Stores this member's announcement beside those of the others, before it sends anything.
+    fn store_announcement(&mut self, announced: Incarnation) {
+        // An empty list shows a repair that this member has always been alone.
+        let has_peers = !self.incarnations.known.is_empty() || !self.others().is_empty();
+        if has_peers && self.incarnations.of(self.me) != announced {
+            self.incarnations.note(self.me, announced);
+            self.store_soon();
+        }
+    }
+
+    /// Whether the roll call lets this member help to elect a log that ends at `last`, together
+    /// with the member `other`.
+    fn may_elect(&self, now: Micros, other: Member, last: Position) -> bool {
+        let Some(RollCall { is_in_doubt, longest, news_at }) = self.roll_call else { return true };
+        let silent = self.incarnations.silent;
+        if silent.contains(other) || last.index < self.heard_commit {
+            return false;
+        }
+        let mut patience = Micros(TIMEOUTS_FOR_LONGEST_LOG * self.tuning.election_timeout_min_us);
+        let mut may_be_shorter = last < longest;
+        if is_in_doubt {
+            patience = patience.max(PATIENCE_IN_DOUBT);
+            may_be_shorter |= self.others().iter().any(|voter| silent.contains(voter));
+        }
+        !may_be_shorter || now >= news_at + patience
+    }
+}
+
+/// Learns from `message`. Returns false if it must be ignored, because it could elect a leader
+/// without entries that this member has forgotten.
+pub(super) fn admits(
+    role: &Role,
+    context: &mut Context<'_>,
+    from: Member,
+    message: &Message,
+) -> bool {
+    if !context.core.policies.has_snapshots() || matches!(role, Role::Leader(_)) {
+        return true;
+    }
+    let own = context.core.log.last();
+    if let Message::PreVote(request) = message {
+        note_log(context, from, request.last);
+        if matches!(request.asks(), Some(Question::Started(_))) && request.last < own {
+            // The confirmation that follows has no room for the end of this log.
+            context.send(from, disk_check::question(context.core));
+        }
+    }
+    let candidate = match message {
+        Message::PreVote(request) if request.cause != Cause::Inquiry => request.last,
+        Message::Vote(request) => request.last,
+        Message::PreVoteReply(reply) if reply.granted => own,
+        Message::VoteReply(reply) if reply.granted => own,
+        _ => return true,
+    };
+    context.core.may_elect(context.now, from, candidate)
+}
+
+fn note_log(context: &mut Context<'_>, from: Member, last: Position) {
+    let is_voter = context.core.others().contains(from);
+    if let Some(call) = &mut context.core.roll_call
+        && is_voter
+        && last > call.longest
+    {
+        call.longest = last;
+        call.news_at = context.now;
+    }
+}

@@ -1,0 +1,290 @@
+//! The accidents of real disks and machines, with pages of 4 KiB (rules R78 to R82).
+//!
+//! Each is aimed at the moment at which it hurts most: only a bare majority has the last writes, one
+//! of those members forgets them, and the others of that majority boot last. The judge notices if
+//! that loses a committed entry.
+
+use laconic_campaign::random_stream::RandomStream;
+use laconic_campaign::{Disk, SharedFiles};
+use laconic_mvcc::api::{Member, PutRequest};
+use laconic_mvcc::command::Write;
+use laconic_mvcc::node::Settings;
+use laconic_raft::Micros;
+use laconic_wal::PAGE_BYTES;
+
+use crate::cluster::{Cluster, Setup};
+use crate::damage::used_bytes;
+use crate::process::RESTART_AFTER;
+use crate::quota;
+use crate::workload::{get, put, put_of};
+
+const MOMENT: Micros = Micros::from_millis(20);
+const SECOND: Micros = Micros::from_seconds(1);
+/// A member that is down for this long stays down until the check starts it.
+pub const UNTIL_BOOTED: Micros = Micros::from_seconds(100_000);
+/// How many seconds after the others a machine may boot.
+const TOGETHER: &[u64] = &[0];
+const WITHIN_PATIENCE: &[u64] = &[0, 6];
+const AT_ANY_TIME: &[u64] = &[0, 6, 20];
+
+/// The members in their parts.
+pub struct Cast {
+    /// It has the last writes, and then its accident.
+    pub victim: usize,
+    /// The others that have the last writes.
+    pub keepers: Vec<usize>,
+    /// The largest minority, which may lack them.
+    pub behind: Vec<usize>,
+}
+
+impl Cluster {
+    /// A running cluster of `founders` on pages of the real size.
+    pub fn on_real_pages(seed: u64, founders: u64, snapshot_entries: u64) -> Cluster {
+        let settings = Settings { snapshot_entries, ..Settings::new(SECOND) };
+        let setup = Setup { page_bytes: PAGE_BYTES, ..Setup::calm(founders, settings) };
+        let mut cluster = Cluster::new(seed, setup);
+        cluster.judge.expects_damage = true;
+        cluster.repeat(SECOND, Micros::NEVER, Cluster::continue_changes);
+        cluster
+    }
+
+    /// Adds one member after the other, until there are three.
+    fn grow(&mut self) {
+        for id in [2, 3] {
+            self.must_write(0, Write::AddMember(Member { id, ..Member::default() }));
+            let has_joined = |it: &Cluster| {
+                let have_started = it.judge.members.current().all(|(_, one)| one.has_started());
+                have_started && it.configuration().voters.len() as u64 == id
+            };
+            assert!(self.run_until(Micros::from_seconds(30), has_joined), "a member never joins");
+        }
+        self.count("clusters grown from one member");
+    }
+
+    /// Draws the parts. The leader has the last writes.
+    pub fn cast(&mut self) -> Cast {
+        self.wait_for_recovery();
+        self.run_for(SECOND);
+        let leader = self.leader().expect("a healthy cluster has a leader");
+        let mut keepers = self.running();
+        keepers.sort_by_cached_key(|host| (*host != leader, self.random.below(u64::MAX)));
+        let behind = keepers.split_off(keepers.len() / 2 + 1);
+        let victim = keepers.remove(self.random.below(keepers.len() as u64) as usize);
+        Cast { victim, keepers, behind }
+    }
+
+    /// A value that shares a page, fills about one, or needs several.
+    fn any_size(&mut self) -> u64 {
+        let most = *self.random.pick(&[200, 200, 200, 5_000, 20_000]).expect("there are some");
+        self.random.below(most)
+    }
+
+    /// Makes some writes, each in a batch of its own.
+    fn write_some(&mut self) {
+        for _ in 0..=self.random.below(8) {
+            let leader = self.leader().expect("a healthy cluster has a leader");
+            let key = format!("k{}", self.judge.commit()).into();
+            let value = vec![self.random.below(3) as u8; self.any_size() as usize].into();
+            self.must_put(leader, [PutRequest { key, value, ..PutRequest::default() }].into_iter());
+            self.run_for(MOMENT);
+        }
+    }
+
+    /// Cuts the power of those of `hosts` that run.
+    pub fn switch_off(&mut self, hosts: &[usize]) {
+        for &host in hosts {
+            self.crash(host, true, UNTIL_BOOTED);
+        }
+    }
+
+    /// Makes writes that only a bare majority gets, or that the others get late (rule R75).
+    fn write_last(&mut self, cast: &Cast) {
+        if self.one_in(2) {
+            self.switch_off(&cast.behind);
+        }
+        self.write_some();
+    }
+
+    /// Boots the members that are down in any order, and the keepers after one of `delays`.
+    fn boot(&mut self, cast: &Cast, delays: &[u64]) {
+        let delay = Micros::from_seconds(*self.random.pick(delays).expect("there are some"));
+        for host in 0..self.hosts.len() {
+            let late = if cast.keepers.contains(&host) { delay } else { Micros(0) };
+            let at = self.now + late + Micros(self.random.below(RESTART_AFTER.0));
+            self.at(at, move |cluster| cluster.start(host));
+        }
+        self.run_for(delay + RESTART_AFTER);
+    }
+
+    pub fn copy_of_disk(&self, host: usize) -> Disk {
+        self.hosts[host].files.disk().clone()
+    }
+
+    /// Gives the stopped `host` the folder `copy`.
+    pub fn roll_back(&mut self, host: usize, copy: Disk) {
+        self.note(host, format_args!("is rolled back"));
+        self.hosts[host].was_rolled_back = true;
+        *self.hosts[host].files.disk() = copy;
+    }
+
+    /// The last segment of `host`, and the offset of its last byte.
+    pub fn end_of_log(&self, host: usize) -> (String, usize) {
+        let files = &self.hosts[host].files;
+        let name = files.list("log-").pop().expect("a member has a log");
+        let at = used_bytes(files, &name) - 1;
+        (name, at)
+    }
+
+    /// All crash, and each has one bad or stale page. The victim's is often the log's last.
+    fn bad_pages(&mut self, cast: &Cast) {
+        let mut earlier = Vec::from_iter((0..self.hosts.len()).map(|it| self.copy_of_disk(it)));
+        self.write_last(cast);
+        for host in self.running() {
+            let names = self.files_of_start(host);
+            let log_free_at = self.process(host).log_free_at;
+            self.switch_off(&[host]);
+            if self.now <= log_free_at {
+                // The power loss may have ruined a page already.
+                continue;
+            }
+            let (mut name, mut at) = self.end_of_log(host);
+            if host != cast.victim || self.one_in(2) {
+                name.clone_from(self.random.pick(&names).expect("a member has files"));
+                let used = used_bytes(&self.hosts[host].files, &name);
+                at = self.random.below((used + PAGE_BYTES / 2) as u64) as usize;
+            }
+            if self.one_in(4) {
+                self.note(host, format_args!("has a stale page at byte {at} of {name}"));
+                self.hosts[host].files.disk().make_stale(&name, at, &mut earlier[host]);
+            } else {
+                self.spoil_page(host, &name, at);
+            }
+        }
+        self.boot(cast, AT_ANY_TIME);
+        self.count("crashes with a bad page at each member");
+    }
+
+    /// The power fails during a write, and the largest minority does not come back.
+    fn power_loss_during_write(&mut self, cast: &Cast) {
+        self.write_some();
+        let size = self.any_size();
+        self.ask(cast.victim, put_of(size));
+        let span = self.about(self.setup.sync);
+        self.run_for(span);
+        self.switch_off(&self.running());
+        let others = if self.one_in(2) { &cast.keepers } else { &cast.behind };
+        for &host in others.iter().chain([&cast.victim]) {
+            self.start(host);
+        }
+        self.run_until(Micros::from_seconds(20), |it| it.leader().is_some());
+        let serves = self.leader().is_some_and(|leader| self.call(leader, put()).is_ok());
+        assert!(serves, "an ordinary crash needs an operator");
+        self.boot(cast, TOGETHER);
+        self.count("power losses during a write");
+    }
+
+    /// All crash, and the victim's log loses more of its last pages than parity can restore.
+    fn bad_end(&mut self, cast: &Cast) {
+        self.write_last(cast);
+        self.switch_off(&self.running());
+        let (name, end) = self.end_of_log(cast.victim);
+        for page in 0..2 + self.random.below(3) as usize {
+            self.spoil_page(cast.victim, &name, end.saturating_sub(page * PAGE_BYTES));
+        }
+        self.boot(cast, WITHIN_PATIENCE);
+        self.count("logs without their last pages");
+    }
+
+    /// The victim's disk has only claimed to sync its last writes. Nothing in its folder shows it.
+    fn lost_writes(&mut self, cast: &Cast) {
+        let synced = self.copy_of_disk(cast.victim);
+        self.write_last(cast);
+        let crashing = if self.one_in(2) { self.running() } else { vec![cast.victim] };
+        self.switch_off(&crashing);
+        self.roll_back(cast.victim, synced);
+        self.boot(cast, TOGETHER);
+        self.count("lost writes");
+    }
+
+    /// The victim returns with a folder from before its last start, or with an empty one.
+    fn old_folder(&mut self, cast: &Cast) {
+        let mut copy = self.copy_of_disk(cast.victim);
+        // With an empty folder, only a founder among others starts without asking the cluster.
+        if self.setup.members > 1 && self.one_in(2) {
+            copy = SharedFiles::new(0).disk().clone();
+        }
+        self.crash(cast.victim, false, MOMENT);
+        self.wait_for_recovery();
+        self.run_for(SECOND);
+        self.switch_off(&cast.behind);
+        self.run_until(Micros::from_seconds(20), |it| it.leader().is_some());
+        self.write_some();
+        self.switch_off(&self.running());
+        self.roll_back(cast.victim, copy);
+        for _ in 0..self.random.below(4) {
+            self.start(cast.victim);
+            self.run_for(SECOND + SECOND);
+            self.crash(cast.victim, false, UNTIL_BOOTED);
+        }
+        if self.one_in(2) {
+            self.start(cast.victim);
+            self.run_for(SECOND + SECOND);
+        }
+        self.boot(cast, AT_ANY_TIME);
+        self.count("old folders");
+    }
+
+    /// Destroys a file of a lone member, whose operator then follows its advice.
+    fn worse_than_a_page(&mut self) {
+        self.write_some();
+        let names = self.files_of_start(0);
+        self.switch_off(&[0]);
+        let name = self.random.pick(&names).expect("a member has files");
+        self.destroy(0, name);
+        let kept = self.start_alone_as_advised(0);
+        assert!(kept.is_none_or(|index| index >= self.judge.commit()), "a loss is silent");
+    }
+
+    fn have_accidents(&mut self) {
+        self.wait_for_recovery();
+        self.write_some();
+        if self.setup.members == 1 && self.one_in(2) {
+            self.grow();
+        }
+        let is_alone = self.hosts.len() == 1;
+        let accidents: [fn(&mut Cluster, &Cast); 5] = [
+            Cluster::bad_pages,
+            Cluster::power_loss_during_write,
+            Cluster::bad_end,
+            Cluster::lost_writes,
+            Cluster::old_folder,
+        ];
+        let survivable = if is_alone { &accidents[..2] } else { &accidents[..] };
+        for _ in 0..2 {
+            let cast = self.cast();
+            let accident = self.random.pick(survivable).expect("there are some");
+            accident(self, &cast);
+            self.wait_for_recovery();
+            for host in self.running() {
+                assert!(
+                    self.call(host, get()).is_ok(),
+                    "a member does not serve after an accident"
+                );
+                // It must repair its values before the next accident takes other copies.
+                self.node(host).state().keys.versions().for_each(drop);
+            }
+        }
+        if is_alone { self.worse_than_a_page() } else { quota::check(self) }
+    }
+}
+
+/// Replaces `cluster` with a new one, which has accidents. Its story and its counts go on.
+pub fn check(cluster: &mut Cluster, seed: u64) {
+    let mut random = RandomStream::new(seed, "accidents", 0);
+    let founders = *random.pick(&[1, 1, 1, 3, 3, 3, 5]).expect("there are some");
+    let snapshot_entries = *random.pick(&[6, 1_000]).expect("there are some");
+    let old = std::mem::replace(cluster, Cluster::on_real_pages(seed, founders, snapshot_entries));
+    cluster.counts = old.counts;
+    cluster.story = old.story.map(|story| story + "A new cluster has accidents.\n");
+    cluster.have_accidents();
+}

@@ -1,0 +1,136 @@
+//! Starts members as a supervisor does, whatever made them exit. If a member's message gives
+//! advice, the operator follows it (rules R67, R80 and R82).
+
+use laconic_campaign::SharedFiles;
+use laconic_mvcc::disk::{Disk, Recollection, Recovered, Remains, Restart, Unusable};
+use laconic_mvcc::recovery;
+use laconic_raft::Micros;
+use laconic_wal::{Files, Flag, TERM_FILE};
+
+use crate::cluster::Cluster;
+use crate::process::{RESTART_AFTER, value_files};
+
+/// How soon a member that has lost its term asks the others again.
+const ASK_AGAIN_AFTER: Micros = Micros::from_millis(200);
+
+impl Cluster {
+    /// Opens the files of `host` as the server does. `None` if it must wait for other members.
+    pub fn open_repairing(
+        &mut self,
+        host: usize,
+    ) -> Option<Result<(Disk<SharedFiles>, Recovered), laconic_wal::StoreError>> {
+        let own = &self.hosts[host];
+        // The server knows this from its identity file.
+        let has_run = self.damaged_host == Some(host) || !own.files.list(TERM_FILE).is_empty();
+        if !has_run {
+            return Some(self.open(host));
+        }
+        let initial = &self.hosts[0].known;
+        let restart = Restart { me: own.rank, since: own.since, initial, accepts_loss: false };
+        let values = value_files(&own.files);
+        match Disk::open_repairing(|| Ok(own.files.clone()), &values, restart) {
+            Ok((disk, recovered)) => {
+                if !recovered.repairs.is_empty() {
+                    let repairs = &recovered.repairs;
+                    self.note(host, format_args!("repairs {repairs:?}"));
+                    self.count("repairs at a start");
+                }
+                Some(Ok((disk, recovered)))
+            }
+            Err(Unusable::Failed(error)) => {
+                // A correction whose sync has failed may exist only in the cache, and its damage
+                // would return at some power loss. The checks expect none then, so that comes now.
+                if !own.files.list("damaged-").is_empty() {
+                    own.files.disk().crash();
+                }
+                Some(Err(error))
+            }
+            Err(Unusable::Forked) => {
+                self.count("members removed as advised");
+                self.leaving = Some(host);
+                self.retire(host);
+                None
+            }
+            Err(Unusable::NoCopy { cause, .. }) => panic!("a lone member gives up: {cause}"),
+            Err(cause @ (Unusable::TermLost(_) | Unusable::Outdated)) => {
+                let has_reason = self.damaged_host == Some(host) || own.was_rolled_back;
+                assert!(has_reason, "a member loses its term: {cause:?}");
+                if let Some(all) = self.recollection_of(host) {
+                    if let Err(error) = all.store(&values, restart, own.id) {
+                        return Some(Err(error));
+                    }
+                    self.count("terms recollected");
+                }
+                self.at(self.now + ASK_AGAIN_AFTER, move |cluster| cluster.start(host));
+                None
+            }
+        }
+    }
+
+    /// What all other members know about `host`; `None` unless they all run.
+    fn recollection_of(&self, host: usize) -> Option<Recollection> {
+        let mut all = Recollection::default();
+        for (other, machine) in self.hosts.iter().enumerate() {
+            if other != host && !machine.is_retired {
+                let raft = machine.process.as_ref()?.node.raft();
+                all = all.joined_with(Recollection::of(raft, self.hosts[host].rank));
+            }
+        }
+        Some(all)
+    }
+
+    /// Another member has objected to the folder of `host`, so its process ends.
+    pub fn on_objection(&mut self, host: usize, flag: Flag) {
+        assert!(self.hosts[host].was_rolled_back, "an intact disk counts as outdated");
+        self.count("outdated folders");
+        let is_killed_first = flag == Flag::Outdated && self.one_in(2);
+        if !is_killed_first {
+            flag.raise(&mut self.hosts[host].files).expect("the disk works");
+        }
+        self.crash(host, false, RESTART_AFTER);
+    }
+
+    /// Starts the damaged, stopped and lone `host`, with `--force-new-cluster` if it names that. It
+    /// must keep what it has said, and all its old files. Returns the last index that it has then,
+    /// unless it has given up entries.
+    pub fn start_alone_as_advised(&mut self, host: usize) -> Option<u64> {
+        let own = &self.hosts[host];
+        let open = |accepts_loss| {
+            let restart = Restart { me: own.rank, since: 0, initial: &own.known, accepts_loss };
+            Disk::open_repairing(|| Ok(own.files.clone()), &value_files(&own.files), restart)
+        };
+        let with_values = [own.files.list("log-"), own.files.list("values-")].concat();
+        let said = match open(false) {
+            Ok((_, recovered)) => {
+                // Only the very last write can pass for a torn one, and that is never silent.
+                return recovered.torn.is_none().then(|| recovered.stored.log.last_index());
+            }
+            Err(Unusable::NoCopy { remains, .. }) => remains,
+            Err(other) => panic!("a lone member names no way to start it: {other:?}"),
+        };
+        let folder = match open(true) {
+            Ok((disk, recovered)) => force(disk, recovered, own.id, said) + "/",
+            Err(refusal) => {
+                assert!(said.index == 0, "the advised command fails: {refusal:?}");
+                String::new()
+            }
+        };
+        let names = own.files.clone().names().expect("the disk works");
+        let is_kept = |name: &String| names.contains(&format!("{folder}{name}"));
+        assert!(with_values.iter().all(is_kept), "a recovery deletes the old files");
+        self.count("lone members that give up entries");
+        None
+    }
+}
+
+/// Carries out `--force-new-cluster`. Returns the folder with the old files.
+fn force(mut disk: Disk<SharedFiles>, mut recovered: Recovered, id: u64, said: Remains) -> String {
+    assert!(said.index > 0, "an empty store replaces a damaged one");
+    let whole = recovery::with_whole_log(recovered.state.clone(), recovered.stored.log.clone());
+    let keys = &whole.state.keys;
+    let is_as_said = keys.count() == said.keys && keys.revision() == said.revision;
+    assert!(is_as_said, "a recovery keeps something else than {said:?}");
+    let alone = recovery::alone(whole, id, recovered.stored.term).expect("it is a member");
+    let kept_in = recovery::start_from(alone, &mut disk, &mut recovered).expect("the disk works");
+    kept_in.expect("a recovery keeps no old files")
+}

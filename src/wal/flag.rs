@@ -1,0 +1,50 @@
+//! Empty files that keep what a member knows about its own folder across restarts. They have no
+//! page that could go bad.
+
+use std::io;
+
+use super::Files;
+
+/// Something that is wrong with a folder, or may be.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Flag {
+    /// A last write was dropped that may have been acknowledged (rule R79).
+    Doubt,
+    /// Another member knows a later start of this one (rule R80).
+    Outdated,
+    /// The folder was found outdated after it had been in use, so it may have another history than
+    /// the cluster (rule R80).
+    Forked,
+}
+
+#[allow(clippy::missing_errors_doc, reason = "each method can fail with any I/O error")]
+impl Flag {
+    /// The name of its file.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Flag::Doubt => "doubt",
+            Flag::Outdated => "outdated",
+            Flag::Forked => "forked",
+        }
+    }
+
+    /// Whether the folder has this flag.
+    pub fn is_raised(self, files: &mut dyn Files) -> io::Result<bool> {
+        Ok(files.names()?.iter().any(|name| name == self.name()))
+    }
+
+    /// Sets this flag, and syncs that.
+    pub fn raise(self, files: &mut dyn Files) -> io::Result<()> {
+        files.create(self.name(), 0)?;
+        files.sync_folder()
+    }
+
+    /// Removes this flag if it is there, and syncs that.
+    pub fn lower(self, files: &mut dyn Files) -> io::Result<()> {
+        if self.is_raised(files)? {
+            files.remove(self.name())?;
+            files.sync_folder()?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,155 @@
+//! Heals a log with parity before it is opened: restores bad pages, and drops a torn last write
+//! (rules R78 and R79). What remains damaged is left to [`salvage`](super::salvage).
+
+use std::io;
+
+use super::flag::Flag;
+use super::pages::{self, Pages, is_zero};
+use super::restoring::{Chain, restore_header};
+use super::salvage::failed;
+use super::segment::{self, Header};
+use super::{Files, Owner, StoreError, aside, is_damage, parity, snapshot};
+
+/// What [`heal`] has done.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Healed {
+    /// The files that had a bad page, each with the offset of its first damage.
+    pub restored: Vec<(String, usize)>,
+    /// The file and offset of an incomplete last write, which was dropped.
+    pub torn: Option<(String, usize)>,
+}
+
+/// What the parity says about the bytes behind a segment's last readable batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum End {
+    /// The log goes on in the next segment.
+    Closed,
+    /// No later write was completed.
+    Certain,
+    /// One more write may have begun. If it was completed, it has lost several pages since.
+    Doubtful,
+    /// Synced batches may be lost.
+    Unknown,
+}
+
+impl End {
+    fn of(chain: &Chain, segment: &[u8]) -> End {
+        if chain.is_closed(segment) {
+            End::Closed
+        } else if chain.last_behind(segment).is_some() {
+            End::Unknown
+        } else if chain.earlier_parity(segment).is_stored_for(chain.number + 1, segment) {
+            End::Certain
+        } else if chain.parity.is_stored_for(chain.number, segment) {
+            End::Doubtful
+        } else {
+            End::Unknown
+        }
+    }
+}
+
+/// Heals the segments that the log of `owner` needs. A crash only makes the next start repeat that.
+///
+/// # Errors
+/// If the files belong to another member, or any I/O error that is no damage.
+pub fn heal(files: &mut dyn Files, owner: &Owner) -> Result<Healed, StoreError> {
+    let names = files.names().map_err(|source| failed(files, "", source))?;
+    let front = names.iter().filter_map(|name| snapshot::number(name)).max();
+    let mut numbers = Vec::from_iter(names.iter().filter_map(|name| segment::number(name)));
+    numbers.retain(|number| Some(*number) >= front);
+    numbers.sort_unstable();
+
+    let mut healed = Healed::default();
+    for name in numbers.into_iter().map(segment::name) {
+        let found = match files.read_pages(&name) {
+            Err(error) if is_damage(&error) => continue,
+            read => read.map_err(|source| failed(files, &name, source))?,
+        };
+        let mut content = found.content.clone();
+        if !segment::is_whole(&content) && !restore_header(&mut content, files.page_bytes()) {
+            continue;
+        }
+        let header = Header::decode(&files.path(&name), &content, owner)?;
+        let Some(header) = header.filter(Header::has_parity) else { continue };
+        content.resize(header.size as usize, 0);
+        let done = Segment { name: &name, header, found, content }.heal(files, &mut healed);
+        done.map_err(|source| failed(files, &name, source))?;
+    }
+    Ok(healed)
+}
+
+/// One segment, as it was found and as it will be.
+struct Segment<'a> {
+    name: &'a str,
+    header: Header,
+    found: Pages,
+    content: Vec<u8>,
+}
+
+impl Segment<'_> {
+    fn heal(mut self, files: &mut dyn Files, healed: &mut Healed) -> io::Result<()> {
+        let mut chain = Chain::of(&self.header, &self.content);
+        let mut end = End::of(&chain, &self.content);
+        let mut has_rest = !is_zero(&self.content[chain.last.end..]);
+        if has_rest || matches!(end, End::Doubtful | End::Unknown) {
+            chain.restore(&mut self.content);
+            end = End::of(&chain, &self.content);
+            has_rest = !is_zero(&self.content[chain.last.end..]);
+        }
+        let damaged_at = self.first_damage();
+        // No power loss shortens a file.
+        let is_cut_off = end == End::Doubtful && self.found.content.len() < self.content.len();
+        if end == End::Unknown || is_cut_off {
+            return self.store_restored(files, &chain);
+        }
+        if damaged_at.is_some() || end == End::Doubtful {
+            aside::keep_copy(files, self.name, &self.found.content)?;
+        }
+        if end == End::Doubtful {
+            // The next step erases the reason for the doubt.
+            Flag::Doubt.raise(files)?;
+        }
+        self.store_ending_at(files, &chain)?;
+        healed.restored.extend(damaged_at.map(|at| (files.path(self.name), at)));
+        if end == End::Doubtful || (end == End::Certain && has_rest) {
+            healed.torn = Some((files.path(self.name), chain.last.end));
+        }
+        Ok(())
+    }
+
+    /// The first page that was unreadable or missing, or that is restored.
+    fn first_damage(&self) -> Option<usize> {
+        self.found.outdated(&self.content, 0..self.content.len(), self.header.page).first().copied()
+    }
+
+    /// Writes only the pages that are wholly restored. An unreadable page may yet come back.
+    fn store_restored(&self, files: &mut dyn Files, chain: &Chain) -> io::Result<()> {
+        pages::rewrite(files, self.name, &self.content, &self.steps_before_last_page(chain))
+    }
+
+    /// Parity makes up for one page, so a power loss must not meet two of these being written.
+    fn steps_before_last_page(&self, chain: &Chain) -> Vec<Vec<usize>> {
+        let page = self.header.page;
+        let mut restored =
+            self.found.outdated(&self.content, 0..chain.last.end / page * page, page);
+        restored.retain(|at| !parity::both_pages(page).contains(at));
+        restored.into_iter().map(|at| vec![at]).collect()
+    }
+
+    /// Makes the file what it was after the sync of the last batch of `chain`.
+    fn store_ending_at(&mut self, files: &mut dyn Files, chain: &Chain) -> io::Result<()> {
+        self.content[chain.last.end..].fill(0);
+        chain.store_parity(&mut self.content);
+
+        // In this order, one parity page protects the last page while that is written.
+        let page = self.header.page;
+        let parts = [
+            parity::page_of(chain.number, page),
+            chain.last.end / page * page..self.content.len(),
+            parity::page_of(chain.number + 1, page),
+        ];
+        let mut steps = self.steps_before_last_page(chain);
+        steps.extend(parts.map(|part| self.found.outdated(&self.content, part, page)));
+        pages::rewrite(files, self.name, &self.content, &steps)
+    }
+}
