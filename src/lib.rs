@@ -15,7 +15,6 @@
 #![allow(missing_docs)]
 
 pub mod cli;
-mod course_campaign;
 
 pub use budget::tuning_file;
 pub use sim::{campaign, tune};
@@ -172,12 +171,12 @@ pub mod sim {
             pub use laconic_sim::campaign::judge::{Violation, ViolationKind, judge};
         }
         pub mod results {
-            pub use crate::course_campaign::{Block, Found, merge, open};
             pub use laconic_campaign::results::{BLOCK, Failure, MergeError, Plan};
             pub use laconic_sim::campaign::driver::ENOUGH_RUNS;
+            pub use laconic_sim::campaign::library::{Block, Found, merge, open};
         }
         pub mod runner {
-            pub use crate::course_campaign::{Watcher, run_all};
+            pub use laconic_sim::campaign::library::{Watcher, run_all};
         }
         pub mod shrink {
             pub use laconic_sim::campaign::shrink::{Shrunk, shrink, size};

@@ -1,14 +1,14 @@
 //! Every message is accounted for, and so is every microsecond of a latency.
 
-use laconic::budget::report::BudgetReport;
-use laconic::budget::{Analysis, RunInfo};
-use laconic::raft::Member;
-use laconic::record::{Fact, Record, Sink};
-use laconic::sim::delays::Delays;
-use laconic::sim::folder::{Tuned, client_requests, run_json};
-use laconic::sim::outcome::{RunMeasurements, RunOutcome, Setup, judge};
-use laconic::sim::scenario::{COURSE, Scenario};
-use laconic::sim::virtual_time::{Keep, VirtualOptions, run};
+use laconic_budget::report::BudgetReport;
+use laconic_budget::{Analysis, RunInfo};
+use laconic_raft::Member;
+use laconic_records::{Fact, Record, Sink};
+use laconic_sim::delays::Delays;
+use laconic_sim::folder::{Tuned, client_requests, run_json};
+use laconic_sim::outcome::{RunMeasurements, RunOutcome, Setup, judge};
+use laconic_sim::scenario::{COURSE, Scenario};
+use laconic_sim::virtual_time::{Keep, VirtualOptions, run};
 
 use crate::{analysed, scenario, tuning};
 
@@ -104,7 +104,7 @@ fn one_count_that_is_wrong_in_a_replica_is_caught() {
         }
     }
     let mut misnamed = records.clone();
-    if let Fact::Sent { to: laconic::raft::To::Member(to), .. } = &mut misnamed[place].fact {
+    if let Fact::Sent { to: laconic_raft::To::Member(to), .. } = &mut misnamed[place].fact {
         let other = (0..5).map(Member).find(|other| *other != sender && *other != *to);
         *to = other.unwrap();
     }

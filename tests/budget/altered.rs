@@ -1,8 +1,8 @@
 //! Saved runs with altered records or numbers, for which the correct report is known.
 
-use laconic::budget::{BudgetReport, FrontPlot, FrontPoint, Standing, chart, diff, document, text};
-use laconic::raft::{Event, Member, MemberSet, Micros};
-use laconic::record::{AnswerKind, Decision, Fact, Fate, Knob, Reason, Record, SIMULATOR};
+use laconic_budget::{BudgetReport, FrontPlot, FrontPoint, Standing, chart, diff, document, text};
+use laconic_raft::{Event, Member, MemberSet, Micros};
+use laconic_records::{AnswerKind, Decision, Fact, Fate, Knob, Reason, Record, SIMULATOR};
 
 use crate::kept::Kept;
 
@@ -159,7 +159,7 @@ fn the_bars_of_limits_show_what_was_spent_of_them() {
     let mut report = Kept::read("textbook").report();
     let limit = report.limits[0].clone();
     let widths = |allowed: f64, spent: Option<f64>, report: &mut BudgetReport| {
-        let one = laconic::budget::report::LimitRow { allowed, spent, ..limit.clone() };
+        let one = laconic_budget::report::LimitRow { allowed, spent, ..limit.clone() };
         report.limits = vec![one];
         let picture = chart(report, "limits").unwrap().picture();
         numbers(&picture, "width")

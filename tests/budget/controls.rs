@@ -1,12 +1,12 @@
 //! Each finding must fire on runs that have the flaw by construction, at three magnitudes on ten
 //! seeds, and must not fire on runs without the flaw.
 
-use laconic::budget::Limits;
-use laconic::budget::report::BudgetReport;
-use laconic::raft::tuning::{FanOut, HeartbeatAnswers, Reads};
-use laconic::raft::{Member, Micros, Tuning};
-use laconic::record::Fact;
-use laconic::sim::scenario::{Event, EventKind, Scenario};
+use laconic_budget::Limits;
+use laconic_budget::report::BudgetReport;
+use laconic_raft::tuning::{FanOut, HeartbeatAnswers, Reads};
+use laconic_raft::{Member, Micros, Tuning};
+use laconic_records::Fact;
+use laconic_sim::scenario::{Event, EventKind, Scenario};
 use rayon::prelude::*;
 
 use crate::accounting::{records, report};

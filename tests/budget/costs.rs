@@ -1,9 +1,10 @@
 //! The costs of fan-outs, computed and measured on the same arrivals: they agree within one percent
 //! (design §3).
 
-use laconic::budget::bounds::{self, others_needed};
-use laconic::raft::Tuning;
-use laconic::raft::tuning::FanOut;
+use laconic_budget::bounds;
+use laconic_budget::bounds::others_needed;
+use laconic_raft::Tuning;
+use laconic_raft::tuning::FanOut;
 
 use crate::{analysed, charged, isolated_puts, tuning};
 
@@ -77,8 +78,8 @@ fn a_batch_takes_two_hops_thriftily_and_one_a_follower_along_a_chain() {
 /// than the floor for its delay.
 #[test]
 fn no_run_undercuts_its_floor() {
-    for name in laconic::sim::scenario::COURSE {
-        for (profile, _) in laconic::tuning_file::EMBEDDED {
+    for name in laconic_sim::scenario::COURSE {
+        for (profile, _) in laconic_budget::tuning_file::EMBEDDED {
             let scenario = crate::scenario(name);
             let report = analysed(&scenario, &tuning(profile), false, 2).report;
             let f = report.trade_off.others_needed;

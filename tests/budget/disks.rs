@@ -1,16 +1,16 @@
 //! Reports mention disks only if the replicas have them.
 
-use laconic::budget::BudgetReport;
-use laconic::raft::tuning::FanOut;
-use laconic::raft::{Member, Micros, Tuning};
-use laconic::sim::scenario::{Fault, FaultKind, Found, Scenario, Whom};
+use laconic_budget::BudgetReport;
+use laconic_raft::tuning::FanOut;
+use laconic_raft::{Member, Micros, Tuning};
+use laconic_sim::scenario::{Fault, FaultKind, FaultTarget, Found, Scenario};
 
 use crate::accounting::assert_accounted_for;
 use crate::{analysed, scenario, tuning};
 
 /// The same, where replicas have disks: one fails and comes back when no more requests are made.
 pub fn with_disks(mut scenario: Scenario) -> Scenario {
-    let whom = Whom::Replica(Member(0));
+    let whom = FaultTarget::Replica(Member(0));
     let kind = FaultKind::Restart { whom, found: Found::Kept, told: false };
     let (at, lasts) = (scenario.lifetime, Micros::from_millis(100));
     scenario.network.faults = vec![Fault { kind, at, lasts }];

@@ -1,7 +1,8 @@
 //! All formats carry the same numbers. The difference of two runs is tested too.
 
-use laconic::budget::{BudgetReport, diff, document, html, markdown, text};
-use laconic::raft::tuning::FanOut;
+use laconic_budget::html::html;
+use laconic_budget::{BudgetReport, diff, document, markdown, text};
+use laconic_raft::tuning::FanOut;
 
 use crate::{analysed, scenario, tuning};
 
@@ -148,7 +149,7 @@ fn a_run_does_not_differ_from_itself_and_one_knob_is_named_first() {
     let mut frequent = fast.clone();
     frequent.heartbeat_interval_us = 50_000;
     let mut confirm = fast.clone();
-    confirm.reads = laconic::raft::tuning::Reads::Confirm;
+    confirm.reads = laconic_raft::tuning::Reads::Confirm;
     let turned = [(chain, "replicate"), (frequent, "heartbeat"), (confirm, "confirm")];
     for (tuning, cause) in turned {
         let other = analysed(&scenario, &tuning, false, 1).report;

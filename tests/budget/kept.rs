@@ -14,17 +14,17 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use flate2::{Compression, read::GzDecoder, write::GzEncoder};
-use laconic::archive::{RunRecords, read_history};
-use laconic::budget::report::{
+use laconic_budget::html::html;
+use laconic_budget::report::{
     FailedCheck, FindingVerdict, Recommendation, Spread, Verification, VerifiedRow,
 };
-use laconic::budget::{
+use laconic_budget::{
     Analysis, BudgetReport, Chart, FrontPlot, FrontPoint, RunInfo, SpreadPanel, SpreadRow,
-    Standing, chart, chart_names, diff, document, html, markdown, page, read_run, spreads, summary,
-    text,
+    Standing, chart, chart_names, diff, document, markdown, page, read_run, spreads, summary, text,
 };
-use laconic::raft::{Cause, Disposition, Event, Kind, Member, Micros, To, Why};
-use laconic::record::{AnswerKind, ClientRequest, Fact, Fate, Record, SIMULATOR};
+use laconic_raft::{Cause, Disposition, Event, Kind, Member, Micros, To, Why};
+use laconic_records::archive::{RunRecords, read_history};
+use laconic_records::{AnswerKind, ClientRequest, Fact, Fate, Record, SIMULATOR};
 use serde_json::{Value, json};
 
 /// Profile, number of replicas, requests, share of gets, drops, what happens, seed.
@@ -74,7 +74,7 @@ fn done(name: &str) -> Done {
 }
 
 fn place(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/budget/kept").join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("kept").join(name)
 }
 
 fn packed(text: &str) -> Vec<u8> {
@@ -105,7 +105,9 @@ fn keep(name: &str) {
     fs::write(folder.path().join(format!("{name}.json")), scenario.to_string()).unwrap();
     fs::write(folder.path().join(format!("{name}.toml")), profile).unwrap();
     let words = format!("sim {name}.json --seed {seed} --profile {name}.toml --out {name}");
-    let mut laconic = Command::new(env!("CARGO_BIN_EXE_laconic"));
+    let mut laconic = Command::new(env!("CARGO"));
+    let manifest = concat!(env!("CARGO_MANIFEST_DIR"), "/../../Cargo.toml");
+    laconic.args(["run", "--quiet", "--manifest-path", manifest, "--"]);
     let told = laconic.args(words.split(' ')).current_dir(folder.path()).output().unwrap();
     let run = folder.path().join(name);
     let mut files =

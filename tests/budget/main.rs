@@ -5,19 +5,16 @@ mod accounting;
 mod altered;
 mod controls;
 mod costs;
-mod damage;
 mod disks;
 mod formats;
 mod kept;
-mod real;
 mod verification;
 
-use laconic::budget::BudgetReport;
-use laconic::budget::report::{Finding, FindingVerdict};
-use laconic::raft::{Micros, Tuning};
-use laconic::sim::scenario::Scenario;
-use laconic::tune::{Experiment, Rerun};
-use laconic::tuning_file;
+use laconic_budget::report::{Finding, FindingVerdict};
+use laconic_budget::{BudgetReport, tuning_file};
+use laconic_raft::{Micros, Tuning};
+use laconic_sim::scenario::Scenario;
+use laconic_sim::tune::{Experiment, Rerun};
 
 /// The knobs of an embedded profile.
 fn tuning(profile: &str) -> Tuning {

@@ -1,8 +1,8 @@
 //! How often a candidate retries its requests to silent members.
 
-use laconic::raft::message::Append;
-use laconic::raft::{Cause, Member, Message, Micros, RoleName, Tuning};
-use laconic::wire::{Datagram, Payload};
+use laconic_raft::message::Append;
+use laconic_raft::{Cause, Member, Message, Micros, RoleName, Tuning};
+use laconic_replica::wire::{Datagram, Payload};
 
 use crate::cluster::{Cluster, Fate, course, fast, ms, without_check_quorum};
 use crate::solo::{Solo, append, pre_vote_causes, pre_vote_reply};

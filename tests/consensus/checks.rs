@@ -1,10 +1,10 @@
 //! The invariants catch what they are made to catch: step by step and from scratch, on good states
 //! and on states that no cluster can reach.
 
-use laconic::raft::grounds::Grounds;
-use laconic::raft::invariants::{Broken, Invariants, check_all};
-use laconic::raft::message::Append;
-use laconic::raft::{Entry, Event, Input, Member, Message, Micros, Output, Raft, RoleName, Term};
+use laconic_raft::grounds::Grounds;
+use laconic_raft::invariants::{Broken, Invariants, check_all};
+use laconic_raft::message::Append;
+use laconic_raft::{Entry, Event, Input, Member, Message, Micros, Output, Raft, RoleName, Term};
 
 use crate::cluster::{Cluster, Fate, fast, ms};
 use crate::solo::{accepted, append, pre_vote_reply, vote_reply};
@@ -49,7 +49,7 @@ impl Puppets {
 
     /// Delivers an append from the leader `from` to `rank`.
     fn append(&mut self, rank: u8, from: u8, term: Term, terms: &[Term], commit: u64) {
-        let route = laconic::raft::message::Route::direct(Member(rank));
+        let route = laconic_raft::message::Route::direct(Member(rank));
         let append = Append { route, commit, ..append(from, term, (0, 0), terms) };
         self.tell(rank, from, Message::Append(append));
     }
@@ -96,7 +96,7 @@ fn two_commands_of_a_term_at_an_index_are_seen() {
     let mut forged = other.entries.to_vec();
     forged[1].command = (*b"[\"0100\",\"x\",\"y\",\"z\"]").into();
     other.entries = forged.into();
-    other.route = laconic::raft::message::Route::direct(Member(1));
+    other.route = laconic_raft::message::Route::direct(Member(1));
     puppets.tell(1, 2, Message::Append(other));
     let broken = Broken::LogMatching { index: 2, term: 1 };
     assert_eq!(puppets.check_all(), Err(broken.clone()));
@@ -130,7 +130,7 @@ fn two_commands_of_a_term_that_are_both_committed_are_seen() {
     let mut forged = append(2, 1, (0, 0), &[1]);
     let command = (*b"[\"0100\",\"x\",\"y\",\"z\"]").into();
     forged.entries = [Entry { term: 1, command }].into();
-    forged.route = laconic::raft::message::Route::direct(Member(1));
+    forged.route = laconic_raft::message::Route::direct(Member(1));
     puppets.tell(1, 2, Message::Append(Append { commit: 1, ..forged }));
     let committed = Event::Committed { through: 1 };
     let mut invariants = Invariants::new(3);
@@ -255,7 +255,7 @@ fn a_follower_that_is_counted_for_what_it_has_not_is_seen() {
     let woken = Event::TermStarted { term: 2 };
     assert_eq!(puppets.grounds(&mut grounds, 0, &woken), Ok(()), "it counts nobody yet");
     let sent = |through| {
-        let route = laconic::raft::message::Route::direct(Member(1));
+        let route = laconic_raft::message::Route::direct(Member(1));
         accepted(&Append { route, round: 1, ..append(0, 2, (0, 0), &[]) }, through)
     };
     puppets.tell(0, 1, sent(0));
@@ -274,7 +274,7 @@ fn a_lease_behind_which_no_promises_stand_is_seen() {
     let term = puppets.rafts[0].term();
     let mut grounds = Grounds::new(3);
     let woken = Event::TermStarted { term };
-    let route = laconic::raft::message::Route::direct(Member(1));
+    let route = laconic_raft::message::Route::direct(Member(1));
     let promising = |promise| Append { route, promise, ..append(0, term, (0, 0), &[term]) };
     puppets.tell(1, 0, Message::Append(promising(Micros(0))));
     puppets.tell(0, 1, accepted(&promising(Micros(0)), 1));

@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
-use laconic::interface::{Address, Operation, Outcome, Request};
-use laconic::raft::invariants::{Invariants, check_all};
-use laconic::raft::tuning::{HeartbeatTo, Reads};
-use laconic::raft::{Index, Member, MemberSet, Message, Micros, Raft, RoleName, Tuning};
-use laconic::record::{Fact, Record};
-use laconic::replica::{Arrival, Replica};
-use laconic::wire::{Datagram, Membership, Payload};
+use laconic_raft::invariants::{Invariants, check_all};
+use laconic_raft::tuning::{HeartbeatTo, Reads};
+use laconic_raft::{Index, Member, MemberSet, Message, Micros, Raft, RoleName, Tuning};
+use laconic_records::{Address, Fact, Membership, Outcome, Record};
+use laconic_replica::interface::{Operation, Request};
+use laconic_replica::wire::{Datagram, Payload};
+use laconic_replica::{Arrival, Replica};
 
 use crate::inspect::check_order;
 
@@ -37,7 +37,7 @@ pub fn fast() -> Tuning {
 }
 
 fn profile(name: &str) -> Tuning {
-    laconic::tuning_file::load(name).expect("a profile").tuning
+    laconic_budget::tuning_file::load(name).expect("a profile").tuning
 }
 
 /// Like [`fast`], but each append is answered immediately.

@@ -4,10 +4,10 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use laconic::raft::tuning::{Control, FanOut};
-use laconic::raft::{Deposed, Event, Member, Micros, Tuning};
-use laconic::record::Fact;
-use laconic::sim::random_stream::{Probability, RandomStream};
+use laconic_campaign::random_stream::{Probability, RandomStream};
+use laconic_raft::tuning::{Control, FanOut};
+use laconic_raft::{Deposed, Event, Member, Micros, Tuning};
+use laconic_records::Fact;
 use rayon::prelude::*;
 
 use crate::cluster::{Cluster, Fate, Flight, course, ms};
@@ -16,7 +16,7 @@ use crate::cluster::{Cluster, Fate, Flight, course, ms};
 const PRICE_US: u64 = 500;
 
 fn textbook() -> Tuning {
-    laconic::tuning_file::load("textbook").expect("a profile").tuning
+    laconic_budget::tuning_file::load("textbook").expect("a profile").tuning
 }
 
 fn adaptive(base: Tuning) -> Tuning {
@@ -238,7 +238,7 @@ fn limits_on_idle_messages_are_kept() {
 fn no_decision_causes_an_election() {
     for seed in 0..1_000u64 {
         let profile = ["textbook", "course", "eager"][seed as usize % 3];
-        let base = laconic::tuning_file::load(profile).expect("a profile").tuning;
+        let base = laconic_budget::tuning_file::load(profile).expect("a profile").tuning;
         let count = [3, 5, 5, 9][seed as usize % 4];
         let mut cluster = Cluster::new(count, seed, adaptive(base));
         let way = 100 + seed * 37 % 3_000;
@@ -269,7 +269,7 @@ fn decisions_are_recorded_with_what_was_measured() {
         let mut cluster = Cluster::new(3, 1, tuning);
         cluster.elect();
         cluster.run_for(ms(3_000));
-        let decided = |record: &laconic::record::Record| match record.fact {
+        let decided = |record: &laconic_records::Record| match record.fact {
             Fact::Decided(decision) => Some((record.source, decision)),
             _ => None,
         };

@@ -1,8 +1,8 @@
 //! What replication costs, to the message (design section 3).
 
-use laconic::raft::tuning::{FanOut, HeartbeatAnswers};
-use laconic::raft::{Cause, Event, Kind, Member, Micros, Tuning, Why};
-use laconic::sim::random_stream::{Probability, RandomStream};
+use laconic_campaign::random_stream::{Probability, RandomStream};
+use laconic_raft::tuning::{FanOut, HeartbeatAnswers};
+use laconic_raft::{Cause, Event, Kind, Member, Micros, Tuning, Why};
 
 use crate::cluster::{Cluster, Fate, course, fast, ms};
 

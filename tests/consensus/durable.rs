@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use laconic::interface::Address;
-use laconic::raft::{Life, Stored, Tuning};
-use laconic::replica::{Replica, Written};
-use laconic::wire::{Datagram, Membership};
+use laconic_raft::{Incarnation, Stored, Tuning};
+use laconic_records::{Address, Membership};
+use laconic_replica::Replica;
+use laconic_replica::wire::Datagram;
+use laconic_wal::Written;
 
 use crate::solo::Solo;
 
@@ -16,7 +17,7 @@ pub struct Durable {
     /// What its disk has.
     pub disk: Stored,
     life: u32,
-    lives: Arc<[Life]>,
+    lives: Arc<[Incarnation]>,
 }
 
 impl Durable {

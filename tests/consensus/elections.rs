@@ -1,6 +1,6 @@
 //! Elections, message by message.
 
-use laconic::raft::{Event, Micros, RoleName};
+use laconic_raft::{Event, Micros, RoleName};
 
 use crate::cluster::{course, ms};
 use crate::solo::{Solo, pre_vote_reply, pre_vote_request, vote, vote_reply, vote_request};

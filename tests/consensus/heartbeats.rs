@@ -5,10 +5,10 @@
 //! (some minutes). Rivals are worked out, not run: with losses that are independent, their rates
 //! are known.
 
-use laconic::raft::tuning::Control;
-use laconic::raft::{Event, Micros, Tuning};
-use laconic::record::{Fact, Record};
-use laconic::sim::random_stream::{Probability, RandomStream};
+use laconic_campaign::random_stream::{Probability, RandomStream};
+use laconic_raft::tuning::Control;
+use laconic_raft::{Event, Micros, Tuning};
+use laconic_records::{Fact, Record};
 use rayon::prelude::*;
 
 use crate::cluster::{Cluster, Fate, Flight, course, ms};

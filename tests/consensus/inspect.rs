@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use laconic::interface::{Address, Operation, Outcome};
-use laconic::kv::Command;
-use laconic::raft::{Cause, Disposition, Event, Index, Kind, Member, Message, Micros, To, Why};
-use laconic::record::{AnswerKind, Fact, Record, RequestId, request_id};
-use laconic::wire::{Datagram, Payload};
+use laconic_raft::{Cause, Disposition, Event, Index, Kind, Member, Message, Micros, To, Why};
+use laconic_records::{Address, AnswerKind, Fact, Outcome, Record, RequestId, request_id};
+use laconic_replica::interface::Operation;
+use laconic_replica::kv::Command;
+use laconic_replica::wire::{Datagram, Payload};
 
 use crate::cluster::{Cluster, Name, fast, ms};
 

@@ -1,12 +1,12 @@
 //! The limits of the knobs, each from both sides.
 
-use laconic::raft::Tuning;
-use laconic::raft::tuning::{Control, Violation};
+use laconic_raft::Tuning;
+use laconic_raft::tuning::{Control, Violation};
 
 use crate::cluster::course;
 
 fn textbook() -> Tuning {
-    laconic::tuning_file::load("textbook").expect("a profile").tuning
+    laconic_budget::tuning_file::load("textbook").expect("a profile").tuning
 }
 
 /// The knob that breaks its rule, if any.

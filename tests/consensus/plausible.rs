@@ -1,8 +1,8 @@
 //! Implausible messages are dropped and change nothing. Each case is valid except for one field.
 //! The largest plausible values are accepted.
 
-use laconic::raft::message::{Append, AppendReply, Hint, Position, Refusal, Repeated, Route};
-use laconic::raft::{Disposition, Member, MemberSet, Message, Tuning};
+use laconic_raft::message::{Append, AppendReply, Hint, Position, Refusal, Repeated, Route};
+use laconic_raft::{Disposition, Member, MemberSet, Message, Tuning};
 
 use crate::cluster::{fast, ms};
 use crate::solo::{
@@ -131,7 +131,7 @@ fn only_answers_to_candidates_have_term_0() {
     assert!(!is_believed(2, vote_reply(FARTHEST_TERM + 1, false)));
     let heard = |heard_commit| {
         let Message::VoteReply(reply) = vote_reply(3, true) else { unreachable!() };
-        Message::VoteReply(laconic::raft::message::VoteReply { heard_commit, ..reply })
+        Message::VoteReply(laconic_raft::message::VoteReply { heard_commit, ..reply })
     };
     assert!(is_believed(2, heard(FARTHEST_INDEX)) && !is_believed(2, heard(FARTHEST_INDEX + 1)));
 }

@@ -5,10 +5,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use laconic::interface::{Address, Operation, Outcome};
-use laconic::raft::tuning::{FanOut, HeartbeatAnswers, Reads, ResendFrom};
-use laconic::raft::{Member, Micros, Tuning};
-use laconic::sim::random_stream::{Probability, RandomStream};
+use laconic_campaign::random_stream::{Probability, RandomStream};
+use laconic_raft::tuning::{FanOut, HeartbeatAnswers, Reads, ResendFrom};
+use laconic_raft::{Member, Micros, Tuning};
+use laconic_records::{Address, Outcome};
+use laconic_replica::interface::Operation;
 
 use crate::cluster::{
     CLIENT, Cluster, Fate, Name, ONE_WAY, course, fast, ms, quiet, watched, without_check_quorum,

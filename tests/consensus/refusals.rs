@@ -1,10 +1,10 @@
 //! Sound requests that cannot be served: if no datagram can carry the entry or the answer, the
 //! request is refused, and the records say why.
 
-use laconic::interface::{Operation, Outcome};
-use laconic::raft::Tuning;
-use laconic::record::Fact;
-use laconic::wire::{Garbage, MOST_DATAGRAM_BYTES, encoded_length};
+use laconic_raft::Tuning;
+use laconic_records::{Fact, Garbage, Outcome};
+use laconic_replica::interface::Operation;
+use laconic_replica::wire::{MAX_DATAGRAM_BYTES, encoded_length};
 
 use crate::cluster::{CLIENT, fast, ms};
 use crate::solo::{Solo, answered, answers};
@@ -48,13 +48,13 @@ fn a_get_whose_answer_no_datagram_can_carry_fails() {
     let ok = Outcome::Ok(Some(value.as_str().into()));
     let out = solo.get("k", "r");
     assert_eq!(answered(&out, &ok), ["r"]);
-    let room = MOST_DATAGRAM_BYTES - encoded_length(solo.replica.members(), &out[0]);
+    let room = MAX_DATAGRAM_BYTES - encoded_length(solo.replica.members(), &out[0]);
     let longest = "r".repeat(1 + room);
     // This long answer fills half of the simulator's socket, so the next one waits (rule R27).
     solo.wait(ms(5));
     let out = solo.get("k", &longest);
     assert_eq!(answered(&out, &ok), [longest.as_str()]);
-    assert_eq!(encoded_length(solo.replica.members(), &out[0]), MOST_DATAGRAM_BYTES);
+    assert_eq!(encoded_length(solo.replica.members(), &out[0]), MAX_DATAGRAM_BYTES);
     solo.wait(ms(5));
     let longer = "r".repeat(2 + room);
     assert_eq!(answered(&solo.get("k", &longer), &Outcome::Fail), [longer.as_str()]);
@@ -63,7 +63,7 @@ fn a_get_whose_answer_no_datagram_can_carry_fails() {
     assert_eq!(answered(&solo.get("k", &quotes), &Outcome::Fail), [quotes.as_str()]);
     let too_long = |fact: &(Garbage, u32)| fact.0 == Garbage::LongAnswer;
     assert_eq!(told(&solo).iter().filter(|fact| too_long(fact)).count(), 2);
-    assert_eq!(told(&solo)[0], (Garbage::LongAnswer, MOST_DATAGRAM_BYTES as u32 + 1));
+    assert_eq!(told(&solo)[0], (Garbage::LongAnswer, MAX_DATAGRAM_BYTES as u32 + 1));
 }
 
 /// A control character takes six bytes in JSON, and the answer carries the MID as well. No answer
@@ -76,7 +76,7 @@ fn a_get_whose_answer_is_too_long_only_as_json_fails() {
     let out = solo.wait(ms(1));
     assert_eq!(answered(&solo.acknowledge(&out), &Outcome::Ok(None)), ["m"]);
     let mid = "\u{2}".repeat(400);
-    assert!((value.len() + mid.len()) * 6 > MOST_DATAGRAM_BYTES);
+    assert!((value.len() + mid.len()) * 6 > MAX_DATAGRAM_BYTES);
     solo.wait(ms(5));
     assert_eq!(answered(&solo.get("k", &mid), &Outcome::Fail), [mid]);
 }

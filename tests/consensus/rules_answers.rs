@@ -1,11 +1,12 @@
 //! Rules R1 to R6 and R22: answers to clients.
 
-use laconic::interface::{Address, Operation, Outcome};
-use laconic::raft::message::Append;
-use laconic::raft::tuning::{FanOut, Reads};
-use laconic::raft::{Member, Message, RoleName, Tuning};
-use laconic::sim::random_stream::RandomStream;
-use laconic::wire::Datagram;
+use laconic_campaign::random_stream::RandomStream;
+use laconic_raft::message::Append;
+use laconic_raft::tuning::{FanOut, Reads};
+use laconic_raft::{Member, Message, RoleName, Tuning};
+use laconic_records::{Address, Outcome};
+use laconic_replica::interface::Operation;
+use laconic_replica::wire::Datagram;
 
 use crate::cluster::{CLIENT, Cluster, Fate, Name, ONE_WAY, course, fast, ms, quiet};
 use crate::inspect::check_order;
@@ -212,7 +213,7 @@ fn r04_a_put_that_died_with_its_leader_is_redirected_by_nobody() {
     cluster.run_for(ms(100));
     cluster.heal();
     cluster.run_for(ms(5_000));
-    let truncated = |event: &_| matches!(event, laconic::raft::Event::Truncated { .. });
+    let truncated = |event: &_| matches!(event, laconic_raft::Event::Truncated { .. });
     assert!(cluster.events(0, truncated).any(|event| event.1 == holder), "it was overwritten");
     assert!(!cluster.is_committed(put));
     assert_eq!(cluster.outcomes(put), []);

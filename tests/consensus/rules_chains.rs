@@ -1,10 +1,9 @@
 //! Rule R32: a resend does not repeat hops that have already succeeded.
 
-use laconic::interface::Outcome;
-use laconic::raft::message::{Append, AppendReply, Repeated, Route};
-use laconic::raft::tuning::{FanOut, Reads};
-use laconic::raft::{Cause, Disposition, Event, Member, MemberSet, Message, Tuning};
-use laconic::record::Fact;
+use laconic_raft::message::{Append, AppendReply, Repeated, Route};
+use laconic_raft::tuning::{FanOut, Reads};
+use laconic_raft::{Cause, Disposition, Event, Member, MemberSet, Message, Tuning};
+use laconic_records::{Fact, Outcome};
 
 use crate::cluster::{Cluster, Fate, fast, ms};
 use crate::solo::{ME, Solo, accepted, answered, append, appends, reply};

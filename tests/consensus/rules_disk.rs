@@ -1,10 +1,9 @@
 //! Rules R34 to R38: a replica with a disk, which may crash and restart.
 
-use laconic::interface::{Address, Outcome};
-use laconic::raft::message::{Append, Hint};
-use laconic::raft::{Cause, Deposed, Event, Message, RoleName, Tuning};
-use laconic::record::{Fact, Record};
-use laconic::wire::Datagram;
+use laconic_raft::message::{Append, Hint};
+use laconic_raft::{Cause, Deposed, Event, Message, RoleName, Tuning};
+use laconic_records::{Address, Fact, Outcome, Record};
+use laconic_replica::wire::Datagram;
 
 use crate::cluster::{each_answered, fast, ms};
 use crate::durable::Durable;
@@ -56,7 +55,7 @@ fn leader_with_a_put() -> (Durable, Vec<Append>) {
 /// The same with these knobs.
 fn leader_tuned(tuning: Tuning) -> (Durable, Vec<Append>) {
     let mut durable =
-        Durable::new(Tuning { fan_out: laconic::raft::tuning::FanOut::Star, ..tuning });
+        Durable::new(Tuning { fan_out: laconic_raft::tuning::FanOut::Star, ..tuning });
     let mut opening = durable.solo.lead();
     opening.extend(durable.store());
     durable.solo.acknowledge(&opening);
@@ -167,7 +166,7 @@ fn r37_a_follower_far_behind_gets_what_is_left() {
     let last = appends(&sent).into_iter().find(of_second).unwrap();
     let catch_up = appends(&durable.solo.hear(2, refused(&last, Hint::default())));
     let [append] = &catch_up[..] else { panic!("{catch_up:?}") };
-    let is_empty = |entry: &laconic::raft::Entry| entry.command.is_empty();
+    let is_empty = |entry: &laconic_raft::Entry| entry.command.is_empty();
     let empty = append.entries.iter().take_while(|entry| is_empty(entry)).count() as u64;
     assert_eq!((append.previous.index, append.entries.len(), empty), (1, 7, 6));
     assert!(append.commit > empty, "it knows at once that these are committed");

@@ -1,8 +1,8 @@
 //! Rule R43: other replicas detect a start from an old or empty disk.
 
-use laconic::raft::message::{Append, Position, PreVote};
-use laconic::raft::{Cause, Member, Message, Stored};
-use laconic::wire::{Datagram, Payload};
+use laconic_raft::message::{Append, Position, PreVote};
+use laconic_raft::{Cause, Member, Message, Stored};
+use laconic_replica::wire::{Datagram, Payload};
 
 use crate::cluster::{each_answered, fast, ms};
 use crate::durable::Durable;

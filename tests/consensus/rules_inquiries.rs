@@ -2,15 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use laconic::raft::message::{Append, PreVote};
-use laconic::raft::tuning::{HeartbeatTo, inquiries_take, inquiry_gap};
-use laconic::raft::{
+use laconic_raft::message::{Append, PreVote};
+use laconic_raft::tuning::{HeartbeatTo, inquiries_take, inquiry_gap};
+use laconic_raft::{
     Cause, Disposition, Event, Kind, Member, Message, Micros, RoleName, To, Tuning, Why,
 };
-use laconic::record::Fact;
-use laconic::sim::delays::Delays;
-use laconic::sim::scenario::Scenario;
-use laconic::sim::virtual_time::{Keep, Retuning, VirtualOptions, run_retuned};
+use laconic_records::Fact;
+use laconic_sim::delays::Delays;
+use laconic_sim::scenario::Scenario;
+use laconic_sim::virtual_time::{Keep, Retuning, VirtualOptions, run_retuned};
 
 use crate::cluster::{Cluster, Fate, ONE_WAY, fast, ms, quiet, watched};
 use crate::solo::{
@@ -131,7 +131,7 @@ fn r28_a_former_leader_replies_that_it_stepped_down() {
     solo.put("k", "m1");
     let asked = solo.wait(Micros(0));
     assert_eq!(asked.len(), 1, "{asked:?}");
-    let no = laconic::raft::message::PreVoteReply {
+    let no = laconic_raft::message::PreVoteReply {
         term: 1,
         campaign_term: 2,
         granted: false,
@@ -410,7 +410,7 @@ fn r30_a_watcher_that_falls_silent_is_replaced_at_once() {
     cluster.run_for(ms(20_000));
     let mark = cluster.records.len();
     cluster.run_for(ms(1_300));
-    let to = |record: &laconic::record::Record| match record.fact {
+    let to = |record: &laconic_records::Record| match record.fact {
         Fact::Sent { to: To::Member(to), why: Why::Own(Cause::Heartbeat), .. } => Some(to),
         _ => None,
     };

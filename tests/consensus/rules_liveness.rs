@@ -3,10 +3,10 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use laconic::raft::message::Append;
-use laconic::raft::tuning::{FanOut, Reads, ResendFrom};
-use laconic::raft::{Cause, Event, Member, Message, Micros, RoleName, Tuning, Why};
-use laconic::sim::random_stream::RandomStream;
+use laconic_campaign::random_stream::RandomStream;
+use laconic_raft::message::Append;
+use laconic_raft::tuning::{FanOut, Reads, ResendFrom};
+use laconic_raft::{Cause, Event, Member, Message, Micros, RoleName, Tuning, Why};
 
 use crate::cluster::{Cluster, Fate, Flight, ONE_WAY, course, each_answered, fast, ms};
 use crate::solo::{Solo, accepted, append, appends, pre_vote_request, reply, vote, vote_request};

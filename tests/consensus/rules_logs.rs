@@ -1,10 +1,8 @@
 //! Rules R11 to R14: logs, acknowledgements, and the hops of a chain.
 
-use laconic::interface::Address;
-use laconic::raft::message::{Append, AppendReply, Hint, Refusal, Route};
-use laconic::raft::{
-    Disposition, Kind, Member, MemberSet, Message, Micros, RoleName, Term, Tuning,
-};
+use laconic_raft::message::{Append, AppendReply, Hint, Refusal, Route};
+use laconic_raft::{Disposition, Kind, Member, MemberSet, Message, Micros, RoleName, Term, Tuning};
+use laconic_records::Address;
 
 use crate::cluster::{Cluster, each_answered, fast, ms, set};
 use crate::script;
@@ -180,7 +178,7 @@ fn r14_the_last_hop_acknowledges_for_all() {
 fn r14_a_hop_that_refuses_tells_the_leader_and_relays_nothing() {
     let mut solo = follower(&[1]);
     let gap = Append {
-        previous: laconic::raft::message::Position { term: 1, index: 7 },
+        previous: laconic_raft::message::Position { term: 1, index: 7 },
         route: Route::through(&[ME, Member(3)]).expect("distinct"),
         accepted: MemberSet::only(Member(2)),
         ..chained()

@@ -1,12 +1,12 @@
 //! Rules R39 to R41: members that have lost their disks, and members that leave.
 
-use laconic::interface::Address;
-use laconic::raft::message::{Append, AppendReply, Position, PreVote};
-use laconic::raft::tuning::FanOut;
-use laconic::raft::{
+use laconic_raft::message::{Append, AppendReply, Position, PreVote};
+use laconic_raft::tuning::FanOut;
+use laconic_raft::{
     Cause, Configuration, Disposition, Entry, Event, Member, MemberSet, Message, Stored, Tuning,
 };
-use laconic::wire::{Datagram, Payload};
+use laconic_records::Address;
+use laconic_replica::wire::{Datagram, Payload};
 
 use crate::cluster::{each_answered, ms};
 use crate::durable::Durable;

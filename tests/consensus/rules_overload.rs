@@ -1,11 +1,10 @@
 //! Rule R33: a replica with too many waiting requests refuses new ones.
 
-use laconic::interface::Outcome;
-use laconic::raft::message::Append;
-use laconic::raft::tuning::Reads;
-use laconic::raft::{Message, Tuning};
-use laconic::record::{Fact, Record};
-use laconic::wire::{Datagram, Garbage, SMALL_CHARGE};
+use laconic_raft::message::Append;
+use laconic_raft::tuning::Reads;
+use laconic_raft::{Message, Tuning};
+use laconic_records::{Fact, Garbage, Outcome, Record};
+use laconic_replica::wire::{Datagram, SMALL_CHARGE};
 
 use crate::cluster::{fast, ms};
 use crate::solo::{Solo, answered, append};
@@ -26,7 +25,7 @@ fn r33_a_leader_that_holds_enough_refuses_the_next_request_at_once() {
     assert_eq!(answered(&solo.put("k", "much"), &Outcome::Fail), ["much"]);
     assert_eq!(answered(&solo.get("k", "more"), &Outcome::Fail), ["more"]);
     assert_eq!(solo.raft().log().last_index(), last, "what is refused is in no log");
-    let overload = |record: &&laconic::record::Record| {
+    let overload = |record: &&laconic_records::Record| {
         matches!(record.fact, Fact::Refused { reason: Garbage::Overload, .. })
     };
     assert_eq!(solo.records.iter().filter(overload).count(), 2);

@@ -3,10 +3,11 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use laconic::interface::{Address, Operation, Outcome};
-use laconic::raft::message::Append;
-use laconic::raft::{Member, Message, RoleName, Tuning};
-use laconic::wire::Payload;
+use laconic_raft::message::Append;
+use laconic_raft::{Member, Message, RoleName, Tuning};
+use laconic_records::{Address, Outcome};
+use laconic_replica::interface::Operation;
+use laconic_replica::wire::Payload;
 
 use crate::cluster::{CLIENT, Cluster, Fate, Name, fast, ms};
 use crate::solo::{Solo, answered, append, appends, vote_request};

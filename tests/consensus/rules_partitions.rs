@@ -1,10 +1,9 @@
 //! What a partition costs: few messages while it lasts, and few to come back (rules R16, R25, R28).
 
-use laconic::interface::Address;
-use laconic::raft::message::{Append, Kind};
-use laconic::raft::{Cause, Event, Member, Message, Micros, RoleName, Term, To, Tuning, Why};
-use laconic::record::Fact;
-use laconic::wire::{Datagram, Payload};
+use laconic_raft::message::{Append, Kind};
+use laconic_raft::{Cause, Event, Member, Message, Micros, RoleName, Term, To, Tuning, Why};
+use laconic_records::{Address, Fact};
+use laconic_replica::wire::{Datagram, Payload};
 
 use crate::cluster::{Cluster, course, fast, ms};
 use crate::solo::{Solo, append, pre_vote_causes, pre_vote_reply};

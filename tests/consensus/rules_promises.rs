@@ -1,12 +1,12 @@
 //! Rules R7 to R10, R18 and R20: promises, leases, reads, which member may win, and which may not
 //! come back.
 
-use laconic::interface::Outcome;
-use laconic::raft::message::{Append, Hint};
-use laconic::raft::tuning::Reads;
-use laconic::raft::{
+use laconic_raft::message::{Append, Hint};
+use laconic_raft::tuning::Reads;
+use laconic_raft::{
     Cause, Disposition, Input, Member, Message, Micros, Output, Raft, RoleName, Term, Tuning, Why,
 };
+use laconic_records::Outcome;
 
 use crate::cluster::{Cluster, fast, ms};
 use crate::solo::{
@@ -265,7 +265,7 @@ fn r18_candidacy_waits_at_least_the_promise_and_a_heartbeat_interval() {
         let mark = cluster.records.len();
         cluster.elect();
         assert_eq!(cluster.count(mark, |_, why| why == Why::Reject(Cause::Campaign)), 0);
-        let stood = |event: &_| matches!(event, laconic::raft::Event::BecameCandidate { .. });
+        let stood = |event: &_| matches!(event, laconic_raft::Event::BecameCandidate { .. });
         assert!(cluster.events(mark, stood).count() <= 2, "seed {seed}");
     }
 }

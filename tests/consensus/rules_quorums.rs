@@ -1,9 +1,9 @@
 //! Rules R15 to R17 and R19: which members are in a quorum, and what is sent to them.
 
-use laconic::raft::message::Append;
-use laconic::raft::tuning::FanOut;
-use laconic::raft::{Cause, Event, Kind, Member, MemberSet, Message, Micros, Tuning};
-use laconic::record::Fact;
+use laconic_raft::message::Append;
+use laconic_raft::tuning::FanOut;
+use laconic_raft::{Cause, Event, Kind, Member, MemberSet, Message, Micros, Tuning};
+use laconic_records::Fact;
 
 use crate::cluster::{Cluster, Fate, fast, ms};
 use crate::solo::{Solo, accepted, append, appends, reply};
@@ -124,7 +124,7 @@ fn r16_chains_fall_apart_when_much_is_lost_and_form_again() {
             cluster.put(leader, &format!("k{put}"), "v");
             cluster.run_for(ms(30));
         }
-        let relay = |_, why| matches!(why, laconic::raft::Why::Relay(_));
+        let relay = |_, why| matches!(why, laconic_raft::Why::Relay(_));
         cluster.count(mark, relay)
     };
     assert_eq!(share_relayed(&mut cluster), 300);
@@ -178,8 +178,8 @@ fn r17_under_load_everyone_is_reached_without_a_heartbeat() {
     }
 }
 
-fn is_batch(why: laconic::raft::Why) -> bool {
-    use laconic::raft::Why;
+fn is_batch(why: laconic_raft::Why) -> bool {
+    use laconic_raft::Why;
     matches!(why, Why::Own(Cause::Replicate) | Why::Relay(Cause::Replicate))
 }
 
@@ -224,9 +224,7 @@ fn r19_a_silent_follower_gets_empty_probes_not_its_backlog() {
         cluster.run_for(ms(30));
     }
     let sent = cluster.since(mark).iter().filter_map(|record| match record.fact {
-        Fact::Sent { to: laconic::raft::To::Member(to), entries, .. } if to == dead => {
-            Some(entries)
-        }
+        Fact::Sent { to: laconic_raft::To::Member(to), entries, .. } if to == dead => Some(entries),
         _ => None,
     });
     let sent: Vec<u32> = sent.collect();

@@ -1,8 +1,9 @@
 //! Rule R42: a put that comes again is applied once.
 
-use laconic::interface::{Operation, Outcome};
-use laconic::raft::message::Append;
-use laconic::raft::{Message, Tuning};
+use laconic_raft::message::Append;
+use laconic_raft::{Message, Tuning};
+use laconic_records::Outcome;
+use laconic_replica::interface::Operation;
 
 use crate::cluster::{CLIENT, each_answered, fast, ms};
 use crate::durable::Durable;

@@ -14,17 +14,17 @@
 use std::collections::BTreeMap;
 use std::fs;
 
-use laconic::raft::message::{Append, AppendReply};
-use laconic::raft::{Event, Message, Term};
-use laconic::record::Fact;
-use laconic::wire::{Datagram, Payload};
+use laconic_raft::message::{Append, AppendReply};
+use laconic_raft::{Event, Message, Term};
+use laconic_records::Fact;
+use laconic_replica::wire::{Datagram, Payload};
 
 use crate::cluster::each_answered;
 use crate::solo::{Solo, append, pre_vote_request, vote_request};
 
 /// Runs the script `name` and compares its output.
 pub fn run(name: &str) {
-    let path = format!("{}/tests/consensus/scripts/{name}.txt", env!("CARGO_MANIFEST_DIR"));
+    let path = format!("{}/scripts/{name}.txt", env!("CARGO_MANIFEST_DIR"));
     let expected = fs::read_to_string(&path).expect("a script");
     let mut solo = Solo::new(5, each_answered());
     let mut actual = String::new();

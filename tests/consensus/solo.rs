@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
-use laconic::interface::{Address, Operation, Outcome, Request};
-use laconic::raft::message::{
+use laconic_raft::message::{
     Append, AppendReply, Position, PreVote, PreVoteReply, Refusal, Route, Vote, VoteReply,
 };
-use laconic::raft::{
+use laconic_raft::{
     Cause, Disposition, Entry, Event, Index, Member, MemberSet, Message, Micros, Raft, RoleName,
     Term, Tuning,
 };
-use laconic::record::{Fact, Record, numbers_before};
-use laconic::replica::{Arrival, Replica};
-use laconic::wire::{Datagram, MeasuredDatagram, Membership, Payload, decode, encode};
+use laconic_records::{Address, Fact, Membership, Outcome, Record, numbers_before};
+use laconic_replica::interface::{Operation, Request};
+use laconic_replica::wire::{Datagram, MeasuredDatagram, Payload, decode, encode};
+use laconic_replica::{Arrival, Replica};
 
 use crate::cluster::{CLIENT, ms};
 
@@ -305,7 +305,7 @@ pub fn accepted(append: &Append, through: Index) -> Message {
 }
 
 /// The answer by which the receiver of `append` says that it does not fit.
-pub fn refused(append: &Append, hint: laconic::raft::message::Hint) -> Message {
+pub fn refused(append: &Append, hint: laconic_raft::message::Hint) -> Message {
     let (term, round, cause) = (append.term, append.round, append.cause);
     Message::AppendReply(AppendReply {
         term,

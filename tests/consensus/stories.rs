@@ -3,9 +3,9 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use laconic::interface::Outcome;
-use laconic::raft::tuning::{FanOut, Reads};
-use laconic::raft::{Cause, Event, Member, Message, Micros, RoleName, Tuning, Why};
+use laconic_raft::tuning::{FanOut, Reads};
+use laconic_raft::{Cause, Event, Member, Message, Micros, RoleName, Tuning, Why};
+use laconic_records::Outcome;
 
 use crate::cluster::{Cluster, Fate, Flight, ONE_WAY, fast, ms, without_check_quorum};
 

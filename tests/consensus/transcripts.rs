@@ -6,8 +6,8 @@ use std::fmt::Write;
 use std::fs;
 use std::path::Path;
 
-use laconic::raft::tuning::{FanOut, Reads};
-use laconic::raft::{Member, Micros, Tuning};
+use laconic_raft::tuning::{FanOut, Reads};
+use laconic_raft::{Member, Micros, Tuning};
 
 use crate::cluster::{Cluster, Fate, fast, ms};
 
@@ -34,7 +34,7 @@ impl Transcript {
 
     /// Compares the transcript with the file of its name.
     fn check(self) {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/consensus/transcripts");
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("transcripts");
         let path = folder.join(format!("{}.txt", self.name));
         if std::env::var_os("UPDATE").is_some() {
             fs::create_dir_all(&folder).expect("a folder");

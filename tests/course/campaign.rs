@@ -5,13 +5,14 @@
 
 use std::path::PathBuf;
 
-use laconic::campaign::results::{self, BLOCK, Failure, Found, Plan, merge};
-use laconic::campaign::runner::{Watcher, run_all};
-use laconic::campaign::shrink::{Shrunk, shrink, size};
-use laconic::campaign::{Case, Options, ViolationKind, draw, story, try_case, try_seed};
-use laconic::journal::Shard;
-use laconic::raft::{Mark, Micros};
-use laconic::sim::scenario::{Fault, FaultKind};
+use laconic_campaign::results::{BLOCK, Failure, Plan};
+use laconic_raft::{Mark, Micros};
+use laconic_sim::campaign::draw::draw;
+use laconic_sim::campaign::library::{Found, Watcher, merge, open, run_all};
+use laconic_sim::campaign::shrink::{Shrunk, shrink, size};
+use laconic_sim::campaign::{Case, Options, ViolationKind, story, try_case, try_seed};
+use laconic_sim::scenario::{Fault, FaultKind};
+use laconic_util::journal::Shard;
 use rayon::prelude::*;
 
 /// Marks that a thousand seeds must cover. They include all marks that are derived from records.
@@ -211,7 +212,7 @@ fn shards_are_all_seeds_once_and_merge_to_the_whole() {
         assert_eq!(seeds, plan.count());
         counted += seeds;
         let path = folder.path().join(format!("found.{number}-of-2.jsonl"));
-        let (journal, done) = results::open(&path, &plan, false).unwrap();
+        let (journal, done) = open(&path, &plan, false).unwrap();
         run_all(&plan, &options, Some(&journal), done, &Nobody).unwrap();
         paths.push(path);
     }
@@ -233,17 +234,17 @@ fn a_campaign_goes_on_from_what_it_has_kept() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("found.jsonl");
     let plan = Plan { seeds: 1..BLOCK + 51, shard: Shard::WHOLE };
-    let (journal, done) = results::open(&path, &plan, false).unwrap();
+    let (journal, done) = open(&path, &plan, false).unwrap();
     let first = run_all(&plan, &options, Some(&journal), done, &Nobody).unwrap();
     drop(journal);
     let text = std::fs::read_to_string(&path).unwrap();
     std::fs::write(&path, &text[..text.len() - 20]).unwrap();
-    let (journal, done) = results::open(&path, &plan, false).unwrap();
+    let (journal, done) = open(&path, &plan, false).unwrap();
     assert_eq!(done.len(), 1);
     let again = run_all(&plan, &options, Some(&journal), done, &Nobody).unwrap();
     assert_eq!(again, first);
     drop(journal);
-    let refused = |plan: &Plan| results::open(&path, plan, false).unwrap_err().to_string();
+    let refused = |plan: &Plan| open(&path, plan, false).unwrap_err().to_string();
     let other = Plan { seeds: 1..99, ..plan.clone() };
     assert!(refused(&other).contains("another range of seeds (--seeds)"), "{}", refused(&other));
     let twice = text.clone() + text.lines().last().unwrap() + "\n";

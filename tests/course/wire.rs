@@ -2,17 +2,18 @@
 
 use std::sync::Arc;
 
-use laconic::interface::{Address, Operation, OperationKind, Outcome};
-use laconic::kv::Command;
-use laconic::raft::log::ENTRY_FRAMING_BYTES;
-use laconic::raft::message::{
+use laconic_raft::log::ENTRY_FRAMING_BYTES;
+use laconic_raft::message::{
     Append, AppendReply, Hint, Position, PreVote, PreVoteReply, Refusal, Repeated, Route, Vote,
     VoteReply,
 };
-use laconic::raft::{Cause, Entry, Member, MemberSet, Message, Micros};
-use laconic::wire::{
-    BadRequest, Datagram, Garbage, MOST_DATAGRAM_BYTES, Membership, Payload, decode,
-    decode_bad_request, encode, encoded_length,
+use laconic_raft::{Cause, Entry, Member, MemberSet, Message, Micros};
+use laconic_records::{Address, Garbage, Membership, OperationKind, Outcome};
+use laconic_replica::interface::Operation;
+use laconic_replica::kv::Command;
+use laconic_replica::wire::{
+    BadRequest, Datagram, MAX_DATAGRAM_BYTES, Payload, decode, decode_bad_request, encode,
+    encoded_length,
 };
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -260,7 +261,7 @@ fn garbage_is_told_apart() {
     assert_eq!(decode(&format!(r#"{head}"vote","n":1,"term":"x"}}"#)), Garbage::Malformed);
     let vote = r#""vote","n":1,"term":1,"last":[0,0],"cause":"campaign"}"#;
     assert_eq!(decode(&format!("{}{vote}", head.replace("0000", "0001"))), Garbage::Stranger);
-    assert_eq!(decode(&"x".repeat(MOST_DATAGRAM_BYTES + 1)), Garbage::Oversized);
+    assert_eq!(decode(&"x".repeat(MAX_DATAGRAM_BYTES + 1)), Garbage::Oversized);
 }
 
 #[test]

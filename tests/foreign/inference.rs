@@ -11,18 +11,17 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 
-use laconic::foreign::Ground;
-use laconic::foreign::infer::{Inference, Inferred, Timing};
-use laconic::foreign::log::Line;
-use laconic::foreign::observe::observe;
-use laconic::interface::OperationKind;
-use laconic::raft::Cause;
-use laconic::record::{Fact, Record};
-use laconic::sim::delays::Delays;
-use laconic::sim::outcome::RunMeasurements;
-use laconic::sim::scenario::{COURSE, Scenario};
-use laconic::sim::virtual_time::{Keep, VirtualOptions, run};
-use laconic::tuning_file;
+use laconic_budget::tuning_file;
+use laconic_foreign::Ground;
+use laconic_foreign::infer::{Inference, Inferred, Timing};
+use laconic_foreign::log::Line;
+use laconic_foreign::observe::observe;
+use laconic_raft::Cause;
+use laconic_records::{Fact, OperationKind, Record};
+use laconic_sim::delays::Delays;
+use laconic_sim::outcome::RunMeasurements;
+use laconic_sim::scenario::{COURSE, Scenario};
+use laconic_sim::virtual_time::{Keep, VirtualOptions, run};
 
 /// The rules were developed on seed 1, so they are tested on another.
 const SEED: u64 = 4242;
@@ -57,7 +56,7 @@ fn infer(lines: &[Line], replicas: usize, matrix: &mut Matrix) -> u64 {
         match line {
             Line::Message(message) => {
                 let truth = message.why.unwrap().cause();
-                let blind = laconic::foreign::message::Message {
+                let blind = laconic_foreign::message::Message {
                     why: None,
                     answers: None,
                     number: None,

@@ -3,40 +3,40 @@
 
 use std::collections::BTreeMap;
 
-use laconic::foreign::course::judge;
-use laconic::foreign::infer::Inferred;
-use laconic::foreign::lexicon::suggest;
-use laconic::foreign::log::Line;
-use laconic::foreign::symptoms::{Disease, worst_first};
-use laconic::raft::{Member, Micros, Why};
+use laconic_foreign::course::judge;
+use laconic_foreign::infer::Inferred;
+use laconic_foreign::lexicon::suggest;
+use laconic_foreign::log::Line;
+use laconic_foreign::symptoms::{SymptomKind, worst_first};
+use laconic_raft::{Member, Micros, Why};
 use serde_json::Value;
 
 use super::learn::{REPLICAS, datagrams_in, explained, unpacked};
 
 /// Each run, and the problem that its author should fix first.
-const RUNS: [(&str, Disease); 22] = [
-    ("p01-run", Disease::CommitAlone),
-    ("p01-crash", Disease::CommitAlone),
-    ("p02-run", Disease::OneByOne),
-    ("p02-crash", Disease::Unanswered),
-    ("p04-run", Disease::LateAnswers),
-    ("p04-crash", Disease::LateAnswers),
-    ("p05-run", Disease::ForgottenEntries),
-    ("p05-crash", Disease::ForgottenEntries),
-    ("p07-run", Disease::FrequentHeartbeats),
-    ("p07-crash", Disease::FailsWithoutLeader),
-    ("p09-run", Disease::OneByOne),
-    ("p09-crash", Disease::OneByOne),
-    ("p10-run", Disease::RefusalsFirst),
-    ("p10-crash", Disease::LostWaiting),
-    ("p11-run", Disease::OneByOne),
-    ("p11-crash", Disease::OneByOne),
-    ("p12-run", Disease::OneEntryAtATime),
-    ("p12-crash", Disease::OneEntryAtATime),
-    ("p16-run", Disease::EmptyEntries),
-    ("p16-crash", Disease::EmptyEntries),
-    ("p18-run", Disease::OneByOne),
-    ("p18-crash", Disease::NeedlessElection),
+const RUNS: [(&str, SymptomKind); 22] = [
+    ("p01-run", SymptomKind::CommitAlone),
+    ("p01-crash", SymptomKind::CommitAlone),
+    ("p02-run", SymptomKind::OneByOne),
+    ("p02-crash", SymptomKind::Unanswered),
+    ("p04-run", SymptomKind::LateAnswers),
+    ("p04-crash", SymptomKind::LateAnswers),
+    ("p05-run", SymptomKind::ForgottenEntries),
+    ("p05-crash", SymptomKind::ForgottenEntries),
+    ("p07-run", SymptomKind::FrequentHeartbeats),
+    ("p07-crash", SymptomKind::FailsWithoutLeader),
+    ("p09-run", SymptomKind::OneByOne),
+    ("p09-crash", SymptomKind::OneByOne),
+    ("p10-run", SymptomKind::RefusalsFirst),
+    ("p10-crash", SymptomKind::LostWaiting),
+    ("p11-run", SymptomKind::OneByOne),
+    ("p11-crash", SymptomKind::OneByOne),
+    ("p12-run", SymptomKind::OneEntryAtATime),
+    ("p12-crash", SymptomKind::OneEntryAtATime),
+    ("p16-run", SymptomKind::EmptyEntries),
+    ("p16-crash", SymptomKind::EmptyEntries),
+    ("p18-run", SymptomKind::OneByOne),
+    ("p18-crash", SymptomKind::NeedlessElection),
 ];
 
 /// Identifies a delivery: time, sender, receiver and length.
@@ -93,7 +93,7 @@ fn causes_are_right_and_the_worst_finding_comes_first() {
         let judged = judge(&outcome, "", &datagrams, &lexicon, &symptoms);
         symptoms.extend(judged);
         worst_first(&mut symptoms);
-        let found: Vec<Disease> = symptoms.iter().map(|symptom| symptom.disease).collect();
+        let found: Vec<SymptomKind> = symptoms.iter().map(|symptom| symptom.disease).collect();
         assert_eq!(found.first(), Some(&disease), "{run}: {found:?}");
     }
 }
@@ -108,7 +108,7 @@ fn findings_name_the_types_and_fields_of_the_program() {
 }
 
 /// Edits the messages of a run with one election and no resends, and returns the findings.
-fn findings_after(edit: impl Fn(&mut Value, usize)) -> Vec<Disease> {
+fn findings_after(edit: impl Fn(&mut Value, usize)) -> Vec<SymptomKind> {
     let mut datagrams = datagrams_in("labelled/p11-run.jsonl.gz");
     for (place, datagram) in datagrams.iter_mut().enumerate() {
         edit(&mut datagram.body, place);
@@ -137,8 +137,9 @@ fn a_misleading_term_or_index_causes_no_false_finding() {
     ];
     for (name, kind, key, new) in cases {
         let found = findings_after(|body, place| change(body, kind, key, &|old| new(old, place)));
-        assert_eq!(found.first(), Some(&Disease::OneByOne), "{name}: {found:?}");
-        let wrong = [Disease::NeedlessElection, Disease::ElectionStorm, Disease::HastyResends];
+        assert_eq!(found.first(), Some(&SymptomKind::OneByOne), "{name}: {found:?}");
+        let wrong =
+            [SymptomKind::NeedlessElection, SymptomKind::ElectionStorm, SymptomKind::HastyResends];
         assert!(!found.iter().any(|disease| wrong.contains(disease)), "{name}: {found:?}");
     }
 }

@@ -2,9 +2,8 @@
 //! findings.
 
 mod etcd;
+mod flaws;
 mod inference;
 mod labelled;
 mod learn;
-mod logs;
 mod programs;
-mod round_trip;

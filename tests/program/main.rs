@@ -2,12 +2,14 @@
 //! replicas overlap with tests which compute.
 
 mod black_box;
+mod budget;
 #[cfg(feature = "serve")]
 mod campaigns;
 mod cli;
 #[cfg(feature = "serve")]
 mod cluster;
 mod engine_sentences;
+mod import;
 mod metrics;
 mod operations;
 mod process;

@@ -304,13 +304,15 @@ fn front_end(path: &Value) -> Option<&'static str> {
     ["course", "store"].into_iter().find(|folder| path.starts_with(folder))
 }
 
-/// Only the program and the lab stand above the front ends.
+/// Only the program stands above both front ends. The lab and the test packages use the course.
 #[test]
 fn a_front_end_is_used_neither_by_the_other_nor_by_shared_crates() {
     let mut inside = 0;
     for package in packages().iter().filter(|it| it["name"] != "laconic") {
         let own = front_end(&package["manifest_path"]);
-        let own = own.or((package["name"] == "laconic-lab").then_some("course"));
+        let name = package["name"].as_str().unwrap();
+        let is_above_course = name == "laconic-lab" || name.ends_with("-tests");
+        let own = own.or(is_above_course.then_some("course"));
         for used in package["dependencies"].as_array().unwrap() {
             let other = front_end(&used["path"]);
             inside += usize::from(other.is_some());

@@ -1,7 +1,7 @@
 //! Puts that arrive at a leader: when each comes.
 
-use laconic::raft::Micros;
-use laconic::sim::random_stream::RandomStream;
+use laconic_campaign::random_stream::RandomStream;
+use laconic_raft::Micros;
 
 /// The gaps between the requests of one edge of the course's simulator, in microseconds: quantiles
 /// in steps of 10 % (interface §4; the same as `request_us` of `src/course/sim/delays.json`).

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use laconic::control::linger::Linger;
-use laconic::raft::{Micros, Tuning};
+use laconic_control::linger::Linger;
+use laconic_raft::{Micros, Tuning};
 
 use crate::control::arrivals::{Burst, bursts, changing, poisson};
 use crate::control::online;
@@ -315,7 +315,7 @@ fn a_steady_load_seldom_changes_the_rule() {
 }
 
 fn course() -> Tuning {
-    laconic::tuning_file::load("course").expect("a profile").tuning
+    laconic_budget::tuning_file::load("course").expect("a profile").tuning
 }
 
 #[test]

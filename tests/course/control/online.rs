@@ -56,7 +56,7 @@ mod tests {
     use super::*;
     use crate::control::arrivals::{bursts, poisson};
     use crate::control::rivals::{Fixed, play_trace};
-    use laconic::raft::{LingerRule, Micros};
+    use laconic_raft::{LingerRule, Micros};
 
     /// The cost of a put with a rule that never changes.
     fn cost_us(rule: LingerRule, price_us: u64, arrivals: &[Micros]) -> f64 {

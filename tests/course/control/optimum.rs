@@ -1,6 +1,6 @@
 //! The offline optimum: the cost if all arrivals were known in advance.
 
-use laconic::raft::Micros;
+use laconic_raft::Micros;
 
 /// The least cost, in microseconds, of batches that cost `price_us` each and of the time that puts
 /// wait until their batch goes. `arrivals` rise.
@@ -33,7 +33,7 @@ pub fn optimum(arrivals: &[Micros], price_us: u64) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use laconic::sim::random_stream::RandomStream;
+    use laconic_campaign::random_stream::RandomStream;
 
     /// The same by trying every way to cut the arrivals into batches.
     fn by_trying_all(arrivals: &[Micros], price_us: u64) -> u64 {

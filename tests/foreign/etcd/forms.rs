@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 use std::io::Read;
 
-use laconic::foreign::etcd::capture::Capture;
-use laconic::foreign::etcd::tap::{Overview, Sighting, Tap};
+use laconic_foreign::etcd::capture::Capture;
+use laconic_foreign::etcd::tap::{Overview, Sighting, Tap};
 
 /// A packet: its time in microseconds, and its bytes with their Ethernet header.
 pub type Packet = (u64, Vec<u8>);
+
+pub const ETHERNET: u32 = 1;
 
 /// Three members of etcd 3.4.23 that start, elect a leader, and serve sixty puts and sixty
 /// linearizable gets, all asked of a follower.
@@ -156,4 +158,14 @@ pub fn encrypted(packets: &[Packet]) -> Vec<Packet> {
         all.push((*at, packet));
     }
     all
+}
+
+/// When each message came, what it is, and how many entries it has.
+pub fn heard(found: &[Sighting]) -> Vec<(u64, u64, u64, u64, u64, u32)> {
+    let tell = |seen: &Sighting| {
+        let message = &seen.found.message;
+        let (from, to) = (message.from, message.to);
+        (seen.at_us, message.kind, from, to, message.index, message.entries)
+    };
+    found.iter().map(tell).collect()
 }

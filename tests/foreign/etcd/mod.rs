@@ -1,7 +1,6 @@
-//! Imports of etcd packet captures.
+//! Reads etcd's packets from captures of every form, also damaged ones.
 
 mod forms;
-mod gaps;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader, Read, Write};
@@ -10,103 +9,13 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
-use forms::{kept, over_ipv6, packets, pcap, pcapng, read, relinked, split};
-use laconic::foreign::etcd::capture::Packet;
-use laconic::foreign::etcd::tap::{Sighting, Tap};
-use laconic::metrics::exposition::samples;
+use forms::{ETHERNET, heard, kept, over_ipv6, packets, pcap, pcapng, read, relinked, split};
+use laconic_foreign::etcd::capture::Packet;
+use laconic_foreign::etcd::tap::{Sighting, Tap};
+use laconic_instruments::metrics::exposition::samples;
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use serde_json::Value;
-
-const ETHERNET: u32 = 1;
-
-fn import(capture: &Path, out: &Path, more: &[&str]) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_laconic"));
-    command.args(["import", "etcd"]).arg(capture).arg("-o").arg(out).args(more).output().unwrap()
-}
-
-/// When each message came, what it is, and how many entries it has.
-fn heard(found: &[Sighting]) -> Vec<(u64, u64, u64, u64, u64, u32)> {
-    let tell = |seen: &Sighting| {
-        let message = &seen.found.message;
-        let (from, to) = (message.from, message.to);
-        (seen.at_us, message.kind, from, to, message.index, message.entries)
-    };
-    found.iter().map(tell).collect()
-}
-
-/// The counts of `tests/etcd/totals.py`, an independent decoder, for the same capture.
-#[test]
-fn a_capture_of_three_members_becomes_a_run() {
-    let folder = tempfile::tempdir().unwrap();
-    let (capture, out) = (folder.path().join("three.pcap"), folder.path().join("run"));
-    std::fs::write(&capture, kept()).unwrap();
-    let names = "a=127.0.0.1:23101,b=a6328f4c8ea6650f,c=127.0.0.1:23103";
-    let done = import(&capture, &out, &["--members", names]);
-    assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
-    let text =
-        String::from_utf8_lossy(&done.stdout).split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(text.contains("etcdctl txn"), "{text}");
-    let per_read = text.split("Messages per read ").nth(1).unwrap().split(' ').next().unwrap();
-    // Two heartbeats and two replies. A timer heartbeat during the round also names the reads.
-    assert!((4.0..4.2).contains(&per_read.parse::<f64>().unwrap()), "{per_read}");
-    // The default timers suit this fast network.
-    assert!(!text.contains("--election-timeout="), "{text}");
-    assert!(text.contains("b sent c an append only to announce a commit"), "{text}");
-
-    let run: Value = serde_json::from_slice(&std::fs::read(out.join("run.json")).unwrap()).unwrap();
-    let program = &run["program"];
-    // In the order of their IDs.
-    assert_eq!(program["names"], serde_json::json!(["c", "a", "b"]));
-    let others = [("MsgProp", 62), ("MsgReadIndex", 60), ("MsgReadIndexResp", 60)];
-    others.iter().for_each(|(name, count)| assert_eq!(program["others"][name], *count, "{name}"));
-    // Writes are passed on with all that is in them.
-    assert!(program["others_bytes"]["MsgProp"].as_u64().unwrap() > 62 * 50, "{program}");
-    assert_eq!(program["doubts"], serde_json::json!([]));
-
-    let command = ["records", out.to_str().unwrap(), "--as", "message-log"];
-    let log = Command::new(env!("CARGO_BIN_EXE_laconic")).args(command).output().unwrap().stdout;
-    let mut totals: BTreeMap<String, u64> = BTreeMap::new();
-    for line in String::from_utf8(log).unwrap().lines() {
-        let line: Value = serde_json::from_str(line).unwrap();
-        if let Some(kind) = line["kind"].as_str() {
-            *totals.entry(kind.to_owned()).or_default() += 1;
-            *totals.entry("entries".to_owned()).or_default() +=
-                line["entries"].as_u64().unwrap_or_default();
-            let is_for_reads = line["cause"] == "confirm";
-            *totals.entry("for reads".to_owned()).or_default() += u64::from(is_for_reads);
-        }
-    }
-    let expected = [
-        ("append", 252 + 308),
-        ("append_reply", 249 + 308),
-        ("entries", 130),
-        ("for reads", 240),
-        ("vote", 2),
-        ("vote_reply", 2),
-    ];
-    assert_eq!(totals, expected.map(|(name, count)| (name.to_owned(), count)).into());
-}
-
-/// Our own core, set to do what etcd does, needs as many messages for the same requests.
-#[test]
-fn a_model_of_the_cluster_sends_what_etcd_sent() {
-    let folder = tempfile::tempdir().unwrap();
-    let (capture, out) = (folder.path().join("etcd.pcap"), folder.path().join("run"));
-    std::fs::write(&capture, kept()).unwrap();
-    assert!(import(&capture, &out, &[]).status.success());
-    let mut command = Command::new(env!("CARGO_BIN_EXE_laconic"));
-    let output = command.arg("budget").arg(&out).args(["--model", "--format", "json"]).output();
-    let output = output.unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let reports: Vec<Value> = serde_json::from_slice(&output.stdout).unwrap();
-    let rows = reports[0]["model"]["rows"].as_array().unwrap();
-    for cause in ["replicate", "heartbeat", "confirm", "commit"] {
-        let row = rows.iter().find(|row| row["cause"] == cause).unwrap();
-        let [seen, predicted] = ["seen", "predicted"].map(|key| row[key].as_f64().unwrap());
-        assert!(seen > 200.0 && (predicted / seen - 1.0).abs() < 0.1, "{row}");
-    }
-}
 
 #[test]
 fn every_form_of_capture_says_the_same() {
@@ -174,52 +83,6 @@ fn segments_may_come_twice_in_another_order_or_not_at_all() {
     assert!(made_up * 100 < found.len(), "{made_up} of {} were never sent", found.len());
 }
 
-/// The same counts as an import's, line by line and for Prometheus.
-#[test]
-fn a_cluster_is_watched_while_packets_come() {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_laconic"));
-    command.args(["watch", "etcd", "--metrics", "0", "--every", "2"]);
-    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-    let mut input = child.stdin.take().unwrap();
-    input.write_all(&kept()).unwrap();
-    let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map(Result::unwrap);
-    let first = lines.next().unwrap();
-    let address = first.trim_start_matches("Metrics: http://").trim_end_matches("/metrics");
-    let scrape = || {
-        let mut stream = TcpStream::connect(address).unwrap();
-        stream.write_all(b"GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n").unwrap();
-        let mut text = String::new();
-        stream.read_to_string(&mut text).unwrap();
-        let samples = samples(&text).map(|(series, count)| {
-            (series.name.clone(), series.label("operation").map(str::to_owned), count)
-        });
-        samples.collect::<Vec<_>>()
-    };
-    // The last packets may still be on their way through the pipe.
-    let sum = |name: &str, operation: Option<&str>| {
-        let found = scrape().into_iter().filter(|(series, of, _)| {
-            series == name && (operation.is_none() || of.as_deref() == operation)
-        });
-        found.map(|(.., count)| count).sum::<f64>() as u64
-    };
-    let expected = 252 + 308 + 249 + 308 + 4;
-    let is_done = |_: &u32| {
-        std::thread::sleep(Duration::from_millis(50));
-        sum("laconic_messages_sent_total", None) == expected
-    };
-    assert!((0..200).any(|turn| is_done(&turn)), "{}", sum("laconic_messages_sent_total", None));
-    assert_eq!(sum("laconic_client_requests_total", Some("get")), 60);
-    assert_eq!(sum("laconic_client_requests_total", Some("put")), 60);
-    drop(input);
-    let told: Vec<String> = lines.collect();
-    assert!(
-        told.len() >= 3 && told.iter().all(|line| line.contains("leads in term 2")),
-        "{told:?}"
-    );
-    assert!(told.iter().any(|line| line.contains("rounds of reads (4.")), "{told:?}");
-    assert!(child.wait().unwrap().success());
-}
-
 /// A host that is gone acknowledges nothing: what it was sent is counted.
 #[test]
 fn messages_that_never_arrived_are_counted() {
@@ -235,86 +98,6 @@ fn messages_that_never_arrived_are_counted() {
     let is_from_leader = |seen: &&Sighting| seen.at_us >= since && seen.way.0.port() == 23_102;
     let sent = found.iter().filter(is_from_leader).count() as u64;
     assert!(sent > 100 && overview.under_way.abs_diff(sent) <= 4, "{sent}: {overview:?}");
-}
-
-/// A real capture begins in the middle of every stream.
-#[test]
-fn a_capture_can_begin_at_any_time() {
-    let folder = tempfile::tempdir().unwrap();
-    let (capture, out) = (folder.path().join("late.pcap"), folder.path().join("run"));
-    let (all, _) = read(&kept()).unwrap();
-    let packets = packets();
-    let late = &packets[packets.len() / 2..];
-    std::fs::write(&capture, pcap(late, ETHERNET, false, false)).unwrap();
-    let done = import(&capture, &out, &[]);
-    let errors = String::from_utf8_lossy(&done.stderr);
-    assert!(done.status.success() && errors.contains("was guessed"), "{errors}");
-    let run: Value = serde_json::from_slice(&std::fs::read(out.join("run.json")).unwrap()).unwrap();
-    let program = &run["program"];
-    let sum = |key: &str| {
-        program[key].as_object().unwrap().values().filter_map(Value::as_u64).sum::<u64>()
-    };
-    let since = late[0].0;
-    let expected = all.iter().filter(|message| message.at_us >= since).count() as u64;
-    let counted = sum("grounds") + sum("others");
-    assert!(counted <= expected && counted + 3 >= expected, "{counted} of {expected}");
-}
-
-/// One line that says what is wrong, and exit status 2.
-#[test]
-fn invalid_captures_are_refused() {
-    let folder = tempfile::tempdir().unwrap();
-    let (file, out) = (folder.path().join("file"), folder.path().join("run"));
-    let whole = kept();
-    let packets = packets();
-    let mut lying = whole.clone();
-    lying[24 + 8..24 + 12].copy_from_slice(&u32::MAX.to_le_bytes());
-    let cut: Vec<forms::Packet> =
-        packets.iter().map(|(at, data)| (*at, data[..data.len().min(60)].to_vec())).collect();
-    let hello = |(at, data): &forms::Packet| {
-        let start = 34 + usize::from(data[46] >> 4) * 4;
-        let mut data = data.clone();
-        if data.len() > start + 5 {
-            data[start..start + 5].copy_from_slice(&[0x17, 3, 3, 0, 40]);
-        }
-        (*at, data)
-    };
-    let encrypted: Vec<forms::Packet> = packets.iter().map(hello).collect();
-    // Without all connections of one member.
-    let ports = |data: &[u8]| BTreeSet::from([data[34..36].to_vec(), data[36..38].to_vec()]);
-    let is_theirs = |data: &[u8]| {
-        let listens = ports(data).contains(&23_103_u16.to_be_bytes()[..]);
-        listens || data.windows(16).any(|text| text == b"30167845879b00c6")
-    };
-    let theirs = packets.iter().filter(|(_, data)| is_theirs(data)).map(|(_, data)| ports(data));
-    let theirs: BTreeSet<_> = theirs.collect();
-    let mut two = packets.clone();
-    two.retain(|(_, data)| !theirs.contains(&ports(data)));
-    for (bytes, reason) in [
-        (b"".to_vec(), "empty"),
-        (b"127.0.0.1 says hello\n".to_vec(), "a text"),
-        (b"{\"at_us\":1}\n".to_vec(), "JSON"),
-        (b"\x28\xb5\x2f\xfd\x04".to_vec(), "unzstd"),
-        (vec![7; 5_000], "something else"),
-        (whole[..20].to_vec(), "cut off"),
-        (lying, "packet 1 would be 4294967295 bytes long"),
-        (pcap(&packets, 105, false, false), "link type 105"),
-        (pcap(&[], ETHERNET, false, false), "2380"),
-        (pcap(&encrypted, ETHERNET, false, false), "TLS"),
-        (pcap(&cut, ETHERNET, false, false), ""),
-        (pcap(&two, ETHERNET, false, false), "2 members"),
-    ] {
-        std::fs::write(&file, bytes).unwrap();
-        let done = import(&file, &out, &[]);
-        let errors = String::from_utf8(done.stderr).unwrap();
-        assert_eq!(done.status.code(), Some(2), "{reason}: {errors}");
-        assert!(errors.contains(reason) && errors.lines().count() == 1, "{reason}: {errors}");
-        assert!(!out.exists(), "{reason}");
-    }
-    std::fs::write(&file, whole).unwrap();
-    let done = import(&file, &out, &["--members", "a=10.0.0.1:2380"]);
-    let errors = String::from_utf8(done.stderr).unwrap();
-    assert!(done.status.code() == Some(2) && errors.contains("127.0.0.1:23101"), "{errors}");
 }
 
 /// Corrupt bytes cause an error or are skipped. Nothing panics, and false lengths allocate no

@@ -105,7 +105,7 @@ fn an_invalid_run_is_refused_in_one_line() {
 fn a_budget_exceeded_is_told_and_has_status_3() {
     let folder = tempfile::tempdir().unwrap();
     let profile = folder.path().join("mine.toml");
-    let course = include_str!("../../profiles/course.toml");
+    let course = include_str!("../../../profiles/course.toml");
     let state =
         |limits: &str| fs::write(&profile, format!("{course}\n[budget]\n{limits}\n")).unwrap();
     let name = profile.display().to_string();

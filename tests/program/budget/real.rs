@@ -2,17 +2,17 @@
 
 use std::process::Command;
 
+use laconic::raft::Micros;
 use laconic::sim::scenario::{Event, EventKind, Scenario};
-
-use crate::{scenario, seconds};
 
 /// A run of eight seconds on five replicas.
 fn short(drops: f64, events: &[(EventKind, u64)]) -> Scenario {
-    let mut scenario = scenario("simple-2");
+    let mut scenario = Scenario::load("simple-2").unwrap();
     (scenario.requests, scenario.drops) = (60, drops);
     (scenario.lifetime, scenario.start_wait, scenario.end_wait) =
-        (seconds(5), seconds(2), seconds(1));
-    let event = |(kind, at): &(EventKind, u64)| Event { kind: *kind, at: seconds(*at) };
+        (Micros::from_seconds(5), Micros::from_seconds(2), Micros::from_seconds(1));
+    let event =
+        |(kind, at): &(EventKind, u64)| Event { kind: *kind, at: Micros::from_seconds(*at) };
     scenario.events = events.iter().map(event).collect();
     scenario
 }

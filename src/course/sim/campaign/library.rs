@@ -4,9 +4,11 @@ use std::path::{Path, PathBuf};
 
 use laconic_campaign::results::{self, Failure, MergeError, Plan, Shards};
 use laconic_campaign::runner::{self, Progress};
-use laconic_sim::campaign::shrink::Shrunk;
-use laconic_sim::campaign::{Options, Tally};
 use laconic_util::journal::{Journal, JournalError};
+
+use super::case::Options;
+use super::coverage::Tally;
+use super::shrink::Shrunk;
 
 /// The results of a block of seeds.
 pub type Block = results::Block<Tally>;

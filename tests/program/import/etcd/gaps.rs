@@ -10,8 +10,8 @@ use flate2::write::GzEncoder;
 use laconic::foreign::etcd::tap::Sighting;
 use serde_json::Value;
 
-use super::forms::{Packet, encrypted, kept, packets, pcap, read};
-use super::{ETHERNET, heard, import};
+use super::forms::{ETHERNET, Packet, encrypted, heard, kept, packets, pcap, read};
+use super::import;
 
 fn unpacked(packed: &[u8]) -> Vec<u8> {
     let mut capture = Vec::new();

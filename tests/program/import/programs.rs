@@ -1,0 +1,157 @@
+//! Imports the runs of the small programs in `tests/foreign`.
+
+use std::ffi::OsStr;
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use flate2::read::GzDecoder;
+use laconic::archive::{FileHeader, RecordFile, datagram};
+use laconic::record::SIMULATOR;
+use laconic_foreign::symptoms::SymptomKind;
+use serde_json::{Value, json};
+
+use super::flaws::PROGRAMS;
+
+const REPLICAS: usize = 5;
+
+fn place(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/foreign").join(name)
+}
+
+fn unpacked(name: &str) -> String {
+    std::io::read_to_string(GzDecoder::new(File::open(place(name)).unwrap())).unwrap()
+}
+
+/// Writes the run of a program, as `sim --real --replica` keeps it, into the new folder `run`.
+fn keep_run(run: &Path, datagrams: &str, outcome: Value) {
+    std::fs::create_dir(run).unwrap();
+    let mut described = json!({
+        "scenario": {
+            "replicas": REPLICAS, "requests": 200, "mix": 0.2, "drops": 0.0,
+            "tests": { "maximum_appends_batched_fraction": 0.0 },
+        },
+        "outcome": {
+            "engine": "real", "timing": "", "profile": "", "foreign": true, "scenario": "x",
+            "seed": 1, "ended_at_us": 16_000_000, "messages": { "counted": 0 },
+        },
+    });
+    let known = described["outcome"].as_object_mut().unwrap();
+    known.extend(outcome.as_object().unwrap().clone());
+    std::fs::write(run.join("run.json"), described.to_string()).unwrap();
+    std::fs::write(run.join("history.jsonl"), "").unwrap();
+    std::fs::write(run.join(datagram::FILE), datagrams).unwrap();
+    let header = FileHeader { source: SIMULATOR, clock_start_us: 0 };
+    RecordFile::create(&run.join("simulator.bin"), header).unwrap();
+}
+
+/// What the program says and prints on stderr, and its exit status.
+fn laconic(arguments: &[&dyn AsRef<OsStr>]) -> (String, String, Option<i32>) {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_laconic"));
+    arguments.iter().for_each(|argument| {
+        command.arg(argument.as_ref());
+    });
+    let output = command.output().unwrap();
+    let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
+    (text(output.stdout), text(output.stderr), output.status.code())
+}
+
+/// Of a program that floods the network only the beginning is kept.
+#[test]
+fn datagrams_that_were_cut_are_told_and_the_history_stays() {
+    let folder = tempfile::tempdir().unwrap();
+    let (run, out) = (folder.path().join("run"), folder.path().join("out"));
+    let text = unpacked("kept/healthy.jsonl.gz");
+    std::fs::write(folder.path().join(datagram::FILE), &text).unwrap();
+    let datagrams = datagram::read(folder.path()).unwrap();
+    let between =
+        datagrams.iter().filter(|sent| sent.from.is_some() && sent.body["type"] != "hello");
+    let counted: usize = between.map(|sent| sent.to.len()).sum();
+    keep_run(&run, &text, json!({ "messages": { "counted": counted } }));
+    let import = |text: &str| {
+        std::fs::write(run.join(datagram::FILE), text).unwrap();
+        let (_, told, status) = laconic(&[&"import", &run, &"--force", &"-o", &out]);
+        assert_eq!(status, Some(0), "{told}");
+        assert_eq!(std::fs::read(out.join("history.jsonl")).unwrap(), b"");
+        told
+    };
+    assert_eq!(import(&text), "");
+    let half: String = text.split_inclusive('\n').take(datagrams.len() / 2).collect();
+    let told = import(&half);
+    assert!(told.contains(&format!("of {counted} messages were kept")), "{told}");
+}
+
+#[test]
+fn verify_refuses_the_run_of_another_program() {
+    let folder = tempfile::tempdir().unwrap();
+    let (run, out) = (folder.path().join("run"), folder.path().join("out"));
+    keep_run(&run, &unpacked("kept/healthy.jsonl.gz"), json!({}));
+    assert_eq!(laconic(&[&"import", &run, &"-o", &out]).2, Some(0));
+    let (said, told, status) = laconic(&[&"budget", &out, &"--verify"]);
+    assert_eq!((said.as_str(), status), ("", Some(2)));
+    assert!(told.contains("a run of another program") && told.lines().count() == 1, "{told}");
+}
+
+#[test]
+fn a_lexicon_path_that_matches_nothing_is_refused_with_its_line() {
+    let folder = tempfile::tempdir().unwrap();
+    let (run, out) = (folder.path().join("run"), folder.path().join("out"));
+    keep_run(&run, &unpacked("kept/beside.jsonl.gz"), json!({}));
+    let mine = folder.path().join("mine.toml");
+    let right = std::fs::read_to_string(place("kept/beside.toml")).unwrap();
+    let import = |text: &str| {
+        std::fs::write(&mine, text).unwrap();
+        laconic(&[&"import", &run, &"--lexicon", &mine, &"--force", &"-o", &out])
+    };
+    assert_eq!(import(&right).2, Some(0));
+    let wrong = right.replacen("\"prevLogIndex\"", "\"prevLogIdx\"", 1);
+    let line = wrong.lines().position(|line| line.contains("prevLogIdx")).unwrap() + 1;
+    let (_, told, status) = import(&wrong);
+    assert_eq!((told.lines().count(), status), (1, Some(2)), "{told}");
+    assert!(told.contains(&format!("line {line}: no message of this run has \"prevLogIdx\"")));
+}
+
+#[test]
+fn no_floor_exceeds_what_was_spent() {
+    let folder = tempfile::tempdir().unwrap();
+    for program in ["p01-run", "p07-run", "p07-crash", "p12-run", "p16-crash"] {
+        let (run, out) = (folder.path().join(program), folder.path().join("out"));
+        keep_run(&run, &unpacked(&format!("labelled/{program}.jsonl.gz")), json!({}));
+        assert_eq!(laconic(&[&"import", &run, &"--force", &"-o", &out]).2, Some(0));
+        let (said, _, _) = laconic(&[&"budget", &out, &"--format", &"json"]);
+        let report: Value = serde_json::from_str(&said).unwrap();
+        for figure in report[0]["figures"].as_array().unwrap() {
+            let (floor, value) = (figure["floor"].as_f64(), figure["value"].as_f64());
+            assert!(floor.is_none() || floor <= value, "{program}: {figure}");
+        }
+    }
+}
+
+/// The same with the programs themselves, as a teacher runs them.
+#[test]
+#[ignore = "needs Python 3 and two minutes"]
+fn many_programs_make_one_table() {
+    let out = tempfile::tempdir().unwrap();
+    let out = out.path().join("class");
+    let status = Command::new(env!("CARGO_BIN_EXE_laconic"))
+        .args(["sim", "scenarios/short.json", "--real", "--seed", "1", "--replicas"])
+        .arg(place("replicas"))
+        .arg("--out")
+        .arg(&out)
+        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .status()
+        .unwrap();
+    assert!(matches!(status.code(), Some(0 | 1)), "{status}");
+    let table = std::fs::read_to_string(out.join("table.csv")).unwrap();
+    let index = std::fs::read_to_string(out.join("index.html")).unwrap();
+    let mut named = 0;
+    for (program, disease) in PROGRAMS {
+        let row = table.lines().find(|line| line.contains(&format!("\"{program}\""))).unwrap();
+        let title = disease.map_or("nothing", SymptomKind::title);
+        named += usize::from(row.contains(title));
+        assert!(index.contains(&format!("\">{program}</a>")), "{program}");
+    }
+    print!("{table}");
+    // A busy machine can cause additional findings.
+    assert!(named >= PROGRAMS.len() - 2, "{named} named");
+}
