@@ -87,42 +87,58 @@ class Moving:
             assert ("laconic_term" in metrics) == (program == "laconic")
 
 
-# It runs the script about fifty times, which takes ten minutes on a busy machine.
-@pytest.mark.timeout(1200)
-@pytest.mark.long
-def test_r77_each_step_fails_in_both_directions_and_no_write_is_lost(lab: Lab) -> None:
-    moving = Moving(lab)
-    settings = moving.machines.ssh("m1", "cat /etc/default/etcd")
+DIRECTIONS = pytest.mark.parametrize(("old", "new"), [("etcd", "laconic"), ("laconic", "etcd")])
+
+
+def test_r77_the_tests_know_every_step() -> None:
     steps = re.findall(r"^step_(\w+)\(", SCRIPT.read_text(), re.M)
     others = ["claim", "stage", "own_name", "all_names"]
     others += ["unstart", "unswap", "restart", "reopen", "forget"]
     assert sorted(steps) == sorted(UNDONE + DECIDED + others)
 
-    for old, new in ("etcd", "laconic"), ("laconic", "etcd"):
-        command = f"to-{new}", *NAMES
-        output = moving.run(*command[:-1], status=1)
-        assert "the machines have the members m1 m2, but the cluster has m1 m2 m3" in output
-        for step in UNDONE:
-            last = moving.run(*command, fault=step, status=1).splitlines()[-1]
-            assert f"the step {step} has failed on m2" in last and "same command again" in last
-            moving.assert_served_by(old)
-        assert moving.machines.ssh("m1", "cat /etc/default/etcd") == settings
 
-        moving.run(*command, fault="swap", kill=True)
-        assert "name all of them" in moving.run("undo", *NAMES[:2], status=1)
-        assert "laconic-move undo" in moving.run("undo", *NAMES, fault="unswap", status=1)
-        assert "the old store serves" in moving.run("undo", *NAMES)
+@pytest.mark.long
+@DIRECTIONS
+def test_r77_a_failed_step_is_undone_and_no_write_is_lost(lab: Lab, old: str, new: str) -> None:
+    moving = Moving(lab)
+    settings = moving.machines.ssh("m1", "cat /etc/default/etcd")
+    if old == "laconic":
+        moving.run("to-laconic", *NAMES)
+    command = f"to-{new}", *NAMES
+    output = moving.run(*command[:-1], status=1)
+    assert "the machines have the members m1 m2, but the cluster has m1 m2 m3" in output
+    for step in UNDONE:
+        last = moving.run(*command, fault=step, status=1).splitlines()[-1]
+        assert f"the step {step} has failed on m2" in last and "same command again" in last
         moving.assert_served_by(old)
+    assert moving.machines.ssh("m1", "cat /etc/default/etcd") == settings
+    assert "The move is done" in moving.run(*command)
+    moving.assert_served_by(new)
+    assert len(moving.acknowledged) > 40
 
-        moving.run(*command, fault="start", kill=True)
-        for step in DECIDED:
-            assert "The new store has all writes" in moving.run(*command, fault=step, status=1)
-            assert "may have later writes" in moving.run("undo", *NAMES, status=1)
-        assert "The move is done" in moving.run(*command)
-        moving.assert_served_by(new)
-        assert "has moved already" in moving.run(*command, status=1)
-        assert "No move is unfinished" in moving.run("undo", *NAMES)
-    assert len(moving.acknowledged) > 100
+
+@pytest.mark.long
+@DIRECTIONS
+def test_r77_a_killed_move_is_undone_or_finished(lab: Lab, old: str, new: str) -> None:
+    moving = Moving(lab)
+    if old == "laconic":
+        moving.run("to-laconic", *NAMES)
+    command = f"to-{new}", *NAMES
+    moving.run(*command, fault="swap", kill=True)
+    assert "name all of them" in moving.run("undo", *NAMES[:2], status=1)
+    assert "laconic-move undo" in moving.run("undo", *NAMES, fault="unswap", status=1)
+    assert "the old store serves" in moving.run("undo", *NAMES)
+    moving.assert_served_by(old)
+
+    moving.run(*command, fault="start", kill=True)
+    for step in DECIDED:
+        assert "The new store has all writes" in moving.run(*command, fault=step, status=1)
+        assert "may have later writes" in moving.run("undo", *NAMES, status=1)
+    assert "The move is done" in moving.run(*command)
+    moving.assert_served_by(new)
+    assert "has moved already" in moving.run(*command, status=1)
+    assert "No move is unfinished" in moving.run("undo", *NAMES)
+    assert len(moving.acknowledged) > 10
 
 
 def test_r77_a_second_run_takes_over_and_a_check_does_not(lab: Lab) -> None:

@@ -287,8 +287,9 @@ fn compared(expression: &str) -> &str {
 fn scenarios() -> [Scenario; 2] {
     let mut scenario = short_scenario();
     (scenario.drops, scenario.mix) = (0.05, 0.5);
-    scenario.lifetime = Micros::from_seconds(16);
-    scenario.requests = 500;
+    scenario.lifetime = Micros::from_seconds(32);
+    scenario.requests = 1_100;
+    scenario.max_packets *= 3;
     let event = |kind, millis| Event { kind, at: Micros::from_millis(millis) };
     let mut leaderless = Scenario { name: "leaderless".into(), ..scenario.clone() };
     scenario.events = vec![event(EventKind::KillNonLeader, 2_000)];

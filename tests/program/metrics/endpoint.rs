@@ -306,13 +306,19 @@ fn a_replica_whose_socket_the_simulator_has_closed_steps_no_more() {
         assert!(start.elapsed() < PATIENCE);
         std::thread::sleep(Duration::from_millis(50));
     }
-    // On a busy machine it may notice only when it asks for votes again. That is still before its
-    // next campaign, 1.3 s later.
-    std::thread::sleep(Duration::from_millis(1_000));
-    let (last, role) = (sent(), get(&announced(out.path()), "/status").unwrap());
-    // Longer than two election timeouts.
-    std::thread::sleep(Duration::from_millis(4_500));
-    assert_eq!(sent(), last, "{role}");
+    // It may notice later, while a child of another test still holds a copy of the socket. But a
+    // replica that goes on campaigning is never silent for more than two election timeouts.
+    let mut last = sent();
+    let mut silent_since = Instant::now();
+    while silent_since.elapsed() < Duration::from_millis(4_500) {
+        assert!(start.elapsed() < PATIENCE, "it has sent {last} messages, and goes on");
+        std::thread::sleep(Duration::from_millis(250));
+        let count = sent();
+        if count != last {
+            last = count;
+            silent_since = Instant::now();
+        }
+    }
     let (status, _) = replica.stop();
     assert!(status.success());
 }
