@@ -14,9 +14,15 @@ mod api_3281029;
 #[path = "9fc8b99/api.rs"]
 #[rustfmt::skip]
 mod api_9fc8b99;
+#[cfg(all(feature = "lab", feature = "serve", feature = "top"))]
+#[path = "e561a3a/api.rs"]
+#[rustfmt::skip]
+mod api_e561a3a;
 #[cfg(feature = "serve")]
 #[path = "../program/cluster/client.rs"]
 mod client;
+#[cfg(feature = "serve")]
+mod doctor;
 mod durable;
 mod examples;
 mod library;
@@ -27,7 +33,7 @@ mod member;
 #[cfg(feature = "serve")]
 mod served;
 #[cfg(feature = "serve")]
-mod served_9fc8b99;
+mod served_with_users;
 
 use std::collections::BTreeSet;
 use std::fs;

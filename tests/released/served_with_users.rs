@@ -1,4 +1,4 @@
-//! The data folders, the backup and the live budget that `9fc8b99` wrote.
+//! The data folders and backups that `9fc8b99` and `e561a3a` wrote, and a live budget.
 //!
 //! Each store got users and roles, values of up to 1 MB, leases and a compaction. `answers.json`
 //! has requests to the JSON gateway, and what that program answered before it stopped. A password
@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use crate::member::{Member, PATIENCE, free_address};
 use crate::{assert_agrees, of, read_json, told, unpack, unpacked};
 
-const COMMIT: &str = "9fc8b99";
+const COMMITS: [&str; 2] = ["9fc8b99", "e561a3a"];
 /// `answers.json` has only the length and the checksum of a longer text.
 const MAX_TEXT_BYTES: usize = 100;
 
@@ -64,30 +64,30 @@ fn normalise(answer: &mut Value) {
     }
 }
 
-fn assert_same_answers(member: &mut Member, case: &str) {
+fn assert_same_answers(member: &mut Member, commit: &str, case: &str) {
     let address = member.address_when_ready();
-    let rows = read_json(COMMIT, &format!("served/{case}/answers.json"));
+    let rows = read_json(commit, &format!("served/{case}/answers.json"));
     let rows = rows.as_array().unwrap();
     assert!(!rows.is_empty());
     for row in rows {
         let (user, path) = (row["user"].as_str().unwrap(), row["path"].as_str().unwrap());
         let (status, mut answer) = post_as(user, address, path, &row["request"]);
         normalise(&mut answer);
-        assert_eq!(row["status"], status, "{row}: {answer}");
-        assert_eq!(row["answer"], answer, "{user}: {path} {}", row["request"]);
+        assert_eq!(row["status"], status, "{commit}: {row}: {answer}");
+        assert_eq!(row["answer"], answer, "{commit}: {user}: {path} {}", row["request"]);
     }
 }
 
 /// Checks the data. Then today's program rewrites the files and crashes, and the data is checked
 /// again. Last, the store must accept a write.
-fn check_and_continue(member: &mut Member, case: &str) {
-    assert_same_answers(member, case);
+fn check_and_continue(member: &mut Member, commit: &str, case: &str) {
+    assert_same_answers(member, commit, case);
     let cleaned =
         post_as("root", member.address_when_ready(), "maintenance/defragment", &json!({}));
     assert_eq!(cleaned.0, 200, "{cleaned:?}");
     member.stop(Signal::KILL);
     member.start_again();
-    assert_same_answers(member, case);
+    assert_same_answers(member, commit, case);
 
     // The key is `late/`, which the last change of roles has allowed.
     let put = json!({"key": "bGF0ZS8="});
@@ -96,9 +96,15 @@ fn check_and_continue(member: &mut Member, case: &str) {
 }
 
 fn open(case: &str, name: &str) {
-    let folder = tempfile::tempdir().unwrap();
-    unpack(&of(COMMIT, &format!("served/{case}/data")), &folder.path().join(name));
-    check_and_continue(&mut Member::start(folder.path(), name, &free_address(), &[]), case);
+    for commit in COMMITS {
+        let folder = tempfile::tempdir().unwrap();
+        unpack(&of(commit, &format!("served/{case}/data")), &folder.path().join(name));
+        check_and_continue(
+            &mut Member::start(folder.path(), name, &free_address(), &[]),
+            commit,
+            case,
+        );
+    }
 }
 
 #[test]
@@ -125,19 +131,22 @@ fn a_folder_after_a_membership_change_opens() {
 
 #[test]
 fn a_backup_restores() {
-    let folder = tempfile::tempdir().unwrap();
-    let backup = folder.path().join("backup");
-    fs::write(&backup, unpacked(&of(COMMIT, "served/backup/backup.gz"))).unwrap();
-    let flags = ["--restore", backup.to_str().unwrap()];
-    check_and_continue(&mut Member::start(folder.path(), "m1", &free_address(), &flags), "backup");
+    for commit in COMMITS {
+        let folder = tempfile::tempdir().unwrap();
+        let backup = folder.path().join("backup");
+        fs::write(&backup, unpacked(&of(commit, "served/backup/backup.gz"))).unwrap();
+        let flags = ["--restore", backup.to_str().unwrap()];
+        let mut member = Member::start(folder.path(), "m1", &free_address(), &flags);
+        check_and_continue(&mut member, commit, "backup");
+    }
 }
 
 /// `laconic budget --endpoints URL --out run` saved it from three members.
 #[test]
 fn a_saved_live_budget_has_the_same_figures() {
-    let run = of(COMMIT, "budget/run").display().to_string();
+    let run = of("9fc8b99", "budget/run").display().to_string();
     let report = serde_json::from_str(&told(&["budget", &run, "--format", "json"])).unwrap();
-    assert_agrees(&read_json(COMMIT, "budget/report.json"), &report, "live");
+    assert_agrees(&read_json("9fc8b99", "budget/report.json"), &report, "live");
     for format in ["text", "markdown", "html"] {
         assert!(told(&["budget", &run, "--format", format]).contains("/config/"), "{format}");
     }

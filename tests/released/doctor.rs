@@ -1,0 +1,46 @@
+//! The files `history` of three members of `e561a3a`, and its file of `doctor --out`.
+//!
+//! The leader was killed and started again, and then a client filled the quota. The JSON files have
+//! what that program's doctor answered.
+
+use serde_json::Value;
+
+use crate::{assert_agrees, laconic, of, read_json, unpack};
+
+const COMMIT: &str = "e561a3a";
+
+/// The figures must be the same. A later doctor may use other words, and may find more.
+fn assert_same_diagnosis(sources: &[&str], answer_file: &str) {
+    let output = laconic(&[&["doctor", "--json"], sources].concat());
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    let now: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let then = read_json(COMMIT, answer_file);
+    for part in ["verdict", "symptoms", "member_states", "levels"] {
+        assert_agrees(&then[part], &now[part], part);
+    }
+    for name in ["crash", "quota_full"] {
+        let [then, now] = [&then, &now].map(|answer| {
+            let mut troubles = answer["troubles"].as_array().unwrap().iter();
+            troubles.find(|trouble| trouble["name"] == name).expect(name)
+        });
+        assert_agrees(then, now, name);
+        assert_eq!(then["culprit"], now["culprit"], "{name}");
+    }
+}
+
+#[test]
+fn a_saved_file_has_the_same_diagnosis() {
+    let file = of(COMMIT, "doctor/evidence.gz");
+    assert_same_diagnosis(&[file.to_str().unwrap()], "doctor/evidence.json");
+}
+
+#[test]
+fn the_histories_of_three_members_have_the_same_diagnosis() {
+    let parent = tempfile::tempdir().unwrap();
+    let folders = ["m1", "m2", "m3"].map(|name| {
+        let folder = parent.path().join(name);
+        unpack(&of(COMMIT, &format!("doctor/{name}")), &folder);
+        folder.display().to_string()
+    });
+    assert_same_diagnosis(&folders.each_ref().map(String::as_str), "doctor/history.json");
+}
