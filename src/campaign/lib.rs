@@ -6,6 +6,7 @@
 //! - [`Disk`]: a virtual disk that loses what a crash may lose. [`SharedFiles`] lets it outlive its
 //!   process and fail between any two operations.
 //! - [`panics`]: turns a member's panic into a violation.
+//! - [`test_seeds`]: how many seeds `cargo test` tries.
 
 mod disk;
 pub mod panics;
@@ -14,6 +15,7 @@ pub mod results;
 pub mod runner;
 mod shared_files;
 mod subject;
+pub mod test_seeds;
 
 pub use disk::{BadPage, Disk};
 pub use shared_files::SharedFiles;

@@ -2,6 +2,7 @@
 
 use laconic_budget::report::BudgetReport;
 use laconic_budget::{Analysis, RunInfo};
+use laconic_campaign::test_seeds;
 use laconic_raft::Member;
 use laconic_records::{Fact, Record, Sink};
 use laconic_sim::delays::Delays;
@@ -41,10 +42,10 @@ pub fn assert_accounted_for(report: &BudgetReport, context: &str) {
 }
 
 #[test]
-fn the_books_of_the_seventeen_balance_on_ten_seeds_and_latencies_add_up() {
+fn the_books_of_the_seventeen_balance_and_latencies_add_up() {
     for name in COURSE {
         let scenario = scenario(name);
-        for seed in 1..=10 {
+        for seed in 1..=test_seeds::count(10) {
             let report = analysed(&scenario, &tuning("course"), false, seed).report;
             let context = format!("{name} seed {seed}");
             assert_accounted_for(&report, &context);

@@ -3,6 +3,7 @@
 
 use laconic_budget::Limits;
 use laconic_budget::report::BudgetReport;
+use laconic_campaign::test_seeds;
 use laconic_raft::tuning::{FanOut, HeartbeatAnswers, Reads};
 use laconic_raft::{Member, Micros, Tuning};
 use laconic_records::Fact;
@@ -44,9 +45,10 @@ fn assert_controls<const N: usize>(name: &str, mut flawed: [Case; N], sound: Vec
     for case in &mut flawed {
         case.scenario.tests.maximum_appends_batched_fraction = 1.0;
     }
+    let count = test_seeds::count(10) as usize;
     let seeds = |cases: &[Case], check: &(dyn Fn(usize, u64, &BudgetReport) + Sync)| {
-        (0..cases.len() * 10).into_par_iter().for_each(|number| {
-            let (place, seed) = (number / 10, number as u64 % 10 + 1);
+        (0..cases.len() * count).into_par_iter().for_each(|number| {
+            let (place, seed) = (number / count, (number % count) as u64 + 1);
             let Case { scenario, tuning, precise } = &cases[place];
             check(place, seed, &analysed(scenario, tuning, *precise, seed).report);
         });
@@ -284,7 +286,7 @@ fn waits_for_disks() {
 #[test]
 fn slow_disk() {
     let scenario = stored(plain()).scenario;
-    for seed in 1..=10 {
+    for seed in 1..=test_seeds::count(10) {
         let (mut records, outcome) = records(&scenario, seed);
         // The medians of equal disks differ by chance, so give all disks the same sync times.
         let times = records.iter().filter_map(|record| match record.fact {

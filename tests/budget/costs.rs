@@ -3,6 +3,7 @@
 
 use laconic_budget::bounds;
 use laconic_budget::bounds::others_needed;
+use laconic_campaign::test_seeds;
 use laconic_raft::Tuning;
 use laconic_raft::tuning::FanOut;
 
@@ -108,7 +109,7 @@ fn idle_messages_are_those_of_the_knobs_on_every_seed() {
     for (profile, wanted, most) in
         [("course", 3.0 / 1.27, 0.01), ("fast", 15.0, 0.02), ("quiet", 0.0, 0.0)]
     {
-        for seed in 1..=10 {
+        for seed in 1..=test_seeds::count(10) {
             let report =
                 analysed(&crate::scenario("simple-2"), &tuning(profile), false, seed).report;
             let idle = report.figures.iter().find(|row| row.name == "idle_messages_per_second");

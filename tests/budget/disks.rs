@@ -1,6 +1,7 @@
 //! Reports mention disks only if the replicas have them.
 
 use laconic_budget::BudgetReport;
+use laconic_campaign::test_seeds;
 use laconic_raft::tuning::FanOut;
 use laconic_raft::{Member, Micros, Tuning};
 use laconic_sim::scenario::{Fault, FaultKind, FaultTarget, Found, Scenario};
@@ -27,8 +28,9 @@ fn of_puts(report: &BudgetReport, stage: &str) -> Option<u64> {
 /// The virtual disk takes 120 µs or longer, and a put waits for two followers, one after the other.
 #[test]
 fn the_wait_for_syncs_is_a_stage_and_latencies_add_up() {
-    for seed in 1..=5 {
-        let restarts = scenario("scenarios/restarts.json");
+    for seed in 1..=test_seeds::count(5) {
+        let restarts =
+            scenario(concat!(env!("CARGO_MANIFEST_DIR"), "/../../scenarios/restarts.json"));
         let report = analysed(&restarts, &tuning("course"), false, seed).report;
         assert_accounted_for(&report, &format!("seed {seed}"));
         let synced = of_puts(&report, "synced").unwrap();
@@ -42,7 +44,7 @@ fn the_wait_for_syncs_is_a_stage_and_latencies_add_up() {
 #[test]
 fn followers_that_sync_at_the_same_time_keep_puts_waiting_less() {
     let scenario = with_disks(scenario("simple-2"));
-    for seed in 1..=5 {
+    for seed in 1..=test_seeds::count(5) {
         let synced = |fan_out| {
             let tuning = Tuning { fan_out, ..tuning("fast") };
             of_puts(&analysed(&scenario, &tuning, false, seed).report, "synced").unwrap()

@@ -13,6 +13,7 @@ use serde_json::json;
 use crate::{analysed, finding, scenario, tuning};
 
 fn verified(scenario: Scenario, tuning: Tuning, precise: bool) -> Verification {
+    // These tests compare means, so they always need all their seeds.
     let experiment = Experiment { scenario, tuning, precise, seeds: (1..=10).collect() };
     let report = experiment.run(&experiment.tuning, 1).unwrap().report;
     verify(&experiment, &report).unwrap()

@@ -1,5 +1,6 @@
 //! How often a candidate retries its requests to silent members.
 
+use laconic_campaign::test_seeds;
 use laconic_raft::message::Append;
 use laconic_raft::{Cause, Member, Message, Micros, RoleName, Tuning};
 use laconic_replica::wire::{Datagram, Payload};
@@ -109,7 +110,7 @@ fn r29_a_candidate_is_as_patient_as_the_round_trip_that_was_told_within_bounds()
 /// assumed three milliseconds, their elections would collide again and again.
 #[test]
 fn r29_on_long_ways_a_dead_leader_is_replaced_at_the_first_try() {
-    for seed in 0..20 {
+    for seed in 0..test_seeds::count(20) {
         let mut cluster = Cluster::new(5, seed, course());
         cluster.obeys(|_| Fate::After(ms(45)));
         let leader = cluster.elect();

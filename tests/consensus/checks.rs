@@ -1,6 +1,7 @@
 //! The invariants catch what they are made to catch: step by step and from scratch, on good states
 //! and on states that no cluster can reach.
 
+use laconic_campaign::test_seeds;
 use laconic_raft::grounds::Grounds;
 use laconic_raft::invariants::{Broken, Invariants, check_all};
 use laconic_raft::message::Append;
@@ -292,7 +293,7 @@ fn a_lease_behind_which_no_promises_stand_is_seen() {
 /// step.
 #[test]
 fn both_checks_agree_on_clusters_in_trouble() {
-    for seed in 0..20 {
+    for seed in 0..test_seeds::count(20) {
         let mut cluster = Cluster::new(5, seed, fast());
         let mut place = seed;
         cluster.obeys(move |_| {

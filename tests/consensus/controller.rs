@@ -5,6 +5,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use laconic_campaign::random_stream::{Probability, RandomStream};
+use laconic_campaign::test_seeds;
 use laconic_raft::tuning::{Control, FanOut};
 use laconic_raft::{Deposed, Event, Member, Micros, Tuning};
 use laconic_records::Fact;
@@ -236,7 +237,7 @@ fn limits_on_idle_messages_are_kept() {
 /// must be only one election, and no leader may step down.
 #[test]
 fn no_decision_causes_an_election() {
-    for seed in 0..1_000u64 {
+    for seed in 0..test_seeds::count(1_000) {
         let profile = ["textbook", "course", "eager"][seed as usize % 3];
         let base = laconic_budget::tuning_file::load(profile).expect("a profile").tuning;
         let count = [3, 5, 5, 9][seed as usize % 4];

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use laconic_campaign::random_stream::{Probability, RandomStream};
+use laconic_campaign::test_seeds;
 use laconic_raft::tuning::{FanOut, HeartbeatAnswers, Reads, ResendFrom};
 use laconic_raft::{Member, Micros, Tuning};
 use laconic_records::{Address, Outcome};
@@ -279,6 +280,6 @@ fn run(seed: u64) {
 fn random_faults_break_nothing_and_are_got_over() {
     match std::env::var("LACONIC_SEED").ok().and_then(|seed| seed.parse().ok()) {
         Some(seed) => run(seed),
-        None => (0..SCHEDULES).for_each(run),
+        None => (0..test_seeds::count(SCHEDULES)).for_each(run),
     }
 }

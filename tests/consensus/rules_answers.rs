@@ -1,6 +1,7 @@
 //! Rules R1 to R6 and R22: answers to clients.
 
 use laconic_campaign::random_stream::RandomStream;
+use laconic_campaign::test_seeds;
 use laconic_raft::message::Append;
 use laconic_raft::tuning::{FanOut, Reads};
 use laconic_raft::{Member, Message, RoleName, Tuning};
@@ -139,7 +140,7 @@ fn r03_a_new_leader_answers_what_lies_above_the_commit_index_it_had_heard_of() {
 /// Voters report the commit index that they have heard. Puts up to it have already been answered.
 #[test]
 fn r03_a_put_that_voters_know_as_committed_is_not_answered_again() {
-    for seed in 0..20 {
+    for seed in 0..test_seeds::count(20) {
         let mut cluster = Cluster::new(5, seed, fast());
         let leader = cluster.elect();
         cluster.run_for(ms(350));

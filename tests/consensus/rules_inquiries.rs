@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use laconic_campaign::test_seeds;
 use laconic_raft::message::{Append, PreVote};
 use laconic_raft::tuning::{HeartbeatTo, inquiries_take, inquiry_gap};
 use laconic_raft::{
@@ -71,7 +72,7 @@ fn r28_no_leader_is_deposed_on_one_members_word() {
 #[test]
 fn r28_a_leader_that_is_dead_is_given_up_and_replaced() {
     for (count, tuning) in [(3, asking()), (5, asking()), (5, watched()), (9, watched())] {
-        for seed in 0..20 {
+        for seed in 0..test_seeds::count(20) {
             let mut cluster = Cluster::new(count, seed, tuning.clone());
             let leader = cluster.elect();
             cluster.run_for(ms(5_000 + 137 * seed));
@@ -338,7 +339,7 @@ fn r29_under_load_a_dead_leader_is_missed_sooner() {
         election_timeout_under_load_us: 300_000,
         ..asking()
     };
-    for seed in 0..20 {
+    for seed in 0..test_seeds::count(20) {
         let mut cluster = Cluster::new(5, seed, tuning.clone());
         let leader = cluster.elect();
         let loaded = |cluster: &mut Cluster, puts| {
@@ -387,7 +388,7 @@ fn r30_watchers_cost_f_plus_1_messages_an_interval() {
 /// Whichever f - 1 followers crash with the leader, a watcher remains.
 #[test]
 fn r30_the_death_of_a_leader_and_f_minus_1_others_is_noticed() {
-    for seed in 0..20u64 {
+    for seed in 0..test_seeds::count(20) {
         let mut cluster = Cluster::new(5, seed, watched());
         let leader = cluster.elect();
         cluster.run_for(ms(20_000 + 977 * seed));
@@ -533,7 +534,7 @@ fn r30_a_non_watcher_waits_no_longer_in_a_new_term() {
 #[test]
 fn r30_in_the_quiet_nothing_is_sent_and_the_first_request_is_served_soon() {
     let mut longest = Micros(0);
-    for seed in 0..20u64 {
+    for seed in 0..test_seeds::count(20) {
         let mut cluster = Cluster::new(5, seed, quiet());
         let leader = cluster.elect();
         cluster.run_for(ms(1_000));

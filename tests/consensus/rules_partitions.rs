@@ -1,5 +1,6 @@
 //! What a partition costs: few messages while it lasts, and few to come back (rules R16, R25, R28).
 
+use laconic_campaign::test_seeds;
 use laconic_raft::message::{Append, Kind};
 use laconic_raft::{Cause, Event, Member, Message, Micros, RoleName, Term, To, Tuning, Why};
 use laconic_records::{Address, Fact};
@@ -64,7 +65,7 @@ fn r16_a_leader_without_a_quorum_asks_its_suspects_in_turn() {
 /// When it is back it asks, or is asked as a suspect, and is sent what it lacks.
 #[test]
 fn r16_a_leader_that_was_given_up_is_a_suspect_until_it_answers() {
-    for seed in 0..20 {
+    for seed in 0..test_seeds::count(20) {
         let mut cluster = Cluster::new(5, seed, course());
         let old = cluster.elect();
         let others = cluster.others(old);

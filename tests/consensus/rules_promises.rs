@@ -1,6 +1,7 @@
 //! Rules R7 to R10, R18 and R20: promises, leases, reads, which member may win, and which may not
 //! come back.
 
+use laconic_campaign::test_seeds;
 use laconic_raft::message::{Append, Hint};
 use laconic_raft::tuning::Reads;
 use laconic_raft::{
@@ -257,7 +258,7 @@ fn r18_candidacy_waits_at_least_the_promise_and_a_heartbeat_interval() {
     let violation = Tuning { promise_us: 900_001, ..fast() }.check().expect_err("too long");
     assert_eq!(violation.key, "promise_us");
     // So the promise to a dead leader never makes its followers refuse the first pre-vote.
-    for seed in 0..20 {
+    for seed in 0..test_seeds::count(20) {
         let mut cluster = Cluster::new(5, seed, fast());
         let leader = cluster.elect();
         cluster.run_for(ms(seed * 37));

@@ -6,6 +6,7 @@
 use std::path::PathBuf;
 
 use laconic_campaign::results::{BLOCK, Failure, Plan};
+use laconic_campaign::test_seeds;
 use laconic_raft::{Mark, Micros};
 use laconic_sim::campaign::draw::draw;
 use laconic_sim::campaign::library::{Found, Watcher, merge, open, run_all};
@@ -49,17 +50,17 @@ impl Watcher for Nobody {
     }
 }
 
-fn plan(number: u64, of: u64) -> Plan {
-    Plan { seeds: 1..1_001, shard: Shard { number, of } }
-}
-
 #[test]
-fn a_thousand_random_clusters_stay_safe_and_serve_again_when_their_faults_are_over() {
-    let found = run_all(&plan(1, 1), &Options::embedded(), None, Vec::new(), &Nobody).unwrap();
+fn random_clusters_stay_safe_and_serve_again_when_their_faults_are_over() {
+    let runs = test_seeds::count(1_000);
+    let plan = Plan { seeds: 1..runs + 1, shard: Shard::WHOLE };
+    let found = run_all(&plan, &Options::embedded(), None, Vec::new(), &Nobody).unwrap();
     assert_eq!(found.failures, [], "laconic campaign --seed N tells the story of one");
-    assert_eq!(found.tally.runs, 1_000);
-    for mark in SHOWN {
-        assert!(found.tally.count(mark) > 0, "{}", mark.name());
+    assert_eq!(found.tally.runs, runs);
+    if test_seeds::tries_all() {
+        for mark in SHOWN {
+            assert!(found.tally.count(mark) > 0, "{}", mark.name());
+        }
     }
 }
 

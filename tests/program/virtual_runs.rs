@@ -12,6 +12,7 @@ use laconic::sim::outcome::{RunMeasurements, RunOutcome, Setup, judge};
 use laconic::sim::scenario::{COURSE, Fault, FaultKind, Scenario, Whom};
 use laconic::sim::virtual_time::{Keep, VirtualOptions, VirtualRun, run};
 use laconic::tuning_file;
+use laconic_campaign::test_seeds;
 
 fn options(seed: u64) -> VirtualOptions {
     VirtualOptions {
@@ -96,7 +97,7 @@ fn no_put_that_took_effect_stays_unanswered() {
     let mut unanswered = 0;
     for name in ["crash-3", "crash-4", "advanced-2", "advanced-4"] {
         let scenario = scenario(name);
-        for seed in 1..=20 {
+        for seed in 1..=test_seeds::count(20) {
             let VirtualRun { conclusion, committed, .. } = run(&scenario, &options(seed)).unwrap();
             for story in conclusion.unanswered.iter().filter(|story| story.is_put) {
                 unanswered += 1;
@@ -284,7 +285,7 @@ fn harsh(seed: u64) -> Scenario {
 
 #[test]
 fn duplicated_delayed_and_reordered_messages_on_shared_keys_stay_linearizable() {
-    for seed in 1..=40 {
+    for seed in 1..=test_seeds::count(40) {
         let outcome = run_judged(&harsh(seed), &options(seed));
         assert_passed(&outcome, &format!("harsh seed {seed}"));
     }
@@ -312,7 +313,7 @@ fn a_put_takes_as_long_as_the_network_is_wide() {
 fn the_profiles_for_lossy_and_wide_networks_pass_their_scenarios() {
     for name in ["lossy", "wan"] {
         let tuning = tuning_file::load(name).unwrap().tuning;
-        for seed in 1..=20 {
+        for seed in 1..=test_seeds::count(20) {
             let options = VirtualOptions { tuning: tuning.clone(), ..options(seed) };
             let outcome = run_judged(&scenario(name), &options);
             assert_passed(&outcome, name);
@@ -343,7 +344,7 @@ fn every_profile_is_safe_everywhere() {
             let mut scenario = scenario(name);
             // `quiet` sends less than the course allows. This test judges safety only.
             scenario.tests.maximum_appends_batched_fraction = 1.0;
-            for seed in 1..=3 {
+            for seed in 1..=test_seeds::count(3) {
                 let tuning = tuning_file::load(profile).unwrap().tuning;
                 let outcome = run_judged(&scenario, &VirtualOptions { tuning, ..options(seed) });
                 assert_passed(&outcome, profile);

@@ -1,21 +1,14 @@
 //! Reads etcd's packets from captures of every form, also damaged ones.
 
+#[allow(dead_code, reason = "the tests of `laconic import` use the rest")]
 mod forms;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpStream;
-use std::path::Path;
-use std::process::{Command, Output, Stdio};
-use std::time::Duration;
-
 use forms::{ETHERNET, heard, kept, over_ipv6, packets, pcap, pcapng, read, relinked, split};
+use laconic_campaign::test_seeds;
 use laconic_foreign::etcd::capture::Packet;
 use laconic_foreign::etcd::tap::{Sighting, Tap};
-use laconic_instruments::metrics::exposition::samples;
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
-use serde_json::Value;
 
 #[test]
 fn every_form_of_capture_says_the_same() {
@@ -106,7 +99,7 @@ fn messages_that_never_arrived_are_counted() {
 fn damaged_captures_do_no_harm() {
     let whole = kept();
     let packets = packets();
-    for seed in 0..60 {
+    for seed in 0..test_seeds::count(60) {
         let mut random = Pcg64Mcg::seed_from_u64(seed);
         let mut bytes = if seed % 3 == 0 { pcapng(&packets, false) } else { whole.clone() };
         let from = if seed % 2 == 0 { 0 } else { 24 };
