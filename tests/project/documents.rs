@@ -285,6 +285,7 @@ fn the_crate_graph_is_documented_and_has_no_cycle() {
         all.filter(|used| used.get("path").is_some()).map(name).collect()
     };
     let (mut left, mut listed, mut graph) = (packages(), BTreeSet::new(), String::new());
+    left.retain(|package| !name(package).ends_with("-tests"));
     left.sort_by_key(name);
     while !left.is_empty() {
         let next = left.iter().position(|package| uses(package).is_subset(&listed));

@@ -51,6 +51,15 @@ def client(lab: Lab, store: Store) -> Client:
     return lab.single(store=store).client
 
 
+def pytest_itemcollected(item: pytest.Function) -> None:
+    """Adds the marks that follow from what a test uses."""
+    if "undisturbed" in item.fixturenames:
+        item.add_marker("undisturbed")
+    if "etcd-3.6" in item.name:
+        item.add_marker("extended")
+
+
+@pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Starts the long tests first. A worker takes two tests at the start."""
     long = [item for item in items if item.get_closest_marker("long")]

@@ -5,6 +5,8 @@ import re
 import signal
 import sys
 
+import pytest
+
 from members import HERE, TOOLS, Lab, Member, Store, etcdctl, run, until
 from rpc import ALL
 
@@ -64,17 +66,18 @@ def results(client: str, member: Member) -> list[tuple[str, str]]:
     return [(step, " ".join(re.sub(VARYING, "", result).split())) for step, result in rows]
 
 
-def test_clients_see_only_the_documented_differences(lab: Lab) -> None:
-    different = set()
+@pytest.mark.parametrize(
+    "name", [*ETCDCTL_VERSIONS, "Python", "Node", pytest.param("Rust", marks=pytest.mark.extended)]
+)
+def test_clients_see_only_the_documented_differences(lab: Lab, name: str) -> None:
+    theirs, ours = results(name, lab.single(store="etcd")), results(name, lab.single())
+    pairs = [pair for pair in zip(theirs, ours, strict=True) if pair[0] != pair[1]]
     print("| client | step | etcd | Laconic |\n| --- | --- | --- | --- |")
-    for client in *ETCDCTL_VERSIONS, *PROGRAMS:
-        theirs, ours = results(client, lab.single(store="etcd")), results(client, lab.single())
-        pairs = [pair for pair in zip(theirs, ours, strict=True) if pair[0] != pair[1]]
-        print(f"| {client} | {len(ours) - len(pairs)} of {len(ours)} | same | same |")
-        for (step, expected), (_, found) in pairs:
-            print(f"| {client} | {step} | {expected} | {found} |")
-            different.add(step)
-    assert different == DOCUMENTED
+    print(f"| {name} | {len(ours) - len(pairs)} of {len(ours)} | same | same |")
+    for (step, expected), (_, found) in pairs:
+        print(f"| {name} | {step} | {expected} | {found} |")
+    different = {step for (step, _), _ in pairs}
+    assert different == (DOCUMENTED if name in ETCDCTL_VERSIONS else set())
 
 
 def test_etcdctl_elects_one_candidate_at_a_time(lab: Lab, store: Store) -> None:

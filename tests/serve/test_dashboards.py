@@ -47,6 +47,7 @@ def bucket(seconds: float) -> tuple[float, float]:
     return max(it for it in bounds if it < seconds), min(it for it in bounds if it >= seconds)
 
 
+@pytest.mark.extended
 @pytest.mark.long
 def test_every_panel_shows_what_the_records_and_the_budget_say(lab: Lab) -> None:
     limits = "messages_per_commit = 2.0", "messages_per_read = 8.0"
@@ -320,6 +321,7 @@ def test_every_panel_shows_what_the_records_and_the_budget_say(lab: Lab) -> None
     assert fired - of_machine == {"LaconicBudgetBurn"}
 
 
+@pytest.mark.extended
 @pytest.mark.long
 def test_alerts_count_missing_members_and_entries_and_end_with_their_remedies(lab: Lab) -> None:
     first, second, dead = members = lab.cluster("--out=run")
@@ -363,6 +365,8 @@ def test_alerts_count_missing_members_and_entries_and_end_with_their_remedies(la
     until(lambda: lag() == 0)
 
 
+# A pause between a record and its exemplar would move them apart.
+@pytest.mark.usefixtures("undisturbed")
 def test_slow_disk_alerts_name_the_member_and_exemplars_name_its_requests(lab: Lab) -> None:
     member = lab.single("--out=run")
     prometheus = Prometheus(lab, [member])

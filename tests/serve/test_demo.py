@@ -10,6 +10,7 @@ import pytest
 from members import LACONIC, PORTS, Lab, run, until
 
 
+@pytest.mark.extended
 @pytest.mark.long
 @pytest.mark.usefixtures("undisturbed")
 def test_the_doctor_names_the_misbehaving_client_and_the_killed_leader(lab: Lab) -> None:

@@ -9,6 +9,7 @@ import resource
 import shutil
 import signal
 import socket
+import subprocess
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -21,17 +22,23 @@ from api_server import MAPS, Api, start_api_server, start_controllers
 from budget import Report, names
 from members import LACONIC, PORTS, Lab, Member, found, move_leader, page, run, stop, until
 from network import Network
-from rpc import Watch, fails, put
+from rpc import PATIENCE, Watch, fails, put
 from snapshots import restored, save
 from users import CHEAP, add_user, enable, log_in, prefix
 
 pytestmark = pytest.mark.usefixtures("undisturbed")
 QUIET_SECONDS = int(os.environ.get("QUIET_SECONDS", 20))
+EXIT_STATUSES = {"healthy": 0, "hurt": 1, "unknown": 2, "warning": 3}
 
 
 def doctor(*words: object) -> Report:
-    output = run(LACONIC, "doctor", "--json", *words, status=None)
-    return dict(json.loads(output.splitlines()[0]))
+    """The doctor's answer. Its exit status must agree with its verdict."""
+    command = [LACONIC, "doctor", "--json", *map(str, words)]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE)
+    assert done.stdout, done.stderr
+    answer = dict(json.loads(done.stdout))
+    assert done.returncode == EXIT_STATUSES[answer["verdict"]["status"]], answer["verdict"]
+    return answer
 
 
 def trouble(member: Member, name: str, *words: object) -> Report:
@@ -260,11 +267,14 @@ def test_too_many_open_logins_are_not_blamed_on_the_limit_of_connections(lab: La
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
     member = lab.single(CHEAP)
     enable(member.client)
+    files = member.process.open_files()
     with contextlib.ExitStack() as logins:
         for _ in range(1_200):
             login = logins.enter_context(socket.create_connection(("127.0.0.1", member.port)))
             login.sendall(b"POST /v3/auth/authenticate HTTP/1.1\r\nContent-Length: 50\r\n\r\n{")
         member.process.wait_for("requests without a user take too much memory")
+    # Until the member has closed these connections, it would refuse the doctor's login too.
+    until(lambda: member.process.open_files() < files + 10)
     closed = trouble(member, "many_without_user", "--user=root:ROOT")
     assert closed["culprit"] == "127.0.0.1" and "--max-connections" not in closed["advice"]
 
@@ -421,7 +431,7 @@ def test_bad_input_gets_one_line(lab: Lab, words: list[str], message: str) -> No
     assert message in output and output.count("\n") == 1
 
 
-@pytest.mark.long
+@pytest.mark.extended
 @pytest.mark.timeout(QUIET_SECONDS + 600)
 def test_kubernetes_gets_no_complaint_until_two_controllers_misbehave(lab: Lab) -> None:
     members, port = lab.cluster(), next(PORTS)

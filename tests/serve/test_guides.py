@@ -17,6 +17,7 @@ from members import PORTS, ROOT, Lab, run, until
 from rpc import content
 
 
+@pytest.mark.extended
 @pytest.mark.long
 def test_guides_deploy_upgrade_and_recover(lab: Lab) -> None:
     machines = Machines(lab)
@@ -113,6 +114,7 @@ def check_pods(machines: Machines, pods: list[Any]) -> None:
         run_pod(machines, pod, NAMES[:1])
 
 
+@pytest.mark.extended
 @pytest.mark.long
 def test_kubernetes_moves_from_etcd_and_back_and_accepts_the_manifests(lab: Lab) -> None:
     machines, port = Machines(lab), next(PORTS)

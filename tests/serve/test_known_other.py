@@ -4,6 +4,8 @@ import shutil
 import signal
 import time
 
+import pytest
+
 from members import Lab, Member, Store, found, leader_first, page, until
 from rpc import ALL, PATIENCE, Client, Watch, fails, put
 
@@ -41,6 +43,7 @@ def test_member_whose_state_differs_is_noticed(lab: Lab) -> None:
         members[2].client.get(b"a")
 
 
+@pytest.mark.extended
 def test_client_that_pings_every_ten_seconds_stays_connected(lab: Lab, store: Store) -> None:
     """By default, gRPC servers disconnect at the fourth ping."""
     options = {"keepalive_time_ms": 10_000, "http2.max_pings_without_data": 0}

@@ -151,6 +151,7 @@ def test_idle_member_returns_the_memory_of_compacted_keys(lab: Lab) -> None:
     until(lambda: member.process.memory("RssAnon") < 0.7 * full)
 
 
+@pytest.mark.extended
 @pytest.mark.long
 def test_a_million_keys_in_one_range(lab: Lab) -> None:
     member = lab.single("--max-txn-ops=2000")

@@ -97,6 +97,7 @@ def test_r77_the_tests_know_every_step() -> None:
     assert sorted(steps) == sorted(UNDONE + DECIDED + others)
 
 
+@pytest.mark.extended
 @pytest.mark.long
 @DIRECTIONS
 def test_r77_a_failed_step_is_undone_and_no_write_is_lost(lab: Lab, old: str, new: str) -> None:
@@ -117,6 +118,7 @@ def test_r77_a_failed_step_is_undone_and_no_write_is_lost(lab: Lab, old: str, ne
     assert len(moving.acknowledged) > 40
 
 
+@pytest.mark.extended
 @pytest.mark.long
 @DIRECTIONS
 def test_r77_a_killed_move_is_undone_or_finished(lab: Lab, old: str, new: str) -> None:
@@ -206,6 +208,7 @@ def kubelet(machines: Machines) -> Iterator[None]:
         thread.join()
 
 
+@pytest.mark.extended
 @pytest.mark.long
 def test_kubeadms_pod_moves_in_and_back_under_an_api_server(lab: Lab) -> None:
     machines, port = Machines(lab), next(PORTS)

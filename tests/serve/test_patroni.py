@@ -74,6 +74,7 @@ class Database:
             return None
 
 
+@pytest.mark.extended
 @pytest.mark.long
 def test_patroni_survives_our_leader_and_fails_over(lab: Lab) -> None:
     home = Path(tempfile.mkdtemp())

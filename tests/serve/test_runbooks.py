@@ -47,6 +47,7 @@ def restart(members: list[Member], *flags: str) -> list[Member]:
     return leader_first(members)
 
 
+@pytest.mark.extended
 @pytest.mark.long
 def test_remedies_for_a_slow_disk_latency_and_the_budget(lab: Lab) -> None:
     (lab.folder / "tight.toml").write_text("[budget]\nmessages_per_commit = 1.6")
@@ -83,6 +84,7 @@ def test_remedies_for_a_slow_disk_latency_and_the_budget(lab: Lab) -> None:
     reach(prometheus, "LaconicBudgetBurn", lambda it: it < 1, write)
 
 
+@pytest.mark.extended
 @pytest.mark.long
 def test_remedies_for_flapping_and_failures(lab: Lab) -> None:
     # A controller would lengthen its timeout after the first pause.
@@ -144,6 +146,7 @@ def test_remedy_for_the_cost_of_telemetry(lab: Lab) -> None:
     )
 
 
+@pytest.mark.extended
 @pytest.mark.long
 def test_waste_and_retries_equal_the_records_and_end_when_the_network_is_repaired(lab: Lab) -> None:
     network = Network(lab)

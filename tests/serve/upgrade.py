@@ -10,6 +10,7 @@ import pytest
 
 from load import Load
 from members import (
+    HERE,
     LACONIC,
     TOOLS,
     Lab,
@@ -22,6 +23,10 @@ from members import (
 )
 from rpc import Client, fails, put
 from users import CHEAP, add_user, enable, log_in, prefix
+
+*EARLIER, LATEST = (HERE / "releases.txt").read_text().split()
+RELEASES = [*(pytest.param(commit, marks=pytest.mark.extended) for commit in EARLIER), LATEST]
+RELEASES_WITH_USERS = RELEASES[1:]
 
 
 def program_of(release: str) -> str:
@@ -53,7 +58,7 @@ def elect(member: Member, members: list[Member]) -> None:
 
 @pytest.mark.parametrize("first", ["leader", "follower"])
 @pytest.mark.parametrize("catch_up", ["log", "snapshot"])
-@pytest.mark.parametrize("release", ["3281029", "9fc8b99"])
+@pytest.mark.parametrize("release", RELEASES)
 def test_rolling_upgrade_under_load_loses_no_write(
     lab: Lab, release: str, first: str, catch_up: str
 ) -> None:
@@ -80,9 +85,10 @@ def test_rolling_upgrade_under_load_loses_no_write(
     print(f"{len(load.written)} writes were acknowledged, and {len(load.failures)} calls failed")
 
 
-def test_users_tokens_and_large_values_pass_between_the_versions(lab: Lab) -> None:
+@pytest.mark.parametrize("release", RELEASES_WITH_USERS)
+def test_users_tokens_and_large_values_pass_between_the_versions(lab: Lab, release: str) -> None:
     """Each member misses writes while it is replaced, so it needs a snapshot from another."""
-    members = found(members_of(lab, "9fc8b99"), CHEAP, "--snapshot-count=5")
+    members = found(members_of(lab, release), CHEAP, "--snapshot-count=5")
     add_user(enable(members[0].client), "app", prefix(b"a"))
     token = log_in(members[0].client, "app").token
     stored: dict[bytes, bytes] = {}
@@ -112,6 +118,7 @@ def test_users_tokens_and_large_values_pass_between_the_versions(lab: Lab) -> No
     assert all("received a snapshot" in member.process.log() for member in members)
 
 
+@pytest.mark.extended
 def test_old_member_never_meets_users_or_roles(lab: Lab) -> None:
     members = members_of(lab, "3281029")
     found(members)
@@ -140,6 +147,7 @@ def test_old_member_never_meets_users_or_roles(lab: Lab) -> None:
         member.process.wait_for("every member needs a newer Laconic")
 
 
+@pytest.mark.extended
 def test_old_founder_that_starts_after_the_first_user_never_serves(lab: Lab) -> None:
     *new, old = members = [Member(lab), Member(lab), *members_of(lab, "3281029")[:1]]
     for member in new:
@@ -152,6 +160,7 @@ def test_old_founder_that_starts_after_the_first_user_never_serves(lab: Lab) -> 
         old.client.call("Range", 3, key=b"secret", serializable=True)
 
 
+@pytest.mark.extended
 def test_r76_members_that_count_differently_agree_about_the_alarm(lab: Lab) -> None:
     old, *new = members = members_of(lab, "9fc8b99")
     for member in new:

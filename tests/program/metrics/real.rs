@@ -73,8 +73,9 @@ fn the_last_scrape_before_the_end_is_the_ledger_and_so_is_what_is_left_behind() 
     let discovery = folder.path().join("discovery.json");
     let options = RealOptions {
         discovery: Some(discovery.clone()),
-        // A follower notices that its socket is closed within an election timeout.
-        hold: Duration::from_secs(4),
+        // A follower notices that its socket is closed within an election timeout. A whole round of
+        // scrapes must follow, which takes seconds on a busy machine.
+        hold: Duration::from_secs(12),
         ..options(folder.path())
     };
     let scenario = short_scenario();

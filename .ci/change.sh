@@ -1,0 +1,124 @@
+# shellcheck shell=bash
+# The steps that every change must pass. .ci/run reads this file.
+
+# What the step `program` builds.
+laconic=$PWD/target/ci/debug/laconic
+
+step format "" "rustfmt and the lock files"
+format() {
+    cargo fmt --all --check
+    git ls-files '*Cargo.lock' | while read -r lock; do
+        cargo metadata --locked --format-version 1 --manifest-path "${lock%lock}toml" >/dev/null
+    done
+}
+
+step lints "" "clippy"
+lints() {
+    cargo clippy --quiet --locked --workspace --all-targets -- -D warnings
+}
+
+step packages "" "installs Debian's packages"
+# Debian's release fixes their versions. Its archive drops a version when a security update follows.
+packages() {
+    local names=(btrfs-progs chromium chromium-headless-shell curl etcd-client etcd-server g++
+        iproute2 nftables openssl postgresql prometheus protobuf-compiler python3-venv qemu-user
+        shellcheck strace systemd tcpdump valgrind vde-switch vde-wirefilter)
+    command -v npm >/dev/null || names+=(nodejs npm)
+    local installed
+    installed=$(dpkg-query --show --showformat '${db:Status-Status} ${Package}\n')
+    local name missing=()
+    for name in "${names[@]}"; do
+        grep -qxF "installed $name" <<<"$installed" || missing+=("$name")
+    done
+    if [ "${#missing[@]}" -gt 0 ]; then
+        as_root apt-get update -qq
+        as_root env DEBIAN_FRONTEND=noninteractive \
+            apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
+    fi
+}
+
+step tools "packages" "installs etcd, its clients, Kubernetes and Playwright"
+tools() {
+    require go micromamba
+    tests/tools python etcd-3.7 storm kubernetes node-client browser
+}
+
+step scripts "tools" "shellcheck, oxlint, ruff, mypy, gofmt, go vet and go test"
+scripts() {
+    # A shell script is a file whose first line names a shell.
+    git grep -nE '^#!.*[/ ](ba)?sh$' | sed -n 's/:1:#!.*//p' |
+        xargs shellcheck --external-sources --check-sourced
+    git ls-files '*.js' '*.mjs' |
+        xargs target/tools/browser/node_modules/.bin/oxlint --deny-warnings
+    tests/serve/run lint
+    source tests/go/environment
+    go -C tests/go test -vet=off ./...
+}
+
+step main_job "" "the README's first command"
+main_job() {
+    cargo run --locked -- sim simple-2
+}
+
+step test_build "" "builds the tests"
+test_build() {
+    cargo test --quiet --locked --no-run
+}
+
+step program "" "builds a program whose hot crates are optimised"
+program() {
+    # It has its own target folder, so that it does not replace the tests' program.
+    CARGO_BUILD_BUILD_DIR=$PWD/target cargo build --quiet --locked --profile test \
+        --config .ci/optimised.toml --target-dir target/ci
+}
+
+step last_release "main_job" "builds the latest release"
+last_release() {
+    tests/tools "laconic-$(tail -n 1 tests/serve/releases.txt)"
+}
+
+step tests "test_build" "the README's second command"
+tests() {
+    # With more threads, the tests that compute would starve those that run real replicas.
+    RUST_TEST_THREADS=4 cargo test --locked
+}
+
+step seeds "test_build" "the tests of the core, with all their seeds"
+seeds() {
+    LACONIC_TEST_SEEDS=all chosen_tests --quiet --test consensus
+}
+
+step scenarios "program" "the course's scenarios in virtual time, 20 seeds each"
+scenarios() {
+    "$laconic" sim all --repeat 20 --seed 1
+    "$laconic" sim all --repeat 20 --seed 1 --precise
+    "$laconic" sim scenarios/restarts.json --repeat 20 --seed 1 | tail -n 4
+}
+
+step campaigns "program" "the fault campaigns of the course's replica and of the store"
+campaigns() {
+    "$laconic" campaign --seeds 1..1001 --stories "$runs/stories" -o "$runs/found.jsonl"
+    "$laconic" campaign --store --seeds 1..200 --stories "$runs/stories"
+}
+
+step server "tools program" "the server beside etcd: clients, faults, limits, TLS and Kubernetes"
+server() {
+    with_server "$laconic" tests/serve/run --exitfirst --ignore test_storm.py \
+        -m "not extended and not undisturbed"
+}
+
+step storm "tools program" "etcd's Go client through faults, checked with porcupine"
+storm() {
+    with_server "$laconic" tests/serve/run test_storm.py --numprocesses=3
+}
+
+step upgrade "tools program last_release" "rolling upgrades from the latest release, under load"
+upgrade() {
+    with_server "$laconic" tests/serve/run upgrade.py -m "not extended"
+}
+
+step doctor "tools program" "the tests whose verdicts depend on real time"
+doctor() {
+    with_server "$laconic" tests/serve/run --exitfirst --numprocesses=4 \
+        -m "undisturbed and not extended"
+}
