@@ -52,8 +52,7 @@ impl Raft {
         }
         let leads = self.is_leader();
         let core = &mut self.core;
-        let is_accepted = core.leader.is_some_and(|it| !core.incarnations.silent.contains(it));
-        let follows = is_accepted && core.promised_round > 0 && core.commit >= core.heard_commit;
+        let follows = core.promised_round > 0 && core.commit >= core.heard_commit;
         let has_commit_of_term = core.log.term_at(core.commit) == Some(core.term);
         if (leads || follows) && has_commit_of_term && core.loss().is_none() {
             core.roll_call = None;
@@ -73,12 +72,17 @@ impl Core {
         }
     }
 
+    /// Whether the roll call has ended, or `other` has confirmed this member's start.
+    fn is_accepted_by(&self, other: Member) -> bool {
+        self.roll_call.is_none() || !self.incarnations.silent.contains(other)
+    }
+
     /// Whether the roll call lets this member help to elect a log that ends at `last`, together
     /// with the member `other`.
     fn may_elect(&self, now: Micros, other: Member, last: Position) -> bool {
         let Some(RollCall { is_in_doubt, longest, news_at }) = self.roll_call else { return true };
         let silent = self.incarnations.silent;
-        if silent.contains(other) || last.index < self.heard_commit {
+        if !self.is_accepted_by(other) || last.index < self.heard_commit {
             return false;
         }
         let mut patience = Micros(TIMEOUTS_FOR_LONGEST_LOG * self.tuning.election_timeout_min_us);
@@ -91,8 +95,8 @@ impl Core {
     }
 }
 
-/// Learns from `message`. Returns false if it must be ignored, because it could elect a leader
-/// without entries that this member has forgotten.
+/// Learns from `message`. Returns false if it must be ignored, because this member may have
+/// forgotten something that speaks against it.
 pub(super) fn admits(
     role: &Role,
     context: &mut Context<'_>,
@@ -115,6 +119,8 @@ pub(super) fn admits(
         Message::Vote(request) => request.last,
         Message::PreVoteReply(reply) if reply.granted => own,
         Message::VoteReply(reply) if reply.granted => own,
+        // An outdated folder may have forgotten a later term, and repeats its requests' numbers.
+        Message::Append(_) => return context.core.is_accepted_by(from),
         _ => return true,
     };
     context.core.may_elect(context.now, from, candidate)

@@ -65,7 +65,12 @@ pub async fn open(
     };
     if let Some(recollection) = recollection {
         recollection.store(values, restart, random())?;
+        let was_outdated = matches!(opened, Err(Unusable::Outdated));
         opened = open();
+        if was_outdated && let Ok((_, recovered)) = &mut opened {
+            // Its log is rebuilt like one that has lost its end, but the disk is not to blame.
+            recovered.repairs = vec![Repair::Log(format!("{}: outdated", folder.name()))];
+        }
     }
     opened.map_err(|unusable| explain(unusable, &folder.name()))
 }

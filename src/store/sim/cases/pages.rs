@@ -197,6 +197,14 @@ fn r83_a_store_that_was_just_freed_is_full_at_no_member() {
     }
 }
 
+/// The leader's entries reach an old folder just before its objection does.
+#[test]
+fn r80_an_outdated_folder_applies_no_entry() {
+    for seed in [13_095, 29_793] {
+        assert_eq!(Case::draw(seed).run_accidents(), Ok(()), "seed {seed}");
+    }
+}
+
 #[test]
 #[ignore = "takes a quarter of an hour with --release"]
 fn the_accidents_of_100_000_seeds_lose_nothing() {
