@@ -37,17 +37,16 @@ pub(super) fn ask(context: &mut Context<'_>) {
     *asked += 1;
     *asked_at = *now;
     let silent = *silent;
-    let question = question(core);
-    if silent == core.peers() {
+    if silent == core.peers() && core.incarnations.announced.is_empty() {
         let why = Why::Own(Cause::Inquiry);
-        out.push(Output::Send { to: To::Everyone, message: question, why });
+        out.push(Output::Send { to: To::Everyone, message: question(core, core.me), why });
     } else {
-        silent.iter().for_each(|member| context.send(member, question.clone()));
+        silent.iter().for_each(|member| context.send(member, question(context.core, member)));
     }
 }
 
-/// Announces this member's start, and the end of its log.
-pub(super) fn question(core: &Core) -> Message {
+/// Announces this member's start to `member`, and the end of its log.
+pub(super) fn question(core: &Core, member: Member) -> Message {
     let term = core.term + 1;
     let last = core.log.last();
     let cause = Cause::Inquiry;
@@ -55,7 +54,7 @@ pub(super) fn question(core: &Core) -> Message {
         term,
         last,
         cause,
-        question: Question::Started(core.incarnations.own).encode(),
+        question: Question::Started(core.incarnations.announced_to(member)).encode(),
     })
 }
 
@@ -66,8 +65,9 @@ pub(super) fn on_heard(context: &mut Context<'_>, from: Member, message: &Messag
     if core.incarnations.unasked.contains(from) {
         core.incarnations.unasked.remove(from);
         core.incarnations.silent.insert(from);
+        core.store_first_announcement();
         core.incarnations.asked_at = *now;
-        let question = question(core);
+        let question = question(core, from);
         return context.send(from, question);
     }
     if !core.incarnations.silent.contains(from) {
@@ -76,16 +76,19 @@ pub(super) fn on_heard(context: &mut Context<'_>, from: Member, message: &Messag
     let answers = match message {
         Message::PreVoteReply(reply) => reply.cause == Cause::Inquiry,
         Message::Append(append) => {
-            append.question == Question::Started(core.incarnations.own).encode()
+            append.question == Question::Started(core.incarnations.announced_to(from)).encode()
         }
         _ => false,
     };
     if answers {
         core.incarnations.silent.remove(from);
         core.roll_call.iter_mut().for_each(|call| call.news_at = *now);
+        if core.on_confirmed(from) {
+            context.send(from, question(context.core, from));
+        }
     } else if *now >= core.incarnations.asked_at + core.usual_timeout() {
         core.incarnations.asked_at = *now;
-        let question = question(core);
+        let question = question(core, from);
         context.send(from, question);
     }
 }
@@ -100,7 +103,7 @@ pub(super) fn on_objection(
     objection: Objection,
 ) {
     let core = &mut context.core;
-    let Incarnation { number: own, mark } = core.incarnations.own;
+    let Incarnation { number: own, mark } = core.incarnations.announced_to(from);
     let known = match objection {
         Objection::Used { incarnation, asked } => (asked == mark).then_some(incarnation),
         Objection::Held(index) if core.policies.has_snapshots() => {

@@ -68,6 +68,11 @@ pub struct Incarnations {
     pub own: Incarnation,
     /// The incarnation of this process. A managed member may announce an earlier one (rule R80).
     pub process: Incarnation,
+    /// By rank, what a managed member announces in place of `own`.
+    pub announced: Vec<Incarnation>,
+    /// The members whose latest announcement was refused, and until when they are ignored.
+    refused: MemberSet,
+    refused_until: Micros,
     /// By rank, the latest incarnation heard of each member.
     pub known: Arc<[Incarnation]>,
     /// The members that have not confirmed this incarnation yet.
@@ -107,6 +112,28 @@ impl Incarnations {
     /// Until when this member waits for objections to its disk.
     pub fn unsure_until(&self) -> Micros {
         if self.silent.is_empty() { Micros(0) } else { self.votes_from }
+    }
+
+    /// The start that this member announces to `member`.
+    pub fn announced_to(&self, member: Member) -> Incarnation {
+        self.announced.get(member.rank()).copied().unwrap_or(self.own)
+    }
+
+    /// The members that are ignored, because their folders are outdated.
+    pub fn refused(&self, now: Micros) -> MemberSet {
+        if now < self.refused_until { self.refused } else { MemberSet::EMPTY }
+    }
+
+    /// Ignores `member`, but only for a `span`: an earlier process may have made the announcement.
+    pub fn refuse(&mut self, member: Member, now: Micros, span: Micros) {
+        self.refused = self.refused(now);
+        self.refused.insert(member);
+        self.refused_until = now + span;
+    }
+
+    /// Stops ignoring `member`.
+    pub fn accept(&mut self, member: Member) {
+        self.refused.remove(member);
     }
 
     /// The latest incarnation heard of `member`.

@@ -172,6 +172,11 @@ impl Raft {
             core.storing.iter_mut().for_each(|storing| storing.has_news |= !is_first);
             None
         };
+        if objection.is_some() && core.policies.has_snapshots() {
+            core.incarnations.refuse(member, now, core.tuning.election_timeout_min());
+        } else {
+            core.incarnations.accept(member);
+        }
         if let Role::Leader(leader) = role
             && must_have_all
             && lacks_held

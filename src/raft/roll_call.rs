@@ -7,20 +7,17 @@
 
 use super::core::{Context, Core};
 use super::disk_check;
-use super::incarnation::Incarnation;
 use super::loss::RollCall;
 use super::message::{Cause, Message, Position};
 use super::question::Question;
 use super::role::Role;
 use super::step::Raft;
-use super::types::{Member, Micros};
+use super::types::{Member, MemberSet, Micros};
 
 /// How many election timeouts the member with the longest log gets to win. It may have gone.
 const TIMEOUTS_FOR_LONGEST_LOG: u64 = 4;
 /// How long a member in doubt waits for the next of the others to appear.
 const PATIENCE_IN_DOUBT: Micros = Micros::from_seconds(10);
-/// Replaces the mark of a member's own announcement once it has caught up. No mark is this high.
-const CAUGHT_UP: u32 = u32::MAX;
 
 impl Raft {
     /// Begins the roll call. Call this after [`Raft::manage`], and before the first step.
@@ -28,21 +25,19 @@ impl Raft {
     pub fn begin_roll_call(&mut self, now: Micros, is_in_doubt: bool) {
         let core = &mut self.core;
         core.roll_call = Some(RollCall { is_in_doubt, longest: Position::default(), news_at: now });
-        // The announced number rises only after a start that the others have accepted. Otherwise an
-        // outdated folder could be restarted until its number is new to them.
-        let own = core.incarnations.own;
-        core.incarnations.own = match core.incarnations.of(core.me) {
-            Incarnation { number: 0, .. } => own,
-            Incarnation { number, mark: CAUGHT_UP } => Incarnation { number: number + 1, ..own },
-            unanswered => unanswered,
-        };
-        core.store_announcement(core.incarnations.own);
+        core.choose_announcements();
     }
 
     /// Whether this member has caught up with a leader since its start.
     #[doc(hidden)]
     pub const fn has_caught_up(&self) -> bool {
         self.core.roll_call.is_none()
+    }
+
+    /// The members whose folders this one has just found outdated.
+    #[doc(hidden)]
+    pub fn refused(&self, now: Micros) -> MemberSet {
+        self.core.incarnations.refused(now)
     }
 
     /// Ends the roll call if this member has all that a leader has committed.
@@ -55,23 +50,15 @@ impl Raft {
         let follows = core.promised_round > 0 && core.commit >= core.heard_commit;
         let has_commit_of_term = core.log.term_at(core.commit) == Some(core.term);
         if (leads || follows) && has_commit_of_term && core.loss().is_none() {
-            core.roll_call = None;
-            core.store_announcement(Incarnation { mark: CAUGHT_UP, ..core.incarnations.own });
+            let was_in_doubt = core.roll_call.take().is_some_and(|call| call.is_in_doubt);
+            if was_in_doubt {
+                core.store_soon();
+            }
         }
     }
 }
 
 impl Core {
-    /// Stores this member's announcement beside those of the others, before it sends anything.
-    fn store_announcement(&mut self, announced: Incarnation) {
-        // An empty list shows a repair that this member has always been alone.
-        let has_peers = !self.incarnations.known.is_empty() || !self.others().is_empty();
-        if has_peers && self.incarnations.of(self.me) != announced {
-            self.incarnations.note(self.me, announced);
-            self.store_soon();
-        }
-    }
-
     /// Whether the roll call has ended, or `other` has confirmed this member's start.
     fn is_accepted_by(&self, other: Member) -> bool {
         self.roll_call.is_none() || !self.incarnations.silent.contains(other)
@@ -106,12 +93,16 @@ pub(super) fn admits(
     if !context.core.policies.has_snapshots() || matches!(role, Role::Leader(_)) {
         return true;
     }
+    if context.core.incarnations.refused(context.now).contains(from) {
+        // It is about to stop, and may have another history with the same terms.
+        return false;
+    }
     let own = context.core.log.last();
     if let Message::PreVote(request) = message {
         note_log(context, from, request.last);
         if matches!(request.asks(), Some(Question::Started(_))) && request.last < own {
             // The confirmation that follows has no room for the end of this log.
-            context.send(from, disk_check::question(context.core));
+            context.send(from, disk_check::question(context.core, from));
         }
     }
     let candidate = match message {

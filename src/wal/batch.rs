@@ -39,8 +39,6 @@ pub const LENGTH: Range<usize> = 24..28;
 pub const ZEROS: Range<usize> = 76..80;
 /// The length of a batch that closes its segment.
 pub const CLOSING_BYTES: usize = MIN_BYTES + 16;
-/// Most bytes that incarnations take.
-pub const MAX_INCARNATIONS_BYTES: usize = 16 + 8 * MAX_RANKS;
 /// A locator does not cover the ends of a batch, so each bit of this many bytes is tried there.
 const TRIED_BYTES: usize = CLOSING_BYTES;
 /// The vote of a replica that has not voted.
@@ -118,6 +116,11 @@ impl Batch {
         bytes[..8].copy_from_slice(&checksum.to_le_bytes());
         checksum
     }
+}
+
+/// The room that a segment keeps for these `incarnations` in its first batch.
+pub fn incarnations_bytes(incarnations: &[Incarnation]) -> usize {
+    16 + 8 * incarnations.len().max(MAX_RANKS)
 }
 
 /// Where the command of each entry begins in their batch.

@@ -495,7 +495,7 @@ impl<F: Files> Store<F> {
             first = (self.number + 1, self.encode(&self.state, true, &mut closing));
         }
         let page = self.page_for_parity();
-        let besides = segment::first_batch(page) + batch::MAX_INCARNATIONS_BYTES;
+        let besides = segment::first_batch(page) + batch::incarnations_bytes(&self.incarnations);
         let least = besides + bytes + batch::CLOSING_BYTES;
         let size = self.segment_bytes.max(least).next_multiple_of(page.max(1));
         let segment = self.header.segment + 1;

@@ -67,9 +67,9 @@ REVERTS = {
         "= !OFF && last < longest;",
     ),
     "a restart makes an outdated folder look new": (
-        "raft/roll_call.rs",
+        "raft/announcing.rs",
         "unanswered => unanswered,",
-        "unanswered => if OFF { own } else { unanswered },",
+        "unanswered => if OFF { self.incarnations.process } else { unanswered },",
     ),
     "the advice to a lone member erases its store": (
         "store/mvcc/disk/repair.rs",

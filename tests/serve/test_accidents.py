@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import signal
 from functools import partial
 from pathlib import Path
 
@@ -16,6 +17,7 @@ from members import (
     found,
     initial_cluster,
     leader_first,
+    move_leader,
     run,
     stop,
     until,
@@ -61,6 +63,11 @@ def with_state_file(member: Member) -> Path:
     stop(member)
     assert any(member.folder.glob("snapshot-*"))
     return max(member.folder.glob("state-*"))
+
+
+def move_leader_to(members: list[Member], target: Member) -> bool:
+    move_leader(members, target)
+    return True
 
 
 def test_r78_the_last_page_of_the_only_running_copy_is_restored(lab: Lab) -> None:
@@ -109,23 +116,49 @@ def test_r80_an_outdated_folder_waits_and_catches_up(lab: Lab, is_empty: bool) -
     assert [count(member) for member in members] == [KEYS] * 3
 
 
-def test_r81_a_member_keeps_the_writes_that_the_leader_lacks(lab: Lab) -> None:
+def test_r80_members_that_began_anew_stop_when_the_intact_one_returns(lab: Lab) -> None:
     keeper, *others = members = settled(lab)
-    stop(*members)
-    copies = [copy_of(member) for member in others]
-    for member in members:
-        member.start()
     write(keeper)
-    assert_same_keys(members)
     stop(*members)
-    for member, copy in zip(others, copies, strict=True):
-        put_back(member, copy)
-    # They have started more often than the third has seen, and so it does not object.
-    for _ in range(4):
+    for member in others:
+        put_back(member, None)
+    for _ in range(3):
         stop(*others)
         for member in others:
             member.start()
+        until(lambda: others[0].client.put(b"k00", b"forked"))
         assert_same_keys(others)
+    keeper.start()
+    for member in others:
+        assert member.process.wait() == 4
+        assert "has been in use since" in run(*member.command, status=4)
+    keeper.process.wait_for("has an old or empty folder")
+    stop(keeper)
+    keeper.start("--force-new-cluster")
+    assert (count(keeper), keeper.client.get(b"k00")) == (KEYS, b"v" * 300)
+
+
+def test_r80_a_copy_of_another_members_folder_is_refused(lab: Lab) -> None:
+    one, other = lab.cluster(size=2)
+    stop(one, other)
+    put_back(other, copy_of(one))
+    assert f"and not to {other.name}" in run(*other.command, status=4)
+
+
+def test_r81_a_member_keeps_the_writes_that_the_leader_lacks(lab: Lab) -> None:
+    keeper, *others = members = settled(lab)
+    assert_same_keys(members)
+    # Like the images of running machines, these copies are from after the last start.
+    copies = [copy_of(member) for member in others]
+    write(keeper)
+    stop(keeper, how=signal.SIGTERM)
+    stop(*others)
+    for member, copy in zip(others, copies, strict=True):
+        put_back(member, copy)
+        member.start()
+    # The keeper may have seen a new leader as it stopped, and their term must be later.
+    for member in others * 2:
+        until(partial(move_leader_to, others, member))
     keeper.start()
     keeper.process.wait_for("the leader lacks writes that this member has committed")
     until(lambda: others[0].client.call("Alarm").alarms)

@@ -41,6 +41,11 @@ pub enum DamageEvent {
         /// Its rank.
         from: u8,
     },
+    /// Another member has an outdated folder.
+    Refused {
+        /// Its rank.
+        rank: u8,
+    },
     /// The leader lacks entries that this member has committed.
     Diverged {
         /// This member's commit index.

@@ -26,7 +26,13 @@ impl Cluster {
             return Some(self.open(host));
         }
         let initial = &self.hosts[0].known;
-        let restart = Restart { me: own.rank, since: own.since, initial, accepts_loss: false };
+        let restart = Restart {
+            me: own.rank,
+            since: own.since,
+            initial,
+            is_last: false,
+            accepts_loss: false,
+        };
         let values = value_files(&own.files);
         match Disk::open_repairing(|| Ok(own.files.clone()), &values, restart) {
             Ok((disk, recovered)) => {
@@ -96,7 +102,13 @@ impl Cluster {
     pub fn start_alone_as_advised(&mut self, host: usize) -> Option<u64> {
         let own = &self.hosts[host];
         let open = |accepts_loss| {
-            let restart = Restart { me: own.rank, since: 0, initial: &own.known, accepts_loss };
+            let restart = Restart {
+                me: own.rank,
+                since: 0,
+                initial: &own.known,
+                is_last: false,
+                accepts_loss,
+            };
             Disk::open_repairing(|| Ok(own.files.clone()), &value_files(&own.files), restart)
         };
         let with_values = [own.files.list("log-"), own.files.list("values-")].concat();

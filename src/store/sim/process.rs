@@ -113,7 +113,7 @@ impl Cluster {
                 let is_synced = process.synced.index >= process.node.state().index;
                 assert!(is_synced, "a member stops before it has synced what it served");
                 // A failure is like a crash.
-                let _ = process.disk.seal();
+                let _ = process.disk.seal(process.node.raft().commit());
             } else if cluster.now < until {
                 return cluster.terminate(host, down, until);
             }
@@ -303,7 +303,9 @@ impl Cluster {
 
     fn on_damage(&mut self, host: usize, event: &DamageEvent) {
         self.note(host, format_args!("{event:?}"));
-        assert!(self.judge.expects_damage, "a sound disk counts as damaged: {event:?}");
+        // A late announcement of an earlier process is refused too.
+        let is_expected = self.judge.expects_damage || matches!(event, DamageEvent::Refused { .. });
+        assert!(is_expected, "a sound disk counts as damaged: {event:?}");
         self.count(match event {
             DamageEvent::Found(_) => "damaged files found",
             DamageEvent::Repaired { .. } => "repairs of values",
@@ -311,6 +313,7 @@ impl Cluster {
             DamageEvent::AppliedWithout { .. } => "entries applied without their value",
             DamageEvent::TookState { .. } => "states taken",
             DamageEvent::Diverged { .. } => "divergences",
+            DamageEvent::Refused { .. } => "folders refused",
         });
     }
 

@@ -91,6 +91,8 @@ pub struct Restart<'a> {
     pub since: u32,
     /// The members that founded the cluster.
     pub initial: &'a Members,
+    /// Whether it has had other members, and all of them were removed.
+    pub is_last: bool,
     /// Whether the operator lets it go on alone, with whatever it has left.
     pub accepts_loss: bool,
 }
@@ -270,7 +272,7 @@ fn rebuild(
         return Err(Unusable::TermLost(cause));
     };
     let is_lone_founder = restart.since == 0 && restart.initial.slots.len() == 1;
-    let is_alone = is_lone_founder && !salvage.has_peers();
+    let is_alone = restart.is_last || (is_lone_founder && !salvage.has_peers());
     let mut damaged_segments = std::mem::take(&mut salvage.damaged_segments);
     damaged_segments.retain(|number| segments.contains(number));
     let Some(rebuilt) = salvage.rebuild(rows, restart.since) else {

@@ -222,11 +222,13 @@ impl<F: Files> Disk<F> {
     }
 
     /// Adds an empty write before a member stops. No damage to the write before it can then look
-    /// like a power loss (rule R55).
+    /// like a power loss (rule R79). It stores `commit`, so that no leader can replace the entries
+    /// up to there (rule R81).
     ///
     /// # Errors
     /// Any I/O error.
-    pub fn seal(&mut self) -> Result<(), StoreError> {
+    pub fn seal(&mut self, commit: Index) -> Result<(), StoreError> {
+        self.last_write.commit = commit.min(self.last_write.after);
         self.log.write(&self.last_write)?;
         self.log.sync()?;
         self.log.note_end()

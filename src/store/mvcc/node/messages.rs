@@ -11,6 +11,7 @@ use super::action::Action;
 use super::parts::Leadership;
 use crate::command::Origin;
 use crate::frame::{Body, Frame};
+use crate::repair::DamageEvent;
 use crate::snapshot::Snapshot;
 use crate::state::RANKS;
 
@@ -92,7 +93,11 @@ impl Node {
             }
             // A pre-vote can carry a question about the sender's membership or its disk.
             Message::PreVote(asked) => {
+                let refused = self.raft.refused(now);
                 self.drive(|raft, out| raft.change_members(now, from, *asked, out));
+                if self.raft.refused(now).without(refused).contains(from) {
+                    self.outbox.push(Action::Damage(DamageEvent::Refused { rank: from.0 }));
+                }
             }
             _ => {}
         }

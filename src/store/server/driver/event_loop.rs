@@ -8,6 +8,7 @@ use laconic_history::counts::{NotableEvent, adjustment_words, explain};
 use laconic_history::{Event, NodeReading};
 use laconic_mvcc::disk::Disk;
 use laconic_mvcc::node::{Action, Adjustment, ApplyJob, Node};
+use laconic_mvcc::repair::DamageEvent;
 use laconic_raft::{Member, Micros};
 use laconic_records::{MonotonicClock, Record};
 use laconic_wal::{Flag, Folder};
@@ -258,7 +259,7 @@ impl Driver {
     async fn flush(&mut self) -> Result<(), Failure> {
         let synced = timeout(FLUSH_TIMEOUT, self.run_until_synced()).await;
         synced.map_err(|_| self.failure(STALLED))??;
-        let sealed = timeout(FLUSH_TIMEOUT, self.workers.seal()).await;
+        let sealed = timeout(FLUSH_TIMEOUT, self.workers.seal(self.node.raft().commit())).await;
         Ok(sealed.map_err(|_| self.failure(STALLED))??)
     }
 
@@ -349,8 +350,11 @@ impl Driver {
             Action::Save(job) => self.workers.save(job),
             Action::Repair(job) => self.workers.repair(job),
             Action::Damage(event) => {
+                let is_own = !matches!(event, DamageEvent::Refused { .. });
                 let words = damage::report(event, &self.node.state().members);
-                self.telemetry.profiler.record(Event::Damage { words });
+                if is_own {
+                    self.telemetry.profiler.record(Event::Damage { words });
+                }
             }
             Action::Apply(job) => self.apply(job),
             Action::Written(id, result, timeline) => self.waiting.on_written(id, result, timeline),

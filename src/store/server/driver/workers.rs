@@ -13,7 +13,7 @@ use laconic_mvcc::node::{Applied, ApplyJob};
 use laconic_mvcc::repair::RepairJob;
 use laconic_mvcc::state::Members;
 use laconic_mvcc::values::{Removal, ValueFiles};
-use laconic_raft::Micros;
+use laconic_raft::{Index, Micros};
 use laconic_records::MonotonicClock;
 use laconic_wal::{Folder, StoreError, Written};
 use tokio::sync::oneshot;
@@ -44,8 +44,8 @@ enum LogJob {
     Write(Box<WriteJob>),
     /// Give up the files that a saved snapshot replaces.
     Retire(Arc<SaveJob>, Saved, Sender<Result<SaveResult, StoreError>>),
-    /// Make the last write, because the member stops.
-    Seal(oneshot::Sender<Result<(), StoreError>>),
+    /// Make the last write, because the member stops. It has this commit index.
+    Seal(Index, oneshot::Sender<Result<(), StoreError>>),
 }
 
 /// The queue of each thread. The node has at most one job of each kind in progress.
@@ -151,9 +151,9 @@ fn keep_log(
                     }
                 }
             }
-            LogJob::Seal(done) => {
+            LogJob::Seal(commit, done) => {
                 // This fails if the driver has given up waiting.
-                let _ = done.send(disk.seal());
+                let _ = done.send(disk.seal(commit));
             }
             LogJob::Retire(job, mut saved, done) => {
                 if let Err(error) = disk.leave_bad_segment(&mut saved) {
@@ -324,9 +324,9 @@ impl Workers {
     }
 
     /// Makes the log's last write, after all that are queued.
-    pub async fn seal(&self) -> Result<(), StoreError> {
+    pub async fn seal(&self, commit: Index) -> Result<(), StoreError> {
         let (done, sealed) = oneshot::channel();
-        queue(&self.log, LogJob::Seal(done));
+        queue(&self.log, LogJob::Seal(commit, done));
         sealed.await.unwrap_or(Ok(()))
     }
 }

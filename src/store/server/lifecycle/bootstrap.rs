@@ -13,7 +13,7 @@ use super::etcd_data::{self, keep_etcd_out};
 use super::founding::{founder, new_identity};
 use super::{rebuild, restore};
 use crate::failure::{Failure, REPLACE};
-use crate::flags::Flags;
+use crate::flags::{Flags, sorted};
 use crate::member::identity::{self, Identity, Origin, random};
 use crate::peers::{Dialled, Hello, dial};
 use crate::security::tls::Tls;
@@ -36,6 +36,7 @@ pub async fn open(
     let values = ValueFiles::open(folder.beside()?, SEGMENT_BYTES).map_err(failed)?;
     let Some(mut identity) = known else { return first_start(flags, tls, folder, &values).await };
 
+    check_owner(flags, &identity)?;
     check_restored_before(flags, &identity)?;
     keep_etcd_out(&mut folder, &path).map_err(failed)?;
     let (mut disk, mut recovered) = rebuild::open(flags, tls, &identity, &folder, &values).await?;
@@ -54,6 +55,19 @@ pub async fn open(
         force_new_cluster(&mut identity, &mut disk, &mut recovered, tls).await?;
     }
     Ok((identity, disk, recovered))
+}
+
+/// Refuses a copy of another member's folder. It would run under that member's ID, and make the
+/// original look outdated.
+fn check_owner(flags: &Flags, identity: &Identity) -> Result<(), Failure> {
+    let urls = sorted(&flags.initial_advertise_peer_urls);
+    let mut others = identity.known.current().filter(|(_, one)| one.id != identity.member_id);
+    let is_other = others.any(|(_, one)| one.name == flags.name && one.peer_urls == urls);
+    if !is_other || flags.force_new_cluster {
+        return Ok(());
+    }
+    let cause = format!("belongs to member {:x}, and not to {}", identity.member_id, flags.name);
+    Err(Failure::environment(flags.folder().display(), format!("{cause}: {REPLACE}")))
 }
 
 /// A member that is told to restore serves nothing else (rule R77). But a unit or a pod may keep

@@ -41,6 +41,7 @@ pub async fn open(
         me: identity.me(),
         since: identity.since,
         initial: &identity.initial,
+        is_last: identity.known.slots.len() > 1 && identity.known.current().count() == 1,
         accepts_loss: flags.force_new_cluster,
     };
     let open = || Disk::open_repairing(|| folder.beside(), values, restart);
@@ -102,7 +103,7 @@ pub fn describe(remains: Remains) -> String {
     let count = lost_entries.map_or("an unknown number of".to_owned(), |count| count.to_string());
     format!(
         "gives up {count} entries after index {index}, serves the {keys} keys of revision \
-         {revision}, and keeps the old files"
+         {revision} unless their values were in the damaged part, and keeps the old files"
     )
 }
 
@@ -130,11 +131,11 @@ impl Roster {
         }
     }
 
-    /// The current members other than `me` whose IDs are not in `answered`.
-    fn missing(&self, me: u32, answered: &BTreeSet<u64>) -> Vec<Slot> {
+    /// The current members other than `me`.
+    fn others(&self, me: u32) -> Vec<Slot> {
         let others = self.0.iter().filter(|(rank, _)| **rank != me).map(|(_, slot)| slot);
         let running = others.filter(|slot| !slot.is_removed() && slot.member.has_started());
-        running.filter(|slot| !answered.contains(&slot.member.id)).cloned().collect()
+        running.cloned().collect()
     }
 }
 
@@ -147,11 +148,8 @@ async fn ask_all(identity: &Identity, tls: Option<&Tls>) -> Option<Recollection>
     let mut all = None;
     let mut warn_at = Some(Instant::now() + PATIENCE);
     loop {
-        let missing = roster.missing(identity.rank, &answered);
-        if missing.is_empty() {
-            return all;
-        }
-        for Slot { member, .. } in &missing {
+        // Those that have answered are asked again, because they may remove one that is missing.
+        for Slot { member, .. } in roster.others(identity.rank) {
             let hello = Hello { rank: identity.rank, ..Hello::default() };
             let Ok(Dialled { welcome, .. }) = dial(&member.peer_urls, tls, &hello).await else {
                 continue;
@@ -165,9 +163,17 @@ async fn ask_all(identity: &Identity, tls: Option<&Tls>) -> Option<Recollection>
                 roster.learn(&welcome.members);
             }
         }
+        let mut missing = roster.others(identity.rank);
+        missing.retain(|slot| !answered.contains(&slot.member.id));
+        if missing.is_empty() {
+            return all;
+        }
         if warn_at.take_if(|at| Instant::now() >= *at).is_some() {
             let names = Vec::from_iter(missing.iter().map(|slot| &*slot.member.name)).join(", ");
-            tracing::error!("still waiting for {names}: start and upgrade them, or {REPLACE}");
+            tracing::error!(
+                "still waiting for {names}: start and upgrade them, or remove those that are gone. \
+                 If they wait in the same way, {REPLACE}"
+            );
         }
         tokio::time::sleep(POLL).await;
     }

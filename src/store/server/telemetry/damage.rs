@@ -49,6 +49,12 @@ pub fn report(event: DamageEvent, members: &Members) -> String {
             "the entry {index} depends on the lost value of the key {}, and is applied without it",
             show(&key)
         ),
+        DamageEvent::Refused { rank } => format!(
+            "member {} has an old or empty folder, and may lack committed writes that this member \
+             keeps: check its mount. If half of the members have lost their folders, stop them and \
+             start this one with --force-new-cluster",
+            name(rank)
+        ),
         DamageEvent::Diverged { commit } => format!(
             "the leader lacks writes that this member has committed up to index {commit}. It keeps \
              them, and raises the alarm CORRUPT. Copy its folder. To go on with its writes, stop \

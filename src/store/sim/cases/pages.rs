@@ -197,6 +197,16 @@ fn r83_a_store_that_was_just_freed_is_full_at_no_member() {
     }
 }
 
+#[test]
+fn r81_a_clean_stop_stores_what_is_committed() {
+    let mut cluster = Cluster::on_real_pages(0, 3, 1_000);
+    let host = cluster.cast().victim;
+    cluster.puts(host, 1);
+    cluster.terminate(host, seconds(9), Micros::NEVER);
+    cluster.run_for(MOMENT);
+    assert_eq!(cluster.open(host).unwrap().1.stored.commit, cluster.judge.commit());
+}
+
 /// The leader's entries reach an old folder just before its objection does.
 #[test]
 fn r80_an_outdated_folder_applies_no_entry() {

@@ -61,3 +61,11 @@ fn the_bound_on_a_request_follows_the_machines() {
 fn a_learner_hears_of_a_commit_after_its_own_sync() {
     assert_eq!(Case::draw(93_224).run().err(), None);
 }
+
+/// The other follower has never heard the start in an old folder. A new member gets the rank of a
+/// lone founder (both rule R80).
+#[test]
+fn seeds_that_have_found_a_fault_in_an_announcement_pass() {
+    assert_eq!(Case::draw(9).run_accidents(), Ok(()));
+    assert_eq!(Case::draw(16).run().err(), None);
+}
