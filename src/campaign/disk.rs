@@ -9,8 +9,6 @@ use std::io;
 
 use laconic_wal::{Files, PAGE_BYTES, Pages};
 
-pub use pages::BadPage;
-
 use crate::random_stream::{Probability, RandomStream};
 
 /// The unit of (almost always) atomic writes.

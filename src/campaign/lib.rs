@@ -8,6 +8,7 @@
 //! - [`panics`]: turns a member's panic into a violation.
 //! - [`test_seeds`]: how many seeds `cargo test` tries.
 
+mod bad_page;
 mod disk;
 pub mod panics;
 pub mod random_stream;
@@ -17,6 +18,7 @@ mod shared_files;
 mod subject;
 pub mod test_seeds;
 
-pub use disk::{BadPage, Disk};
+pub use bad_page::BadPage;
+pub use disk::Disk;
 pub use shared_files::SharedFiles;
 pub use subject::{Shrinker, Shrunk, ShrunkOf, Subject};

@@ -1,10 +1,10 @@
 //! Which start a managed member announces to each of the others (rule R80).
 //!
-//! The number for a member rises only after that member has confirmed the last one. So a folder that
-//! a member would refuse stays refused, however often it starts, and whoever else accepts it.
+//! The number for a member rises only after that member has confirmed the last one. So a folder
+//! that a member would refuse stays refused, however often it starts, and whoever else accepts it.
 //!
-//! The announcements are stored in the list of the others' incarnations. This member's own place has
-//! its first one. Behind the last rank follow the later ones, by the rank of their receiver.
+//! The announcements are stored in the list of the others' incarnations. This member's own place
+//! has its first one. Behind the last rank follow the later ones, by the rank of their receiver.
 
 use super::core::Core;
 use super::incarnation::Incarnation;
@@ -58,8 +58,8 @@ impl Core {
     }
 
     /// `member` has confirmed this start, so it will hear a higher number from the next. Returns
-    /// whether it must hear one now: a repeated announcement does not tell this start from a copy of
-    /// the folder that was made before it.
+    /// whether it must hear one now: a repeated announcement does not tell this start from a copy
+    /// of the folder that was made before it.
     pub fn on_confirmed(&mut self, member: Member) -> bool {
         let Incarnation { mark, .. } = self.incarnations.process;
         let mut announced = self.incarnations.announced_to(member);

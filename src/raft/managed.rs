@@ -8,8 +8,8 @@ use super::core::Context;
 use super::event::{Event, Output};
 use super::leader::Leader;
 use super::log::Log;
-use super::loss::Loss;
-use super::message::Cause;
+use super::loss::{Loss, RollCall};
+use super::message::{Cause, Position};
 use super::policy::Policies;
 use super::role::Role;
 use super::step::{Raft, become_follower};
@@ -30,6 +30,26 @@ impl Raft {
         let earliest = core.silent_until.max(core.promise_until);
         let spread = if core.is_alone() { 0 } else { core.election_at.since(earliest).0 / 4 };
         core.election_at = earliest + Micros(spread);
+    }
+
+    /// Begins the roll call (rule R79). Call this after [`Raft::manage`], before any step.
+    #[doc(hidden)]
+    pub fn begin_roll_call(&mut self, now: Micros, is_in_doubt: bool) {
+        let core = &mut self.core;
+        core.roll_call = Some(RollCall { is_in_doubt, longest: Position::default(), news_at: now });
+        core.choose_announcements();
+    }
+
+    /// Whether this member has caught up with a leader since its start.
+    #[doc(hidden)]
+    pub const fn has_caught_up(&self) -> bool {
+        self.core.roll_call.is_none()
+    }
+
+    /// The members whose folders this one has just found outdated.
+    #[doc(hidden)]
+    pub fn refused(&self, now: Micros) -> MemberSet {
+        self.core.incarnations.refused(now)
     }
 
     /// Tells a managed member that its log has lost entries. Call this before the first step, and
@@ -57,7 +77,7 @@ impl Raft {
     #[doc(hidden)]
     pub fn continue_recovery(&mut self, now: Micros, out: &mut Vec<Output>) {
         recovery::on_log_grown(&mut Context { core: &mut self.core, now, out });
-        self.maybe_end_roll_call();
+        self.core.maybe_end_roll_call(matches!(self.role, Role::Leader(_)));
     }
 
     /// Drops the commands up to `through`, which the caller has applied. Only committed and synced

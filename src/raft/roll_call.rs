@@ -11,54 +11,28 @@ use super::loss::RollCall;
 use super::message::{Cause, Message, Position};
 use super::question::Question;
 use super::role::Role;
-use super::step::Raft;
-use super::types::{Member, MemberSet, Micros};
+use super::types::{Member, Micros};
 
 /// How many election timeouts the member with the longest log gets to win. It may have gone.
 const TIMEOUTS_FOR_LONGEST_LOG: u64 = 4;
 /// How long a member in doubt waits for the next of the others to appear.
 const PATIENCE_IN_DOUBT: Micros = Micros::from_seconds(10);
 
-impl Raft {
-    /// Begins the roll call. Call this after [`Raft::manage`], and before the first step.
-    #[doc(hidden)]
-    pub fn begin_roll_call(&mut self, now: Micros, is_in_doubt: bool) {
-        let core = &mut self.core;
-        core.roll_call = Some(RollCall { is_in_doubt, longest: Position::default(), news_at: now });
-        core.choose_announcements();
-    }
-
-    /// Whether this member has caught up with a leader since its start.
-    #[doc(hidden)]
-    pub const fn has_caught_up(&self) -> bool {
-        self.core.roll_call.is_none()
-    }
-
-    /// The members whose folders this one has just found outdated.
-    #[doc(hidden)]
-    pub fn refused(&self, now: Micros) -> MemberSet {
-        self.core.incarnations.refused(now)
-    }
-
+impl Core {
     /// Ends the roll call if this member has all that a leader has committed.
-    pub(super) fn maybe_end_roll_call(&mut self) {
-        if self.has_caught_up() {
-            return;
-        }
-        let leads = self.is_leader();
-        let core = &mut self.core;
-        let follows = core.promised_round > 0 && core.commit >= core.heard_commit;
-        let has_commit_of_term = core.log.term_at(core.commit) == Some(core.term);
-        if (leads || follows) && has_commit_of_term && core.loss().is_none() {
-            let was_in_doubt = core.roll_call.take().is_some_and(|call| call.is_in_doubt);
-            if was_in_doubt {
-                core.store_soon();
+    pub fn maybe_end_roll_call(&mut self, leads: bool) {
+        let Some(RollCall { is_in_doubt, .. }) = self.roll_call else { return };
+        let follows = self.promised_round > 0 && self.commit >= self.heard_commit;
+        let has_commit_of_term = self.log.term_at(self.commit) == Some(self.term);
+        if (leads || follows) && has_commit_of_term && self.loss().is_none() {
+            self.roll_call = None;
+            if is_in_doubt {
+                // The next write ends the doubt on disk too.
+                self.store_soon();
             }
         }
     }
-}
 
-impl Core {
     /// Whether the roll call has ended, or `other` has confirmed this member's start.
     fn is_accepted_by(&self, other: Member) -> bool {
         self.roll_call.is_none() || !self.incarnations.silent.contains(other)

@@ -4,8 +4,9 @@
 use std::io;
 
 use super::flag::Flag;
-use super::pages::{self, Pages, is_zero};
+use super::pages::{Pages, is_zero};
 use super::restoring::{Chain, restore_header};
+use super::rewriting::rewrite;
 use super::salvage::failed;
 use super::segment::{self, Header};
 use super::{Files, Owner, StoreError, aside, is_damage, parity, snapshot};
@@ -124,7 +125,7 @@ impl Segment<'_> {
 
     /// Writes only the pages that are wholly restored. An unreadable page may yet come back.
     fn store_restored(&self, files: &mut dyn Files, chain: &Chain) -> io::Result<()> {
-        pages::rewrite(files, self.name, &self.content, &self.steps_before_last_page(chain))
+        rewrite(files, self.name, &self.content, &self.steps_before_last_page(chain))
     }
 
     /// Parity makes up for one page, so a power loss must not meet two of these being written.
@@ -150,6 +151,6 @@ impl Segment<'_> {
         ];
         let mut steps = self.steps_before_last_page(chain);
         steps.extend(parts.map(|part| self.found.outdated(&self.content, part, page)));
-        pages::rewrite(files, self.name, &self.content, &steps)
+        rewrite(files, self.name, &self.content, &steps)
     }
 }

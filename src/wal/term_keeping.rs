@@ -1,15 +1,19 @@
 //! Keeps a store's term file ahead of its log, and compares the two at a start (rule R67).
 
 use laconic_raft::message::Position;
-use laconic_raft::{Loss, Unstored};
+use laconic_raft::{Loss, Stored, Unstored};
 
 use super::term_file::{NAME, TermFile};
-use super::{Files, Store, StoreError, segment};
+use super::{Files, Flag, Store, StoreError, segment};
 
 impl<F: Files> Store<F> {
     /// Fails if the log that was just read lacks a start or entries that the term file knows.
-    pub(super) fn check_term_file(&mut self) -> Result<(), StoreError> {
-        let Some(found) = TermFile::read(&mut self.files) else {
+    pub(super) fn check_term_file(&mut self, stored: &mut Stored) -> Result<(), StoreError> {
+        let found = TermFile::read(&mut self.files);
+        if Flag::Doubt.is_raised(&mut self.files).map_err(|source| self.failed("", source))? {
+            self.assume_lost_vote(stored, found);
+        }
+        let Some(found) = found else {
             // The first start writes its batch first, and earlier versions had no such file.
             let has_restarted = self.number > 2;
             self.had_bad_term_file = self.extension.is_some() && has_restarted;
@@ -20,6 +24,16 @@ impl<F: Files> Store<F> {
             return Err(StoreError::Damaged { file, at: self.end });
         }
         Ok(())
+    }
+
+    /// A write that was dropped in doubt may have had a new term, a promise and a vote. So the
+    /// member gives no other a vote in the term of its `file` (rule R79).
+    fn assume_lost_vote(&self, stored: &mut Stored, file: Option<TermFile>) {
+        if let Some(file) = file {
+            stored.term = stored.term.max(file.term);
+            stored.longest_promise = stored.longest_promise.max(file.longest_promise);
+        }
+        stored.voted_for = Some(self.header.owner.member());
     }
 
     /// The path of the term file, if this start has had to write it anew.

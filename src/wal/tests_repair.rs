@@ -136,6 +136,20 @@ fn r67_zeros_over_the_last_batches_are_damage_after_a_clean_stop() {
 }
 
 #[test]
+fn r79_a_member_in_doubt_does_not_vote_twice() {
+    let (folder, mut store, stored) = filled();
+    let command = Arc::from([7; 3 * PAGE_BYTES]);
+    let entries = Arc::from([Entry { term: TERM + 1, command }]);
+    fill(&mut store, [Unstored { entries, ..entry(ENTRIES + 1, TERM + 1) }]);
+    let (segment, at) = store.last_batch();
+    store.overwrite(segment, at, &[0; 2 * PAGE_BYTES]).unwrap();
+    assert!(healing::heal(store.files(), &owner(1)).unwrap().torn.is_some());
+    drop(store);
+    let found = open(folder.path()).unwrap().1.stored;
+    assert_eq!((found.term, found.voted_for, found.log), (TERM + 1, Some(Member(1)), stored.log));
+}
+
+#[test]
 fn r67_a_log_without_its_end_and_its_term_file_is_not_rebuilt() {
     let (folder, store, _) = filled();
     let (_, last) = store.segments();

@@ -10,7 +10,8 @@ use std::io;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::parity::xor;
-use super::{Files, pages};
+use super::rewriting::rewrite;
+use super::{Files, Pages};
 
 const PARITY_PAGES: usize = 8;
 const WORD_BYTES: usize = size_of::<u64>();
@@ -94,10 +95,10 @@ fn restore_body(content: &mut [u8], page: usize) -> Option<usize> {
 ///
 /// # Errors
 /// Any I/O error.
-pub fn restore(files: &mut dyn Files, name: &str, found: &pages::Pages) -> io::Result<bool> {
+pub fn restore(files: &mut dyn Files, name: &str, found: &Pages) -> io::Result<bool> {
     let page = files.page_bytes();
     let mut content = found.content.clone();
     let Some(length) = restore_body(&mut content, page) else { return Ok(false) };
-    pages::rewrite(files, name, &content, &[found.outdated(&content, 0..length, page)])?;
+    rewrite(files, name, &content, &[found.outdated(&content, 0..length, page)])?;
     Ok(true)
 }

@@ -5,25 +5,10 @@ use std::io;
 use std::ops::Range;
 
 use super::Disk;
+use crate::bad_page::BadPage;
 
 /// The number of the error that a bad block gives.
 const EIO: i32 = 5;
-
-/// What a read of a bad page gives.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum BadPage {
-    /// Only zeros.
-    Zeroed,
-    /// Other bytes.
-    Garbage,
-    /// An error.
-    Unreadable,
-}
-
-impl BadPage {
-    /// Each of them.
-    pub const ALL: [BadPage; 3] = [BadPage::Zeroed, BadPage::Garbage, BadPage::Unreadable];
-}
 
 impl Disk {
     /// Sets the size of the pages of this empty disk.

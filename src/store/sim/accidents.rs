@@ -1,8 +1,8 @@
 //! The accidents of real disks and machines, with pages of 4 KiB (rules R78 to R82).
 //!
-//! Each is aimed at the moment at which it hurts most: only a bare majority has the last writes, one
-//! of those members forgets them, and the others of that majority boot last. The judge notices if
-//! that loses a committed entry.
+//! Each is aimed at the moment at which it hurts most. Only a bare majority has the last writes,
+//! one of those members forgets them, and the others of that majority boot last. The judge notices
+//! if that loses a committed entry.
 
 use laconic_campaign::random_stream::RandomStream;
 use laconic_campaign::{Disk, SharedFiles};

@@ -59,8 +59,7 @@ impl Cluster {
             }
             Err(Unusable::NoCopy { cause, .. }) => panic!("a lone member gives up: {cause}"),
             Err(cause @ (Unusable::TermLost(_) | Unusable::Outdated)) => {
-                let has_reason = self.damaged_host == Some(host) || own.was_rolled_back;
-                assert!(has_reason, "a member loses its term: {cause:?}");
+                assert!(self.may_have_forgotten(host), "a member loses its term: {cause:?}");
                 if let Some(all) = self.recollection_of(host) {
                     if let Err(error) = all.store(&values, restart, own.id) {
                         return Some(Err(error));
@@ -85,13 +84,18 @@ impl Cluster {
         Some(all)
     }
 
+    /// Whether `host` has had an accident that can lose a synced write.
+    fn may_have_forgotten(&self, host: usize) -> bool {
+        self.damaged_host == Some(host) || self.hosts[host].was_rolled_back
+    }
+
     /// Another member has objected to the folder of `host`, so its process ends.
     pub fn on_objection(&mut self, host: usize, flag: Flag) {
-        assert!(self.hosts[host].was_rolled_back, "an intact disk counts as outdated");
+        assert!(self.may_have_forgotten(host), "an intact disk counts as outdated");
         self.count("outdated folders");
         let is_killed_first = flag == Flag::Outdated && self.one_in(2);
-        if !is_killed_first {
-            flag.raise(&mut self.hosts[host].files).expect("the disk works");
+        if !is_killed_first && let Err(error) = flag.raise(&mut self.hosts[host].files) {
+            assert!(self.hosts[host].files.is_failing(), "{error}");
         }
         self.crash(host, false, RESTART_AFTER);
     }

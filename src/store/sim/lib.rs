@@ -2,7 +2,7 @@
 //! and their file formats are the real ones. Equal seeds give equal runs.
 //!
 //! - `cluster` has the machines and the event queue, and `engine` advances the time.
-//! - `process` and `network` stand in for the server and for TCP.
+//! - `process`, `disk_threads` and `network` stand in for the server and for TCP.
 //! - `workload`, `faults`, `operator` and `users` draw requests, faults, and changes of members and
 //!   of users.
 //! - `judge` and `watching` compare the answers with `model` and `model_users`. A violation is a
@@ -13,7 +13,7 @@
 //! - `case` makes one run out of these. Then `checks` tests that the cluster has recovered, and
 //!   `conditions` that it keeps working under a lasting condition. `space` fills and empties the
 //!   store, `rot` damages its values, and `damage` its logs. `starvation` takes the CPU away.
-//! - `accidents` ends a run with a new cluster on a real disk's pages, where `quota` is checked too.
+//! - `accidents` ends a run with a new cluster on pages of the real size, and with `quota`.
 //!   `advice` starts members as a supervisor does, and follows their messages as an operator does.
 //! - `diagnosis` has runs of its own, which judge `laconic doctor`. Only they use `meters`.
 //! - `replay` runs given requests without faults, and counts their costs.
@@ -30,6 +30,7 @@ mod conditions;
 mod crowd;
 mod damage;
 mod diagnosis;
+mod disk_threads;
 mod engine;
 mod faults;
 mod judge;

@@ -1,20 +1,20 @@
-//! Drives a node as the server does, with threads for the log, for snapshots and for applying.
+//! Drives a node as the server does, with threads for applying and for repairs.
 
 use std::sync::Arc;
 
 use laconic_campaign::SharedFiles;
 use laconic_history::MemberHistory;
 use laconic_mvcc::Error;
-use laconic_mvcc::disk::{Disk, Recovered, SaveJob, SaveResult, WriteJob};
+use laconic_mvcc::disk::{Disk, Recovered};
 use laconic_mvcc::frame::ReadResult;
 use laconic_mvcc::measure::Timeline;
 use laconic_mvcc::node::{Action, ApplyJob, Node, RequestId};
 use laconic_mvcc::repair::{DamageEvent, RepairJob};
 use laconic_mvcc::state::{Outcome, ROOT, State};
-use laconic_mvcc::values::{Removal, ValueFiles};
-use laconic_raft::{Event, Index, Micros};
+use laconic_mvcc::values::ValueFiles;
+use laconic_raft::{Event, Micros};
 use laconic_records::Fact;
-use laconic_wal::{Files, StoreError, Written};
+use laconic_wal::{Files, StoreError};
 
 use crate::balance::Balance;
 use crate::cluster::{Cluster, Host, LogEnd, Process};
@@ -27,9 +27,6 @@ const MIN_SEGMENT_PAGES: usize = 16;
 pub const RESTART_AFTER: Micros = Micros::from_millis(300);
 /// Inputs that arrive within this time share a turn.
 const TURN: Micros = Micros(20);
-const REMOVAL_PAUSE: Micros = Micros::from_millis(300);
-/// A save waits this often for the views that keep its unused files.
-const REMOVAL_ATTEMPTS: u32 = 10;
 /// A reader waits this long for a repair, and this often.
 pub const REPAIR_PAUSE: Micros = Micros::from_millis(200);
 pub const REPAIR_ATTEMPTS: u32 = 30;
@@ -405,116 +402,14 @@ impl Cluster {
         if is_late { None } else { Some(asked) }
     }
 
-    /// Queues a job on the log's thread, and returns when it begins and ends.
-    fn log_job(&mut self, host: usize) -> (Micros, Micros) {
-        let begin = self.now.max(self.process(host).log_free_at);
-        let Host { stalled_until, sync_delay, .. } = self.hosts[host];
-        let end = begin.max(stalled_until) + sync_delay + self.about(self.setup.sync);
-        self.process(host).log_free_at = end;
-        (begin, end)
-    }
-
-    fn write(&mut self, host: usize, job: WriteJob) {
-        self.meter(host, |meters, now| meters.syncs.begin(now));
-        if job.snapshot.is_some() {
-            let Host { stalled_until, install_time, .. } = &mut self.hosts[host];
-            *stalled_until = (self.now + *install_time).max(*stalled_until);
-        }
-        if job.unstored.term > self.process(host).synced.term {
-            // The term file is synced first.
-            self.log_job(host);
-        }
-        let (begin, end) = self.log_job(host);
-        let index = job.unstored.after + job.unstored.entries.len() as Index;
-        let synced = LogEnd { term: job.unstored.term, index };
-        self.highest_written = self.highest_written.max(synced.index);
-        // The bytes reach the disk some time before their sync, so a crash can come in between.
-        let midway = begin + Micros(self.random.below(end.since(begin).0));
-        self.at_host(host, midway, move |cluster| {
-            if job.snapshot.is_some() {
-                cluster.count("snapshots installed");
-                cluster.maybe_break_disk(host);
-            }
-            if let Err(error) = cluster.process(host).disk.write(&job) {
-                return cluster.on_disk_error(host, &error);
-            }
-            if job.snapshot.is_some() {
-                cluster.remove_unused(host);
-            }
-        });
-        self.at_host(host, end, move |cluster| {
-            if let Err(error) = cluster.process(host).disk.sync() {
-                return cluster.on_disk_error(host, &error);
-            }
-            cluster.count("syncs");
-            cluster.meter(host, |meters, now| meters.syncs.end(now));
-            cluster.process(host).synced = synced;
-            let written = Written { bytes: 0, took: end.since(begin) };
-            cluster.input(host, |node, now| node.on_written(now, written));
-        });
-    }
-
-    fn save(&mut self, host: usize, job: SaveJob) {
-        self.count("saves begun");
-        let end = self.now + self.about(Micros(self.setup.sync.0 * 4));
-        self.at_host(host, end, move |cluster| {
-            cluster.maybe_break_disk(host);
-            let mut saved = job.run();
-            cluster.note(host, format_args!("saves state {}: {saved:?}", job.snapshot.state.index));
-            let (_, end) = cluster.log_job(host);
-            cluster.at_host(host, end, move |cluster| {
-                let disk = &mut cluster.process(host).disk;
-                if let Ok(Err(error)) = saved.as_mut().map(|it| disk.leave_bad_segment(it)) {
-                    return cluster.on_disk_error(host, &error);
-                }
-                let retired = saved.and_then(|saved| disk.retire(&job.snapshot, &saved));
-                if retired.is_ok() {
-                    cluster.count("snapshots saved");
-                }
-                drop(job);
-                let result = retired.unwrap_or_else(|error| SaveResult::of_error(&error));
-                cluster.end_save(host, result, REMOVAL_ATTEMPTS);
-            });
-        });
-    }
-
-    /// Removes the unused files, and reports the save. It waits a little for the views.
-    fn end_save(&mut self, host: usize, result: SaveResult, attempts: u32) {
-        let (result, removal) = match self.try_removal(host) {
-            Some(Removal::HeldBack) if attempts > 0 => {
-                let again =
-                    move |cluster: &mut Cluster| cluster.end_save(host, result, attempts - 1);
-                return self.at_host(host, self.now + REMOVAL_PAUSE, again);
-            }
-            Some(removal) => (result, removal),
-            None => (SaveResult::Failed, Removal::Done),
-        };
-        self.input(host, |node, now| node.on_saved(now, result, removal));
-        self.remove_unused(host);
-    }
-
-    fn try_removal(&self, host: usize) -> Option<Removal> {
-        self.node(host).state().keys.files().expect("a member has files").remove_unused().ok()
-    }
-
-    /// Removes the files that no view needs, as soon as possible.
-    fn remove_unused(&mut self, host: usize) {
-        if self.try_removal(host).is_some_and(|removal| removal != Removal::Done) {
-            self.count("removals that wait for a view");
-            self.at_host(host, self.now + REMOVAL_PAUSE, move |cluster| {
-                cluster.remove_unused(host)
-            });
-        }
-    }
-
-    fn maybe_break_disk(&mut self, host: usize) {
+    pub fn maybe_break_disk(&mut self, host: usize) {
         if self.now < self.flaky_until && self.one_in(4) {
             let files = &self.hosts[host].files;
             files.fail_after(files.left().min(self.random.below(24)));
         }
     }
 
-    fn on_disk_error(&mut self, host: usize, error: &StoreError) {
+    pub fn on_disk_error(&mut self, host: usize, error: &StoreError) {
         // Damaged data is never injected into a member's own files, so that would be its own fault.
         let is_injected = matches!(error, StoreError::System { source, .. }
             if source.kind() != std::io::ErrorKind::InvalidData);

@@ -63,9 +63,11 @@ fn a_learner_hears_of_a_commit_after_its_own_sync() {
 }
 
 /// The other follower has never heard the start in an old folder. A new member gets the rank of a
-/// lone founder (both rule R80).
+/// lone founder. Damage takes the write with an announcement (all rule R80).
 #[test]
 fn seeds_that_have_found_a_fault_in_an_announcement_pass() {
     assert_eq!(Case::draw(9).run_accidents(), Ok(()));
-    assert_eq!(Case::draw(16).run().err(), None);
+    for seed in [16, 526] {
+        assert_eq!(Case::draw(seed).run().err(), None, "{seed}");
+    }
 }
