@@ -11,8 +11,6 @@
 
 use std::ops::Range;
 
-use super::segment::HEADER_BYTES;
-
 /// The parity of nothing. It is not zero, so that the parity of a short log is no copy of it.
 const EMPTY: u8 = 0x5A;
 
@@ -45,10 +43,10 @@ pub fn xor(sum: &mut [u8], bytes: &[u8]) {
 pub struct Parity(Vec<u8>);
 
 impl Parity {
-    /// The parity of the header that `segment` begins with.
-    pub fn of_header(segment: &[u8], page: usize) -> Parity {
+    /// The parity of a segment that has only this `header`.
+    pub fn of_header(header: &[u8], page: usize) -> Parity {
         let mut parity = Parity(vec![EMPTY; page]);
-        parity.add(0, &segment[..HEADER_BYTES]);
+        parity.add(0, header);
         parity
     }
 
@@ -101,10 +99,4 @@ impl Parity {
 pub fn is_newest(segment: &[u8], batch: Range<usize>, page: usize) -> bool {
     let Some(even) = segment.get(page_of(0, page)) else { return false };
     Parity(even.to_vec()).with(segment, batch).is_stored_for(1, segment)
-}
-
-/// Whether the parity of `segment` includes no batch.
-pub fn is_as_new(segment: &[u8], page: usize) -> bool {
-    let is_new = |number| Parity::of_header(segment, page).is_stored_for(number, segment);
-    segment.len() >= HEADER_BYTES && is_new(0) && is_new(1)
 }

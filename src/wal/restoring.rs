@@ -36,7 +36,7 @@ impl Chain {
             number: first - 1,
             checksum,
             last: header.first_batch()..header.first_batch(),
-            parity: Parity::of_header(segment, header.page),
+            parity: Parity::of_header(&segment[..HEADER_BYTES], header.page),
         };
         chain.follow(segment);
         chain
@@ -165,7 +165,7 @@ pub fn restore_header(segment: &mut [u8], page: usize) -> bool {
     if batches.is_empty() {
         return false;
     }
-    let found = Parity::of_header(segment, page).with(segment, batches);
+    let found = Parity::of_header(&segment[..HEADER_BYTES], page).with(segment, batches);
     for number in [0, 1] {
         let error = found.with(segment, parity::page_of(number, page));
         error.apply(segment, 0..HEADER_BYTES);

@@ -356,7 +356,7 @@ impl Scanned {
             // A power loss may have kept the last batch, and not its parity.
             let mut newest = self.places.iter().rev().take(2);
             let is_last = newest.any(|place| parity::is_newest(content, place.clone(), page));
-            if is_last || parity::is_as_new(content, page) {
+            if is_last || segment::is_as_new(content, page) {
                 self.rest = Rest::Unused(parity::both_pages(page));
             }
             return;

@@ -136,6 +136,13 @@ pub fn is_whole(content: &[u8]) -> bool {
     fields.starts_with(MAGIC) && checksum == xxh3_64(fields).to_le_bytes()
 }
 
+/// Whether the parity pages in `content` include no batch.
+pub fn is_as_new(content: &[u8], page: usize) -> bool {
+    let Some(header) = content.get(..HEADER_BYTES) else { return false };
+    let parity = Parity::of_header(header, page);
+    parity.is_stored_for(0, content) && parity.is_stored_for(1, content)
+}
+
 /// The file name of a segment.
 pub fn name(segment: u64) -> String {
     format!("{PREFIX}{segment:08}")

@@ -58,8 +58,8 @@ REVERTS = {
     ),
     "a member that has dropped a torn write votes at once": (
         "raft/roll_call.rs",
-        "if is_in_doubt {",
-        "if !OFF && is_in_doubt {",
+        "may_be_shorter |= ",
+        "may_be_shorter |= !OFF && ",
     ),
     "a member that has lost writes supports a shorter log": (
         "raft/roll_call.rs",
