@@ -3,7 +3,7 @@
 
 use std::io;
 
-use super::Files;
+use super::files::Files;
 
 /// Something that is wrong with a folder, or may be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
