@@ -51,11 +51,14 @@ const IDS: [&str; 3] = ["0000", "0001", "0002"];
 impl Cluster {
     fn start() -> Cluster {
         let folder = tempfile::tempdir().unwrap();
-        // After two resend timeouts a leader is out of touch and takes no put (rule R6), so make
-        // them long.
-        let fast = fs::read_to_string("profiles/fast.toml").unwrap();
-        let patient = fast.replace("resend_timeout_us = 10_000", "resend_timeout_us = 300_000");
-        assert_ne!(fast, patient);
+        // The leader hears nothing while the test reads the boxes. After two resend timeouts it
+        // would take no put (rule R6), and later it would step down. So all timers are long.
+        let patient = "base = 'fast'
+            resend_timeout_us = 1_500_000
+            heartbeat_interval_us = 2_000_000
+            promise_us = 4_000_000
+            election_timeout_min_us = 6_500_000
+            election_timeout_max_us = 10_000_000";
         fs::write(folder.path().join("patient.toml"), patient).unwrap();
         let replicas = (0..3).map(|rank| launch(rank, folder.path())).collect();
         Cluster { replicas, folder }
