@@ -19,9 +19,10 @@ oldest_rust() {
         --all-targets --target-dir target/oldest-rust
 }
 
-step all_seeds "" "all Rust tests, with all their seeds"
+step all_seeds "" "the Rust tests with all their seeds, and the slow ones"
 all_seeds() {
     LACONIC_TEST_SEEDS=all cargo test --locked
+    LACONIC_TEST_SEEDS=all cargo test --locked -- --ignored slow_
 }
 
 step more_tools "tools" "installs etcd 3.6, the Rust clients, Perfetto and Grafana's SDK"
@@ -108,7 +109,7 @@ browser() {
     export PERFETTO_UI PLAYWRIGHT="$PWD/target/tools/browser"
 
     heading "traces in Perfetto's own trace processor"
-    chosen_tests --test program trace:: -- --ignored
+    chosen_tests --test program trace:: -- --ignored --skip slow_
 
     heading "the HTML report in Chromium"
     chosen_tests --test html_report -- --ignored
@@ -120,7 +121,7 @@ browser() {
 step metrics "packages" "real runs beside a real Prometheus"
 metrics() {
     # Side by side, their unoptimised replicas would overload two cores.
-    chosen_tests --test program metrics:: -- --ignored --test-threads 1
+    chosen_tests --test program metrics:: -- --ignored --skip slow_ --test-threads 1
 }
 
 step foreign "" "other programs as replicas, each with a different fault"

@@ -38,7 +38,8 @@ fn in_bursts() -> Scenario {
 }
 
 #[test]
-fn five_savings_on_textbook_raft_are_as_expected() {
+#[ignore = "slow"]
+fn slow_five_savings_on_textbook_raft_are_as_expected() {
     let names = ["wide_fan_out", "needless_heartbeats", "surplus_answers", "confirm_rounds"];
     let paced = verified(scenario("simple-2"), tuning("textbook"), false);
     assert_holds(&paced, &names);
@@ -49,7 +50,8 @@ fn five_savings_on_textbook_raft_are_as_expected() {
 }
 
 #[test]
-fn commit_messages_and_chains_save_what_is_expected() {
+#[ignore = "slow"]
+fn slow_commit_messages_and_chains_save_what_is_expected() {
     // At 100 ms, heartbeats coincide with the simulator's ticks. Microseconds then decide whether
     // they come before the puts, and so whether they are sent at all.
     let eager = Tuning { heartbeat_interval_us: 130_000, ..tuning("eager") };
@@ -69,7 +71,8 @@ fn commit_messages_and_chains_save_what_is_expected() {
 /// The change that saves most may be too quiet for the simulator, or break a run in another way.
 /// Then the report says so. A recommended change passes wherever the run passed without it.
 #[test]
-fn a_recommended_change_passes_and_a_failing_one_says_why() {
+#[ignore = "slow"]
+fn slow_a_recommended_change_passes_and_a_failing_one_says_why() {
     let mut failing = Vec::new();
     for (name, profile) in [("simple-2", "fast"), ("simple-2", "textbook"), ("crash-1", "quiet")] {
         let verification = verified(scenario(name), tuning(profile), false);
@@ -138,7 +141,8 @@ fn a_recommended_change_is_valid() {
 
 /// These need further knobs or a smaller change, and then save the expected amount.
 #[test]
-fn a_change_goes_as_far_as_the_other_knobs_allow_and_takes_along_what_it_needs() {
+#[ignore = "slow"]
+fn slow_a_change_goes_as_far_as_the_other_knobs_allow_and_takes_along_what_it_needs() {
     let cases = [
         (
             "wan",

@@ -200,7 +200,8 @@ fn a_panic_is_a_violation_and_does_not_end_the_campaign() {
 }
 
 #[test]
-fn shards_are_all_seeds_once_and_merge_to_the_whole() {
+#[ignore = "slow"]
+fn slow_shards_are_all_seeds_once_and_merge_to_the_whole() {
     let options = Options::embedded();
     let folder = tempfile::tempdir().unwrap();
     let whole = Plan { seeds: 1..BLOCK * 2 + 11, shard: Shard::WHOLE };
@@ -230,7 +231,8 @@ fn shards_are_all_seeds_once_and_merge_to_the_whole() {
 
 /// A campaign that was stopped goes on from its file, and a torn last line is done again.
 #[test]
-fn a_campaign_goes_on_from_what_it_has_kept() {
+#[ignore = "slow"]
+fn slow_a_campaign_goes_on_from_what_it_has_kept() {
     let options = Options::embedded();
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("found.jsonl");

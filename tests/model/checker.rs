@@ -156,13 +156,15 @@ fn check_leases(fan_out: FanOut) {
 }
 
 #[test]
-fn a_read_under_a_lease_on_clocks_within_the_margin() {
+#[ignore = "slow"]
+fn slow_a_read_under_a_lease_on_clocks_within_the_margin() {
     [Star, Thrifty, Chain].into_iter().for_each(check_leases);
 }
 
 /// Apart from the others, since it has half of all their states.
 #[test]
-fn a_read_under_a_lease_where_appends_are_broadcast() {
+#[ignore = "slow"]
+fn slow_a_read_under_a_lease_where_appends_are_broadcast() {
     check_leases(Broadcast);
 }
 
@@ -213,7 +215,8 @@ fn with_a_snapshot() -> Bounds {
 const SNAPSHOTS: [Seen; 3] = [Seen::SnapshotNeeded, Seen::SnapshotInstalled, Seen::ElectedInTerm2];
 
 #[test]
-fn a_second_leader_where_logs_are_truncated_and_snapshots_installed() {
+#[ignore = "slow"]
+fn slow_a_second_leader_where_logs_are_truncated_and_snapshots_installed() {
     must_have_happened(&check(&Bounds { proposals: 2, ..with_a_snapshot() }), &SNAPSHOTS, &[]);
     must_have_happened(&check(&Bounds { restarts: 1, ..with_a_snapshot() }), &SNAPSHOTS, &[]);
 }
@@ -241,7 +244,8 @@ fn acknowledgements_that_are_shared_by_what_one_drain_brings() {
 /// The reductions are sound: with and without them, replicas reach the same states after as few
 /// timeouts.
 #[test]
-fn omitted_steps_reach_no_other_states() {
+#[ignore = "slow"]
+fn slow_omitted_steps_reach_no_other_states() {
     let one = |fan_out| Bounds { timeouts: 1, ..from_a_leader(fan_out) };
     let all = [
         Bounds { timeouts: 1, ..Bounds::default() },

@@ -665,7 +665,8 @@ fn thresholds_that_do_not_rise_are_a_warning_and_an_error_if_strict() {
 
 /// Instruments only observe: the same seed gives the same records with all of them on.
 #[test]
-fn every_instrument_on_or_off_leaves_the_same_records() {
+#[ignore = "slow"]
+fn slow_every_instrument_on_or_off_leaves_the_same_records() {
     let workdir = Workdir::new();
     let instruments = "--trace t.json --open-metrics m.om --report r.html";
     for scenario in ["simple-2", "crash-4", "advanced-4"] {

@@ -93,7 +93,8 @@ fn a_report_says_how_its_run_was_judged_and_how_to_run_it_again() {
 
 /// Files of other runs are put into a run's folder: every reader takes only the run's own files.
 #[test]
-fn every_reader_takes_the_files_that_run_json_names() {
+#[ignore = "slow"]
+fn slow_every_reader_takes_the_files_that_run_json_names() {
     let workdir = Workdir::new();
     assert_eq!(workdir.run("sim simple-2 --seed 1 --out run").status, 0);
     assert_eq!(workdir.run("sim large --seed 1 --out large").status, 0);
@@ -145,7 +146,8 @@ fn newest(text: &str) -> BTreeMap<String, String> {
 }
 
 #[test]
-fn a_kept_run_has_the_metrics_that_it_had_while_it_went_on() {
+#[ignore = "slow"]
+fn slow_a_kept_run_has_the_metrics_that_it_had_while_it_went_on() {
     let workdir = Workdir::new();
     // Both exports must end at the same second.
     let run = |words| {

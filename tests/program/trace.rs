@@ -560,7 +560,8 @@ fn a_window_holds_what_begins_in_it_and_its_arrows_have_both_ends() {
 }
 
 #[test]
-fn a_compressed_trace_says_the_same_in_a_fifth_of_the_room() {
+#[ignore = "slow"]
+fn slow_a_compressed_trace_says_the_same_in_a_fifth_of_the_room() {
     let kept = Kept::of("simple-1 --seed 1");
     let path = |name: &str| kept.folder.path().join(name);
     for words in ["trace run -o small.json.gz", "trace run --gzip -o small.bin"] {

@@ -99,7 +99,8 @@ fn search(workdir: &Workdir, words: &str) -> Done {
 }
 
 #[test]
-fn a_search_gives_the_same_whatever_the_threads_and_wherever_it_was_torn() {
+#[ignore = "slow"]
+fn slow_a_search_gives_the_same_whatever_the_threads_and_wherever_it_was_torn() {
     let workdir = desk_with_short();
     let whole = search(&workdir, &format!("{SHORT} --out one --jobs 1"));
     let threads = search(&workdir, &format!("{SHORT} --out three --jobs 3"));
@@ -169,7 +170,8 @@ fn an_interrupt_ends_a_search_and_the_same_command_goes_on() {
 }
 
 #[test]
-fn shards_are_merged_into_one_front_if_all_are_there() {
+#[ignore = "slow"]
+fn slow_shards_are_merged_into_one_front_if_all_are_there() {
     let workdir = desk_with_short();
     let words = "tune short.json --runs 340 --out all";
     let first = search(&workdir, &format!("{words} --shard 1/2"));
@@ -210,7 +212,8 @@ fn shards_are_merged_into_one_front_if_all_are_there() {
 /// From the paper's Raft there is a long way to go, so a small search must find some of it. What it
 /// writes is a profile that does what the search says of it.
 #[test]
-fn a_search_from_the_papers_raft_finds_a_profile_that_keeps_its_word() {
+#[ignore = "slow"]
+fn slow_a_search_from_the_papers_raft_finds_a_profile_that_keeps_its_word() {
     let workdir = Workdir::new();
     let words = "tune simple-1 --profile textbook --runs 500 --validate 5 -o mine.toml --objective \
                  messages_per_commit=1,p50_latency_us=0.2";

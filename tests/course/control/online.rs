@@ -83,7 +83,8 @@ mod tests {
     }
 
     #[test]
-    fn no_rule_costs_less_than_what_is_possible_online() {
+    #[ignore = "slow"]
+    fn slow_no_rule_costs_less_than_what_is_possible_online() {
         const PRICE_US: u64 = 1_600;
         let loads = [8_000, 1_600, 400, 80]
             .map(|gap_us| (poisson_us(gap_us, PRICE_US), poisson(1, 20_000, gap_us)));

@@ -73,6 +73,7 @@ impl Test {
     ) -> Result<End, Problem> {
         let mut command = Command::new(&self.program);
         command.args(["--exact", &self.name, "--test-threads=1"]).current_dir(root);
+        command.env("LACONIC_TEST_SEEDS", "all");
         command.env(variable.0, variable.1).env("RUST_BACKTRACE", "0");
         command.env("PROPTEST_RNG_SEED", "1").env("PROPTEST_MAX_SHRINK_ITERS", "0");
         command.env("PROPTEST_DISABLE_FAILURE_PERSISTENCE", "true");

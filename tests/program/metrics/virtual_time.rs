@@ -64,7 +64,8 @@ fn exposition(records: &[Record], rank: u16, replicas: u16, tuning: &Tuning) -> 
 }
 
 #[test]
-fn looking_changes_no_record() {
+#[ignore = "slow"]
+fn slow_looking_changes_no_record() {
     for (name, seed) in [("simple-2", 1), ("crash-4", 2), ("advanced-4", 3)] {
         let (scenario, options) = (Scenario::load(name).unwrap(), options(seed, tuning("course")));
         let plain = run(&scenario, &options).unwrap();
@@ -74,7 +75,8 @@ fn looking_changes_no_record() {
 }
 
 #[test]
-fn both_writers_tell_the_same_families_and_totals_and_these_are_the_ledgers() {
+#[ignore = "slow"]
+fn slow_both_writers_tell_the_same_families_and_totals_and_these_are_the_ledgers() {
     for (name, seed) in [("simple-2", 4), ("crash-4", 5), ("advanced-4", 6)] {
         let (scenario, tuning) = (Scenario::load(name).unwrap(), tuning("course"));
         let (run, text) = observed(&scenario, &options(seed, tuning.clone()));
@@ -151,7 +153,8 @@ fn assert_totals(run: &VirtualRun, timed: &BTreeMap<Series, f64>) {
 }
 
 #[test]
-fn the_text_is_open_metrics_family_by_family_in_the_order_of_time() {
+#[ignore = "slow"]
+fn slow_the_text_is_open_metrics_family_by_family_in_the_order_of_time() {
     let scenario = Scenario::load("crash-4").unwrap();
     let (_, text) = observed(&scenario, &options(7, tuning("course")));
     assert!(text.ends_with("\n# EOF\n") && text.matches("# EOF").count() == 1);
@@ -189,7 +192,8 @@ fn the_text_is_open_metrics_family_by_family_in_the_order_of_time() {
 
 /// Over all lives of the replicas, and as their records count it.
 #[test]
-fn stored_data_is_counted() {
+#[ignore = "slow"]
+fn slow_stored_data_is_counted() {
     let scenario = Scenario::load("scenarios/restarts.json").unwrap();
     let (run, text) = observed(&scenario, &options(1, tuning("course")));
     let mut stored = [0, 0, 0, 0];
@@ -272,7 +276,8 @@ fn a_received_message_has_the_cause_that_its_sender_recorded() {
 }
 
 #[test]
-fn a_stated_budget_is_exposed_in_base_units() {
+#[ignore = "slow"]
+fn slow_a_stated_budget_is_exposed_in_base_units() {
     let scenario = Scenario::load("simple-2").unwrap();
     let limits = Limits {
         messages_per_commit: Some(3.5),

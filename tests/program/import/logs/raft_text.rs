@@ -137,7 +137,8 @@ const FORMS: [Form; 18] = [
 ];
 
 #[test]
-fn the_same_messages_are_the_same_run_in_every_kind_of_log() {
+#[ignore = "slow"]
+fn slow_the_same_messages_are_the_same_run_in_every_kind_of_log() {
     let folder = tempfile::tempdir().unwrap();
     let run = folder.path().join("run");
     let plain = logs();
@@ -176,7 +177,8 @@ fn the_same_messages_are_the_same_run_in_every_kind_of_log() {
 
 /// The other logs have the first message too, so nothing is lost.
 #[test]
-fn a_log_that_is_cut_anywhere_in_its_first_line_gives_the_same_run() {
+#[ignore = "slow"]
+fn slow_a_log_that_is_cut_anywhere_in_its_first_line_gives_the_same_run() {
     let folder = tempfile::tempdir().unwrap();
     let run = folder.path().join("run");
     let epoch = |line: &str| format!("{} {}", micros(parts(line).0), parts(line).1);
