@@ -6,6 +6,7 @@ import stat
 
 import pytest
 
+from disks import PAGE, zero
 from members import Lab, Member, assert_same_keys, found, initial_cluster, run, stop, until
 from rpc import ALL
 
@@ -106,21 +107,21 @@ def test_etcd_cannot_start_on_the_folder(lab: Lab) -> None:
 @pytest.mark.parametrize("how", [signal.SIGKILL, signal.SIGTERM])
 def test_flipped_bit_in_the_last_write_is_corrected_and_not_dropped(lab: Lab, how: int) -> None:
     member = lab.single()
-    member.client.put(b"a", b"acknowledged" * 200)
+    member.client.put(b"a", b"acknowledged" * 1_000)
     stop(member, how=how)
     log = member.folder / "log-00000001"
     whole = log.read_bytes()
     log.write_bytes(whole.replace(b"acknowledged", b"acknowledgee", 1))
     shutil.copytree(member.folder, copy := lab.folder / "copy")
     member.restart()
-    assert member.client.get(b"a") == b"acknowledged" * 200
+    assert member.client.get(b"a") == b"acknowledged" * 1_000
     assert f"{log}: damaged at byte" in member.process.log()
     stop(member)
     shutil.rmtree(member.folder)
     copy.rename(member.folder)
-    # A lost sector looks like a power loss, unless the member stopped cleanly.
-    sector = whole.index(b"acknowledged") // 512 * 512 + 512
-    log.write_bytes(whole[:sector] + bytes(512) + whole[sector + 512 :])
+    # Two lost pages look like a power loss, unless the member stopped cleanly.
+    log.write_bytes(whole)
+    zero(log, whole.index(b"acknowledged") + PAGE, pages=2)
     if how == signal.SIGTERM:
         run(*member.command, status=4)
     else:
