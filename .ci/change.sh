@@ -18,23 +18,12 @@ lints() {
 }
 
 step packages "" "installs Debian's packages"
-# Debian's release fixes their versions. Its archive drops a version when a security update follows.
 packages() {
     local names=(btrfs-progs chromium chromium-headless-shell curl etcd-client etcd-server g++
         iproute2 nftables openssl postgresql prometheus protobuf-compiler python3-venv qemu-user
         shellcheck strace systemd tcpdump valgrind vde-switch vde-wirefilter)
     command -v npm >/dev/null || names+=(nodejs npm)
-    local installed
-    installed=$(dpkg-query --show --showformat '${db:Status-Status} ${Package}\n')
-    local name missing=()
-    for name in "${names[@]}"; do
-        grep -qxF "installed $name" <<<"$installed" || missing+=("$name")
-    done
-    if [ "${#missing[@]}" -gt 0 ]; then
-        as_root apt-get update -qq
-        as_root env DEBIAN_FRONTEND=noninteractive \
-            apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
-    fi
+    install_packages "${names[@]}"
 }
 
 step tools "packages" "installs etcd, its clients, Kubernetes and Playwright"
