@@ -36,6 +36,13 @@ extended() {
     with_server "$laconic" tests/serve/run -m "extended and undisturbed" --numprocesses=0
 }
 
+step guests "tools program" "real systemd, ssh, kubelet and kubeadm, on emulated machines"
+guests() {
+    install_packages mmdebstrap openssh-client qemu-system-x86
+    tests/tools guest
+    with_server "$laconic" tests/guests/run
+}
+
 step old_upgrades "tools program" "rolling upgrades from the earlier releases"
 old_upgrades() {
     tests/serve/upgrade build
