@@ -1,6 +1,7 @@
 //! The command line: one `run` function for each subcommand. The doc comments of the flags are the
 //! help.
 
+mod backup;
 mod budget;
 mod calibrate;
 mod campaign;
@@ -10,6 +11,8 @@ mod console;
 mod demo;
 mod doctor;
 mod endpoints;
+#[cfg(feature = "serve")]
+mod etcdctl;
 mod failure;
 mod help;
 mod import;
@@ -78,6 +81,7 @@ enum Command {
     Cluster(cluster::ClusterArguments),
     Serve(serve::ServeArguments),
     Move(moving::MoveArguments),
+    Backup(backup::BackupArguments),
     Doctor(doctor::DoctorArguments),
     Console(console::ConsoleArguments),
     Budget(budget::BudgetArguments),
@@ -206,6 +210,13 @@ pub fn main(mut arguments: Vec<OsString>) -> ExitCode {
     if REPLICA_NAMES.iter().any(|replica| name == Some(replica.as_ref())) {
         return laconic_process::run(&arguments[1..]);
     }
+    #[cfg(feature = "serve")]
+    if name == Some("etcdctl".as_ref()) {
+        return match etcdctl::Etcdctl::try_parse_from(arguments) {
+            Ok(command) => finish(command.run()),
+            Err(error) => refuse(&error),
+        };
+    }
     // Under etcd's name, an existing unit or manifest needs no change at all.
     if name == Some("etcd".as_ref()) {
         arguments.insert(1, "serve".into());
@@ -224,6 +235,7 @@ pub fn main(mut arguments: Vec<OsString>) -> ExitCode {
         Command::Cluster(arguments) => cluster::run(&arguments),
         Command::Serve(arguments) => serve::run(&arguments),
         Command::Move(arguments) => moving::run(&arguments),
+        Command::Backup(arguments) => backup::run(&arguments),
         Command::Doctor(arguments) => doctor::run(&arguments),
         Command::Console(arguments) => console::run(&arguments),
         Command::Budget(arguments) => budget::run(&arguments),
@@ -254,6 +266,10 @@ pub fn main(mut arguments: Vec<OsString>) -> ExitCode {
             );
         }
     };
+    finish(result)
+}
+
+fn finish(result: Result<ExitStatus, Failure>) -> ExitCode {
     match result {
         Ok(status) => ExitCode::from(status as u8),
         Err(failure) => {

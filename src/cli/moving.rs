@@ -33,7 +33,20 @@ enum Step {
     /// Check the running store, the settings and the disk; this changes nothing
     Check(Store),
     /// Print the settings for the new member, as a file of variables
-    Settings(Store),
+    Settings {
+        /// Include the flags after --, and the content of a --config-file
+        #[arg(long)]
+        merged: bool,
+        #[command(flatten)]
+        store: Store,
+    },
+    /// Print the revision of the running member, or of a snapshot
+    Revision {
+        /// The snapshot
+        file: Option<PathBuf>,
+        #[command(flatten)]
+        store: Store,
+    },
     /// Make the store refuse every change of keys and leases
     Close(Store),
     /// Print `closed` or `open`
@@ -103,6 +116,7 @@ pub use served::run;
 
 #[cfg(feature = "serve")]
 mod served {
+    use laconic_admin::backup;
     use laconic_admin::moving::{Move, Options, Program, Report};
 
     use crate::cli::failure::{ExitStatus, Failure};
@@ -136,7 +150,17 @@ mod served {
         let text = match &arguments.step {
             Step::Check(store) => return show(&store.reach()?.check()?),
             Step::Verify { file, store } => return show(&store.reach()?.verify(file)?),
-            Step::Settings(store) => store.reach()?.settings(),
+            Step::Settings { merged, store } => {
+                let mut moving = store.reach()?;
+                if *merged {
+                    moving.merge_settings()?;
+                }
+                moving.settings()
+            }
+            Step::Revision { file: None, store } => format!("{}\n", store.reach()?.revision()?),
+            Step::Revision { file: Some(file), .. } => {
+                format!("{}\n", backup::read(file)?.keys.revision())
+            }
             Step::Status(store) => {
                 if store.reach()?.is_closed()? { "closed\n" } else { "open\n" }.to_owned()
             }

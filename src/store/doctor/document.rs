@@ -104,7 +104,18 @@ fn members(rows: &[MemberRow]) -> Vec<Block> {
     });
     let links = Vec::from_iter(links);
     blocks.extend((!links.is_empty()).then_some(Block::List(links)));
+    blocks.push(Block::Paragraph(last_backup(rows)));
     blocks
+}
+
+fn last_backup(rows: &[MemberRow]) -> String {
+    let backups = rows.iter().filter_map(|row| Some((row.backup_age_us?, &row.name)));
+    match backups.min() {
+        Some((age, name)) => {
+            format!("{name} sent the last backup {} ago.", about(age.as_seconds()))
+        }
+        None => "No member remembers a backup.".to_owned(),
+    }
 }
 
 /// An amount of `stock` with its unit.

@@ -230,6 +230,8 @@ pub struct MemberRow {
     pub cpu: f64,
     /// The longest time for which it did not run.
     pub longest_pause_us: u64,
+    /// How long before it was asked it last sent a whole backup.
+    pub backup_age_us: Option<Micros>,
     /// Its links.
     pub links: Vec<LinkRow>,
 }
@@ -250,7 +252,9 @@ impl MemberRow {
                 let is_open = last.links.get(&to)?.down_us == 0;
                 Some(LinkRow { to: scene.name(to), is_open, figures: sum.links.get(&to)?.clone() })
             };
+            let backup_age = |member: &MemberHistory| Some(member.now.since(member.last_backup?));
             MemberRow {
+                backup_age_us: scene.evidence.member(rank).and_then(backup_age),
                 name,
                 role: match last.standing.leader {
                     _ if peer.is_learner => "learner",

@@ -40,6 +40,8 @@ pub struct MemberHistory {
     pub clock_ahead_us: i64,
     /// When a client last suffered before these slices.
     pub suffered_before: Option<Micros>,
+    /// When it last sent a whole backup.
+    pub last_backup: Option<Micros>,
     /// Its slices, in order. It did not run in a gap, or has lost that part in a crash.
     pub slices: Vec<Slice>,
 }
@@ -62,6 +64,7 @@ impl MemberHistory {
         self.clock_ahead_us -= shift;
         moved(&mut self.now);
         self.suffered_before.iter_mut().for_each(moved);
+        self.last_backup.iter_mut().for_each(moved);
         for slice in &mut self.slices {
             moved(&mut slice.period.from);
             moved(&mut slice.period.until);

@@ -6,7 +6,8 @@
 pub use crate::api::evidence::{HISTORY, OBSERVATION, RECORDS};
 pub use crate::connections::listen::VISIT;
 pub use crate::flags::{
-    Environment, Flags, Invocation, Program, Url, environment, read as read_flags, variables_of,
+    Environment, Flags, Invocation, Program, Url, environment, merged_variables,
+    read as read_flags, variables_of,
 };
 pub use crate::lifecycle::bootstrap::restore_only;
 pub use crate::lifecycle::founding::listed as listed_members;

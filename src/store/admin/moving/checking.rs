@@ -1,6 +1,7 @@
 //! Finds what would go wrong in a move, while the old store still serves.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -15,7 +16,8 @@ use rustix::fs::statvfs;
 use tempfile::TempDir;
 
 use super::report::Report;
-use super::{Move, Program, alarms, current_state, initial_cluster, members, status};
+use super::{Move, Program, initial_cluster};
+use crate::calls::{alarms, current_state, members, status};
 use crate::client::Client;
 
 /// What a new member needs besides its data: etcd's two log files, or Laconic's log and reserve.
@@ -35,6 +37,8 @@ impl Move {
         if self.options.target == Program::Laconic {
             warnings.iter().for_each(|warning| report.note(warning));
             self.check_settings(&flags, &client, &mut report)?;
+        } else {
+            check_etcds_listen_urls(&flags, &mut report);
         }
         let members = members(&mut client)?;
         check_list(&flags, &members, &mut report);
@@ -165,6 +169,14 @@ fn hash_at(
     // A store that has compacted its latest revision may refuse to name it.
     let hash = hash.or_else(|_| client.call("Maintenance/HashKV", &HashRequest::default()))?;
     Ok((version, hash))
+}
+
+fn check_etcds_listen_urls(flags: &Flags, report: &mut Report) {
+    for url in flags.listen_client_urls.iter().chain(&flags.listen_peer_urls) {
+        if url.host != "localhost" && url.host.parse::<IpAddr>().is_err() {
+            report.problem(format!("etcd cannot listen on the name in {url}: use its IP address"));
+        }
+    }
 }
 
 /// The new cluster is founded from `--initial-cluster`, so that must have today's members.

@@ -12,25 +12,20 @@ mod checking;
 mod comparing;
 mod report;
 
-use std::fs::File;
-use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
-use laconic_mvcc::api::{
-    AlarmMember, AlarmRequest, AlarmResponse, Member, MemberListRequest, MembersResponse,
-    SnapshotResponse, StatusResponse, alarm_action,
-};
+use laconic_mvcc::api::{AlarmMember, AlarmRequest, AlarmResponse, Member, alarm_action};
 use laconic_mvcc::state::State;
 use laconic_server::Failure;
 use laconic_server::for_admin::{
-    Environment, Flags, Invocation, describe, environment, read_flags, restore_only,
-    snapshot_contents, unpack, variables_of,
+    Environment, Flags, Invocation, describe, environment, merged_variables, read_flags,
+    restore_only, snapshot_contents, unpack, variables_of,
 };
 use rustix::fs::Mode;
 use rustix::process::umask;
-use tempfile::NamedTempFile;
 
+use crate::calls::{alarms, current_state, folder_of, members, status};
 use crate::client::Client;
 use crate::connection::Credentials;
 pub use laconic_server::for_admin::Program;
@@ -138,7 +133,10 @@ impl Move {
     }
 
     /// A client of each endpoint. There is at least one.
-    fn clients(&self) -> Result<Vec<Client>, Failure> {
+    ///
+    /// # Errors
+    /// If the settings, an endpoint or a file is invalid.
+    pub fn clients(&self) -> Result<Vec<Client>, Failure> {
         let (endpoints, credentials) = self.access()?;
         endpoints.iter().map(|it| Client::new(it, &credentials, self.options.patience)).collect()
     }
@@ -151,6 +149,31 @@ impl Move {
     pub fn settings(&self) -> String {
         let own = self.variables.iter().filter(|(name, _)| name.starts_with("ETCD_"));
         own.map(|(name, value)| format!("{name}={}\n", quoted(value))).collect()
+    }
+
+    /// Takes the flags, a configuration file, and the defaults that name the member into the
+    /// settings.
+    ///
+    /// # Errors
+    /// If they are invalid.
+    pub fn merge_settings(&mut self) -> Result<(), Failure> {
+        let (flags, _) = self.flags()?;
+        let base = std::env::current_dir().map_err(|error| Failure::environment(".", error))?;
+        self.variables =
+            merged_variables(&self.options.flags, &self.variables, &base, self.options.target)?;
+        let urls =
+            Vec::from_iter(flags.initial_advertise_peer_urls.iter().map(ToString::to_string));
+        self.variables.insert("ETCD_INITIAL_ADVERTISE_PEER_URLS".into(), urls.join(","));
+        self.variables.insert("ETCD_NAME".into(), flags.name);
+        Ok(())
+    }
+
+    /// The revision that the member has. It needs no quorum.
+    ///
+    /// # Errors
+    /// If it does not answer.
+    pub fn revision(&self) -> Result<i64, Failure> {
+        Ok(status(&mut self.client()?)?.header.unwrap_or_default().revision)
     }
 
     /// Whether the store is closed.
@@ -235,11 +258,6 @@ fn quoted(value: &str) -> String {
     text + "\""
 }
 
-fn folder_of(path: &Path) -> PathBuf {
-    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
-    parent.unwrap_or(Path::new(".")).to_owned()
-}
-
 /// The value of `--initial-cluster` for these `members`.
 fn initial_cluster(members: &[Member]) -> String {
     let mut pairs = Vec::new();
@@ -248,39 +266,6 @@ fn initial_cluster(members: &[Member]) -> String {
     }
     pairs.sort();
     pairs.join(",")
-}
-
-fn members(client: &mut Client) -> Result<Vec<Member>, Failure> {
-    let request = MemberListRequest { linearizable: true };
-    client.call("Cluster/MemberList", &request).map(|it: MembersResponse| it.members)
-}
-
-fn status(client: &mut Client) -> Result<StatusResponse, Failure> {
-    client.call("Maintenance/Status", &())
-}
-
-/// The active alarms. The request goes through the log, so afterwards the member has applied every
-/// acknowledged write.
-fn alarms(client: &mut Client) -> Result<Vec<AlarmMember>, Failure> {
-    client.call("Maintenance/Alarm", &AlarmRequest::default()).map(|it: AlarmResponse| it.alarms)
-}
-
-/// A snapshot with every acknowledged write, as a temporary file in `folder`.
-fn download(client: &mut Client, folder: &Path) -> Result<NamedTempFile, Failure> {
-    let failed = |error| Failure::environment(folder.display(), error);
-    alarms(client)?;
-    let mut file = NamedTempFile::with_prefix_in("snapshot-", folder).map_err(failed)?;
-    let take = |part: SnapshotResponse| file.as_file_mut().write_all(&part.blob);
-    client.stream("Maintenance/Snapshot", take)?.map_err(failed)?;
-    Ok(file)
-}
-
-/// Such a snapshot, and its state without the values.
-fn current_state(client: &mut Client, folder: &Path) -> Result<(NamedTempFile, State), Failure> {
-    let file = download(client, folder)?;
-    let opened = File::open(&file).map_err(|it| Failure::environment(folder.display(), it))?;
-    let state = snapshot_contents(Path::new(&client.url().to_string()), opened)?;
-    Ok((file, state))
 }
 
 #[cfg(test)]

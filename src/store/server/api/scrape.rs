@@ -40,6 +40,7 @@ fn set_state(api: &Api) {
     ] {
         gauge(family, &[]).set(value as f64);
     }
+    gauge(&LAST_BACKUP, &[]).set(api.meters.last_backup().unwrap_or_default().as_seconds());
     gauge(&SERVER_VERSION, &[ETCD_VERSION]).set(1);
     gauge(&CLUSTER_VERSION, &[ETCD_MINOR_VERSION]).set(1);
 }

@@ -157,7 +157,8 @@ pub fn allowed_address(
     flags: &Flags,
 ) -> Result<SocketAddr, Failure> {
     let refused = |cause: &dyn Display| Failure::input(format!("{flag} {url}"), cause);
-    let address = resolve(url).map_err(|cause| refused(&cause))?;
+    // At boot, a name may not resolve yet. A supervisor tries again only after such a failure.
+    let address = resolve(url).map_err(|it| Failure::environment(format!("{flag} {url}"), it))?;
     if url.is_tls && !has_tls {
         return Err(refused(&"needs a certificate: see --cert-file and --peer-cert-file"));
     }

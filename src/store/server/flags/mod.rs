@@ -11,7 +11,7 @@ mod unsupported;
 mod url;
 
 pub use choices::{ClusterState, CompactionMode, LogFormat, Logger, TlsVersion};
-pub use of_process::{Program, variables_of};
+pub use of_process::{Program, merged_variables, variables_of};
 pub use sources::{Environment, Invocation, environment, read};
 pub use supported::{ETCD_MINOR_VERSION, ETCD_VERSION, Flags};
 pub use url::{Url, sorted};

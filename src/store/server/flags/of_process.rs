@@ -48,11 +48,11 @@ pub fn variables_of(pid: u32, program: Program) -> Result<Environment, Failure> 
     let pairs = variables.iter().filter_map(|variable| variable.split_once('='));
     let environment = pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
     let arguments = words("cmdline")?.into_iter().skip(1).skip_while(|word| word == "serve");
-    of_sources(&Vec::from_iter(arguments), &environment, &base, program)
+    merged_variables(&Vec::from_iter(arguments), &environment, &base, program)
 }
 
 /// The settings of a process with these `arguments` and this `environment`, in the folder `base`.
-fn of_sources(
+pub fn merged_variables(
     arguments: &[String],
     environment: &Environment,
     base: &Path,
@@ -92,7 +92,8 @@ mod tests {
         let arguments = Vec::from_iter(arguments.split(' ').map(str::to_owned));
         let environment = [("ETCD_NAME", "m1"), ("ETCD_PORT", "tcp://x"), ("HOME", "/root")];
         let environment = environment.map(|(name, value)| (name.into(), value.into())).into();
-        let variables = of_sources(&arguments, &environment, Path::new("/srv"), program).unwrap();
+        let variables =
+            merged_variables(&arguments, &environment, Path::new("/srv"), program).unwrap();
         variables.iter().map(|(name, value)| format!("{name}={value}")).collect()
     }
 

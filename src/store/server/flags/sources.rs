@@ -85,11 +85,16 @@ pub(super) fn combined(
     let check = given.remove_entry("check");
     let mut settings = from_environment(environment);
     settings.extend(given);
+    // Our unit sets this, whatever settings the operator has.
+    let marker = settings.remove_entry("marker-file");
     if let Some(file) = settings.remove("config-file").filter(|file| !file.value.is_empty()) {
         for Setting { place, .. } in settings.values() {
             warnings.push(format!("{place} is ignored: --config-file replaces it"));
         }
         settings = from_file(&base.join(file.value))?;
+    }
+    if let Some((name, setting)) = marker {
+        settings.entry(name).or_insert(setting);
     }
     settings.extend(check);
     Ok(settings)

@@ -273,6 +273,9 @@ pub struct Flags {
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t)]
     #[arg(value_parser = BoolishValueParser::new(), help_heading = "Laconic only")]
     pub check: bool,
+    /// Make this file outside the data's disk, and found no other store while it exists
+    #[arg(long, value_name = "FILE", help_heading = "Laconic only")]
+    pub marker_file: Option<PathBuf>,
     /// Found the cluster with the data from `etcdctl snapshot save`; it may be packed, or a pipe
     #[arg(long, value_name = "FILE", help_heading = "Laconic only")]
     pub restore: Option<PathBuf>,

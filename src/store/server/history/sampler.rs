@@ -10,6 +10,7 @@ use laconic_history::{
     Disk, Ending, Event, History, Level, MemberHistory, NodeReading, Packed, Period, Processor,
     Save, SaveSchedule, Slice, Stock, file, unix_now,
 };
+use laconic_mvcc::node::Node;
 use laconic_raft::Micros;
 use rustix::process::{Resource, getrlimit};
 
@@ -58,16 +59,21 @@ pub struct Past {
 
 impl Past {
     /// Reads the file, records this start, and makes that the news for the other members.
-    pub fn load(handle: &Handle, flags: &Flags, telemetry: &Telemetry, incarnation: u32) -> Past {
+    pub fn load(handle: &Handle, flags: &Flags, telemetry: &Telemetry, node: &Node) -> Past {
         let stored = file::read(&flags.folder()).unwrap_or_default();
         let cluster = format!("{:x}", handle.identity.cluster_id);
         // A folder can be restored into another cluster, whose ranks mean other members.
-        let is_own = stored.state.is_some_and(|last| last.state.cluster == cluster);
+        let last = stored.state.filter(|last| last.state.cluster == cluster);
+        let is_own = last.is_some();
+        if let Some(at) = last.and_then(|last| last.last_backup).filter(|at| *at <= unix_now()) {
+            telemetry.meters.set_last_backup(at);
+        }
         let mut history = History::new(if is_own { stored.slices } else { Vec::new() });
         let was_ahead = history.move_back_to(unix_now().since(telemetry.profiler.clock.now()));
-        // A move restores the folder before this start. That is no earlier run of the member.
-        let has_moved = !is_own && handle.view().state.alarms.is_closed();
-        let is_new = has_moved || incarnation <= handle.identity.since.max(1);
+        // A move or a restore opens the folder before this start. That is no earlier run.
+        let was_only_restored = !is_own && has_never_served(node, handle.identity.member_id);
+        let incarnation = node.incarnation();
+        let is_new = was_only_restored || incarnation <= handle.identity.since.max(1);
         let after = if is_new { Ending::Never } else { history.ending() };
         let is_abrupt = matches!(after, Ending::Crash | Ending::Unknown);
         let memory_kills = memory_kills().filter(|_| is_abrupt);
@@ -77,6 +83,13 @@ impl Past {
         let may_append = is_own && !was_ahead;
         Past { history, file_bytes: stored.intact_bytes.filter(|_| may_append) }
     }
+}
+
+/// A member publishes its client URLs through the log before it serves.
+fn has_never_served(node: &Node, id: u64) -> bool {
+    let state = node.state();
+    let is_unpublished = state.members.find(id).is_ok_and(|(_, own)| own.client_urls.is_empty());
+    is_unpublished && node.raft().log().last_index() == state.index
 }
 
 struct Sampler {
@@ -276,6 +289,7 @@ impl Sampler {
             compacts_within: self.compacts_within,
             is_only_local: is_only_local(&self.flags),
             open_files: getrlimit(Resource::Nofile).current.filter(|_| is_short_of_files),
+            last_backup: self.telemetry.meters.last_backup(),
             now,
             clock_ahead_us: unix_now().0 as i64 - now.0 as i64,
             ..MemberHistory::default()

@@ -11,7 +11,7 @@ use laconic_wal::{Files, Folder};
 
 use super::etcd_data::{self, keep_etcd_out};
 use super::founding::{founder, new_identity};
-use super::{rebuild, restore};
+use super::{marker, rebuild, restore};
 use crate::failure::{Failure, REPLACE};
 use crate::flags::{Flags, sorted};
 use crate::member::identity::{self, Identity, Origin, random};
@@ -98,6 +98,7 @@ async fn first_start(
     values: &Arc<ValueFiles>,
 ) -> Result<(Identity, Disk<Folder>, Recovered), Failure> {
     etcd_data::check_first_start(flags)?;
+    marker::check_first_start(flags)?;
     let backup = restore::first_state(flags, Some(values))?;
     let identity = new_identity(flags, tls, origin_of(backup.as_ref())).await?;
     store_first(flags, folder, values, identity, backup)

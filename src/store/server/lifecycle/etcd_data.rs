@@ -17,8 +17,6 @@ const ETCD_STOPPER: &[u8] =
 and this file stops it.\n";
 /// Debian has etcd's data one level below `/var/lib/etcd`, and a move keeps it two levels below.
 const SEARCHED_LEVELS: u32 = 2;
-const HOW_TO_MOVE: &str = "to keep its keys, move it with `laconic-move to-laconic` (see `laconic \
-     move --help`); for an empty store, use another --data-dir";
 
 /// Fails if the first start of a member with these `flags` would hide etcd's data.
 pub fn check_first_start(flags: &Flags) -> Result<(), Failure> {
@@ -26,10 +24,8 @@ pub fn check_first_start(flags: &Flags) -> Result<(), Failure> {
     let is_founder = matches!(flags.initial_cluster_state, ClusterState::New);
     let starts_empty = is_founder && flags.restore.is_none();
     if let Some(found) = find(&path, if starts_empty { SEARCHED_LEVELS } else { 0 }) {
-        return Err(Failure::input(
-            found.display(),
-            format!("has the data of etcd: {HOW_TO_MOVE}"),
-        ));
+        let cause = format!("has the data of etcd: {}", advice(&found));
+        return Err(Failure::input(found.display(), cause));
     }
     // An operator has blocked the folder for etcd, because the store has moved out of it.
     let stopper = path.join(ETCD_DATA);
@@ -38,6 +34,18 @@ pub fn check_first_start(flags: &Flags) -> Result<(), Failure> {
         return Err(Failure::input(stopper.display(), cause));
     }
     Ok(())
+}
+
+/// How to keep the keys in etcd's `folder`. Its database can lack the latest writes if etcd has run
+/// there, so a member never takes it unasked.
+fn advice(folder: &Path) -> String {
+    format!(
+        "if `etcdutl snapshot restore` has just made it, run `laconic-restore SNAPSHOT \
+         MACHINE...` instead, or move {} away and add `--restore SNAPSHOT`. If etcd has served \
+         it, start etcd, and run `laconic-move to-laconic`. For an empty store, use another \
+         --data-dir",
+        folder.join(ETCD_DATA).display()
+    )
 }
 
 /// A data folder of etcd at `path`, or up to that many `levels` below it.

@@ -1,18 +1,22 @@
 //! Finds what is wrong with a member's settings, without touching a port or its folder.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use laconic_doctor::time_of_day;
 use laconic_history::unix_now;
 use laconic_raft::Micros;
+use rustix::fs::{Access, access};
 
-use super::restore;
+use super::{etcd_data, founding, marker, restore};
 use crate::connections::listen;
 use crate::driver::compactor::Retention;
 use crate::failure::Failure;
 use crate::flags::Flags;
+use crate::member::identity;
 use crate::security::auth::Tokens;
 use crate::security::tls::{self, Tls};
+use crate::telemetry::logging;
 
 /// A line for each setting that would stop a member, or keep the others from reaching it.
 pub fn problems(flags: &Flags) -> Vec<String> {
@@ -34,6 +38,36 @@ pub fn problems(flags: &Flags) -> Vec<String> {
     lines.sort();
     lines.dedup();
     lines
+}
+
+/// What would stop a member with the user and the files of this process.
+pub fn of_files(flags: &Flags) -> Vec<Failure> {
+    let mut found = Vec::from_iter(restore::check_file(flags).err());
+    for file in logging::files(flags) {
+        let place = if file.exists() { file.to_owned() } else { file.with_file_name(".") };
+        found.extend(unwritable("--log-outputs", &place));
+    }
+    let folder = flags.folder();
+    let nearest = folder.ancestors().find(|path| path.exists()).unwrap_or(Path::new("."));
+    if !nearest.is_dir() {
+        found.push(Failure::input("--data-dir", format!("{} is no folder", nearest.display())));
+        return found;
+    }
+    // A supervisor may make the folder, so only one that exists must be writable.
+    if folder.exists() {
+        found.extend(unwritable("--data-dir", &folder));
+    }
+    if !folder.join(identity::FILE).exists() {
+        found.extend(etcd_data::check_first_start(flags).err());
+        found.extend(marker::check_first_start(flags).err());
+        found.extend(founding::listed(flags).err());
+    }
+    found
+}
+
+fn unwritable(flag: &str, path: &Path) -> Option<Failure> {
+    let error = access(path, Access::WRITE_OK).err()?;
+    Some(Failure::input(flag, format!("cannot write to {}: {error}", path.display())))
 }
 
 fn of_clients(flags: &Flags, tls: Option<Arc<Tls>>) -> Vec<Failure> {

@@ -23,7 +23,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
-use super::{bootstrap, etcd_data, founding, preflight, rebuild, restore, stop, token_file};
+use super::{bootstrap, marker, preflight, rebuild, stop, token_file};
 use crate::api::context::Api;
 use crate::api::dispatch::{ClientService, PortKind};
 use crate::api::evidence;
@@ -36,7 +36,7 @@ use crate::flags::{self, Flags, Invocation, sorted};
 use crate::history::{self, Past, Sources};
 use crate::member::events::DriverEvent;
 use crate::member::handle::Handle;
-use crate::member::identity::{self, Identity, random};
+use crate::member::identity::{Identity, random};
 use crate::member::view::View;
 use crate::peers::{Peers, Unapplied, report_failed_start};
 use crate::security::auth::Tokens;
@@ -112,14 +112,7 @@ fn start(arguments: &[String]) -> Result<Exit, Failure> {
 /// Carries out `--check`.
 fn check(flags: &Flags, warnings: &[String]) -> Result<(), Failure> {
     let mut problems = preflight::problems(flags);
-    problems.extend(restore::check_file(flags).err().map(|it| it.to_string()));
-    let folder = flags.folder();
-    if let Some(file) = folder.ancestors().find(|path| path.exists() && !path.is_dir()) {
-        problems.push(format!("--data-dir: {} is no folder", file.display()));
-    } else if !folder.join(identity::FILE).exists() {
-        problems.extend(etcd_data::check_first_start(flags).err().map(|it| it.to_string()));
-        problems.extend(founding::listed(flags).err().map(|it| it.to_string()));
-    }
+    problems.extend(preflight::of_files(flags).iter().map(Failure::to_string));
     // The reader may have closed the pipe.
     let print = |line: &str| drop(writeln!(io::stdout(), "{line}"));
     warnings.iter().for_each(|warning| print(warning));
@@ -183,6 +176,7 @@ async fn prepare(flags: &Flags, client_threads: &Runtime) -> Result<Prepared, Fa
     // for each other.
     drop(open_peer_ports()?);
     let stored = bootstrap::open(flags, peer_tls.as_deref()).await?;
+    marker::set(flags);
     let peer_ports = open_peer_ports()?;
     let tls = [client_tls, peer_tls];
     Ok(Prepared { settings, retention, tls, tokens, client_ports, peer_ports, stored })
@@ -213,7 +207,7 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
     let api = Api::new(handle.clone(), flags.clone(), &telemetry, tokens);
     let logged = Unapplied::of(&node).members();
     check_peer_urls(&handle.identity, &flags, &logged);
-    let past = Past::load(&handle, &flags, &telemetry, node.incarnation());
+    let past = Past::load(&handle, &flags, &telemetry, &node);
     let peers =
         Peers::start(handle.clone(), flags.clone(), telemetry.clone(), peer_tls.clone(), &logged);
     let wiring = Wiring {

@@ -4,6 +4,7 @@ use std::fmt;
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::fd::AsFd;
+use std::path::Path;
 use std::time::SystemTime;
 
 use serde_json::{Map, Value};
@@ -18,6 +19,16 @@ use super::spans;
 use crate::failure::Failure;
 use crate::flags::{Flags, LogFormat, Logger};
 
+/// Under systemd, the journal reads standard error.
+const STDERR: [&str; 3] = ["default", "stderr", "systemd/journal"];
+const STDOUT: &str = "stdout";
+
+/// The files among `--log-outputs`.
+pub fn files(flags: &Flags) -> impl Iterator<Item = &Path> {
+    let names = flags.log_outputs.iter().map(String::as_str);
+    names.filter(|name| !STDERR.contains(name) && *name != STDOUT).map(Path::new)
+}
+
 /// The places in `--log-outputs`. One that fails does not stop the others, or the member.
 struct Outputs(Vec<File>);
 
@@ -25,11 +36,10 @@ impl Outputs {
     fn open(flags: &Flags) -> Result<Outputs, Failure> {
         let open = |name: &String| {
             let file = match name.as_str() {
-                // Under systemd, the journal reads standard error.
-                "default" | "stderr" | "systemd/journal" => {
+                name if STDERR.contains(&name) => {
                     io::stderr().as_fd().try_clone_to_owned().map(File::from)
                 }
-                "stdout" => io::stdout().as_fd().try_clone_to_owned().map(File::from),
+                STDOUT => io::stdout().as_fd().try_clone_to_owned().map(File::from),
                 path => File::options().create(true).append(true).open(path),
             };
             file.map_err(|error| Failure::input(format!("--log-outputs {name}"), error))

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use laconic_history::counts::printable;
-use laconic_history::{Act, Event};
+use laconic_history::{Act, Event, unix_now};
 use laconic_mvcc::Error;
 use laconic_mvcc::api::{Bytes, KeyValue, SnapshotResponse};
 use laconic_mvcc::etcd_file::{self, Head, Layout};
@@ -100,9 +100,12 @@ pub async fn snapshot(
         let sent = send_unless_stalled(&own, &responses, response);
         tokio::runtime::Handle::current().block_on(sent).map_err(io::Error::other)
     };
+    let meters = api.meters.clone();
     let sent = tasks::blocking(move || send_backup(&api, &snapshot.state, send)).await;
     let cause = |error: io::Error| error.downcast::<Error>().unwrap_or(Error::Unreadable);
-    sent.ok_or(Error::Stopped)?.map_err(cause)
+    sent.ok_or(Error::Stopped)?.map_err(cause)?;
+    meters.set_last_backup(unix_now());
+    Ok(())
 }
 
 async fn send_unless_stalled(

@@ -36,6 +36,11 @@ pub const REPAIRS: Family =
     counter("laconic_repairs_total", &["kind"], "Repairs of this member's data, by kind.");
 pub const FOLDER_BYTES: Family =
     gauge("laconic_folder_bytes", &[], "The size of the files that this member needs.");
+pub const LAST_BACKUP: Family = gauge(
+    "laconic_last_backup_timestamp_seconds",
+    &[],
+    "When this member last sent a whole backup; 0 if it remembers none.",
+);
 pub const ALARM: Family = gauge("laconic_alarm", &["alarm"], "Whether this alarm is raised.");
 pub const REJECTED: Family = counter(
     "laconic_connections_rejected_total",

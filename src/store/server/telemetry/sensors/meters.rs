@@ -46,6 +46,8 @@ pub struct Meters {
     oldest_request_at: AtomicU64,
     /// The member's own certificates, by their files.
     certificates: Mutex<Vec<(String, Life)>>,
+    /// The Unix time at which the member last sent a whole backup.
+    last_backup: Mutex<Option<Micros>>,
     /// What the other members are told, and since when.
     news: Mutex<(String, Instant)>,
     requests: Sender<HistoryRequest>,
@@ -64,6 +66,7 @@ impl Meters {
             node: Mutex::new(figures),
             oldest_request_at: AtomicU64::new(Micros::NEVER.0),
             certificates: Mutex::default(),
+            last_backup: Mutex::default(),
             news: Mutex::new((String::new(), Instant::now())),
             requests,
         };
@@ -106,6 +109,14 @@ impl Meters {
     pub fn news(&self) -> String {
         let (news, since) = &*locked(&self.news);
         if since.elapsed() < NEWS_FOR { news.clone() } else { String::new() }
+    }
+
+    pub fn set_last_backup(&self, at: Micros) {
+        *locked(&self.last_backup) = Some(at);
+    }
+
+    pub fn last_backup(&self) -> Option<Micros> {
+        *locked(&self.last_backup)
     }
 
     pub fn set_certificates(&self, lives: Vec<(String, Life)>) {

@@ -1,0 +1,158 @@
+//! Saves checked backups, and keeps the latest in a folder.
+
+use std::fs::{self, DirBuilder, File};
+use std::io;
+use std::num::NonZeroUsize;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use laconic_doctor::size;
+use laconic_mvcc::state::{Revision, State};
+use laconic_server::Failure;
+use laconic_server::for_admin::{describe, snapshot_contents, unpack};
+use rustix::fs::{FlockOperation, flock, statvfs};
+use tempfile::NamedTempFile;
+
+use crate::calls::{alarms, current_state, folder_of, status};
+use crate::client::Client;
+
+/// The folder for a download. The next run deletes what a killed one has left there.
+const UNFINISHED: &str = ".unfinished-backup";
+
+/// Fails unless the member has a quorum, and the store has no alarm.
+///
+/// # Errors
+/// The reason.
+pub fn check_health(client: &mut Client) -> Result<(), Failure> {
+    if alarms(client)?.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::environment(client.url(), "an alarm is active; see `laconic doctor`"))
+}
+
+/// Checks the backup at `path`, and returns its state without the values.
+///
+/// # Errors
+/// If it is no whole backup.
+pub fn read(path: &Path) -> Result<State, Failure> {
+    snapshot_contents(path, unpack(path, &folder_of(path))?)
+}
+
+/// Saves a backup as `path`, from the first of the `clients` that can give one.
+///
+/// # Errors
+/// If none can, or the disk fails. An earlier file of that name stays then.
+pub fn save(clients: Vec<Client>, path: &Path) -> Result<(), Failure> {
+    // The rename would replace a device or a pipe.
+    if path.exists() && !path.is_file() {
+        return Err(Failure::input(path.display(), "is no plain file"));
+    }
+    let (file, _) = from_any(clients, &folder_of(path))?;
+    persist(file, path).map_err(|error| Failure::environment(path.display(), error))
+}
+
+/// Adds a backup to `folder`, and then deletes all but the `kept` latest. Returns what it has done.
+///
+/// # Errors
+/// If none of the `clients` can give a backup, or the disk fails.
+pub fn rotate(clients: Vec<Client>, folder: &Path, kept: NonZeroUsize) -> Result<String, Failure> {
+    let failed = |error: io::Error| Failure::environment(folder.display(), error);
+    DirBuilder::new().recursive(true).mode(0o700).create(folder).map_err(failed)?;
+    let lock = File::open(folder).map_err(failed)?;
+    // A network file system may have no such locks.
+    if flock(&lock, FlockOperation::NonBlockingLockExclusive) == Err(rustix::io::Errno::AGAIN) {
+        return Err(Failure::environment(folder.display(), "another backup is running"));
+    }
+    let unfinished = folder.join(UNFINISHED);
+    if unfinished.exists() {
+        fs::remove_dir_all(&unfinished).map_err(failed)?;
+    }
+    fs::create_dir(&unfinished).map_err(failed)?;
+    let (file, state) = from_any(clients, &unfinished)?;
+
+    let new = Name::now(state.keys.revision());
+    persist(file, &new.path_in(folder)).map_err(failed)?;
+    fs::remove_dir(&unfinished).map_err(failed)?;
+    let saved = format!("{}: {}\n", new.path_in(folder).display(), describe(&state));
+    Ok(saved + &delete_old(folder, &new, kept).map_err(failed)?)
+}
+
+fn from_any(clients: Vec<Client>, folder: &Path) -> Result<(NamedTempFile, State), Failure> {
+    let mut causes = Vec::new();
+    for mut client in clients {
+        match check_room(&mut client, folder).and_then(|()| current_state(&mut client, folder)) {
+            Ok(backup) => return Ok(backup),
+            Err(failure) => causes.push(failure.to_string()),
+        }
+    }
+    causes.dedup();
+    Err(Failure::Environment(causes.join("; ")))
+}
+
+/// A backup must not fill a disk, which the member may share.
+fn check_room(client: &mut Client, folder: &Path) -> Result<(), Failure> {
+    let needed = 2 * status(client)?.db_size.unsigned_abs();
+    let room = statvfs(folder).map_err(|error| Failure::environment(folder.display(), error))?;
+    let free = room.f_bavail * room.f_frsize;
+    let is_known = room.f_blocks > 0;
+    if is_known && free <= needed {
+        let cause = format!("has {} free, and needs {}", size(free), size(needed));
+        return Err(Failure::environment(folder.display(), cause));
+    }
+    Ok(())
+}
+
+fn persist(file: NamedTempFile, path: &Path) -> io::Result<()> {
+    file.as_file().sync_all()?;
+    file.persist(path)?;
+    File::open(folder_of(path))?.sync_all()
+}
+
+/// The name of a backup in a folder. The revision decides the order, because a clock can be wrong.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Name {
+    revision: Revision,
+    time: String,
+}
+
+impl Name {
+    fn now(revision: Revision) -> Name {
+        let time = humantime::format_rfc3339_seconds(SystemTime::now()).to_string();
+        Name { revision, time: time.replace(['-', ':'], "") }
+    }
+
+    /// `None` for any file that this module has not named.
+    fn parse(text: &str) -> Option<Name> {
+        let (time, revision) =
+            text.strip_prefix("backup-")?.strip_suffix(".db")?.split_once("-r")?;
+        let name = Name { revision: revision.parse().ok()?, time: time.to_owned() };
+        let is_time = time.replace(|it: char| it.is_ascii_digit(), "0") == "00000000T000000Z";
+        (is_time && name.revision.to_string() == revision).then_some(name)
+    }
+
+    fn path_in(&self, folder: &Path) -> PathBuf {
+        folder.join(format!("backup-{}-r{}.db", self.time, self.revision))
+    }
+}
+
+/// Returns a line for each backup that it deletes or spares.
+fn delete_old(folder: &Path, new: &Name, kept: NonZeroUsize) -> io::Result<String> {
+    let mut names = Vec::new();
+    for entry in fs::read_dir(folder)? {
+        names.extend(entry?.file_name().to_str().and_then(Name::parse));
+    }
+    names.retain(|name| name != new);
+    names.sort();
+    // Backups of a store that was wiped must not replace those that have its data.
+    let (older, ahead) = names.split_at(names.partition_point(|it| it.revision <= new.revision));
+    let mut lines = String::new();
+    for path in ahead.iter().map(|name| name.path_in(folder)) {
+        lines += &format!("{}: kept, because it is ahead of the store\n", path.display());
+    }
+    for path in older.iter().rev().skip(kept.get() - 1).map(|name| name.path_in(folder)) {
+        fs::remove_file(&path)?;
+        lines += &format!("{}: deleted\n", path.display());
+    }
+    Ok(lines)
+}

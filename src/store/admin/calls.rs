@@ -1,0 +1,57 @@
+//! The calls that moves and backups share.
+
+use std::fs::File;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+
+use laconic_mvcc::api::{
+    AlarmMember, AlarmRequest, AlarmResponse, Member, MemberListRequest, MembersResponse,
+    SnapshotResponse, StatusResponse,
+};
+use laconic_mvcc::state::State;
+use laconic_server::Failure;
+use laconic_server::for_admin::snapshot_contents;
+use tempfile::NamedTempFile;
+
+use crate::client::Client;
+
+pub fn members(client: &mut Client) -> Result<Vec<Member>, Failure> {
+    let request = MemberListRequest { linearizable: true };
+    client.call("Cluster/MemberList", &request).map(|it: MembersResponse| it.members)
+}
+
+pub fn status(client: &mut Client) -> Result<StatusResponse, Failure> {
+    client.call("Maintenance/Status", &())
+}
+
+/// The active alarms. The request goes through the log, so afterwards the member has applied every
+/// acknowledged write.
+pub fn alarms(client: &mut Client) -> Result<Vec<AlarmMember>, Failure> {
+    client.call("Maintenance/Alarm", &AlarmRequest::default()).map(|it: AlarmResponse| it.alarms)
+}
+
+/// A snapshot with every acknowledged write, as a temporary file in `folder`.
+fn download(client: &mut Client, folder: &Path) -> Result<NamedTempFile, Failure> {
+    let failed = |error| Failure::environment(folder.display(), error);
+    alarms(client)?;
+    let mut file = NamedTempFile::with_prefix_in("snapshot-", folder).map_err(failed)?;
+    let take = |part: SnapshotResponse| file.as_file_mut().write_all(&part.blob);
+    client.stream("Maintenance/Snapshot", take)?.map_err(failed)?;
+    Ok(file)
+}
+
+/// A checked snapshot as a temporary file in `folder`, and its state without the values.
+pub fn current_state(
+    client: &mut Client,
+    folder: &Path,
+) -> Result<(NamedTempFile, State), Failure> {
+    let file = download(client, folder)?;
+    let opened = File::open(&file).map_err(|it| Failure::environment(folder.display(), it))?;
+    let state = snapshot_contents(Path::new(&client.url().to_string()), opened)?;
+    Ok((file, state))
+}
+
+pub fn folder_of(path: &Path) -> PathBuf {
+    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
+    parent.unwrap_or(Path::new(".")).to_owned()
+}

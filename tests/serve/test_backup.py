@@ -1,0 +1,77 @@
+"""`laconic backup`, the program as `etcdctl`, and the age of the last backup."""
+
+import json
+import signal
+import time
+
+from members import LACONIC, Lab, Member, run, stop, until
+from snapshots import revision_of
+
+METRIC = "laconic_last_backup_timestamp_seconds"
+
+
+def back_up(*members: Member, status: int = 0) -> str:
+    endpoints = "--endpoints=" + ",".join(member.url for member in members)
+    folder = members[0].lab.folder / "backups"
+    return run(LACONIC, "backup", folder, "--keep=2", endpoints, status=status)
+
+
+def revisions(lab: Lab) -> list[int]:
+    return sorted(revision_of(file, "etcd") for file in lab.folder.glob("backups/backup-2*.db"))
+
+
+def test_the_last_backups_stay_through_an_outage_and_a_wiped_store(lab: Lab) -> None:
+    member, absent = lab.single(), Member(lab)
+    back_up(member)
+    (own := lab.folder / "backups/backup-mine-r1.db").touch()
+    for _ in range(4):
+        member.client.put(b"a")
+        back_up(absent, member)
+    assert revisions(lab) == [4, 5]
+    assert own.exists()
+    assert all(it.stat().st_mode & 0o77 == 0 for it in own.parent.iterdir() if it != own)
+
+    assert absent.url in back_up(absent, status=4)
+    wiped = lab.single()
+    for _ in range(2):
+        wiped.client.put(b"b")
+        assert "ahead of the store" in back_up(wiped)
+    assert revisions(lab) == [2, 3, 4, 5]
+
+
+def test_a_backup_does_not_fill_its_disk(lab: Lab) -> None:
+    member = lab.single()
+    member.client.put(b"a", bytes(600_000))
+    run("mount", "-m", "-t", "tmpfs", "-o", "size=1m", "disk", lab.folder / "backups")
+    lab.cleanup.callback(run, "umount", lab.folder / "backups")
+    assert "free, and needs" in back_up(member, status=4)
+    assert member.metric(METRIC) == 0
+
+
+def test_the_doctor_and_a_metric_show_the_last_backup_also_after_a_restart(lab: Lab) -> None:
+    member = lab.single()
+    doctor = LACONIC, "doctor", f"--endpoints={member.url}"
+    assert "No member remembers a backup" in run(*doctor, status=None)
+    before = time.time()
+    run(LACONIC, "backup", lab.folder / "backups", f"--pid={member.process.child.pid}")
+    taken = until(lambda: member.metric(METRIC))
+    assert before <= taken <= time.time()
+    stop(member, how=signal.SIGTERM)
+    member.restart()
+    assert member.metric(METRIC) == taken
+    assert "m1 sent the last backup" in run(*doctor, status=None)
+
+
+def test_a_backup_job_runs_with_our_etcdctl(lab: Lab) -> None:
+    member, file = lab.single(), lab.folder / "job.db"
+    (etcdctl := lab.folder / "etcdctl").symlink_to(LACONIC)
+    revision = member.client.put(b"a")
+    assert "is healthy" in run(etcdctl, "--endpoints", member.address, "endpoint", "health")
+    save = etcdctl, "snapshot", "save", file, f"--endpoints={member.url}", "--dial-timeout=100ms"
+    run(*save)
+    stop(member)
+    run(*save, status=4)
+    status = json.loads(run(etcdctl, "-w", "json", "snapshot", "status", file))
+    assert status["revision"] == revision_of(file, "etcd") == revision
+    file.write_bytes(file.read_bytes()[:-32] + bytes(32))
+    assert "damaged" in run(etcdctl, "snapshot", "status", file, status=2)
