@@ -19,6 +19,7 @@ spec:
       command:
         - laconic
         - serve
+        - --marker-file=/etc/kubernetes/pki/etcd/laconic-marker
         - --data-dir=/var/lib/etcd
         - --listen-client-urls=https://127.0.0.1:2379
         - --advertise-client-urls=https://127.0.0.1:2379
@@ -47,11 +48,12 @@ spec:
         requests: {cpu: 100m, memory: 100Mi}
       securityContext:
         allowPrivilegeEscalation: false
-        capabilities: {drop: [ALL]}
+        # The folder may belong to the user etcd, as hardening guides ask.
+        capabilities: {drop: [ALL], add: [DAC_OVERRIDE, FOWNER]}
         readOnlyRootFilesystem: true
       volumeMounts:
         - {name: etcd-data, mountPath: /var/lib/etcd}
-        - {name: certificates, mountPath: /etc/kubernetes/pki/etcd, readOnly: true}
+        - {name: certificates, mountPath: /etc/kubernetes/pki/etcd}
   volumes:
     - name: etcd-data
       hostPath: {path: /var/lib/etcd, type: DirectoryOrCreate}

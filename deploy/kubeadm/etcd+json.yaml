@@ -3,3 +3,7 @@
 - {op: replace, path: /spec/containers/0/image, value: "localhost/laconic:0.2.0"}
 - {op: replace, path: /spec/containers/0/command/0, value: laconic}
 - {op: add, path: /spec/containers/0/command/1, value: serve}
+# With this, a start without the data's disk founds no empty store. `kubeadm reset` deletes the file.
+- op: add
+  path: /spec/containers/0/command/2
+  value: --marker-file=/etc/kubernetes/pki/etcd/laconic-marker

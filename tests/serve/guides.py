@@ -23,6 +23,17 @@ apiVersion: kubeadm.k8s.io/v1beta4
 kind: ClusterConfiguration
 kubernetesVersion: v1.34.3
 """
+FAULTY_SSH = f"""#!/bin/sh
+# The second machine takes the step $FAULT, which then fails. Or the script is killed, or waits
+# for the command $BESIDE.
+[ "$2" = "bash -s" ] || exec {HERE}/machine/ssh "$@"
+program=$(cat)
+printf '%s\\n' "$program" | {HERE}/machine/ssh "$@" || exit
+[ "$1" = m2 ] && printf '%s\\n' "$program" | grep -qx "MACHINE_STEP=$FAULT" || exit 0
+[ -z "$BESIDE" ] || {{ FAULT= $BESIDE >&2; exit 0; }}
+[ -z "$KILL" ] || kill -9 $PPID
+exit 1
+"""
 
 
 def blocks(guide: str, *headings: str) -> str:
@@ -82,6 +93,13 @@ class Machines:
         """Runs commands until one fails. Variables and functions last until the next call."""
         script = f"touch shell; . ./shell\n{script}\n{{ export -p; declare -f; }} >shell"
         return run("bash", "-eo", "pipefail", "-c", script, cwd=self.lab.folder, env=self.variables)
+
+    def with_faulty_ssh(self) -> dict[str, str]:
+        """The variables for a script whose `ssh` is FAULTY_SSH."""
+        (folder := self.lab.folder / "faulty").mkdir()
+        (folder / "ssh").write_text(FAULTY_SSH)
+        (folder / "ssh").chmod(0o755)
+        return self.variables | {"PATH": f"{folder}:{self.variables['PATH']}"}
 
     def install(self, name: str, *programs: object) -> None:
         self.ssh(name, f"install {' '.join(map(str, programs))} /usr/local/bin")

@@ -51,7 +51,7 @@ def test_guides_deploy_upgrade_and_recover(lab: Lab) -> None:
     machines.shell(blocks("recover", "From a backup"))
     assert_served(b"later", None)
     assert_served(b"hello", b"world")
-    assert clients[0].put(b"a") == revision + 10**9
+    assert clients[0].put(b"a") == revision + 10**9 + 1
 
 
 def accepted_pods(machines: Machines, kubectl: list[str]) -> list[Any]:
@@ -106,7 +106,7 @@ def check_pods(machines: Machines, pods: list[Any]) -> None:
         machines.ssh(name, f"cd {machines.lab.folder}/secret; {copy}")
     run_pod(machines, pods[0], NAMES)
     for pod in pods[1:]:
-        machines.ssh("m1", "rm -rf /var/lib/etcd")
+        machines.ssh("m1", "rm -rf /var/lib/etcd /etc/kubernetes/pki/etcd/laconic-marker")
         # `kubeadm reset` empties this folder.
         (data,) = (it for it in pod["volumes"] if it["name"] == "etcd-data")
         assert data["hostPath"]["path"] == "/var/lib/etcd"

@@ -13,7 +13,7 @@ import pytest
 
 from api_server import MAPS, Api, start_api_server
 from guides import BIN, ETCD_3_7, NAMES, Machines, blocks
-from members import HERE, PORTS, ROOT, Lab, run, until
+from members import PORTS, ROOT, Lab, run, until
 
 SCRIPT = ROOT / "deploy/laconic-move"
 UNDONE = [
@@ -30,16 +30,6 @@ UNDONE = [
     "verify",
 ]
 DECIDED = ["decide", "open", "finish"]
-FAULTY_SSH = f"""#!/bin/sh
-# The second machine takes the step $FAULT, which then fails. Or the script is killed, or waits
-# for the command $BESIDE.
-program=$(cat)
-printf '%s\\n' "$program" | {HERE}/machine/ssh "$@" || exit
-[ "$1" = m2 ] && printf '%s\\n' "$program" | grep -qx "MOVE_STEP=$FAULT" || exit 0
-[ -z "$BESIDE" ] || {{ FAULT= $BESIDE >&2; exit 0; }}
-[ -z "$KILL" ] || kill -9 $PPID
-exit 1
-"""
 
 
 class Moving:
@@ -51,11 +41,7 @@ class Moving:
         # Each member of etcd 3.4 stores another hash of this password.
         self.machines.shell("etcdctl user add app:secret")
         self.machines.shell(blocks("move", "Install Laconic beside etcd"))
-        (folder := lab.folder / "faulty").mkdir()
-        (folder / "ssh").write_text(FAULTY_SSH)
-        (folder / "ssh").chmod(0o755)
-        path = f"{folder}:{self.machines.variables['PATH']}"
-        self.variables = self.machines.variables | {"PATH": path}
+        self.variables = self.machines.with_faulty_ssh()
         self.acknowledged: list[bytes] = []
         self.stopped = threading.Event()
         writer = threading.Thread(target=self.write)
@@ -92,7 +78,7 @@ DIRECTIONS = pytest.mark.parametrize(("old", "new"), [("etcd", "laconic"), ("lac
 
 def test_r77_the_tests_know_every_step() -> None:
     steps = re.findall(r"^step_(\w+)\(", SCRIPT.read_text(), re.M)
-    others = ["claim", "stage", "own_name", "all_names"]
+    others = ["stage", "own_name", "all_names"]
     others += ["unstart", "unswap", "restart", "reopen", "forget"]
     assert sorted(steps) == sorted(UNDONE + DECIDED + others)
 
@@ -156,6 +142,7 @@ def test_r77_a_second_run_takes_over_and_a_check_does_not(lab: Lab) -> None:
     moving.assert_served_by("laconic")
 
 
+@pytest.mark.extended
 def test_a_moved_cluster_is_healthy_can_be_restored_and_outlives_etcds_package(lab: Lab) -> None:
     moving = Moving(lab)
     machines = moving.machines
@@ -167,8 +154,7 @@ def test_a_moved_cluster_is_healthy_can_be_restored_and_outlives_etcds_package(l
     assert not names & {"corrupt_cluster", "lost_majority", "restart", "crash"}
 
     machines.shell("ETCDCTL_ENDPOINTS=https://m1:2379 etcdctl snapshot save backup.db")
-    own = "data=/var/lib/laconic user=laconic", "data=/var/lib/etcd/default user=etcd"
-    machines.shell(blocks("recover", "From a backup").replace(*own))
+    machines.shell(blocks("recover", "From a backup"))
     machines.shell(blocks("move", "Remove etcd"))
     # The first run may have ended before it started a member again.
     machines.ssh("m1", "systemctl stop laconic")

@@ -1,0 +1,54 @@
+# shellcheck shell=bash
+# How laconic-move replaces kubeadm's static pod. move-unit.sh has the same steps for a unit.
+
+# The pod can write there, and `kubeadm reset` deletes it together with the data.
+readonly POD_MARKER=/etc/kubernetes/pki/etcd/laconic-marker
+
+# The manifest of the running pod, with the new program and its image.
+new_manifest() {
+    local program='s#^( *- )etcd$#\1laconic\n\1serve\n\1--marker-file='$POD_MARKER'#'
+    [ "$target" = laconic ] ||
+        program='/^ *- (serve|--marker-file=.*)$/d; s/^( *- )laconic$/\1etcd/'
+    sed -E "$program; s#^( *(- )?image: ).*#\\1$image#" "$MANIFEST"
+}
+
+pod_check_present() {
+    new_manifest | grep -E "^ *- $target$" >/dev/null || fail "$MANIFEST does not run $source"
+}
+
+# The image's full name, if containerd has it.
+name_in_containerd() {
+    ctr -n k8s.io images list --quiet 2>/dev/null |
+        grep -xF "$(printf '%s\n' {,docker.io/,docker.io/library/}"$image"{,:latest})" | sed -n 1p
+}
+
+pod_try() {
+    local name words=(etcd --version) missing="this node lacks the image $image: load it first"
+    [ "$target" = etcd ] || words=(laconic serve --check "--marker-file=$POD_MARKER")
+    if command -v crictl >/dev/null; then
+        crictl inspecti "$image" &>/dev/null || crictl pull "$image" || fail "$missing"
+    elif command -v ctr >/dev/null; then
+        name_in_containerd >/dev/null || fail "$missing"
+    else
+        echo "note     without crictl or ctr, the image $image cannot be checked"
+        return
+    fi
+    if name=$(name_in_containerd); then
+        ctr -n k8s.io run --rm --net-host "$name" "laconic-trial-$$" "${words[@]}" >/dev/null ||
+            fail "the image $image cannot run \`${words[*]}\`"
+    fi
+    echo "ok       this node has the image $image"
+}
+
+pod_begin() { new_manifest >"$work/$target.yaml"; }
+
+pod_stop() { stop_pod "$work/$1.yaml"; }
+
+pod_wait_for_exit() { wait_for_exit "$1"; }
+
+pod_start_new() { start_pod "$work/$target.yaml"; }
+
+# kubelet starts the pod at each boot.
+pod_keep_new() { true; }
+
+pod_start_old() { [ ! -e "$work/$source.yaml" ] || start_pod "$work/$source.yaml"; }
