@@ -233,6 +233,9 @@ def main() -> int:
     (COPY / "src/store/sim/examples").mkdir(exist_ok=True)
     (COPY / "src/store/sim/examples/search.rs").write_text(SEARCH)
     build = ["cargo", "build", "--quiet", "--profile", "test"]
+    # Unoptimised, a seed takes ten times as long. It never runs the profiler.
+    build += ["--config", str(ROOT / ".ci/optimised.toml")]
+    build += ["--config", "profile.test.package.laconic-budget.opt-level=0"]
     build += ["-p", "laconic-store-sim", "--example", "search"]
     subprocess.run(build, cwd=COPY, env=os.environ | {"CARGO_TARGET_DIR": "."}, check=True)
     missed = 0

@@ -141,6 +141,7 @@ def test_bad_message_ends_its_stream_with_the_error(
 
 
 @pytest.mark.long
+@pytest.mark.extended
 def test_20000_leases_on_one_stream_stay_alive_through_a_stall(lab: Lab) -> None:
     """etcd's Go client sends each renewal in a frame of its own."""
     _, follower, _ = lab.cluster()

@@ -43,6 +43,7 @@ def use_in_chromium(address: str) -> None:
 
 
 @pytest.mark.long
+@pytest.mark.extended
 def test_a_full_quota_live_in_a_saved_file_and_in_a_report(lab: Lab) -> None:
     leader, *_ = lab.cluster("--quota-backend-bytes=2000000")
     for _ in range(80):

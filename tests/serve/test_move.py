@@ -129,6 +129,7 @@ def test_r77_a_killed_move_is_undone_or_finished(lab: Lab, old: str, new: str) -
     assert len(moving.acknowledged) > 10
 
 
+@pytest.mark.extended
 def test_r77_a_second_run_takes_over_and_a_check_does_not(lab: Lab) -> None:
     moving = Moving(lab)
     move, names = ("to-laconic", *NAMES), " ".join(NAMES)

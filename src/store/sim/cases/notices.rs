@@ -255,7 +255,7 @@ fn stays_above_the_minimum<const N: usize>(seed: u64) {
 
 #[test]
 fn no_load_falls_below_the_minimum() {
-    for seed in 0..60 {
+    for seed in 0..laconic_campaign::test_seeds::count(60) {
         stays_above_the_minimum::<2>(seed);
         stays_above_the_minimum::<3>(seed);
         stays_above_the_minimum::<5>(seed);

@@ -1,11 +1,17 @@
 //! A small campaign.
 
+use laconic_campaign::test_seeds;
+
 use crate::case::Case;
 
 #[test]
 fn random_clusters_survive_random_faults() {
     let run = |seed| Case::draw(seed).run().unwrap_or_else(|one| panic!("seed {seed}: {one:?}"));
-    let runs: Vec<_> = (1..=20).map(run).collect();
+    let runs: Vec<_> = (1..=test_seeds::count(20)).map(run).collect();
+    // A few seeds need not meet everything.
+    if !test_seeds::tries_all() {
+        return;
+    }
     let of_faults = ["snapshots installed", "leases expired", "ranks reused", "strains"];
     let of_reads = ["watch events", "repairs of values", "stopped backups", "nearly full disks"];
     let of_users = ["writes of users allowed", "writes of users denied", "tokens refused"];
