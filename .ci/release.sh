@@ -36,6 +36,22 @@ extended() {
     with_server "$laconic" tests/serve/run -m "extended and undisturbed" --numprocesses=0
 }
 
+step robustness "tools program" "etcd's robustness checks, and errors planted in their history"
+robustness() {
+    gofmt -d tests/go/robustness | diff /dev/null -
+    tests/tools robustness
+    source tests/go/environment
+    go -C tests/go/robustness vet
+    with_server "$laconic" tests/go/robustness/run
+}
+
+step real_clients "tools program" "Patroni, jetcd, Go and Kubernetes through faults and moves"
+real_clients() {
+    install_packages default-jdk-headless maven
+    tests/tools go-client java-client
+    with_server "$laconic" tests/serve/run real_clients.py --numprocesses=0
+}
+
 step guests "tools program" "real systemd, ssh, kubelet and kubeadm, on emulated machines"
 guests() {
     install_packages mmdebstrap openssh-client qemu-system-x86
