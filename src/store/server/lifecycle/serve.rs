@@ -338,7 +338,12 @@ impl ClientPorts {
             let accept = port.accept(room.clone(), service(PortKind::Clients));
             let stopping = api.stopping.clone();
             tasks::spawn_on(threads, async move {
-                stopping.run_until_cancelled(accept).await;
+                // The drain takes all room, so one more accept would report too many connections.
+                tokio::select! {
+                    biased;
+                    () = stopping.cancelled() => {}
+                    () = accept => {}
+                }
             });
         }
         let each = OTHER_CONNECTIONS / self.metrics.len().max(1);

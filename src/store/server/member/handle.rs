@@ -175,7 +175,7 @@ impl Handle {
 
     /// Waits until the view has every write that was answered before this call. It never fails,
     /// because a watch must work without a leader too.
-    pub async fn catch_up(&self) {
+    async fn catch_up(&self) {
         // A stream's account is counted only at its end, which may be in another report.
         self.catch_up_for(Payer::Member).await;
     }
@@ -184,7 +184,15 @@ impl Handle {
     pub async fn catch_up_if_behind(&self) {
         if self.may_lack_commits() {
             self.catch_up().await;
+        } else {
+            let _ = tokio::time::timeout(CATCH_UP_TIMEOUT, self.apply_known_commits()).await;
         }
+    }
+
+    /// Even a leader can be behind: a follower may apply a commit and answer its client first.
+    async fn apply_known_commits(&self) -> Result<(), Error> {
+        let commit = self.with_node(|node, _| node.raft().commit()).await?;
+        self.until(|view| view.state.index >= commit).await
     }
 
     async fn catch_up_for(&self, payer: Payer) {

@@ -32,7 +32,7 @@ pub struct WatchRequests {
 /// Brings this member up to date for new watchers, or else only for progress notifications.
 async fn catch_up(api: Arc<Api>, has_new_watcher: bool) {
     if has_new_watcher || api.node.with_node(Node::on_progress_request).await != Ok(true) {
-        api.node.catch_up().await;
+        api.node.catch_up_if_behind().await;
     }
 }
 
@@ -47,7 +47,9 @@ impl WatchRequests {
         if self.taken.is_empty() {
             let request = self.requests.next().await?;
             let needs_current_revision = request.create.is_some() || request.progress.is_some();
-            if !needs_current_revision || !self.api.node.may_lack_commits() {
+            let may_be_compacted = request.create.as_ref().is_some_and(|it| it.start_revision > 0);
+            let may_be_outdated = needs_current_revision && self.api.node.may_lack_commits();
+            if !may_be_compacted && !may_be_outdated {
                 return Some(request);
             }
             self.taken.push_back(request);
