@@ -120,9 +120,9 @@ unit_stop() {
 }
 
 unit_wait_for_exit() {
-    # etcd waits many seconds for its watchers, which can cost a database its primary. The store is
-    # closed, and all its writes are on disk.
-    [ "$1" != etcd ] || systemctl kill --signal=KILL etcd 2>/dev/null || true
+    # A member can wait many seconds for its clients, which can cost a database its primary. The
+    # store is closed, and all its writes are on disk.
+    systemctl kill --signal=KILL "$1" 2>/dev/null || true
     stop_units "$source" "$target"
     wait_for_exit "$1"
 }

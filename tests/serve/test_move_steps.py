@@ -43,6 +43,8 @@ def test_r77_a_closed_store_stays_closed_through_a_move_in_and_back(
         assert move(member, "status", root) == "closed\n"
         for words in "put b 1", "del a", "lease grant 5", "compact 2":
             assert "corrupt" in member.etcdctl(*words.split(), root, status=None)
+        if store == "laconic":
+            assert member.etcdctl("get", "a", root).startswith("a\n")
         assert "has the snapshot" in move(member, "verify", file, root)
         move(member, "open", root)
         member.etcdctl("put", "b", store, root)

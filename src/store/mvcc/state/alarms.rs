@@ -32,9 +32,18 @@ impl Alarms {
         asked.map(|&(alarm, member_id)| AlarmMember { member_id, alarm }).collect()
     }
 
-    /// Fails while the members' states differ. No answer about the keys could be trusted then.
+    /// Fails while the members' states differ, or the store is closed.
     pub(super) fn check_corruption(&self) -> Result<(), Error> {
         if self.has(alarm::CORRUPT) { Err(Error::Corrupt) } else { Ok(()) }
+    }
+
+    /// Fails while the states differ, but not in a store that is only closed. Patroni demotes its
+    /// database if it cannot read for 10 s.
+    pub(super) fn check_readable(&self) -> Result<(), Error> {
+        if self.is_closed() && self.list(alarm::CORRUPT) == [AlarmMember::CLOSED] {
+            return Ok(());
+        }
+        self.check_corruption()
     }
 
     /// Fails while no data may be added. Deletions still work, so that space can be freed.

@@ -132,7 +132,7 @@ impl State {
     fn answer(&self, request: &Request, mut loader: Loader) -> Result<Draft, Error> {
         // The ranges are counted while they run. The comparisons must be counted before.
         ReadLimit::of(&self.keys).estimate(&self.keys, request, &|_, _| Ok(()))?;
-        self.alarms.check_corruption()?;
+        self.alarms.check_readable()?;
         if let Request::Range(request) = request {
             let response = range::read(&self.keys, request, &mut loader)?;
             return Ok(Draft::new(Response::Range(response), &self.keys, loader, Vec::new()));
