@@ -5,13 +5,13 @@ use super::coverage;
 use super::estimate::{CHANCE_OF_SILENCE_BY_LOSS, all_arrive, silences_by_loss};
 use super::event::{Disposition, Event, Output, To};
 use super::joining::{self, ask_leader};
-use super::leader::Leader;
 use super::mark::Mark;
 use super::message::{Cause, Message, Position, PreVote, PreVoteReply, Vote, VoteReply, Why};
 use super::question::Question;
 use super::role::{Candidacy, Role};
 use super::tuning::ResendFrom;
 use super::types::{Member, MemberSet, Micros};
+use super::winning::{lead, lead_if_alone};
 
 /// The most retries while no member has replied. All of them may be down.
 const MAX_RETRIES_IN_SILENCE: u8 = 3;
@@ -67,8 +67,11 @@ pub(super) fn begin(role: &mut Role, context: &mut Context<'_>) {
     }
     core.reset_election(*now);
     if core.is_alone() {
-        become_candidate(role, context, MemberSet::EMPTY);
-        return lead(role, context, None);
+        // With a slow disk, a new term at each timeout would never be stored in time.
+        if !matches!(role, Role::Candidate(_)) {
+            become_candidate(role, context, MemberSet::EMPTY);
+        }
+        return lead_if_alone(role, context);
     }
     // Too few members replied in the last election, so ask the others first.
     let met_before = core.met.filter(|met| met.len() < core.others_needed());
@@ -499,15 +502,4 @@ fn try_again_soon(role: &mut Role, context: &mut Context<'_>) {
     let timeout = core.usual_timeout().0;
     core.election_at = context.now + Micros(core.random.between(timeout, 6 * timeout));
     *role = Role::Follower;
-}
-
-/// Becomes the leader. `suspect` is the previous leader, if it fell silent.
-fn lead(role: &mut Role, context: &mut Context<'_>, suspect: Option<Member>) {
-    let term = context.core.term;
-    let heard_commit = context.core.heard_commit;
-    assert!(context.core.loss().is_none(), "a member leads without its lost entries (rule R67)");
-    let opened = context.core.log.last_index() + 1;
-    context.emit(Event::BecameLeader { term, heard_commit, opened });
-    context.core.leader = Some(context.core.me);
-    *role = Role::Leader(Box::new(Leader::open(context, suspect)));
 }

@@ -41,6 +41,7 @@ mod storing;
 mod stream;
 pub mod tuning;
 mod types;
+mod winning;
 
 pub use configuration::Configuration;
 pub use event::{Deposed, Disposition, Event, Handled, Input, Output, Ticket, To};

@@ -13,6 +13,7 @@ use super::step::Raft;
 use super::storing::{Stored, Storing, Unstored};
 use super::tuning::Tuning;
 use super::types::{Entry, Index, Member, Micros};
+use super::winning;
 
 impl Raft {
     /// Restores a member from `stored`, which is empty for a new disk. The caller must write what
@@ -115,6 +116,7 @@ impl Raft {
         {
             leader.on_own_copy(&mut Context { core, now, out });
         }
+        winning::lead_if_alone(role, &mut Context { core, now, out });
     }
 
     /// Makes a restored member ask the others whether its disk is outdated, before it votes (rule

@@ -189,3 +189,15 @@ fn r40_a_member_that_loses_power_just_after_its_promotion_can_vote() {
     assert!(cluster.node(1).raft().may_vote());
     cluster.puts(founder, 1);
 }
+
+#[test]
+fn r35_the_only_voter_leads_once_its_vote_is_synced() {
+    let (mut cluster, [only]) = started();
+    let term = cluster.node(only).raft().term();
+    cluster.crash(only, false, MOMENT);
+    // This is longer than an election timeout.
+    cluster.hosts[only].sync_delay = seconds(5);
+    assert!(cluster.run_until(seconds(30), |cluster| cluster.leader().is_some()));
+    assert_eq!(cluster.node(only).raft().term(), term + 1);
+    assert_eq!(cluster.process(only).synced.term, term + 1);
+}

@@ -77,3 +77,9 @@ fn seeds_that_have_found_a_fault_in_an_announcement_pass() {
         assert_eq!(Case::draw(seed).run().err(), None, "{seed}");
     }
 }
+
+/// The only voter loses its power between its election and the sync of its vote (rule R35).
+#[test]
+fn a_seed_that_has_found_two_leaders_in_a_term_passes() {
+    assert_eq!(Case::draw(7_797).run().err(), None);
+}
