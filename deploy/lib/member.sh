@@ -25,12 +25,24 @@ setting() { with_settings printenv "$1"; }
 # The names in the value of --initial-cluster on standard input.
 names_in_list() { tr , '\n' | sed 's/=.*//; s/^$/(one that has never started)/'; }
 
+# Whether the file $1 in a data folder is the operator's, such as a certificate or a backup.
+is_operators() {
+    [[ $1 =~ \.(db|gz|zip|crt|key|pem|conf|toml|ya?ml|log)$ ]] ||
+        [[ $(<"$STATE/settings"), == *"=${1//\/\//\/}"[,$'\n']* ]]
+}
+
 # `carry PROGRAM FROM TO` moves a member's data between two folders of the same disk.
 carry() {
-    local files=(-name member)
-    [ "$1" = etcd ] || files=(-type f)
+    local file files=()
     mkdir -p "$3"
-    [ ! -d "$2" ] || find "$2/" -mindepth 1 -maxdepth 1 "${files[@]}" -exec mv -t "$3" {} +
+    if [ "$1" = etcd ]; then
+        [ ! -e "$2/member" ] || files=("$2/member")
+    else
+        for file in "$2"/*; do
+            [ ! -f "$file" ] || is_operators "$file" || files+=("$file")
+        done
+    fi
+    [ ${#files[@]} = 0 ] || mv -t "$3" "${files[@]}"
 }
 
 wait_for_exit() {

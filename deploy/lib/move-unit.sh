@@ -20,6 +20,7 @@ unit_check_present() {
             "If $source has the data, stop $target, and start $source."
     fi
     systemctl is-active --quiet "$source" || fail "the unit $source does not run"
+    [ "$(property "$target" LoadState)" != masked ] || fail "the unit $target is masked: unmask it"
     systemctl cat "$target" >/dev/null || fail "the unit $target is not installed"
     [[ " $(property laconic Conflicts) " != *" etcd.service "* ]] ||
         fail "laconic.service has Conflicts=etcd.service: install the unit of this version"
@@ -44,7 +45,8 @@ dependencies() {
         property "$source" "$kind" | tr -d '"' | tr ' ' '\n' |
             sed -E '/^$|\.slice$|^(etcd|laconic)\.service$/d; s/\\\\/\\/g; s/^/'"$kind=/"
     done
-    old_lines 'RequiresMountsFor|(Condition|Assert)[A-Za-z]+'
+    # The new store has other files, so a condition on the old ones would never hold.
+    old_lines 'RequiresMountsFor|(Condition|Assert)[A-Za-z]+' | sed -E '\#/(member|identity)\b#d'
     echo "RequiresMountsFor=\"$data\""
 }
 
@@ -63,7 +65,7 @@ EnvironmentFile=-$1-once
 ExecStart=
 ExecStart=$command
 ProtectHome=read-only
-ReadWritePaths="$data"
+ReadWritePaths="-$data"
 StateDirectory=
 END
     old_lines 'Group|SupplementaryGroups|Nice|IOScheduling(Class|Priority)|OOMScoreAdjust'

@@ -57,6 +57,11 @@ enum Snapshot {
     Save { file: PathBuf },
     /// Check a backup, and print its revision, its keys and its size
     Status { file: PathBuf },
+    /// Use laconic-restore instead
+    Restore {
+        #[arg(allow_hyphen_values = true)]
+        _arguments: Vec<String>,
+    },
 }
 
 #[derive(Subcommand)]
@@ -76,6 +81,9 @@ impl Etcdctl {
                 print(&format!("Snapshot saved at {}\n", file.display()))?;
             }
             Command::Snapshot(Snapshot::Status { file }) => print(&self.status_of(file)?)?,
+            Command::Snapshot(Snapshot::Restore { .. }) => {
+                return Err(Failure::input("run `laconic-restore FILE MACHINE...` on a node"));
+            }
             Command::Endpoint(Endpoint::Health) => {
                 for (endpoint, mut client) in self.endpoints.endpoints.iter().zip(self.clients()?) {
                     backup::check_health(&mut client)?;

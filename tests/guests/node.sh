@@ -12,15 +12,14 @@ image_of() {
 
 import_image() { send m1 'ctr -n k8s.io images import - >/dev/null'; }
 
-# `load PART PROGRAM [COMMAND]` gives m1 an image for that part, with only a program and its
-# libraries. The command is JSON.
+# `load PART PROGRAM [COMMAND]` gives m1 an image for that part, with only a program and
+# glibc. The command is JSON.
 load() {
-    local library
     mkdir -p image/root/{usr/local/bin,tmp}
-    strip -o "image/root/usr/local/bin/${2##*/}" "$2"
-    for library in $(ldd "$2" 2>/dev/null | grep -oP '\s\K/\S+(?= \()'); do
-        install -D "$library" "image/root$library"
-    done
+    cp -L "$2" image/root/usr/local/bin
+    # ldd cannot read the programs of Kubernetes, so the libraries are listed here.
+    cp -L --parents /lib64/ld-linux-x86-64.so.2 \
+        /lib/x86_64-linux-gnu/lib{c.so.6,dl.so.2,pthread.so.0,resolv.so.2} image/root
     tar -C image/root -cf image/layer.tar .
     cat >image/config.json <<END
 {"architecture": "amd64", "os": "linux",

@@ -33,10 +33,21 @@ def test_the_last_backups_stay_through_an_outage_and_a_wiped_store(lab: Lab) -> 
 
     assert absent.url in back_up(absent, status=4)
     wiped = lab.single()
-    for _ in range(2):
+    assert "ahead of the store" in back_up(wiped)
+    for _ in range(7):
         wiped.client.put(b"b")
-        assert "ahead of the store" in back_up(wiped)
-    assert revisions(lab) == [2, 3, 4, 5]
+        back_up(wiped)
+    assert revisions(lab) == [4, 5, 7, 8]
+
+
+def test_a_backup_in_the_data_folder_is_not_taken_for_a_damaged_file(lab: Lab) -> None:
+    member = lab.single()
+    revision = member.client.put(b"a", b"kept")
+    member.etcdctl("snapshot", "save", member.folder / "snapshot-20261229")
+    member.restart()
+    assert member.client.get(b"a") == b"kept"
+    (backup,) = member.folder.glob("*/snapshot-20261229")
+    assert revision_of(backup, "etcd") == revision
 
 
 def test_a_backup_does_not_fill_its_disk(lab: Lab) -> None:

@@ -47,7 +47,9 @@ def test_a_restore_deletes_nothing_and_can_be_run_again_after_any_step(lab: Lab)
 
     for name in NAMES:
         machines.crash(name)
+    machines.ssh("m1", "cd /var/lib/laconic; touch own.db; chown root .")
     restore("--only-these", "backup.db", "m1")
+    machines.ssh("m1", "ls /var/lib/laconic/own.db")
     assert len(until(lambda: machines.client("m1").call("MemberList").members)) == 1
 
 
@@ -63,6 +65,14 @@ def test_r84_a_member_without_its_disk_founds_nothing_and_returns_with_it(lab: L
     disk.rename(member.folder)
     member.restart()
     assert member.client.get(b"a") == b"kept"
+
+
+def test_a_member_does_not_start_in_a_folder_that_it_cannot_write(lab: Lab) -> None:
+    stop(member := lab.single())
+    shutil.chown(member.folder, "nobody")
+    member.folder.chmod(0o755)
+    without_privileges = "setpriv", "--bounding-set=-all", "--inh-caps=-all"
+    assert "Permission denied" in run(*without_privileges, *member.command, status=4)
 
 
 def test_the_advice_for_a_folder_from_etcdutl_works(lab: Lab) -> None:

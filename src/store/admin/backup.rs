@@ -148,7 +148,10 @@ fn delete_old(folder: &Path, new: &Name, kept: NonZeroUsize) -> io::Result<Strin
     let (older, ahead) = names.split_at(names.partition_point(|it| it.revision <= new.revision));
     let mut lines = String::new();
     for path in ahead.iter().map(|name| name.path_in(folder)) {
-        lines += &format!("{}: kept, because it is ahead of the store\n", path.display());
+        // Under this name it also stays when the store has passed its revision again.
+        let spared = path.with_extension("kept.db");
+        fs::rename(path, &spared)?;
+        lines += &format!("{}: kept for good, as it is ahead of the store\n", spared.display());
     }
     for path in older.iter().rev().skip(kept.get() - 1).map(|name| name.path_in(folder)) {
         fs::remove_file(&path)?;

@@ -8,6 +8,8 @@ use laconic_mvcc::recovery;
 use laconic_mvcc::state::{Members, Slot, State};
 use laconic_mvcc::values::ValueFiles;
 use laconic_wal::{Files, Folder};
+use rustix::fs::{Access, AtFlags, CWD, accessat};
+use rustix::io::Errno;
 
 use super::etcd_data::{self, keep_etcd_out};
 use super::founding::{founder, new_identity};
@@ -31,6 +33,11 @@ pub async fn open(
     let path = flags.folder();
     let failed = |error| Failure::environment(path.display(), error);
     let mut folder = Folder::take(&path)?;
+    // With writable files, the member would serve until it needs a new one.
+    if accessat(CWD, &path, Access::WRITE_OK, AtFlags::EACCESS) == Err(Errno::ACCESS) {
+        return Err(failed(Errno::ACCESS.into()));
+    }
+    etcd_data::put_backups_aside(&mut folder, &path).map_err(failed)?;
     let mut repairs = Vec::new();
     let known = Identity::read(&mut folder, &mut repairs)?;
     let values = ValueFiles::open(folder.beside()?, SEGMENT_BYTES).map_err(failed)?;

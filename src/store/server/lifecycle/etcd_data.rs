@@ -4,8 +4,10 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use laconic_mvcc::etcd_file::is_database;
 use laconic_wal::{Files, Folder};
 
+use super::unpacking::start_of;
 use crate::failure::Failure;
 use crate::flags::{ClusterState, Flags};
 use crate::member::identity::write_file;
@@ -69,6 +71,25 @@ pub fn keep_etcd_out(folder: &mut Folder, path: &Path) -> io::Result<()> {
     }
     if !path.join(ETCD_DATA).exists() {
         write_file(folder, ETCD_DATA, ETCD_STOPPER)?;
+    }
+    Ok(())
+}
+
+/// Jobs in a pod save backups in the data folder, under names such as `snapshot-20261229`. A start
+/// would take that for a damaged file of its own, and drop the log before it.
+pub fn put_backups_aside(folder: &mut Folder, path: &Path) -> io::Result<()> {
+    for name in folder.names()? {
+        let number = name.strip_prefix("snapshot-").and_then(|rest| rest.parse::<u64>().ok());
+        if number.is_none() && !name.starts_with("state-") {
+            continue;
+        }
+        let start = fs::File::open(path.join(&name)).and_then(|mut file| start_of(&mut file));
+        if start.is_ok_and(|start| is_database(&start)) {
+            let aside = format!("{}/{name}", folder.make_folder("backup")?);
+            folder.rename(&name, &aside)?;
+            let aside = folder.path(&aside);
+            tracing::warn!("a backup had the name of a member's file; it is now {aside}");
+        }
     }
     Ok(())
 }
