@@ -27,8 +27,12 @@ names_in_list() { tr , '\n' | sed 's/=.*//; s/^$/(one that has never started)/';
 
 # Whether the file $1 in a data folder is the operator's, such as a certificate or a backup.
 is_operators() {
-    [[ $1 =~ \.(db|gz|zip|crt|key|pem|conf|toml|ya?ml|log)$ ]] ||
-        [[ $(<"$STATE/settings"), == *"=${1//\/\//\/}"[,$'\n']* ]]
+    if [[ $1 =~ \.(db|gz|zip|crt|key|pem|conf|toml|ya?ml|log)$ ]]; then return 0; fi
+    # The folder's name may have ended with a slash.
+    local path=${1//\/\//\/} settings
+    settings=$(<"$STATE/settings")
+    # A value ends at a comma or with its line. The added comma ends the last line.
+    [[ $settings, == *"=$path"[,$'\n']* ]]
 }
 
 # `carry PROGRAM FROM TO` moves a member's data between two folders of the same disk.
