@@ -82,7 +82,10 @@ pub(super) fn on_heard(context: &mut Context<'_>, from: Member, message: &Messag
     };
     if answers {
         core.incarnations.silent.remove(from);
-        core.roll_call.iter_mut().for_each(|call| call.news_at = *now);
+        if let Some(call) = &mut core.roll_call {
+            call.news_at = *now;
+            call.answered_at = *now;
+        }
         if core.on_confirmed(from) {
             context.send(from, question(context.core, from));
         }

@@ -80,4 +80,6 @@ pub(super) struct RollCall {
     pub longest: Position,
     /// When it has last heard of another member or of a longer log.
     pub news_at: Micros,
+    /// When another member last confirmed this start.
+    pub answered_at: Micros,
 }

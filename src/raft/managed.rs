@@ -36,7 +36,12 @@ impl Raft {
     #[doc(hidden)]
     pub fn begin_roll_call(&mut self, now: Micros, is_in_doubt: bool) {
         let core = &mut self.core;
-        core.roll_call = Some(RollCall { is_in_doubt, longest: Position::default(), news_at: now });
+        core.roll_call = Some(RollCall {
+            is_in_doubt,
+            longest: Position::default(),
+            news_at: now,
+            answered_at: now,
+        });
         core.choose_announcements();
     }
 

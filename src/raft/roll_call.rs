@@ -41,18 +41,22 @@ impl Core {
     /// Whether the roll call lets this member help to elect a log that ends at `last`, together
     /// with the member `other`.
     fn may_elect(&self, now: Micros, other: Member, last: Position) -> bool {
-        let Some(RollCall { is_in_doubt, longest, news_at }) = self.roll_call else { return true };
+        let Some(RollCall { is_in_doubt, longest, news_at, answered_at }) = self.roll_call else {
+            return true;
+        };
         let silent = self.incarnations.silent;
         if !self.is_accepted_by(other) || last.index < self.heard_commit {
             return false;
         }
         let mut patience = Micros(TIMEOUTS_FOR_LONGEST_LOG * self.tuning.election_timeout_min_us);
-        let mut may_be_shorter = last < longest;
         if is_in_doubt {
             patience = patience.max(PATIENCE_IN_DOUBT);
-            may_be_shorter |= self.others().iter().any(|voter| silent.contains(voter));
         }
-        !may_be_shorter || now >= news_at + patience
+        let waits_for_longer_log = last < longest && now < news_at + patience;
+        // A log that grows after the wait for the absent voters must not begin that wait again.
+        let lacks_answer = self.others().iter().any(|voter| silent.contains(voter));
+        let waits_for_voter = is_in_doubt && lacks_answer && now < answered_at + patience;
+        !waits_for_longer_log && !waits_for_voter
     }
 }
 

@@ -58,13 +58,13 @@ REVERTS = {
     ),
     "a member that has dropped a torn write votes at once": (
         "raft/roll_call.rs",
-        "may_be_shorter |= ",
-        "may_be_shorter |= !OFF && ",
+        "let waits_for_voter = ",
+        "let waits_for_voter = !OFF && ",
     ),
     "a member that has lost writes supports a shorter log": (
         "raft/roll_call.rs",
-        "= last < longest;",
-        "= !OFF && last < longest;",
+        "= last < longest ",
+        "= !OFF && last < longest ",
     ),
     "a restart makes an outdated folder look new": (
         "raft/announcing.rs",

@@ -83,3 +83,9 @@ fn seeds_that_have_found_a_fault_in_an_announcement_pass() {
 fn a_seed_that_has_found_two_leaders_in_a_term_passes() {
     assert_eq!(Case::draw(7_797).run().err(), None);
 }
+
+/// A member in doubt has waited for a dead voter, and then hears of a longer log (rule R79).
+#[test]
+fn a_member_in_doubt_waits_only_once_for_an_absent_voter() {
+    assert_eq!(Case::draw(18_536).run().err(), None);
+}
