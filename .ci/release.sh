@@ -238,6 +238,11 @@ benchmarks() {
     with_server "$PWD/laconic" benches/serve/run instruments 2
 }
 
+step budgets "more_tools optimised" "each kind of budget under a load that rises and falls"
+budgets() {
+    with_server "$PWD/laconic" benches/serve/run budgets
+}
+
 step instructions "more_tools optimised" "what small requests cost, counted with Valgrind"
 instructions() {
     with_server "$PWD/laconic" benches/serve/run instructions

@@ -6,10 +6,22 @@ import time
 from driving import Figures, cpu_seconds, new_lab, own_megabytes, written
 
 from api_server import LEASES, Api, start_api_server
-from members import PORTS, Store, until
+from members import PORTS, Lab, Member, Store, until
 
 RENEWAL_SECONDS = 10
 RENEWALS = 6
+
+
+def start_nodes(lab: Lab, members: list[Member], nodes: int) -> int:
+    """Starts an API server that has these nodes and their leases. Returns its port."""
+    port = next(PORTS)
+    start_api_server(lab, [member.url for member in members], port)
+    until(lambda: Api(port).call("GET", "/readyz"))
+    api = Api(port)
+    for node in range(nodes):
+        assert api.call("POST", "/api/v1/nodes", metadata={"name": f"w{node}"})
+        until(lambda: api.call("POST", LEASES, metadata={"name": f"w{node}"}))  # noqa: B023
+    return port
 
 
 def renew(api: Api, nodes: int) -> list[float]:
@@ -28,13 +40,8 @@ def renew(api: Api, nodes: int) -> list[float]:
 def renewals(store: Store, nodes: int) -> Figures:
     """The figures of one round. Costs are sums over three members."""
     with new_lab() as lab:
-        members, port = lab.cluster(store=store), next(PORTS)
-        start_api_server(lab, [member.url for member in members], port)
-        until(lambda: Api(port).call("GET", "/readyz"))
-        api = Api(port)
-        for node in range(nodes):
-            assert api.call("POST", "/api/v1/nodes", metadata={"name": f"w{node}"})
-            until(lambda: api.call("POST", LEASES, metadata={"name": f"w{node}"}))  # noqa: B023
+        members = lab.cluster(store=store)
+        api = Api(start_nodes(lab, members, nodes))
         cpu, before = cpu_seconds(members), written(members)
         times = renew(api, nodes)
         percentiles = statistics.quantiles(times, n=100)

@@ -6,10 +6,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
+use laconic_budget::html::html_with;
+use laconic_budget::message_times::{self, MessageTime};
 use laconic_budget::report::LimitRow;
 use laconic_budget::{
-    self as budget, Block, BudgetReport, Chart, Difference, chart, chart_names, document, html,
-    markdown, read_run, text,
+    self as budget, Block, BudgetReport, Chart, Difference, chart, chart_names, document, markdown,
+    read_run, text,
 };
 use laconic_sim::folder::files_of_a_run;
 use serde::Serialize;
@@ -19,7 +21,7 @@ use super::failure::{ExitStatus, Failure};
 use super::output::{check_files, open, print, print_styled, write};
 use super::period::PeriodFlags;
 pub(super) use runs::{analyse, experiment_of};
-use runs::{model_of, verify_by_rerun};
+use runs::{message_times_of, model_of, verify_by_rerun};
 
 /// Analyse a run's messages, compare them with the minimum, and suggest changes
 #[derive(Args)]
@@ -190,7 +192,7 @@ pub fn run(arguments: &BudgetArguments) -> Result<ExitStatus, Failure> {
         if arguments.model {
             report.model = Some(model_of(folder, &report)?);
         }
-        reports.push(report);
+        reports.push(RunBudget { message_times: message_times_of(folder, &report)?, report });
     }
     show(arguments, chart, &reports)
 }
@@ -229,29 +231,42 @@ trait Budget: Sized {
     fn limits(&self) -> &[LimitRow];
 }
 
-impl Budget for BudgetReport {
+/// The budget of a run. The report is a released type, so what the spans add stands beside it.
+#[derive(Serialize)]
+struct RunBudget {
+    #[serde(flatten)]
+    report: BudgetReport,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    message_times: Vec<MessageTime>,
+}
+
+impl Budget for RunBudget {
     fn report(&self) -> &impl Serialize {
         self
     }
 
     fn document(&self) -> Vec<Block> {
-        document(self)
+        let mut blocks = document(&self.report);
+        blocks.extend(message_times::document(&self.message_times));
+        blocks
     }
 
     fn chart(&self, name: &str) -> Option<Chart> {
-        chart(self, name)
+        chart(&self.report, name)
     }
 
     fn page(all: &[Self]) -> Result<String, Failure> {
-        html(all).map_err(Failure::environment)
+        let reports = Vec::from_iter(all.iter().map(|one| one.report.clone()));
+        let times = all.iter().map(|one| message_times::document(&one.message_times));
+        html_with(&reports, &Vec::from_iter(times)).map_err(Failure::environment)
     }
 
     fn flaws(&self) -> (bool, bool) {
-        (!self.run.problems.is_empty(), !self.books.faults.is_empty())
+        (!self.report.run.problems.is_empty(), !self.report.books.faults.is_empty())
     }
 
     fn limits(&self) -> &[LimitRow] {
-        &self.limits
+        &self.report.limits
     }
 }
 
@@ -299,7 +314,7 @@ fn run_diff(arguments: &DiffArguments) -> Result<ExitStatus, Failure> {
     let reports = [analyse(&arguments.before)?, analyse(&arguments.after)?];
     let difference = budget::diff(&reports[0], &reports[1]);
     arguments.form.emit(&reports, &difference)?;
-    Ok(status(&reports))
+    Ok(status(&reports.map(|report| RunBudget { report, message_times: Vec::new() })))
 }
 
 impl DifferenceForm {

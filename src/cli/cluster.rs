@@ -43,6 +43,9 @@ pub struct ClusterArguments {
     /// The members' goals: default, flash, regions, or a TOML file
     #[arg(long, value_name = "NAME")]
     profile: Option<String>,
+    /// Let each member write its spans to DIR/traces, as a Chrome trace
+    #[arg(long)]
+    chrome_trace: bool,
     /// More flags of `laconic serve`, for every member
     #[arg(last = true)]
     flags: Vec<String>,
@@ -71,6 +74,9 @@ fn member(arguments: &ClusterArguments, first_port: u16, rank: u16) -> io::Resul
     command.arg("--black-box").arg(folder.join("boxes"));
     if let Some(profile) = &arguments.profile {
         command.arg(format!("--profile={profile}"));
+    }
+    if arguments.chrome_trace {
+        command.arg("--chrome-trace").arg(folder.join("traces"));
     }
     command.args(&arguments.flags);
     // Variables that are meant for one etcd would apply to all three members.

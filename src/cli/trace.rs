@@ -237,7 +237,11 @@ fn write(
 
 /// The span files of the replicas of `run`, if there are any. A run in virtual time has none, so
 /// files there belong to another run.
-fn open_spans(run: &Path, run_start_us: u64, problems: &mut Vec<String>) -> Vec<SpanFile> {
+pub(super) fn open_spans(
+    run: &Path,
+    run_start_us: u64,
+    problems: &mut Vec<String>,
+) -> Vec<SpanFile> {
     let Some(listing) = fs::read_dir(run.join("spans")).ok().filter(|_| run_start_us > 0) else {
         return Vec::new();
     };

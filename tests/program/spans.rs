@@ -121,9 +121,26 @@ fn counts<T: Ord>(of: impl Iterator<Item = T>) -> BTreeMap<T, usize> {
     counts
 }
 
+/// The budget must have timed each append at its sender and at its receiver.
+fn check_times_in_budget(run: &Run) {
+    let budget = |format| {
+        let mut command = Command::new(PROGRAM);
+        command.args(["budget", "run", "--format", format]).current_dir(run.folder.path());
+        String::from_utf8(command.output().unwrap().stdout).unwrap()
+    };
+    let reports: Value = serde_json::from_str(&budget("json")).unwrap();
+    let rows = reports[0]["message_times"].as_array().unwrap();
+    let row = rows.iter().find(|row| row["kind"] == "append").unwrap();
+    let timed = run.spans.iter().flatten().filter(|span| ["step", "send"].contains(&&*span.name));
+    assert_eq!(row["spans"], timed.filter(|span| span.text("kind") == "append").count());
+    assert!(row["send_us"].as_f64() > Some(0.0) && row["receive_us"].as_f64() > Some(0.0));
+    assert!(["text", "html"].map(budget).iter().all(|it| it.contains("Time by type of message")));
+}
+
 #[test]
 fn with_all_in_the_sample_spans_and_records_tell_the_same() {
     let run = Run::with("1", "course");
+    check_times_in_budget(&run);
     let mut wakes = 0;
     for (spans, records) in run.spans.iter().zip(&run.records) {
         let names: BTreeSet<&str> = spans.iter().map(|span| &*span.name).collect();

@@ -98,11 +98,15 @@ class Capture:
                     self.segments[source, target][int.from_bytes(tcp[4:8])] = payload
 
     def finish(self) -> list[int]:
-        """The size of each message, with its length. Empty frames only ask for a receipt."""
+        """Waits for a silence, and returns the `sizes`."""
         self.stopped.set()
         self.thread.join()
+        return self.sizes()
+
+    def sizes(self) -> list[int]:
+        """The size of each message so far, with its length. Empty frames only ask for a receipt."""
         sizes = []
-        for segments in self.segments.values():
+        for segments in [it.copy() for it in list(self.segments.values())]:
             first, stream, at = next(iter(segments)), bytearray(), 0
             for number, payload in segments.items():
                 start = (number - first) % (1 << 32)

@@ -109,6 +109,9 @@ def test_the_stores_dashboard_and_alerts_follow_a_quota_that_fills(lab: Lab) -> 
     until(refuse)
     assert shown("Errors by method and code")["Put ResourceExhausted"] > 0
     assert shown("Alarms") == {"NOSPACE": 1, "CORRUPT": 0}
+    # `test_keeping` checks these.
+    titles = [f"{it} and their budget" for it in ("Messages", "Syncs", "Bytes a day")]
+    checked |= {("store", it) for it in [*titles, "Batch wait", "Decisions for the budget"]}
     assert checked == {panel for panel in panel_queries() if panel[0] == "store"}
 
     # The runbook's remedy.

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use laconic_budget::message_times::{MessageTime, TimeSamples};
 use laconic_budget::report::{Model, Verification};
 use laconic_budget::{Analysis, BudgetReport, RunInfo, read_run};
 use laconic_foreign::Program;
@@ -15,6 +16,7 @@ use serde_json::{Value, json};
 
 use crate::cli::failure::Failure;
 use crate::cli::output::complain;
+use crate::cli::trace::open_spans;
 
 /// Replays the requests of the run in `folder` on the model of etcd.
 pub fn model_of(folder: &Path, report: &BudgetReport) -> Result<Model, Failure> {
@@ -83,6 +85,18 @@ pub fn analyse(folder: &Path) -> Result<BudgetReport, Failure> {
     problems.extend_from_slice(records.problems());
     problems.iter().for_each(complain);
     Ok(analysis.finish(&requests, problems))
+}
+
+/// The time of each type of message in `report`, if the run in `folder` has span files.
+pub fn message_times_of(folder: &Path, report: &BudgetReport) -> Result<Vec<MessageTime>, Failure> {
+    let start_us = RunRecords::open(folder).map_err(Failure::input)?.start_us();
+    let mut problems = Vec::new();
+    let mut samples = TimeSamples::default();
+    for file in open_spans(folder, start_us, &mut problems) {
+        file.time_messages(&mut samples);
+    }
+    problems.iter().for_each(complain);
+    Ok(samples.beside(&Vec::from_iter(report.table.iter().map(|row| (row.kind, row.count)))))
 }
 
 /// The content of `run.json` in `folder`. If the run was killed, it is completed from the records,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use laconic_history::Detail;
 use laconic_history::counts::Span;
-use laconic_instruments::trace::SpanFile;
+use laconic_instruments::trace::{ClosedSpan, SpanFile};
 use laconic_raft::{Event, Kind, Member, Micros};
 use laconic_records::{Fact, Record};
 use laconic_store_budget::offsets;
@@ -55,27 +55,26 @@ fn runs_of(request: &Span) -> impl Iterator<Item = Span> {
     })
 }
 
-/// One track of the member with this `rank`, as tracing-chrome writes it. `None` if it is empty.
+/// One track of the member with this `rank`. `None` if it is empty.
 fn span_file(rank: u8, spans: &[&Span], at: impl Fn(Micros) -> Option<Micros>) -> Option<SpanFile> {
-    let mut text = String::new();
-    let mut mark = |phase, name: &str, at: Micros| {
-        text += &format!("{}\n", json!({"ph": phase, "name": name, "ts": at.0, "args": {}}))
+    let closed = |name: &str, from: Micros, until: Micros| ClosedSpan {
+        name: name.to_owned(),
+        fields: json!({}),
+        time: from.0 * 1_000..until.0 * 1_000,
     };
+    let mut track = Vec::new();
     for Span { name, began, took, stages, .. } in spans {
-        let Some(mut time) = at(*began) else { continue };
-        let end = time + *took;
-        mark("B", name, time);
+        let Some(start) = at(*began) else { continue };
+        let end = start + *took;
+        let mut time = start;
         for (stage, spent) in stages.iter().filter(|(_, spent)| *spent > Micros(0)) {
-            mark("B", stage, time);
-            time = end.min(time + *spent);
-            mark("E", stage, time);
+            let next = end.min(time + *spent);
+            track.push(closed(stage, time, next));
+            time = next;
         }
-        mark("E", name, end);
+        track.push(closed(name, start, end));
     }
-    let args = json!({"rank": rank.to_string(), "clock_us": "0"});
-    let anchor = json!({"ph": "i", "name": "anchor", "args": args});
-    let file = (!text.is_empty()).then(|| format!("[\n{anchor}\n{text}"))?;
-    SpanFile::open(Box::new(std::io::Cursor::new(file)), 0).ok().flatten()
+    (!track.is_empty()).then(|| SpanFile::of(rank, track))
 }
 
 /// An event that gives a member the role that it had before the record `first` of its `ring`. The

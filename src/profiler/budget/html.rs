@@ -38,7 +38,18 @@ const MAIN: &str = include_str!("assets/main.js");
 /// # Errors
 /// If a report cannot be written as JSON.
 pub fn html(reports: &[BudgetReport]) -> Result<String, serde_json::Error> {
-    page(reports, None)
+    page(reports, None, &[])
+}
+
+/// Like [`html`], with one more section at the end of each report.
+///
+/// # Errors
+/// If a report cannot be written as JSON.
+pub fn html_with(
+    reports: &[BudgetReport],
+    more: &[Vec<Block>],
+) -> Result<String, serde_json::Error> {
+    page(reports, None, more)
 }
 
 /// One HTML file that shows two `reports` side by side, and what changed from one to the other.
@@ -49,19 +60,22 @@ pub fn html_of_difference(
     reports: &[BudgetReport; 2],
     difference: &Difference,
 ) -> Result<String, serde_json::Error> {
-    page(reports, Some(difference))
+    page(reports, Some(difference), &[])
 }
 
 fn page(
     reports: &[BudgetReport],
     difference: Option<&Difference>,
+    more: &[Vec<Block>],
 ) -> Result<String, serde_json::Error> {
     let names = names(reports, difference.is_some());
     let changes = difference.map(changes);
     let runs = (reports.len() > 1).then(|| section("runs", &elements(&overview(reports, &names))));
     let above = [changes, runs].into_iter().flatten().collect::<String>();
-    let shown: String =
-        reports.iter().zip(&names).map(|(report, name)| shown(report, name)).collect();
+    let more = |place: usize| more.get(place).map_or(&[][..], Vec::as_slice);
+    let shown: String = (0..reports.len())
+        .map(|place| shown(&reports[place], &names[place], more(place)))
+        .collect();
     let scripts = scripts(&[&SCRIPTS[..], &[MAIN]].concat());
     let style = style();
     let version = format!("Laconic {}, schema {SCHEMA}.", env!("CARGO_PKG_VERSION"));
@@ -162,7 +176,7 @@ pub fn changes(difference: &Difference) -> String {
 }
 
 /// What the page's script shows when a run is chosen: its name, its verdict, and its parts.
-fn shown(report: &BudgetReport, name: &str) -> String {
+fn shown(report: &BudgetReport, name: &str, more: &[Block]) -> String {
     let name = text("h1 id=\"name\"", name);
     let passed = report.run.verdict.as_ref().is_some_and(|verdict| verdict.passed);
     let badge = match passed {
@@ -173,7 +187,10 @@ fn shown(report: &BudgetReport, name: &str) -> String {
     };
     let verdict = text(badge, &verdict(&report.run));
     let cost = escaped(&cost(report));
-    let sections = sections(report, &[]);
+    let mut sections = sections(report, &[]);
+    if !more.is_empty() {
+        sections += &section("more", &elements(more));
+    }
     let head = format!("<div>{name}<span id=\"verdict\">{verdict} {cost}</span></div>");
     format!("<template class=\"run\">\n{head}\n{sections}</template>\n")
 }

@@ -23,7 +23,7 @@
 //! - `foreign`: what differs in a report if the replicas are another program;
 //! - `figures`: the published figures beside their floors, and the tables; `findings`: what could
 //!   be saved, and by which knob; `limits`: the limits that a scenario or a profile states;
-//!   `space_time`: messages one by one;
+//!   `space_time`: messages one by one; [`message_times`]: their times, from spans;
 //! - [`report`]: the report, as types and as JSON; `diff`: what changed between two reports;
 //! - `blocks`, `document`, `tables`, `words`: a report as headings, sentences and tables, and its
 //!   numbers in words; `text`, `markdown`, `html`, `charts`: that document in each form; `page`:
@@ -53,6 +53,7 @@ mod ledger;
 pub mod limits;
 mod markdown;
 mod message;
+pub mod message_times;
 mod page;
 mod phases;
 mod premise;

@@ -2,11 +2,12 @@
 
 use laconic_budget::blocks::{heading, table};
 use laconic_budget::words::{bytes, count, counted, limit, limited, number, percent, spaced, time};
-use laconic_budget::{Block, Chart, bar_chart};
+use laconic_budget::{Block, Chart, bar_chart, message_times};
 use laconic_doctor::{overview, size, verdict};
 use laconic_history::counts::part;
 
 use super::findings::{Finding, Verified};
+use super::keeping::{self, Resource};
 use super::report::{Cost, Report, TradeOff};
 use super::shares::{HotKey, Share};
 
@@ -125,7 +126,9 @@ pub fn document(report: &Report) -> Vec<Block> {
 pub fn details(report: &Report) -> Vec<Block> {
     let mut blocks = advice(report);
     blocks.extend(limits(report));
+    blocks.extend(report.budget.document());
     blocks.extend(spending(report));
+    blocks.extend(message_times::document(&report.message_times));
     blocks.extend(busiest(report));
     blocks.extend(storage(report));
     blocks
@@ -184,9 +187,16 @@ fn limits(report: &Report) -> Vec<Block> {
         return Vec::new();
     }
     let rows = report.limits.iter().map(|row| {
-        let spent = row.spent.map_or("-".into(), |spent| limited(row.name, spent));
+        let resource = Resource::ALL.into_iter().find(|it| it.name() == row.name);
+        let shown =
+            |value| resource.map_or(limited(row.name, value), |it| keeping::amount(it, value));
         let verdict = if row.exceeded { "exceeded" } else { "" };
-        vec![limit(row.name), verdict.into(), limited(row.name, row.allowed), spent]
+        vec![
+            limit(row.name),
+            verdict.into(),
+            shown(row.allowed),
+            row.spent.map_or("-".into(), shown),
+        ]
     });
     vec![heading("Limits"), table(&["limit", "", "allowed", "spent"], 2, rows.collect())]
 }
@@ -206,7 +216,13 @@ fn spending(report: &Report) -> Vec<Block> {
         heading("Costs"),
         costs("cost", &report.costs.all(), report.commits),
         Block::Paragraph(format!(
-            "At this rate, the average member writes {} a day to its disk.",
+            "That is {} messages and {} syncs a second. At this rate, the average member writes {} \
+             a day to its disk.",
+            keeping::amount(
+                Resource::Messages,
+                report.costs.messages.spent as f64 / report.seconds
+            ),
+            keeping::amount(Resource::Syncs, report.costs.syncs.spent as f64 / report.seconds),
             size(report.bytes_written_per_day())
         )),
         heading("Messages by purpose"),

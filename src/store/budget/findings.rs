@@ -59,7 +59,7 @@ pub struct Verified {
 }
 
 impl Finding {
-    fn new(name: &'static str, words: String) -> Finding {
+    pub(super) fn new(name: &'static str, words: String) -> Finding {
         Finding { name, words, saved_messages: 0.0, saved_syncs: 0.0, goals: None, verified: None }
     }
 }
@@ -84,7 +84,8 @@ fn batching(all: &[Observation], leader: &Observation, totals: &Totals) -> Optio
     let (arrivals, length) = arrivals(all);
     let writes = arrivals.iter().filter(|arrival| arrival.write_bytes.is_some());
     let writes = Vec::from_iter(writes.map(|arrival| arrival.at));
-    if leader.goals.batch_wait > Micros(0) || writes.len() < MIN_WRITES {
+    let is_decided = leader.goals.batch_wait > Micros(0) || !leader.goals.budget.is_empty();
+    if is_decided || writes.len() < MIN_WRITES {
         return None;
     }
     // Independent writes overlap as often as one is in progress. A lone client's never do, and

@@ -4,13 +4,14 @@
 //!   adds them up, `minimum` sets them beside what is needed, and `shares` divides them. `findings`
 //!   suggests changes. `document` and `diff` put it into words.
 //! - [`folder`] stores observations. `clocks` aligns the members' records for a trace.
-//! - A [`Profile`] holds an operator's goals.
+//! - A [`Profile`] holds an operator's goals and budget. [`keeping`] says how that was kept.
 
 mod clocks;
 mod diff;
 mod document;
 mod findings;
 pub mod folder;
+pub mod keeping;
 mod minimum;
 mod profile;
 mod report;
@@ -24,7 +25,7 @@ pub use diff::{Difference, diff};
 pub use document::{CHARTS, busiest, chart, details, doctor, document};
 pub use findings::{Finding, Verified};
 pub use minimum::{Coverage, min_messages};
-pub use profile::Profile;
+pub use profile::{Profile, parse_size};
 pub use report::{Cost, Costs, Report, TradeOff};
 pub use shares::{HotKey, Share};
 pub use totals::{ObservedArrival, arrivals, leader_of};

@@ -1,8 +1,12 @@
 //! A profile of `laconic serve`: the controller's goals, and the limits of the budget.
 
+use std::num::NonZeroU64;
+
 use laconic_budget::Limits;
+use laconic_mvcc::control::Budget;
 use laconic_util::text_file;
-use serde::Deserialize;
+use serde::de::Error;
+use serde::{Deserialize, Deserializer};
 
 const BUILT_IN: [(&str, &str); 3] = [
     ("default", include_str!("../../../profiles/serve/default.toml")),
@@ -20,11 +24,66 @@ pub struct Profile {
     pub batch_wait_ms: Option<u32>,
     /// As `--latency-goal`.
     pub latency_goal_ms: Option<u32>,
-    /// What the cluster may spend.
-    pub budget: Limits,
+    budget: BudgetTable,
+}
+
+/// The table `[budget]`: the keys of a [`Budget`], and those of [`Limits`]. serde cannot both
+/// flatten a type and name the line of an unknown key.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct BudgetTable {
+    messages_per_second: Option<NonZeroU64>,
+    syncs_per_second: Option<NonZeroU64>,
+    #[serde(deserialize_with = "number_or_size")]
+    bytes_per_day: Option<u64>,
+    #[serde(alias = "messages_a_commit")]
+    messages_per_commit: Option<f64>,
+    #[serde(alias = "messages_a_read")]
+    messages_per_read: Option<f64>,
+    #[serde(alias = "idle_messages_a_second")]
+    idle_messages_per_second: Option<f64>,
+    p50_latency_us: Option<f64>,
+    p99_latency_us: Option<f64>,
+    leaderless_us: Option<f64>,
+}
+
+fn number_or_size<'a, D: Deserializer<'a>>(input: D) -> Result<Option<u64>, D::Error> {
+    let value = serde_json::Value::deserialize(input)?;
+    let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    parse_size(&text).map(Some).map_err(|rule| D::Error::custom(format!("bytes_per_day {rule}")))
+}
+
+/// The bytes in a size such as `20GB`, `1.5 GiB` or `4096`.
+///
+/// # Errors
+/// The rule that `text` breaks.
+pub fn parse_size(text: &str) -> Result<u64, &'static str> {
+    let size = text.trim().parse::<bytesize::ByteSize>().ok().map(|size| size.as_u64());
+    size.filter(|bytes| *bytes > 0).ok_or("must be a size above 0, such as 500MB or 20GiB")
 }
 
 impl Profile {
+    /// The limits that the controller keeps.
+    pub fn budget(&self) -> Budget {
+        Budget {
+            messages_per_second: self.budget.messages_per_second.map(u64::from),
+            syncs_per_second: self.budget.syncs_per_second.map(u64::from),
+            bytes_per_day: self.budget.bytes_per_day,
+        }
+    }
+
+    /// The limits that are only reported.
+    pub const fn limits(&self) -> Limits {
+        Limits {
+            messages_per_commit: self.budget.messages_per_commit,
+            messages_per_read: self.budget.messages_per_read,
+            idle_messages_per_second: self.budget.idle_messages_per_second,
+            p50_latency_us: self.budget.p50_latency_us,
+            p99_latency_us: self.budget.p99_latency_us,
+            leaderless_us: self.budget.leaderless_us,
+        }
+    }
+
     /// The built-in profile with this name, or else the one in this file.
     ///
     /// # Errors
@@ -42,7 +101,7 @@ impl Profile {
             let cause = text_file::printable(error.message());
             format!("line {}: {cause}", before.matches('\n').count() + 1)
         })?;
-        profile.budget.check().map_err(|(key, rule)| format!("budget.{key} {rule}"))?;
+        profile.limits().check().map_err(|(key, rule)| format!("budget.{key} {rule}"))?;
         Ok(profile)
     }
 }

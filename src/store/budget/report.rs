@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use laconic_budget::message_times::{MessageTime, TimeSamples};
 use laconic_budget::report::LimitRow;
 use laconic_budget::{StatedBy, limits};
 use laconic_doctor::Diagnosis;
@@ -16,6 +17,7 @@ use laconic_mvcc::measure::Purpose;
 use serde::Serialize;
 
 use super::findings::{Finding, findings};
+use super::keeping::Keeping;
 use super::minimum::{NEEDS, Need};
 use super::shares::{FOR_READS, FOR_WRITES, HotKey, Share};
 use super::totals::{Totals, leader_of};
@@ -47,6 +49,8 @@ pub struct Report {
     pub trade_offs: Vec<TradeOff>,
     /// The messages by type and cause.
     pub messages: Vec<Sent>,
+    /// The CPU time of each type of message.
+    pub message_times: Vec<MessageTime>,
     /// The costs by client.
     pub clients: Vec<Share>,
     /// The costs by key prefix.
@@ -70,8 +74,10 @@ pub struct Report {
     pub slow_requests: Vec<String>,
     /// The latest decisions of the controller.
     pub decisions: Vec<String>,
-    /// The limits in the members' profile.
+    /// The limits in the members' profile and flags.
     pub limits: Vec<LimitRow>,
+    /// How the controller has kept its limits.
+    pub budget: Keeping,
     /// Why the report is incomplete.
     pub problems: Vec<String>,
 }
@@ -175,6 +181,12 @@ fn controllers(totals: &Totals, recent: &Slice) -> Vec<Share> {
     if sums.is_empty() { Vec::new() } else { totals.shares(sums) }
 }
 
+fn message_times(all: &[Observation], totals: &Totals) -> Vec<MessageTime> {
+    let mut samples = TimeSamples::default();
+    all.iter().for_each(|one| samples.merge(&one.message_times));
+    samples.beside(&Vec::from_iter(totals.sent.iter().map(|row| (&*row.kind, row.messages))))
+}
+
 /// The time within which `share` of the requests were answered.
 fn quantile(all: &[Observation], share: f64) -> Option<f64> {
     let mut counts = BTreeMap::<u64, u64>::new();
@@ -260,6 +272,11 @@ impl Report {
         let with_storage = all.iter().filter(|one| one.storage.is_some());
         let newest = with_storage.max_by_key(|one| one.started_us + one.until.0);
         let storage = newest.and_then(|one| one.storage.clone());
+        let budget = Keeping::of(all, &totals, evidence, period);
+        let clients = totals.shares(totals.clients.clone());
+        let prefixes = totals.shares(totals.busy_prefixes());
+        let mut found = budget.findings(&clients, &prefixes);
+        found.extend(findings(all, &totals, storage.as_ref()));
         Report {
             members: Vec::from_iter(BTreeSet::from_iter(all.iter().map(Observation::name))),
             seconds: totals.seconds,
@@ -271,13 +288,13 @@ impl Report {
             // Some messages above a lowered minimum are needed, and buy nothing.
             trade_offs: if totals.lacks_voter { Vec::new() } else { trade_offs(&purposes) },
             purposes,
-            clients: totals.shares(totals.clients.clone()),
-            prefixes: totals.shares(totals.busy_prefixes()),
+            clients,
+            prefixes,
             operations: totals.shares(totals.operations.clone()),
             controllers: controllers(&totals, &recent),
             keys: HotKey::busiest(recent.keys),
             diagnosis: Diagnosis::of(evidence, period),
-            findings: findings(all, &totals, storage.as_ref()),
+            findings: found,
             storage,
             slow_requests: latest(all, |_, event| match event {
                 NotableEvent::Slow(words) => Some(words.clone()),
@@ -289,7 +306,9 @@ impl Report {
                 }
                 _ => None,
             }),
-            limits: limit_rows(all, &totals, &changes),
+            limits: budget.limit_rows().chain(limit_rows(all, &totals, &changes)).collect(),
+            budget,
+            message_times: message_times(all, &totals),
             leader_changes: changes,
             messages: totals.sent,
             problems: evidence.problems.clone(),

@@ -49,6 +49,13 @@ pub struct Share {
     pub conflicts: u64,
 }
 
+impl Share {
+    /// Whether it is one client, prefix or operation, and no remainder.
+    pub(super) fn is_named(&self) -> bool {
+        self.name != OTHERS && self.name != ITSELF
+    }
+}
+
 /// One of the busiest single keys.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct HotKey {

@@ -14,6 +14,7 @@ mod culprits;
 mod following;
 mod grid;
 mod heat;
+mod keeping;
 mod levels;
 mod markup;
 mod members;

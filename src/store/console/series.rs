@@ -1,6 +1,7 @@
 //! The cluster's figures in each column of the time axis.
 
 use laconic_budget::words::{bytes, number, time};
+use laconic_doctor::size;
 use laconic_history::{Evidence, MemberHistory, Period, Slice};
 use laconic_raft::Micros;
 use laconic_store_budget::{Coverage, min_messages};
@@ -15,6 +16,7 @@ pub type Series = Vec<Option<f64>>;
 pub enum Unit {
     Rate,
     ByteRate,
+    BytesPerDay,
     Micros,
 }
 
@@ -25,6 +27,7 @@ impl Unit {
         match self {
             Unit::Rate => number(rounded, 1) + "/s",
             Unit::ByteRate => bytes(rounded as u64) + "/s",
+            Unit::BytesPerDay => size(rounded as u64),
             Unit::Micros => time(rounded),
         }
     }

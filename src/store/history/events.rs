@@ -1,5 +1,6 @@
 //! What happened to a member at one moment.
 
+use laconic_mvcc::control::BudgetNews;
 use laconic_mvcc::measure::LeaderChange;
 use serde::{Deserialize, Serialize};
 
@@ -156,6 +157,11 @@ pub enum Event {
         /// That request and its longest stage, in words.
         words: String,
     },
+    /// As the leader, it has something to say about the budget.
+    Budget {
+        /// What that is.
+        news: BudgetNews,
+    },
     /// An event that only a later version knows.
     #[serde(other)]
     Unknown,
@@ -164,14 +170,20 @@ pub enum Event {
 impl Event {
     /// Whether a healthy cluster has it too, so that it need not be saved at once.
     pub(super) const fn is_routine(&self) -> bool {
-        matches!(self, Event::Acted { .. } | Event::Deleted { .. } | Event::StreamsCut { .. })
+        matches!(
+            self,
+            Event::Acted { .. }
+                | Event::Deleted { .. }
+                | Event::StreamsCut { .. }
+                | Event::Budget { .. }
+        )
     }
 
     /// How many events of this kind a slice keeps. They are the latest.
     pub(super) const fn kept(&self) -> usize {
         match self {
             Event::Started { .. } | Event::Ready | Event::Stopped { .. } => 16,
-            Event::FailedToStart { .. } | Event::Heard { .. } => 16,
+            Event::FailedToStart { .. } | Event::Heard { .. } | Event::Budget { .. } => 16,
             Event::LeaderChanged { .. } | Event::SnapshotSent { .. } | Event::Acted { .. } => 8,
             Event::Deleted { .. } | Event::Removed { .. } | Event::StreamsCut { .. } => 4,
             Event::Damage { .. } | Event::HugeRead { .. } | Event::HugeWrite { .. } => 2,

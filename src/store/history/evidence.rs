@@ -5,6 +5,7 @@ use std::io::{self, Read, Write};
 use flate2::Compression;
 use flate2::read::MultiGzDecoder;
 use flate2::write::GzEncoder;
+use laconic_mvcc::control::Goals;
 use laconic_raft::Micros;
 use serde::{Deserialize, Serialize};
 
@@ -48,7 +49,7 @@ pub struct MemberHistory {
 
 impl MemberHistory {
     /// The goal of a member that states none.
-    pub const DEFAULT_LATENCY_GOAL: Micros = Micros::from_millis(100);
+    pub const DEFAULT_LATENCY_GOAL: Micros = Goals::LATENCY;
 
     /// The slices that overlap `period`.
     pub fn during(&self, period: Period) -> &[Slice] {

@@ -85,8 +85,8 @@ impl Numbers {
             Event::Deleted { who, what, .. } => self.hide_pair(who, what),
             Event::Removed { name, .. } => self.hide("member-", name),
             Event::Heard { event, .. } => self.hide_event(event),
-            Event::Started { .. } | Event::Ready | Event::LeaderChanged { .. } | Event::Unknown => {
-            }
+            Event::Started { .. } | Event::Ready | Event::LeaderChanged { .. } => {}
+            Event::Budget { .. } | Event::Unknown => {}
         }
     }
 }

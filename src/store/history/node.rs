@@ -1,6 +1,7 @@
 //! Reads the figures that only a member's node knows.
 
 use laconic_mvcc::api::{AlarmMember, Member, alarm};
+use laconic_mvcc::control::Steering;
 use laconic_mvcc::node::Node;
 use laconic_raft::Micros;
 use laconic_records::type_name;
@@ -25,6 +26,7 @@ pub struct NodeReading {
     is_closed: bool,
     expired_leases: u64,
     lapsed_leases: u64,
+    batch_wait: Micros,
     levels: [u64; 4],
 }
 
@@ -80,6 +82,7 @@ fn observe(node: &Node, now: Micros) -> Observation {
         timeout: raft.tuning().election_timeout_min(),
         heartbeat: raft.tuning().heartbeat_interval(),
         plan: node.plan(),
+        balances: node.steering().into_iter().flat_map(Steering::balances).collect(),
         is_leader: raft.is_leader(),
         is_leaderless: raft.trusted_leader().is_none(),
         spent: spent(node),
@@ -108,6 +111,7 @@ impl NodeReading {
             is_closed: state.alarms.is_closed(),
             expired_leases: node.costs().expired_leases,
             lapsed_leases: node.costs().lapsed_leases,
+            batch_wait: node.steering().map_or(Micros(0), Steering::wait),
             levels: [state.size(), history as u64, keys.count() as u64, state.leases.len() as u64],
         }
     }
@@ -130,6 +134,7 @@ impl NodeReading {
         standing.no_space_us = time_if(self.has_no_space);
         standing.corrupt_us = time_if(self.is_corrupt);
         standing.closed_us = time_if(self.is_closed);
+        standing.batch_wait_us = self.batch_wait.0;
         standing.waiting = self.waiting;
         standing.longest_wait_us = self.oldest_request_at.map_or(0, |at| recent.until.since(at).0);
         standing.expired_leases = self.expired_leases - before.expired_leases;

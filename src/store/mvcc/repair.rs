@@ -92,6 +92,15 @@ pub(crate) enum Finished {
 }
 
 impl RepairJob {
+    /// What the job does; `None` for a step of the scrub, which is routine.
+    pub const fn repair_task(&self) -> Option<&'static str> {
+        match self.task {
+            Task::Serve(..) => Some("serve_copies"),
+            Task::Check(_) => Some("check_files"),
+            Task::Scrub(_) => None,
+        }
+    }
+
     /// Does the job. It writes nothing.
     pub fn run(self) -> RepairResult {
         let keys = &self.state.keys;

@@ -9,7 +9,7 @@ use laconic_raft::tuning::Reads;
 use crate::cluster::{Cluster, Counts, SMALL_PAGE_BYTES, Setup};
 use crate::conditions::Condition;
 use crate::faults::LONGEST_FAULT;
-use crate::{accidents, checks, damage, notices, rot, space, starvation};
+use crate::{accidents, budgets, checks, damage, notices, rot, space, starvation};
 
 const FAULTS_END: Micros = Micros::from_seconds(30);
 /// A longer gap between events means that there are none.
@@ -70,6 +70,7 @@ impl Case {
         let mut settings = scaled(settings, factor);
         settings.snapshot_entries = pick(&[2, 8, 24]);
         settings.kept_entries = pick(&[1, 4, 16, 5_000]);
+        settings.goals.budget = budgets::for_faults(seed);
         let tuning = &mut settings.tuning;
         tuning.lag_most_entries = pick(&[4, tuning.lag_most_entries]);
         tuning.reads = [Reads::Lease, Reads::Confirm][pick(&[0, 1]) as usize];
@@ -211,6 +212,7 @@ impl Case {
             cluster.counts.insert("leaders elected", cluster.judge.leaders.len() as u64);
             cluster.counts.insert("leases expired", cluster.judge.expired.len() as u64);
             accidents::check(cluster, self.seed);
+            budgets::check(cluster, self.seed);
         });
         result.map_err(|text| {
             let words = text.split_whitespace().filter(|word| !word.contains(char::is_numeric));

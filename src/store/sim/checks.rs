@@ -87,7 +87,10 @@ pub fn patience_for(setup: &Setup) -> Micros {
     let Setup { latency, sync, apply, ref settings, .. } = *setup;
     // The leader sends a limited number of batches per round trip.
     let trips = 16 + BURST_BYTES / settings.tuning.batch_most_bytes;
-    Micros(trips * (latency + sync + apply).0) + settings.goals.batch_wait
+    let is_unstated = settings.goals.batch_wait == Micros(0) && !settings.goals.budget.is_empty();
+    let wait =
+        if is_unstated { Micros(settings.latency_goal.0 / 2) } else { settings.goals.batch_wait };
+    Micros(trips * (latency + sync + apply).0) + wait
 }
 
 /// From now on, no request waits for a timeout or a heartbeat.

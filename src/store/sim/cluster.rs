@@ -7,6 +7,7 @@ use std::sync::Arc;
 use laconic_campaign::SharedFiles;
 use laconic_campaign::random_stream::RandomStream;
 use laconic_mvcc::Error;
+use laconic_mvcc::control::BudgetNews;
 use laconic_mvcc::disk::Disk;
 use laconic_mvcc::measure::{LeaderChange, Timeline};
 use laconic_mvcc::node::{Node, RequestId, Settings};
@@ -122,6 +123,8 @@ pub struct Process {
     pub busy_turns: u32,
     /// When the log's thread has done all its jobs.
     pub log_free_at: Micros,
+    /// The bytes of the log as a kernel would count them.
+    pub log_bytes: u64,
     /// What is on disk.
     pub synced: LogEnd,
     /// The commit index and the applied index that the judge has seen.
@@ -206,6 +209,8 @@ pub struct Cluster {
     pub waited: Waited,
     /// What the members have reported about their leaders.
     pub changes: Vec<LeaderChange>,
+    /// What the leaders have said about the budget.
+    pub budget_news: Vec<BudgetNews>,
     /// What the processes have spent that no longer run.
     pub spent_before: Balance,
     pub counts: Counts,

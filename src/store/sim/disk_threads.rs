@@ -1,6 +1,7 @@
 //! The threads of a process that write its log and save its snapshots.
 
 use laconic_mvcc::disk::{SaveJob, SaveResult, WriteJob};
+use laconic_mvcc::frame::DiskMeter;
 use laconic_mvcc::values::Removal;
 use laconic_raft::{Index, Micros};
 use laconic_wal::Written;
@@ -19,6 +20,16 @@ impl Cluster {
         let end = begin.max(stalled_until) + sync_delay + self.about(self.setup.sync);
         self.process(host).log_free_at = end;
         (begin, end)
+    }
+
+    /// A write takes whole pages, and one more for the parity.
+    fn count_log_bytes(&mut self, host: usize, bytes: usize) {
+        let page = self.setup.page_bytes;
+        let process = self.process(host);
+        process.log_bytes += (bytes.next_multiple_of(page) + page) as u64;
+        process
+            .node
+            .on_disk_counted(DiskMeter { log_bytes: process.log_bytes, ..DiskMeter::default() });
     }
 
     pub fn write(&mut self, host: usize, job: WriteJob) {
@@ -42,8 +53,9 @@ impl Cluster {
                 cluster.count("snapshots installed");
                 cluster.maybe_break_disk(host);
             }
-            if let Err(error) = cluster.process(host).disk.write(&job) {
-                return cluster.on_disk_error(host, &error);
+            match cluster.process(host).disk.write(&job) {
+                Ok(bytes) => cluster.count_log_bytes(host, bytes),
+                Err(error) => return cluster.on_disk_error(host, &error),
             }
             if job.snapshot.is_some() {
                 cluster.remove_unused(host);

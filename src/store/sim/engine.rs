@@ -35,6 +35,7 @@ impl Cluster {
             answer: None,
             patience: Micros::NEVER,
             waited: Default::default(),
+            budget_news: Vec::new(),
             changes: Vec::new(),
             spent_before: Default::default(),
             counts: Default::default(),

@@ -15,12 +15,14 @@
 //!   store, `rot` damages its values, and `damage` its logs. `starvation` takes the CPU away.
 //! - `accidents` ends a run with a new cluster on pages of the real size, and with `quota`.
 //!   `advice` starts members as a supervisor does, and follows their messages as an operator does.
+//! - `budgets` gives some runs a budget, and ends them with a new cluster under a changing load.
 //! - `diagnosis` has runs of its own, which judge `laconic doctor`. Only they use `meters`.
 //! - `replay` runs given requests without faults, and counts their costs.
 
 mod accidents;
 mod advice;
 mod balance;
+mod budgets;
 mod case;
 #[cfg(test)]
 mod cases;

@@ -73,6 +73,7 @@ impl Cluster {
             started: self.now,
             turn_at: self.now,
             busy_turns: 0,
+            log_bytes: 0,
             log_free_at: self.now,
             checked_commit: 0,
             checked_applied: 0,
@@ -256,6 +257,10 @@ impl Cluster {
             Action::Adjusted(adjustment) => {
                 self.count("decisions of the controller");
                 self.note(host, format_args!("{adjustment:?}"));
+            }
+            Action::Budget(news) => {
+                self.note(host, format_args!("{news:?}"));
+                self.budget_news.push(*news);
             }
             Action::LeaderChanged(change) => {
                 self.meter(host, |it, now| {

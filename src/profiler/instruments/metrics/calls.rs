@@ -6,9 +6,9 @@ use std::time::Duration;
 use laconic_records::{AnswerKind, OperationKind};
 use metrics::Counter;
 
-use super::exporter::{Exporter, MetricsHandle};
+use super::exporter::Exporter;
 use super::family::{CLIENT_REQUESTS, REQUEST_DURATION};
-use super::tally::SharedHistogram;
+use super::histogram::SharedHistogram;
 
 /// The values of the two labels, in the order of their enums.
 pub(super) const OPERATIONS: [&str; 2] = ["get", "put"];
@@ -22,14 +22,13 @@ pub struct Calls {
 }
 
 impl Calls {
-    /// The series of the member with the ID `replica` and this `name`.
-    pub fn new(replica: &str, name: &str) -> Calls {
-        let exporter = Exporter::named(replica, name);
+    /// The series in a member's `exporter`.
+    pub fn new(exporter: Exporter) -> Calls {
         let series = |operation| {
             OUTCOMES.map(|outcome| {
                 let labels = [operation, outcome.name()];
                 let duration = exporter.shared_histogram(&REQUEST_DURATION, &labels);
-                (exporter.shared_counter(&CLIENT_REQUESTS, &labels), duration)
+                (exporter.counter(&CLIENT_REQUESTS, &labels), duration)
             })
         };
         Calls { answered: OPERATIONS.map(series), exporter }
@@ -49,8 +48,7 @@ impl Calls {
         &self.answered[operation][outcome].1
     }
 
-    /// A handle that renders these series.
-    pub fn handle(&self) -> MetricsHandle {
-        self.exporter.handle()
+    pub(super) const fn exporter(&self) -> &Exporter {
+        &self.exporter
     }
 }

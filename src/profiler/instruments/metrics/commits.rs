@@ -8,6 +8,7 @@ use laconic_budget::bounds;
 use laconic_raft::tuning::FanOut;
 use laconic_raft::{Index, Micros, Tuning};
 use laconic_records::{AnswerKind, OperationKind, RequestId};
+use metrics::Counter;
 use rustc_hash::FxHashMap;
 
 use super::calls::{Calls, OPERATIONS, OUTCOMES};
@@ -15,7 +16,7 @@ use super::exporter::Exporter;
 use super::family::{
     BATCH_ENTRIES, CLIENT_REQUESTS, COMMIT_FLOOR, COMMIT_LATENCY, REQUEST_DURATION, REQUESTS_HELD,
 };
-use super::tally::{Observations, Tally};
+use super::histogram::Observations;
 
 /// The capacity of the queue of waiting requests, and of the map beside it. It bounds memory and is
 /// far above the number that can wait at once.
@@ -29,7 +30,7 @@ const LONGEST_MID: usize = 100;
 /// Where the answers are counted.
 enum Answers {
     /// From the records: their count and durations, by operation and outcome.
-    Recorded([[(Tally, Observations); OUTCOMES.len()]; OPERATIONS.len()]),
+    Recorded([[(Counter, Observations); OUTCOMES.len()]; OPERATIONS.len()]),
     /// By a server. The records only add exemplars.
     Served(Arc<Calls>),
 }
@@ -37,7 +38,7 @@ enum Answers {
 /// Requests of clients, from arrival to answer.
 pub(super) struct Requests {
     answers: Answers,
-    held: Tally,
+    held: Counter,
     waiting: Waiting,
     /// The latest answer, if its request was slow.
     slow: Option<Slow>,
@@ -75,7 +76,7 @@ impl Requests {
 
     /// Counts a request that has to wait until a leader is known.
     pub fn on_held(&mut self) {
-        self.held.add(1);
+        self.held.increment(1);
     }
 
     /// Notes the answer to a request. `index` is the log index of a put that was answered ok, else
@@ -95,7 +96,7 @@ impl Requests {
         let took = asked.map(|asked| now.since(asked.at));
         if let Answers::Recorded(answered) = &mut self.answers {
             let (count, duration) = &mut answered[place[0]][place[1]];
-            count.add(1);
+            count.increment(1);
             if let Some(took) = took {
                 duration.observe_duration(took);
             }
@@ -214,7 +215,7 @@ pub(super) struct Commits {
     /// The sum of both stages. It is undocumented and kept for compatibility (`docs/promises.md`).
     total: Observations,
     entries: Observations,
-    floor: Tally,
+    floor: Counter,
     /// The fewest messages that a batch can cost.
     floor_of_batch: u64,
     /// The sum of these floors over all batches sent.
@@ -249,7 +250,7 @@ impl Commits {
 
     /// Raises the sum of the floors to `messages`, for a replica that finds its own minimum.
     pub fn raise_floor(&mut self, messages: u64) {
-        self.floor.add(messages.saturating_sub(self.floor_sum));
+        self.floor.absolute(messages);
         self.floor_sum = self.floor_sum.max(messages);
     }
 
@@ -275,7 +276,7 @@ impl Commits {
         self.drop_taken(last);
         self.batched.observe_duration(now.since(oldest));
         self.entries.observe((last + 1).saturating_sub(first));
-        self.floor.add(self.floor_of_batch);
+        self.floor.increment(self.floor_of_batch);
         self.floor_sum += self.floor_of_batch;
         self.under_way.push_back(Batch { last, begun: oldest, sent: now });
     }

@@ -1,10 +1,10 @@
 //! Metrics of elections and leader changes.
 
 use laconic_raft::{Deposed, Event, Member, Micros};
+use metrics::Counter;
 
 use super::exporter::Exporter;
 use super::family::{ELECTIONS, LEADER_CHANGES, STEPPED_DOWN};
-use super::tally::Tally;
 
 /// The stage that a candidacy has reached.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -15,11 +15,11 @@ enum Candidacy {
 
 /// The fold over changes of role and of leader.
 pub(super) struct Elections {
-    won: Tally,
-    lost: Tally,
-    given_up: Tally,
-    changes: Tally,
-    ended: [Tally; 3],
+    won: Counter,
+    lost: Counter,
+    given_up: Counter,
+    changes: Counter,
+    ended: [Counter; 3],
     candidacy: Option<Candidacy>,
     /// The latest leader known, which may be dead by now.
     latest: Option<Member>,
@@ -59,7 +59,7 @@ impl Elections {
             }
             Event::BecameLeader { .. } => {
                 self.candidacy = None;
-                self.won.add(1);
+                self.won.increment(1);
                 self.know_leader(now, me);
             }
             Event::LeaderHeard { leader, .. } => {
@@ -74,7 +74,7 @@ impl Elections {
                 self.lose_leader(now);
             }
             Event::SteppedDown { reason, .. } => {
-                self.ended[reason as usize].add(1);
+                self.ended[reason as usize].increment(1);
                 self.lose_leader(now);
             }
             _ => {}
@@ -99,15 +99,15 @@ impl Elections {
 
     fn end_candidacy(&mut self) {
         match self.candidacy.take() {
-            Some(Candidacy::PreVote) => self.given_up.add(1),
-            Some(Candidacy::Vote) => self.lost.add(1),
+            Some(Candidacy::PreVote) => self.given_up.increment(1),
+            Some(Candidacy::Vote) => self.lost.increment(1),
             None => {}
         }
     }
 
     fn know_leader(&mut self, now: Micros, leader: Member) {
         if self.latest.replace(leader) != Some(leader) {
-            self.changes.add(1);
+            self.changes.increment(1);
         }
         self.leaderless = self.leaderless(now);
         self.leaderless_since = None;

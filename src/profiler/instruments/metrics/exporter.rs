@@ -1,120 +1,105 @@
-//! The one path from a number to `/metrics`. Each series is made by an [`Exporter`], and a scrape
-//! renders it through a [`MetricsHandle`]. Several replicas share a process in virtual runs and in
-//! tests, so each has its own exporter.
+//! The one path from a number to `/metrics`. Counters and gauges are handles of `metrics`, in a
+//! recorder of `metrics-exporter-prometheus` that lives as long as its replica. Several replicas
+//! share a process in virtual runs and in tests, so each has its own.
 //!
-//! A series is a plain atomic number. Its labels are completed at each scrape, because a member
-//! learns the names of the others later than it starts to count their messages.
+//! Only the histograms are ours, because the library's have no exemplars.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::collections::BTreeMap;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use metrics::{Counter, Gauge, Key, Label, Level, Metadata, Recorder};
-use metrics_exporter_prometheus::PrometheusBuilder;
+use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusRecorder};
 
 use super::exposition::{Format, escaped};
-use super::family::{FAMILIES, FORMER, Family, MEMBER_LABEL, REPLICA_LABEL, SERVED};
-use super::tally::{Observations, ObservationsReader, SharedHistogram, Tally};
+use super::family::{Family, MEMBER_LABEL, REPLICA_LABEL};
+use super::histogram::{Observations, ObservationsReader, SharedHistogram};
+use super::page::Page;
 
-/// Makes series, and keeps them for scrapes. The default exporter adds no label of its own.
-#[derive(Clone, Default)]
-pub struct Exporter(Arc<Mutex<Registry>>);
-
-#[derive(Default)]
-struct Registry {
-    /// The labels that every series has first.
-    common: Vec<(&'static str, String)>,
-    /// The names of other members, by their ID.
-    names: BTreeMap<String, String>,
-    families: BTreeMap<&'static str, FamilySeries>,
-}
-
-struct FamilySeries {
-    family: Family,
-    /// The series, by the values of the family's labels.
-    series: BTreeMap<Vec<String>, Value>,
-}
-
-/// Where a scrape reads a series.
-#[derive(Clone)]
-enum Value {
-    Count(Arc<AtomicU64>),
-    /// The bits of an `f64`.
-    Float(Arc<AtomicU64>),
-    Histogram(ObservationsReader),
-}
-
-/// The labels that hold a member's ID, each with the label for that member's name.
-const NAME_LABELS: [(&str, &str); 2] = [("peer", "peer_name"), ("leader", "leader_name")];
 const METADATA: Metadata<'static> = Metadata::new("laconic", Level::INFO, None);
+
+/// Histograms, by their family's name and their labels as they are written between the braces.
+type Histograms = BTreeMap<(&'static str, String), ObservationsReader>;
+
+struct Shared {
+    recorder: Arc<PrometheusRecorder>,
+    histograms: Mutex<Histograms>,
+    /// The names of other members, by their ID.
+    names: Mutex<BTreeMap<String, String>>,
+}
+
+/// Makes series. Its clones share one recorder. The default exporter adds no label of its own.
+#[derive(Clone)]
+pub struct Exporter {
+    shared: Arc<Shared>,
+    /// The labels that each of its series has first.
+    common: Vec<(&'static str, String)>,
+}
+
+impl Default for Exporter {
+    fn default() -> Exporter {
+        let recorder = Arc::new(PrometheusBuilder::new().build_recorder());
+        let shared = Shared { recorder, histograms: Mutex::default(), names: Mutex::default() };
+        Exporter { shared: Arc::new(shared), common: Vec::new() }
+    }
+}
 
 impl Exporter {
     /// Makes the exporter of the replica with this ID; nothing is exported yet.
     pub(super) fn new(replica: &str) -> Exporter {
-        let common = vec![(REPLICA_LABEL, replica.to_owned())];
-        Exporter(Arc::new(Mutex::new(Registry { common, ..Registry::default() })))
+        Exporter { common: vec![(REPLICA_LABEL, replica.to_owned())], ..Exporter::default() }
     }
 
-    /// Makes the exporter of a member of `laconic serve`, which has a name too.
-    pub(super) fn named(replica: &str, name: &str) -> Exporter {
-        let exporter = Exporter::new(replica);
-        lock(&exporter.0).common.push((MEMBER_LABEL, name.to_owned()));
-        exporter
+    /// An exporter on the same recorder for a member of `laconic serve`, which has a name too.
+    #[must_use]
+    pub fn of_member(&self, replica: &str, name: &str) -> Exporter {
+        let common = vec![(REPLICA_LABEL, replica.to_owned()), (MEMBER_LABEL, name.to_owned())];
+        Exporter { shared: self.shared.clone(), common }
+    }
+
+    /// The recorder. Once it is the global one, `counter!` and `gauge!` add their series to it.
+    pub fn recorder(&self) -> impl Recorder + use<> {
+        self.shared.recorder.clone()
     }
 
     /// From the next scrape on, series about these members have their name beside their ID.
     pub(super) fn set_names(&self, names_by_id: BTreeMap<String, String>) {
-        lock(&self.0).names = names_by_id;
+        *lock(&self.shared.names) = names_by_id;
     }
 
-    /// A handle that renders everything exported so far, from any thread.
+    /// A handle that renders everything in the recorder, from any thread.
     pub fn handle(&self) -> MetricsHandle {
-        MetricsHandle { registry: self.0.clone() }
+        MetricsHandle { shared: self.shared.clone() }
     }
 
-    /// The series of `family` with these `values` of its labels. `new` makes it at the first call.
-    fn series(&self, family: &Family, values: &[&str], new: impl FnOnce() -> Value) -> Value {
+    fn labels<'a>(&'a self, family: &Family, values: &[&'a str]) -> Vec<(&'static str, &'a str)> {
         assert_eq!(values.len(), family.labels.len(), "the labels of {}", family.name);
-        let mut registry = lock(&self.0);
-        let empty = || FamilySeries { family: Family { ..*family }, series: BTreeMap::new() };
-        let of_family = registry.families.entry(family.name).or_insert_with(empty);
-        let values = values.iter().map(|value| (*value).to_owned()).collect();
-        of_family.series.entry(values).or_insert_with(new).clone()
+        let common = self.common.iter().map(|(name, value)| (*name, value.as_str()));
+        common.chain(family.labels.iter().copied().zip(values.iter().copied())).collect()
     }
 
-    fn count(&self, family: &Family, values: &[&str]) -> Arc<AtomicU64> {
-        match self.series(family, values, || Value::Count(Arc::default())) {
-            Value::Count(count) => count,
-            _ => panic!("{} is not exported as a counter elsewhere", family.name),
-        }
+    fn key(&self, family: &Family, values: &[&str]) -> Key {
+        // The library takes a backslash in a value for an escape that is already there.
+        let label = |(name, value): (_, &str)| Label::new(name, value.replace('\\', r"\\"));
+        let labels = self.labels(family, values).into_iter().map(label);
+        Key::from_parts(family.name, Vec::from_iter(labels))
     }
 
-    /// A counter that only one thread adds to. Ask for each series once.
-    pub(super) fn counter(&self, family: &Family, values: &[&str]) -> Tally {
-        Tally::new(self.count(family, values))
+    /// The counter of `family` with these `values` of its labels. A hot path should keep it.
+    pub(super) fn counter(&self, family: &Family, values: &[&str]) -> Counter {
+        self.shared.recorder.register_counter(&self.key(family, values), &METADATA)
     }
 
-    /// A counter that any thread may add to. Finding it takes a lock, so a hot path keeps it.
-    pub fn shared_counter(&self, family: &Family, values: &[&str]) -> Counter {
-        Counter::from_arc(self.count(family, values))
-    }
-
-    /// A number that any thread may set. A counter with fractions is kept as a gauge too. It is
-    /// still exposed with the type of its family.
-    pub fn gauge(&self, family: &Family, values: &[&str]) -> Gauge {
-        match self.series(family, values, || Value::Float(Arc::default())) {
-            Value::Float(bits) => Gauge::from_arc(bits),
-            _ => panic!("{} is not exported as a gauge elsewhere", family.name),
-        }
+    /// A gauge. A counter with fractions is kept as one too, and exposed with its family's type.
+    pub(super) fn gauge(&self, family: &Family, values: &[&str]) -> Gauge {
+        self.shared.recorder.register_gauge(&self.key(family, values), &METADATA)
     }
 
     fn observations(&self, family: &'static Family, values: &[&str]) -> ObservationsReader {
-        let new = || Value::Histogram(Observations::new(family).reader());
-        match self.series(family, values, new) {
-            Value::Histogram(reader) => reader,
-            _ => panic!("{} is not exported as a histogram elsewhere", family.name),
-        }
+        let pair = |(name, value)| format!("{name}=\"{}\"", escaped(value));
+        let labels = Vec::from_iter(self.labels(family, values).into_iter().map(pair)).join(",");
+        let new = || Observations::new(family).reader();
+        lock(&self.shared.histograms).entry((family.name, labels)).or_insert_with(new).clone()
     }
 
     /// A histogram that only one thread adds to. Ask for each series once.
@@ -134,27 +119,15 @@ fn lock<T>(guarded: &Mutex<T>) -> MutexGuard<'_, T> {
     guarded.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Registry {
-    /// All labels of the series of `family` that has these `values`.
-    fn labels(&self, family: &Family, values: &[String]) -> Vec<(&'static str, String)> {
-        let mut labels = self.common.clone();
-        for (&label, value) in family.labels.iter().zip(values) {
-            labels.push((label, value.clone()));
-            if let Some((_, name_label)) = NAME_LABELS.iter().find(|(of_id, _)| *of_id == label)
-                && let Some(name) = self.names.get(value)
-            {
-                labels.push((name_label, name.clone()));
-            }
-        }
-        labels
-    }
-}
-
 /// Renders what a replica's fold has exported, from any thread, while the fold goes on.
 #[derive(Clone)]
 pub struct MetricsHandle {
-    registry: Arc<Mutex<Registry>>,
+    shared: Arc<Shared>,
 }
+
+// A handle only reads, so no panic can leave it half changed.
+impl UnwindSafe for MetricsHandle {}
+impl RefUnwindSafe for MetricsHandle {}
 
 impl MetricsHandle {
     /// The text of all families, in the registry's order.
@@ -162,105 +135,25 @@ impl MetricsHandle {
         MetricsHandle::render_all(std::slice::from_ref(self), format)
     }
 
-    /// The text of several exporters, each family once.
-    ///
-    /// The library writes the samples of counters and gauges. It knows neither OpenMetrics nor
-    /// exemplars, so this module writes the histograms, and the lines before each family.
+    /// The text of several recorders, each family once.
     #[doc(hidden)]
     pub fn render_all(handles: &[MetricsHandle], format: Format) -> String {
-        let scrapes: Vec<Scrape> = handles.iter().map(|it| Scrape::of(it, format)).collect();
-        let samples: Vec<_> = scrapes.iter().map(|it| samples_by_family(&it.samples)).collect();
-        let mut families: Vec<&Family> = scrapes.iter().flat_map(|it| &it.families).collect();
-        families.sort_by_cached_key(|family| (place_in_listings(family), family.name));
-        families.dedup_by_key(|family| family.name);
-        let mut text = String::new();
-        for family in families {
-            format.write_head(family, &mut text);
-            for sample in samples.iter().filter_map(|it| it.get(family.name)).flatten() {
-                // Writing to a string does not fail.
-                let _ = writeln!(text, "{sample}");
-            }
-            text.extend(scrapes.iter().filter_map(|it| it.histograms.get(family.name)).cloned());
-        }
-        format.write_end(&mut text);
-        text
+        let mut page = Page::new(format);
+        handles.iter().for_each(|handle| handle.add_to(&mut page));
+        page.finish()
     }
-}
 
-/// Families that the registry does not list, such as etcd's, come last.
-fn place_in_listings(family: &Family) -> usize {
-    let mut listed = FAMILIES.iter().chain(SERVED).chain(FORMER);
-    listed.position(|known| known.name == family.name).unwrap_or(usize::MAX)
-}
-
-/// The values of one exporter at one time.
-struct Scrape {
-    families: Vec<Family>,
-    /// The counters and gauges, as the library writes them.
-    samples: String,
-    /// The lines of each family of histograms.
-    histograms: BTreeMap<&'static str, String>,
-}
-
-impl Scrape {
-    fn of(handle: &MetricsHandle, format: Format) -> Scrape {
-        let mut families = Vec::new();
-        let mut all_series = Vec::new();
-        // The replica's own thread needs this lock too, so nothing is rendered under it.
-        let registry = lock(&handle.registry);
-        for FamilySeries { family, series } in registry.families.values() {
-            families.push(Family { ..*family });
-            for (values, value) in series {
-                all_series.push((family.name, registry.labels(family, values), value.clone()));
-            }
-        }
-        drop(registry);
-
-        let recorder = PrometheusBuilder::new().build_recorder();
-        let mut histograms = BTreeMap::<_, String>::new();
-        for (name, labels, value) in all_series {
-            match value {
-                Value::Count(count) => {
-                    let counter = recorder.register_counter(&key(name, labels), &METADATA);
-                    counter.absolute(count.load(Ordering::Relaxed));
-                }
-                Value::Float(bits) => {
-                    let gauge = recorder.register_gauge(&key(name, labels), &METADATA);
-                    gauge.set(f64::from_bits(bits.load(Ordering::Relaxed)));
-                }
-                Value::Histogram(observations) => {
-                    let text = histograms.entry(name).or_default();
-                    observations.render(&written(&labels), format, text);
-                }
-            }
-        }
-        Scrape { families, samples: recorder.handle().render(), histograms }
-    }
-}
-
-fn key(name: &'static str, labels: Vec<(&'static str, String)>) -> Key {
-    // The library takes a backslash in a value for an escape that is already there.
-    let label = |(name, value): (_, String)| Label::new(name, value.replace('\\', r"\\"));
-    Key::from_parts(name, labels.into_iter().map(label).collect::<Vec<_>>())
-}
-
-/// `labels` as they are written between the braces.
-fn written(labels: &[(&str, String)]) -> String {
-    let pairs = labels.iter().map(|(name, value)| format!("{name}=\"{}\"", escaped(value)));
-    pairs.collect::<Vec<_>>().join(",")
-}
-
-/// The lines of samples that the library rendered, by family and sorted. The library's own order is
-/// arbitrary.
-fn samples_by_family(rendered: &str) -> BTreeMap<&str, BTreeSet<&str>> {
-    let mut families: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    for line in rendered.lines().filter(|line| !line.starts_with('#')) {
-        // An empty line separates the families.
-        if let Some((name, _)) = line.split_once(['{', ' ']) {
-            families.entry(name).or_default().insert(line);
+    /// Adds all series to `page`.
+    #[doc(hidden)]
+    pub fn add_to(&self, page: &mut Page) {
+        // The replica's own thread needs these locks too, so nothing is rendered under them.
+        let names = lock(&self.shared.names).clone();
+        let histograms = lock(&self.shared.histograms).clone();
+        page.add_rendered(&self.shared.recorder.handle().render(), &names);
+        for ((_, labels), observations) in histograms {
+            page.add_histogram(&labels, &observations);
         }
     }
-    families
 }
 
 #[cfg(test)]
@@ -279,7 +172,7 @@ mod tests {
     fn a_counter_of_seconds_is_a_fraction_and_a_counter_in_both_formats() {
         let exporter = Exporter::new("0001");
         exporter.gauge(&PROCESS_CPU, &[]).set(0.25);
-        exporter.counter(&ELECTIONS, &["won"]).add(3);
+        exporter.counter(&ELECTIONS, &["won"]).increment(3);
         let [text, open_metrics] = rendered(&exporter);
         for (text, suffix) in [(&text, "_total"), (&open_metrics, "")] {
             let seconds = "process_cpu_seconds";
@@ -318,7 +211,7 @@ mod tests {
             for place in 0..peers.len() {
                 let peer = &peers[(first + place) % peers.len()];
                 exporter.gauge(&PEER_LAG, &[peer]).set(1.0);
-                exporter.counter(&STEPPED_DOWN, &[peer]).add(1);
+                exporter.counter(&STEPPED_DOWN, &[peer]).increment(1);
             }
             exporter
         });
@@ -333,7 +226,7 @@ mod tests {
 
     #[test]
     fn a_name_that_is_learned_late_labels_the_series_without_resetting_it() {
-        let exporter = Exporter::named("0000", "m1");
+        let exporter = Exporter::default().of_member("0000", "m1");
         exporter.gauge(&PEER_LAG, &["0001"]).set(3.0);
         let [before, _] = rendered(&exporter);
         assert!(before.ends_with("{replica=\"0000\",member=\"m1\",peer=\"0001\"} 3\n"), "{before}");
@@ -345,8 +238,8 @@ mod tests {
     #[test]
     fn series_without_labels_are_rendered_with_those_of_a_replica() {
         let plain = Exporter::default();
-        plain.shared_counter(&STORED_BYTES, &[]).increment(2);
-        plain.shared_counter(&STORED_BYTES, &[]).increment(3);
+        plain.counter(&STORED_BYTES, &[]).increment(2);
+        plain.counter(&STORED_BYTES, &[]).increment(3);
         let took = std::time::Duration::from_millis(20);
         let syncs = plain.shared_histogram(&SYNC_DURATION, &[]);
         syncs.observe(took);
@@ -368,6 +261,20 @@ mod tests {
             assert!(text.lines().any(|found| found == line), "{line} in {text}");
         }
         assert_eq!(text.matches("# EOF").count(), 1);
+    }
+
+    #[test]
+    fn a_series_of_the_facade_is_rendered_with_its_description() {
+        let exporter = Exporter::default();
+        metrics::with_local_recorder(&exporter.recorder(), || {
+            metrics::describe_counter!("knocks_total", "Knocks at a door.");
+            metrics::counter!("knocks_total", "door" => "front").increment(2);
+        });
+        let family = |name| {
+            let head = format!("# HELP {name} Knocks at a door.\n# TYPE {name} counter\n");
+            head + "knocks_total{door=\"front\"} 2\n"
+        };
+        assert_eq!(rendered(&exporter), [family("knocks_total"), family("knocks") + "# EOF\n"]);
     }
 
     #[test]

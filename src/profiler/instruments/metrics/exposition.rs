@@ -2,9 +2,8 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::fmt::Write;
 
-use super::family::{FORMER, Family, FamilyKind};
+use super::family::{FORMER, FamilyKind};
 
 /// The format in which metrics are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,22 +23,27 @@ impl Format {
         }
     }
 
-    /// Appends the lines that come before the samples of `family`.
-    pub(super) fn write_head(self, family: &Family, text: &mut String) {
-        let (mut name, mut kind) = (family.name, family.kind.name());
-        if self == Format::OpenMetrics && family.kind == FamilyKind::Counter {
+    /// The lines that come before the samples of a family.
+    pub(super) fn head(
+        self,
+        mut name: &str,
+        of_family: FamilyKind,
+        unit: &str,
+        help: &str,
+    ) -> String {
+        let mut kind = of_family.name();
+        if self == Format::OpenMetrics && of_family == FamilyKind::Counter {
             // OpenMetrics names a counter family without `_total`. If a deprecated gauge has that
             // name, the counter keeps its full name and gets the type `unknown`.
             let stem = name.trim_end_matches("_total");
             let is_taken = FORMER.iter().any(|former| former.name == stem);
             (name, kind) = if is_taken { (name, "unknown") } else { (stem, kind) };
         }
-        // Writing to a string does not fail.
-        let _ = writeln!(text, "# HELP {name} {}", family.help);
-        let _ = writeln!(text, "# TYPE {name} {kind}");
-        if self == Format::OpenMetrics && name.ends_with(family.unit) && !family.unit.is_empty() {
-            let _ = writeln!(text, "# UNIT {name} {}", family.unit);
+        let mut text = format!("# HELP {name} {help}\n# TYPE {name} {kind}\n");
+        if self == Format::OpenMetrics && name.ends_with(unit) && !unit.is_empty() {
+            text += &format!("# UNIT {name} {unit}\n");
         }
+        text
     }
 
     /// Appends the line that ends the whole text, if the format has one.

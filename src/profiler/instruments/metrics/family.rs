@@ -262,7 +262,7 @@ pub fn markdown_table() -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metrics::tally::MAX_BOUNDS;
+    use crate::metrics::histogram::MAX_BOUNDS;
 
     #[test]
     fn names_follow_the_rules_of_prometheus() {

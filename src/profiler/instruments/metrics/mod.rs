@@ -3,7 +3,7 @@
 //!
 //! - [`family`]: the registry, from which all names, helps, units and tables come;
 //! - [`MetricsSink`]: all of these as one sink;
-//! - [`Exporter`]: makes each series, also those of `laconic serve`, and renders them;
+//! - [`Exporter`]: makes each series in its recorder; [`Page`]: lays them out for a scrape;
 //! - [`exposition`]: the text that Prometheus scrapes, in two formats, and how to read it;
 //! - [`OpenMetrics`]: the same families of a whole virtual run, with timestamps; `kept`: of a kept
 //!   run, from its records;
@@ -19,21 +19,22 @@ mod exporter;
 pub mod exposition;
 pub mod family;
 mod gauges;
+mod histogram;
 mod kept;
 mod open_metrics;
+mod page;
 mod seen;
 mod sink;
 mod status;
-mod tally;
 mod traffic;
 
-pub use ::metrics::{Counter, Gauge};
 pub use calls::Calls;
 pub use exporter::{Exporter, MetricsHandle};
 pub use gauges::ProcessGauges;
+pub use histogram::SharedHistogram;
 pub use kept::KeptMetrics;
 pub use open_metrics::{EPOCH_SECONDS, OpenMetrics, ended_now};
+pub use page::Page;
 pub use seen::{SeenHandle, SeenMetrics};
 pub use sink::MetricsSink;
 pub use status::{core_status_json, status_json};
-pub use tally::SharedHistogram;

@@ -151,7 +151,7 @@ impl OpenMetrics {
         if of_family.peek().is_none() {
             return;
         }
-        Format::OpenMetrics.write_head(family, text);
+        *text += &Format::OpenMetrics.head(family.name, family.kind, family.unit, family.help);
         let mut write = |series: &Series, (at, value): &(Micros, f64)| {
             let at = Micros::from_seconds(self.epoch_seconds) + *at;
             let _ = writeln!(text, "{}{{{}}} {value} {at}", series.name, series.labels);

@@ -4,22 +4,22 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use laconic_raft::{Event, Kind, Member, To, Why};
 use laconic_records::{Fact, OperationKind, Record, Sink};
+use metrics::Counter;
 use rustc_hash::FxHashMap;
 
 use super::calls::OPERATIONS;
 use super::exporter::{Exporter, MetricsHandle};
 use super::exposition::Format;
 use super::family::{CLIENT_REQUESTS, MESSAGES_SENT, SENT_BYTES};
-use super::tally::Tally;
 use super::traffic::possible_messages;
 
 /// The counters of one member.
 struct SeenMember {
     exporter: Exporter,
     /// Messages and their bytes, by receiver, kind and reason.
-    sent: FxHashMap<(Member, Kind, Why), [Tally; 2]>,
+    sent: FxHashMap<(Member, Kind, Why), [Counter; 2]>,
     /// Requests that it answered, by operation.
-    answered: [Tally; 2],
+    answered: [Counter; 2],
 }
 
 impl SeenMember {
@@ -39,7 +39,7 @@ impl SeenMember {
     }
 
     /// The counters of messages to `to`, which is called `peer`, and of their bytes.
-    fn sent(&mut self, to: Member, peer: &str, kind: Kind, why: Why) -> &mut [Tally; 2] {
+    fn sent(&mut self, to: Member, peer: &str, kind: Kind, why: Why) -> &mut [Counter; 2] {
         let SeenMember { exporter, sent, .. } = self;
         sent.entry((to, kind, why)).or_insert_with(|| {
             let labels = [kind.name(), why.form().name(), why.cause().name(), peer];
@@ -88,7 +88,7 @@ impl SeenMetrics {
     /// The leader has answered a request.
     pub fn on_answered(&mut self, operation: OperationKind) {
         if let Some(leader) = self.leader.and_then(|leader| self.members.get_mut(leader.rank())) {
-            leader.answered[operation as usize].add(1);
+            leader.answered[operation as usize].increment(1);
         }
     }
 }
@@ -103,8 +103,8 @@ impl Sink for SeenMetrics {
                     return;
                 };
                 let [messages, sum] = member.sent(to, peer, kind, why);
-                messages.add(1);
-                sum.add(bytes.into());
+                messages.increment(1);
+                sum.increment(bytes.into());
             }
             Fact::State(Event::BecameLeader { .. }) => self.leader = Some(record.source),
             _ => {}

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use laconic_budget::Limits;
 use laconic_raft::{Disposition, Event, Index, Kind, Member, Micros, Raft, Tuning};
 use laconic_records::{Fact, Garbage, Membership, Observable, Record, Sink, Work};
+use metrics::Counter;
 
 use super::calls::Calls;
 use super::commits::{Commits, Requests};
@@ -17,7 +18,7 @@ use super::family::{
     TRUNCATED_ENTRIES,
 };
 use super::gauges::{ProcessGauges, StateGauges, TuningGauges, publish_limits, ratio};
-use super::tally::{Observations, Tally};
+use super::histogram::Observations;
 use super::traffic::Traffic;
 use crate::recorder::KnownState;
 
@@ -31,8 +32,8 @@ pub struct MetricsSink {
     elections: Elections,
     /// `None` until a record shows that the replica has a disk.
     disk: Option<DiskMetrics>,
-    resend_timeouts: Vec<Option<Tally>>,
-    truncated: Tally,
+    resend_timeouts: Vec<Option<Counter>>,
+    truncated: Counter,
     state: StateGauges,
     tuning: TuningGauges,
     /// When the replica's clock showed 0, in seconds since the Unix epoch.
@@ -53,20 +54,16 @@ impl MetricsSink {
 
     /// Makes the sink of the member of `laconic serve` that is called `name`.
     pub fn of_store(members: &Membership, name: &str, limits: &Limits) -> MetricsSink {
-        let exporter = Exporter::named(&members.address(members.me()).to_string(), name);
+        let exporter =
+            Exporter::default().of_member(&members.address(members.me()).to_string(), name);
         MetricsSink::on(exporter, members, limits, true, None)
     }
 
-    /// Like [`MetricsSink::of_store`], for a server that counts its answers in `calls`.
+    /// Like [`MetricsSink::of_store`], for a server that counts its answers in `calls`. It
+    /// continues the counters in their recorder.
     #[doc(hidden)]
-    pub fn of_server(
-        members: &Membership,
-        name: &str,
-        limits: &Limits,
-        calls: Arc<Calls>,
-    ) -> MetricsSink {
-        let exporter = Exporter::named(&members.address(members.me()).to_string(), name);
-        MetricsSink::on(exporter, members, limits, true, Some(calls))
+    pub fn of_server(members: &Membership, limits: &Limits, calls: Arc<Calls>) -> MetricsSink {
+        MetricsSink::on(calls.exporter().clone(), members, limits, true, Some(calls))
     }
 
     fn on(
@@ -224,11 +221,11 @@ impl MetricsSink {
             Event::Committed { through } => self.commits.on_committed(now, through),
             Event::ResendTimeout { member, .. } => {
                 if let Some(Some(timeouts)) = self.resend_timeouts.get_mut(member.rank()) {
-                    timeouts.add(1);
+                    timeouts.increment(1);
                 }
             }
             Event::Truncated { first, last } => {
-                self.truncated.add((last + 1).saturating_sub(first));
+                self.truncated.increment((last + 1).saturating_sub(first));
             }
             Event::BecameLeader { .. } | Event::SteppedDown { .. } => {
                 self.commits.clear();
@@ -268,8 +265,8 @@ impl Sink for MetricsSink {
             Fact::Stored { entries, bytes, took } => {
                 let disk = self.disk();
                 disk.syncs.observe_duration(took);
-                disk.bytes.add(bytes.into());
-                disk.entries.add(entries.into());
+                disk.bytes.increment(bytes.into());
+                disk.entries.increment(entries.into());
             }
             Fact::Asked { request, operation, .. } => {
                 self.traffic.seen.disturb();
@@ -299,6 +296,6 @@ impl Sink for MetricsSink {
 /// The metrics of a replica's disk.
 struct DiskMetrics {
     syncs: Observations,
-    bytes: Tally,
-    entries: Tally,
+    bytes: Counter,
+    entries: Counter,
 }

@@ -3,12 +3,12 @@
 use laconic_raft::{Cause, Disposition, Form, Kind, Member, Micros, To, Why};
 use laconic_records::message_type::{OF_STORE, READ_ANSWER, READ_REQUEST};
 use laconic_records::{Garbage, Membership, type_name};
+use metrics::Counter;
 
 use super::exporter::Exporter;
 use super::family::{
     DATAGRAMS_DROPPED, Family, MESSAGES_HANDLED, MESSAGES_RECEIVED, MESSAGES_SENT, SENT_BYTES,
 };
-use super::tally::Tally;
 
 const KINDS: usize = Kind::ALL.len();
 const CAUSES: usize = Cause::ALL.len();
@@ -25,7 +25,7 @@ const DISPOSITIONS: [Disposition; 5] = [
 /// A family's counters, by peer, kind and reason. Each is made when it is first needed.
 struct ByWhy {
     family: &'static Family,
-    counters: Vec<Option<Tally>>,
+    counters: Vec<Option<Counter>>,
     members: Membership,
     exporter: Exporter,
     /// The course's replica keeps `append` as the label of its commit notices.
@@ -55,7 +55,7 @@ impl ByWhy {
         by_why
     }
 
-    fn of(&mut self, kind: Kind, why: Why, peer: Member) -> &mut Tally {
+    fn of(&mut self, kind: Kind, why: Why, peer: Member) -> &mut Counter {
         self.counters[place(peer, kind, why)].get_or_insert_with(|| {
             let peer = self.members.address(peer).to_string();
             let kind = if self.is_store { type_name(kind, why) } else { kind.name() };
@@ -72,8 +72,8 @@ pub(super) struct Traffic {
     sent: ByWhy,
     sent_bytes: ByWhy,
     received: ByWhy,
-    handled: [Tally; DISPOSITIONS.len()],
-    dropped: [Tally; Garbage::ALL.len()],
+    handled: [Counter; DISPOSITIONS.len()],
+    dropped: [Counter; Garbage::ALL.len()],
     /// The totals of the messages that this replica sent or received.
     pub seen: Seen,
 }
@@ -97,22 +97,22 @@ impl Traffic {
     /// Counts a message sent to `to`. A message to everyone counts once for each receiver.
     pub fn on_sent(&mut self, to: To, kind: Kind, why: Why, bytes: u32) {
         for peer in to.receivers(self.sent.members.me(), self.sent.members.count()).iter() {
-            self.sent.of(kind, why, peer).add(1);
-            self.sent_bytes.of(kind, why, peer).add(bytes.into());
+            self.sent.of(kind, why, peer).increment(1);
+            self.sent_bytes.of(kind, why, peer).increment(bytes.into());
             self.seen.count(kind, why);
         }
     }
 
     /// Counts a message that came from `from`.
     pub fn on_received(&mut self, from: Member, kind: Kind, why: Why, disposition: Disposition) {
-        self.received.of(kind, why, from).add(1);
-        self.handled[disposition as usize].add(1);
+        self.received.of(kind, why, from).increment(1);
+        self.handled[disposition as usize].increment(1);
         self.seen.count(kind, why);
     }
 
     /// Counts a datagram that could not be used.
     pub fn on_dropped(&mut self, reason: Garbage) {
-        self.dropped[reason as usize].add(1);
+        self.dropped[reason as usize].increment(1);
     }
 }
 

@@ -62,7 +62,7 @@ use replica::ReplicaTracks;
 
 pub use arrows::Arrows;
 pub use chrome::Window;
-pub use spans::{BadSpans, SpanFile};
+pub use spans::{BadSpans, ClosedSpan, SpanFile};
 
 /// Draws a run of `replicas` replicas into `out`. It needs the `records` on the run's clock, in
 /// time order and then of source, the simulator last; the requests of the clients, in any order;

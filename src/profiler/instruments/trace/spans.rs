@@ -8,7 +8,11 @@
 //! killed, its file may end in the middle of a line. It is read up to there.
 
 use std::io::{BufRead, Lines};
+use std::iter::{from_fn, once};
+use std::ops::Range;
 
+use laconic_budget::message_times::{Side, TimeSamples};
+use laconic_raft::Kind;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -25,11 +29,39 @@ pub enum BadSpans {
 /// The spans of one replica, read as they are drawn.
 pub struct SpanFile {
     rank: u8,
-    /// What the run's clock showed at the file's beginning, in nanoseconds.
-    offset_ns: i64,
-    lines: Lines<Box<dyn BufRead>>,
-    /// The first event after the anchors.
-    first: Option<Event>,
+    spans: Box<dyn Iterator<Item = ClosedSpan>>,
+}
+
+/// One span, in nanoseconds on the run's clock. It comes after the spans within it.
+pub struct ClosedSpan {
+    /// Its name.
+    pub name: String,
+    /// Its fields, as an object.
+    pub fields: Value,
+    /// When it began and ended.
+    pub time: Range<u64>,
+}
+
+/// Pairs the ends of the spans in `events`. Spans before the beginning of the run are left out, and
+/// so are spans that had not ended when the replica did.
+fn closed(events: impl Iterator<Item = Event>, offset_ns: i64) -> impl Iterator<Item = ClosedSpan> {
+    let mut open: Vec<Event> = Vec::new();
+    let at = move |event: &Event| u64::try_from(event.nanoseconds().checked_add(offset_ns)?).ok();
+    events.filter_map(move |event| match event.ph.as_str() {
+        "B" => {
+            open.push(event);
+            None
+        }
+        "E" => {
+            let begun = open.pop()?;
+            Some(ClosedSpan {
+                time: at(&begun)?..at(&event)?,
+                name: begun.name,
+                fields: begun.args,
+            })
+        }
+        _ => None,
+    })
 }
 
 /// One line of the file.
@@ -80,12 +112,17 @@ impl SpanFile {
                 closest = closest.max(Some(anchor));
             } else if event.ph == "B" {
                 let (offset_ns, rank) = closest.ok_or(BadSpans::Foreign)?;
-                return Ok(Some(SpanFile { rank, offset_ns, lines, first: Some(event) }));
+                let events = once(event).chain(from_fn(move || next_event(&mut lines)));
+                return Ok(Some(SpanFile { rank, spans: Box::new(closed(events, offset_ns)) }));
             }
         }
-        let file =
-            closest.map(|(offset_ns, rank)| SpanFile { rank, offset_ns, lines, first: None });
-        Ok(file)
+        Ok(closest.map(|(_, rank)| SpanFile::of(rank, Vec::new())))
+    }
+
+    /// One track with `spans` of the member with this `rank`.
+    #[doc(hidden)]
+    pub fn of(rank: u8, spans: Vec<ClosedSpan>) -> SpanFile {
+        SpanFile { rank, spans: Box::new(spans.into_iter()) }
     }
 
     /// The replica's rank.
@@ -93,32 +130,36 @@ impl SpanFile {
         self.rank
     }
 
-    /// Draws the spans on a track of their own. Spans before the beginning of the run are left out,
-    /// and so are spans that had not ended when the replica did.
-    pub(super) fn draw<W: std::io::Write>(mut self, name: &str, chrome: &mut ChromeFile<W>) {
-        let place = chrome.new_place(REPLICAS, &format!("{name} spans"));
-        let mut open: Vec<Event> = Vec::new();
-        while let Some(event) = self.first.take().or_else(|| next_event(&mut self.lines)) {
-            match event.ph.as_str() {
-                "B" => open.push(event),
-                "E" => {
-                    let Some(begun) = open.pop() else {
-                        continue;
-                    };
-                    let at = |of: &Event| u64::try_from(of.nanoseconds() + self.offset_ns).ok();
-                    if let (Some(begin), Some(end)) = (at(&begun), at(&event)) {
-                        let span = SliceTime { begin, width: end.saturating_sub(begin).max(1) };
-                        let slice = Slice {
-                            category: "span",
-                            name: begun.name,
-                            details: begun.args,
-                            tips: Vec::new(),
-                        };
-                        chrome.slice(place, span, &slice);
+    /// Adds the times of the replica's messages to `samples`.
+    #[doc(hidden)]
+    pub fn time_messages(self, samples: &mut TimeSamples) {
+        // Only the step within a `receive` says what has arrived.
+        let mut arrived = None;
+        for ClosedSpan { name, fields, time } in self.spans {
+            let kind = fields["kind"].as_str().and_then(|name| name.parse::<Kind>().ok());
+            let took = time.end.saturating_sub(time.start);
+            match (name.as_str(), kind) {
+                ("step", _) => arrived = kind,
+                ("receive", _) => {
+                    if let Some(kind) = arrived.take() {
+                        samples.add(kind.name(), Side::Receive, 1, took);
                     }
                 }
+                // A message has one of each, and counts once.
+                ("encode", Some(kind)) => samples.add(kind.name(), Side::Send, 0, took),
+                ("send", Some(kind)) => samples.add(kind.name(), Side::Send, 1, took),
                 _ => {}
             }
+        }
+    }
+
+    /// Draws the spans on a track of their own.
+    pub(super) fn draw<W: std::io::Write>(self, name: &str, chrome: &mut ChromeFile<W>) {
+        let place = chrome.new_place(REPLICAS, &format!("{name} spans"));
+        for ClosedSpan { name, fields, time } in self.spans {
+            let width = time.end.saturating_sub(time.start).max(1);
+            let slice = Slice { category: "span", name, details: fields, tips: Vec::new() };
+            chrome.slice(place, SliceTime { begin: time.start, width }, &slice);
         }
     }
 }

@@ -5,7 +5,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use laconic_budget::Limits;
-use laconic_mvcc::control::{Delays, Goals, Plan};
+use laconic_budget::message_times::TimeSamples;
+use laconic_mvcc::control::{Balance, Delays, Goals, Plan};
 use laconic_mvcc::measure::{LeaderChange, Purpose};
 use laconic_mvcc::node::Adjustment;
 use laconic_mvcc::state::Keys;
@@ -52,6 +53,11 @@ pub struct Observation {
     pub plan: Option<(Delays, Plan)>,
     /// The limits in its profile.
     pub limits: Limits,
+    /// How a leader's cluster stands with its budget.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub balances: Vec<Balance>,
+    /// The sampled times of its messages. A history has only those since the member's start.
+    pub message_times: TimeSamples,
     /// What it has spent.
     pub spent: Spent,
     /// The messages that it has sent.
@@ -242,6 +248,8 @@ impl Observation {
             heartbeat: self.heartbeat,
             plan: self.plan,
             limits: self.limits,
+            balances: self.balances.clone(),
+            message_times: self.message_times.clone(),
             storage: self.storage.clone(),
             ..Observation::default()
         }
@@ -259,6 +267,7 @@ impl Observation {
             }
         }
         self.sent.retain(|sent| sent.messages > 0);
+        self.message_times.subtract(&before.message_times);
         table::since(&mut self.clients, &before.clients);
         table::since(&mut self.prefixes, &before.prefixes);
         table::since(&mut self.operations, &before.operations);

@@ -3,6 +3,8 @@
 use laconic_raft::Micros;
 use serde::{Deserialize, Serialize};
 
+use super::budget::Budget;
+
 /// What the operator wants.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Goals {
@@ -12,9 +14,14 @@ pub struct Goals {
     pub batch_wait: Micros,
     /// The heartbeat interval, if it is pinned.
     pub heartbeat: Option<Micros>,
+    /// What the cluster may spend.
+    #[serde(default, skip_serializing_if = "Budget::is_empty")]
+    pub budget: Budget,
 }
 
 impl Goals {
+    /// The default goal for the time of a request.
+    pub const LATENCY: Micros = Micros::from_millis(100);
     /// The default of [`Goals::failover`].
     pub const FAILOVER: Micros = Micros::from_seconds(3);
     /// Its highest value.

@@ -1,11 +1,24 @@
 //! The server's controller. The operator states [`Goals`], and it sets the timers and the batching
 //! from what the member measures. The core chooses the followers by their round trips (rule R26).
+//!
+//! Under a [`Budget`], `steering` takes the place of `batching`. It measures the `spending`, makes
+//! a `forecast`, and sets the `pacing`.
 
 mod batching;
+mod budget;
+mod forecast;
 mod goals;
+mod pacing;
 mod pauses;
+mod spending;
+mod steering;
 mod timers;
 
 pub use batching::Batching;
+pub use budget::{
+    Balance, Budget, BudgetDecision, BudgetNews, Choice, Obstacle, Resource, Shortfall,
+};
 pub use goals::Goals;
+pub(crate) use steering::Bounds;
+pub use steering::Steering;
 pub use timers::{Delays, Plan, Timers};

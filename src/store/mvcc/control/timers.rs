@@ -52,6 +52,14 @@ pub struct Delays {
     pub pause: Micros,
 }
 
+impl Delays {
+    /// The shortest election timeout that these round trips and syncs allow.
+    pub fn shortest_timeout(self, tuning: &Tuning) -> Micros {
+        let bounded = |delay: Micros| delay.clamp(SHORTEST_DELAY, LONGEST_DELAY).0;
+        Micros((4 * (bounded(self.round_trip) + bounded(self.sync))).max(tuning.promise_us))
+    }
+}
+
 /// The timers for some delays.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
@@ -85,14 +93,26 @@ impl Plan {
         // A pause may begin just before a heartbeat is due. Stability comes before the goal.
         let silence = Plan::silence_for(delays.pause).0;
         let for_pause = pinned.map_or(silence * 4 / 3, |interval| interval.0 + silence);
-        let shortest =
-            (4 * (trip + sync)).max(tuning.promise_us).max(for_pinned_heartbeat).max(for_pause);
+        let shortest = delays.shortest_timeout(tuning).0.max(for_pinned_heartbeat).max(for_pause);
         let timeout = (goal.0.saturating_sub(election) * 100 / SPREAD).max(shortest);
         let heartbeat = (timeout * HEARTBEAT / 100).min(timeout - silence);
         Plan {
             timeout: Micros(timeout),
             heartbeat: pinned.unwrap_or(Micros(heartbeat)),
             failover: Micros(timeout * SPREAD / 100 + election),
+        }
+    }
+
+    /// These timers with up to `haste` times as many heartbeats. The timeout falls by as much as
+    /// their interval, so a heartbeat may be as late as before (rule R85).
+    #[must_use]
+    pub fn hastened(self, haste: u64, shortest_timeout: Micros) -> Plan {
+        let wanted = self.heartbeat.since(Micros(self.heartbeat.0 / haste));
+        let gain = wanted.min(self.timeout.since(shortest_timeout));
+        Plan {
+            timeout: self.timeout.since(gain),
+            heartbeat: self.heartbeat.since(gain),
+            failover: self.failover.since(Micros(gain.0 * SPREAD / 100)),
         }
     }
 }
@@ -163,6 +183,11 @@ impl Timers {
         self.pauses.longest(now)
     }
 
+    /// The usual time of a sync here.
+    pub fn sync(&self) -> Micros {
+        self.sync.get().unwrap_or_default()
+    }
+
     /// The usual round trip to `member`. Under load it includes a sync there.
     pub fn round_trip(&self, member: Member) -> Option<Micros> {
         self.trips[member.rank()].get()
@@ -176,7 +201,7 @@ impl Timers {
         let round_trip = *trips.get(followers.len().div_ceil(2)).or(trips.last())?;
         let pause = self.longest_pause(now);
         let is_loaded = now < self.synced_at + WINDOW + WINDOW;
-        Some(Delays { round_trip, is_loaded, sync: self.sync.get().unwrap_or_default(), pause })
+        Some(Delays { round_trip, is_loaded, sync: self.sync(), pause })
     }
 
     /// Whether it is time to [`Timers::step`].
@@ -199,7 +224,8 @@ impl Timers {
         // the heartbeat interval that the followers still know.
         let wanted = Micros(plan.timeout.0.max(timeout * 4 / 5));
         let mut next = Timers::with_timeout(tuning, wanted, goals);
-        if wanted == plan.timeout {
+        // A budget's heartbeats must be frequent before the timeout is short.
+        if wanted == plan.timeout || goals.budget.messages_per_second.is_some() {
             next.heartbeat_interval_us = next.heartbeat_interval_us.min(plan.heartbeat.0);
         }
         // A timer that is up to 4 % too short meets the goal, and is not worth a change.

@@ -6,6 +6,7 @@ use laconic_raft::{Cause, Index, Kind, Message as RaftMessage, Micros, Term, Why
 use laconic_records::message_type;
 use prost::{Message, Oneof};
 
+use super::annex::Annex;
 use super::repair::{Copies, Fetch};
 use crate::topics::Topics;
 
@@ -178,4 +179,13 @@ pub struct Frame {
     pub term: Term,
     /// The content.
     pub body: Body,
+    /// What it carries for the instruments.
+    pub annex: Annex,
+}
+
+impl Frame {
+    /// A frame without an annex.
+    pub fn new(number: u64, term: Term, body: Body) -> Frame {
+        Frame { number, term, body, annex: Annex::default() }
+    }
 }

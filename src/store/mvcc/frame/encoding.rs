@@ -10,6 +10,7 @@ use laconic_raft::message::{
 use laconic_raft::{Cause, Entry, Kind, Member, MemberSet, Message as RaftMessage, Micros};
 use prost::Message;
 
+use super::annex::{Annex, DiskMeter, TracedWrite};
 use super::body::{Answer, Ask, Body, Frame};
 use super::repair::{Copies, Fetch};
 use crate::state::RANKS;
@@ -92,6 +93,10 @@ pub(super) struct Fields {
     pub copies: Option<Copies>,
     #[prost(bytes = "vec", tag = "42")]
     pub topics: Vec<u8>,
+    #[prost(message, optional, tag = "43")]
+    pub meter: Option<DiskMeter>,
+    #[prost(message, repeated, tag = "44")]
+    pub traced: Vec<TracedWrite>,
 }
 
 /// Reads a frame's kind, and skips its other fields.
@@ -116,7 +121,9 @@ fn members(bits: u64) -> Option<MemberSet> {
 
 impl Fields {
     pub fn of(frame: &Frame) -> Fields {
-        let head = Fields { number: frame.number, term: frame.term, ..Fields::default() };
+        let Annex { meter, traced } = frame.annex.clone();
+        let head =
+            Fields { number: frame.number, term: frame.term, meter, traced, ..Fields::default() };
         match &frame.body {
             Body::Raft(message) => {
                 let kind = message.kind() as u32;
@@ -210,7 +217,8 @@ impl Fields {
                 Body::Raft(self.message(entries.collect())?)
             }
         };
-        Some(Frame { number: self.number, term: self.term, body })
+        let annex = Annex { meter: self.meter, traced: self.traced };
+        Some(Frame { number: self.number, term: self.term, body, annex })
     }
 
     fn message(&self, entries: Arc<[Entry]>) -> Option<RaftMessage> {

@@ -1,11 +1,13 @@
-//! The messages between members: their types in `body` and `repair`, and their encoding in
-//! `encoding`. [`version_1`] is the encoding of members that are not upgraded yet.
+//! The messages between members: their types in `body`, `repair` and `annex`, and their encoding
+//! in `encoding`. [`version_1`] is the encoding of members that are not upgraded yet.
 
+mod annex;
 mod body;
 mod encoding;
 mod repair;
 pub mod version_1;
 
+pub use annex::{Annex, DiskMeter, TracedWrite};
 pub use body::{Answer, Ask, Body, Frame, Query, ReadResult};
 pub use encoding::needs_repairs;
 pub use repair::{Copies, Copy, Fetch, Wanted};

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::apply::ApplyJob;
 use crate::command::RequestId;
-use crate::control::{Delays, Plan};
+use crate::control::{BudgetNews, Delays, Plan};
 use crate::disk::{SaveJob, WriteJob};
 use crate::error::Error;
 use crate::frame::ReadResult;
@@ -49,6 +49,8 @@ pub enum Action {
     Record(Record),
     /// Tell the operator what the controller has changed.
     Adjusted(Adjustment),
+    /// Tell the operator about the budget.
+    Budget(Box<BudgetNews>),
     /// Tell the operator about a change of leader.
     LeaderChanged(LeaderChange),
     /// Tell the operator about damage to this member's files.

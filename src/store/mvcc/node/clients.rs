@@ -65,6 +65,11 @@ impl Node {
         }
     }
 
+    /// How records name this member's request `id`.
+    pub fn request_number(&self, id: RequestId) -> u64 {
+        request_number(self.origin, id)
+    }
+
     /// How many requests wait at this member.
     pub fn waiting_requests(&self) -> usize {
         self.requests.count()

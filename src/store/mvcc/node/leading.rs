@@ -33,7 +33,7 @@ impl Node {
         let deadlines = [
             leadership.leases.deadline(),
             if leadership.leases.is_starting() { self.now } else { Micros::NEVER },
-            leadership.proposals.batch_due_at().unwrap_or(Micros::NEVER),
+            leadership.batch_due_at().unwrap_or(Micros::NEVER),
             leadership.handover.map_or(Micros::NEVER, |handover| handover.until),
             self.transfer_deadline(),
         ];

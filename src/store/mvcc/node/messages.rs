@@ -29,7 +29,10 @@ impl Node {
         if let Some(snapshot) = &snapshot {
             self.on_state_arrived(&snapshot.state);
         }
-        let Frame { number, term, body } = frame;
+        let Frame { number, term, body, annex } = frame;
+        if let Some(steering) = &mut self.leadership.steering {
+            steering.spending.on_frame(now, from, &body, annex.meter);
+        }
         let (kind, why) = body.kind_and_why();
         let slot = self.outbox.reserve_receipt();
         self.measures.on_frame(&self.raft, from);
@@ -197,7 +200,7 @@ impl Node {
                 self.measures.on_commit(now, &self.raft, through, self.state.index);
             }
             Event::BecameLeader { term, .. } => {
-                self.leadership = Leadership::default();
+                self.leadership = Leadership::new(now, self.settings.goals.budget);
                 self.on_new_leader(self.origin.member, term);
             }
             Event::SteppedDown { reason, .. } => {
@@ -237,7 +240,8 @@ impl Node {
             Body::Raft(message) => message.term(),
             _ => self.raft.term(),
         };
-        let frame = Frame { number: self.outbox.next_number(), term, body };
+        let mut frame = Frame::new(self.outbox.next_number(), term, body);
+        self.charge(&mut frame);
         let encoded = frame.encode();
 
         if let Body::Raft(Message::Append(append)) = &frame.body {

@@ -24,11 +24,12 @@
 //! - `snapshots` takes, sends and installs snapshots, and drops old entries.
 //! - `repairing` fetches copies of damaged values, and runs the scrub.
 //! - `refilling` closes a gap in a damaged log while there is no leader.
-//! - `tuning` runs the controller.
+//! - `tuning` runs the controller, and `budgeting` lets it keep a budget.
 //! - `users` lets reads of users and roles pass entries that take long to apply.
 
 mod action;
 mod applying;
+mod budgeting;
 mod clients;
 mod leading;
 mod messages;
@@ -187,6 +188,7 @@ impl Node {
         }
         self.announce_topics();
         self.send_notices();
+        self.keep_budget();
         self.repair();
         self.refill();
         self.report_divergence();

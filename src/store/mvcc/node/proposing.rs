@@ -18,7 +18,7 @@ impl Node {
     pub(super) fn enqueue(&mut self, from: Member, commands: Vec<Arc<[u8]>>) {
         assert!(self.raft.is_leader(), "a follower queues writes");
         let until = self.now + self.settings.request_timeout;
-        let Leadership { proposals, notices, .. } = &mut self.leadership;
+        let Leadership { proposals, notices, steering, .. } = &mut self.leadership;
         for command in commands {
             let proposal = Proposal::new(self.now, from, command, until);
             if !proposal.is_announcement {
@@ -26,7 +26,12 @@ impl Node {
                 if overlaps {
                     self.measures.on_overlap();
                 }
-                proposals.on_client_write(self.now, overlaps, self.settings.goals.batch_wait);
+                if let Some(steering) = steering {
+                    steering.spending.on_write(self.now, proposal.command.len(), overlaps);
+                    steering.pacer.on_write(self.now, overlaps);
+                } else {
+                    proposals.on_client_write(self.now, overlaps, self.settings.goals.batch_wait);
+                }
             }
             notices.on_write(self.now);
             proposals.push(proposal);
@@ -35,7 +40,11 @@ impl Node {
 
     /// Appends the queued writes to the log, as far as that is possible now.
     pub(super) fn propose(&mut self) {
-        if self.leadership.proposals.waits_for_more(self.now, &self.settings.tuning) {
+        let may_leave = match &mut self.leadership.steering {
+            Some(steering) => steering.pacer.release(self.now),
+            None => !self.leadership.proposals.waits_for_more(self.now, &self.settings.tuning),
+        };
+        if !may_leave {
             return;
         }
         if let Some(is_on) = self.leadership.proposals.close_batch(self.now) {

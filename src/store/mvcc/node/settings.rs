@@ -12,6 +12,8 @@ pub struct Settings {
     pub tuning: Tuning,
     /// The controller's goals.
     pub goals: Goals,
+    /// A write should be answered within this time, also if it waits for the budget.
+    pub latency_goal: Micros,
     /// How long a request may wait before it fails.
     pub request_timeout: Micros,
     /// This many new entries make a snapshot due, if the state file is not much larger than they.
@@ -37,7 +39,10 @@ impl Settings {
 
     /// The settings for a controller with these goals.
     pub fn for_goals(failover: Micros, batch_wait: Micros) -> Settings {
-        Settings::with(Goals { failover: Some(failover), batch_wait, heartbeat: None }, Micros(0))
+        Settings::with(
+            Goals { failover: Some(failover), batch_wait, ..Goals::default() },
+            Micros(0),
+        )
     }
 
     /// The settings for `goals`. Without a failover goal, `pinned` is the election timeout.
@@ -75,6 +80,7 @@ impl Settings {
         Settings {
             tuning,
             goals: Goals::default(),
+            latency_goal: Goals::LATENCY,
             request_timeout: Micros::from_seconds(5) + election_timeout,
             snapshot_entries: 100_000,
             snapshot_bytes: 16 << 20,

@@ -107,6 +107,9 @@ impl Node {
         let (write, released) = self.writer.end_write();
         self.timers.on_synced(now, written.took);
         self.measures.on_synced(now, write.since, written);
+        if let Some(steering) = &mut self.leadership.steering {
+            steering.spending.on_synced();
+        }
         let bytes = written.bytes as u32;
         self.record(Fact::Stored { entries: write.entries, bytes, took: written.took });
         self.send_released(released);

@@ -5,7 +5,7 @@ use laconic_records::{Decision, Fact, Knob, Reason};
 
 use super::Node;
 use super::action::{Action, Adjustment};
-use crate::control::{Delays, Goals, Plan, Timers};
+use crate::control::{Delays, Goals, Plan, Steering, Timers};
 use crate::frame::Body;
 
 impl Node {
@@ -42,14 +42,25 @@ impl Node {
 
     /// What a leader with a failover goal has measured, and the timers that it aims at.
     pub fn plan(&self) -> Option<(Delays, Plan)> {
+        let (delays, plan) = self.plan_for_goal()?;
+        let haste = self.steering().map_or(1, Steering::haste);
+        Some((delays, plan.hastened(haste, delays.shortest_timeout(&self.settings.tuning))))
+    }
+
+    /// The delays of an election among the other voters; `None` if none of them was timed.
+    pub(super) fn delays(&self) -> Option<Delays> {
+        let voters = self.raft.configuration().voters;
+        self.timers.delays(self.now, voters.without(MemberSet::only(self.origin.member)))
+    }
+
+    /// The slowest timers that meet the failover goal.
+    pub(super) fn plan_for_goal(&self) -> Option<(Delays, Plan)> {
         if !self.raft.is_leader() {
             return None;
         }
         let goals = self.settings.goals;
         let failover = goals.failover?;
-        let followers =
-            self.raft.configuration().voters.without(MemberSet::only(self.origin.member));
-        let delays = self.timers.delays(self.now, followers)?;
+        let delays = self.delays()?;
         Some((delays, Plan::new(failover, goals.heartbeat, delays, &self.settings.tuning)))
     }
 

@@ -38,7 +38,7 @@ async fn observe(api: &Api, detail: Detail) -> Result<Observation, Error> {
     Ok(Observation {
         cluster: format!("{:x}", api.node.identity.cluster_id),
         started_us: unix_now().since(api.profiler.clock.now()).0,
-        limits: api.flags.profile().budget,
+        limits: api.flags.profile().limits(),
         total: usage.total,
         clients: usage.clients,
         prefixes: usage.prefixes,

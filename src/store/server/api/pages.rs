@@ -5,6 +5,7 @@ use hyper::{HeaderMap, Response, StatusCode, Uri};
 use laconic_instruments::scrape::wanted_format;
 use laconic_mvcc::Error;
 use laconic_mvcc::api::alarm;
+use metrics::{counter, gauge};
 use serde_json::json;
 use tonic::body::Body;
 
@@ -12,7 +13,7 @@ use super::context::Api;
 use super::scrape;
 use crate::flags::{ETCD_MINOR_VERSION, ETCD_VERSION};
 use crate::member::events::DriverEvent;
-use crate::telemetry::metrics::{self, SERIES, families};
+use crate::telemetry::metrics::{SERIES, families};
 
 const JSON: &str = "application/json";
 const TEXT: &str = "text/plain; charset=utf-8";
@@ -78,7 +79,7 @@ pub async fn answer(api: &Api, uri: &Uri, headers: &HeaderMap) -> Response<Body>
         "/metrics" => match api.node.ask(DriverEvent::Observe).await {
             Ok(status) => {
                 let format = wanted_format(headers);
-                let series = scrape::render(api, status.metrics, format);
+                let series = scrape::render(api, &status.metrics, format);
                 page(StatusCode::OK, format.content_type(), series)
             }
             Err(error) => text(StatusCode::SERVICE_UNAVAILABLE, error),
@@ -204,8 +205,11 @@ impl Probe {
     }
 
     fn count(&self, check: &str, result: &Result<(), String>) {
-        metrics::gauge(&families::CHECK_PASSED, &[self.name, check]).set(u8::from(result.is_ok()));
+        gauge!(families::CHECK_PASSED, "type" => self.name, "name" => check.to_owned())
+            .set(u8::from(result.is_ok()));
         let status = if result.is_ok() { "success" } else { "error" };
-        metrics::counter(&families::CHECKS, &[self.name, check, status]).increment(1);
+        let name = check.to_owned();
+        counter!(families::CHECKS, "type" => self.name, "name" => name, "status" => status)
+            .increment(1);
     }
 }

@@ -7,28 +7,32 @@ use std::time::{Duration, Instant};
 use laconic_history::counts::{NotableEvent, adjustment_words, explain};
 use laconic_history::{Event, NodeReading};
 use laconic_mvcc::disk::Disk;
-use laconic_mvcc::node::{Action, Adjustment, ApplyJob, Node};
+use laconic_mvcc::frame::ReadResult;
+use laconic_mvcc::node::{Action, Adjustment, ApplyJob, Node, RequestId};
 use laconic_mvcc::repair::DamageEvent;
 use laconic_raft::{Member, Micros};
-use laconic_records::{MonotonicClock, Record};
+use laconic_records::{MonotonicClock, OperationKind, Record};
 use laconic_wal::{Flag, Folder};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
+use super::budget;
 use super::instruments::Instruments;
 use super::publisher::Publisher;
+use super::tracer::Tracer;
 use super::waiting::Waiting;
 use super::workers::{self, Workers};
 use crate::failure::{FORKED, Failure, REPLACE};
 use crate::flags::Flags;
 use crate::member::audience::Audience;
 use crate::member::contact::Contact;
-use crate::member::events::{DriverEvent, LinkState};
+use crate::member::events::{DriverEvent, LinkState, Waiter};
 use crate::member::handle::{DriverChannels, Handle};
 use crate::peers::Peers;
 use crate::tasks;
 use crate::telemetry::account::name_of;
-use crate::telemetry::{Telemetry, damage};
+use crate::telemetry::sensors::kernel;
+use crate::telemetry::{Telemetry, damage, spans};
 
 /// The most events in one turn.
 const TURN_EVENTS: usize = 256;
@@ -78,6 +82,7 @@ pub struct Driver {
     peers: Arc<Peers>,
     workers: Workers,
     instruments: Instruments,
+    tracer: Box<Tracer>,
     publisher: Publisher,
     waiting: Waiting,
     /// The latest records, for `laconic trace`.
@@ -109,6 +114,7 @@ impl Driver {
         let instruments = Instruments::open(&handle, &flags, clock);
         let contact = Contact::new(handle.identity.me(), clock.now(), flags.last_survivor);
         Ok(Driver {
+            tracer: Box::new(Tracer::new(&flags, &node)),
             node,
             clock,
             events: channels.events,
@@ -222,7 +228,11 @@ impl Driver {
         if pause >= SHORTEST_PAUSE {
             self.node.on_pause(now, pause);
             self.telemetry.profiler.note(NotableEvent::Paused(pause));
-            tracing::warn!("this process did not run for {:.2} s", pause.as_seconds());
+            tracing::warn!(
+                pause_us = pause.0,
+                "this process did not run for {:.2} s",
+                pause.as_seconds()
+            );
         }
         now
     }
@@ -239,6 +249,7 @@ impl Driver {
         for action in actions {
             self.perform(action);
         }
+        self.tracer.after_turn(&self.node);
         self.waiting.flush();
         self.instruments.flush();
         self.telemetry.meters.set_oldest_request(self.node.oldest_request_at());
@@ -247,10 +258,14 @@ impl Driver {
         }
     }
 
-    /// Gives the history the node's figures.
+    /// Gives the history the node's figures, and the node those of the kernel.
     fn read_node(&mut self, now: Micros) -> NodeReading {
         self.read_at = now;
-        let reading = NodeReading::of(&self.node, now);
+        if !self.node.goals().budget.is_empty() {
+            self.node.on_disk_counted(kernel::disk_meter());
+        }
+        let mut reading = NodeReading::of(&self.node, now);
+        reading.observation.message_times = spans::message_times();
         self.telemetry.meters.set_node(reading.clone(), std::mem::take(&mut self.longest_turn));
         reading
     }
@@ -281,23 +296,28 @@ impl Driver {
         match event {
             DriverEvent::Write(write, caller, waiter) => {
                 let id = self.node.write_as(now, write, caller);
+                self.tracer.on_request(&self.node, id, OperationKind::Put, waiter.span());
                 self.waiting.add_write(id, waiter);
             }
             DriverEvent::Read(waiter) => {
                 let id = self.node.read(now);
-                self.waiting.add_read(id, waiter);
+                self.add_read(id, waiter);
             }
             DriverEvent::CatchUp(waiter) => {
                 let id = self.node.catch_up(now);
-                self.waiting.add_read(id, waiter);
+                self.add_read(id, waiter);
             }
             DriverEvent::ReadUsers(waiter) => {
                 let id = self.node.read_users(now);
-                self.waiting.add_read(id, waiter);
+                self.add_read(id, waiter);
             }
             DriverEvent::Query(query, waiter) => {
                 let id = self.node.query(now, query);
-                self.waiting.add_read(id, waiter);
+                self.add_read(id, waiter);
+            }
+            DriverEvent::Frame(from, frame) => {
+                let span = self.tracer.on_frame(&self.node, now, from, &frame);
+                span.in_scope(|| self.node.receive(now, from, *frame, None));
             }
             DriverEvent::Call(call) => call(&mut self.node, now),
             DriverEvent::Link(member, state) => self.on_link(now, member, state),
@@ -316,6 +336,11 @@ impl Driver {
             DriverEvent::Stop(Err(failure)) => return Err(failure),
         }
         Ok(())
+    }
+
+    fn add_read(&mut self, id: RequestId, waiter: Waiter<ReadResult>) {
+        self.tracer.on_request(&self.node, id, OperationKind::Get, waiter.span());
+        self.waiting.add_read(id, waiter);
     }
 
     fn on_link(&mut self, now: Micros, member: Member, state: LinkState) {
@@ -341,7 +366,10 @@ impl Driver {
 
     fn perform(&mut self, action: Action) {
         match action {
-            Action::Send(to, bytes) => self.peers.send(to, bytes),
+            Action::Send(to, mut bytes) => {
+                let span = self.tracer.on_send(&self.node, &mut bytes);
+                self.peers.send(to, bytes, span);
+            }
             Action::CheckConnection(to) => self.peers.check(to),
             Action::SendSnapshot(to, frame, snapshot) => {
                 tasks::spawn(self.peers.clone().send_snapshot(to, frame, snapshot));
@@ -362,9 +390,10 @@ impl Driver {
             Action::Record(_) if self.telemetry.profiler.is_off => {}
             Action::Record(record) => self.record(record),
             Action::Adjusted(adjustment) => self.on_adjusted(adjustment),
+            Action::Budget(news) => budget::report(*news, &self.telemetry.profiler),
             Action::LeaderChanged(change) => {
                 let name = |rank| name_of(&self.node.state().members, Member(rank));
-                tracing::info!("{}", explain(change, name).words);
+                tracing::info!(term = change.term, "{}", explain(change, name).words);
                 self.telemetry.profiler.note(NotableEvent::LeaderChanged(change));
             }
         }
@@ -375,6 +404,7 @@ impl Driver {
             self.recent.pop_front();
         }
         self.recent.push_back(record);
+        self.tracer.on_record(&self.node, &record);
         self.instruments.record(&record, &self.node);
     }
 
@@ -386,10 +416,11 @@ impl Driver {
             Adjustment::BatchWait(_) => tracing::debug!("{words}"),
             Adjustment::Timers(_, plan) => {
                 let meets_goal = goals.failover.is_some_and(|goal| plan.failover <= goal);
+                let failover_us = plan.failover.0;
                 if meets_goal {
-                    tracing::info!("{words}");
+                    tracing::info!(failover_us, "{words}");
                 } else {
-                    tracing::warn!("{words}");
+                    tracing::warn!(failover_us, "{words}");
                 }
             }
         }

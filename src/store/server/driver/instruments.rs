@@ -13,15 +13,17 @@ use laconic_mvcc::node::Node;
 use laconic_raft::{Event, Member, Micros, To};
 use laconic_records::{Fact, Membership, MonotonicClock, OperationKind, Record, Sink};
 use laconic_util::private;
+use metrics::gauge;
 use tokio::sync::watch;
 
+use super::budget;
 use super::lag::Lags;
 use crate::flags::Flags;
 use crate::member::events::Status;
 use crate::member::handle::Handle;
 use crate::member::view::View;
 use crate::telemetry::account::name_of;
-use crate::telemetry::metrics::{self, DiskFigures, SERIES, families};
+use crate::telemetry::metrics::{DiskFigures, SERIES, calls_of, families, histogram, set_clock};
 use crate::telemetry::sensors::kernel::count_disk_writes;
 
 /// The black box, the record file and the metrics of one member. The driver owns them.
@@ -49,13 +51,13 @@ const PURPOSES: [(Purpose, &str); 8] = [
 
 fn new_sink(ranks: &Membership, flags: &Flags, started: f64) -> MetricsSink {
     let name = printable(flags.name.as_bytes());
-    let mut limits = flags.profile().budget;
+    let mut limits = flags.profile().limits();
     if limits.is_empty() {
         // About twice what an isolated put at a follower costs.
         limits.messages_per_commit = Some(4.0 * ranks.count() as f64);
     }
-    let calls = metrics::calls_of(&ranks.address(ranks.me()).to_string(), &name);
-    let mut sink = MetricsSink::of_server(ranks, &name, &limits, calls);
+    let calls = calls_of(&ranks.address(ranks.me()).to_string(), &name);
+    let mut sink = MetricsSink::of_server(ranks, &limits, calls);
     sink.publish_start(started);
     sink
 }
@@ -90,7 +92,11 @@ fn publish_costs(sink: &mut MetricsSink, costs: &Costs) {
 fn log(record: &Record, node: &Node) {
     let members = &node.state().members;
     let name = |rank: Member| (rank.rank() < members.slots.len()).then(|| name_of(members, rank));
-    tracing::info!("{}", with_names(&format!("{} {}", record.source, record.fact), name));
+    tracing::info!(
+        term = node.raft().term(),
+        "{}",
+        with_names(&format!("{} {}", record.source, record.fact), name)
+    );
 }
 
 /// Moves the file of the previous start to `previous/`, because it may show a crash.
@@ -106,7 +112,7 @@ fn keep_previous(folder: &Path, source: Member, extension: &str) {
 
 impl Instruments {
     pub fn open(handle: &Handle, flags: &Arc<Flags>, clock: MonotonicClock) -> Instruments {
-        metrics::set_clock(clock);
+        set_clock(clock);
         let source = handle.identity.me();
         let out = flags.out.as_deref();
         let boxes = flags.black_box.as_deref();
@@ -134,7 +140,7 @@ impl Instruments {
         }
     }
 
-    /// Makes room for the series of new members. This resets the counters, like a restart.
+    /// Makes room for the series of new members.
     fn cover(&mut self, ranks: usize, node: &Node) {
         if ranks <= self.ranks.count() {
             return;
@@ -219,6 +225,7 @@ impl Instruments {
             sink.publish_measured(&family::PEER_LAG, &[&peer.to_string()], lag);
         }
         publish_for_etcd(node, pending_writes);
+        budget::publish(node);
         Status { json: self.status_json(now, node), metrics: self.sinks.metrics.handle() }
     }
 
@@ -242,20 +249,20 @@ fn publish_for_etcd(node: &Node, pending_writes: usize) {
     let raft = node.raft();
     let state = node.state();
     for (family, value) in [
-        (&families::HAS_LEADER, raft.trusted_leader().is_some().into()),
-        (&families::IS_LEADER, raft.is_leader().into()),
-        (&families::COMMITTED, raft.commit()),
-        (&families::APPLIED, state.index),
-        (&families::PENDING, pending_writes as u64),
+        (families::HAS_LEADER, raft.trusted_leader().is_some().into()),
+        (families::IS_LEADER, raft.is_leader().into()),
+        (families::COMMITTED, raft.commit()),
+        (families::APPLIED, state.index),
+        (families::PENDING, pending_writes as u64),
     ] {
-        metrics::gauge(family, &[]).set(value as f64);
+        gauge!(family).set(value as f64);
     }
     for follower in raft.followers() {
         if let Some(slot) = state.members.slots.get(follower.member.rank())
             && let Some(trip) = follower.round_trip
         {
             let id = format!("{:x}", slot.member.id);
-            let trips = metrics::histogram(&families::ROUND_TRIP_SECONDS, &[&id]);
+            let trips = histogram(&families::ROUND_TRIP_SECONDS, &[&id]);
             trips.observe(Duration::from_micros(trip.0));
         }
     }

@@ -24,6 +24,8 @@ use crate::member::handle::Handle;
 use crate::member::identity::{self, Identity};
 use crate::tasks::locked;
 use crate::telemetry::metrics::{DiskFigures, SERIES};
+use crate::telemetry::sensors::kernel;
+use crate::telemetry::spans::{Parent, span_below};
 use crate::telemetry::{Telemetry, damage};
 
 /// A write that takes this long is logged.
@@ -97,7 +99,12 @@ fn check_room(folder: &Folder, handle: &Handle) {
     let is_needed_for_quorum = 2 * others.count() <= voters.len();
     let is_filled_by_store = view.state.size() > room.size / 4;
     if is_needed_for_quorum || is_filled_by_store {
-        tracing::error!("{}: only {} bytes are free", folder.name(), room.free);
+        tracing::error!(
+            free_bytes = room.free,
+            "{}: only {} bytes are free",
+            folder.name(),
+            room.free
+        );
         let alarm = handle.no_space_alarm();
         handle.inbox.blocking_send(DriverEvent::call(|node, now| {
             node.write(now, alarm);
@@ -111,7 +118,8 @@ fn write(disk: &mut Disk<Folder>, job: &WriteJob) -> Result<Written, StoreError>
     disk.sync()?;
     let took = began.elapsed();
     if took >= SLOW_WRITE {
-        tracing::warn!("the disk took {took:.1?} for a write of {bytes} bytes");
+        let took_us = took.as_micros() as u64;
+        tracing::warn!(took_us, bytes, "the disk took {took:.1?} for a write of {bytes} bytes");
     }
     let syncs = if job.snapshot.is_some() {
         &SERIES.catch_up_syncs
@@ -131,6 +139,7 @@ fn keep_log(
     handle: &Handle,
     telemetry: &Telemetry,
 ) {
+    kernel::mark_log_thread();
     let mut unchecked = 0;
     for job in jobs {
         match job {
@@ -174,6 +183,7 @@ fn keep_log(
 }
 
 fn save(job: Arc<SaveJob>, log: &Sender<LogJob>) -> Result<SaveResult, StoreError> {
+    let _span = span_below!(Parent::Root, "snapshot", index = job.snapshot.state.index);
     let saved = job.run()?;
     SERIES.snapshot_syncs.increment(1);
     tracing::info!(index = job.snapshot.state.index, bytes = saved.bytes, "saved a snapshot");
@@ -264,7 +274,9 @@ fn keep_snapshots(
 
 fn keep_repairing(jobs: Receiver<Box<RepairJob>>, handle: &Handle) {
     for job in jobs {
+        let span = job.repair_task().map(|task| span_below!(Parent::Root, "repair", task));
         let result = job.run();
+        drop(span);
         handle
             .inbox
             .blocking_send(DriverEvent::call(move |node, now| node.on_repair_done(now, result)));

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use laconic_history::MemberHistory;
-use laconic_mvcc::control::Goals;
+use laconic_mvcc::control::{Budget, Goals};
 use laconic_mvcc::node::Settings;
 use laconic_raft::Micros;
 use laconic_raft::tuning::Reads;
@@ -26,6 +26,7 @@ impl Flags {
         // The timeout counts only if there is no failover goal.
         let pinned_timeout = Micros::from_millis(self.election_timeout.unwrap_or_default());
         let mut settings = Settings::with(self.goals()?, pinned_timeout);
+        settings.latency_goal = self.latency_goal();
         let count = if self.snapshot_count == 0 { SNAPSHOT_COUNT } else { self.snapshot_count };
         settings.snapshot_entries = count;
         settings.kept_entries = settings.kept_entries.min(count);
@@ -52,6 +53,16 @@ impl Flags {
             .unwrap_or(of_profile.max(Micros(batch_wait.0.saturating_mul(3))))
     }
 
+    /// Each limit from its flag, or else from the profile.
+    pub fn budget(&self) -> Budget {
+        let stated = self.profile().budget();
+        Budget {
+            messages_per_second: self.budget_messages_per_second.or(stated.messages_per_second),
+            syncs_per_second: self.budget_syncs_per_second.or(stated.syncs_per_second),
+            bytes_per_day: self.budget_bytes_per_day.or(stated.bytes_per_day),
+        }
+    }
+
     fn goals(&self) -> Result<Goals, Failure> {
         let profile = self.profile();
         let failover =
@@ -75,6 +86,7 @@ impl Flags {
             failover: if is_pinned { None } else { Some(failover) },
             batch_wait,
             heartbeat: self.heartbeat_interval.map(Micros::from_millis),
+            budget: self.budget(),
         })
     }
 

@@ -62,6 +62,11 @@ pub fn read(arguments: &[String], environment: &Environment) -> Result<Invocatio
     let supported = supported_arguments(&settings, &command, &mut warnings)?;
     let mut flags = Flags::try_parse_from(supported).map_err(|error| as_one_line(&error))?;
     flags.adopt_listed_peer_urls();
+    if flags.enable_distributed_tracing && flags.collector().is_none() {
+        flags.enable_distributed_tracing = false;
+        let rule = "must be HOST:PORT, without TLS";
+        warnings.push(format!("no spans are exported: --distributed-tracing-address {rule}"));
+    }
     if flags.profile.is_none()
         && let Some(name) = environment.get("LACONIC_PROFILE").filter(|name| !name.is_empty())
     {

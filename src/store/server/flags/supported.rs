@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use clap::builder::BoolishValueParser;
 use clap::{ArgAction, Parser, value_parser};
-use laconic_store_budget::Profile;
+use hyper::http::uri::Authority;
+use laconic_store_budget::{Profile, parse_size};
 
 use super::choices::{ClusterState, CompactionMode, LogFormat, Logger, TlsVersion};
 use super::url::{Url, sorted};
@@ -226,6 +227,34 @@ pub struct Flags {
     #[arg(long, value_name = "HOSTS", value_delimiter = ',', help_heading = "Access")]
     pub host_whitelist: Vec<String>,
 
+    /// Export spans over OTLP, and continue the traces of callers
+    #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t)]
+    #[arg(value_parser = BoolishValueParser::new(), help_heading = "Tracing")]
+    pub enable_distributed_tracing: bool,
+    /// The collector, which must take gRPC without TLS
+    #[arg(long, value_name = "HOST:PORT", default_value = "localhost:4317")]
+    #[arg(help_heading = "Tracing")]
+    pub distributed_tracing_address: String,
+    /// The service in the traces
+    #[arg(long, value_name = "NAME", default_value = "etcd", help_heading = "Tracing")]
+    pub distributed_tracing_service_name: String,
+    /// This member in the traces [default: its name]
+    #[arg(long, value_name = "NAME", help_heading = "Tracing")]
+    pub distributed_tracing_instance_id: Option<String>,
+    /// Export this many of a million requests whose caller has no trace
+    #[arg(long, value_name = "N", default_value_t, help_heading = "Tracing")]
+    #[arg(value_parser = value_parser!(u64).range(..=1_000_000))]
+    pub distributed_tracing_sampling_rate: u64,
+
+    /// The budget for the messages between all members
+    #[arg(long, value_name = "N", value_parser = limit, help_heading = "Laconic only")]
+    pub budget_messages_per_second: Option<u64>,
+    /// The budget for the syncs of all members together
+    #[arg(long, value_name = "N", value_parser = limit, help_heading = "Laconic only")]
+    pub budget_syncs_per_second: Option<u64>,
+    /// The budget for what each member writes to its disk, such as 20GB
+    #[arg(long, value_name = "SIZE", value_parser = parse_size, help_heading = "Laconic only")]
+    pub budget_bytes_per_day: Option<u64>,
     /// Replace a dead leader within this time [default: 3s]
     #[arg(long, value_name = "TIME", value_parser = goal, help_heading = "Laconic only")]
     pub failover_goal: Option<Duration>,
@@ -239,7 +268,7 @@ pub struct Flags {
     /// Let a write wait this long to share its messages and its sync with others [default: 0]
     #[arg(long, value_name = "TIME", value_parser = goal, help_heading = "Laconic only")]
     pub batch_wait: Option<Duration>,
-    /// `laconic doctor` calls a request slow after this time [default: 100ms]
+    /// A request is slow after this time; a budget may use half of it [default: 100ms]
     #[arg(long, value_name = "TIME", value_parser = goal, help_heading = "Laconic only")]
     pub latency_goal: Option<Duration>,
     /// Keep no metrics of calls, records, budget or history; only to measure what they cost
@@ -249,10 +278,17 @@ pub struct Flags {
     /// These goals and a budget: default, flash, regions, or a TOML file [env: LACONIC_PROFILE]
     #[arg(long, value_name = "NAME", value_parser = Profile::load, help_heading = "Laconic only")]
     pub profile: Option<Profile>,
-    /// Keep the spans of one request in N, for `laconic trace`
+    /// Open spans for one request in N, and one message of each type in N
     #[arg(long, value_name = "1/N", default_value = "1/100", env = "LACONIC_SPANS")]
     #[arg(value_parser = sampling, help_heading = "Laconic only")]
     pub spans: u64,
+    /// Write those spans to DIR/NAME.json, as a Chrome trace
+    #[arg(long, value_name = "DIR", help_heading = "Laconic only")]
+    pub chrome_trace: Option<PathBuf>,
+    /// The size of that file and of NAME.previous.json together
+    #[arg(long, value_name = "SIZE", default_value = "64MB")]
+    #[arg(value_parser = trace_size, help_heading = "Laconic only")]
+    pub chrome_trace_bytes: u64,
     /// Name this many of the busiest clients and key prefixes in /metrics, for all who can read it
     #[arg(long, value_name = "N", default_value_t = 0, help_heading = "Laconic only")]
     #[arg(value_parser = value_parser!(u8).range(..=100))]
@@ -330,6 +366,14 @@ fn goal(text: &str) -> Result<Duration, &'static str> {
     humantime::parse_duration(text).map_err(|_| "must be a time with its unit, such as 50ms or 3s")
 }
 
+fn limit(text: &str) -> Result<u64, &'static str> {
+    text.parse().ok().filter(|count| *count > 0).ok_or("must be a whole number above 0")
+}
+
+fn trace_size(text: &str) -> Result<u64, &'static str> {
+    Some(parse_size(text)?).filter(|bytes| *bytes >= 100_000).ok_or("must be at least 100kB")
+}
+
 fn sampling(text: &str) -> Result<u64, &'static str> {
     let every =
         if text == "1" { Some(1) } else { text.strip_prefix("1/").and_then(|n| n.parse().ok()) };
@@ -337,6 +381,15 @@ fn sampling(text: &str) -> Result<u64, &'static str> {
 }
 
 impl Flags {
+    /// The collector, if spans are exported. Earlier versions ignored its flag, so an address that
+    /// cannot be used is only a warning.
+    pub(crate) fn collector(&self) -> Option<Authority> {
+        let address = &self.distributed_tracing_address;
+        let address = address.trim_start_matches("http://").trim_start_matches("dns:///");
+        let address: Authority = address.trim_end_matches('/').parse().ok()?;
+        (self.enable_distributed_tracing && address.port().is_some()).then_some(address)
+    }
+
     pub(crate) fn profile(&self) -> Profile {
         self.profile.unwrap_or_default()
     }

@@ -41,10 +41,7 @@ const IGNORED: &[(&[&str], &str)] = &[
     ),
     (&["grpc-keepalive-"], "clients may ping at any rate, and TCP detects dead ones"),
     (&["raft-read-timeout", "raft-write-timeout"], "members replace a silent connection"),
-    (
-        &["metrics", "enable-pprof", "enable-distributed-tracing", "distributed-tracing-"],
-        "see /metrics, --black-box and --out",
-    ),
+    (&["metrics", "enable-pprof"], "see /metrics, --black-box and --out"),
     (&["enable-v2", "enable-v2v3", "v2-deprecation"], "Laconic serves only the v3 API"),
     (&["client-cert-file", "client-key-file"], "the JSON gateway opens no connection"),
     (

@@ -12,6 +12,7 @@ use laconic_history::{
 };
 use laconic_mvcc::node::Node;
 use laconic_raft::Micros;
+use metrics::gauge;
 use rustix::process::{Resource, getrlimit};
 
 use super::keeper::{Done, Job, Keeper};
@@ -21,7 +22,7 @@ use crate::member::handle::Handle;
 use crate::peers::Peers;
 use crate::security::tls::Tls;
 use crate::telemetry::Telemetry;
-use crate::telemetry::metrics::{self, DiskFigures, families};
+use crate::telemetry::metrics::{DiskFigures, families};
 use crate::telemetry::sensors::client_links;
 use crate::telemetry::sensors::kernel::{Kernel, count_disk_writes, memory_kills};
 use crate::telemetry::sensors::meters::HistoryRequest;
@@ -161,7 +162,7 @@ impl Sampler {
     fn run(mut self, requests: &Receiver<HistoryRequest>) {
         loop {
             let request = self.sleep(requests);
-            if self.telemetry.meters.longest_wait(self.now()).0 >= self.flags.latency_goal().0 / 2 {
+            if self.telemetry.meters.longest_wait(self.now()) >= self.suspicious_wait() {
                 self.is_busy = true;
                 self.peers.probe_all();
             }
@@ -183,6 +184,13 @@ impl Sampler {
                 Err(RecvTimeoutError::Disconnected) => return,
             }
         }
+    }
+
+    /// A request that waits this long is a reason to probe the links.
+    fn suspicious_wait(&self) -> Micros {
+        // A budget can hold a write for half of the goal.
+        let quarters = if self.flags.budget().is_empty() { 2 } else { 3 };
+        Micros(self.flags.latency_goal().0 * quarters / 4)
     }
 
     /// Waits for a tick or a request, and counts how late that ends.
@@ -255,7 +263,7 @@ impl Sampler {
         let flags = &self.flags;
         let revision = self.handle.view().state.keys.revision();
         let census = meters.holdings.census(now, revision, flags.latency_goal());
-        metrics::gauge(&families::SLOW_WATCHERS, &[]).set(census.late_watchers as f64);
+        gauge!(families::SLOW_WATCHERS).set(census.late_watchers as f64);
         slice.late = census.late;
         slice.locks = meters.locks.census(now, || self.handle.view().state.keys.clone());
         slice.levels.extend(census.levels);
@@ -280,7 +288,7 @@ impl Sampler {
         let now = self.started + self.now();
         let mut state = self.reading.observation.without_counts();
         state.cluster = format!("{:x}", self.handle.identity.cluster_id);
-        state.limits = self.flags.profile().budget;
+        state.limits = self.flags.profile().limits();
         let is_short_of_files = self.max_connections < self.flags.max_connections.into();
         MemberHistory {
             state,

@@ -10,6 +10,7 @@ use laconic_mvcc::state::{Members, Slot};
 use laconic_mvcc::values::ValueFiles;
 use laconic_raft::Index;
 use laconic_wal::Folder;
+use metrics::counter;
 
 use crate::failure::{FORKED, Failure, REPLACE};
 use crate::flags::Flags;
@@ -17,7 +18,7 @@ use crate::member::handle::Handle;
 use crate::member::identity::{Identity, random};
 use crate::peers::{Dialled, Hello, dial};
 use crate::security::tls::Tls;
-use crate::telemetry::metrics::{self, DiskFigures, families};
+use crate::telemetry::metrics::{DiskFigures, families};
 
 const POLL: Duration = Duration::from_millis(200);
 /// A recovery that takes this long may need the operator.
@@ -112,7 +113,7 @@ pub fn report_repairs(repairs: &[Repair]) {
     for repair in repairs {
         tracing::error!("{repair}; repairing it");
         DiskFigures::count_damaged_file();
-        metrics::counter(&families::REPAIRS, &[repair.kind()]).increment(1);
+        counter!(families::REPAIRS, "kind" => repair.kind()).increment(1);
     }
 }
 

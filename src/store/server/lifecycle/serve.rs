@@ -42,7 +42,7 @@ use crate::peers::{Peers, Unapplied, report_failed_start};
 use crate::security::auth::Tokens;
 use crate::security::tls::Tls;
 use crate::tasks;
-use crate::telemetry::{Telemetry, logging};
+use crate::telemetry::{Telemetry, logging, metrics};
 
 /// The most connections on the peer ports, and on the metrics ports.
 const OTHER_CONNECTIONS: usize = 128;
@@ -93,7 +93,8 @@ fn start(arguments: &[String]) -> Result<Exit, Failure> {
     }
     // Everything that a member writes is private.
     umask(Mode::RWXG | Mode::RWXO);
-    logging::start(&flags)?;
+    metrics::install_recorder();
+    let span_outputs = logging::start(&flags)?;
     for warning in warnings {
         tracing::warn!("{warning}");
     }
@@ -101,7 +102,8 @@ fn start(arguments: &[String]) -> Result<Exit, Failure> {
     let core = Builder::new_current_thread().enable_all().build().map_err(cannot_start_threads)?;
     let clients = client_threads().map_err(cannot_start_threads)?;
     let result = core.block_on(run(flags.into(), &clients));
-    // Let the last answers leave.
+    drop(span_outputs);
+    // Let the last answers and spans leave.
     std::thread::sleep(Duration::from_millis(100));
     // A thread may be stuck on a stalled disk, so none is waited for.
     core.shutdown_background();

@@ -6,7 +6,7 @@ use laconic_history::counts::Observation;
 use laconic_instruments::metrics::MetricsHandle;
 use laconic_mvcc::Error;
 use laconic_mvcc::command::{Caller, Write};
-use laconic_mvcc::frame::{Query, ReadResult};
+use laconic_mvcc::frame::{Frame, Query, ReadResult};
 use laconic_mvcc::measure::Timeline;
 use laconic_mvcc::node::Node;
 use laconic_mvcc::state::Outcome;
@@ -57,6 +57,12 @@ impl<T> Waiter<T> {
         !matches!(self.payer, Payer::Member)
     }
 
+    /// The span of its call, if that is sampled.
+    pub fn span(&self) -> Option<&tracing::Span> {
+        let Payer::Call(account) = &self.payer else { return None };
+        Some(account.span()).filter(|span| !span.is_disabled())
+    }
+
     pub fn has_left(&self) -> bool {
         self.reply.is_closed()
     }
@@ -80,7 +86,7 @@ impl<T> Waiter<T> {
 pub struct Status {
     /// The text of `/status`.
     pub json: String,
-    /// The series that are computed from the node's records.
+    /// The member's series, with fresh gauges of its node.
     pub metrics: MetricsHandle,
 }
 
@@ -97,6 +103,8 @@ pub enum DriverEvent {
     ReadUsers(Waiter<ReadResult>),
     /// Ask the leader about a lease or a member.
     Query(Query, Waiter<ReadResult>),
+    /// A frame from another member, without a snapshot.
+    Frame(Member, Box<Frame>),
     Call(NodeCall),
     Link(Member, LinkState),
     /// This member has caught up, and may serve clients.

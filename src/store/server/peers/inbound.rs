@@ -9,6 +9,7 @@ use laconic_mvcc::frame::{Frame, VERSION};
 use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::{Members, RANKS, Slot};
 use laconic_raft::Member;
+use metrics::counter;
 use prost::Message;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufStream};
 use tokio_util::sync::CancellationToken;
@@ -22,8 +23,10 @@ use crate::connections::listen::{Connection, ConnectionInfo, HANDSHAKE_TIMEOUT, 
 use crate::member::contact::Links;
 use crate::member::events::DriverEvent;
 use crate::tasks;
+use crate::telemetry::account::name_of;
 use crate::telemetry::damage::NO_ROOM_FOR_SNAPSHOT;
-use crate::telemetry::metrics::{self, DiskFigures, Rejection, families};
+use crate::telemetry::metrics::{DiskFigures, Rejection, families};
+use crate::telemetry::spans::{Parent, span_below};
 
 fn invalid(why: impl Into<String>) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, why.into())
@@ -166,7 +169,7 @@ impl Peers {
     async fn receive(&self, mut input: Receiver, from: Member, slot: &Slot) -> io::Result<()> {
         self.on_hello(from, slot);
         let id = format!("{:x}", slot.member.id);
-        let received = metrics::counter(&families::PEER_BYTES_RECEIVED, &[&id]);
+        let received = counter!(families::PEER_BYTES_RECEIVED, "From" => id.clone());
         // A removed member learns of its removal when it connects again.
         while !self.handle.view().is_removed(from, slot.since) {
             let on_heard = || self.signs(from).on_heard(self.telemetry.profiler.clock.now());
@@ -184,7 +187,7 @@ impl Peers {
             if frame.body.has_snapshot() {
                 return self.receive_snapshot(input.into_stream(), from, frame).await;
             }
-            self.handle.tell_node(move |node, now| node.receive(now, from, frame, None)).await;
+            self.handle.inbox.send(DriverEvent::Frame(from, Box::new(frame))).await;
         }
         Ok(())
     }
@@ -196,6 +199,8 @@ impl Peers {
         from: Member,
         frame: Frame,
     ) -> io::Result<()> {
+        let peer = name_of(&self.handle.view().state.members, from);
+        let _span = span_below!(Parent::Root, "receive_snapshot", peer);
         let values = self.handle.value_files();
         let decoded = tasks::blocking(move || {
             let mut input = Blocking(stream);
@@ -208,7 +213,7 @@ impl Peers {
         }
         // A damaged snapshot is not a stranger's connection, so the error gets another kind.
         let (snapshot, mut stream) = decoded.map_err(io::Error::other)?;
-        tracing::info!(index = snapshot.state.index, "received a snapshot");
+        tracing::info!(peer, index = snapshot.state.index, "received a snapshot");
         self.handle
             .tell_node(move |node, now| node.receive(now, from, frame, Some(snapshot)))
             .await;

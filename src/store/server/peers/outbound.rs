@@ -11,10 +11,12 @@ use laconic_mvcc::frame::{REPAIRS_SINCE, VERSION};
 use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::{Members, RANKS, Slot};
 use laconic_raft::{Member, Micros};
+use metrics::counter;
 use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
+use tracing::{Instrument, Span};
 
 use super::blocking::{Blocking, SILENCE_TIMEOUT};
 use super::handshake::{Dialled, Hello, TOO_OLD, dial, write_message};
@@ -28,7 +30,8 @@ use crate::member::values::Patience;
 use crate::security::tls::Tls;
 use crate::tasks::{self, locked};
 use crate::telemetry::Telemetry;
-use crate::telemetry::metrics::{self, families};
+use crate::telemetry::metrics::families;
+use crate::telemetry::spans::{Parent, span_below};
 
 /// The limits of the queue to one member. Further frames are dropped, and the core resends.
 const QUEUE_FRAMES: usize = 16_384;
@@ -42,6 +45,7 @@ const MAX_EARLIER_URLS: usize = 8;
 struct Queued {
     bytes: Vec<u8>,
     at: Instant,
+    span: Span,
     _room: OwnedSemaphorePermit,
 }
 
@@ -173,7 +177,7 @@ impl Peers {
     /// Times a receipt from `member`. Unlike a check, this never closes the connection.
     fn probe(&self, member: Member) {
         if self.meter(member).begin_probe(self.telemetry.profiler.clock.now()) {
-            self.send(member, Vec::new());
+            self.send(member, Vec::new(), Span::none());
         }
     }
 
@@ -228,10 +232,10 @@ impl Peers {
     }
 
     /// Queues a frame. If the queue is full, the frame is lost, as on any network.
-    pub fn send(&self, to: Member, bytes: Vec<u8>) {
+    pub fn send(&self, to: Member, bytes: Vec<u8>, span: Span) {
         let link = &self.links[to.rank()];
         if let Ok(_room) = link.room.clone().try_acquire_many_owned(bytes.len() as u32) {
-            let _ = link.queue.try_send(Queued { bytes, at: Instant::now(), _room });
+            let _ = link.queue.try_send(Queued { bytes, at: Instant::now(), span, _room });
         }
     }
 
@@ -290,14 +294,14 @@ impl Peers {
             };
             let id = format!("{:x}", slot.member.id);
             let name = member_name(&slot.member.name, slot.member.id);
-            let failures = metrics::counter(&families::PEER_FAILURES, &[&id]);
+            let failures = counter!(families::PEER_FAILURES, "To" => id.clone());
             link.meter.on_dialling(self.telemetry.profiler.clock.now());
             let connected = self.connect(&slot, Traffic::Frames).await;
             let is_refused = |error: &io::Error| error.kind() == io::ErrorKind::ConnectionRefused;
             link.signs.set_down(connected.as_ref().is_err_and(is_refused));
             match connected {
                 Ok(dialled) => {
-                    tracing::info!("connected to member {name}");
+                    tracing::info!(peer = name, "connected to member {name}");
                     last_error = None;
                     let is_replaced = |now: &Option<Slot>| {
                         now.as_ref().is_some_and(|now| now.since != slot.since)
@@ -308,7 +312,10 @@ impl Peers {
                         _ = slots.wait_for(is_replaced) => false,
                     };
                     if is_silent {
-                        tracing::warn!("the connection to member {name} has gone silent");
+                        tracing::warn!(
+                            peer = name,
+                            "the connection to member {name} has gone silent"
+                        );
                     }
                     link.meter.on_closed(self.telemetry.profiler.clock.now());
                     self.report(rank, LinkState::Closed).await;
@@ -318,7 +325,7 @@ impl Peers {
                     link.meter.on_failed(&error);
                     let error = error.to_string();
                     if last_error.as_ref() != Some(&error) {
-                        tracing::warn!("cannot reach member {name}: {error}");
+                        tracing::warn!(peer = name, "cannot reach member {name}: {error}");
                         self.report(rank, LinkState::Unreachable).await;
                         last_error = Some(error);
                     }
@@ -348,7 +355,7 @@ impl Peers {
         };
         let ask = || {
             meter.begin_probe(clock.now());
-            self.send(rank, Vec::new());
+            self.send(rank, Vec::new(), Span::none());
         };
         on_receipt();
         meter.on_open(clock.now(), socket, version);
@@ -391,7 +398,8 @@ impl Peers {
         let index = snapshot.state.index;
         let name = member_name(&slot.member.name, slot.member.id);
         let id = format!("{:x}", slot.member.id);
-        let sent = metrics::counter(&families::PEER_BYTES_SENT, &[&id]);
+        let sent = counter!(families::PEER_BYTES_SENT, "To" => id.clone());
+        let _span = span_below!(Parent::Root, "send_snapshot", peer = name, index);
         let transfer = async {
             let Dialled { mut stream, welcome, .. } = self.connect(&slot, Traffic::Beside).await?;
             let version = welcome.version;
@@ -418,8 +426,12 @@ impl Peers {
         };
         let failure = transfer.await.err().map(|error| error.to_string());
         match &failure {
-            None => tracing::info!(index, "sent a snapshot to member {name}"),
-            Some(error) => tracing::warn!("cannot send a snapshot to member {name}: {error}"),
+            None => tracing::info!(peer = name, index, "sent a snapshot to member {name}"),
+            Some(error) => tracing::warn!(
+                peer = name,
+                index,
+                "cannot send a snapshot to member {name}: {error}"
+            ),
         }
         let failure = failure.unwrap_or_default();
         self.telemetry.profiler.record(Event::SnapshotSent { to: to.0, failure });
@@ -435,19 +447,23 @@ async fn pump(
     id: &str,
     meter: &LinkMeter,
 ) -> io::Result<()> {
-    let sent = metrics::counter(&families::PEER_BYTES_SENT, &[id]);
+    let sent = counter!(families::PEER_BYTES_SENT, "To" => id.to_owned());
     let opened = Instant::now();
-    while let Some(Queued { bytes, at, _room }) = queued.recv().await {
+    while let Some(Queued { bytes, at, span, _room }) = queued.recv().await {
         let is_stale = at + STALE_AFTER <= opened;
-        if !is_stale && let Some(bytes) = translate(bytes, version) {
-            write_message(&mut stream, &bytes).await?;
-            sent.increment(bytes.len() as u64);
-            meter.on_sent(bytes.len());
-        }
-        // Frames that wait together share a packet.
-        if queued.is_empty() {
-            stream.flush().await?;
-        }
+        let write = async {
+            if !is_stale && let Some(bytes) = translate(bytes, version) {
+                write_message(&mut stream, &bytes).await?;
+                sent.increment(bytes.len() as u64);
+                meter.on_sent(bytes.len());
+            }
+            // Frames that wait together share a packet.
+            if queued.is_empty() {
+                stream.flush().await?;
+            }
+            io::Result::Ok(())
+        };
+        write.instrument(span).await?;
     }
     Ok(())
 }

@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
-use laconic_history::counts::{NotableEvent, Span, member_name};
+use hyper::HeaderMap;
+use laconic_history::counts::{NotableEvent, Span, longest_prefix, member_name, printable};
 use laconic_history::{ErrorKind, ReadHashes, RequestError, ServedRequest, Stage, Timing, Usage};
 use laconic_mvcc::api::{Event, Request, Response};
 use laconic_mvcc::state::Members;
@@ -14,9 +15,10 @@ use laconic_raft::{Member, Micros};
 use laconic_records::MonotonicClock;
 use prost::Message;
 use tracing::Instrument;
+use tracing::field::Empty;
 
 use super::kubernetes::Controllers;
-use super::spans;
+use super::spans::{self, Parent, span_below, stage_of};
 use crate::flags::Flags;
 use crate::tasks::locked;
 
@@ -50,13 +52,13 @@ pub fn update(change: impl FnOnce(&mut ServedRequest)) {
     let _ = CURRENT.try_with(|account| change(&mut account.served()));
 }
 
-/// Runs `work`, and adds its time to this `stage` of the current call.
-pub async fn in_stage<T>(stage: Stage, work: impl Future<Output = T>) -> T {
+/// Runs `work`, which hashes a password, as a stage of the current call.
+pub async fn hashing_password<T>(work: impl Future<Output = T>) -> T {
     let Some(account) = current() else { return work.await };
     let clock = account.profiler.clock;
     let began = clock.now();
-    let result = work.await;
-    account.served().spend(stage, clock.now().since(began));
+    let result = work.instrument(stage_of!(account.span, "password")).await;
+    account.served().spend(Stage::Password, clock.now().since(began));
     result
 }
 
@@ -83,6 +85,8 @@ pub struct Profiler {
     slow_after: Micros,
     latency_goal: Micros,
     spans_every: u64,
+    /// How many of a million requests begin an exported trace; `None` if no span is exported.
+    exported_per_million: Option<u64>,
     /// How many requests could have been sampled.
     requests: AtomicU64,
     state: Mutex<ProfilerState>,
@@ -132,6 +136,9 @@ impl Profiler {
             slow_after,
             latency_goal: flags.latency_goal(),
             spans_every: flags.spans,
+            exported_per_million: flags
+                .enable_distributed_tracing
+                .then_some(flags.distributed_tracing_sampling_rate),
             requests: AtomicU64::new(0),
             state: Mutex::new(ProfilerState { usage, ..ProfilerState::default() }),
         }
@@ -171,10 +178,23 @@ impl Profiler {
         locked(&self.state).last_scan = Some(words.into());
     }
 
-    /// Counts a request, and returns whether it gets a span.
-    fn sample(&self) -> bool {
+    /// The span that the caller with these `headers` is in, if this member exports spans.
+    pub fn caller(&self, headers: &HeaderMap) -> Option<Parent> {
+        self.exported_per_million?;
+        Parent::parse(headers.get(Parent::HEADER)?.to_str().ok()?)
+    }
+
+    /// Counts a request, and returns the parent of its span if it gets one. As in etcd, a `caller`
+    /// that has a span decides whether ours is exported.
+    fn sample(&self, caller: Option<Parent>) -> Option<Parent> {
+        const MILLION: u64 = 1_000_000;
         let count = self.requests.fetch_add(1, Ordering::Relaxed) + 1;
-        count.is_multiple_of(self.spans_every)
+        let is_drawn = |rate| hash(count) % MILLION < rate;
+        match caller {
+            Some(caller) if caller.is_exported() => Some(caller),
+            None if self.exported_per_million.is_some_and(is_drawn) => Some(Parent::Root),
+            _ => count.is_multiple_of(self.spans_every).then_some(Parent::Local),
+        }
     }
 
     /// Counts a request that has ended. Returns the line to log about it, if any: the caller logs
@@ -197,7 +217,7 @@ impl Profiler {
         let is_slow = served.timing == Timing::Timed && took >= self.slow_after;
         let skipped = if is_slow { state.slow_log.admit(now) } else { None };
         let is_logged = skipped.is_some();
-        let is_sampled = !span.is_disabled();
+        let is_sampled = !span.is_disabled() && served.timing == Timing::Timed;
         if is_logged || is_sampled {
             let stages = served.stages.iter().map(|(stage, time)| (stage.words(name), *time));
             state.usage.keep_span(Span {
@@ -244,6 +264,31 @@ pub fn name_of(members: &Members, rank: Member) -> String {
     member.map_or_else(|| rank.to_string(), |member| member_name(&member.name, member.id))
 }
 
+fn request_span(parent: &Parent, operation: &str) -> tracing::Span {
+    span_below!(
+        parent,
+        "request",
+        operation,
+        client = Empty,
+        prefix = Empty,
+        error = Empty,
+        otel.name = Empty,
+        otel.kind = "server",
+        otel.status_code = Empty,
+    )
+}
+
+/// Fills in the fields that are known only when a request ends.
+fn complete(span: &tracing::Span, served: &ServedRequest) {
+    span.record("client", printable(served.sender().as_bytes()));
+    span.record("prefix", printable(longest_prefix(&served.key)));
+    if let Some(error) = &served.error {
+        // Its text could quote the request.
+        span.record("error", tracing::field::debug(error.kind));
+        span.record("otel.status_code", "error");
+    }
+}
+
 /// How a long read has waited for its turn.
 pub struct ScanWait {
     pub asked_at: Micros,
@@ -270,6 +315,7 @@ impl Account {
         client: &Arc<str>,
         operation: &'static str,
         timing: Timing,
+        caller: Option<Parent>,
     ) -> Arc<Account> {
         let mut served = ServedRequest {
             client: client.clone(),
@@ -279,12 +325,11 @@ impl Account {
             ..ServedRequest::default()
         };
         served.tally.requests = 1;
-        let span = match timing {
-            Timing::Timed if !profiler.is_off && profiler.sample() => {
-                spans::open(operation, profiler.clock)
-            }
-            _ => tracing::Span::none(),
-        };
+        let is_timed = timing == Timing::Timed && !profiler.is_off;
+        let parent =
+            if is_timed { profiler.sample(caller) } else { caller.filter(Parent::is_exported) };
+        let span = parent.map_or_else(tracing::Span::none, |it| request_span(&it, operation));
+        spans::keep_runs(&span, profiler.clock);
         Arc::new(Account {
             profiler: profiler.clone(),
             served: Mutex::new(served),
@@ -297,7 +342,7 @@ impl Account {
     /// Runs a read on a thread of its own, after this `wait`, and adds the time of both.
     pub fn run_scan<T>(&self, wait: ScanWait, read: impl FnOnce() -> T) -> T {
         let behind = if wait.was_behind_others { self.profiler.last_scan() } else { None };
-        let result = self.span.in_scope(read);
+        let result = self.span.in_scope(|| stage_of!(self.span, "read").in_scope(read));
         let took = self.profiler.clock.now().since(wait.admitted_at);
         let mut served = self.served();
         served.behind_read = behind;
@@ -317,7 +362,12 @@ impl Account {
 
     /// An account for one request on this stream.
     pub fn beside(&self, operation: &'static str) -> Arc<Account> {
-        Account::open(&self.profiler, &self.served().client, operation, Timing::Timed)
+        Account::open(&self.profiler, &self.served().client, operation, Timing::Timed, None)
+    }
+
+    /// The call's span. It is disabled unless the call is sampled.
+    pub const fn span(&self) -> &tracing::Span {
+        &self.span
     }
 
     pub fn served(&self) -> MutexGuard<'_, ServedRequest> {
@@ -366,7 +416,12 @@ impl Drop for Account {
             served.error = self.missed_deadline(now.since(served.began));
         }
         if let Some(line) = self.profiler.finish(now, &mut served, &self.span) {
-            tracing::warn!("slow request: {line}");
+            let took_us = served.tally.busy_us;
+            tracing::warn!(operation = served.operation, took_us, "slow request: {line}");
+        }
+        if !self.span.is_disabled() {
+            // An exported span ends when it was last left.
+            self.span.in_scope(|| complete(&self.span, &served));
         }
     }
 }

@@ -76,7 +76,7 @@ impl<S: Subscriber> Layer<S> for JsonLines {
 }
 
 /// Starts the log and the spans, and makes any panic end the process.
-pub fn start(flags: &Flags) -> Result<(), Failure> {
+pub fn start(flags: &Flags) -> Result<spans::Outputs, Failure> {
     // etcd's levels `panic` and `fatal` have no counterpart.
     let level = flags.log_level.parse().unwrap_or(Level::ERROR);
     let mut outputs = Outputs::open(flags)?;
@@ -94,12 +94,14 @@ pub fn start(flags: &Flags) -> Result<(), Failure> {
         }
     };
     let ours = tracing_subscriber::filter::Targets::new().with_target("laconic", level);
-    tracing_subscriber::registry().with(lines.with_filter(ours)).with(spans::layer()).init();
+    let (mut layers, span_outputs) = spans::layers(flags)?;
+    layers.push(lines.with_filter(ours).boxed());
+    tracing_subscriber::registry().with(layers).init();
     // A member that has lost a thread would look alive and do nothing.
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         report(panic);
         std::process::abort();
     }));
-    Ok(())
+    Ok(span_outputs)
 }

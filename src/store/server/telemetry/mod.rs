@@ -11,7 +11,7 @@ mod log_queue;
 pub mod logging;
 pub mod metrics;
 pub mod sensors;
-mod spans;
+pub mod spans;
 
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;

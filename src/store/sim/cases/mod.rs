@@ -1,5 +1,6 @@
 //! Tests with scripted faults. The judge checks every answer in them too.
 
+mod budgets;
 mod costs;
 mod cut_off;
 mod explaining;

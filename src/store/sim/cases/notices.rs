@@ -113,7 +113,7 @@ fn r75_a_follower_that_has_named_no_topics_hears_of_every_commit() {
     let (mut cluster, [leader, old, new]) = started();
     // The leader sees what an older version would send after a restart.
     let number = laconic_records::numbers_before(cluster.process(old).incarnation + 1) + 1;
-    let frame = Frame { number, term: cluster.node(old).raft().term(), body: Body::Alive };
+    let frame = Frame::new(number, cluster.node(old).raft().term(), Body::Alive);
     let rank = cluster.hosts[old].rank;
     cluster.input(leader, |node, now| node.receive(now, rank, frame, None));
     let grant = Call::Write(Write::Grant(LeaseGrantRequest { id: 1, ttl: 5 }));

@@ -104,7 +104,7 @@ fn r49_a_leader_ignores_a_write_that_was_forwarded_in_an_earlier_term() {
     let raft = cluster.node(leader).raft();
     let from = cluster.hosts[follower].rank;
     let body = Body::Forward(vec![raft.log().entry(raft.commit()).unwrap().command.clone()]);
-    let late = Frame { number: 1, term: raft.term() - 1, body };
+    let late = Frame::new(1, raft.term() - 1, body);
     cluster.input(leader, |node, now| node.receive(now, from, late, None));
     cluster.run_for(MOMENT);
     assert_eq!(cluster.revision_at(leader), 2);

@@ -7,6 +7,7 @@ use super::confirmations::Confirmations;
 use super::lease_timers::LeaseTimers;
 use super::notices::Notices;
 use super::proposals::Proposals;
+use crate::control::{Budget, Steering};
 
 /// A transfer of leadership in progress. Writes wait meanwhile.
 #[derive(Clone, Copy, Debug)]
@@ -25,9 +26,25 @@ pub struct Leadership {
     pub leases: LeaseTimers,
     pub notices: Notices,
     pub handover: Option<Handover>,
+    /// `None` without a budget.
+    pub steering: Option<Box<Steering>>,
 }
 
 impl Leadership {
+    /// The parts of a leader that is elected now.
+    pub fn new(now: Micros, budget: Budget) -> Leadership {
+        let steering = (!budget.is_empty()).then(|| Box::new(Steering::new(now, budget)));
+        Leadership { steering, ..Leadership::default() }
+    }
+
+    /// When the queued writes stop waiting for others; `None` if they do not wait.
+    pub fn batch_due_at(&self) -> Option<Micros> {
+        match &self.steering {
+            Some(steering) => steering.pacer.due_at(),
+            None => self.proposals.batch_due_at(),
+        }
+    }
+
     /// Whether it has no work.
     pub fn is_idle(&self) -> bool {
         self.proposals.is_idle()

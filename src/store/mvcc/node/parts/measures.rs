@@ -1,5 +1,5 @@
 //! Keeps a member's costs, the timelines of its requests, and the evidence about its leaders. No
-//! decision of the protocol depends on any of this.
+//! decision of the protocol depends on any of this, except for the waits that a budget causes.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use laconic_raft::tuning::Reads;
 use laconic_raft::{Index, Member, Message, Micros, Raft, Term, Unstored};
 use laconic_wal::Written;
 
-use crate::frame::Body;
+use crate::frame::{Body, DiskMeter};
 use crate::measure::{
     Agreement, Awaited, Costs, FirstCopies, Heavy, LeaderChange, LeaderEvidence, LeaderWrite,
     Progress, Purpose, Rounds, Timeline,
@@ -32,6 +32,8 @@ pub struct Ended {
 #[derive(Debug, Default)]
 pub struct Measures {
     costs: Costs,
+    /// What the kernel has last counted.
+    counted: DiskMeter,
     evidence: LeaderEvidence,
     /// At a leader: the rounds of all requests, and those of writes alone.
     leader_rounds: Rounds,
@@ -68,6 +70,19 @@ fn others_needed(raft: &Raft) -> u64 {
 impl Measures {
     pub const fn costs(&self) -> &Costs {
         &self.costs
+    }
+
+    pub const fn on_disk_counted(&mut self, counted: DiskMeter) {
+        self.counted = counted;
+    }
+
+    /// The kernel's counts. The log's own stand in where there are none, as on a disk in memory.
+    pub fn disk_meter(&self) -> DiskMeter {
+        DiskMeter {
+            syncs: self.counted.syncs.max(self.costs.syncs),
+            log_bytes: self.counted.log_bytes.max(self.costs.written),
+            other_bytes: self.counted.other_bytes,
+        }
     }
 
     pub const fn evidence_mut(&mut self) -> &mut LeaderEvidence {

@@ -55,7 +55,7 @@ fn frames() -> Vec<Frame> {
         Body::Alive,
     ];
     let bodies = messages.map(Body::Raft).into_iter().chain(others);
-    bodies.map(|body| Frame { number: 99, term, body }).collect()
+    bodies.map(|body| Frame::new(99, term, body)).collect()
 }
 
 #[test]
@@ -72,7 +72,7 @@ fn r75_topics_survive_their_frame_and_go_to_no_older_member() {
     let index = WatchIndex::default();
     let _waiter = index.subscribe(&"locks/a".into(), &Default::default(), || ());
     for topics in [Arc::default(), index.audience().topics] {
-        let frame = Frame { number: 99, term: 7, body: Body::Watching(topics) };
+        let frame = Frame::new(99, 7, Body::Watching(topics));
         assert!(needs_repairs(&frame.encode()));
         assert_eq!(Frame::decode(&frame.encode()), Some(frame));
     }

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use laconic_history::Stage;
 use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::{AuthChange, Write};
@@ -89,7 +88,7 @@ pub async fn authenticate(
     });
     let origin = CREDENTIALS.with(|it| it.origin.clone());
     let check = api.passwords.check(&user, &request.password, &origin);
-    account::in_stage(Stage::Password, check).await?;
+    account::hashing_password(check).await?;
     if api.tokens.lacks_key(&auth) {
         if api.tokens.lacks_key(&api.node.view().state.auth) {
             api.node.write(AuthChange::TokenKey(new_key()?).into()).await?;
@@ -122,7 +121,7 @@ pub async fn add_user(api: Arc<Api>, request: UserAddRequest) -> Changed {
     let mut user = User { name: request.name, options, ..User::default() };
     if user.has_password() {
         let hash = api.passwords.hash(request.password);
-        user.password = account::in_stage(Stage::Password, hash).await?;
+        user.password = account::hashing_password(hash).await?;
     }
     change(&api, AuthChange::AddUser(user)).await
 }
@@ -131,7 +130,7 @@ pub async fn change_password(api: Arc<Api>, request: ChangePasswordRequest) -> C
     let ChangePasswordRequest { name, password, hashed_password } = request;
     // As in etcd, an empty password leaves an empty hash, which no password matches.
     let password = if hashed_password.is_empty() && !password.is_empty() {
-        account::in_stage(Stage::Password, api.passwords.hash(password)).await?
+        account::hashing_password(api.passwords.hash(password)).await?
     } else {
         BASE64_STANDARD.decode(hashed_password).map_err(|_| Error::NoPasswordUser)?.into()
     };

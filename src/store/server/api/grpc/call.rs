@@ -132,7 +132,9 @@ impl Call {
         let path = uri.path();
         let waits_on_purpose = is_open_ended(path) || path.ends_with("/Snapshot");
         let timing = if waits_on_purpose { Timing::Untimed } else { Timing::Timed };
-        let account = Account::open(&api.profiler, &client.name, operation(path), timing);
+        let caller = api.profiler.caller(headers);
+        let account = Account::open(&api.profiler, &client.name, operation(path), timing, caller);
+        account.span().record("otel.name", path.trim_start_matches('/'));
         let is_go_client = is_go_client(headers);
         {
             let mut served = account.served();

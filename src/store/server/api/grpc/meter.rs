@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use hyper::HeaderMap;
 use hyper::header::HeaderName;
-use laconic_instruments::metrics::Counter;
 use laconic_records::{AnswerKind, OperationKind};
+use metrics::{Counter, Label, counter};
 use tokio::time::{Instant, timeout_at};
 use tonic::{Code, Status};
 
 use crate::tasks::locked;
 use crate::telemetry::metrics::families::{CALL_SECONDS, CALLS_HANDLED, CALLS_STARTED};
-use crate::telemetry::metrics::{self, Latency};
+use crate::telemetry::metrics::{Latency, count_answer, histogram};
 
 static TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
 
@@ -73,14 +73,20 @@ impl Counted {
     fn count(self, code: Code, took: Duration) {
         let outcome = if code == Code::Ok { AnswerKind::Ok } else { AnswerKind::Fail };
         match (self, code) {
-            (Counted::Timed(operation), _) => metrics::count_answer(operation, outcome, Some(took)),
+            (Counted::Timed(operation), _) => count_answer(operation, outcome, Some(took)),
             (Counted::Never, _) | (Counted::OpenEnded, Code::Ok) => {}
             // The client has stopped waiting, which is how such a call usually ends.
             (_, Code::Cancelled | Code::DeadlineExceeded) => {}
-            (Counted::Waiting(operation), _) => metrics::count_answer(operation, outcome, None),
-            (Counted::OpenEnded, _) => metrics::count_answer(OperationKind::Get, outcome, None),
+            (Counted::Waiting(operation), _) => count_answer(operation, outcome, None),
+            (Counted::OpenEnded, _) => count_answer(OperationKind::Get, outcome, None),
         }
     }
+}
+
+/// The labels of a method, or of a method and a status, with these `values`.
+fn labels(values: &[&str]) -> Vec<Label> {
+    let names = ["grpc_type", "grpc_service", "grpc_method", "grpc_code"];
+    names.into_iter().zip(values).map(|(name, value)| Label::new(name, value.to_string())).collect()
 }
 
 /// The series of one method. Finding them by their labels would slow every call down.
@@ -116,8 +122,8 @@ impl MethodSeries {
             service: service.to_owned(),
             method: method.to_owned(),
             counted: Counted::of(service, method),
-            started: metrics::counter(&CALLS_STARTED, &[kind, service, method]),
-            succeeded: metrics::counter(&CALLS_HANDLED, &[kind, service, method, "OK"]),
+            started: counter!(CALLS_STARTED, labels(&[kind, service, method])),
+            succeeded: counter!(CALLS_HANDLED, labels(&[kind, service, method, "OK"])),
             seconds: OnceLock::new(),
         }));
         all.push((path.to_owned(), series));
@@ -126,13 +132,13 @@ impl MethodSeries {
 
     fn count_end(&self, code: Code, took: Duration) {
         let MethodSeries { kind, service, method, .. } = self;
-        let seconds = || Latency(metrics::histogram(&CALL_SECONDS, &[kind, service, method]));
+        let seconds = || Latency(histogram(&CALL_SECONDS, &[kind, service, method]));
         // etcd's alert on slow unary calls must not fire because a client waits for a lock.
         let is_candidate = self.counted == Counted::Waiting(OperationKind::Put);
         if !is_candidate {
             self.seconds.get_or_init(seconds).observe(took);
         }
-        let handled = |code: &str| metrics::counter(&CALLS_HANDLED, &[kind, service, method, code]);
+        let handled = |code: &str| counter!(CALLS_HANDLED, labels(&[kind, service, method, code]));
         // The labels have Go's names of the codes. Only two differ from tonic's.
         match code {
             Code::Ok => self.succeeded.increment(1),

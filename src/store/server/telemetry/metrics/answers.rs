@@ -3,15 +3,17 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use laconic_instruments::metrics::{Calls, MetricsHandle};
+use laconic_instruments::metrics::Calls;
 use laconic_records::{AnswerKind, OperationKind};
+
+use super::series::exporter;
 
 /// A process runs one member. It is set before that member serves clients.
 static CALLS: OnceLock<Arc<Calls>> = OnceLock::new();
 
 /// The series of the member with the ID `replica` and this `name`. The first call makes them.
 pub fn calls_of(replica: &str, name: &str) -> Arc<Calls> {
-    CALLS.get_or_init(|| Arc::new(Calls::new(replica, name))).clone()
+    CALLS.get_or_init(|| Arc::new(Calls::new(exporter().of_member(replica, name)))).clone()
 }
 
 /// Counts the answer to a call. One that waits on purpose has no duration.
@@ -19,8 +21,4 @@ pub fn count_answer(operation: OperationKind, outcome: AnswerKind, took: Option<
     if let Some(calls) = CALLS.get() {
         calls.count(operation, outcome, took);
     }
-}
-
-pub fn handle() -> Option<MetricsHandle> {
-    CALLS.get().map(|calls| calls.handle())
 }

@@ -2,6 +2,142 @@
 //! and alerts work. That is why some gauges end in `_total`, and some counters do not.
 
 use laconic_instruments::metrics::family::{Family, FamilyKind, Occurs};
+use metrics::{describe_counter, describe_gauge};
+
+pub const BUDGET_LIMIT: &str = "laconic_budget_limit";
+pub const BUDGET_SMALLEST: &str = "laconic_budget_smallest_limit";
+pub const BATCH_WAIT: &str = "laconic_budget_batch_wait_seconds";
+pub const BUDGET_DECISIONS: &str = "laconic_budget_decisions_total";
+pub const SPANS_EXPORTED: &str = "laconic_spans_exported_total";
+pub const REQUESTS: &str = "laconic_consensus_requests_total";
+pub const SYNCS: &str = "laconic_syncs_total";
+pub const REPAIRS: &str = "laconic_repairs_total";
+pub const FOLDER_BYTES: &str = "laconic_folder_bytes";
+pub const LAST_BACKUP: &str = "laconic_last_backup_timestamp_seconds";
+pub const ALARM: &str = "laconic_alarm";
+pub const REJECTED: &str = "laconic_connections_rejected_total";
+pub const CALLS_STARTED: &str = "grpc_server_started_total";
+pub const CALLS_HANDLED: &str = "grpc_server_handled_total";
+pub const SERVER_VERSION: &str = "etcd_server_version";
+pub const CLUSTER_VERSION: &str = "etcd_cluster_version";
+pub const SERVER_ID: &str = "etcd_server_id";
+pub const HAS_LEADER: &str = "etcd_server_has_leader";
+pub const IS_LEADER: &str = "etcd_server_is_leader";
+pub const IS_LEARNER: &str = "etcd_server_is_learner";
+pub const LEADER_CHANGES: &str = "etcd_server_leader_changes_seen_total";
+pub const COMMITTED: &str = "etcd_server_proposals_committed_total";
+pub const APPLIED: &str = "etcd_server_proposals_applied_total";
+pub const PENDING: &str = "etcd_server_proposals_pending";
+pub const FAILED_WRITES: &str = "etcd_server_proposals_failed_total";
+pub const QUOTA: &str = "etcd_server_quota_backend_bytes";
+pub const PROMOTIONS: &str = "etcd_server_learner_promote_successes";
+pub const HEALTHY: &str = "etcd_server_health_success";
+pub const UNHEALTHY: &str = "etcd_server_health_failures";
+pub const CHECK_PASSED: &str = "etcd_server_healthcheck";
+pub const CHECKS: &str = "etcd_server_healthchecks_total";
+pub const SIZE: &str = "etcd_mvcc_db_total_size_in_bytes";
+pub const SIZE_IN_USE: &str = "etcd_mvcc_db_total_size_in_use_in_bytes";
+pub const RANGES: &str = "etcd_mvcc_range_total";
+pub const PUTS: &str = "etcd_mvcc_put_total";
+pub const DELETIONS: &str = "etcd_mvcc_delete_total";
+pub const TRANSACTIONS: &str = "etcd_mvcc_txn_total";
+pub const PUT_BYTES: &str = "etcd_debugging_mvcc_total_put_size_in_bytes";
+pub const KEYS: &str = "etcd_debugging_mvcc_keys_total";
+pub const REVISION: &str = "etcd_debugging_mvcc_current_revision";
+pub const COMPACTED: &str = "etcd_debugging_mvcc_compact_revision";
+pub const WATCHERS: &str = "etcd_debugging_mvcc_watcher_total";
+pub const SLOW_WATCHERS: &str = "etcd_debugging_mvcc_slow_watcher_total";
+pub const WATCH_STREAMS: &str = "etcd_debugging_mvcc_watch_stream_total";
+pub const EVENTS: &str = "etcd_debugging_mvcc_events_total";
+pub const GRANTS: &str = "etcd_debugging_lease_granted_total";
+pub const REVOCATIONS: &str = "etcd_debugging_lease_revoked_total";
+pub const RENEWALS: &str = "etcd_debugging_lease_renewed_total";
+pub const AUTH_REVISION: &str = "etcd_debugging_auth_revision";
+pub const CLIENT_BYTES_SENT: &str = "etcd_network_client_grpc_sent_bytes_total";
+pub const CLIENT_BYTES_RECEIVED: &str = "etcd_network_client_grpc_received_bytes_total";
+pub const PEER_BYTES_SENT: &str = "etcd_network_peer_sent_bytes_total";
+pub const PEER_BYTES_RECEIVED: &str = "etcd_network_peer_received_bytes_total";
+pub const PEER_FAILURES: &str = "etcd_network_peer_sent_failures_total";
+pub const KNOWN_PEERS: &str = "etcd_network_known_peers";
+pub const ACTIVE_PEERS: &str = "etcd_network_active_peers";
+pub const MAX_FILES: &str = "process_max_fds";
+
+/// Gives the global recorder the help text of each counter and gauge.
+pub fn describe() {
+    describe_gauge!(BUDGET_LIMIT, "What the cluster may spend, by limit.");
+    describe_gauge!(
+        BUDGET_SMALLEST,
+        "At the leader, the smallest limit that could be met; 0 if the stated one can."
+    );
+    describe_gauge!(BATCH_WAIT, "How long this leader lets writes wait for the budget.");
+    describe_counter!(
+        BUDGET_DECISIONS,
+        "Decisions of the controller, by the limit that they follow."
+    );
+    describe_counter!(SPANS_EXPORTED, "Spans that were sent to the collector, by outcome.");
+    describe_counter!(REQUESTS, "Requests that needed consensus, by the role of this member.");
+    describe_counter!(SYNCS, "Writes that were synced to disk, by cause.");
+    describe_counter!(REPAIRS, "Repairs of this member's data, by kind.");
+    describe_gauge!(FOLDER_BYTES, "The size of the files that this member needs.");
+    describe_gauge!(
+        LAST_BACKUP,
+        "When this member last sent a whole backup; 0 if it remembers none."
+    );
+    describe_gauge!(ALARM, "Whether this alarm is raised.");
+    describe_counter!(REJECTED, "Connections that were rejected, by reason.");
+    describe_those_of_etcd();
+}
+
+fn describe_those_of_etcd() {
+    describe_counter!(CALLS_STARTED, "Calls that have begun.");
+    describe_counter!(CALLS_HANDLED, "Calls that have ended, by their status.");
+    describe_gauge!(SERVER_VERSION, "The etcd version that this member reports.");
+    describe_gauge!(CLUSTER_VERSION, "The etcd version that the cluster reports.");
+    describe_gauge!(SERVER_ID, "This member's ID.");
+    describe_gauge!(HAS_LEADER, "Whether this member knows a leader.");
+    describe_gauge!(IS_LEADER, "Whether this member leads.");
+    describe_gauge!(IS_LEARNER, "Whether this member has no vote.");
+    describe_counter!(LEADER_CHANGES, "New leaders that this member has seen.");
+    describe_gauge!(COMMITTED, "The commit index.");
+    describe_gauge!(APPLIED, "The applied index.");
+    describe_gauge!(PENDING, "Writes that wait for their result.");
+    describe_counter!(
+        FAILED_WRITES,
+        "Writes that timed out, were refused under load or lost their client."
+    );
+    describe_gauge!(QUOTA, "The quota.");
+    describe_counter!(PROMOTIONS, "Learners promoted through this member.");
+    describe_counter!(HEALTHY, "Requests for /health that passed.");
+    describe_counter!(UNHEALTHY, "Requests for /health that failed.");
+    describe_gauge!(CHECK_PASSED, "Whether this check passed when it last ran.");
+    describe_counter!(CHECKS, "Runs of each check, by result.");
+    describe_gauge!(SIZE, "The size that the quota limits.");
+    describe_gauge!(SIZE_IN_USE, "The size of keys and history. It equals the total size.");
+    describe_counter!(RANGES, "Ranges served by this member.");
+    describe_counter!(PUTS, "Puts served by this member.");
+    describe_counter!(DELETIONS, "Deletions served by this member.");
+    describe_counter!(TRANSACTIONS, "Transactions served by this member.");
+    describe_gauge!(PUT_BYTES, "Bytes of keys and values that clients asked to put.");
+    describe_gauge!(KEYS, "Current keys.");
+    describe_gauge!(REVISION, "The current revision.");
+    describe_gauge!(COMPACTED, "The revision of the last compaction.");
+    describe_gauge!(WATCHERS, "Open watchers.");
+    describe_gauge!(SLOW_WATCHERS, "Watchers whose events are late.");
+    describe_gauge!(WATCH_STREAMS, "Open watch streams.");
+    describe_counter!(EVENTS, "Events sent to watchers.");
+    describe_counter!(GRANTS, "Leases granted through this member.");
+    describe_counter!(REVOCATIONS, "Leases revoked through this member.");
+    describe_counter!(RENEWALS, "Renewals that this member received.");
+    describe_gauge!(AUTH_REVISION, "The revision of the users and roles.");
+    describe_counter!(CLIENT_BYTES_SENT, "Bytes of responses.");
+    describe_counter!(CLIENT_BYTES_RECEIVED, "Bytes of requests.");
+    describe_counter!(PEER_BYTES_SENT, "Bytes sent to a member.");
+    describe_counter!(PEER_BYTES_RECEIVED, "Bytes received from a member.");
+    describe_counter!(PEER_FAILURES, "Failed attempts to connect to a member.");
+    describe_gauge!(KNOWN_PEERS, "Whether that member is in the cluster.");
+    describe_gauge!(ACTIVE_PEERS, "Whether this member is connected to that one.");
+    describe_gauge!(MAX_FILES, "The limit on open files.");
+}
 
 /// The upper bounds of the buckets of every histogram, in seconds. Each doubles the one before.
 const SECONDS: [f64; 17] = [
@@ -11,122 +147,24 @@ const SECONDS: [f64; 17] = [
 
 type Text = &'static str;
 
-const fn counter(name: Text, labels: &'static [Text], help: Text) -> Family {
-    let kind = FamilyKind::Counter;
-    Family { name, kind, unit: "", help, labels, buckets: &[], occurs: Occurs::InProcess }
-}
-
-const fn gauge(name: Text, labels: &'static [Text], help: Text) -> Family {
-    Family { kind: FamilyKind::Gauge, ..counter(name, labels, help) }
-}
-
 const fn histogram(name: Text, labels: &'static [Text], help: Text) -> Family {
     let kind = FamilyKind::Histogram;
-    Family { kind, unit: "seconds", buckets: &SECONDS, ..counter(name, labels, help) }
+    Family {
+        name,
+        kind,
+        unit: "seconds",
+        help,
+        labels,
+        buckets: &SECONDS,
+        occurs: Occurs::InProcess,
+    }
 }
 
-pub const REQUESTS: Family = counter(
-    "laconic_consensus_requests_total",
-    &["operation", "at"],
-    "Requests that needed consensus, by the role of this member.",
-);
-pub const SYNCS: Family =
-    counter("laconic_syncs_total", &["cause"], "Writes that were synced to disk, by cause.");
-pub const REPAIRS: Family =
-    counter("laconic_repairs_total", &["kind"], "Repairs of this member's data, by kind.");
-pub const FOLDER_BYTES: Family =
-    gauge("laconic_folder_bytes", &[], "The size of the files that this member needs.");
-pub const LAST_BACKUP: Family = gauge(
-    "laconic_last_backup_timestamp_seconds",
-    &[],
-    "When this member last sent a whole backup; 0 if it remembers none.",
-);
-pub const ALARM: Family = gauge("laconic_alarm", &["alarm"], "Whether this alarm is raised.");
-pub const REJECTED: Family = counter(
-    "laconic_connections_rejected_total",
-    &["reason"],
-    "Connections that were rejected, by reason.",
-);
-
-// The registry has a family of this name too, with other labels. A scrape lists them as one.
-pub const CLIENT_REQUESTS: Family =
-    counter("laconic_client_requests_total", &["client"], "Requests of a busy client.");
-pub const CLIENT_COMMITS: Family =
-    counter("laconic_client_commits_total", &["client"], "Commits of a busy client.");
-pub const CLIENT_EVENTS: Family = counter(
-    "laconic_client_watch_events_total",
-    &["client"],
-    "Watch events sent to a busy client.",
-);
-pub const PREFIX_REQUESTS: Family =
-    counter("laconic_prefix_requests_total", &["prefix"], "Requests under a busy key prefix.");
-pub const PREFIX_COMMITS: Family =
-    counter("laconic_prefix_commits_total", &["prefix"], "Commits under a busy key prefix.");
-pub const PREFIX_EVENTS: Family = counter(
-    "laconic_prefix_watch_events_total",
-    &["prefix"],
-    "Watch events under a busy key prefix.",
-);
-
-pub const CALLS_STARTED: Family = counter(
-    "grpc_server_started_total",
-    &["grpc_type", "grpc_service", "grpc_method"],
-    "Calls that have begun.",
-);
-pub const CALLS_HANDLED: Family = counter(
-    "grpc_server_handled_total",
-    &["grpc_type", "grpc_service", "grpc_method", "grpc_code"],
-    "Calls that have ended, by their status.",
-);
 pub const CALL_SECONDS: Family = histogram(
     "grpc_server_handling_seconds",
     &["grpc_type", "grpc_service", "grpc_method"],
     "How long calls took.",
 );
-
-pub const SERVER_VERSION: Family =
-    gauge("etcd_server_version", &["server_version"], "The etcd version that this member reports.");
-pub const CLUSTER_VERSION: Family = gauge(
-    "etcd_cluster_version",
-    &["cluster_version"],
-    "The etcd version that the cluster reports.",
-);
-pub const SERVER_ID: Family = gauge("etcd_server_id", &["server_id"], "This member's ID.");
-pub const HAS_LEADER: Family =
-    gauge("etcd_server_has_leader", &[], "Whether this member knows a leader.");
-pub const IS_LEADER: Family = gauge("etcd_server_is_leader", &[], "Whether this member leads.");
-pub const IS_LEARNER: Family =
-    gauge("etcd_server_is_learner", &[], "Whether this member has no vote.");
-pub const LEADER_CHANGES: Family =
-    counter("etcd_server_leader_changes_seen_total", &[], "New leaders that this member has seen.");
-pub const COMMITTED: Family =
-    gauge("etcd_server_proposals_committed_total", &[], "The commit index.");
-pub const APPLIED: Family = gauge("etcd_server_proposals_applied_total", &[], "The applied index.");
-pub const PENDING: Family =
-    gauge("etcd_server_proposals_pending", &[], "Writes that wait for their result.");
-pub const FAILED_WRITES: Family = counter(
-    "etcd_server_proposals_failed_total",
-    &[],
-    "Writes that timed out, were refused under load or lost their client.",
-);
-pub const QUOTA: Family = gauge("etcd_server_quota_backend_bytes", &[], "The quota.");
-pub const PROMOTIONS: Family =
-    counter("etcd_server_learner_promote_successes", &[], "Learners promoted through this member.");
-pub const HEALTHY: Family =
-    counter("etcd_server_health_success", &[], "Requests for /health that passed.");
-pub const UNHEALTHY: Family =
-    counter("etcd_server_health_failures", &[], "Requests for /health that failed.");
-pub const CHECK_PASSED: Family = gauge(
-    "etcd_server_healthcheck",
-    &["type", "name"],
-    "Whether this check passed when it last ran.",
-);
-pub const CHECKS: Family = counter(
-    "etcd_server_healthchecks_total",
-    &["type", "name", "status"],
-    "Runs of each check, by result.",
-);
-
 pub const SYNC_SECONDS: Family = histogram(
     "etcd_disk_wal_fsync_duration_seconds",
     &[],
@@ -137,69 +175,5 @@ pub const APPLY_SECONDS: Family = histogram(
     &[],
     "How long it took to apply a batch of entries.",
 );
-
-pub const SIZE: Family =
-    gauge("etcd_mvcc_db_total_size_in_bytes", &[], "The size that the quota limits.");
-pub const SIZE_IN_USE: Family = gauge(
-    "etcd_mvcc_db_total_size_in_use_in_bytes",
-    &[],
-    "The size of keys and history. It equals the total size.",
-);
-pub const RANGES: Family = counter("etcd_mvcc_range_total", &[], "Ranges served by this member.");
-pub const PUTS: Family = counter("etcd_mvcc_put_total", &[], "Puts served by this member.");
-pub const DELETIONS: Family =
-    counter("etcd_mvcc_delete_total", &[], "Deletions served by this member.");
-pub const TRANSACTIONS: Family =
-    counter("etcd_mvcc_txn_total", &[], "Transactions served by this member.");
-pub const PUT_BYTES: Family = gauge(
-    "etcd_debugging_mvcc_total_put_size_in_bytes",
-    &[],
-    "Bytes of keys and values that clients asked to put.",
-);
-pub const KEYS: Family = gauge("etcd_debugging_mvcc_keys_total", &[], "Current keys.");
-pub const REVISION: Family =
-    gauge("etcd_debugging_mvcc_current_revision", &[], "The current revision.");
-pub const COMPACTED: Family =
-    gauge("etcd_debugging_mvcc_compact_revision", &[], "The revision of the last compaction.");
-pub const WATCHERS: Family = gauge("etcd_debugging_mvcc_watcher_total", &[], "Open watchers.");
-pub const SLOW_WATCHERS: Family =
-    gauge("etcd_debugging_mvcc_slow_watcher_total", &[], "Watchers whose events are late.");
-pub const WATCH_STREAMS: Family =
-    gauge("etcd_debugging_mvcc_watch_stream_total", &[], "Open watch streams.");
-pub const EVENTS: Family =
-    counter("etcd_debugging_mvcc_events_total", &[], "Events sent to watchers.");
-pub const GRANTS: Family =
-    counter("etcd_debugging_lease_granted_total", &[], "Leases granted through this member.");
-pub const REVOCATIONS: Family =
-    counter("etcd_debugging_lease_revoked_total", &[], "Leases revoked through this member.");
-pub const RENEWALS: Family =
-    counter("etcd_debugging_lease_renewed_total", &[], "Renewals that this member received.");
-pub const AUTH_REVISION: Family =
-    gauge("etcd_debugging_auth_revision", &[], "The revision of the users and roles.");
-
-pub const CLIENT_BYTES_SENT: Family =
-    counter("etcd_network_client_grpc_sent_bytes_total", &[], "Bytes of responses.");
-pub const CLIENT_BYTES_RECEIVED: Family =
-    counter("etcd_network_client_grpc_received_bytes_total", &[], "Bytes of requests.");
-pub const PEER_BYTES_SENT: Family =
-    counter("etcd_network_peer_sent_bytes_total", &["To"], "Bytes sent to a member.");
-pub const PEER_BYTES_RECEIVED: Family =
-    counter("etcd_network_peer_received_bytes_total", &["From"], "Bytes received from a member.");
-pub const PEER_FAILURES: Family = counter(
-    "etcd_network_peer_sent_failures_total",
-    &["To"],
-    "Failed attempts to connect to a member.",
-);
 pub const ROUND_TRIP_SECONDS: Family =
     histogram("etcd_network_peer_round_trip_time_seconds", &["To"], "Round trips to a member.");
-pub const KNOWN_PEERS: Family = gauge(
-    "etcd_network_known_peers",
-    &["Local", "Remote"],
-    "Whether that member is in the cluster.",
-);
-pub const ACTIVE_PEERS: Family = gauge(
-    "etcd_network_active_peers",
-    &["Local", "Remote"],
-    "Whether this member is connected to that one.",
-);
-pub const MAX_FILES: Family = gauge("process_max_fds", &[], "The limit on open files.");

@@ -1,36 +1,32 @@
-//! Finds the server's series, and keeps those that requests change.
+//! The server's recorder, and the series that requests change.
 
 use std::sync::LazyLock;
 
 use laconic_instruments::metrics::family::Family;
-use laconic_instruments::metrics::{Counter, Exporter, Gauge, MetricsHandle, SharedHistogram};
+use laconic_instruments::metrics::{Exporter, SharedHistogram};
 use laconic_mvcc::api::{Request, Response};
+use metrics::{Counter, Gauge, counter, gauge};
 
 use super::families::*;
 use super::latency::Latency;
 
-/// A process runs one member, so all its threads share one exporter.
+/// A process runs one member, so all its series are in one recorder.
 static EXPORTER: LazyLock<Exporter> = LazyLock::new(Exporter::default);
 
-/// The series of `family` with these label `values`. Finding it takes a lock.
-pub fn counter(family: &Family, values: &[&str]) -> Counter {
-    EXPORTER.shared_counter(family, values)
+/// Lets `counter!` and `gauge!` reach `/metrics`. A series that is made earlier counts nothing.
+pub fn install_recorder() {
+    metrics::set_global_recorder(EXPORTER.recorder()).expect("a process runs one member");
+    describe();
+    LazyLock::force(&SERIES);
 }
 
-/// The series of `family` with these label `values`. Finding it takes a lock.
-pub fn gauge(family: &Family, values: &[&str]) -> Gauge {
-    EXPORTER.gauge(family, values)
+pub fn exporter() -> &'static Exporter {
+    &EXPORTER
 }
 
 /// The series of `family` with these label `values`. Finding it takes a lock.
 pub fn histogram(family: &'static Family, values: &[&str]) -> SharedHistogram {
     EXPORTER.shared_histogram(family, values)
-}
-
-/// All series that were found so far, and those in [`SERIES`].
-pub fn all() -> MetricsHandle {
-    LazyLock::force(&SERIES);
-    EXPORTER.handle()
 }
 
 /// The series that are changed without a lock. They exist from the first scrape, so that
@@ -65,7 +61,7 @@ pub struct Series {
     puts: Counter,
     deletions: Counter,
     transactions: Counter,
-    put_bytes: Counter,
+    put_bytes: Gauge,
     watch_streams: Gauge,
 }
 
@@ -75,35 +71,35 @@ impl Series {
             reason.counter().increment(0);
         }
         Series {
-            writes_at_leader: counter(&REQUESTS, &["write", "leader"]),
-            writes_at_follower: counter(&REQUESTS, &["write", "follower"]),
-            reads_at_leader: counter(&REQUESTS, &["read", "leader"]),
-            reads_at_follower: counter(&REQUESTS, &["read", "follower"]),
-            failed_writes: counter(&FAILED_WRITES, &[]),
-            leader_changes: counter(&LEADER_CHANGES, &[]),
-            entry_syncs: counter(&SYNCS, &["entries"]),
-            state_syncs: counter(&SYNCS, &["state"]),
-            snapshot_syncs: counter(&SYNCS, &["snapshot"]),
-            catch_up_syncs: counter(&SYNCS, &["catch_up"]),
-            repaired_values: counter(&REPAIRS, &["value"]),
-            repaired_states: counter(&REPAIRS, &["state"]),
+            writes_at_leader: counter!(REQUESTS, "operation" => "write", "at" => "leader"),
+            writes_at_follower: counter!(REQUESTS, "operation" => "write", "at" => "follower"),
+            reads_at_leader: counter!(REQUESTS, "operation" => "read", "at" => "leader"),
+            reads_at_follower: counter!(REQUESTS, "operation" => "read", "at" => "follower"),
+            failed_writes: counter!(FAILED_WRITES),
+            leader_changes: counter!(LEADER_CHANGES),
+            entry_syncs: counter!(SYNCS, "cause" => "entries"),
+            state_syncs: counter!(SYNCS, "cause" => "state"),
+            snapshot_syncs: counter!(SYNCS, "cause" => "snapshot"),
+            catch_up_syncs: counter!(SYNCS, "cause" => "catch_up"),
+            repaired_values: counter!(REPAIRS, "kind" => "value"),
+            repaired_states: counter!(REPAIRS, "kind" => "state"),
             sync_time: Latency(histogram(&SYNC_SECONDS, &[])),
             apply_time: Latency(histogram(&APPLY_SECONDS, &[])),
-            client_bytes_sent: counter(&CLIENT_BYTES_SENT, &[]),
-            client_bytes_received: counter(&CLIENT_BYTES_RECEIVED, &[]),
-            events: counter(&EVENTS, &[]),
-            grants: counter(&GRANTS, &[]),
-            revocations: counter(&REVOCATIONS, &[]),
-            renewals: counter(&RENEWALS, &[]),
-            promotions: counter(&PROMOTIONS, &[]),
-            healthy: counter(&HEALTHY, &[]),
-            unhealthy: counter(&UNHEALTHY, &[]),
-            ranges: counter(&RANGES, &[]),
-            puts: counter(&PUTS, &[]),
-            deletions: counter(&DELETIONS, &[]),
-            transactions: counter(&TRANSACTIONS, &[]),
-            put_bytes: counter(&PUT_BYTES, &[]),
-            watch_streams: gauge(&WATCH_STREAMS, &[]),
+            client_bytes_sent: counter!(CLIENT_BYTES_SENT),
+            client_bytes_received: counter!(CLIENT_BYTES_RECEIVED),
+            events: counter!(EVENTS),
+            grants: counter!(GRANTS),
+            revocations: counter!(REVOCATIONS),
+            renewals: counter!(RENEWALS),
+            promotions: counter!(PROMOTIONS),
+            healthy: counter!(HEALTHY),
+            unhealthy: counter!(UNHEALTHY),
+            ranges: counter!(RANGES),
+            puts: counter!(PUTS),
+            deletions: counter!(DELETIONS),
+            transactions: counter!(TRANSACTIONS),
+            put_bytes: gauge!(PUT_BYTES),
+            watch_streams: gauge!(WATCH_STREAMS),
         }
     }
 
@@ -125,7 +121,7 @@ impl Series {
     /// Counts the keys and values that a write asks to put, in either branch.
     pub fn count_put_bytes(&self, request: &Request) {
         match request {
-            Request::Put(put) => self.put_bytes.increment((put.key.len() + put.value.len()) as u64),
+            Request::Put(put) => self.put_bytes.increment((put.key.len() + put.value.len()) as f64),
             Request::Txn(txn) => {
                 for inner in txn.operations() {
                     self.count_put_bytes(inner);
@@ -171,7 +167,7 @@ impl Rejection {
     }
 
     pub fn counter(self) -> Counter {
-        counter(&REJECTED, &[self.name()])
+        counter!(REJECTED, "reason" => self.name())
     }
 }
 

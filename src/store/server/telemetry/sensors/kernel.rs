@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use laconic_history::counts::Spent;
 use laconic_history::{Level, MemoryKills, Processor};
+use laconic_mvcc::frame::DiskMeter;
 use rustix::time::{ClockId, clock_gettime};
 
 const CGROUPS: &str = "/sys/fs/cgroup";
@@ -17,6 +18,8 @@ const TICK_US: u64 = 10_000;
 
 /// The syncs of the file `history`.
 pub static HISTORY_SYNCS: AtomicU64 = AtomicU64::new(0);
+/// The folder in `/proc` of the thread that writes the log.
+static LOG_THREAD: OnceLock<PathBuf> = OnceLock::new();
 
 fn read(path: impl AsRef<Path>) -> String {
     fs::read_to_string(path).unwrap_or_default()
@@ -42,6 +45,23 @@ pub fn count_disk_writes(spent: &mut Spent) {
     // A file system in memory counts nothing.
     spent.bytes_written = spent.bytes_written.max(since_start);
     spent.syncs = laconic_wal::syncs() + HISTORY_SYNCS.load(Ordering::Relaxed);
+}
+
+/// The calling thread writes the log.
+pub fn mark_log_thread() {
+    if let Ok(folder) = fs::canonicalize("/proc/thread-self") {
+        LOG_THREAD.get_or_init(|| folder);
+    }
+}
+
+/// The figures of [`count_disk_writes`], with the bytes of the log apart from the others.
+pub fn disk_meter() -> DiskMeter {
+    let mut spent = Spent::default();
+    count_disk_writes(&mut spent);
+    let of_thread = LOG_THREAD.get().and_then(|it| field(&read(it.join("io")), "write_bytes:"));
+    let log_bytes = of_thread.unwrap_or(spent.bytes_written);
+    let other_bytes = spent.bytes_written.saturating_sub(log_bytes);
+    DiskMeter { syncs: spent.syncs, log_bytes, other_bytes }
 }
 
 /// The folders of the cgroup that has `controller` for this process, and of its parents. `list` is

@@ -1,7 +1,5 @@
-//! Numbers that one thread writes and any other thread reads. Only one thread folds records, so to
-//! count is a load, an addition and a store. A counter that several threads may write needs a
-//! locked addition, which costs more (`cargo bench --bench metrics`). Only the server's
-//! [`SharedHistogram`]s pay for that here.
+//! Histograms with exemplars. Only one thread folds records, so to observe is a load, an addition
+//! and a store. The server's [`SharedHistogram`]s need locked additions, which cost more.
 
 use std::fmt::Write;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,22 +14,6 @@ use super::family::Family;
 /// Adds `count` to a cell that no other thread writes.
 fn add(cell: &AtomicU64, count: u64) {
     cell.store(cell.load(Ordering::Relaxed) + count, Ordering::Relaxed);
-}
-
-/// A count. Each series has one, and it cannot be cloned, so only its owner adds to it.
-#[derive(Debug)]
-pub(super) struct Tally(Arc<AtomicU64>);
-
-impl Tally {
-    /// Counts in `cell`, which other threads may only read.
-    pub const fn new(cell: Arc<AtomicU64>) -> Tally {
-        Tally(cell)
-    }
-
-    /// Adds `count`.
-    pub fn add(&mut self, count: u64) {
-        add(&self.0, count);
-    }
 }
 
 /// The most bounds that a family's buckets may have.
@@ -85,7 +67,7 @@ impl Buckets {
     }
 }
 
-/// The observations of one series. Like a [`Tally`], it has one owner.
+/// The observations of one series. It cannot be cloned, so only its owner adds to it.
 #[derive(Debug)]
 pub(super) struct Observations(Arc<Buckets>);
 
@@ -161,6 +143,10 @@ impl SharedHistogram {
 pub(super) struct ObservationsReader(Arc<Buckets>);
 
 impl ObservationsReader {
+    pub fn family(&self) -> &'static Family {
+        self.0.family
+    }
+
     /// The series for the one thread that adds to it.
     pub fn into_single_writer(self) -> Observations {
         Observations(self.0)
@@ -274,13 +260,5 @@ mod tests {
             assert!(text.contains(&line), "{line} in {text}");
         }
         assert!(!rendered(&durations, Format::Text).contains('#'));
-    }
-
-    #[test]
-    fn a_reader_sees_what_another_thread_has_added() {
-        let cell = Arc::<AtomicU64>::default();
-        let mut tally = Tally::new(cell.clone());
-        std::thread::spawn(move || (0..1_000).for_each(|_| tally.add(2))).join().unwrap();
-        assert_eq!(cell.load(Ordering::Relaxed), 2_000);
     }
 }

@@ -1,0 +1,326 @@
+//! How a cluster has kept its budget: the spending, the limits and the decisions over time.
+
+use laconic_budget::Block;
+use laconic_budget::blocks::{heading, table};
+use laconic_budget::report::LimitRow;
+use laconic_budget::words::{capital, number, percent, time};
+use laconic_doctor::{size, time_of_day};
+use laconic_history::counts::Observation;
+use laconic_history::{Event, Evidence, MemberHistory, Period, Slice};
+pub use laconic_mvcc::control::Resource;
+use laconic_mvcc::control::{Balance, BudgetDecision, BudgetNews, Choice, Obstacle, Shortfall};
+use laconic_raft::Micros;
+use serde::Serialize;
+
+use super::findings::Finding;
+use super::shares::Share;
+use super::totals::{Totals, leader_of};
+
+/// The controller aims at a limit itself, so spending up to this multiple of it counts as kept.
+const KEPT: f64 = 1.1;
+/// The table over time has at most this many rows, of at least this length.
+const MAX_STEPS: u64 = 12;
+const SHORTEST_STEP: Micros = Micros::from_seconds(5);
+/// So many of the latest decisions are put into words.
+const SHOWN_DECISIONS: usize = 8;
+
+/// An amount of `resource`, without its unit of time.
+pub fn amount(resource: Resource, value: f64) -> String {
+    match resource {
+        Resource::Bytes => size(value as u64),
+        Resource::Messages | Resource::Syncs => number(value, usize::from(value < 100.0)),
+    }
+}
+
+fn rate(resource: Resource, value: f64) -> String {
+    let unit = match resource {
+        Resource::Messages => "messages a second",
+        Resource::Syncs => "syncs a second",
+        Resource::Bytes => "a day on a disk",
+    };
+    format!("{} {unit}", amount(resource, value))
+}
+
+fn decision_words(decision: &BudgetDecision) -> String {
+    let shown = |us: u64| time((us / 100 * 100) as f64);
+    let choice = match decision.choice {
+        Choice::Batches { wait_us: 0, .. } => "writes no longer wait".to_owned(),
+        Choice::Batches { gap_us, wait_us } if gap_us == wait_us => {
+            format!("writes wait up to {}", shown(wait_us))
+        }
+        Choice::Batches { gap_us, wait_us } => {
+            format!("writes wait up to {}, for batches {} apart", shown(wait_us), shown(gap_us))
+        }
+        Choice::Timers { heartbeat_us, failover_us } => {
+            format!(
+                "a heartbeat every {} allows a failover in {}",
+                shown(heartbeat_us),
+                shown(failover_us)
+            )
+        }
+    };
+    let Balance { resource, allowed, spent, .. } = decision.reason;
+    let change = |saving: f64| {
+        format!("{} {}", amount(resource, saving.abs()), if saving < 0.0 { "more" } else { "less" })
+    };
+    let measured = decision.measured_saving.map(|it| format!(", measured {}", change(it)));
+    let mut measured = measured.unwrap_or_default();
+    if let (before, Some(after)) = decision.writes_per_second
+        && (after - before).abs() > 1.0 + before / 5.0
+    {
+        let [before, after] = [before, after].map(|it| number(it, 0));
+        measured += &format!(", while the writes went from {before} to {after} a second");
+    }
+    format!(
+        "{choice}: the cluster spent {}, and may spend {}; predicted {}{measured}",
+        rate(resource, spent),
+        amount(resource, allowed),
+        change(decision.predicted_saving),
+    )
+}
+
+fn outlook_words(&Balance { resource, allowed, shortfall, .. }: &Balance) -> String {
+    let budget = format!("the budget of {}", rate(resource, allowed));
+    let Some(Shortfall { smallest, obstacle }) = shortfall else {
+        return format!("{budget} can be met again");
+    };
+    let why = match obstacle {
+        Obstacle::LongestWait(wait) => {
+            format!("the goals let a write wait only {}", time(wait.0 as f64))
+        }
+        Obstacle::SerialWrites => "the writes come one after the other, and cannot share".into(),
+        Obstacle::FixedCosts if resource == Resource::Messages => {
+            "most are for reads, heartbeats, or writes that were sent to followers".into()
+        }
+        Obstacle::FixedCosts => "most of it is for the values and their snapshots".into(),
+    };
+    let smallest = amount(resource, smallest.ceil());
+    format!("{budget} cannot be met, because {why}; the smallest that could be met is {smallest}")
+}
+
+/// `news` as a sentence, without its capital and its full stop.
+pub fn news_words(news: &BudgetNews) -> String {
+    match news {
+        BudgetNews::Decision(decision) => decision_words(decision),
+        BudgetNews::Outlook(balance) => outlook_words(balance),
+    }
+}
+
+/// How much of `resource` one member has spent in `slice`.
+fn count_in(slice: &Slice, resource: Resource) -> u64 {
+    match resource {
+        Resource::Messages => {
+            slice.sent.iter().map(|row| row.messages).fold(0, u64::saturating_add)
+        }
+        Resource::Syncs => slice.spent.syncs,
+        Resource::Bytes => slice.spent.bytes_written,
+    }
+}
+
+/// What the cluster has spent of `resource` in `period`; `None` if no member remembers that.
+pub fn spending(evidence: &Evidence, period: Period, resource: Resource) -> Option<f64> {
+    let of_member = |member: &MemberHistory| {
+        let slices = member.during(period);
+        let seconds: f64 = slices.iter().map(|slice| slice.period.seconds()).sum();
+        let count: f64 = slices.iter().map(|slice| count_in(slice, resource) as f64).sum();
+        (seconds > 0.0).then(|| count / seconds * resource.seconds())
+    };
+    let rates = evidence.members.iter().filter_map(of_member);
+    if resource == Resource::Bytes { rates.reduce(f64::max) } else { rates.reduce(|a, b| a + b) }
+}
+
+/// The longest time for which a leader let writes wait in `period`.
+pub fn batch_wait_us(evidence: &Evidence, period: Period) -> u64 {
+    let slices = evidence.members.iter().flat_map(|member| member.during(period));
+    slices.map(|slice| slice.standing.batch_wait_us).max().unwrap_or(0)
+}
+
+/// Something that a leader has said about the budget.
+#[derive(Clone, Debug, Serialize)]
+pub struct NewsRow {
+    /// When, in Unix microseconds.
+    pub at_us: u64,
+    /// That leader.
+    pub member: String,
+    /// A `decision` or an `outlook`.
+    #[serde(flatten)]
+    pub news: BudgetNews,
+}
+
+/// The news in `period`, oldest first. A decision stands once, with its measured saving.
+pub fn news(evidence: &Evidence, period: Period) -> Vec<NewsRow> {
+    let mut rows = Vec::<NewsRow>::new();
+    for member in &evidence.members {
+        for (at, event) in member.during(period).iter().flat_map(|slice| &slice.events) {
+            let Event::Budget { news } = *event else { continue };
+            match news {
+                BudgetNews::Decision(it) if it.measured_saving.is_some() => {
+                    let writes_per_second = (it.writes_per_second.0, None);
+                    let made = BudgetDecision { measured_saving: None, writes_per_second, ..it };
+                    let made = BudgetNews::Decision(made);
+                    if let Some(row) = rows.iter_mut().rfind(|row| row.news == made) {
+                        row.news = news;
+                    }
+                }
+                _ => rows.push(NewsRow { at_us: at.0, member: member.state.name(), news }),
+            }
+        }
+    }
+    rows.sort_by_key(|row| row.at_us);
+    rows
+}
+
+/// A part of the report's period.
+#[derive(Clone, Debug, Serialize)]
+pub struct Step {
+    /// That part.
+    pub period: Period,
+    /// What was spent, in the order of [`Keeping::limits`].
+    pub spent: Vec<Option<f64>>,
+    /// The longest time for which writes were held.
+    pub batch_wait_us: u64,
+}
+
+/// How a cluster has kept its budget in a period. It is empty without a budget.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Keeping {
+    /// Each limit, with the spending of the whole period.
+    pub limits: Vec<Balance>,
+    /// The spending over time.
+    pub steps: Vec<Step>,
+    /// What the leaders have said.
+    pub news: Vec<NewsRow>,
+}
+
+/// The figures of the table "Costs", in the unit of a limit.
+fn total(all: &[Observation], totals: &Totals, resource: Resource) -> f64 {
+    let written_by = |one: &Observation| {
+        all.iter().filter(|it| it.rank == one.rank).map(|it| it.spent.bytes_written).sum::<u64>()
+    };
+    let count = match resource {
+        Resource::Messages => totals.sent.iter().map(|row| row.messages).sum(),
+        Resource::Syncs => totals.spent.syncs,
+        Resource::Bytes => all.iter().map(written_by).max().unwrap_or(0),
+    };
+    count as f64 / totals.seconds * resource.seconds()
+}
+
+fn steps(evidence: &Evidence, period: Period, limits: &[Balance]) -> Vec<Step> {
+    let slices = evidence.members.iter().flat_map(|member| member.during(period));
+    let Some(known) = slices.map(|slice| slice.period).reduce(Period::joined) else {
+        return Vec::new();
+    };
+    let count = (known.length().0 / SHORTEST_STEP.0).clamp(1, MAX_STEPS);
+    let start = |place| known.from + Micros(known.length().0.div_ceil(count).saturating_mul(place));
+    let step = |place| {
+        let period = Period::new(start(place), start(place + 1));
+        let spent = limits.iter().map(|it| spending(evidence, period, it.resource)).collect();
+        Step { period, spent, batch_wait_us: batch_wait_us(evidence, period) }
+    };
+    (0..count).map(step).collect()
+}
+
+/// The month, the day and the time, without the year and the zone.
+fn short_time(at: Micros) -> String {
+    time_of_day(at).trim_end_matches(" UTC").chars().skip("2026-".len()).collect()
+}
+
+/// The name in `rows` that spends the most of `resource`, and its share.
+fn spender(rows: &[Share], resource: Resource) -> Option<(&Share, String)> {
+    let spent = |row: &Share| match resource {
+        Resource::Messages => row.messages,
+        Resource::Syncs => row.syncs,
+        Resource::Bytes => row.bytes_written,
+    };
+    let top = rows.iter().max_by(|one, other| spent(one).total_cmp(&spent(other)))?;
+    (spent(top) > 0.0).then(|| (top, percent(spent(top) / rows.iter().map(spent).sum::<f64>())))
+}
+
+impl Keeping {
+    pub(super) fn of(
+        all: &[Observation],
+        totals: &Totals,
+        evidence: &Evidence,
+        period: Period,
+    ) -> Keeping {
+        let Some(leader) = leader_of(all).filter(|it| !it.goals.budget.is_empty()) else {
+            return Keeping::default();
+        };
+        // A shortfall may have begun before the period, or have ended in it.
+        let earlier = news(evidence, Period::new(Micros(0), period.until));
+        let said = earlier.iter().rev().filter_map(|row| match row.news {
+            BudgetNews::Outlook(balance) => Some((row.at_us, balance)),
+            BudgetNews::Decision(_) => None,
+        });
+        let balance = |(resource, allowed): (Resource, f64)| {
+            let spent = total(all, totals, resource);
+            let said = said.clone().filter(|(_, it)| it.resource == resource);
+            let relevant = said.clone().filter(|(at, _)| *at >= period.from.0).count() + 1;
+            let present = leader.balances.iter().copied().filter(|it| it.resource == resource);
+            let mut known = present.chain(said.take(relevant).map(|(_, it)| it));
+            let shortfall = known.find_map(|it| it.shortfall).filter(|_| spent > allowed);
+            Balance { resource, allowed, spent, shortfall }
+        };
+        let limits = Vec::from_iter(leader.goals.budget.limits().map(balance));
+        Keeping { steps: steps(evidence, period, &limits), limits, news: news(evidence, period) }
+    }
+
+    pub(super) fn limit_rows(&self) -> impl Iterator<Item = LimitRow> {
+        self.limits.iter().map(|&Balance { resource, allowed, spent, .. }| LimitRow {
+            name: resource.name(),
+            stated_by: "profile",
+            allowed,
+            spent: Some(spent),
+            exceeded: spent > KEPT * allowed,
+        })
+    }
+
+    /// A finding for each limit that cannot be met, with who spends it.
+    pub(super) fn findings(&self, clients: &[Share], prefixes: &[Share]) -> Vec<Finding> {
+        let finding = |balance: &Balance| {
+            let mut words = capital(&outlook_words(balance)) + ".";
+            for (kind, rows) in [("client", clients), ("prefix", prefixes)] {
+                if let Some((row, share)) =
+                    spender(rows, balance.resource).filter(|it| it.0.is_named())
+                {
+                    words += &format!(" The {kind} {} spends {share}.", row.name);
+                }
+            }
+            Finding::new("budget_not_met", words)
+        };
+        self.limits.iter().filter(|it| it.shortfall.is_some()).map(finding).collect()
+    }
+
+    /// The spending beside the limits and the decisions, step by step.
+    pub(super) fn document(&self) -> Vec<Block> {
+        if self.steps.is_empty() {
+            return Vec::new();
+        }
+        let row = |step: &Step| {
+            let mut cells = vec![short_time(step.period.from)];
+            for (&Balance { resource, allowed, .. }, spent) in self.limits.iter().zip(&step.spent) {
+                let spent = spent.map_or("-".into(), |spent| amount(resource, spent));
+                cells.push(format!("{spent} of {}", amount(resource, allowed)));
+            }
+            let wait = step.batch_wait_us;
+            cells.push(if wait > 0 { time(wait as f64) } else { "-".into() });
+            cells
+        };
+        let units = self.limits.iter().map(|it| match it.resource {
+            Resource::Messages => "messages/s",
+            Resource::Syncs => "syncs/s",
+            Resource::Bytes => "bytes/day",
+        });
+        let head = Vec::from_iter(["from (UTC)"].into_iter().chain(units).chain(["wait"]));
+        let rows = self.steps.iter().map(row).collect();
+        let mut blocks = vec![heading("The budget over time"), table(&head, 1, rows)];
+        let line = |NewsRow { at_us, member, news }: &NewsRow| {
+            format!("{} {member}: {}.", short_time(Micros(*at_us)), news_words(news))
+        };
+        let latest = &self.news[self.news.len().saturating_sub(SHOWN_DECISIONS)..];
+        if !latest.is_empty() {
+            blocks.push(Block::List(latest.iter().map(line).collect()));
+        }
+        blocks
+    }
+}

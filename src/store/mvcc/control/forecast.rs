@@ -1,0 +1,129 @@
+//! What the writes of one window would have cost at another pace. It replays their real arrivals,
+//! so bursts and evenly spaced writes need no model.
+
+use laconic_raft::Micros;
+
+use super::budget::{Obstacle, Resource};
+use super::pacing::Pace;
+
+/// A gap of more than this many longest waits saves next to nothing more.
+const MAX_GAP_IN_WAITS: u64 = 4;
+/// The precision of a gap.
+const GAP_STEP_US: u64 = 100;
+/// If this share of the time has a waiting batch, the clients may all be waiting for their answers.
+const SATURATED: f64 = 0.8;
+/// Writes that overlap less than this share of what chance would bring are mostly one client's.
+const MIN_OVERLAP_SHARE: f64 = 0.2;
+
+/// The spending on one resource.
+#[derive(Clone, Copy, Debug)]
+pub struct Cost {
+    pub total: f64,
+    /// The part that is taken to fall with the number of batches. It is rather too high, so the
+    /// controller approaches its aim from one side, and does not swing around it.
+    pub for_batches: f64,
+}
+
+/// What has arrived in one window, and what that has cost.
+#[derive(Debug)]
+pub struct Load {
+    pub seconds: f64,
+    pub arrivals: Vec<Micros>,
+    pub writes: f64,
+    pub overlaps: f64,
+    /// The share of the time in which a write was in flight.
+    pub busy_share: f64,
+    pub own_syncs: f64,
+    /// In a second.
+    pub heartbeat_messages: f64,
+    /// By [`Resource`].
+    pub costs: [Cost; 3],
+}
+
+impl Load {
+    pub const fn cost(&self, resource: Resource) -> Cost {
+        self.costs[resource as usize]
+    }
+
+    pub const fn writes_per_second(&self) -> f64 {
+        self.writes / self.seconds
+    }
+
+    /// Whether several clients write. Their writes overlap about as often as one is in flight.
+    pub fn has_independent_writes(&self) -> bool {
+        self.overlaps > MIN_OVERLAP_SHARE * self.writes * self.busy_share
+    }
+}
+
+/// A load, and the pace at which it was served.
+pub struct Forecast<'a> {
+    load: &'a Load,
+    pace: Pace,
+    batches: f64,
+}
+
+impl Forecast<'_> {
+    pub fn new(load: &Load, pace: Pace) -> Forecast<'_> {
+        // Writes that arrive during a sync share the next one, without any gap.
+        let batches = pace.batches(&load.arrivals).min(load.own_syncs).max(1.0);
+        Forecast { load, pace, batches }
+    }
+
+    /// By which share the spending of such a window varies by chance.
+    pub fn noise(&self) -> f64 {
+        1.0 / self.batches.sqrt()
+    }
+
+    /// The batches with this `gap`, as a multiple of the present ones.
+    fn batch_factor(&self, gap: Micros) -> f64 {
+        if !self.load.has_independent_writes() {
+            return 1.0;
+        }
+        let other = Pace { gap, ..self.pace };
+        let replayed = other.batches(&self.load.arrivals) / self.batches;
+        if gap >= self.pace.gap {
+            return replayed.min(1.0);
+        }
+        let waiting_share = self.batches * self.pace.wait().as_seconds() / self.load.seconds;
+        if waiting_share < SATURATED {
+            return replayed;
+        }
+        // Clients that wait for their answers would write sooner, which no replay shows.
+        replayed.max(self.pace.wait().0 as f64 / other.wait().0.max(GAP_STEP_US) as f64)
+    }
+
+    /// What would be spent of `resource` with this `gap`.
+    pub fn spending(&self, resource: Resource, gap: Micros) -> f64 {
+        let Cost { total, for_batches } = self.load.cost(resource);
+        total + for_batches * (self.batch_factor(gap) - 1.0)
+    }
+
+    const fn longest_gap(&self) -> Micros {
+        Micros(MAX_GAP_IN_WAITS * self.pace.longest_wait.0)
+    }
+
+    /// The least that could be spent of `resource`.
+    pub fn least(&self, resource: Resource) -> f64 {
+        self.spending(resource, self.longest_gap())
+    }
+
+    /// Why no less could be spent.
+    pub fn obstacle(&self, resource: Resource) -> Obstacle {
+        let Cost { total, for_batches } = self.load.cost(resource);
+        if self.load.writes == 0.0 || total - for_batches > self.least(resource) / 2.0 {
+            Obstacle::FixedCosts
+        } else if self.load.has_independent_writes() {
+            Obstacle::LongestWait(self.pace.longest_wait)
+        } else {
+            Obstacle::SerialWrites
+        }
+    }
+
+    /// The shortest gap that spends at most `aim` of `resource`, or else the longest one.
+    pub fn shortest_gap(&self, resource: Resource, aim: f64) -> Micros {
+        let steps = (0..self.longest_gap().0).step_by(GAP_STEP_US as usize);
+        let gaps = Vec::from_iter(steps.map(Micros));
+        let first = gaps.partition_point(|gap| self.spending(resource, *gap) > aim);
+        gaps.get(first).copied().unwrap_or(self.longest_gap())
+    }
+}

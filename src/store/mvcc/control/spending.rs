@@ -1,0 +1,191 @@
+//! Measures at a leader what its whole cluster spends, window by window.
+//!
+//! The leader sends or receives nearly every message itself. Its followers add their [`DiskMeter`]
+//! to the frames that they send anyway, so measuring costs no message.
+
+use std::collections::BTreeMap;
+
+use laconic_raft::{Member, Micros};
+
+use super::budget::Resource;
+use super::forecast::{Cost, Load};
+use crate::frame::{Body, DiskMeter};
+use crate::measure::Purpose;
+
+/// Writes that arrive closer together count as one arrival, which bounds a window's memory.
+const RESOLUTION: Micros = Micros(500);
+/// A snapshot is charged over about this time. It must not look like a jump in the load.
+const SPREAD_SECONDS: f64 = 120.0;
+/// About what a write adds to the next snapshot. That much is set aside in advance.
+const SNAPSHOT_BYTES_PER_WRITE: f64 = 64.0;
+
+/// What one member has reported about its disk.
+#[derive(Debug)]
+struct Disk {
+    /// The last report before this window, and the latest one, each with its time.
+    first: (Micros, DiskMeter),
+    latest: (Micros, DiskMeter),
+    /// The bytes beside its log that no window has been charged for.
+    uncharged_bytes: f64,
+}
+
+/// What one disk has spent in a second.
+#[derive(Default)]
+struct DiskRates {
+    syncs: f64,
+    log_bytes: f64,
+    other_bytes: f64,
+}
+
+impl Disk {
+    fn take_rates(&mut self) -> DiskRates {
+        let (from, before) = std::mem::replace(&mut self.first, self.latest);
+        let (until, after) = self.latest;
+        if until == from {
+            return DiskRates::default();
+        }
+        // A follower outside the quorum reports rarely, so each disk has its own time.
+        let seconds = until.since(from).as_seconds().max(1.0);
+        // After a restart the counts are lower, and that member's share of one window is lost.
+        let added = |count: fn(DiskMeter) -> u64| count(after).saturating_sub(count(before)) as f64;
+        self.uncharged_bytes += added(|it| it.other_bytes);
+        let charged = self.uncharged_bytes * (seconds / SPREAD_SECONDS).min(1.0);
+        self.uncharged_bytes -= charged;
+        DiskRates {
+            syncs: added(|it| it.syncs) / seconds,
+            log_bytes: added(|it| it.log_bytes) / seconds,
+            other_bytes: charged / seconds,
+        }
+    }
+}
+
+/// The counts of one window.
+#[derive(Debug, Default)]
+struct Window {
+    since: Micros,
+    arrivals: Vec<Micros>,
+    writes: u64,
+    write_bytes: u64,
+    overlaps: u64,
+    /// For how long a write was in flight.
+    busy: Micros,
+    own_syncs: u64,
+    /// The syncs that the answers of members without a meter imply.
+    implied_syncs: u64,
+    messages: u64,
+    batch_messages: u64,
+    heartbeat_messages: u64,
+}
+
+/// What a leader has measured.
+#[derive(Debug)]
+pub struct Spending {
+    window: Window,
+    disks: BTreeMap<Member, Disk>,
+    busy_since: Option<Micros>,
+}
+
+impl Spending {
+    /// Begins the first window.
+    pub fn new(now: Micros) -> Spending {
+        let window = Window { since: now, ..Window::default() };
+        Spending { window, disks: BTreeMap::new(), busy_since: None }
+    }
+
+    /// The length of the present window.
+    pub const fn length(&self, now: Micros) -> Micros {
+        now.since(self.window.since)
+    }
+
+    /// The leader's part of what this window has spent.
+    pub fn own_count(&self, resource: Resource, me: Member) -> u64 {
+        let added = |disk: &Disk| disk.latest.1.log_bytes.saturating_sub(disk.first.1.log_bytes);
+        match resource {
+            Resource::Messages => self.window.messages,
+            Resource::Syncs => self.window.own_syncs,
+            Resource::Bytes => self.disks.get(&me).map_or(0, added),
+        }
+    }
+
+    /// A write of this many `bytes` has arrived. It `overlaps` if another is in flight.
+    pub fn on_write(&mut self, now: Micros, bytes: usize, overlaps: bool) {
+        let window = &mut self.window;
+        if window.arrivals.last().is_none_or(|last| now >= *last + RESOLUTION) {
+            window.arrivals.push(now);
+        }
+        window.writes += 1;
+        window.write_bytes += bytes as u64;
+        window.overlaps += u64::from(overlaps);
+        self.busy_since.get_or_insert(now);
+    }
+
+    /// No write is in flight.
+    pub fn on_idle(&mut self, now: Micros) {
+        if let Some(since) = self.busy_since.take() {
+            self.window.busy += now.since(since.max(self.window.since));
+        }
+    }
+
+    /// The leader has synced its log.
+    pub const fn on_synced(&mut self) {
+        self.window.own_syncs += 1;
+    }
+
+    /// The leader sends or receives a message.
+    pub fn on_message(&mut self, body: &Body) {
+        self.window.messages += 1;
+        match Purpose::of(body) {
+            Purpose::Write | Purpose::Notice => self.window.batch_messages += 1,
+            Purpose::Heartbeat => self.window.heartbeat_messages += 1,
+            _ => {}
+        }
+    }
+
+    /// A frame has arrived. A member of an older version, or without a budget, adds no `meter`.
+    pub fn on_frame(&mut self, now: Micros, from: Member, body: &Body, meter: Option<DiskMeter>) {
+        self.on_message(body);
+        match meter {
+            Some(meter) => self.on_meter(now, from, meter),
+            None => self.window.implied_syncs += u64::from(Purpose::of(body) == Purpose::Write),
+        }
+    }
+
+    /// The meter of `member`, which may be the leader, shows this now.
+    pub fn on_meter(&mut self, now: Micros, member: Member, meter: DiskMeter) {
+        let report = (now, meter);
+        let new = Disk { first: report, latest: report, uncharged_bytes: 0.0 };
+        self.disks.entry(member).or_insert(new).latest = report;
+    }
+
+    /// Ends the present window, and begins the next.
+    pub fn take_load(&mut self, now: Micros) -> Load {
+        let seconds = self.length(now).as_seconds();
+        assert!(seconds > 0.0, "a window of the budget has no length");
+        let next = Window { since: now, ..Window::default() };
+        let window = std::mem::replace(&mut self.window, next);
+        let rate = |count: u64| count as f64 / seconds;
+        let disks = Vec::from_iter(self.disks.values_mut().map(Disk::take_rates));
+        let most = |of: fn(&DiskRates) -> f64| disks.iter().map(of).fold(0.0, f64::max);
+
+        let messages =
+            Cost { total: rate(window.messages), for_batches: rate(window.batch_messages) };
+        let syncs = disks.iter().map(|it| it.syncs).sum::<f64>() + rate(window.implied_syncs);
+        let log_bytes = most(|it| it.log_bytes);
+        let set_aside = rate(window.writes) * SNAPSHOT_BYTES_PER_WRITE;
+        let day = Resource::Bytes.seconds();
+        let bytes = Cost {
+            total: day * (log_bytes + most(|it| it.other_bytes).max(set_aside)),
+            for_batches: day * (log_bytes - rate(window.write_bytes)).max(0.0),
+        };
+        Load {
+            seconds,
+            writes: window.writes as f64,
+            overlaps: window.overlaps as f64,
+            busy_share: window.busy.as_seconds() / seconds,
+            own_syncs: window.own_syncs as f64,
+            heartbeat_messages: rate(window.heartbeat_messages),
+            costs: [messages, Cost { total: syncs, for_batches: syncs }, bytes],
+            arrivals: window.arrivals,
+        }
+    }
+}

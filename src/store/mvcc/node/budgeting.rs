@@ -1,0 +1,81 @@
+//! Lets a leader keep its cluster's budget within the goals (rule R85).
+
+use laconic_raft::Micros;
+use laconic_records::{Decision, Fact, Knob, Reason};
+
+use super::Node;
+use super::action::Action;
+use crate::control::{Bounds, Steering};
+use crate::frame::{DiskMeter, Frame};
+
+/// No write waits longer for a budget, whatever the goals allow.
+const MAX_WAIT: Micros = Micros::from_seconds(1);
+
+impl Node {
+    /// The state of the budget, if this member leads and has one.
+    pub fn steering(&self) -> Option<&Steering> {
+        self.leadership.steering.as_deref()
+    }
+
+    /// The kernel has counted this for the process. Under a budget, call it several times a second.
+    pub const fn on_disk_counted(&mut self, counted: DiskMeter) {
+        self.measures.on_disk_counted(counted);
+    }
+
+    /// Counts a frame of a leader, or lets that of a follower carry its figures.
+    pub(super) fn charge(&mut self, frame: &mut Frame) {
+        if let Some(steering) = &mut self.leadership.steering {
+            steering.spending.on_message(&frame.body);
+        } else if !self.settings.goals.budget.is_empty() {
+            frame.annex.meter = Some(self.measures.disk_meter());
+        }
+    }
+
+    /// Ends a window if that is due. It needs no timer, because heartbeats wake the leader.
+    pub(super) fn keep_budget(&mut self) {
+        let Some(mut steering) = self.leadership.steering.take() else { return };
+        let me = self.origin.member;
+        steering.spending.on_meter(self.now, me, self.measures.disk_meter());
+        if self.leadership.proposals.is_idle() {
+            steering.spending.on_idle(self.now);
+        }
+        if steering.is_due(self.now, me) {
+            let before = steering.wait();
+            for news in steering.decide(self.now, self.bounds()) {
+                self.outbox.push(Action::Budget(Box::new(news)));
+            }
+            self.record_wait(before, steering.wait());
+        }
+        self.leadership.steering = Some(steering);
+    }
+
+    fn bounds(&self) -> Bounds {
+        let delays = self.delays().unwrap_or_default();
+        let planned = self.plan_for_goal().filter(|_| self.settings.goals.heartbeat.is_none());
+        Bounds {
+            longest_wait: self.longest_wait(delays.round_trip),
+            plan: planned.map(|(_, plan)| plan),
+            shortest_timeout: delays.shortest_timeout(&self.settings.tuning),
+            followers: self.raft.followers().count(),
+        }
+    }
+
+    fn longest_wait(&self, round_trip: Micros) -> Micros {
+        let goal = self.settings.latency_goal;
+        // A write at a follower takes two round trips, and may wait for the sync before its own.
+        let commit = Micros(2 * (round_trip + self.timers.sync()).0);
+        let for_latency = goal.since(commit).min(Micros(goal.0 / 2));
+        // A client that waits longer would make its member check on the leader.
+        let for_stability = Micros(self.settings.patience().0 / 2);
+        let stated = Some(self.settings.goals.batch_wait).filter(|wait| *wait > Micros(0));
+        for_latency.min(for_stability).min(stated.unwrap_or(MAX_WAIT))
+    }
+
+    fn record_wait(&mut self, Micros(before): Micros, Micros(after): Micros) {
+        if before != after {
+            let reason = Reason::Arrivals;
+            let decision = Decision { knob: Knob::LingerUs, before, after, reason, measured: 0 };
+            self.record(Fact::Decided(decision));
+        }
+    }
+}

@@ -1,0 +1,48 @@
+//! Tells the log, the history and the metrics how the cluster keeps its budget.
+
+use laconic_history::Event;
+use laconic_mvcc::control::{BudgetNews, Steering};
+use laconic_mvcc::node::Node;
+use laconic_store_budget::keeping::news_words;
+use metrics::{counter, gauge};
+
+use crate::telemetry::account::Profiler;
+use crate::telemetry::metrics::families::{
+    BATCH_WAIT, BUDGET_DECISIONS, BUDGET_LIMIT, BUDGET_SMALLEST,
+};
+
+pub fn report(news: BudgetNews, profiler: &Profiler) {
+    let words = news_words(&news);
+    match news {
+        BudgetNews::Decision(decision) if decision.measured_saving.is_none() => {
+            let limit = decision.reason.resource.name();
+            counter!(BUDGET_DECISIONS, "limit" => limit).increment(1);
+            tracing::info!(limit, spent = decision.reason.spent as u64, "{words}");
+        }
+        BudgetNews::Decision(_) => tracing::debug!("{words}"),
+        BudgetNews::Outlook(balance) => {
+            let limit = balance.resource.name();
+            // A member knows only its own clients.
+            match balance.shortfall.map(|it| it.smallest.ceil() as u64) {
+                Some(smallest) => {
+                    tracing::warn!(limit, smallest, "{words}; `laconic budget` says who spends it");
+                }
+                None => tracing::info!(limit, "{words}"),
+            }
+        }
+    }
+    profiler.record(Event::Budget { news });
+}
+
+/// Refreshes the gauges. A follower has them too, so that no former leader's figures remain.
+pub fn publish(node: &Node) {
+    gauge!(BATCH_WAIT).set(node.steering().map_or(0.0, |it| it.wait().as_seconds()));
+    for (resource, allowed) in node.goals().budget.limits() {
+        let mut balances = node.steering().into_iter().flat_map(Steering::balances);
+        let shortfall = balances.find(|it| it.resource == resource).and_then(|it| it.shortfall);
+        let labels = [("limit", resource.name())];
+        gauge!(BUDGET_LIMIT, &labels).set(allowed);
+        gauge!(BUDGET_SMALLEST, &labels).set(shortfall.map_or(0.0, |it| it.smallest));
+        counter!(BUDGET_DECISIONS, &labels).increment(0);
+    }
+}

@@ -1,0 +1,134 @@
+//! Follows the sampled writes of all members through this member's log.
+//!
+//! A span has only one parent. So each traced write gets its own `replicate` and `sync` spans, and
+//! its trace is complete by itself. The `batch` that they share is linked to all of them.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
+
+use laconic_mvcc::frame::TracedWrite;
+use laconic_mvcc::node::Node;
+use laconic_raft::Index;
+use tracing::Span;
+use tracing::field::Empty;
+
+use crate::telemetry::account::name_of;
+use crate::telemetry::spans::{Parent, span_below};
+
+/// Each list keeps this many writes. They can get lost, or wait for a stalled disk.
+const MAX_WRITES: usize = 256;
+
+/// A write of a follower that waits for its batch at this leader.
+struct Forwarded {
+    request: u64,
+    parent: Parent,
+    _queue: Span,
+}
+
+/// A write that this leader has appended.
+struct Appended {
+    request: u64,
+    /// `None` once it is committed.
+    replicate: Option<Span>,
+}
+
+/// The traced writes, mostly by their index.
+#[derive(Default)]
+pub struct Entries {
+    forwarded: VecDeque<Forwarded>,
+    appended: BTreeMap<Index, Appended>,
+    /// By their last index.
+    batches: BTreeMap<Index, Span>,
+    unsynced: BTreeMap<Index, Span>,
+    committed: Index,
+}
+
+fn keep<T>(map: &mut BTreeMap<Index, T>, index: Index, item: T) {
+    map.insert(index, item);
+    if map.len() > MAX_WRITES {
+        map.pop_first();
+    }
+}
+
+fn parent_of(write: &TracedWrite) -> Parent {
+    Parent::parse(&write.parent).unwrap_or(Parent::Local)
+}
+
+impl Entries {
+    /// A follower has passed on `write`.
+    pub fn on_forwarded(&mut self, write: &TracedWrite) {
+        if self.forwarded.len() == MAX_WRITES {
+            self.forwarded.pop_front();
+        }
+        let parent = parent_of(write);
+        let _queue = span_below!(parent, "queue");
+        self.forwarded.push_back(Forwarded { request: write.request, parent, _queue });
+    }
+
+    /// This leader has appended `request`. It has an `own` parent if it is a sampled one from here.
+    pub fn on_taken(&mut self, node: &Node, request: u64, index: Index, own: Option<Parent>) {
+        let place = self.forwarded.iter().position(|it| it.request == request);
+        let forwarded = place.and_then(|place| self.forwarded.remove(place)).map(|it| it.parent);
+        let Some(parent) = own.or(forwarded) else { return };
+        let replicate = span_below!(parent, "replicate", index, waited_for = Empty);
+        self.await_sync(node, index, &Parent::of(&replicate));
+        keep(&mut self.appended, index, Appended { request, replicate: Some(replicate) });
+    }
+
+    /// The leader has sent the entry of `write`.
+    pub fn on_received(&mut self, node: &Node, write: &TracedWrite) {
+        let is_new = write.index > node.raft().log().last_index();
+        if is_new && !write.is_committed {
+            self.await_sync(node, write.index, &parent_of(write));
+        }
+    }
+
+    /// The span includes the rest of an earlier sync, because that is this disk's time too.
+    fn await_sync(&mut self, node: &Node, index: Index, parent: &Parent) {
+        let member = name_of(&node.state().members, node.raft().member());
+        keep(&mut self.unsynced, index, span_below!(parent, "sync", member, index));
+    }
+
+    pub fn on_synced(&mut self, node: &Node) {
+        self.unsynced.retain(|index, _| Some(*index) > node.raft().synced_through());
+    }
+
+    /// This leader sends the entries from `first` to `last` together.
+    pub fn on_batch(&mut self, first: Index, last: Index) {
+        let writes = self.appended.range(first..).take_while(|(index, _)| **index <= last);
+        let writes = Vec::from_iter(writes.filter_map(|(_, write)| write.replicate.as_ref()));
+        if writes.is_empty() {
+            return;
+        }
+        let exported = Vec::from_iter(writes.into_iter().filter(|it| Parent::of(it).is_exported()));
+        let parent = exported.first().map_or(Parent::Local, |write| Parent::of(write));
+        let batch = span_below!(parent, "batch", first, last);
+        for write in exported {
+            batch.follows_from(write);
+            write.follows_from(&batch);
+        }
+        keep(&mut self.batches, last, batch);
+    }
+
+    /// The traced writes among the entries at `indexes`.
+    pub fn traced(&self, indexes: Range<Index>) -> Vec<TracedWrite> {
+        let traced = |(&index, write): (&Index, &Appended)| TracedWrite {
+            request: write.request,
+            index,
+            parent: write.replicate.as_ref().map(|it| Parent::of(it).header()).unwrap_or_default(),
+            is_committed: write.replicate.is_none(),
+        };
+        self.appended.range(indexes).map(traced).collect()
+    }
+
+    /// The entries up to `through` are committed. The member `waited_for` has completed the quorum.
+    pub fn on_committed(&mut self, through: Index, waited_for: &str) {
+        self.batches.retain(|last, _| *last > through);
+        let from = std::mem::replace(&mut self.committed, through).min(through);
+        for (_, write) in self.appended.range_mut(from..=through) {
+            if let Some(replicate) = write.replicate.take() {
+                replicate.record("waited_for", waited_for);
+            }
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! The spans of messages: of those that carry a traced write, and of a sample of each type.
+
+use laconic_budget::message_times::Side;
+use laconic_mvcc::frame::TracedWrite;
+use laconic_mvcc::node::Node;
+use laconic_raft::{Cause, Form, Kind, Member, Micros, Why};
+use laconic_records::type_name;
+use tracing::Span;
+
+use crate::telemetry::account::name_of;
+use crate::telemetry::spans::{Parent, span_below, time_message};
+
+/// A rare type gets a sample after this time, so that a short report has its time too.
+const LONGEST_PAUSE: Micros = Micros::from_seconds(1);
+
+/// A message that this member sends or receives.
+#[derive(Clone, Copy)]
+pub struct Passage {
+    pub side: Side,
+    pub kind: Kind,
+    pub why: Why,
+    pub peer: Member,
+}
+
+/// When the next message of one type is sampled: after so many others, or from this time on.
+#[derive(Clone, Copy, Default)]
+struct NextSample {
+    after: u64,
+    from: Micros,
+}
+
+pub struct MessageSampler {
+    /// `None` without instruments.
+    every: Option<u64>,
+    /// By side, kind, form and cause.
+    next: [[[[NextSample; Cause::ALL.len()]; Form::COUNT]; Kind::ALL.len()]; 2],
+}
+
+impl MessageSampler {
+    pub fn new(every: Option<u64>) -> MessageSampler {
+        MessageSampler { every, next: Default::default() }
+    }
+
+    fn takes(&mut self, now: Micros, Passage { side, kind, why, .. }: Passage) -> bool {
+        let Some(every) = self.every else { return false };
+        let of_kind = &mut self.next[side as usize][kind as usize];
+        let next = &mut of_kind[why.form() as usize][why.cause() as usize];
+        if next.after > 0 && now < next.from {
+            next.after -= 1;
+            return false;
+        }
+        *next = NextSample { after: every - 1, from: now + LONGEST_PAUSE };
+        true
+    }
+
+    /// The span of a message that carries these `traced` writes. It is disabled for most.
+    pub fn open(
+        &mut self,
+        node: &Node,
+        now: Micros,
+        passage: Passage,
+        traced: &[TracedWrite],
+    ) -> Span {
+        let is_sampled = self.takes(now, passage);
+        if !is_sampled && traced.is_empty() {
+            return Span::none();
+        }
+        let parent = traced.iter().find_map(|write| Parent::parse(&write.parent));
+        let parent = parent.unwrap_or(Parent::Local);
+        let kind = type_name(passage.kind, passage.why);
+        let cause = passage.why.cause().name();
+        let peer = name_of(&node.state().members, passage.peer);
+        let span = match passage.side {
+            Side::Send => span_below!(parent, "send", kind, cause, peer),
+            Side::Receive => span_below!(parent, "receive", kind, cause, peer),
+        };
+        // A large batch has a traced write more often than a small one, so those would mislead.
+        if is_sampled {
+            time_message(&span, kind, passage.side);
+        }
+        span
+    }
+}

@@ -1,0 +1,93 @@
+//! The stages of this member's sampled requests, while the node has them.
+
+use std::collections::BTreeMap;
+
+use laconic_mvcc::frame::TracedWrite;
+use laconic_raft::Index;
+use laconic_records::OperationKind;
+use tracing::Span;
+
+use crate::telemetry::spans::{Parent, stage_of};
+
+/// Further requests get no stages, because each commit looks at all of these.
+const MAX_REQUESTS: usize = 256;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    /// A write waits for a leader, or for its batch.
+    Queue,
+    /// A write waits for its commit. It has this entry, if that is known here.
+    Commit(Option<Index>),
+    Apply,
+    /// A read waits for the leader's word, and for a state that is recent enough.
+    Confirm,
+}
+
+struct Request {
+    stage: Stage,
+    stage_span: Span,
+    span: Span,
+}
+
+impl Request {
+    fn begin(&mut self, stage: Stage) {
+        self.stage = stage;
+        // The old stage must end first.
+        self.stage_span = Span::none();
+        self.stage_span = match stage {
+            Stage::Queue => stage_of!(self.span, "queue"),
+            Stage::Commit(_) => stage_of!(self.span, "commit"),
+            Stage::Apply => stage_of!(self.span, "apply"),
+            Stage::Confirm => stage_of!(self.span, "confirm"),
+        };
+    }
+}
+
+/// The sampled requests, by their number in records.
+#[derive(Default)]
+pub struct Requests(BTreeMap<u64, Request>);
+
+impl Requests {
+    pub fn add(&mut self, number: u64, kind: OperationKind, span: &Span) {
+        if self.0.len() < MAX_REQUESTS {
+            let stage = if kind == OperationKind::Put { Stage::Queue } else { Stage::Confirm };
+            let mut request = Request { stage, stage_span: Span::none(), span: span.clone() };
+            request.begin(stage);
+            self.0.insert(number, request);
+        }
+    }
+
+    /// All queued writes leave for the leader. Returns what it needs to continue their traces.
+    pub fn on_forwarded(&mut self) -> Vec<TracedWrite> {
+        let mut traced = Vec::new();
+        for (number, request) in self.0.iter_mut().filter(|(_, it)| it.stage == Stage::Queue) {
+            request.begin(Stage::Commit(None));
+            let parent = Parent::of(&request.stage_span).header();
+            traced.push(TracedWrite { request: *number, parent, ..TracedWrite::default() });
+        }
+        traced
+    }
+
+    /// A write has its entry at `index`. If it is one of these, returns its stage.
+    pub fn on_appended(&mut self, number: u64, index: Index) -> Option<Parent> {
+        let request = self.0.get_mut(&number)?;
+        match request.stage {
+            Stage::Queue => request.begin(Stage::Commit(Some(index))),
+            Stage::Commit(_) => request.stage = Stage::Commit(Some(index)),
+            Stage::Apply | Stage::Confirm => return None,
+        }
+        Some(Parent::of(&request.stage_span))
+    }
+
+    pub fn on_committed(&mut self, through: Index) {
+        for request in self.0.values_mut() {
+            if matches!(request.stage, Stage::Commit(Some(index)) if index <= through) {
+                request.begin(Stage::Apply);
+            }
+        }
+    }
+
+    pub fn on_answered(&mut self, number: u64) {
+        self.0.remove(&number);
+    }
+}

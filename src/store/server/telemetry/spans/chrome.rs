@@ -1,0 +1,144 @@
+//! Writes the spans as a Chrome trace with `tracing-chrome`, in bounded memory and disk space.
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
+use std::time::Duration;
+
+use tracing_chrome::{ChromeLayerBuilder, EventOrSpan, TraceStyle};
+use tracing_subscriber::filter::{FilterExt, Targets, dynamic_filter_fn};
+use tracing_subscriber::{Layer, Registry};
+
+/// The library's queue has no bound. So no span is opened for it while this many events wait.
+const MAX_QUEUED_EVENTS: i64 = 20_000;
+const FLUSH_PAUSE: Duration = Duration::from_secs(1);
+const END: &str = "\n]\n";
+
+/// `NAME.json`, and `NAME.previous.json` before it. Each is valid JSON after every write.
+struct Files {
+    path: PathBuf,
+    /// The beginning of each file, which names the member.
+    head: String,
+    max_bytes_each: u64,
+    /// The present file, and its length without [`END`].
+    present: Option<(File, u64)>,
+}
+
+impl Files {
+    fn begin_next(&self) -> io::Result<(File, u64)> {
+        if self.path.exists() {
+            fs::rename(&self.path, self.path.with_extension("previous.json"))?;
+        }
+        let mut file = File::create(&self.path)?;
+        write!(file, "{}{END}", self.head)?;
+        Ok((file, self.head.len() as u64))
+    }
+
+    /// Appends `events`, which each begin with a comma. After an error it writes no more.
+    fn append(&mut self, events: &str) -> io::Result<()> {
+        let Some(mut present) = self.present.take() else { return Ok(()) };
+        let text = format!("{events}{END}");
+        if present.1 + text.len() as u64 > self.max_bytes_each {
+            present = self.begin_next()?;
+        }
+        let (file, length) = present;
+        file.write_all_at(text.as_bytes(), length)?;
+        self.present = Some((file, length + events.len() as u64));
+        Ok(())
+    }
+}
+
+/// Takes the library's text, which has one event on each line. It never fails, because the
+/// library's thread would panic.
+struct Writer {
+    files: Files,
+    unwritten: Vec<u8>,
+    queued: Arc<AtomicI64>,
+}
+
+impl Writer {
+    fn write_first(&mut self, bytes: usize) {
+        let lines = Vec::from_iter(self.unwritten.drain(..bytes));
+        let mut events = String::new();
+        for line in String::from_utf8_lossy(&lines).lines() {
+            // The other lines have a bracket, or name a thread, which has no track here.
+            if line.contains(r#""ts":"#) {
+                events += ",\n";
+                events += line.trim_end_matches(',');
+                self.queued.fetch_sub(1, Ordering::Relaxed);
+            }
+        }
+        if !events.is_empty()
+            && let Err(error) = self.files.append(&events)
+        {
+            let file = self.files.path.display();
+            tracing::warn!(%file, "the Chrome trace ends here: {error}");
+        }
+    }
+}
+
+impl Write for Writer {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.unwritten.extend(bytes);
+        self.write_first(self.unwritten.iter().rposition(|byte| *byte == b'\n').unwrap_or(0));
+        Ok(bytes.len())
+    }
+
+    /// The library flushes only between events.
+    fn flush(&mut self) -> io::Result<()> {
+        self.write_first(self.unwritten.len());
+        Ok(())
+    }
+}
+
+/// Flushes the trace every second, and when it is dropped. It never waits for the disk.
+pub struct Flusher {
+    _running: Sender<()>,
+}
+
+/// The layer that writes the spans in `targets` of the member with this `name` into `folder`.
+pub fn open(
+    folder: &Path,
+    name: &str,
+    max_bytes: u64,
+    targets: Targets,
+) -> io::Result<(impl Layer<Registry> + use<>, Flusher)> {
+    fs::create_dir_all(folder)?;
+    let path = folder.join(format!("{}.json", name.replace('/', "_")));
+    let title =
+        serde_json::json!({"ph": "M", "pid": 1, "name": "process_name", "args": {"name": name}});
+    let head = format!("[\n{title}");
+    let mut files = Files { path, head, max_bytes_each: max_bytes / 2, present: None };
+    files.present = Some(files.begin_next()?);
+
+    let queued = Arc::new(AtomicI64::new(0));
+    let counted = queued.clone();
+    // The library asks for a name once for each event that it queues.
+    let name_of = move |it: &EventOrSpan<Registry>| {
+        counted.fetch_add(1, Ordering::Relaxed);
+        match it {
+            EventOrSpan::Event(event) => event.metadata().name().to_owned(),
+            EventOrSpan::Span(span) => span.name().to_owned(),
+        }
+    };
+    let (layer, guard) = ChromeLayerBuilder::new()
+        .writer(Writer { files, unwritten: Vec::new(), queued: queued.clone() })
+        .trace_style(TraceStyle::Async)
+        .name_fn(Box::new(name_of))
+        .include_args(true)
+        .include_locations(false)
+        .build();
+    let (running, stopped) = channel();
+    std::thread::Builder::new().name("trace".into()).spawn(move || {
+        while stopped.recv_timeout(FLUSH_PAUSE) == Err(RecvTimeoutError::Timeout) {
+            guard.flush();
+        }
+    })?;
+    let has_room =
+        dynamic_filter_fn(move |_, _| queued.load(Ordering::Relaxed) < MAX_QUEUED_EVENTS);
+    Ok((layer.with_filter(targets.and(has_room)), Flusher { _running: running }))
+}

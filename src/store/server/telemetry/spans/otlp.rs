@@ -1,0 +1,64 @@
+//! Exports spans over OTLP, as etcd's `--enable-distributed-tracing` asks.
+//!
+//! A closed span goes into a bounded queue, or is dropped if that is full. The library's own thread
+//! sends the queue, so a slow or dead collector delays no request.
+
+use std::io;
+use std::time::Duration;
+
+use hyper::http::uri::Authority;
+use opentelemetry::KeyValue;
+use opentelemetry::trace::TracerProvider;
+use opentelemetry_sdk::Resource;
+use opentelemetry_sdk::trace::{
+    BatchConfigBuilder, BatchSpanProcessor, Sampler, SdkTracerProvider,
+};
+use tracing_subscriber::{Layer, Registry};
+
+use super::collector::Collector;
+use crate::flags::Flags;
+
+const MAX_QUEUED_SPANS: usize = 4_096;
+const EXPORT_PAUSE: Duration = Duration::from_secs(1);
+/// A member that stops waits this long for the collector.
+const LAST_EXPORT: Duration = Duration::from_millis(300);
+
+/// The source of exported spans.
+pub struct Provider(SdkTracerProvider);
+
+impl Provider {
+    pub fn start(flags: &Flags, address: Authority) -> io::Result<Provider> {
+        // A trace crosses members, so each needs a name even if the operator gives none.
+        let instance = flags.distributed_tracing_instance_id.as_ref().unwrap_or(&flags.name);
+        let resource = Resource::builder_empty()
+            .with_service_name(flags.distributed_tracing_service_name.clone())
+            .with_attribute(KeyValue::new("service.instance.id", instance.clone()))
+            .build();
+        let collector = Collector::new(address, &resource)?;
+        let batches = BatchConfigBuilder::default()
+            .with_max_queue_size(MAX_QUEUED_SPANS)
+            .with_scheduled_delay(EXPORT_PAUSE);
+        let processor = BatchSpanProcessor::builder(collector).with_batch_config(batches.build());
+        // The member has sampled already, so that other work costs no span at all.
+        let provider = SdkTracerProvider::builder()
+            .with_sampler(Sampler::ParentBased(Box::new(Sampler::AlwaysOn)))
+            .with_span_processor(processor.build());
+        Ok(Provider(provider.build()))
+    }
+
+    pub fn layer(&self) -> impl Layer<Registry> + use<> {
+        tracing_opentelemetry::OpenTelemetryLayer::new(self.0.tracer("laconic"))
+            .with_context_activation(false)
+            .with_tracked_inactivity(false)
+            .with_location(false)
+            .with_threads(false)
+            .with_target(false)
+    }
+}
+
+impl Drop for Provider {
+    fn drop(&mut self) {
+        // The collector has logged why it fails.
+        let _ = self.0.shutdown_with_timeout(LAST_EXPORT);
+    }
+}

@@ -1,0 +1,170 @@
+//! Checks that a cluster keeps its budget under a changing load, and that its controller neither
+//! swings nor causes an election (rule R85).
+
+use laconic_campaign::random_stream::RandomStream;
+use laconic_mvcc::control::{Balance, Budget, BudgetDecision, BudgetNews, Choice, Goals, Resource};
+use laconic_mvcc::node::Settings;
+use laconic_raft::Micros;
+
+use crate::cluster::{Cluster, Setup};
+use crate::workload::put;
+
+/// One run in this many has a budget. Its load takes longer than a whole other run.
+const EVERY: u64 = 100;
+/// The controller has this long after a step of the load. Then the spending is measured as long.
+const SETTLING: Micros = Micros::from_seconds(30);
+/// Spending may be this many times its limit.
+const KEPT: f64 = 1.1;
+
+const fn has_budget(seed: u64) -> bool {
+    seed % EVERY == 2
+}
+
+/// The budget that a run has during its faults. Its few requests exceed the small ones.
+pub fn for_faults(seed: u64) -> Budget {
+    if !has_budget(seed) {
+        return Budget::default();
+    }
+    let mut random = RandomStream::new(seed, "budget", 0);
+    let messages_per_second = random.pick(&[5, 30, 1_000]).copied();
+    let syncs_per_second = random.pick(&[2, 20]).copied();
+    Budget { messages_per_second, syncs_per_second, bytes_per_day: None }
+}
+
+/// How writes arrive.
+#[derive(Clone, Copy, Debug)]
+pub enum Writers {
+    /// This many in a second, at random times.
+    Independent(u64),
+    /// As many, but only in the first two of every seven seconds.
+    Bursts(u64),
+    /// This many clients, which each write again when they have their answer.
+    Serial(usize),
+}
+
+/// What a cluster has done under one load, after it has settled.
+#[derive(Debug)]
+pub struct Settled {
+    /// By [`Resource`].
+    pub spent: [f64; 3],
+    /// The gaps between batches that the controller has still chosen.
+    pub gaps_us: Vec<u64>,
+}
+
+/// The setup of a cluster with the default goals and this `budget`.
+pub fn setup(members: u64, budget: Budget) -> Setup {
+    let mut settings = Settings::for_goals(Goals::FAILOVER, Micros(0));
+    settings.goals.budget = budget;
+    Setup { page_bytes: 512, ..Setup::calm(members, settings) }
+}
+
+impl Cluster {
+    /// A cluster that has a leader, and may run for any time.
+    pub fn for_load(seed: u64, setup: Setup) -> Cluster {
+        let mut cluster = Cluster::new(seed, setup);
+        cluster.max_events = u64::MAX;
+        cluster.run_for(Micros::from_seconds(15));
+        cluster
+    }
+
+    /// Lets `writers` write at `host` for this `span`.
+    pub fn write_for(&mut self, host: usize, writers: Writers, span: Micros) {
+        let until = self.now + span;
+        while self.now < until {
+            let left = until.since(self.now);
+            match writers {
+                Writers::Independent(0) => self.run_for(left),
+                Writers::Bursts(_) if self.now.0 % 7_000_000 >= 2_000_000 => {
+                    self.run_for(Micros::from_millis(10));
+                }
+                Writers::Independent(rate) | Writers::Bursts(rate) => {
+                    // Each tenth of a millisecond has the same chance, on every platform.
+                    let ticks = (1..).find(|_| self.random.below(10_000) < rate);
+                    self.ask(host, put());
+                    self.run_for(Micros(100 * ticks.unwrap_or(1)));
+                }
+                Writers::Serial(clients) => {
+                    (self.process(host).asked.len()..clients).for_each(|_| self.ask(host, put()));
+                    self.run_for(Micros(500));
+                }
+            }
+        }
+    }
+
+    /// Lets the controller settle on `writers`, and measures the time after that.
+    pub fn settle_on(&mut self, host: usize, writers: Writers) -> Settled {
+        self.write_for(host, writers, SETTLING);
+        let written = |it: &mut Cluster| {
+            Vec::from_iter(it.running().into_iter().map(|host| it.process(host).log_bytes))
+        };
+        let before = written(self);
+        let known_news = self.budget_news.len();
+        self.counts.clear();
+        self.waited = Default::default();
+        self.write_for(host, writers, SETTLING);
+        let bytes = written(self).into_iter().zip(before).map(|(now, then)| now - then).max();
+        let counts = [self.counted("messages"), self.counted("syncs"), bytes.unwrap_or(0)];
+        let rate = |it: Resource| counts[it as usize] as f64 / SETTLING.as_seconds() * it.seconds();
+        let gaps = self.budget_news[known_news..].iter().filter_map(|news| match news {
+            BudgetNews::Decision(BudgetDecision {
+                choice: Choice::Batches { gap_us, .. },
+                measured_saving: None,
+                ..
+            }) => Some(*gap_us),
+            _ => None,
+        });
+        Settled { spent: Resource::ALL.map(rate), gaps_us: gaps.collect() }
+    }
+
+    /// How the leader sees its first limit.
+    pub fn first_balance(&self) -> Balance {
+        let steering = self.leader().and_then(|leader| self.node(leader).steering());
+        steering.and_then(|it| it.balances().next()).expect("a leader has a budget")
+    }
+
+    fn check_budget(&mut self, host: usize, writers: Writers) {
+        let settled = self.settle_on(host, writers);
+        let balance = self.first_balance();
+        let facts = format!("{writers:?} give {settled:?} and {balance:?}");
+        let spent = settled.spent[balance.resource as usize];
+        let limit = balance.shortfall.map_or(balance.allowed, |it| it.smallest);
+        assert!(spent <= KEPT * limit, "a budget is exceeded without a word: {facts}");
+        assert!(self.waited.longest <= Goals::LATENCY, "a write misses its goal: {facts}");
+        // Chance can bring one correction and its reversal. A swing would go on.
+        let turns = settled.gaps_us.windows(3).filter(|it| (it[0] < it[1]) != (it[1] < it[2]));
+        assert!(turns.count() <= 1, "the controller swings: {facts}");
+    }
+}
+
+/// Ends a run that has a budget with a new, healthy cluster under three loads.
+pub fn check(cluster: &mut Cluster, seed: u64) {
+    if !has_budget(seed) {
+        return;
+    }
+    let mut random = RandomStream::new(seed, "loads", 0);
+    let mut pick = |values: &[u64]| values[random.below(values.len() as u64) as usize];
+    let members = pick(&[1, 3, 3, 5]);
+    let batches = pick(&[5, 25, 40, 70]);
+    let mut budget = Budget::default();
+    match pick(&[0, 1, 2]) {
+        0 => budget.messages_per_second = Some(batches * (members + 1)),
+        1 => budget.syncs_per_second = Some(batches * members.div_ceil(2)),
+        _ => budget.bytes_per_day = Some(batches * 100_000_000),
+    }
+    let mut setup = setup(members, budget);
+    setup.set_delays(Micros(pick(&[300, 2_000, 10_000])), Micros(pick(&[2_000, 8_000])));
+    let old = std::mem::replace(cluster, Cluster::for_load(seed, setup));
+    cluster.story = old.story.map(|story| story + "A new cluster has a budget.\n");
+    let leaders = cluster.judge.leaders.len();
+    for _ in 0..3 {
+        let writers = match pick(&[0, 0, 0, 1, 2]) {
+            0 => Writers::Independent(pick(&[0, 10, 30, 60, 150])),
+            1 => Writers::Bursts(pick(&[60, 300])),
+            _ => Writers::Serial(pick(&[1, 2, 4]) as usize),
+        };
+        cluster.check_budget((pick(&[0, 1, 2]) % members) as usize, writers);
+    }
+    assert_eq!(cluster.judge.leaders.len(), leaders, "a budget causes an election");
+    cluster.counts = old.counts;
+    cluster.count("budgets kept");
+}

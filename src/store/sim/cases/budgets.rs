@@ -1,0 +1,81 @@
+//! A cluster under a budget.
+
+use laconic_mvcc::control::{Budget, BudgetNews, Goals, Obstacle, Resource};
+use laconic_raft::Micros;
+
+use super::script::seconds;
+use crate::budgets::{Writers, setup};
+use crate::cluster::Cluster;
+
+/// A cluster of three with this budget, and its leader.
+fn with(budget: Budget) -> (Cluster, usize) {
+    let mut setup = setup(3, budget);
+    setup.sync = Micros::from_millis(3);
+    let cluster = Cluster::for_load(1, setup);
+    let leader = cluster.leader().unwrap();
+    (cluster, leader)
+}
+
+fn with_syncs(limit: u64) -> (Cluster, usize) {
+    with(Budget { syncs_per_second: Some(limit), ..Budget::default() })
+}
+
+#[test]
+fn r85_writes_wait_only_while_the_budget_needs_that() {
+    let (mut cluster, leader) = with_syncs(60);
+    let busy = cluster.settle_on(leader, Writers::Independent(80));
+    assert!((51.0..=66.0).contains(&busy.spent[Resource::Syncs as usize]), "{busy:?}");
+    let savings = cluster.budget_news.iter().find_map(|news| match news {
+        BudgetNews::Decision(it) => Some((it.predicted_saving, it.measured_saving?)),
+        BudgetNews::Outlook(_) => None,
+    });
+    let (predicted, measured) = savings.unwrap();
+    assert!((0.7..1.3).contains(&(measured / predicted)), "{predicted} and {measured}");
+
+    cluster.settle_on(leader, Writers::Independent(10));
+    assert!(cluster.waited.longest_queue < Micros(200));
+}
+
+#[test]
+fn r85_a_budget_that_cannot_be_met_names_one_that_can() {
+    let (mut cluster, leader) = with_syncs(5);
+    cluster.write_for(leader, Writers::Independent(60), seconds(25));
+    assert!(cluster.waited.longest <= Goals::LATENCY);
+    let shortfall = cluster.first_balance().shortfall.unwrap();
+    assert_eq!(shortfall.obstacle, Obstacle::LongestWait(Micros::from_millis(50)));
+    for (share, can_be_met) in [(1.0, true), (0.75, false)] {
+        let (mut cluster, leader) = with_syncs((shortfall.smallest * share).ceil() as u64);
+        cluster.write_for(leader, Writers::Independent(60), seconds(25));
+        assert_eq!(cluster.first_balance().shortfall.is_none(), can_be_met);
+    }
+}
+
+#[test]
+fn r85_a_serial_client_stops_waiting_when_the_others_have_left() {
+    let (mut cluster, leader) = with_syncs(50);
+    cluster.write_for(leader, Writers::Independent(80), seconds(8));
+    assert!(cluster.waited.longest_queue > Micros::from_millis(20));
+    cluster.write_for(leader, Writers::Serial(1), seconds(5));
+    cluster.waited = Default::default();
+    cluster.write_for(leader, Writers::Serial(1), seconds(14));
+    assert!(cluster.waited.longest_queue < Micros(200));
+    assert_eq!(cluster.first_balance().shortfall.unwrap().obstacle, Obstacle::SerialWrites);
+}
+
+#[test]
+fn r85_spare_messages_buy_a_quicker_failover_with_the_same_margin() {
+    let outcomes = [3, 6, 100].map(|limit| {
+        let (mut cluster, leader) =
+            with(Budget { messages_per_second: Some(limit), ..Budget::default() });
+        let idle = cluster.settle_on(leader, Writers::Independent(0));
+        assert!(idle.spent[Resource::Messages as usize] <= limit as f64, "{idle:?}");
+        let (_, plan) = cluster.node(leader).plan().unwrap();
+        let commit = cluster.node(leader).raft().log().last_index();
+        cluster.crash(leader, true, seconds(100));
+        assert!(cluster.run_until(plan.failover, |it| it.judge.commit() > commit));
+        (plan.failover, plan.timeout.since(plan.heartbeat))
+    });
+    assert!(outcomes[0].0 <= Goals::FAILOVER);
+    let is_quicker = |pair: &[(Micros, Micros)]| pair[1].0 < pair[0].0 && pair[1].1 == pair[0].1;
+    assert!(outcomes.windows(2).all(is_quicker), "{outcomes:?}");
+}

@@ -1,0 +1,65 @@
+"""Receives spans over OTLP, with OpenTelemetry's own definitions of the service."""
+
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from typing import Any
+
+import grpc
+from opentelemetry.proto.collector.trace.v1 import trace_service_pb2, trace_service_pb2_grpc
+
+from members import PORTS, Lab
+
+
+@dataclass
+class Span:
+    name: str
+    trace: str
+    id: str
+    parent: str
+    seconds: float
+    links: list[str]
+    fields: dict[str, Any]
+    """With those of its process."""
+
+
+def fields(attributes: Any) -> dict[str, Any]:
+    return {it.key: getattr(it.value, it.value.WhichOneof("value")) for it in attributes}
+
+
+class Collector:
+    def __init__(self, lab: Lab) -> None:
+        self.lab, self.address = lab, f"127.0.0.1:{next(PORTS)}"
+        self.flags = "--enable-distributed-tracing", f"--distributed-tracing-address={self.address}"
+        self.spans: list[Span] = []
+        self.answering = threading.Event()
+        self.answering.set()
+        lab.cleanup.callback(self.answering.set)
+        self.start()
+
+    def start(self) -> None:
+        self.server = grpc.server(ThreadPoolExecutor(8))
+        register: Any = trace_service_pb2_grpc.add_TraceServiceServicer_to_server
+        register(self, self.server)
+        self.server.add_insecure_port(self.address)
+        self.server.start()
+        self.lab.cleanup.callback(self.server.stop, 0)
+
+    def Export(self, request: Any, _context: object) -> object:
+        self.answering.wait()
+        for group in request.resource_spans:
+            for it in (span for scope in group.scope_spans for span in scope.spans):
+                ids = it.trace_id.hex(), it.span_id.hex(), it.parent_span_id.hex()
+                seconds = (it.end_time_unix_nano - it.start_time_unix_nano) / 1e9
+                links = [link.span_id.hex() for link in it.links]
+                known = fields(group.resource.attributes) | fields(it.attributes)
+                self.spans.append(Span(it.name, *ids, seconds, links, known))
+        return trace_service_pb2.ExportTraceServiceResponse()
+
+    def named(self, name: str, **wanted: object) -> list[Span]:
+        return [it for it in self.spans if it.name == name and wanted.items() <= it.fields.items()]
+
+    def path_to(self, span: Span) -> list[Span]:
+        """From the highest ancestor that has arrived, down to `span`."""
+        parents = [it for it in self.spans if (it.trace, it.id) == (span.trace, span.parent)]
+        return [*self.path_to(parents[0]), span] if parents else [span]
