@@ -36,7 +36,7 @@ pub fn for_faults(seed: u64) -> Budget {
 pub enum Writers {
     /// This many in a second, at random times.
     Independent(u64),
-    /// As many, but only in the first two of every seven seconds.
+    /// As many, but only for 2 s in every 7.5. A measurement has four such bursts.
     Bursts(u64),
     /// This many clients, which each write again when they have their answer.
     Serial(usize),
@@ -74,7 +74,7 @@ impl Cluster {
             let left = until.since(self.now);
             match writers {
                 Writers::Independent(0) => self.run_for(left),
-                Writers::Bursts(_) if self.now.0 % 7_000_000 >= 2_000_000 => {
+                Writers::Bursts(_) if self.now.0 % 7_500_000 >= 2_000_000 => {
                     self.run_for(Micros::from_millis(10));
                 }
                 Writers::Independent(rate) | Writers::Bursts(rate) => {

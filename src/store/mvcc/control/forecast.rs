@@ -10,8 +10,8 @@ use super::pacing::Pace;
 const MAX_GAP_IN_WAITS: u64 = 4;
 /// The precision of a gap.
 const GAP_STEP_US: u64 = 100;
-/// If this share of the time has a waiting batch, the clients may all be waiting for their answers.
-const SATURATED: f64 = 0.8;
+/// A commit takes time too, so batches wait for at most this share of it.
+const MAX_WAITING_SHARE: f64 = 0.99;
 /// Writes that overlap less than this share of what chance would bring are mostly one client's.
 const MIN_OVERLAP_SHARE: f64 = 0.2;
 
@@ -60,13 +60,17 @@ pub struct Forecast<'a> {
     load: &'a Load,
     pace: Pace,
     batches: f64,
+    /// The share of the time in which a batch has waited.
+    waiting_share: f64,
 }
 
 impl Forecast<'_> {
     pub fn new(load: &Load, pace: Pace) -> Forecast<'_> {
+        let replayed = pace.replay(&load.arrivals);
+        let waiting_share = (replayed.waited.as_seconds() / load.seconds).min(MAX_WAITING_SHARE);
         // Writes that arrive during a sync share the next one, without any gap.
-        let batches = pace.batches(&load.arrivals).min(load.own_syncs).max(1.0);
-        Forecast { load, pace, batches }
+        let batches = replayed.batches.min(load.own_syncs).max(1.0);
+        Forecast { load, pace, batches, waiting_share }
     }
 
     /// By which share the spending of such a window varies by chance.
@@ -80,16 +84,13 @@ impl Forecast<'_> {
             return 1.0;
         }
         let other = Pace { gap, ..self.pace };
-        let replayed = other.batches(&self.load.arrivals) / self.batches;
+        let replayed = other.replay(&self.load.arrivals).batches / self.batches;
         if gap >= self.pace.gap {
             return replayed.min(1.0);
         }
-        let waiting_share = self.batches * self.pace.wait().as_seconds() / self.load.seconds;
-        if waiting_share < SATURATED {
-            return replayed;
-        }
         // Clients that wait for their answers would write sooner, which no replay shows.
-        replayed.max(self.pace.wait().0 as f64 / other.wait().0.max(GAP_STEP_US) as f64)
+        let freed = self.waiting_share * (1.0 - gap.0 as f64 / self.pace.gap.0 as f64);
+        replayed.max(1.0 / (1.0 - freed))
     }
 
     /// What would be spent of `resource` with this `gap`.

@@ -25,18 +25,26 @@ impl Pace {
         (left_at + self.gap).clamp(now, now + self.longest_wait)
     }
 
-    /// How many batches the writes with these `arrivals` would need.
-    pub fn batches(self, arrivals: &[Micros]) -> f64 {
+    /// How the writes with these `arrivals` would be batched.
+    pub fn replay(self, arrivals: &[Micros]) -> Replayed {
         let mut left_at = Micros(0);
-        let mut batches = 0.0;
+        let mut replayed = Replayed::default();
         for &at in arrivals {
             if at > left_at {
                 left_at = self.due_at(at, left_at);
-                batches += 1.0;
+                replayed.batches += 1.0;
+                replayed.waited += left_at.since(at);
             }
         }
-        batches
+        replayed
     }
+}
+
+/// How many batches some writes need, and how long those wait in all.
+#[derive(Default)]
+pub struct Replayed {
+    pub batches: f64,
+    pub waited: Micros,
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -62,6 +62,15 @@ fn r85_a_serial_client_stops_waiting_when_the_others_have_left() {
     assert_eq!(cluster.first_balance().shortfall.unwrap().obstacle, Obstacle::SerialWrites);
 }
 
+/// Their arrivals follow the gap, so a replay alone would find that they need none.
+#[test]
+fn r85_distant_clients_that_wait_for_their_answers_cause_no_swing() {
+    let (mut cluster, leader) = with_syncs(10);
+    cluster.setup.set_delays(Micros::from_millis(10), Micros::from_millis(8));
+    let settled = cluster.settle_on((leader + 1) % 3, Writers::Serial(2));
+    assert!(!settled.gaps_us.contains(&0), "{settled:?}");
+}
+
 #[test]
 fn r85_spare_messages_buy_a_quicker_failover_with_the_same_margin() {
     let outcomes = [3, 6, 100].map(|limit| {
