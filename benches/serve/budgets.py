@@ -5,16 +5,18 @@ bytes. It fails if a budget is not kept. docs/research/budget-keeping.md has the
 """
 
 import contextlib
+import itertools
 import statistics
 import sys
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ProcessPoolExecutor
+from pathlib import Path
 
 from driving import QUOTA, Figures, new_lab, print_head, print_row, result, rounded, start
 
 from budget import Capture
-from members import Member, found, isolate
+from members import Member, isolate
 
 LIMITS = {"messages-per-second": 150, "syncs-per-second": 80, "bytes-per-day": 120 * 10**9}
 WRITES_PER_SECOND = 0, 20, 200, 2_000, 200, 20, 0
@@ -28,14 +30,21 @@ Step = Callable[[int, int], Figures]
 """Writes at a rate for some seconds. Returns the spending, and the client's figures."""
 
 
+def count_syncs(member: Member) -> None:
+    """Attaches strace. It would slow down the threads of the network, which never sync (R64)."""
+    pid = member.process.child.pid
+    threads = [it for it in Path(f"/proc/{pid}/task").iterdir() if it.name != str(pid)]
+    chosen = [f"-p{it.name}" for it in threads if (it / "comm").read_text() != "clients\n"]
+    words = "strace", "-e", "trace=fsync,fdatasync", "-o", f"{member.name}.syncs", *chosen
+    member.lab.spawn(f"strace-{member.name}", *words).wait_for("attached")
+
+
 @contextlib.contextmanager
 def cluster(limit: str, flag: str) -> Iterator[Step]:
     with new_lab() as lab:
-        members = [Member(lab) for _ in range(3)]
+        leader, *_ = members = lab.cluster(QUOTA, flag)
         for member in members if limit == "syncs-per-second" else []:
-            strace = "strace", "-Df", "--seccomp-bpf", "-e", "trace=fsync,fdatasync"
-            member.command = [*strace, "-o", f"{member.name}.syncs", *member.command]
-        leader = found(members, QUOTA, flag)[0]
+            count_syncs(member)
         term = leader.client.call("Status").raftTerm
         capture = Capture(lab, members) if limit == "messages-per-second" else None
         if capture:
@@ -64,7 +73,7 @@ def cluster(limit: str, flag: str) -> Iterator[Step]:
 
 def shortest_fixed_wait_us(limit: str) -> int:
     """The shortest wait that keeps the limit under the highest load, to within 0.5 ms."""
-    too_short, enough = 0, 64_000
+    too_short, enough = 4_000, 36_000
     while enough - too_short > 500:
         middle = (too_short + enough) // 2
         with cluster(limit, f"--batch-wait={middle}us") as step:
@@ -73,7 +82,9 @@ def shortest_fixed_wait_us(limit: str) -> int:
     return enough
 
 
-def steps(limit: str, flag: str) -> list[Figures]:
+def steps(limit: str, flag: str, place: int) -> list[Figures]:
+    # Two cores can take the highest load of only one cluster at a time.
+    time.sleep(place * (SETTLING_SECONDS + MEASURED_SECONDS))
     rows = []
     with cluster(limit, flag) as step:
         for rate in WRITES_PER_SECOND:
@@ -99,13 +110,16 @@ def main() -> None:
     limits = sys.argv[1:] or list(LIMITS)
     if unknown := set(limits) - set(LIMITS):
         sys.exit(f"unknown limit {unknown.pop()}; the limits are {', '.join(LIMITS)}")
-    # All clusters run at the same time, each in a network of its own.
+    # The clusters run side by side, each in a network of its own.
     with ProcessPoolExecutor(2 * len(limits), initializer=isolate) as pool:
-        waits = dict(zip(limits, pool.map(shortest_fixed_wait_us, limits), strict=True))
+        waits = {it: pool.submit(shortest_fixed_wait_us, it).result() for it in limits}
         flags = {
             it: [f"--budget-{it}={LIMITS[it]}", f"--batch-wait={waits[it]}us"] for it in limits
         }
-        jobs = {it: [pool.submit(steps, it, flag) for flag in flags[it]] for it in limits}
+        places = itertools.count()
+        jobs = {
+            it: [pool.submit(steps, it, flag, next(places)) for flag in flags[it]] for it in limits
+        }
     for limit in limits:
         report(flags[limit], [job.result() for job in jobs[limit]])
     if exceeded := [

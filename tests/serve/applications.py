@@ -103,6 +103,9 @@ class Patroni(Application):
         logged = {name: len(re.findall(pattern, log)) for name, pattern in self.LOGGED.items()}
         return Counter(logged) + self.counted
 
+    def watched_member(self) -> str:
+        return str(re.findall(r'//(\w+):2379 "POST /v3/watch \S+" 200', self.process.log())[-1])
+
     def inspect(self) -> None:
         (lock,) = until(lambda: self.client.call("Range", key=b"/service/main/leader").kvs)
         self.leases.add(lock.lease)

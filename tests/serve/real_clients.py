@@ -26,6 +26,7 @@ class Cluster:
         self.machines.start_etcd(*ETCD_3_7)
         self.machines.shell(blocks("move", "Install Laconic beside etcd"))
         self.members = {name: self.machines.client(name) for name in NAMES}
+        self.restarted_last = NAMES[-1]
 
     def leader(self, *names: str) -> str:
         """Waits until one of these members leads."""
@@ -65,7 +66,7 @@ class Cluster:
         self.start(leader)
 
     def restart_each(self) -> None:
-        for name in NAMES:
+        for name in sorted(NAMES, key=lambda name: name == self.restarted_last):
             self.machines.ssh(name, f"systemctl restart {self.unit}")
 
     def replace_follower(self) -> None:
@@ -103,9 +104,10 @@ class Clients:
     """All clients. Each is started only once."""
 
     def __init__(self, machines: Machines) -> None:
+        self.patroni = Patroni(machines)
         self.all: dict[str, Application] = {
             "Kubernetes": Kubernetes(machines),
-            "Patroni": Patroni(machines),
+            "Patroni": self.patroni,
             "jetcd": Service(machines, "jetcd", *JAVA, "Service"),
             "Go": Service(machines, "go", *GO),
         }
@@ -159,18 +161,22 @@ def print_row(*cells: str) -> None:
 def take_steps(cluster: Cluster, clients: Clients) -> dict[str, Counts]:
     suffered = {}
     for step, take, _ in STEPS:
+        # Patroni picks its next member at random, so any other order would hit it up to 3 times.
+        cluster.restarted_last = clients.patroni.watched_member()
         take(cluster)
         suffered[step] = clients.report(step, cluster.unit)
     return suffered
 
 
-def chance_per_stop(client: str, trouble: str) -> int:
-    """What a member's stop costs a client on either store, but only if it is using that member.
+def by_chance(stops: int, client: str, trouble: str) -> int:
+    """What stops cost a client on either store, but only if it is using those members.
 
     That is the call in flight. Patroni also loses its watch, which it never resumes.
     """
     is_patronis_watch = client == "Patroni" and trouble in ("closed watches", "fresh lists")
-    return int(trouble == "errors" or is_patronis_watch)
+    if is_patronis_watch:
+        return min(stops, 1)
+    return stops if trouble == "errors" else 0
 
 
 def cause_every_trouble(cluster: Cluster, clients: Clients) -> None:
@@ -216,7 +222,7 @@ def test_clients_suffer_no_more_than_on_etcd(undisturbed: None, lab: Lab) -> Non
         (step, *it)
         for step, _, stops in STEPS
         for it in sorted(clients.troubles)
-        if on_laconic[step][it] > max(on_etcd[step][it], stops * chance_per_stop(*it))
+        if on_laconic[step][it] > max(on_etcd[step][it], by_chance(stops, *it))
     ]
     harmed = [
         (step, client, trouble)

@@ -57,6 +57,14 @@ def test_a_budget_that_cannot_be_met_names_who_spends_it_and_delays_no_lone_clie
     assert report["status"] == 3
 
 
+def test_members_with_different_budgets_are_named(lab: Lab) -> None:
+    leader, odd, _ = lab.cluster()
+    odd.command.append("--budget-syncs-per-second=50")
+    odd.restart()
+    report = run(LACONIC, "budget", f"--endpoints={leader.url}", "--since=1m")
+    assert f"{odd.name} and {leader.name} have different budgets" in report
+
+
 @pytest.mark.parametrize("line", ["syncs_per_second = 0", 'bytes_per_day = "a lot"', "syncs = 1"])
 def test_a_bad_limit_is_refused_with_its_line(lab: Lab, line: str) -> None:
     (lab.folder / "bad.toml").write_text(f"[budget]\n{line}")

@@ -67,8 +67,8 @@ def test_a_batch_is_linked_to_the_requests_that_share_it(lab: Lab) -> None:
     writes, batches = collector.named("replicate"), collector.named("batch")
     assert len(batches) < len(writes) == 30
     for batch in batches:
-        indexes = range(int(batch.fields["first"]), int(batch.fields["last"]) + 1)
-        shared = [it for it in writes if int(it.fields["index"]) in indexes]
+        indexes = range(batch.fields["first"], batch.fields["last"] + 1)
+        shared = [it for it in writes if it.fields["index"] in indexes]
         assert sorted(batch.links) == sorted(it.id for it in shared)
         assert all(it.links == [batch.id] for it in shared)
 
@@ -89,6 +89,8 @@ def test_rare_work_and_a_share_of_the_requests_begin_traces(lab: Lab) -> None:
     until(lambda: collector.named("send_snapshot", peer=first.name))
     until(lambda: collector.named("receive_snapshot", peer=leader.name))
     assert 70 < len(collector.named(PUT)) < 130
+    run("curl", "-sfH", ": ".join(*in_trace(7)), f"{leader.url}/v3/kv/put", "-d", '{"key":"YQ=="}')
+    until(lambda: any(it.trace == f"{7:032x}" for it in collector.named(PUT)))
 
 
 def test_a_stalled_or_dead_collector_loses_only_spans(lab: Lab) -> None:
@@ -130,6 +132,23 @@ def test_a_chrome_trace_stays_valid_and_within_its_size(lab: Lab) -> None:
 
     refusal = run(LACONIC, "serve", f"--chrome-trace={files[0]}", status=2, cwd=lab.folder)
     assert "--chrome-trace" in refusal and len(refusal.splitlines()) == 1
+
+
+def test_a_chrome_trace_outlasts_a_full_disk_and_a_refused_start(lab: Lab) -> None:
+    (disk := lab.folder / "traces").mkdir()
+    run("mount", "-t", "tmpfs", "-o", "size=600k", "traces", disk)
+    lab.cleanup.callback(run, "umount", "--lazy", disk)
+    (disk / "filler").write_bytes(bytes(580_000))
+    member = lab.single(f"--chrome-trace={disk}", "--spans=1")
+    put_many(member, 100)
+    member.process.wait_for("the Chrome trace loses spans")
+    (disk / "filler").unlink()
+    run(*member.command, status=4)
+    member.client.put(b"/later/a")
+    (file,) = disk.iterdir()
+    until(lambda: "/later/" in file.read_text())
+    stop(member, how=signal.SIGTERM)
+    assert "/later/" in {it.get("args", {}).get("prefix") for it in json.loads(file.read_text())}
 
 
 def test_the_budget_has_the_time_of_each_type_of_message(lab: Lab) -> None:

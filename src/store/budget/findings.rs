@@ -12,7 +12,7 @@ use laconic_raft::Micros;
 use serde::Serialize;
 
 use super::shares::{FOR_READS, FOR_WRITES};
-use super::totals::{Totals, arrivals, leader_of};
+use super::totals::{Totals, arrivals, is_latest, leader_of};
 
 /// The wait that is suggested for writes.
 const BATCH_WAIT: Micros = Micros::from_millis(50);
@@ -69,6 +69,7 @@ pub fn findings(all: &[Observation], totals: &Totals, storage: Option<&Storage>)
         return Vec::new();
     };
     let found = [
+        different_budgets(all, leader),
         batching(all, leader, totals),
         pinned_timers(leader, totals),
         unchanged_values(totals),
@@ -77,6 +78,18 @@ pub fn findings(all: &[Observation], totals: &Totals, storage: Option<&Storage>)
         storage.and_then(never_compacted),
     ];
     found.into_iter().flatten().collect()
+}
+
+fn different_budgets(all: &[Observation], leader: &Observation) -> Option<Finding> {
+    let differs =
+        |one: &&Observation| is_latest(one, all) && one.goals.budget != leader.goals.budget;
+    let words = format!(
+        "{} and {} have different budgets, and only the leader's counts. Give all members the \
+         same one.",
+        all.iter().find(differs)?.name(),
+        leader.name(),
+    );
+    Some(Finding::new("different_budgets", words))
 }
 
 fn batching(all: &[Observation], leader: &Observation, totals: &Totals) -> Option<Finding> {

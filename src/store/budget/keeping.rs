@@ -44,12 +44,19 @@ fn rate(resource: Resource, value: f64) -> String {
 fn decision_words(decision: &BudgetDecision) -> String {
     let shown = |us: u64| time((us / 100 * 100) as f64);
     let choice = match decision.choice {
+        Choice::Batches { wait_us: 0, .. } if decision.reason.spent > decision.reason.allowed => {
+            "writes no longer wait, because that saves nothing".to_owned()
+        }
         Choice::Batches { wait_us: 0, .. } => "writes no longer wait".to_owned(),
         Choice::Batches { gap_us, wait_us } if gap_us == wait_us => {
             format!("writes wait up to {}", shown(wait_us))
         }
         Choice::Batches { gap_us, wait_us } => {
-            format!("writes wait up to {}, for batches {} apart", shown(wait_us), shown(gap_us))
+            format!(
+                "writes wait up to {}, if the last batch left within {}",
+                shown(wait_us),
+                shown(gap_us)
+            )
         }
         Choice::Timers { heartbeat_us, failover_us } => {
             format!(
@@ -88,11 +95,11 @@ fn outlook_words(&Balance { resource, allowed, shortfall, .. }: &Balance) -> Str
         Obstacle::LongestWait(wait) => {
             format!("the goals let a write wait only {}", time(wait.0 as f64))
         }
-        Obstacle::SerialWrites => "the writes come one after the other, and cannot share".into(),
+        Obstacle::SerialWrites => "the writes hardly ever overlap, so they cannot share".into(),
         Obstacle::FixedCosts if resource == Resource::Messages => {
             "most are for reads, heartbeats, or writes that were sent to followers".into()
         }
-        Obstacle::FixedCosts => "most of it is for the values and their snapshots".into(),
+        Obstacle::FixedCosts => "most of it is for values, snapshots and the history".into(),
     };
     let smallest = amount(resource, smallest.ceil());
     format!("{budget} cannot be met, because {why}; the smallest that could be met is {smallest}")
@@ -190,6 +197,12 @@ pub struct Keeping {
     pub steps: Vec<Step>,
     /// What the leaders have said.
     pub news: Vec<NewsRow>,
+    /// The limits that the leader cannot meet at present.
+    #[serde(skip)]
+    unmet_now: Vec<Resource>,
+    /// Whether the spending of a voter is missing.
+    #[serde(skip)]
+    lacks_voter: bool,
 }
 
 /// The figures of the table "Costs", in the unit of a limit.
@@ -262,7 +275,14 @@ impl Keeping {
             Balance { resource, allowed, spent, shortfall }
         };
         let limits = Vec::from_iter(leader.goals.budget.limits().map(balance));
-        Keeping { steps: steps(evidence, period, &limits), limits, news: news(evidence, period) }
+        let unmet = leader.balances.iter().filter(|it| it.shortfall.is_some());
+        Keeping {
+            steps: steps(evidence, period, &limits),
+            limits,
+            news: news(evidence, period),
+            unmet_now: unmet.map(|it| it.resource).collect(),
+            lacks_voter: totals.lacks_voter,
+        }
     }
 
     pub(super) fn limit_rows(&self) -> impl Iterator<Item = LimitRow> {
@@ -278,7 +298,12 @@ impl Keeping {
     /// A finding for each limit that cannot be met, with who spends it.
     pub(super) fn findings(&self, clients: &[Share], prefixes: &[Share]) -> Vec<Finding> {
         let finding = |balance: &Balance| {
-            let mut words = capital(&outlook_words(balance)) + ".";
+            let outlook = outlook_words(balance);
+            let mut words = if self.unmet_now.contains(&balance.resource) {
+                capital(&outlook) + "."
+            } else {
+                format!("This is over, but for a while the leader said: {outlook}.")
+            };
             for (kind, rows) in [("client", clients), ("prefix", prefixes)] {
                 if let Some((row, share)) =
                     spender(rows, balance.resource).filter(|it| it.0.is_named())
@@ -309,11 +334,15 @@ impl Keeping {
         let units = self.limits.iter().map(|it| match it.resource {
             Resource::Messages => "messages/s",
             Resource::Syncs => "syncs/s",
-            Resource::Bytes => "bytes/day",
+            Resource::Bytes => "busiest disk/day",
         });
-        let head = Vec::from_iter(["from (UTC)"].into_iter().chain(units).chain(["wait"]));
+        let head = Vec::from_iter(["from (UTC)"].into_iter().chain(units).chain(["max. wait"]));
         let rows = self.steps.iter().map(row).collect();
         let mut blocks = vec![heading("The budget over time"), table(&head, 1, rows)];
+        if self.lacks_voter {
+            let caveat = "This report lacks a voter, so the cluster has spent more than it shows.";
+            blocks.push(Block::Paragraph(caveat.to_owned()));
+        }
         let line = |NewsRow { at_us, member, news }: &NewsRow| {
             format!("{} {member}: {}.", short_time(Micros(*at_us)), news_words(news))
         };

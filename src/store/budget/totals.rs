@@ -70,7 +70,8 @@ impl Totals {
     }
 }
 
-fn is_latest(one: &Observation, all: &[Observation]) -> bool {
+/// Whether `one` is of its member's last start.
+pub fn is_latest(one: &Observation, all: &[Observation]) -> bool {
     all.iter().all(|other| other.rank != one.rank || other.incarnation <= one.incarnation)
 }
 

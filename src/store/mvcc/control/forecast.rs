@@ -12,8 +12,6 @@ const MAX_GAP_IN_WAITS: u64 = 4;
 const GAP_STEP_US: u64 = 100;
 /// A commit takes time too, so batches wait for at most this share of it.
 const MAX_WAITING_SHARE: f64 = 0.99;
-/// Writes that overlap less than this share of what chance would bring are mostly one client's.
-const MIN_OVERLAP_SHARE: f64 = 0.2;
 
 /// The spending on one resource.
 #[derive(Clone, Copy, Debug)]
@@ -48,29 +46,26 @@ impl Load {
     pub const fn writes_per_second(&self) -> f64 {
         self.writes / self.seconds
     }
-
-    /// Whether several clients write. Their writes overlap about as often as one is in flight.
-    pub fn has_independent_writes(&self) -> bool {
-        self.overlaps > MIN_OVERLAP_SHARE * self.writes * self.busy_share
-    }
 }
 
 /// A load, and the pace at which it was served.
 pub struct Forecast<'a> {
     load: &'a Load,
     pace: Pace,
+    /// Whether writes would join a batch that waits.
+    can_share: bool,
     batches: f64,
     /// The share of the time in which a batch has waited.
     waiting_share: f64,
 }
 
 impl Forecast<'_> {
-    pub fn new(load: &Load, pace: Pace) -> Forecast<'_> {
+    pub fn new(load: &Load, pace: Pace, can_share: bool) -> Forecast<'_> {
         let replayed = pace.replay(&load.arrivals);
         let waiting_share = (replayed.waited.as_seconds() / load.seconds).min(MAX_WAITING_SHARE);
         // Writes that arrive during a sync share the next one, without any gap.
         let batches = replayed.batches.min(load.own_syncs).max(1.0);
-        Forecast { load, pace, batches, waiting_share }
+        Forecast { load, pace, can_share, batches, waiting_share }
     }
 
     /// By which share the spending of such a window varies by chance.
@@ -80,7 +75,7 @@ impl Forecast<'_> {
 
     /// The batches with this `gap`, as a multiple of the present ones.
     fn batch_factor(&self, gap: Micros) -> f64 {
-        if !self.load.has_independent_writes() {
+        if !self.can_share {
             return 1.0;
         }
         let other = Pace { gap, ..self.pace };
@@ -113,7 +108,7 @@ impl Forecast<'_> {
         let Cost { total, for_batches } = self.load.cost(resource);
         if self.load.writes == 0.0 || total - for_batches > self.least(resource) / 2.0 {
             Obstacle::FixedCosts
-        } else if self.load.has_independent_writes() {
+        } else if self.can_share {
             Obstacle::LongestWait(self.pace.longest_wait)
         } else {
             Obstacle::SerialWrites

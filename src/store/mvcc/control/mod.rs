@@ -1,8 +1,8 @@
 //! The server's controller. The operator states [`Goals`], and it sets the timers and the batching
 //! from what the member measures. The core chooses the followers by their round trips (rule R26).
 //!
-//! Under a [`Budget`], `steering` takes the place of `batching`. It measures the `spending`, makes
-//! a `forecast`, and sets the `pacing`.
+//! Under a [`Budget`], `steering` takes the place of `batching`. It measures the `spending`, asks
+//! `sharing` about the writers, makes a `forecast`, and sets the `pacing`.
 
 mod batching;
 mod budget;
@@ -10,6 +10,7 @@ mod forecast;
 mod goals;
 mod pacing;
 mod pauses;
+mod sharing;
 mod spending;
 mod steering;
 mod timers;

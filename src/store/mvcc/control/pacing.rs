@@ -80,6 +80,11 @@ impl Pacer {
         self.patience_left = patience;
     }
 
+    /// No write waits until two have overlapped again.
+    pub const fn await_overlap(&mut self) {
+        self.patience_left = Micros(0);
+    }
+
     /// A write has arrived. It `overlaps` if an earlier one is not committed yet.
     pub fn on_write(&mut self, now: Micros, overlaps: bool) {
         if overlaps {

@@ -11,6 +11,7 @@ use laconic_raft::{Member, Micros};
 use super::budget::{Balance, Budget, BudgetDecision, BudgetNews, Choice, Resource, Shortfall};
 use super::forecast::{Forecast, Load};
 use super::pacing::{Pace, Pacer};
+use super::sharing::{Sharing, Writers};
 use super::spending::Spending;
 use super::timers::Plan;
 
@@ -19,11 +20,13 @@ const WINDOW: Micros = Micros::from_seconds(4);
 const SHORTEST_WINDOW: Micros = Micros::from_seconds(1);
 /// The windows that ended within this time are recent.
 const MEMORY: Micros = Micros::from_seconds(15);
+/// A load that has come back within this time keeps its gap for as long, like a job every minute.
+const RECURRENCE: Micros = Micros::from_seconds(75);
 /// Spending within this share of its aim changes nothing.
 const TOLERANCE: f64 = 0.04;
 /// Writes may wait in vain for this many mean gaps between them. Independent writes leave such a
 /// pause once in 3,000 times.
-const PATIENCE_IN_GAPS: f64 = 8.0;
+const PATIENCE_IN_GAPS: u64 = 8;
 /// A limit counts as one that cannot be met if two recent windows this far apart say so.
 const LASTING: Micros = Micros::from_seconds(6);
 /// A shortfall is reported again when its figure has changed by this factor.
@@ -90,6 +93,10 @@ pub struct Steering {
     budget: Budget,
     pub(crate) spending: Spending,
     pub(crate) pacer: Pacer,
+    sharing: Sharing,
+    /// When a window last needed a gap, and whether that need has come back after a pause.
+    needed_at: Option<Micros>,
+    recurs: bool,
     /// How many times as frequent the heartbeats are as the failover goal needs.
     haste: u64,
     recent: VecDeque<PastWindow>,
@@ -108,6 +115,9 @@ impl Steering {
             budget,
             spending: Spending::new(now),
             pacer: Pacer::default(),
+            sharing: Sharing::default(),
+            needed_at: None,
+            recurs: false,
             haste: 1,
             recent: VecDeque::new(),
             balances: budget.limits().map(unspent).collect(),
@@ -153,18 +163,15 @@ impl Steering {
         }
 
         self.pacer.set_pace(Pace { longest_wait: bounds.longest_wait, ..self.pacer.pace() });
-        if load.has_independent_writes() {
-            let seconds = PATIENCE_IN_GAPS / load.writes_per_second();
-            let most = PATIENCE_IN_GAPS * bounds.longest_wait.as_seconds();
-            self.pacer.set_patience(Micros((seconds.min(most) * 1e6) as u64));
-        }
-        let forecast = Forecast::new(&load, self.pacer.pace());
+        let writers = self.judge_writers(now, &load);
+        let forecast = Forecast::new(&load, self.pacer.pace(), writers == Writers::Several);
         let need = |(resource, allowed)| Need::of(&load, &forecast, resource, allowed);
         let needs = Vec::from_iter(self.budget.limits().map(need));
         let other_messages = load.cost(Resource::Messages).total - load.heartbeat_messages;
         self.recent.retain(|window| now < window.ended_at + MEMORY);
         self.recent.push_back(PastWindow { ended_at: now, needs: needs.clone(), other_messages });
 
+        self.note_recurrence(now, &needs);
         let decisions =
             [self.choose_gap(&load, &needs, &forecast), self.choose_haste(&load, bounds)];
         self.unmeasured.extend(decisions.into_iter().flatten());
@@ -172,6 +179,34 @@ impl Steering {
         let outlooks = (0..needs.len()).filter_map(|place| self.update_balance(place));
         news.extend(outlooks.map(BudgetNews::Outlook));
         news
+    }
+
+    fn note_recurrence(&mut self, now: Micros, needs: &[Need]) {
+        let pause = self.needed_at.map_or(Micros::NEVER, |at| now.since(at));
+        if pause > RECURRENCE {
+            self.recurs = false;
+        }
+        if needs.iter().any(|need| need.gap > Micros(0)) {
+            self.recurs |= (MEMORY..=RECURRENCE).contains(&pause);
+            self.needed_at = Some(now);
+        }
+    }
+
+    /// Finds out who has written, and sets how long writes may wait in vain.
+    fn judge_writers(&mut self, now: Micros, load: &Load) -> Writers {
+        let is_over_budget =
+            self.budget.limits().any(|(it, allowed)| load.cost(it).total > allowed);
+        let writers = self.sharing.judge(now, load, is_over_budget);
+        match writers {
+            Writers::Several => {
+                let mean_gap = Micros((1e6 / load.writes_per_second()) as u64);
+                let unit = mean_gap.min(self.pacer.pace().longest_wait);
+                self.pacer.set_patience(Micros(PATIENCE_IN_GAPS * unit.0));
+            }
+            Writers::Serial => self.pacer.set_patience(Micros(0)),
+            Writers::Unknown => self.pacer.await_overlap(),
+        }
+        writers
     }
 
     fn choose_gap(
@@ -188,7 +223,9 @@ impl Steering {
         } else {
             let has_room = recent().all(|need| need.is_below || need.gap == Micros(0));
             let gap = recent().map(|need| need.gap).max()?;
-            if !has_room || gap >= pace.gap {
+            // The last window of a burst is partly idle, and says little about the next burst.
+            let is_between_bursts = self.recurs && needs.iter().all(|need| need.gap == Micros(0));
+            if !has_room || is_between_bursts || gap >= pace.gap {
                 return None;
             }
             let used = |need: &&Need| need.balance.spent / need.balance.allowed;
@@ -244,15 +281,20 @@ impl Steering {
             self.recent.iter().filter_map(of_window).unzip();
         let is_lasting = times.last().is_some_and(|last| *last >= times[0] + LASTING);
         let (balance, reported) = &mut self.balances[place];
-        balance.spent = self.recent.back()?.needs[place].balance.spent;
+        let latest = self.recent.back()?.needs[place].balance;
+        balance.spent = latest.spent;
         if is_lasting || balance.shortfall.is_some() {
             let by_size =
                 |one: &Shortfall, other: &Shortfall| one.smallest.total_cmp(&other.smallest);
-            balance.shortfall = shortfalls.into_iter().max_by(by_size);
+            // The first of several windows was before the leader could save anything.
+            let first = usize::from(shortfalls.len() > 2);
+            balance.shortfall = shortfalls.into_iter().skip(first).max_by(by_size);
         }
         let size = |shortfall: Option<Shortfall>| shortfall.map_or(0.0, |it| it.smallest);
         let known = size(*reported);
-        if (known / NOTABLE_FACTOR..=known * NOTABLE_FACTOR).contains(&size(balance.shortfall)) {
+        let similar = known / NOTABLE_FACTOR..=known * NOTABLE_FACTOR;
+        let is_fading = balance.shortfall.is_some() && latest.shortfall.is_none();
+        if is_fading || similar.contains(&size(balance.shortfall)) {
             return None;
         }
         *reported = balance.shortfall;

@@ -146,6 +146,8 @@ impl Driver {
     /// Runs the member until it stops. Each round lets the node act, and then passes it events.
     pub async fn run(mut self) -> Result<Exit, Failure> {
         let mut arrived = Vec::new();
+        // What the start has written must not count for the first window of a budget.
+        self.node.on_disk_counted(kernel::disk_meter());
         while !self.is_stopping {
             self.check_pause();
             self.turn();

@@ -183,7 +183,7 @@ fn keep_log(
 }
 
 fn save(job: Arc<SaveJob>, log: &Sender<LogJob>) -> Result<SaveResult, StoreError> {
-    let _span = span_below!(Parent::Root, "snapshot", index = job.snapshot.state.index);
+    let _span = span_below!(Parent::Root, "snapshot", index = job.snapshot.state.index as i64);
     let saved = job.run()?;
     SERIES.snapshot_syncs.increment(1);
     tracing::info!(index = job.snapshot.state.index, bytes = saved.bytes, "saved a snapshot");
@@ -274,7 +274,7 @@ fn keep_snapshots(
 
 fn keep_repairing(jobs: Receiver<Box<RepairJob>>, handle: &Handle) {
     for job in jobs {
-        let span = job.repair_task().map(|task| span_below!(Parent::Root, "repair", task));
+        let span = job.repair_task().map(|task| span_below!(Parent::Root, "repair", %task));
         let result = job.run();
         drop(span);
         handle

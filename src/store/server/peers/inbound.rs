@@ -200,7 +200,7 @@ impl Peers {
         frame: Frame,
     ) -> io::Result<()> {
         let peer = name_of(&self.handle.view().state.members, from);
-        let _span = span_below!(Parent::Root, "receive_snapshot", peer);
+        let _span = span_below!(Parent::Root, "receive_snapshot", %peer);
         let values = self.handle.value_files();
         let decoded = tasks::blocking(move || {
             let mut input = Blocking(stream);

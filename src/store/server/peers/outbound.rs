@@ -399,7 +399,7 @@ impl Peers {
         let name = member_name(&slot.member.name, slot.member.id);
         let id = format!("{:x}", slot.member.id);
         let sent = counter!(families::PEER_BYTES_SENT, "To" => id.clone());
-        let _span = span_below!(Parent::Root, "send_snapshot", peer = name, index);
+        let _span = span_below!(Parent::Root, "send_snapshot", peer = %name, index = index as i64);
         let transfer = async {
             let Dialled { mut stream, welcome, .. } = self.connect(&slot, Traffic::Beside).await?;
             let version = welcome.version;

@@ -15,7 +15,7 @@ use laconic_raft::{Member, Micros};
 use laconic_records::MonotonicClock;
 use prost::Message;
 use tracing::Instrument;
-use tracing::field::Empty;
+use tracing::field::{Empty, display};
 
 use super::kubernetes::Controllers;
 use super::spans::{self, Parent, span_below, stage_of};
@@ -268,7 +268,7 @@ fn request_span(parent: &Parent, operation: &str) -> tracing::Span {
     span_below!(
         parent,
         "request",
-        operation,
+        %operation,
         client = Empty,
         prefix = Empty,
         error = Empty,
@@ -280,11 +280,12 @@ fn request_span(parent: &Parent, operation: &str) -> tracing::Span {
 
 /// Fills in the fields that are known only when a request ends.
 fn complete(span: &tracing::Span, served: &ServedRequest) {
-    span.record("client", printable(served.sender().as_bytes()));
-    span.record("prefix", printable(longest_prefix(&served.key)));
+    span.record("client", display(printable(served.sender().as_bytes())));
+    span.record("prefix", display(printable(longest_prefix(&served.key))));
     if let Some(error) = &served.error {
-        // Its text could quote the request.
-        span.record("error", tracing::field::debug(error.kind));
+        // The store's own errors have fixed texts. Any other could quote the request.
+        let text = Some(&*error.text).filter(|text| text.starts_with("etcdserver:"));
+        span.record("error", display(text.unwrap_or("the call has failed")));
         span.record("otel.status_code", "error");
     }
 }

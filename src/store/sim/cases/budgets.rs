@@ -6,6 +6,7 @@ use laconic_raft::Micros;
 use super::script::seconds;
 use crate::budgets::{Writers, setup};
 use crate::cluster::Cluster;
+use crate::workload::put;
 
 /// A cluster of three with this budget, and its leader.
 fn with(budget: Budget) -> (Cluster, usize) {
@@ -60,6 +61,38 @@ fn r85_a_serial_client_stops_waiting_when_the_others_have_left() {
     cluster.write_for(leader, Writers::Serial(1), seconds(14));
     assert!(cluster.waited.longest_queue < Micros(200));
     assert_eq!(cluster.first_balance().shortfall.unwrap().obstacle, Obstacle::SerialWrites);
+}
+
+#[test]
+fn r85_evenly_spaced_writes_share_after_one_overlap() {
+    let (mut cluster, leader) = with_syncs(60);
+    for number in 0..2_000 {
+        if number == 600 {
+            cluster.ask(leader, put());
+        } else if number == 1_500 {
+            cluster.counts.clear();
+        }
+        cluster.ask(leader, put());
+        cluster.run_for(Micros::from_millis(10));
+    }
+    assert!(cluster.counted("syncs") <= 5 * 66, "{}", cluster.counted("syncs"));
+}
+
+#[test]
+fn r85_a_job_that_comes_back_finds_its_gap_and_a_lone_client_between_does_not() {
+    let (mut cluster, leader) = with_syncs(50);
+    for _ in 0..3 {
+        cluster.run_for(seconds(25));
+        cluster.counts.clear();
+        cluster.write_for(leader, Writers::Independent(100), seconds(8));
+    }
+    assert!(cluster.counted("syncs") <= 8 * 55, "{}", cluster.counted("syncs"));
+    cluster.run_for(seconds(12));
+    cluster.waited = Default::default();
+    cluster.write_for(leader, Writers::Serial(1), seconds(1));
+    assert!(cluster.waited.longest_queue < Micros(200));
+    cluster.run_for(seconds(80));
+    assert_eq!(cluster.node(leader).steering().unwrap().wait(), Micros(0));
 }
 
 /// Their arrivals follow the gap, so a replay alone would find that they need none.

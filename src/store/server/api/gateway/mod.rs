@@ -98,7 +98,7 @@ fn response(status: StatusCode, body: Body) -> Response<Body> {
 fn metadata(headers: &HeaderMap) -> HeaderMap {
     let mut passed = HeaderMap::new();
     for (name, value) in headers {
-        if name == AUTHORIZATION || name == "grpc-timeout" {
+        if name == AUTHORIZATION || name == "grpc-timeout" || name == "traceparent" {
             passed.append(name, value.clone());
         } else if let Some(inner) = name.as_str().strip_prefix("grpc-metadata-")
             // gRPC's own headers would change the framing, which this side must be able to read.

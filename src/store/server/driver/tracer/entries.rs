@@ -10,7 +10,7 @@ use laconic_mvcc::frame::TracedWrite;
 use laconic_mvcc::node::Node;
 use laconic_raft::Index;
 use tracing::Span;
-use tracing::field::Empty;
+use tracing::field::{Empty, display};
 
 use crate::telemetry::account::name_of;
 use crate::telemetry::spans::{Parent, span_below};
@@ -70,7 +70,7 @@ impl Entries {
         let place = self.forwarded.iter().position(|it| it.request == request);
         let forwarded = place.and_then(|place| self.forwarded.remove(place)).map(|it| it.parent);
         let Some(parent) = own.or(forwarded) else { return };
-        let replicate = span_below!(parent, "replicate", index, waited_for = Empty);
+        let replicate = span_below!(parent, "replicate", index = index as i64, waited_for = Empty);
         self.await_sync(node, index, &Parent::of(&replicate));
         keep(&mut self.appended, index, Appended { request, replicate: Some(replicate) });
     }
@@ -86,7 +86,7 @@ impl Entries {
     /// The span includes the rest of an earlier sync, because that is this disk's time too.
     fn await_sync(&mut self, node: &Node, index: Index, parent: &Parent) {
         let member = name_of(&node.state().members, node.raft().member());
-        keep(&mut self.unsynced, index, span_below!(parent, "sync", member, index));
+        keep(&mut self.unsynced, index, span_below!(parent, "sync", %member, index = index as i64));
     }
 
     pub fn on_synced(&mut self, node: &Node) {
@@ -102,7 +102,7 @@ impl Entries {
         }
         let exported = Vec::from_iter(writes.into_iter().filter(|it| Parent::of(it).is_exported()));
         let parent = exported.first().map_or(Parent::Local, |write| Parent::of(write));
-        let batch = span_below!(parent, "batch", first, last);
+        let batch = span_below!(parent, "batch", first = first as i64, last = last as i64);
         for write in exported {
             batch.follows_from(write);
             write.follows_from(&batch);
@@ -127,7 +127,7 @@ impl Entries {
         let from = std::mem::replace(&mut self.committed, through).min(through);
         for (_, write) in self.appended.range_mut(from..=through) {
             if let Some(replicate) = write.replicate.take() {
-                replicate.record("waited_for", waited_for);
+                replicate.record("waited_for", display(waited_for));
             }
         }
     }

@@ -71,8 +71,8 @@ impl MessageSampler {
         let cause = passage.why.cause().name();
         let peer = name_of(&node.state().members, passage.peer);
         let span = match passage.side {
-            Side::Send => span_below!(parent, "send", kind, cause, peer),
-            Side::Receive => span_below!(parent, "receive", kind, cause, peer),
+            Side::Send => span_below!(parent, "send", %kind, %cause, %peer),
+            Side::Receive => span_below!(parent, "receive", %kind, %cause, %peer),
         };
         // A large batch has a traced write more often than a small one, so those would mislead.
         if is_sampled {

@@ -19,7 +19,7 @@ use laconic_records::message_type::FORWARD;
 use laconic_records::{Fact, OperationKind, Record};
 use prost::Message;
 use tracing::Span;
-use tracing::field::Empty;
+use tracing::field::{Empty, display};
 
 use crate::flags::Flags;
 use crate::telemetry::account::name_of;
@@ -157,8 +157,8 @@ impl Tracer {
         if let Some(leader) = node.raft().trusted_leader()
             && let Some(election) = self.election.take()
         {
-            election.record("leader", name_of(&node.state().members, leader));
-            election.record("term", node.raft().term());
+            election.record("leader", display(name_of(&node.state().members, leader)));
+            election.record("term", node.raft().term() as i64);
         }
         let keys = &node.state().keys;
         if keys.compacted() > std::mem::replace(&mut self.compacted, keys.compacted()) {

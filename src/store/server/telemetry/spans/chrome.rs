@@ -24,13 +24,14 @@ struct Files {
     /// The beginning of each file, which names the member.
     head: String,
     max_bytes_each: u64,
-    /// The present file, and its length without [`END`].
+    /// The present file, and its length without [`END`]. Only the first event opens one, so a start
+    /// that is refused leaves the files of a running member alone.
     present: Option<(File, u64)>,
 }
 
 impl Files {
     fn begin_next(&self) -> io::Result<(File, u64)> {
-        if self.path.exists() {
+        if self.path.metadata().is_ok_and(|old| old.len() > 0) {
             fs::rename(&self.path, self.path.with_extension("previous.json"))?;
         }
         let mut file = File::create(&self.path)?;
@@ -38,16 +39,20 @@ impl Files {
         Ok((file, self.head.len() as u64))
     }
 
-    /// Appends `events`, which each begin with a comma. After an error it writes no more.
+    /// Appends `events`, which each begin with a comma. If that fails, only they are lost.
     fn append(&mut self, events: &str) -> io::Result<()> {
-        let Some(mut present) = self.present.take() else { return Ok(()) };
         let text = format!("{events}{END}");
-        if present.1 + text.len() as u64 > self.max_bytes_each {
-            present = self.begin_next()?;
+        let present = match self.present.take() {
+            Some(it) if it.1 + text.len() as u64 <= self.max_bytes_each => it,
+            _ => self.begin_next()?,
+        };
+        let (file, length) = self.present.insert(present);
+        if let Err(error) = file.write_all_at(text.as_bytes(), *length) {
+            file.set_len(*length + END.len() as u64)?;
+            file.write_all_at(END.as_bytes(), *length)?;
+            return Err(error);
         }
-        let (file, length) = present;
-        file.write_all_at(text.as_bytes(), length)?;
-        self.present = Some((file, length + events.len() as u64));
+        *length += events.len() as u64;
         Ok(())
     }
 }
@@ -58,6 +63,7 @@ struct Writer {
     files: Files,
     unwritten: Vec<u8>,
     queued: Arc<AtomicI64>,
+    has_warned: bool,
 }
 
 impl Writer {
@@ -74,9 +80,10 @@ impl Writer {
         }
         if !events.is_empty()
             && let Err(error) = self.files.append(&events)
+            && !std::mem::replace(&mut self.has_warned, true)
         {
             let file = self.files.path.display();
-            tracing::warn!(%file, "the Chrome trace ends here: {error}");
+            tracing::warn!(%file, "the Chrome trace loses spans: {error}");
         }
     }
 }
@@ -108,12 +115,13 @@ pub fn open(
     targets: Targets,
 ) -> io::Result<(impl Layer<Registry> + use<>, Flusher)> {
     fs::create_dir_all(folder)?;
+    // This fails if the member may not write there.
+    tempfile::tempfile_in(folder)?;
     let path = folder.join(format!("{}.json", name.replace('/', "_")));
     let title =
         serde_json::json!({"ph": "M", "pid": 1, "name": "process_name", "args": {"name": name}});
     let head = format!("[\n{title}");
-    let mut files = Files { path, head, max_bytes_each: max_bytes / 2, present: None };
-    files.present = Some(files.begin_next()?);
+    let files = Files { path, head, max_bytes_each: max_bytes / 2, present: None };
 
     let queued = Arc::new(AtomicI64::new(0));
     let counted = queued.clone();
@@ -126,7 +134,7 @@ pub fn open(
         }
     };
     let (layer, guard) = ChromeLayerBuilder::new()
-        .writer(Writer { files, unwritten: Vec::new(), queued: queued.clone() })
+        .writer(Writer { files, unwritten: Vec::new(), queued: queued.clone(), has_warned: false })
         .trace_style(TraceStyle::Async)
         .name_fn(Box::new(name_of))
         .include_args(true)

@@ -4,6 +4,7 @@
 //! - `chrome` writes a file, and `otlp` sends to a `collector`. Each needs its flag.
 //!
 //! Only sampled work gets a span. A field has a name, a number or a key's prefix, never a value.
+//! Numbers are `i64`, the only integer of OTLP. Texts are `%`, or a Chrome trace quotes them.
 
 mod chrome;
 mod collector;
