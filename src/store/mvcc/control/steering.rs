@@ -94,7 +94,7 @@ pub struct Steering {
     pub(crate) spending: Spending,
     pub(crate) pacer: Pacer,
     sharing: Sharing,
-    /// When a window last needed a gap, and whether that need has come back after a pause.
+    /// When a window last needed most of the gap, and whether that has come back after a pause.
     needed_at: Option<Micros>,
     recurs: bool,
     /// How many times as frequent the heartbeats are as the failover goal needs.
@@ -186,7 +186,7 @@ impl Steering {
         if pause > RECURRENCE {
             self.recurs = false;
         }
-        if needs.iter().any(|need| need.gap > Micros(0)) {
+        if needs.iter().any(|need| need.gap + need.gap > self.pacer.pace().gap) {
             self.recurs |= (MEMORY..=RECURRENCE).contains(&pause);
             self.needed_at = Some(now);
         }
@@ -223,8 +223,9 @@ impl Steering {
         } else {
             let has_room = recent().all(|need| need.is_below || need.gap == Micros(0));
             let gap = recent().map(|need| need.gap).max()?;
-            // The last window of a burst is partly idle, and says little about the next burst.
-            let is_between_bursts = self.recurs && needs.iter().all(|need| need.gap == Micros(0));
+            // The first and the last window of a burst are partly idle, and need too little.
+            let is_calm = |it: &PastWindow| it.needs.iter().all(|need| need.gap == Micros(0));
+            let is_between_bursts = self.recurs && self.recent.iter().any(is_calm);
             if !has_room || is_between_bursts || gap >= pace.gap {
                 return None;
             }

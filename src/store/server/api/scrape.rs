@@ -77,16 +77,16 @@ fn add_busiest(api: &Api, page: &mut Page) {
         return;
     }
     let usage = api.profiler.with_usage(|usage| usage.observe(Detail::Summary));
-    for (label, rows) in [("client", &usage.clients), ("prefix", &usage.prefixes)] {
+    let tables = [("client", &usage.clients, OF_CLIENTS), ("prefix", &usage.prefixes, OF_PREFIXES)];
+    for (label, rows, [requests, commits, events]) in tables {
         for (name, tally) in Report::busiest_rows(rows, count) {
-            for (what, words, value) in [
-                ("requests", "Requests", tally.requests),
-                ("commits", "Commits", tally.commits),
-                ("watch_events", "Watch events", tally.events),
+            for (family, words, value) in [
+                (requests, "Requests", tally.requests),
+                (commits, "Commits", tally.commits),
+                (events, "Watch events", tally.events),
             ] {
-                let family = format!("laconic_{label}_{what}_total");
                 let help = format!("{words} of a busy {label}.");
-                page.add_passing_counter(&family, &help, (label, name), value);
+                page.add_passing_counter(family, &help, (label, name), value);
             }
         }
     }

@@ -62,6 +62,18 @@ pub const KNOWN_PEERS: &str = "etcd_network_known_peers";
 pub const ACTIVE_PEERS: &str = "etcd_network_active_peers";
 pub const MAX_FILES: &str = "process_max_fds";
 
+/// The requests, commits and watch events of the busiest names. No recorder keeps these.
+pub const OF_CLIENTS: [&str; 3] = [
+    "laconic_client_requests_total",
+    "laconic_client_commits_total",
+    "laconic_client_watch_events_total",
+];
+pub const OF_PREFIXES: [&str; 3] = [
+    "laconic_prefix_requests_total",
+    "laconic_prefix_commits_total",
+    "laconic_prefix_watch_events_total",
+];
+
 /// Gives the global recorder the help text of each counter and gauge.
 pub fn describe() {
     describe_gauge!(BUDGET_LIMIT, "What the cluster may spend, by limit.");
