@@ -73,12 +73,18 @@ fn check_recovery(cluster: &mut Cluster) {
 fn check_rest(cluster: &mut Cluster) {
     let before = cluster.counted("messages");
     let leaders = cluster.judge.leaders.len();
-    let interval = |host| cluster.node(host).raft().tuning().heartbeat_interval_us;
-    let interval = cluster.leader().map(interval).expect("a cluster at rest has a leader");
-    cluster.run_for(Micros(4 * interval));
+    let leader = cluster.leader().expect("a cluster at rest has a leader");
+    let interval_of = |it: &Cluster| it.node(leader).raft().tuning().heartbeat_interval_us;
+    let interval = interval_of(cluster);
+    // The interval follows the round trips, so it can shrink meanwhile.
+    let mut shortest = interval;
+    for _ in 0..4 {
+        cluster.run_for(Micros(interval));
+        shortest = shortest.min(interval_of(cluster));
+    }
     let idle = cluster.counted("messages") - before;
     let followers = cluster.running().len() as u64 - 1;
-    assert!(idle <= 12 * followers, "an idle cluster sends {idle} messages");
+    assert!(idle <= 12 * followers * interval / shortest, "an idle cluster sends {idle} messages");
     assert_eq!(cluster.judge.leaders.len(), leaders, "an idle cluster changes its leader");
 }
 

@@ -89,3 +89,9 @@ fn a_seed_that_has_found_two_leaders_in_a_term_passes() {
 fn a_member_in_doubt_waits_only_once_for_an_absent_voter() {
     assert_eq!(Case::draw(18_536).run().err(), None);
 }
+
+/// The round trips fall while the cluster rests, and its heartbeats become more frequent.
+#[test]
+fn the_bound_on_idle_messages_follows_the_heartbeats() {
+    assert_eq!(Case::draw(33_867).run().err(), None);
+}
