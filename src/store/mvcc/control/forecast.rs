@@ -60,11 +60,11 @@ pub struct Forecast<'a> {
 }
 
 impl Forecast<'_> {
-    pub fn new(load: &Load, pace: Pace, can_share: bool) -> Forecast<'_> {
-        let replayed = pace.replay(&load.arrivals);
-        let waiting_share = (replayed.waited.as_seconds() / load.seconds).min(MAX_WAITING_SHARE);
+    /// The batches of `load` have `waited` that long in all.
+    pub fn new(load: &Load, pace: Pace, waited: Micros, can_share: bool) -> Forecast<'_> {
+        let waiting_share = (waited.as_seconds() / load.seconds).min(MAX_WAITING_SHARE);
         // Writes that arrive during a sync share the next one, without any gap.
-        let batches = replayed.batches.min(load.own_syncs).max(1.0);
+        let batches = pace.batches(&load.arrivals).min(load.own_syncs).max(1.0);
         Forecast { load, pace, can_share, batches, waiting_share }
     }
 
@@ -79,7 +79,7 @@ impl Forecast<'_> {
             return 1.0;
         }
         let other = Pace { gap, ..self.pace };
-        let replayed = other.replay(&self.load.arrivals).batches / self.batches;
+        let replayed = other.batches(&self.load.arrivals) / self.batches;
         if gap >= self.pace.gap {
             return replayed.min(1.0);
         }

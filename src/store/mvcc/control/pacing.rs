@@ -25,26 +25,18 @@ impl Pace {
         (left_at + self.gap).clamp(now, now + self.longest_wait)
     }
 
-    /// How the writes with these `arrivals` would be batched.
-    pub fn replay(self, arrivals: &[Micros]) -> Replayed {
+    /// How many batches the writes with these `arrivals` would need.
+    pub fn batches(self, arrivals: &[Micros]) -> f64 {
         let mut left_at = Micros(0);
-        let mut replayed = Replayed::default();
+        let mut batches = 0.0;
         for &at in arrivals {
             if at > left_at {
                 left_at = self.due_at(at, left_at);
-                replayed.batches += 1.0;
-                replayed.waited += left_at.since(at);
+                batches += 1.0;
             }
         }
-        replayed
+        batches
     }
-}
-
-/// How many batches some writes need, and how long those wait in all.
-#[derive(Default)]
-pub struct Replayed {
-    pub batches: f64,
-    pub waited: Micros,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -64,6 +56,7 @@ pub struct Pacer {
     patience_left: Micros,
     left_at: Micros,
     open: Option<Batch>,
+    waited: Micros,
 }
 
 impl Pacer {
@@ -78,6 +71,11 @@ impl Pacer {
     pub const fn set_patience(&mut self, patience: Micros) {
         self.patience = patience;
         self.patience_left = patience;
+    }
+
+    /// How long the batches since the last call have waited in all.
+    pub fn take_waited(&mut self) -> Micros {
+        std::mem::take(&mut self.waited)
     }
 
     /// No write waits until two have overlapped again.
@@ -109,6 +107,7 @@ impl Pacer {
         if let Some(batch) = self.open.take_if(|batch| now >= batch.due_at) {
             // A late timer must not lengthen the next gap.
             self.left_at = batch.due_at;
+            self.waited += batch.due_at.since(batch.since);
             if !batch.was_joined {
                 self.patience_left = self.patience_left.since(batch.due_at.since(batch.since));
             }

@@ -97,6 +97,9 @@ pub struct Steering {
     /// When a window last needed most of the gap, and whether that has come back after a pause.
     needed_at: Option<Micros>,
     recurs: bool,
+    /// When the gap was last shortened. If that had to be undone, no small step follows soon.
+    shortened_at: Option<Micros>,
+    holds_until: Micros,
     /// How many times as frequent the heartbeats are as the failover goal needs.
     haste: u64,
     recent: VecDeque<PastWindow>,
@@ -118,6 +121,8 @@ impl Steering {
             sharing: Sharing::default(),
             needed_at: None,
             recurs: false,
+            shortened_at: None,
+            holds_until: Micros(0),
             haste: 1,
             recent: VecDeque::new(),
             balances: budget.limits().map(unspent).collect(),
@@ -164,7 +169,8 @@ impl Steering {
 
         self.pacer.set_pace(Pace { longest_wait: bounds.longest_wait, ..self.pacer.pace() });
         let writers = self.judge_writers(now, &load);
-        let forecast = Forecast::new(&load, self.pacer.pace(), writers == Writers::Several);
+        let waited = self.pacer.take_waited();
+        let forecast = Forecast::new(&load, self.pacer.pace(), waited, writers == Writers::Several);
         let need = |(resource, allowed)| Need::of(&load, &forecast, resource, allowed);
         let needs = Vec::from_iter(self.budget.limits().map(need));
         let other_messages = load.cost(Resource::Messages).total - load.heartbeat_messages;
@@ -173,7 +179,7 @@ impl Steering {
 
         self.note_recurrence(now, &needs);
         let decisions =
-            [self.choose_gap(&load, &needs, &forecast), self.choose_haste(&load, bounds)];
+            [self.choose_gap(now, &load, &needs, &forecast), self.choose_haste(&load, bounds)];
         self.unmeasured.extend(decisions.into_iter().flatten());
         news.extend(self.unmeasured.iter().copied().map(BudgetNews::Decision));
         let outlooks = (0..needs.len()).filter_map(|place| self.update_balance(place));
@@ -211,6 +217,7 @@ impl Steering {
 
     fn choose_gap(
         &mut self,
+        now: Micros,
         load: &Load,
         needs: &[Need],
         forecast: &Forecast,
@@ -219,6 +226,9 @@ impl Steering {
         let recent = || self.recent.iter().flat_map(|window| &window.needs);
         let exceeded = needs.iter().filter(|need| need.is_above && need.gap > pace.gap);
         let (gap, reason) = if let Some(need) = exceeded.max_by_key(|need| need.gap) {
+            if self.shortened_at.is_some_and(|at| now < at + RECURRENCE) {
+                self.holds_until = now + RECURRENCE;
+            }
             (need.gap, need.balance)
         } else {
             let has_room = recent().all(|need| need.is_below || need.gap == Micros(0));
@@ -226,9 +236,11 @@ impl Steering {
             // The first and the last window of a burst are partly idle, and need too little.
             let is_calm = |it: &PastWindow| it.needs.iter().all(|need| need.gap == Micros(0));
             let is_between_bursts = self.recurs && self.recent.iter().any(is_calm);
-            if !has_room || is_between_bursts || gap >= pace.gap {
+            let is_held = now < self.holds_until && gap + gap > pace.gap;
+            if !has_room || is_between_bursts || is_held || gap >= pace.gap {
                 return None;
             }
+            self.shortened_at = Some(now);
             let used = |need: &&Need| need.balance.spent / need.balance.allowed;
             (gap, needs.iter().max_by(|one, other| used(one).total_cmp(&used(other)))?.balance)
         };

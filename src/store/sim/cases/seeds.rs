@@ -95,3 +95,11 @@ fn a_member_in_doubt_waits_only_once_for_an_absent_voter() {
 fn the_bound_on_idle_messages_follows_the_heartbeats() {
     assert_eq!(Case::draw(33_867).run().err(), None);
 }
+
+/// The gap swings under bursts that drift against the windows, and under serial clients (rule R85).
+#[test]
+fn seeds_that_have_found_a_swing_pass() {
+    for seed in [16_202, 19_502] {
+        assert_eq!(Case::draw(seed).run().err(), None, "{seed}");
+    }
+}
