@@ -1,10 +1,11 @@
 //! How much this process can still write to a disk.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
-use std::sync::LazyLock;
+use std::sync::{LazyLock, Mutex, PoisonError};
 
-use rustix::fs::{fstatfs, fstatvfs};
+use rustix::fs::{Dev, fstat, fstatfs, fstatvfs, major, minor};
 use rustix::process::geteuid;
 
 /// How ext2, ext3 and ext4 name themselves.
@@ -17,6 +18,22 @@ static IS_ROOT: LazyLock<bool> = LazyLock::new(|| {
     let is_mapped = |map: String| map.split_whitespace().take(2).ne(["0", "0"]);
     geteuid().is_root() && !fs::read_to_string("/proc/self/uid_map").is_ok_and(is_mapped)
 });
+
+/// Whether the text of `/proc/self/mountinfo` gives the reserve of `device` to another user.
+fn is_reserved_for_another(mounts: &str, device: &str) -> bool {
+    let own = mounts.lines().filter(|line| line.split(' ').nth(2) == Some(device));
+    let mut options = own.flat_map(|line| line.split([' ', ',']));
+    options.any(|option| option.strip_prefix("resuid=").is_some_and(|user| user != "0"))
+}
+
+/// A node of Kubernetes has hundreds of mounts, so each device is looked up only once.
+fn is_reserved_for_root(device: Dev) -> bool {
+    static KNOWN: Mutex<BTreeMap<Dev, bool>> = Mutex::new(BTreeMap::new());
+    *KNOWN.lock().unwrap_or_else(PoisonError::into_inner).entry(device).or_insert_with(|| {
+        let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
+        !is_reserved_for_another(&mounts, &format!("{}:{}", major(device), minor(device)))
+    })
+}
 
 /// How much room a disk has, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,11 +53,24 @@ impl Room {
             return Err(io::ErrorKind::Unsupported.into());
         }
         let mut free = disk.f_bavail;
-        if *IS_ROOT && i128::from(fstatfs(file)?.f_type) == EXT_MAGIC {
+        let is_root_on_ext = *IS_ROOT && i128::from(fstatfs(file)?.f_type) == EXT_MAGIC;
+        if is_root_on_ext && is_reserved_for_root(fstat(file)?.st_dev) {
             // Root may also use the reserved blocks, which are 5 % by default.
             let internal = MAX_INTERNAL_BLOCKS.min(disk.f_blocks / 50);
             free = free.max(disk.f_bfree.saturating_sub(internal));
         }
         Ok(Room { free: free * disk.f_frsize, size: disk.f_blocks * disk.f_frsize })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_reserve_of_another_user_is_not_free_for_root() {
+        let mounts = "21 1 8:1 / / rw - ext4 /dev/sda1 rw,resuid=1000,resgid=1000\n\
+                      22 1 8:2 / /data rw - ext4 /dev/sda2 rw\n";
+        assert_eq!(["8:1", "8:2"].map(|it| is_reserved_for_another(mounts, it)), [true, false]);
     }
 }
