@@ -17,7 +17,7 @@ it covers the last hour of a running cluster, and all of a file or a folder.
 Examples:
   laconic doctor --endpoints localhost:2379
   laconic doctor --endpoints localhost:2379 --since 3h --until 2h
-  laconic doctor --endpoints localhost:2379 --since 5m --json      for cron
+  laconic doctor --endpoints localhost:2379 --format prometheus    for alerts
   laconic doctor --endpoints localhost:2379 --out bug.gz --hide-names
   laconic doctor /var/lib/laconic                       a member's data folder
 
@@ -33,9 +33,12 @@ pub struct DoctorArguments {
     /// Print one JSON object
     #[arg(long, conflicts_with = "format")]
     pub(super) json: bool,
-    /// The same as --json, if it is json
-    #[arg(long, value_parser = ["text", "json"], hide = true)]
+    /// The format of the answer; prometheus suits node_exporter's textfile collector
+    #[arg(long, value_parser = ["text", "json", "prometheus"])]
     pub(super) format: Option<String>,
+    /// Report this trouble only as a note, for all culprits or for one; can be repeated
+    #[arg(long, value_name = "NAME[=CULPRIT]", value_delimiter = ',', env = "LACONIC_EXPECT")]
+    pub(super) expect: Vec<String>,
     /// Also save all the evidence in this file, for a bug report; it has no values
     #[arg(long, value_name = "FILE")]
     pub(super) out: Option<PathBuf>,
@@ -53,7 +56,8 @@ pub fn run(_: &DoctorArguments) -> Result<ExitStatus, Failure> {
 
 #[cfg(feature = "serve")]
 pub fn run(arguments: &DoctorArguments) -> Result<ExitStatus, Failure> {
-    use laconic_doctor::Status;
+    use laconic_doctor::{Diagnosis, Expected, Status, prometheus};
+    use laconic_history::unix_now;
     use laconic_store_budget::{Report, doctor, folder};
     use serde_json::json;
 
@@ -62,16 +66,33 @@ pub fn run(arguments: &DoctorArguments) -> Result<ExitStatus, Failure> {
 
     let DoctorArguments { paths, period, out, endpoints, .. } = arguments;
     check_files(out.as_deref().as_slice(), paths)?;
-    let (mut evidence, period) = Source::open(endpoints, paths)?.load(*period)?;
+    let expected = arguments.expect.iter().filter(|text| !text.is_empty()).map(|text| text.parse());
+    let expected = expected.collect::<Result<Vec<Expected>, _>>();
+    let mut expected = expected.map_err(|cause| Failure::input(format!("--expect: {cause}")))?;
+    let is_for_prometheus = arguments.format.as_deref() == Some("prometheus");
+    let loaded = Source::open(endpoints, paths).and_then(|source| source.load(*period));
+    if loaded.is_err() && is_for_prometheus {
+        // Otherwise the worst outage would raise no alert.
+        print(&prometheus(None, unix_now()))?;
+    }
+    let (mut evidence, period) = loaded?;
     if arguments.hide_names {
-        evidence.hide_names();
+        let aliases = evidence.hide_names();
+        for culprit in expected.iter_mut().flat_map(|expected| &mut expected.culprit) {
+            *culprit = aliases.of(culprit).unwrap_or(culprit).to_owned();
+        }
     }
     if let Some(out) = out {
         folder::write_private(out, &evidence.encode()).map_err(|error| Failure::io(out, error))?;
         complain(format!("saved the evidence in {}", out.display()));
     }
-    let report = Report::of_period(&evidence, period);
-    if arguments.json || arguments.format.as_deref() == Some("json") {
+    let mut report = Report::of_period(&evidence, period);
+    if !expected.is_empty() {
+        report.diagnosis = Diagnosis::expecting(&evidence, period, &expected);
+    }
+    if is_for_prometheus {
+        print(&prometheus(Some(&report.diagnosis), unix_now()))?;
+    } else if arguments.json || arguments.format.as_deref() == Some("json") {
         let mut answer = json!(report.diagnosis);
         answer["findings"] = json!(report.findings);
         answer["problems"] = json!(report.problems);

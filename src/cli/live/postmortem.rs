@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use laconic_doctor::{Diagnosis, verdict};
+use laconic_doctor::{Diagnosis, answer};
 use laconic_history::Period;
 use laconic_history::counts::leader_changes;
 use laconic_util::words::wrap;
@@ -36,7 +36,7 @@ pub fn postmortem(endpoints: &Endpoints, is_json: bool) -> Result<ExitStatus, Fa
         (Some(name), false) => format!("{name} leads now.\n"),
         (None, _) => "None of the members that answer leads now.\n".to_owned(),
     };
-    let shown = laconic_budget::text(&verdict(&diagnosis.verdict, &diagnosis.troubles));
+    let shown = laconic_budget::text(&answer(&diagnosis));
     text += &format!("\n{}", anstream::adapter::strip_str(&shown));
     if is_json {
         let answer = json!({

@@ -4,7 +4,7 @@ use laconic_budget::blocks::heading;
 use laconic_budget::words::{count, number, percent, time};
 use laconic_budget::{Block, text};
 use laconic_console::Following;
-use laconic_doctor::{Diagnosis, size, verdict};
+use laconic_doctor::{Diagnosis, answer, size};
 use laconic_history::{Evidence, Period, Stock, unix_now};
 use laconic_raft::Micros;
 use laconic_store_budget::{Report, busiest};
@@ -61,7 +61,7 @@ fn screen(evidence: &Evidence, start: Micros) -> Vec<Block> {
     )];
     lines.extend(figures(&report));
     lines.extend(evidence.problems.iter().cloned());
-    let mut blocks = verdict(&diagnosis.verdict, &diagnosis.troubles);
+    let mut blocks = answer(&diagnosis);
     blocks.extend([heading("Now"), Block::List(lines)]);
     blocks.extend(busiest(&report));
     blocks

@@ -21,13 +21,22 @@ pub fn text(blocks: &[Block]) -> String {
                 out += &format!("\n{style}{words}{style:#}\n");
             }
             Block::Paragraph(words) => out += &wrap(words, WIDTH, "  ", "  "),
-            Block::List(items) => {
-                items.iter().for_each(|item| out += &wrap(item, WIDTH, "  - ", "    "))
-            }
+            Block::List(items) => items.iter().for_each(|item| out += &list_item(item)),
             Block::Table(table) => write_table(&mut out, table),
         }
     }
     out
+}
+
+/// An item of a list. A command in backticks stays on one line, so that it can be pasted.
+fn list_item(item: &str) -> String {
+    const KEPT_SPACE: &str = "\0";
+    let mut parts = Vec::from_iter(item.split('`').map(str::to_owned));
+    let closed = parts.len() - 1;
+    for command in parts[..closed].iter_mut().skip(1).step_by(2) {
+        *command = command.replace(' ', KEPT_SPACE);
+    }
+    wrap(&parts.join("`"), WIDTH, "  - ", "    ").replace(KEPT_SPACE, " ")
 }
 
 fn write_table(out: &mut String, table: &Table) {

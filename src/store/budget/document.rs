@@ -3,7 +3,7 @@
 use laconic_budget::blocks::{heading, table};
 use laconic_budget::words::{bytes, count, counted, limit, limited, number, percent, spaced, time};
 use laconic_budget::{Block, Chart, bar_chart, message_times};
-use laconic_doctor::{overview, size, verdict};
+use laconic_doctor::{answer, overview, size};
 use laconic_history::counts::part;
 
 use super::findings::{Finding, Verified};
@@ -117,7 +117,7 @@ pub fn document(report: &Report) -> Vec<Block> {
     // What is wrong comes first, because most readers need nothing else.
     blocks.extend(list("This report is incomplete", report.problems.clone()));
     blocks.push(heading("Trouble"));
-    blocks.extend(verdict(&report.diagnosis.verdict, &report.diagnosis.troubles));
+    blocks.extend(answer(&report.diagnosis));
     blocks.extend(details(report));
     blocks
 }
@@ -137,7 +137,7 @@ pub fn details(report: &Report) -> Vec<Block> {
 /// The answer of `laconic doctor`.
 pub fn doctor(report: &Report) -> Vec<Block> {
     let diagnosis = &report.diagnosis;
-    let mut blocks = verdict(&diagnosis.verdict, &diagnosis.troubles);
+    let mut blocks = answer(diagnosis);
     blocks.extend(list("This diagnosis is incomplete", report.problems.clone()));
     blocks.extend(list("What to change", report.findings.iter().map(finding).collect()));
     blocks.extend(overview(&diagnosis.symptoms, &diagnosis.member_states, &diagnosis.levels));

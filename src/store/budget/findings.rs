@@ -231,7 +231,7 @@ fn unpaged_lists(totals: &Totals) -> Option<Finding> {
 fn never_compacted(storage: &Storage) -> Option<Finding> {
     let words = format!(
         "The history was never compacted. Old versions take {}, and current ones {}. Compact it, \
-         or set --auto-compaction-retention=1h, to free them.",
+         or set --auto-compaction-retention, to free them.",
         bytes(storage.old),
         bytes(storage.live),
     );

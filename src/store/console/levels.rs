@@ -8,7 +8,7 @@ use crate::markup::{Element, meter, tag};
 
 /// The style's name for a level that a trouble is about.
 fn tone(row: &LevelRow, diagnosis: &Diagnosis) -> Option<&'static str> {
-    let blamed = diagnosis.troubles.iter().filter(|trouble| trouble.stock() == Some(row.name));
+    let blamed = diagnosis.troubles.iter().filter(|trouble| trouble.kind.stock() == Some(row.name));
     blamed.map(|trouble| trouble.severity).max().map(crate::verdict::tone)
 }
 

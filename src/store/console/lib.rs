@@ -10,6 +10,7 @@
 //!   the same page, for a fixed period.
 
 mod budget;
+mod changes;
 mod culprits;
 mod following;
 mod grid;

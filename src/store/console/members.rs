@@ -30,14 +30,19 @@ fn disk(row: &MemberRow) -> Chip {
     Chip { figure: if is_idle { "idle".to_owned() } else { short(row.longest_sync_us) }, details }
 }
 
-fn processor(row: &MemberRow) -> Chip {
+/// A member that `is_held_back` uses little CPU, so its longest pause says more.
+fn processor(row: &MemberRow, is_held_back: bool) -> Chip {
     // An earlier version does not measure it.
     if row.cpu == 0.0 {
         return Chip { figure: "–".to_owned(), details: "not measured".to_owned() };
     }
     let pause = time(row.longest_pause_us as f64);
     Chip {
-        figure: number((row.cpu * 100.0).ceil(), 0) + " %",
+        figure: if is_held_back {
+            format!("waits {}", short(row.longest_pause_us))
+        } else {
+            number((row.cpu * 100.0).ceil(), 0) + " %"
+        },
         details: format!("uses {} of one CPU\nits longest pause took {pause}", percent(row.cpu)),
     }
 }
@@ -120,8 +125,10 @@ impl Table<'_> {
         let of_disk = self.blame(|it| [Resource::Disk(rank), Resource::Reads(rank)].contains(it));
         let of_cpu =
             self.blame(|it| [Resource::Processor(rank), Resource::Applying(rank)].contains(it));
+        let is_held_back =
+            row.longest_pause_us > 0 && self.blame(|it| *it == Resource::Processor(rank)).is_some();
         line.with(Table::cell(format!("disk-{rank}"), disk(row), of_disk))
-            .with(Table::cell(format!("cpu-{rank}"), processor(row), of_cpu))
+            .with(Table::cell(format!("cpu-{rank}"), processor(row, is_held_back), of_cpu))
             .with_all(self.ranks.iter().map(|to| self.link_cell(row, rank, *to)))
     }
 }

@@ -1,7 +1,7 @@
 //! The verdict and its troubles, in the words of `laconic doctor`.
 
 use laconic_budget::words::{capital, spaced};
-use laconic_doctor::{Severity, Status, Trouble, Verdict, when};
+use laconic_doctor::{Severity, Status, Trouble, Verdict, details, label};
 use laconic_store_budget::Report;
 
 use crate::grid::period_words;
@@ -27,31 +27,24 @@ pub const fn tone(severity: Severity) -> &'static str {
 
 /// A trouble's kind in a few words.
 pub fn title(trouble: &Trouble) -> String {
-    capital(&spaced(trouble.name))
+    capital(&spaced(&trouble.kind.to_string()))
 }
 
 /// A trouble at this `place` in the list. Only the worst is unfolded, so that the charts keep their
 /// room.
 fn trouble(place: usize, trouble: &Trouble, verdict: &Verdict) -> Element {
-    let title = tag("b").with(title(trouble));
-    let kind = match trouble.severity {
-        Severity::Hurt => "",
-        Severity::Warning => "Warning: ",
-        Severity::Note => "Note: ",
-    };
-    let words = tag("span").class("words").with(kind);
-    let effect =
-        tag("span").class("effect").with(format!(" {} {}", when(trouble, verdict), trouble.effect));
-    let advice = (!trouble.advice.is_empty())
-        .then(|| sentence(tag("p").with(tag("strong").with("What to do: ")), &trouble.advice));
     let summary = tag("summary")
         .set("data-key", format!("trouble-{place}"))
-        .with(tag("span").class("title").with(title).with(tag("span").with(&*trouble.culprit)))
-        .with(sentence(words, &trouble.words).with(effect));
+        .with(tag("span").class("title").with(tag("b").with(label(trouble))))
+        .with(tag("strong").class("words").with(&*trouble.headline));
+    let lines = details(trouble, verdict).into_iter().flat_map(|(label, words)| {
+        [tag("dt").with(format!("{label}: ")), sentence(tag("dd"), &words)]
+    });
     let entry = tag("details").class(format!("trouble {}", tone(trouble.severity)));
-    let entry = entry.set("data-trouble", format!("{} {}", trouble.name, trouble.culprit));
-    let entry = if place == 0 { entry.set("open", "") } else { entry };
-    entry.with(summary).with_all(advice)
+    let entry = entry.set("data-trouble", format!("{} {}", trouble.kind, trouble.culprit));
+    let is_unfolded = place == 0 && trouble.severity != Severity::Note;
+    let entry = if is_unfolded { entry.set("open", "") } else { entry };
+    entry.with(summary).with(tag("dl").with_all(lines))
 }
 
 fn period(verdict: &Verdict, choice: Choice) -> Element {

@@ -5,6 +5,7 @@ use laconic_history::{Evidence, Period};
 use laconic_store_budget::Report;
 
 use crate::budget::budget;
+use crate::changes::changes;
 use crate::culprits::culprits;
 use crate::levels::levels;
 use crate::markup::{Element, Html, tag};
@@ -21,8 +22,8 @@ const KEYS_OF_CONSOLE: &str = "Drag to diagnose a period. Keys: ← → read the
 struct Parts {
     verdict: Html,
     timeline: Html,
-    /// The members, the culprits and the levels.
-    side: [Html; 3],
+    /// The members, the changes, the culprits and the levels.
+    side: [Html; 4],
     budget: Html,
 }
 
@@ -35,6 +36,7 @@ impl Parts {
             timeline,
             side: [
                 members(evidence, diagnosis).into(),
+                changes(diagnosis).into(),
                 optional(culprits(evidence, diagnosis.verdict.period)),
                 optional(levels(diagnosis)),
             ],
@@ -52,7 +54,7 @@ impl Parts {
         let charts = tag("section")
             .with(tag("div").class("scroll").with(plot))
             .with(tag("p").class("quiet keys").with(keys));
-        let side = ["members", "culprits", "levels"].into_iter().zip(self.side);
+        let side = ["members", "changes", "culprits", "levels"].into_iter().zip(self.side);
         let side = tag("div").with_all(side.map(|(name, content)| part(name, content)));
         let view = tag("article")
             .class("view")
@@ -72,7 +74,7 @@ pub fn empty() -> Html {
 pub fn explore(evidence: &Evidence, window: Period, selection: Option<Period>) -> Html {
     let report = Report::of_period(evidence, selection.unwrap_or(window));
     let (choice, troubles) = match selection {
-        Some(_) => (Choice::Selected, Diagnosis::of(evidence, window).troubles),
+        Some(_) => (Choice::Selected, Diagnosis::troubles(evidence, window)),
         None => (Choice::Whole, report.diagnosis.troubles.clone()),
     };
     let timeline = timeline(evidence, window, &troubles).into();

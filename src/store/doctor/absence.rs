@@ -1,15 +1,21 @@
 //! Finds the members that are down, or were.
 
-use laconic_history::{Ending, ErrorKind, Event, Link, Period};
+use laconic_budget::words::counted;
+use laconic_history::{Ending, ErrorKind, Event, Link, Period, Sign};
 use laconic_raft::Micros;
 
+use crate::kind::Kind;
 use crate::phrases::{rejection, time};
 use crate::restarts::{self, advice_after, failed_start, last_words};
 use crate::scene::{GAP, SECOND, Scene};
 use crate::suspect::{Resource, Suspect, runs_within, span};
+use crate::thresholds::LONG_PAUSE;
 
 /// A connection that gets no answer is closed within this time.
 const NOTICE: Micros = Micros::from_seconds(5);
+
+/// TCP repeats this many segments only if the other machine does not answer.
+const MANY_REPEATS: u64 = 3;
 
 /// A time in which a member did not answer the others.
 struct Silence {
@@ -20,7 +26,7 @@ struct Silence {
 
 /// Whether `link` shows that the other member does not answer.
 pub const fn is_silent(scene: &Scene, link: &Link) -> bool {
-    link.down_us > 0 || (link.probes == 0 && link.longest_probe_us >= 5 * scene.goal)
+    link.down_us > 0 || (link.probes == 0 && link.longest_probe_us >= scene.us(LONG_PAUSE))
 }
 
 /// The times at which the member with this `rank` was silent, and has no history.
@@ -78,7 +84,7 @@ fn what_peers_saw(link: &Link) -> String {
     if link.rejections > link.refusals + link.timeouts + link.unanswered {
         return format!("Calls to it ended with: {}.", link.error);
     }
-    let was_taking_data = link.tcp_delivered_bytes > 0 && link.tcp_retransmissions < 3;
+    let was_taking_data = link.tcp_delivered_bytes > 0 && link.tcp_retransmissions < MANY_REPEATS;
     let words = if link.refusals > link.unanswered + link.timeouts {
         "Its machine answered the other members, but no process listened at its peer URL."
     } else if was_taking_data || link.unanswered > link.timeouts {
@@ -135,7 +141,7 @@ fn missing(scene: &Scene, rank: u8, reason: &str, silence: Option<Silence>) -> S
     let name = scene.name(rank);
     let period = silence.as_ref().map_or(scene.end(), |it| it.period.joined(scene.end()));
     let link = silence.as_ref().map(|silence| &silence.link);
-    let mut suspect = Suspect::of_process("missing_member", scene, rank, [period]);
+    let mut suspect = Suspect::of_process(Kind::MissingMember, scene, rank, [period]);
     let unstarted = scene.peers().find(|(it, peer)| *it == rank && peer.name.is_empty());
     if let Some((_, peer)) = unstarted {
         suspect.words = format!("The member {name} was added, but has never joined.");
@@ -151,9 +157,15 @@ fn missing(scene: &Scene, rank: u8, reason: &str, silence: Option<Silence>) -> S
     let latest = scene.latest_link_to(rank);
     let is_heard = latest.received_bytes + latest.probes + latest.tcp_delivered_bytes > 0;
     // An idle link carries nothing, but it would have closed if the process had ended.
-    let is_misdirected = reason.contains("refused") || reason.contains("another member");
+    let is_misdirected = Sign::of(reason) == Some(Sign::Misdirected);
     let has_open_link = scene.sum(scene.end()).links.get(&rank).is_some_and(|it| it.down_us == 0);
-    if link.is_none() && (is_heard || (is_misdirected && has_open_link)) {
+    if link.is_none() && Sign::of(reason) == Some(Sign::ExpiredCertificate) {
+        suspect.kind = Kind::CertificateExpired;
+        suspect.resource = Resource::None;
+        suspect.words =
+            format!("The certificate of {name} has expired, so no client can connect to it.");
+        suspect.advice = "Renew the files of its --cert-file and --key-file.".into();
+    } else if link.is_none() && (is_heard || (is_misdirected && has_open_link)) {
         suspect.resource = Resource::None;
         suspect.words = format!(
             "{name} does not answer: it is running, and the other members reach it, but its client \
@@ -161,6 +173,8 @@ fn missing(scene: &Scene, rank: u8, reason: &str, silence: Option<Silence>) -> S
         );
         suspect.advice = if is_misdirected {
             format!("Correct --advertise-client-urls or --listen-client-urls of {name}.")
+        } else if Sign::of(reason).is_some_and(Sign::is_about_certificates) {
+            format!("Check --cert-file and --trusted-ca-file of {name}.")
         } else {
             format!("Look for a firewall or a proxy in front of the client port of {name}.")
         };
@@ -172,7 +186,7 @@ fn missing(scene: &Scene, rank: u8, reason: &str, silence: Option<Silence>) -> S
 
 /// A member that was silent, and whose own history does not say why.
 fn silent(scene: &Scene, rank: u8, silence: &Silence) -> Suspect {
-    let mut suspect = Suspect::of_process("missing_member", scene, rank, [silence.period]);
+    let mut suspect = Suspect::of_process(Kind::MissingMember, scene, rank, [silence.period]);
     let length = time(silence.period.length().0);
     suspect.words = format!("{} did not answer for {length}.", suspect.culprit);
     if last_words(scene, rank).is_some_and(|(at, _)| at < silence.period.until) {
@@ -190,18 +204,10 @@ fn silent(scene: &Scene, rank: u8, silence: &Silence) -> Suspect {
 fn failed(scene: &Scene, rank: u8) -> Option<Suspect> {
     let (at, Ending::Failure(failure)) = last_words(scene, rank)? else { return None };
     let period = Period::new(at.since(SECOND), at + Micros(1));
-    let mut suspect = Suspect::of_process("crash", scene, rank, [period]);
+    let mut suspect = Suspect::of_process(Kind::Crash, scene, rank, [period]);
     suspect.words = format!("{} has ended with: {failure}.", suspect.culprit);
     suspect.advice = advice_after(&failure);
     Some(suspect)
-}
-
-/// The sentence with the last failure of `rank`, which must not be said twice.
-fn quoted_failure(scene: &Scene, rank: u8) -> String {
-    match last_words(scene, rank) {
-        Some((_, Ending::Failure(failure))) => format!(" It ended with: {failure}."),
-        _ => String::new(),
-    }
 }
 
 fn suspects_of(scene: &Scene, rank: u8) -> Vec<Suspect> {
@@ -221,8 +227,17 @@ fn suspects_of(scene: &Scene, rank: u8) -> Vec<Suspect> {
         let mut missing = missing(scene, rank, &absent.reason, last_silence);
         // A member that keeps crashing is one trouble, whether it is up or down at this moment.
         let recently = missing.span().widened(GAP, Micros(0));
-        if let Some(crashes) = found.pop_if(|it| it.name == "crash" && it.was_seen_in(recently)) {
-            missing.add(&crashes.words.replace(&quoted_failure(scene, rank), ""));
+        if let Some(crashes) = found.pop_if(|it| it.kind == Kind::Crash && it.was_seen_in(recently))
+        {
+            let has_quoted = matches!(last_words(scene, rank), Some((_, Ending::Failure(_))));
+            if has_quoted {
+                missing.add(&format!(
+                    "It has failed {} before.",
+                    counted(crashes.sightings.len() as u64, "time", "times")
+                ));
+            } else {
+                missing.add(&crashes.words);
+            }
             if failed_start(scene, rank, missing.span()).is_none() {
                 missing.advice = crashes.advice;
             }
@@ -242,7 +257,7 @@ fn suspects_of(scene: &Scene, rank: u8) -> Vec<Suspect> {
     };
     let long = silences.iter().filter(|it| it.period.length() > SECOND && !is_founding(it));
     found.extend(long.map(|silence| silent(scene, rank, silence)));
-    if found.iter().all(|suspect| suspect.name != "missing_member") {
+    if found.iter().all(|suspect| suspect.kind != Kind::MissingMember) {
         found.extend(failed(scene, rank));
     }
     found

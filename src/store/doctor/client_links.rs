@@ -3,29 +3,29 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use laconic_budget::words::counted;
-use laconic_history::counts::part;
+use laconic_history::names::is_local_client;
 use laconic_history::{ErrorKind, Event, Link, Period};
 use laconic_raft::Micros;
 
+use crate::kind::Kind;
+use crate::past::is_new;
 use crate::phrases::{byte_rate, list, time};
 use crate::scene::{SECOND, Scene};
 use crate::suspect::{Resource, Sighting, Suspect, runs, span, warning_if};
+use crate::thresholds::{CLIENT_LINK_LOSS, CLIENT_LINK_SECONDS, IDLE_CUTS};
 
-/// A lasting fault shows in this many seconds, and in a third of its time.
-const LASTING: f64 = 3.5;
 /// A busy machine repeats a segment now and then, even on loopback.
 const LEAST_REPEATS: u64 = 8;
-const LOSS: f64 = 0.02;
 
 /// What the member with this rank has measured in a period.
 type Measured<'a> = (u8, Period, &'a Link);
 
-/// Whether the links of `run` show something for most of its time.
+/// Whether the links of `run` show something for long, and for a third of its time.
 fn lasts(run: &[Measured], shows: impl Fn(&Link) -> bool) -> bool {
     let periods = BTreeSet::from_iter(run.iter().filter(|it| shows(it.2)).map(|it| it.1));
     let whole = span(periods.iter().copied()).seconds();
     let seconds = periods.iter().map(|period| period.seconds()).sum::<f64>().min(whole);
-    seconds >= LASTING && 3.0 * seconds >= whole
+    seconds >= CLIENT_LINK_SECONDS && 3.0 * seconds >= whole
 }
 
 fn suspect(scene: &Scene, client: &str, run: &[Measured]) -> Option<Suspect> {
@@ -36,24 +36,33 @@ fn suspect(scene: &Scene, client: &str, run: &[Measured]) -> Option<Suspect> {
     let members = list(ranks.iter().map(|rank| scene.name(*rank)));
     let is_lossy = lasts(run, |link| link.tcp_retransmissions > 0)
         && all.tcp_retransmissions >= LEAST_REPEATS
-        && part(all.tcp_retransmissions, all.tcp_segments) >= LOSS;
-    let (name, seen) = if is_lossy {
+        && CLIENT_LINK_LOSS.is_reached(all.tcp_retransmissions, all.tcp_segments);
+    let (kind, seen) = if is_lossy {
         let repeats = counted(all.tcp_retransmissions, "segment", "segments");
-        ("lossy_client_link", format!("loses packets: TCP had to repeat {repeats}"))
+        (Kind::LossyClientLink, format!("loses packets: TCP had to repeat {repeats}"))
     } else if lasts(run, |link| link.is_far_for_a_client(Micros(scene.goal))) {
         (
-            "distant_client",
+            Kind::DistantClient,
             format!("is slow: a round trip takes up to {}", time(all.tcp_round_trip_us)),
         )
     } else {
         return None;
     };
-    let mut suspect = Suspect::warning(name, client.to_owned(), period);
+    let mut suspect = Suspect::warning(kind, client.to_owned(), period);
     suspect.words = format!(
         "The network between the client {client} and {members} {seen}. That delays its requests, \
          although the members do not see it in their times."
     );
     suspect.advice = format!("Check the route to {client} with `mtr`, and any proxy in between.");
+    if is_local_client(client) {
+        // A process that lacks the CPU acknowledges late, and TCP takes that for a loss.
+        suspect.is_normal = true;
+        suspect.advice = "That client is on the member's machine. Look there for a lack of CPU, \
+                          or for a rule of `tc`."
+            .into();
+    } else if kind == Kind::DistantClient {
+        suspect.is_normal = !is_new(scene, period, |it| it.client_links.contains_key(client));
+    }
     suspect.members = ranks.into_iter().collect();
     suspect.errors = &[ErrorKind::ShortDeadline];
     Some(suspect)
@@ -81,8 +90,8 @@ pub fn blame_download(scene: &Scene, suspect: &mut Suspect) {
     else {
         return;
     };
-    suspect.name = "saturated_link";
-    suspect.culprit = client.to_owned();
+    suspect.kind = Kind::SaturatedLink;
+    suspect.culprit = client.to_owned().into();
     suspect.members = vec![rank];
     suspect.words = format!(
         "The network of {} is full: {client} takes {} from it, and the messages to the other \
@@ -104,7 +113,7 @@ fn idle_timeout(client: &str, mut cuts: Vec<(Micros, u64)>) -> Option<Suspect> {
     let periods = Vec::from_iter(cuts.iter().map(|(at, _)| Period::new(*at, *at + SECOND)));
     // A process that ends closes all its connections at once.
     let is_repeated =
-        cuts.len() >= 3 && span(periods.iter().copied()).length().0 >= usual + SECOND.0;
+        cuts.len() >= IDLE_CUTS && span(periods.iter().copied()).length().0 >= usual + SECOND.0;
     let sightings = periods.into_iter().map(Sighting::of).collect();
     is_repeated.then(|| Suspect {
         words: format!(
@@ -115,7 +124,7 @@ fn idle_timeout(client: &str, mut cuts: Vec<(Micros, u64)>) -> Option<Suspect> {
         ),
         advice: "Raise that timeout, or let the client send keep-alive pings more often.".into(),
         severity: warning_if(true),
-        ..Suspect::new("idle_timeout", client.to_owned(), sightings)
+        ..Suspect::new(Kind::IdleTimeout, client.to_owned(), sightings)
     })
 }
 

@@ -4,19 +4,25 @@ use laconic_budget::words::counted;
 use laconic_history::{MemberHistory, Period, Processor, Slice, Work};
 use laconic_raft::Micros;
 
+use crate::kind::Kind;
 use crate::phrases::{byte_rate, maintenance, time};
-use crate::scene::{SECOND, Scene};
+use crate::scene::{GAP, SECOND, Scene};
 use crate::suspect::{Resource, Sighting, Suspect, runs_by_size, runs_within, span, warning_if};
+use crate::thresholds::{Delay, LONG_APPLY, LONG_SYNC, SLOW_SYNC};
 
 /// A member that writes this many bytes a second may be keeping its disk busy itself.
 const HEAVY_BYTES: f64 = 5e6;
 const ADVICE: &str = "Find what else uses that disk with `iostat -x 1` and `iotop`, and check its \
                       limits on IOPS and throughput. Give the member a disk of its own.";
-
-/// A sync that takes this long is slow.
-const fn slow_sync(scene: &Scene) -> u64 {
-    scene.goal * 3 / 10
-}
+/// A shorter read or job makes no request slow.
+const SHORTEST_DELAY: Delay = Delay(50);
+/// Slow syncs must take this long together.
+const LASTING: Delay = Delay(700);
+/// A stall takes this long, and this many times as long as the mean sync.
+const SHORTEST_STALL: Delay = Delay(200);
+const STALL_FACTOR: u64 = 5;
+/// A read that is faster on average comes from the page cache.
+const CACHED_READ_US: u64 = 500;
 
 /// The times at which `delay` was at least `least`, unless the member lacked the CPU. The
 /// `usual` delay of a slice counts even then.
@@ -55,8 +61,9 @@ fn slow_syncs(scene: &Scene, rank: u8, run: Vec<Sighting>) -> Suspect {
     let sum = Slice::sum(scene.during(rank, measured));
     let longest = run.iter().map(|sighting| sighting.delay).max().unwrap_or(0);
     let mean = sum.syncs.mean_us();
-    let is_always_slow = mean >= slow_sync(scene);
-    let is_stall = longest >= 2 * scene.goal && (longest >= 5 * mean || sum.syncs.count <= 2);
+    let is_always_slow = mean >= scene.us(SLOW_SYNC);
+    let is_stall = longest >= scene.us(SHORTEST_STALL)
+        && (longest >= STALL_FACTOR * mean || sum.syncs.count <= 2);
     let seen = if is_stall {
         let long = run.iter().filter(|sighting| 3 * sighting.delay >= longest);
         match runs_within(Micros(0), long, |sighting| sighting.period).len() {
@@ -72,11 +79,11 @@ fn slow_syncs(scene: &Scene, rank: u8, run: Vec<Sighting>) -> Suspect {
     };
     let first = run[0].period;
     let (kind, role) = if scene.leaders(first).contains(&rank) {
-        ("slow_leader_disk", "the leader")
+        (Kind::SlowLeaderDisk, "the leader")
     } else {
-        ("slow_follower_disk", "a follower")
+        (Kind::SlowFollowerDisk, "a follower")
     };
-    let is_lasting = is_always_slow && sum.syncs.time_us >= 7 * scene.goal;
+    let is_lasting = is_always_slow && sum.syncs.time_us >= scene.us(LASTING);
     let seconds = sum.period.seconds();
     let name = scene.name(rank);
     let mut suspect = Suspect {
@@ -84,10 +91,17 @@ fn slow_syncs(scene: &Scene, rank: u8, run: Vec<Sighting>) -> Suspect {
         resource: Resource::Disk(rank),
         words: format!("{name}, {role}, has {seen}."),
         advice: ADVICE.to_owned(),
-        severity: warning_if(is_lasting || longest >= 8 * scene.goal),
+        severity: warning_if(is_lasting || longest >= scene.us(LONG_SYNC)),
         may_be_load: sum.spent.bytes_written as f64 >= HEAVY_BYTES * seconds && !is_stall,
         ..Suspect::new(kind, name, run)
     };
+    if is_stall {
+        let around = Slice::sum(scene.during(rank, period.widened(GAP, GAP)));
+        let usual = usual_sync(&around);
+        if usual >= scene.us(SLOW_SYNC) {
+            suspect.add(&format!("The other syncs at that time took {} on average.", time(usual)));
+        }
+    }
     if sum.spent.bytes_written as f64 >= HEAVY_BYTES * seconds {
         suspect.add(&format!("It wrote {}.", byte_rate(sum.spent.bytes_written, seconds)));
     }
@@ -97,7 +111,7 @@ fn slow_syncs(scene: &Scene, rank: u8, run: Vec<Sighting>) -> Suspect {
 
 /// How long reads from the disk can have delayed one request.
 fn read_delay(slice: &Slice) -> u64 {
-    let is_from_cache = slice.disk.read_us < 500 * slice.disk.reads;
+    let is_from_cache = slice.disk.read_us < CACHED_READ_US * slice.disk.reads;
     let per_second = (slice.disk.read_us as f64 / slice.period.seconds().max(1.0)) as u64;
     slice.disk.longest_read_us.max(if is_from_cache { 0 } else { per_second })
 }
@@ -116,7 +130,7 @@ fn slow_reads(scene: &Scene, rank: u8, run: Vec<Sighting>) -> Suspect {
         resource: Resource::Reads(rank),
         words,
         advice: format!("Leave that machine more memory for its page cache. {ADVICE}"),
-        ..Suspect::new("slow_disk_reads", name, run)
+        ..Suspect::new(Kind::SlowDiskReads, name, run)
     }
 }
 
@@ -133,10 +147,10 @@ fn slow_applying(scene: &Scene, rank: u8, run: Vec<Sighting>) -> Suspect {
         resource: Resource::Applying(rank),
         advice: "Split large transactions and deletions, and compact more often.".to_owned(),
         may_be_load: true,
-        ..Suspect::new("slow_apply", name, run)
+        ..Suspect::new(Kind::SlowApply, name, run)
     };
     let longest = suspect.longest_delay();
-    suspect.severity = warning_if(longest >= 10 * scene.goal);
+    suspect.severity = warning_if(longest >= scene.us(LONG_APPLY));
     suspect.words = format!("{} took up to {} to apply entries.", suspect.culprit, time(longest));
     let sum = scene.sum(suspect.span().widened(SECOND, SECOND));
     if let Some(source) = sum.sources.iter().find(|source| source.operation == "compact") {
@@ -149,12 +163,17 @@ pub fn suspects(scene: &Scene) -> Vec<Suspect> {
     let mut found = Vec::new();
     for member in scene.members() {
         let rank = member.state.rank;
-        let syncs =
-            sightings(scene, member, slow_sync(scene), |slice| slice.syncs.longest_us, usual_sync);
+        let syncs = sightings(
+            scene,
+            member,
+            scene.us(SLOW_SYNC),
+            |slice| slice.syncs.longest_us,
+            usual_sync,
+        );
         found.extend(syncs.into_iter().map(|run| slow_syncs(scene, rank, run)));
-        let reads = sightings(scene, member, scene.goal / 2, read_delay, |_| 0);
+        let reads = sightings(scene, member, scene.us(SHORTEST_DELAY), read_delay, |_| 0);
         found.extend(reads.into_iter().map(|run| slow_reads(scene, rank, run)));
-        let applying = sightings(scene, member, scene.goal / 2, apply_delay, |_| 0);
+        let applying = sightings(scene, member, scene.us(SHORTEST_DELAY), apply_delay, |_| 0);
         found.extend(applying.into_iter().map(|run| slow_applying(scene, rank, run)));
     }
     found

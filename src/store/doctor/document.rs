@@ -1,4 +1,6 @@
-//! A diagnosis as headings, sentences and tables.
+//! The tables of a diagnosis as a document.
+
+use std::collections::BTreeMap;
 
 use laconic_budget::Block;
 use laconic_budget::blocks::{heading, table};
@@ -6,50 +8,8 @@ use laconic_budget::words::{count, counted, number, percent};
 use laconic_history::counts::part;
 use laconic_history::{Holder, Stock};
 
-use crate::phrases::{about, size, time, time_of_day, under};
-use crate::summary::{LevelRow, LinkRow, MemberRow, SymptomRow, Verdict};
-use crate::suspect::Severity;
-use crate::trouble::Trouble;
-
-/// Since when a trouble was seen, and whether it is over.
-pub fn when(trouble: &Trouble, verdict: &Verdict) -> String {
-    let (Some(first), Some(last)) = (trouble.periods.first(), trouble.periods.last()) else {
-        return String::new();
-    };
-    let began = time_of_day(first.from.max(verdict.period.from));
-    let ended = about(verdict.period.until.since(last.until).as_seconds());
-    match (trouble.periods.len(), trouble.is_ongoing) {
-        (1, true) => format!("Since {began}."),
-        (1, false) => format!("From {began} for {}; it ended {ended} ago.", about(first.seconds())),
-        (times, true) => format!("{times} times since {began}, and still going on."),
-        (times, false) => format!("{times} times since {began}; the last ended {ended} ago."),
-    }
-}
-
-fn entry(trouble: &Trouble, verdict: &Verdict) -> String {
-    let label = match trouble.severity {
-        Severity::Hurt => "",
-        Severity::Warning => "Warning: ",
-        Severity::Note => "Note: ",
-    };
-    let mut text = format!("{label}{} {}", trouble.words, when(trouble, verdict));
-    if !trouble.effect.is_empty() {
-        text += &format!(" {}", trouble.effect);
-    }
-    if !trouble.advice.is_empty() {
-        text += &format!(" What to do: {}", trouble.advice);
-    }
-    text
-}
-
-/// The verdict and the troubles. Every command shows them in these words.
-pub fn verdict(verdict: &Verdict, troubles: &[Trouble]) -> Vec<Block> {
-    let mut blocks = vec![Block::Paragraph(verdict.words.clone())];
-    if !troubles.is_empty() {
-        blocks.push(Block::List(troubles.iter().map(|it| entry(it, verdict)).collect()));
-    }
-    blocks
-}
+use crate::phrases::{about, size, time, under};
+use crate::summary::{LevelRow, LinkRow, MemberRow, SymptomRow};
 
 fn symptoms(rows: &[SymptomRow]) -> Vec<Block> {
     if rows.is_empty() {
@@ -62,10 +22,14 @@ fn symptoms(rows: &[SymptomRow]) -> Vec<Block> {
     let head = ["member", "operation", "requests", "failed", "slow", "waiting"];
     let mut blocks =
         vec![heading("What clients suffered"), table(&head, 2, rows.iter().map(row).collect())];
-    let failing = rows.iter().filter(|row| !row.error.is_empty());
-    let mut errors = Vec::from_iter(failing.map(|row| format!("{}: {}", row.operation, row.error)));
-    errors.sort();
-    errors.dedup();
+    let mut errors = BTreeMap::<_, u64>::new();
+    for row in rows {
+        for (text, times) in &row.errors {
+            *errors.entry((&row.operation, text)).or_default() += times;
+        }
+    }
+    let line = |((operation, text), times)| format!("{operation}: {text} ({})", count(times));
+    let errors = Vec::from_iter(errors.into_iter().map(line));
     blocks.extend((!errors.is_empty()).then_some(Block::List(errors)));
     blocks
 }

@@ -2,9 +2,10 @@
 
 use laconic_budget::words::counted;
 use laconic_history::Period;
-use laconic_history::counts::{ExplainedChange, leader_changes};
+use laconic_history::counts::{ChangeCause, ExplainedChange, leader_changes};
 use laconic_raft::Micros;
 
+use crate::kind::Kind;
 use crate::phrases::time;
 use crate::scene::{SECOND, Scene};
 use crate::suspect::{Resource, Severity, Sighting, Suspect};
@@ -17,42 +18,40 @@ enum Common {
     Member,
 }
 
-const BAD_NETWORK: &[&str] = &["lossy_link", "saturated_link", "mtu_mismatch", "partition"];
+const BAD_NETWORK: &[Kind] =
+    &[Kind::LossyLink, Kind::SaturatedLink, Kind::MtuMismatch, Kind::Partition];
 /// In each row, any of the first suspects says all that any of the second does.
-const IMPLIED: [(&[&str], &[&str], Common); 13] = [
-    (&["huge_range"], &["huge_range"], Common::Nothing),
-    (&["hot_key", "heavy_writer"], &["huge_write"], Common::Nothing),
-    (&["saturated_link"], &["heavy_writer", "hot_key", "huge_write"], Common::Nothing),
-    (&["certificate_expired"], &["peer_unreachable"], Common::Nothing),
-    (&["stuck_lock"], &["lock_queue"], Common::Nothing),
-    (&["mtu_mismatch"], &["partition"], Common::Nothing),
-    (&["huge_range", "write_conflicts"], &["flooding_client"], Common::Client),
-    (&["hot_key"], &["heavy_writer"], Common::Client),
-    (&["write_conflicts"], &["hot_key"], Common::Client),
-    (&["watcher_leak", "lock_queue"], &["watch_churn"], Common::Client),
-    (&["connection_leak", "login_storm"], &["connection_churn"], Common::Client),
+const IMPLIED: [(&[Kind], &[Kind], Common); 13] = [
+    (&[Kind::HugeRange], &[Kind::HugeRange], Common::Nothing),
+    (&[Kind::HotKey, Kind::HeavyWriter], &[Kind::HugeWrite], Common::Nothing),
+    (&[Kind::SaturatedLink], &[Kind::HeavyWriter, Kind::HotKey, Kind::HugeWrite], Common::Nothing),
+    (&[Kind::CertificateExpired], &[Kind::PeerUnreachable], Common::Nothing),
+    (&[Kind::StuckLock], &[Kind::LockQueue], Common::Nothing),
+    (&[Kind::MtuMismatch], &[Kind::Partition], Common::Nothing),
+    (&[Kind::HugeRange, Kind::WriteConflicts], &[Kind::FloodingClient], Common::Client),
+    (&[Kind::HotKey], &[Kind::HeavyWriter], Common::Client),
+    (&[Kind::WriteConflicts], &[Kind::HotKey], Common::Client),
+    (&[Kind::WatcherLeak, Kind::LockQueue], &[Kind::WatchChurn], Common::Client),
+    (&[Kind::ConnectionLeak, Kind::LoginStorm], &[Kind::ConnectionChurn], Common::Client),
     // A member with a bad network has it to its clients too.
-    (BAD_NETWORK, &["lossy_client_link"], Common::Member),
-    (&["distant_member", "saturated_link"], &["distant_client"], Common::Member),
+    (BAD_NETWORK, &[Kind::LossyClientLink], Common::Member),
+    (&[Kind::DistantMember, Kind::SaturatedLink], &[Kind::DistantClient], Common::Member),
 ];
 
 impl Common {
     fn holds_for(self, cause: &Suspect, effect: &Suspect) -> bool {
         match self {
             Common::Nothing => true,
-            Common::Client => {
-                let mut clients = cause.culprit.split([' ', ',']);
-                cause.culprit == effect.culprit || clients.any(|name| name == effect.culprit)
-            }
+            Common::Client => cause.culprit.overlap(&effect.culprit),
             Common::Member => cause.members.iter().any(|rank| effect.members == [*rank]),
         }
     }
 }
 
 fn is_implied(effect: &Suspect, cause: &Suspect) -> bool {
-    let fits = |(causes, effects, common): &(&[&str], &[&str], Common)| {
-        causes.contains(&cause.name)
-            && effects.contains(&effect.name)
+    let fits = |(causes, effects, common): &(&[Kind], &[Kind], Common)| {
+        causes.contains(&cause.kind)
+            && effects.contains(&effect.kind)
             && common.holds_for(cause, effect)
     };
     cause.severity >= effect.severity && IMPLIED.iter().any(fits)
@@ -69,27 +68,27 @@ fn consequence(effect: &Suspect, cause: &Suspect) -> Option<String> {
     let is_on_its_links = matches!(cause.resource, Resource::Links(_))
         && cause.severity.is_some()
         && Common::Member.holds_for(cause, effect);
-    match effect.name {
+    match effect.kind {
         _ if is_implied(effect, cause) => Some(String::new()),
-        "slow_watcher" if cause.name == "watch_fan_out" && cause.severity.is_some() => {
+        Kind::SlowWatcher if cause.kind == Kind::WatchFanOut && cause.severity.is_some() => {
             Common::Client
                 .holds_for(cause, effect)
                 .then(|| format!("As a result, {}", effect.words))
         }
         _ if effect.may_be_load && cause.resource == Resource::Load => {
             // A short strain of the machine is not worth a sentence, and neither is a second one.
-            let is_told = effect.severity.is_some() && !cause.words.contains("As a result");
+            let is_told = effect.severity.is_some() && cause.effects.is_empty();
             Some(if is_told { format!("As a result, {}", effect.words) } else { String::new() })
         }
-        "mass_deletion" if cause.name == "huge_write" => {
+        Kind::MassDeletion if cause.kind == Kind::HugeWrite => {
             Some(format!("{} {}", effect.words, effect.advice))
         }
         // It is running, or its resource would be its process.
-        "missing_member" if is_on_its_links && effect.resource == Resource::None => {
+        Kind::MissingMember if is_on_its_links && effect.resource == Resource::None => {
             Some(format!("{member} does not answer at its client URL either."))
         }
         // A member reads its certificates and resolves names anew when it starts.
-        "restart" if is_on_its_links && cause.name == "peer_unreachable" => {
+        Kind::Restart if is_on_its_links && cause.kind == Kind::PeerUnreachable => {
             let could_not_serve = effect.span().length() > SECOND + SECOND;
             could_not_serve.then(|| format!("{member} could not serve after a restart."))
         }
@@ -98,7 +97,13 @@ fn consequence(effect: &Suspect, cause: &Suspect) -> Option<String> {
 }
 
 fn absorb(cause: &mut Suspect, effect: Suspect, words: &str) {
-    cause.add(words);
+    if !words.is_empty() {
+        cause.add(words);
+        cause.effects.push(effect.kind);
+    }
+    if effect.concern() > Some(Severity::Note) {
+        cause.is_normal = false;
+    }
     if cause.resource == Resource::None && !effect.may_be_load {
         cause.resource = effect.resource;
     }
@@ -107,28 +112,40 @@ fn absorb(cause: &mut Suspect, effect: Suspect, words: &str) {
     cause.sightings.sort_by_key(|sighting| sighting.period);
 }
 
+const fn kind_of(change: &ExplainedChange) -> Kind {
+    match change.cause {
+        ChangeCause::Transfer => Kind::Transfer,
+        ChangeCause::StalledDisk => Kind::StalledDisk,
+        ChangeCause::Pause => Kind::Pause,
+        ChangeCause::Partition => Kind::Partition,
+        ChangeCause::Crash => Kind::Crash,
+        ChangeCause::Unknown => Kind::Unknown,
+    }
+}
+
 /// The suspect that has ended the leadership in `change`.
 fn cause_of_change(scene: &Scene, suspects: &[Suspect], change: &ExplainedChange) -> Option<usize> {
     let at = Micros(change.at_us);
     let period = Period::new(at.since(Micros(change.leaderless_us)), at).widened(SECOND, Micros(1));
     // A transfer that went as planned leaves no long silence.
-    let went_wrong = change.cause == "transfer" && change.leaderless_us >= SECOND.0;
-    let cause = if went_wrong { "partition" } else { change.cause };
+    let went_wrong = change.cause == ChangeCause::Transfer && change.leaderless_us >= SECOND.0;
+    let cause = if went_wrong { Kind::Partition } else { kind_of(change) };
     let is_leader = |rank: &u8| scene.name(*rank) == change.from;
     let fitting = suspects.iter().enumerate().filter_map(|(index, suspect)| {
         let near = suspect.sightings.iter().filter(|sighting| sighting.period.overlaps(period));
         let delay = near.map(|sighting| sighting.delay).max().filter(|it| *it >= scene.goal)?;
         let is_own = match (&suspect.resource, cause) {
-            (Resource::Process(rank), _) | (Resource::Disk(rank), "stalled_disk") => {
+            (Resource::Process(rank), _) | (Resource::Disk(rank), Kind::StalledDisk) => {
                 is_leader(rank)
             }
-            (_, "transfer" | "stalled_disk") => return None,
+            (_, Kind::Transfer | Kind::StalledDisk) => return None,
             (Resource::Processor(rank) | Resource::Disk(rank), _) => is_leader(rank),
             (Resource::Links(pairs), _) => pairs.iter().any(|(a, b)| is_leader(a) || is_leader(b)),
             _ => return None,
         };
         // The leader also steps down if it loses its followers.
-        (is_own || (delay >= SECOND.0 && cause == "partition")).then_some((is_own, delay, index))
+        (is_own || (delay >= SECOND.0 && cause == Kind::Partition))
+            .then_some((is_own, delay, index))
     });
     fitting.max().map(|(.., index)| index)
 }
@@ -138,12 +155,12 @@ fn lone_change(scene: &Scene, change: &ExplainedChange) -> Suspect {
     let silence = Period::new(at.since(Micros(change.leaderless_us)), at + Micros(1));
     let delay = change.leaderless_us.max(change.waited_us);
     let sighting = Sighting { period: silence, delay };
-    let mut suspect = Suspect::new(change.cause, change.from.clone(), vec![sighting]);
+    let mut suspect = Suspect::new(kind_of(change), change.from.clone(), vec![sighting]);
     let former = scene.peers().map(|(rank, _)| rank).find(|it| scene.name(*it) == change.from);
     suspect.members = Vec::from_iter(former);
     suspect.resource = former.map_or(Resource::None, Resource::Process);
     suspect.words.clone_from(&change.words);
-    let is_planned = change.cause == "transfer";
+    let is_planned = change.cause == ChangeCause::Transfer;
     suspect.severity = Some(if is_planned { Severity::Note } else { Severity::Warning });
     suspect
 }

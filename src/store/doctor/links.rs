@@ -3,15 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use laconic_budget::words::{counted, percent};
-use laconic_history::counts::part;
+use laconic_history::counts::{Peer, part};
 use laconic_history::{ErrorKind, Link, Period, Slice};
 use laconic_raft::Micros;
 
 use crate::absence::{is_silent, was_running};
 use crate::client_links::blame_download;
+use crate::kind::Kind;
 use crate::phrases::{byte_rate, list, rejection, size, time, top_writer};
 use crate::scene::{SECOND, Scene};
 use crate::suspect::{Resource, Sighting, Suspect, runs, runs_within, span, warning_if};
+use crate::thresholds::{
+    Delay, FAR, LINK_LOSS, LINK_SECONDS, LONG_SILENCE, MANY_CLOSES, STUCK_CONNECTIONS,
+};
 
 /// TCP waits at least this long before it sends again.
 const RETRANSMISSION_US: u64 = 200_000;
@@ -19,10 +23,8 @@ const RETRANSMISSION_US: u64 = 200_000;
 const CLOSE_US: u64 = 1_000_000;
 /// A connection to a member that was away is open again after this time.
 const REDIAL: Micros = Micros::from_seconds(4);
-/// A link is lossy if this part of its segments is sent again.
-const LOSS: f64 = 0.01;
-/// A lasting fault shows in this many seconds.
-const LASTING: f64 = 2.5;
+/// A silence of this length is a cut, if TCP has seen a loss too.
+const SHORT_SILENCE: Delay = Delay(300);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Fault {
@@ -58,11 +60,6 @@ struct Faulty {
     sightings: Vec<Sighting>,
 }
 
-/// A round trip of this length makes a member distant.
-const fn far(scene: &Scene) -> u64 {
-    scene.goal * 4 / 10
-}
-
 fn measured<'a>(scene: &Scene, from: u8, to: u8, slice: &'a Slice) -> Option<Measured<'a>> {
     let link = &slice.links[&to];
     let is_broken = link.down_us + link.closes > 0;
@@ -70,13 +67,13 @@ fn measured<'a>(scene: &Scene, from: u8, to: u8, slice: &'a Slice) -> Option<Mea
         link.longest_probe_us,
         if link.tcp_retransmissions > 0 { RETRANSMISSION_US } else { 0 },
         if is_broken { CLOSE_US } else { 0 },
-        if link.backlog_bytes >= Link::LONG_BACKLOG_BYTES { far(scene) } else { 0 },
+        if link.backlog_bytes >= Link::LONG_BACKLOG_BYTES { scene.us(FAR) } else { 0 },
     ];
-    let delay = delay.into_iter().max().filter(|delay| *delay >= far(scene))?;
+    let delay = delay.into_iter().max().filter(|delay| *delay >= scene.us(FAR))?;
     let mut sighting = Sighting::of_delay(slice.period, link.longest_probe_us);
     let earlier = sighting.period.widened(if is_broken { REDIAL } else { Micros(0) }, Micros(0));
     // A paused receiver delays its acknowledgements, and the sender then repeats a segment.
-    let explained = if is_broken { delay } else { link.longest_probe_us.max(far(scene)) };
+    let explained = if is_broken { delay } else { link.longest_probe_us.max(scene.us(FAR)) };
     let is_excused = |rank| {
         let turns = scene.during(rank, earlier).iter().map(|it| it.processor.longest_turn_us);
         scene.lacked_cpu(rank, earlier, explained) || 2 * turns.max().unwrap_or(0) >= explained
@@ -112,19 +109,19 @@ fn degradation(scene: &Scene, run: &[Measured]) -> Option<Fault> {
         let slices = scene.during(from, period).iter();
         slices.filter_map(|slice| slice.links.get(&to)).for_each(|link| all.merge(link));
     }
-    let is_lossy = seconds_with(run, is_losing) >= LASTING
-        && part(all.tcp_retransmissions, all.tcp_segments) >= LOSS;
+    let is_lossy = seconds_with(run, is_losing) >= LINK_SECONDS
+        && LINK_LOSS.is_reached(all.tcp_retransmissions, all.tcp_segments);
     // A full link loses packets too, but only after its queue has made the round trip long.
-    let has_queue = all.tcp_round_trip_us >= far(scene) || !is_lossy;
-    let far_seconds = seconds_with(run, |link| link.fastest_probe_us >= far(scene));
-    if seconds_with(run, Link::is_full) >= LASTING
+    let has_queue = all.tcp_round_trip_us >= scene.us(FAR) || !is_lossy;
+    let far_seconds = seconds_with(run, |link| link.fastest_probe_us >= scene.us(FAR));
+    if seconds_with(run, Link::is_full) >= LINK_SECONDS
         && has_queue
-        && all.longest_probe_us >= far(scene)
+        && all.longest_probe_us >= scene.us(FAR)
     {
         Some(Fault::Saturated)
     } else if is_lossy {
         Some(Fault::Lossy)
-    } else if far_seconds >= LASTING && 2.0 * far_seconds >= seconds_with(run, |_| true) {
+    } else if far_seconds >= LINK_SECONDS && 2.0 * far_seconds >= seconds_with(run, |_| true) {
         Some(Fault::Distant)
     } else {
         None
@@ -139,7 +136,8 @@ fn outage(scene: &Scene, run: &[Measured]) -> Option<Fault> {
     run.iter().for_each(|one| all.merge(one.link));
     // If the kernel saw no loss, a short silence is more likely a busy thread than the network.
     let has_clean_tcp = all.tcp_segments > 0 && all.tcp_retransmissions == 0;
-    let is_long = all.longest_probe_us >= if has_clean_tcp { 10 } else { 3 } * scene.goal;
+    let is_long =
+        all.longest_probe_us >= scene.us(if has_clean_tcp { LONG_SILENCE } else { SHORT_SILENCE });
     // If calls are refused or taken, the packets get through.
     let is_rejected = all.refusals + all.unanswered + all.rejections > all.timeouts;
     // A call that is still in progress shows nothing, while bytes come the other way.
@@ -149,7 +147,7 @@ fn outage(scene: &Scene, run: &[Measured]) -> Option<Fault> {
     } else if (all.down_us >= CLOSE_US / 2 && !is_undecided) || is_long {
         Some(Fault::Cut)
     } else {
-        (all.closes >= 3).then_some(Fault::Flapping)
+        (all.closes >= MANY_CLOSES).then_some(Fault::Flapping)
     }
 }
 
@@ -157,7 +155,7 @@ fn faulty(scene: &Scene, fault: Fault, run: &[Measured]) -> Faulty {
     let mut directions = BTreeMap::<(u8, u8), (Link, f64)>::new();
     // The first and the last second of a distance also have fast probes.
     for one in
-        run.iter().filter(|it| fault != Fault::Distant || it.link.fastest_probe_us >= far(scene))
+        run.iter().filter(|it| fault != Fault::Distant || it.link.fastest_probe_us >= scene.us(FAR))
     {
         let (link, seconds) = directions.entry((one.from, one.to)).or_default();
         link.merge(one.link);
@@ -181,11 +179,15 @@ fn faulty(scene: &Scene, fault: Fault, run: &[Measured]) -> Faulty {
 fn drops_large_packets(scene: &Scene, run: &[Measured]) -> bool {
     let mut all = Link::default();
     run.iter().for_each(|one| all.merge(one.link));
-    let is_stuck =
-        |link: &Link| link.longest_probe_us >= 10 * scene.goal && link.tcp_delivered_bytes == 0;
-    let opens_at_once = all.opens >= 2 && all.timeouts + all.unanswered == 0;
+    let is_stuck = |link: &Link| {
+        link.longest_probe_us >= scene.us(LONG_SILENCE) && link.tcp_delivered_bytes == 0
+    };
+    let opens_at_once = all.opens >= STUCK_CONNECTIONS && all.timeouts + all.unanswered == 0;
     let is_mostly_stuck = 3.0 * seconds_with(run, is_stuck) >= seconds_with(run, |_| true);
-    opens_at_once && all.closes >= 2 && all.tcp_retransmissions > 0 && is_mostly_stuck
+    opens_at_once
+        && all.closes >= STUCK_CONNECTIONS
+        && all.tcp_retransmissions > 0
+        && is_mostly_stuck
 }
 
 /// The faults in one incident between two members.
@@ -194,7 +196,8 @@ fn faults(scene: &Scene, run: Vec<Measured>) -> Vec<Faulty> {
         return vec![faulty(scene, Fault::DropsLargePackets, &run)];
     }
     let is_stopped = |one: &Measured| {
-        one.link.down_us + one.link.closes > 0 || one.link.longest_probe_us >= 10 * scene.goal
+        one.link.down_us + one.link.closes > 0
+            || one.link.longest_probe_us >= scene.us(LONG_SILENCE)
     };
     let (stopped, slow): (Vec<_>, Vec<_>) = run.into_iter().partition(is_stopped);
     let Some(fault) = degradation(scene, &slow) else {
@@ -222,12 +225,7 @@ fn why_cut(link: &Link) -> String {
 
 /// The kind of trouble, its words and the advice. `links` says in words where it is. `odd` is the
 /// member that is at one end of several such links, and of all.
-fn explain(
-    scene: &Scene,
-    worst: &Faulty,
-    links: &str,
-    odd: Option<u8>,
-) -> (&'static str, String, String) {
+fn explain(scene: &Scene, worst: &Faulty, links: &str, odd: Option<u8>) -> (Kind, String, String) {
     let Faulty { link, seconds, .. } = worst;
     let (from, to) = (scene.name(worst.from), scene.name(worst.to));
     let check = format!("Check the network {links}: firewall, routes, MTU and proxies.");
@@ -240,7 +238,7 @@ fn explain(
                  to {to} ends with: {}.",
                 link.error
             );
-            ("peer_unreachable", words, advice)
+            (Kind::PeerUnreachable, words, advice)
         }
         Fault::DropsLargePackets => {
             let words = format!(
@@ -250,19 +248,19 @@ fn explain(
             );
             let advice = "Find the largest packet that passes with `ping -M do -s SIZE`, and lower \
                           the MTU of the interface or the tunnel to that.";
-            ("mtu_mismatch", words, advice.to_owned())
+            (Kind::MtuMismatch, words, advice.to_owned())
         }
         Fault::Cut => {
             let silent = time((link.down_us + link.longest_probe_us).min((seconds * 1e6) as u64));
             let why = why_cut(link);
-            ("partition", format!("The network was cut {links} for {silent}. {why}"), check)
+            (Kind::Partition, format!("The network was cut {links} for {silent}. {why}"), check)
         }
         Fault::Flapping => {
             let closes = counted(link.closes, "time", "times");
             let words = format!(
                 "Connections {links} keep breaking: {closes}, although both members were running."
             );
-            ("flapping_link", words, check)
+            (Kind::FlappingLink, words, check)
         }
         Fault::Saturated => {
             let words = format!(
@@ -271,7 +269,7 @@ fn explain(
                 byte_rate(link.tcp_delivered_bytes, *seconds),
                 size(link.backlog_bytes),
             );
-            ("saturated_link", words, "Write less, or give that link more bandwidth.".to_owned())
+            (Kind::SaturatedLink, words, "Write less, or give that link more bandwidth.".to_owned())
         }
         Fault::Lossy => {
             let loss = percent(part(link.tcp_retransmissions, link.tcp_segments).min(1.0));
@@ -280,14 +278,14 @@ fn explain(
                  {from} to {to}."
             );
             let advice = "Look for errors and drops with `ip -s link` and `mtr` on both machines.";
-            ("lossy_link", words, advice.to_owned())
+            (Kind::LossyLink, words, advice.to_owned())
         }
         Fault::Distant => {
             let trip = time(link.fastest_probe_us);
             let words = format!("A round trip over the network {links} takes {trip}.");
             let advice = "If the distance is intended, start the members with --profile=regions. \
                           Otherwise check the route with `mtr`.";
-            ("distant_member", words, advice.to_owned())
+            (Kind::DistantMember, words, advice.to_owned())
         }
     }
 }
@@ -327,10 +325,11 @@ fn suspect(scene: &Scene, mut all: Vec<Faulty>) -> Suspect {
     if let Some(one) = odd {
         members = vec![one];
     }
-    let culprits = common.map_or_else(|| members.iter().map(name).collect(), |it| vec![name(&it)]);
+    let culprits: Vec<_> =
+        common.map_or_else(|| members.iter().map(name).collect(), |it| vec![name(&it)]);
     let is_short = worst.fault == Fault::Cut
         && worst.link.down_us == 0
-        && worst.link.longest_probe_us < 10 * scene.goal;
+        && worst.link.longest_probe_us < scene.us(LONG_SILENCE);
     let mut suspect = Suspect {
         members,
         resource: Resource::Links(pairs.into_iter().collect()),
@@ -342,12 +341,18 @@ fn suspect(scene: &Scene, mut all: Vec<Faulty>) -> Suspect {
         } else {
             &[]
         },
-        ..Suspect::new(kind, culprits.join(", "), sightings)
+        ..Suspect::new(kind, culprits, sightings)
     };
     let leads_now = |rank: &u8| scene.leaders(scene.end()) == [*rank];
     if common.is_some_and(|it| leads_now(&it)) && worst.fault >= Fault::Flapping {
         suspect.add("It is the leader, so every request depends on that.");
-        suspect.advice.insert_str(0, "Make another member the leader with `etcdctl move-leader`. ");
+        let mut others = scene.peers().filter(|(rank, it)| Some(*rank) != common && !it.is_learner);
+        if let Some((_, Peer { id, name, .. })) = others.next() {
+            let advice = format!(
+                "Make {name} the leader: send `etcdctl move-leader {id:x}` to the leader. "
+            );
+            suspect.advice.insert_str(0, &advice);
+        }
     }
     if matches!(worst.fault, Fault::Distant | Fault::Lossy) {
         blame_download(scene, &mut suspect);

@@ -2,21 +2,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use laconic_budget::words::{capital, count, counted, percent};
+use laconic_budget::words::{counted, percent};
 use laconic_history::counts::controller::ENCRYPTED;
 use laconic_history::counts::{Tally, part};
-use laconic_history::{Event, Period, Slice, Stock, Use};
+use laconic_history::names::{alternatives, is_lease_of_kubernetes, is_of_kubernetes};
+use laconic_history::{Period, Slice, Use};
 
+use crate::kind::Kind;
+use crate::past::is_new;
 use crate::phrases::{byte_rate, largest, list, rate, size, time, under};
 use crate::scene::Scene;
 use crate::suspect::{Resource, Sighting, Suspect, runs, span, warning_if};
+use crate::thresholds::*;
 
-/// A load is worth a warning by itself if it is this many times as heavy as one that is a suspect.
-const NOTABLE: f64 = 3.0;
-/// Writing this many bytes a second can delay other requests.
-const HEAVY_BYTES: f64 = 1.5e6;
-/// Deleting this many keys at once delays other requests.
-const MANY_KEYS: u64 = 5_000;
+/// A load can be the cause of a delay from this part of its threshold on.
+const SUSPICIOUS: f64 = 1.0 / 3.0;
 
 /// The requests that make up a load.
 struct Seen {
@@ -31,13 +31,15 @@ struct Seen {
 
 /// One way to ask for too much.
 struct Habit {
-    name: &'static str,
+    kind: Kind,
+    /// Whether a correct client would not do it. It is then worth a warning while it is new.
+    is_waste: bool,
     rows: fn(&Slice) -> &[Use],
     /// What rows must have in common to count together.
     group: fn(&Use) -> &str,
-    /// How many seconds' worth of a suspicious load a row is.
+    /// How many seconds' worth of its threshold a row is.
     weight: fn(&Use) -> f64,
-    /// It is worth a warning after this many seconds.
+    /// It is reported after this many seconds.
     patience: f64,
     /// Whether it is heavy enough to delay other clients.
     delays: fn(&Seen) -> bool,
@@ -55,22 +57,21 @@ fn share_of_bytes(seen: &Seen) -> String {
 
 /// The weight of the objects that a controller writes.
 fn objects_weight(row: &Use) -> f64 {
-    // Kubernetes' own programs write many objects in a rollout, and all kubelets have one name.
-    let is_built_in = row.who.starts_with("kube") || row.who == ENCRYPTED;
-    let usual_rate = if is_built_in { 30.0 } else { 2.0 };
+    let usual_rate = if is_of_kubernetes(&row.who) { OBJECTS_OF_KUBERNETES } else { OBJECTS };
     // The leases of nodes and of leaders are renewed all the time, on purpose.
-    let counts = row.is_controller && !row.what.contains("/leases/");
+    let counts = row.is_controller && !is_lease_of_kubernetes(&row.what);
     if counts { row.tally.commits as f64 / usual_rate } else { 0.0 }
 }
 
 const HABITS: [Habit; 8] = [
     Habit {
-        name: "huge_range",
+        kind: Kind::HugeRange,
+        is_waste: true,
         rows: |slice| &slice.sources,
         group: |row| &row.who,
         weight: |Use { tally, .. }| {
             let returned = if tally.events > 0 { 0 } else { tally.bytes_returned };
-            (returned as f64 / 5e6).max(tally.read_us as f64 / 150e3)
+            (returned as f64 / 1e6 / READ_MEGABYTES).max(tally.read_us as f64 / 1e6 / READ_SECONDS)
         },
         patience: 3.0,
         delays: |_| true,
@@ -89,12 +90,14 @@ const HABITS: [Habit; 8] = [
         advice: "Let that client list once, in pages and without sorting, and then watch.",
     },
     Habit {
-        name: "hot_key",
+        kind: Kind::HotKey,
+        is_waste: true,
         rows: |slice| &slice.keys,
         group: |row| &row.what,
         weight: |row| {
-            let rewrites = if row.is_controller { row.tally.commits as f64 / 0.6 } else { 0.0 };
-            rewrites.max(row.tally.bytes_written as f64 / 16e3).min(row.tally.commits as f64 / 0.6)
+            let rewrites = row.tally.commits as f64 / HOT_KEY_REWRITES;
+            let bytes = row.tally.bytes_written as f64 / 1e3 / HOT_KEY_KILOBYTES;
+            if row.is_controller { rewrites } else { rewrites.min(bytes) }
         },
         patience: 5.0,
         delays: |_| false,
@@ -111,12 +114,18 @@ const HABITS: [Habit; 8] = [
         advice: "Let it write only when something has changed, and not in answer to its own write.",
     },
     Habit {
-        name: "heavy_writer",
+        kind: Kind::HeavyWriter,
+        is_waste: false,
         rows: |slice| &slice.sources,
         group: |row| &row.who,
-        weight: |row| objects_weight(row).max(row.tally.bytes_written as f64 / HEAVY_BYTES),
+        weight: |row| {
+            objects_weight(row).max(row.tally.bytes_written as f64 / 1e6 / WRITTEN_MEGABYTES)
+        },
         patience: 8.0,
-        delays: |seen| seen.all.tally.bytes_written as f64 >= HEAVY_BYTES * seen.seconds,
+        delays: |seen| {
+            seen.all.tally.bytes_written as f64 / 1e6
+                >= SUSPICIOUS * WRITTEN_MEGABYTES * seen.seconds
+        },
         words: |seen| {
             let Seen { all, senders, seconds, .. } = seen;
             format!(
@@ -130,11 +139,16 @@ const HABITS: [Habit; 8] = [
         advice: "Slow that writer down, or move its data to another store.",
     },
     Habit {
-        name: "write_conflicts",
+        kind: Kind::WriteConflicts,
+        is_waste: false,
         rows: |slice| &slice.sources,
         group: |row| &row.what,
         weight: |Use { tally, .. }| {
-            if 4 * tally.conflicts >= tally.commits { tally.conflicts as f64 / 1.5 } else { 0.0 }
+            if CONFLICT_SHARE.is_reached(tally.conflicts, tally.commits) {
+                tally.conflicts as f64 / CONFLICTS
+            } else {
+                0.0
+            }
         },
         patience: 4.0,
         delays: |_| false,
@@ -152,12 +166,15 @@ const HABITS: [Habit; 8] = [
         advice: "Let them wait a random time before they retry, take a lock, or split the key.",
     },
     Habit {
-        name: "watch_fan_out",
+        kind: Kind::WatchFanOut,
+        is_waste: false,
         rows: |slice| &slice.sources,
         group: |row| &row.who,
         weight: |Use { tally, .. }| match tally.events {
             0 => 0.0,
-            events => (events as f64 / 2e3).max(tally.bytes_returned as f64 / 5e6),
+            events => {
+                (events as f64 / EVENTS).max(tally.bytes_returned as f64 / 1e6 / READ_MEGABYTES)
+            }
         },
         patience: 3.0,
         delays: |_| true,
@@ -176,10 +193,11 @@ const HABITS: [Habit; 8] = [
         advice: "Let those readers share one watcher, or write these keys less often.",
     },
     Habit {
-        name: "login_storm",
+        kind: Kind::LoginStorm,
+        is_waste: true,
         rows: |slice| &slice.sources,
         group: |row| &row.who,
-        weight: |row| (requests_of(row, "login") - row.tally.failed as f64).max(0.0),
+        weight: |row| (requests_of(row, "login") - row.tally.failed as f64).max(0.0) / LOGINS,
         patience: 4.0,
         delays: |_| true,
         words: |Seen { all, senders, seconds, .. }| {
@@ -192,10 +210,11 @@ const HABITS: [Habit; 8] = [
         advice: "Let that client keep its token, or use a client certificate.",
     },
     Habit {
-        name: "connection_churn",
+        kind: Kind::ConnectionChurn,
+        is_waste: true,
         rows: |slice| &slice.sources,
         group: |row| &row.who,
-        weight: |row| requests_of(row, "connect") / 5.0,
+        weight: |row| requests_of(row, "connect") / CONNECTS,
         // An API server opens hundreds while it starts.
         patience: 8.0,
         delays: |_| false,
@@ -205,10 +224,11 @@ const HABITS: [Habit; 8] = [
         advice: "Let that client keep one connection for all its requests.",
     },
     Habit {
-        name: "watch_churn",
+        kind: Kind::WatchChurn,
+        is_waste: true,
         rows: |slice| &slice.sources,
         group: |row| &row.who,
-        weight: |row| requests_of(row, "new watcher") / 10.0,
+        weight: |row| requests_of(row, "new watcher") / NEW_WATCHERS,
         patience: 6.0,
         delays: |_| false,
         words: |Seen { all, senders, seconds, .. }| {
@@ -229,7 +249,8 @@ impl Habit {
                 own.entry((self.group)(row)).or_default().push(row);
             }
             for (group, rows) in own {
-                if rows.iter().map(|row| (self.weight)(row)).sum::<f64>() >= slice.period.seconds()
+                if rows.iter().map(|row| (self.weight)(row)).sum::<f64>()
+                    >= SUSPICIOUS * slice.period.seconds()
                 {
                     groups
                         .entry(group)
@@ -239,6 +260,16 @@ impl Habit {
             }
         }
         groups
+    }
+
+    /// Whether the load of `group` in `period` is new to the cluster.
+    fn is_new(&self, scene: &Scene, group: &str, period: Period) -> bool {
+        is_new(scene, period, |slice| {
+            let rows = (self.rows)(slice).iter().filter(|row| (self.group)(row) == group);
+            // An old slice is long, and may have had the load for only a part of its time.
+            let seconds = slice.period.seconds().min(period.seconds());
+            rows.map(self.weight).sum::<f64>() >= SUSPICIOUS * seconds
+        })
     }
 
     fn suspect(&self, scene: &Scene, run: &[(Period, &Use)]) -> Option<Suspect> {
@@ -251,150 +282,36 @@ impl Habit {
         let main = Vec::from_iter(rows.iter().filter(|row| 5.0 * (self.weight)(row) >= heaviest));
         let mut tally = Tally::default();
         main.iter().for_each(|row| tally.add(&row.tally));
-        let names = main.iter().take(3).flat_map(|row| row.who.split(" or "));
+        let names = main.iter().take(3).flat_map(|row| alternatives(&row.who));
         let senders = BTreeSet::from_iter(names.map(str::to_owned));
 
         let weight: f64 = run.iter().map(|(_, row)| (self.weight)(row)).sum();
         let seconds = period.seconds();
         let active = periods.iter().map(|period| period.seconds()).sum::<f64>().min(seconds);
-        let is_notable = active >= self.patience && weight >= NOTABLE * seconds;
-        if !is_notable && weight < 1.0 {
+        let is_notable = active >= self.patience && weight >= seconds;
+        if !is_notable && weight < SUSPICIOUS {
             return None;
         }
-        let culprit = Vec::from_iter(senders.iter().cloned()).join(", ");
+        let culprit = Vec::from_iter(senders.iter().cloned());
+        let is_encrypted = senders.contains(ENCRYPTED);
+        let is_alarming =
+            is_notable && self.is_waste && self.is_new(scene, (self.group)(&rows[0]), period);
         let all = Use { tally, ..rows[0].clone() };
         let seen = Seen { all, senders: list(senders), seconds, cluster: scene.sum(period) };
         let mut suspect = Suspect {
             resource: if (self.delays)(&seen) { Resource::Load } else { Resource::None },
             words: (self.words)(&seen),
+            subject: seen.all.what.clone(),
             advice: self.advice.to_owned(),
             severity: warning_if(is_notable),
-            ..Suspect::new(self.name, culprit, periods.into_iter().map(Sighting::of).collect())
+            is_normal: !is_alarming,
+            ..Suspect::new(self.kind, culprit, periods.into_iter().map(Sighting::of).collect())
         };
-        if suspect.culprit.contains(ENCRYPTED) {
+        if is_encrypted {
             suspect.add("Kubernetes encrypts these values, so their controller cannot be named.");
         }
         Some(suspect)
     }
-}
-
-/// Whether `client` floods its member in `slice`.
-fn is_flooding(client: &Use, slice: &Slice) -> bool {
-    let seconds = slice.period.seconds();
-    let rate = client.tally.requests as f64 / seconds;
-    // A slow cluster limits the rate, and then the requests in progress pile up. They do so too
-    // behind a stall, which is no flood.
-    let longest_stall = slice.syncs.longest_us.max(slice.processor.longest_pause_us) as f64;
-    let in_progress = client.tally.busy_us as f64 / 1e6 / seconds;
-    let is_dense = rate >= 250.0 && in_progress >= 16.0_f64.max(rate * longest_stall / 1e6);
-    part(client.tally.requests, slice.total.requests) >= 0.5 && (rate >= 1_000.0 || is_dense)
-}
-
-fn floods(scene: &Scene) -> Vec<Suspect> {
-    let mut by_client = BTreeMap::<&str, Vec<(Period, u64)>>::new();
-    for slice in scene.members().flat_map(|member| scene.around(member)) {
-        for client in slice.clients.iter().filter(|client| is_flooding(client, slice)) {
-            by_client.entry(&client.who).or_default().push((slice.period, client.tally.requests));
-        }
-    }
-    let mut found = Vec::new();
-    for (client, all) in by_client {
-        for run in runs(all, |(period, _)| *period) {
-            let period = span(run.iter().map(|(period, _)| *period));
-            let requests: u64 = run.iter().map(|(_, requests)| requests).sum();
-            if requests < 1_000 || (requests as f64) < 200.0 * period.seconds() {
-                continue;
-            }
-            let cluster = scene.sum(period);
-            let sightings = run.iter().map(|(period, _)| Sighting::of(*period)).collect();
-            let mut suspect = Suspect::new("flooding_client", client.to_owned(), sightings);
-            suspect.resource = Resource::Load;
-            suspect.severity = warning_if(true);
-            suspect.words = format!(
-                "{client} sends {} requests a second, {} of all.",
-                rate(requests, period.seconds()),
-                percent(part(requests, cluster.total.requests)),
-            );
-            if let Some(top) = largest(&cluster.sources, |tally| tally.requests) {
-                let (operation, place) = (&top.operation, under(&top.what));
-                suspect.add(&format!("The most frequent is a {operation}{place} by {}.", top.who));
-            }
-            suspect.advice = "Limit the rate of that client, or let it batch and watch.".into();
-            found.push(suspect);
-        }
-    }
-    found
-}
-
-/// Single requests that are large enough to delay others.
-fn huge_requests(scene: &Scene) -> Vec<Suspect> {
-    let mut found = Vec::new();
-    for member in scene.members() {
-        let mut by_kind = BTreeMap::<_, Vec<_>>::new();
-        for slice in member.during(scene.period) {
-            for (_, event) in &slice.events {
-                let (kind, words) = match event {
-                    Event::HugeRead { words } => ("huge_range", words),
-                    Event::HugeWrite { words } => ("huge_write", words),
-                    _ => continue,
-                };
-                by_kind.entry(kind).or_default().push((slice.period, words));
-            }
-        }
-        let name = member.state.name();
-        for (kind, all) in by_kind {
-            let sightings = all.iter().map(|(period, _)| Sighting::of(*period)).collect();
-            let (_, request) = all[all.len() - 1];
-            let advice = match kind {
-                "huge_range" => "Let that client read in pages of 500 keys.",
-                _ => "Let that client write or delete in smaller parts.",
-            };
-            found.push(Suspect {
-                resource: Resource::Load,
-                words: format!("{} was served by {name}.", capital(request)),
-                advice: advice.to_owned(),
-                severity: warning_if(true),
-                ..Suspect::new(kind, name.clone(), sightings)
-            });
-        }
-    }
-    found
-}
-
-/// Leases that end, and take very many keys with them.
-fn mass_expiries(scene: &Scene) -> Vec<Suspect> {
-    let Some(member) = scene.evidence.authority() else { return Vec::new() };
-    let level = |slice: &Slice, stock| slice.levels.get(&stock).map_or(0, |level| level.value);
-    let drops = scene.around(member).windows(2).filter_map(|pair| {
-        let fewer = |stock| level(&pair[0], stock).saturating_sub(level(&pair[1], stock));
-        let (keys, leases) = (fewer(Stock::Keys), fewer(Stock::Leases));
-        let is_many = (keys as f64).max(10.0 * leases as f64) >= 1_000.0 * pair[1].period.seconds();
-        (leases > 0 && is_many).then_some((pair[1].period, keys, leases))
-    });
-    let suspect = |run: Vec<(Period, u64, u64)>| {
-        let keys: u64 = run.iter().map(|(_, keys, _)| keys).sum();
-        let leases: u64 = run.iter().map(|(.., leases)| leases).sum();
-        let sightings = run.iter().map(|(period, ..)| Sighting::of(*period)).collect();
-        let before = scene.sum(Period::new(scene.evidence.period().from, run[0].0.from));
-        let granter = before.sources.iter().filter(|source| source.operation == "lease grant");
-        let granter = granter.max_by_key(|source| source.tally.requests);
-        let culprit = granter.map_or_else(String::new, |source| source.who.clone());
-        let mut suspect = Suspect::new("mass_expiry", culprit, sightings);
-        suspect.resource = Resource::Load;
-        suspect.severity = warning_if(keys >= MANY_KEYS || 10 * leases >= MANY_KEYS);
-        suspect.words = format!(
-            "{} ended within {}, and {} keys were deleted with them.",
-            counted(leases, "lease", "leases"),
-            time(suspect.span().length().0),
-            count(keys),
-        );
-        if granter.is_some() {
-            suspect.add(&format!("Most leases were granted to {}.", suspect.culprit));
-        }
-        suspect.advice = "Attach fewer keys to one lease, and vary the leases' times.".into();
-        suspect
-    };
-    runs(drops, |(period, ..)| *period).into_iter().map(suspect).collect()
 }
 
 pub fn suspects(scene: &Scene) -> Vec<Suspect> {
@@ -404,8 +321,5 @@ pub fn suspects(scene: &Scene) -> Vec<Suspect> {
             habit.rows(scene).into_values().flat_map(|rows| runs(rows, |(period, _)| *period));
         found.extend(all.filter_map(|run| habit.suspect(scene, &run)));
     }
-    found.extend(floods(scene));
-    found.extend(mass_expiries(scene));
-    found.extend(huge_requests(scene));
     found
 }

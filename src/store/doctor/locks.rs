@@ -5,12 +5,11 @@ use std::collections::BTreeMap;
 use laconic_budget::words::counted;
 use laconic_history::HeldLock;
 
+use crate::kind::Kind;
 use crate::phrases::time;
 use crate::scene::Scene;
 use crate::suspect::{Severity, Sighting, Suspect};
-
-/// One or two may be spare processes that wait for the holder to fail.
-const MANY_WAITERS: u64 = 3;
+use crate::thresholds::MANY_WAITERS;
 
 fn suspect(sighting: Sighting, lock: &HeldLock) -> Suspect {
     let HeldLock { who, what, lease, waiters, waited_us } = lock;
@@ -21,11 +20,13 @@ fn suspect(sighting: Sighting, lock: &HeldLock) -> Suspect {
             counted(*waiters, "other client has waited", "other clients have waited"),
             time(*waited_us),
         ),
+        subject: what.clone(),
         advice: format!(
-            "If that client hangs, restart it, or run `etcdctl lease revoke {lease:x}`."
+            "If that client hangs, stop it. Then `etcdctl lease revoke {lease:x}` frees the lock at \
+             once, and deletes all keys of that lease."
         ),
         severity: Some(if *waiters >= MANY_WAITERS { Severity::Warning } else { Severity::Note }),
-        ..Suspect::new("stuck_lock", who.clone(), vec![sighting])
+        ..Suspect::new(Kind::StuckLock, who.clone(), vec![sighting])
     }
 }
 

@@ -4,21 +4,20 @@
 use std::collections::BTreeMap;
 
 use laconic_budget::words::{count, counted};
-use laconic_history::counts::part;
 use laconic_history::{Event, Period};
 use laconic_raft::Micros;
 
+use crate::kind::Kind;
+use crate::past::HABIT_AGE;
 use crate::phrases::under;
 use crate::scene::{SECOND, Scene};
 use crate::suspect::{Severity, Suspect};
+use crate::thresholds::{LARGE_DELETION, MIN_VOTERS};
 
-/// A smaller part of the keys is only worth a note.
-const MANY_KEYS: f64 = 0.1;
-
-fn deletion(at: Micros, event: &Event) -> Option<Suspect> {
+fn deletion(scene: &Scene, at: Micros, event: &Event) -> Option<Suspect> {
     let Event::Deleted { who, what, keys, left, revision } = event else { return None };
     let mut suspect =
-        Suspect::warning("mass_deletion", who.clone(), Period::new(at, at + Micros(1)));
+        Suspect::warning(Kind::MassDeletion, who.clone(), Period::new(at, at + Micros(1)));
     suspect.words = format!(
         "{who} deleted {} keys{} with one request, and left {} in the store.",
         count(*keys),
@@ -30,7 +29,13 @@ fn deletion(at: Micros, event: &Event) -> Option<Suspect> {
          still reads them.",
         revision - 1
     );
-    if part(*keys, keys + left) < MANY_KEYS {
+    suspect.subject.clone_from(what);
+    // A job that cleans up does so again and again.
+    suspect.is_normal = scene.past().flat_map(|slice| &slice.events).any(|(then, other)| {
+        let Event::Deleted { what: same, keys: as_many, .. } = other else { return false };
+        same == what && 2 * as_many >= *keys && 2 * then.0.abs_diff(at.0) >= HABIT_AGE.0
+    });
+    if !LARGE_DELETION.is_reached(*keys, keys + left) {
         suspect.severity = Some(Severity::Note);
     }
     Some(suspect)
@@ -38,23 +43,27 @@ fn deletion(at: Micros, event: &Event) -> Option<Suspect> {
 
 fn removal(scene: &Scene, at: Micros, rank: u8, name: &str) -> Suspect {
     let period = Period::new(at, at + Micros(1));
-    let mut suspect = Suspect::warning("member_removed", name.to_owned(), period);
+    let mut suspect = Suspect::warning(Kind::MemberRemoved, name.to_owned(), period);
     let before = scene.sum(Period::new(at.since(SECOND + SECOND), at.since(SECOND) + Micros(1)));
     let was_running = before.links.get(&rank).is_none_or(|link| link.down_us == 0);
     suspect.words = format!("{name} was removed from the cluster");
     suspect.words +=
         if was_running { " while it was running, so its clients lose it." } else { "." };
-    let voters = scene.peers().filter(|(_, peer)| !peer.is_learner && peer.name != name).count();
-    let is_replaced = scene.peers().any(|(it, _)| it == rank) && scene.is_now();
-    let is_fragile = voters < 3 && !is_replaced;
-    if is_fragile {
+    // A new member can have the name of the one that it replaces.
+    let voters =
+        scene.peers().filter(|(it, peer)| !peer.is_learner && (*it != rank || scene.is_now()));
+    let voters = voters.count();
+    if scene.peers().any(|(it, peer)| peer.name == name && (it != rank || scene.is_now())) {
+        suspect.words = format!("{name} was replaced.");
+    } else {
+        suspect.advice = "If that was a mistake, run `etcdctl member add`, and start it with an \
+                          empty folder. Otherwise take it out of the clients' endpoints."
+            .into();
+    }
+    if voters < MIN_VOTERS {
         let left = counted(voters as u64, "voting member is", "voting members are");
         suspect.add(&format!("{left} left, so the cluster survives no failure."));
-    }
-    suspect.advice = "If that was a mistake, run `etcdctl member add`, and start it with an empty \
-                      folder. Otherwise take it out of the clients' endpoints."
-        .into();
-    if !is_fragile && !was_running {
+    } else {
         suspect.severity = Some(Severity::Note);
     }
     suspect
@@ -64,7 +73,7 @@ fn removal(scene: &Scene, at: Micros, rank: u8, name: &str) -> Suspect {
 fn dead_endpoints(scene: &Scene) -> Option<Suspect> {
     let failures =
         Some(&scene.evidence.dead_endpoints).filter(|all| !all.is_empty() && scene.is_now())?;
-    let mut suspect = Suspect::warning("dead_endpoint", String::new(), scene.end());
+    let mut suspect = Suspect::warning(Kind::DeadEndpoint, String::new(), scene.end());
     suspect.words = format!(
         "All members answer, but not all the given endpoints ({}). Clients that use those fail.",
         failures.join("; ")
@@ -77,7 +86,7 @@ fn dead_endpoints(scene: &Scene) -> Option<Suspect> {
 pub fn suspects(scene: &Scene) -> Vec<Suspect> {
     let slices = scene.members().flat_map(|member| member.during(scene.period));
     let events = slices.flat_map(|slice| &slice.events);
-    let mut found = Vec::from_iter(events.filter_map(|(at, event)| deletion(*at, event)));
+    let mut found = Vec::from_iter(events.filter_map(|(at, event)| deletion(scene, *at, event)));
     // Each member sees a removal.
     let removals = scene.evidence.removals().map(|(at, rank, name)| (name, (at, rank)));
     let removals = BTreeMap::from_iter(removals);

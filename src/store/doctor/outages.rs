@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use laconic_budget::words::counted;
 use laconic_history::Period;
 
+use crate::kind::Kind;
 use crate::phrases::{list, time};
 use crate::scene::{SECOND, Scene};
 use crate::suspect::{Resource, Severity, Sighting, Suspect};
@@ -18,24 +19,27 @@ fn current(scene: &Scene, suspects: &mut [Suspect]) -> Option<Suspect> {
     if !scene.is_now() || is_led {
         return None;
     }
-    let names = |ranks: &[u8]| Vec::from_iter(ranks.iter().map(|it| scene.name(*it))).join(", ");
+    let names = |ranks: &[u8]| Vec::from_iter(ranks.iter().map(|it| scene.name(*it)));
     let is_current = |it: &&Suspect| it.resource != Resource::None && it.was_seen_in(scene.end());
     let causes = Vec::from_iter(suspects.iter().filter(is_current).map(Suspect::span));
     let mut suspect = if present.len() <= missing.len() {
         let since = causes.iter().map(|cause| cause.from).max().unwrap_or(scene.end().from);
         let period = Period::new(since, scene.period.until);
-        let mut suspect = Suspect::warning("lost_majority", names(&missing), period);
+        let mut suspect = Suspect::warning(Kind::LostMajority, names(&missing), period);
         suspect.words = format!(
             "The majority is lost: {} of {} are missing, so nothing can be committed.",
             missing.len(),
             counted((missing.len() + present.len()) as u64, "voting member", "voting members"),
         );
         let all = list(missing.iter().map(|rank| scene.name(*rank)));
-        suspect.advice = format!("Restart {all}, or follow docs/recover.md.");
+        suspect.advice = format!(
+            "Start {all} with the same data folder. If that is lost for good, follow \
+             docs/recover.md, and delete no folder."
+        );
         suspect.members = missing;
         suspect
     } else if causes.is_empty() {
-        let mut suspect = Suspect::warning("no_leader", names(&present), scene.end());
+        let mut suspect = Suspect::warning(Kind::NoLeader, names(&present), scene.end());
         suspect.words = "No member leads, although a majority is running.".into();
         suspect.advice = "If this lasts, check the network between their peer URLs.".into();
         suspect
@@ -67,12 +71,20 @@ fn past(scene: &Scene, suspects: &[Suspect]) -> Option<Suspect> {
         let is_over = period.until + SECOND < scene.period.until && period.overlaps(scene.period);
         (ranks.len() > scene.spare_voters().max(1) && is_over).then_some((period, ranks))
     });
-    let (period, ranks) = outages.max_by_key(|(period, ranks)| (period.length(), ranks.len()))?;
+    let (period, _) = outages.max_by_key(|(period, ranks)| (period.length(), ranks.len()))?;
+    let down = absences.iter().filter(|(_, absence)| absence.overlaps(period));
+    let ranks = BTreeSet::from_iter(down.map(|(rank, _)| *rank));
     let names = Vec::from_iter(ranks.iter().map(|rank| scene.name(*rank)));
-    let mut suspect = Suspect::warning("lost_majority", names.join(", "), period);
+    let mut suspect = Suspect::warning(Kind::LostMajority, names.clone(), period);
+    suspect.has_unknown_start =
+        suspects.iter().any(|it| it.has_unknown_start && it.was_seen_in(period));
+    let length = if suspect.has_unknown_start {
+        "a time that no member saw begin".to_owned()
+    } else {
+        time(period.length().0)
+    };
     suspect.words = format!(
-        "The majority was lost for {}: {} were down at the same time, so nothing was committed.",
-        time(period.length().0),
+        "The majority was lost for {length}: {} were down, so nothing was committed.",
         list(names),
     );
     suspect.advice = "Stop one member at a time, and wait until it is ready again. Members should \

@@ -4,8 +4,11 @@ use std::time::{Duration, SystemTime};
 
 use laconic_budget::words::{bytes, counted, number, percent};
 use laconic_history::counts::{Tally, part};
-use laconic_history::{Slice, Use};
+use laconic_history::{Sign, Slice, Use};
 use laconic_raft::Micros;
+
+/// If the writes come from everywhere, naming one writer would mislead.
+const MAIN_WRITER_SHARE: f64 = 0.3;
 
 /// A delay in microseconds, with two or three digits.
 pub fn time(us: u64) -> String {
@@ -41,6 +44,16 @@ pub fn list(items: impl IntoIterator<Item = String>) -> String {
     match items.split_last() {
         Some((last, rest)) if !rest.is_empty() => format!("{} and {last}", rest.join(", ")),
         _ => items.concat(),
+    }
+}
+
+/// A list of the first few `names`, and how many others there are.
+pub fn few(names: &[String]) -> String {
+    match names {
+        [first, second, rest @ ..] if rest.len() > 1 => {
+            format!("{first}, {second} and {} others", rest.len())
+        }
+        _ => list(names.to_vec()),
     }
 }
 
@@ -84,8 +97,7 @@ pub fn top_writer(sum: &Slice) -> Option<(String, String)> {
     let own = Vec::from_iter(sum.sources.iter().filter(|row| row.who == writer.who).cloned());
     let source = largest(&own, |tally| tally.bytes_written)?;
     let written = source.tally.bytes_written;
-    // If the writes come from everywhere, naming one writer would mislead.
-    if part(written, sum.total.bytes_written) < 0.3 {
+    if part(written, sum.total.bytes_written) < MAIN_WRITER_SHARE {
         return None;
     }
     let key = largest(&sum.keys, |tally| tally.bytes_written)
@@ -99,19 +111,20 @@ pub fn top_writer(sum: &Slice) -> Option<(String, String)> {
 /// Why calls to the peer URL of the member `to` end with `error`, and what to do. `odd` is the one
 /// member that all failing calls have at one end.
 pub fn rejection(error: &str, to: &str, odd: Option<&str>) -> (String, String) {
+    let sign = Sign::of(error);
     let whose = odd.unwrap_or("the members");
-    if error.contains("ertificate") || error.contains("fatal alert") {
+    if sign.is_some_and(Sign::is_about_certificates) {
         let why = match odd {
-            Some(odd) => format!("the peer certificate or the authority of {odd} does not fit"),
-            None => "their peer certificates or authorities do not fit".to_owned(),
+            Some(odd) => format!("the peer certificate or the CA of {odd} does not fit"),
+            None => "their peer certificates or CAs do not fit".to_owned(),
         };
         let advice = format!(
             "Check --peer-cert-file and --peer-trusted-ca-file of {whose} with `openssl x509 \
              -text`. A certificate must be current, name the host of its peer URL, and come from \
-             an authority that all members trust."
+             a CA that all members trust."
         );
         (why, advice)
-    } else if error.contains("failed to lookup") {
+    } else if sign == Some(Sign::Dns) {
         let advice = format!("Repair the DNS for {whose}, or add the names to /etc/hosts.");
         ("the host names in the peer URLs do not resolve (DNS)".to_owned(), advice)
     } else {

@@ -6,83 +6,83 @@ use laconic_history::counts::part;
 use laconic_history::{ErrorKind, Holder, Level, MemberHistory, Period, Stock};
 use laconic_raft::Micros;
 
+use crate::kind::Kind;
+use crate::past::HABIT_AGE;
 use crate::phrases::{about, size, under};
-use crate::scene::{SECOND, Scene};
+use crate::scene::{MINUTE, SECOND, Scene};
 use crate::suspect::{Suspect, span};
-use crate::trend::growth;
+use crate::thresholds::*;
+use crate::trend::{Growth, growth};
 
-/// A level that has this part of its limit is worth a warning.
-const NEARLY_FULL: f64 = 0.85;
-/// A certificate is worth a warning in the last fifth of its life, but at most for this long.
-const RENEWAL_SECONDS: u64 = 30 * 86_400;
-
-/// A client with less than this part of a pile is not to blame for it.
-const LARGE_SHARE: f64 = 0.15;
+/// A client that still needs a lease renews it at least this often, in seconds.
+const LONGEST_RENEWAL_GAP: f64 = 200.0;
+/// A pile is of a usual height if it has had this part of it before.
+const USUAL_HEIGHT: Percent = Percent(67);
 const LOCK_ADVICE: &str = "Let them hold the lock for less time, or split it. `etcdctl get PREFIX \
                            --prefix --sort-by=CREATE --limit=1` shows the holder.";
 
 /// One thing that clients can pile up.
 struct Pile {
     stock: Stock,
-    name: &'static str,
+    kind: Kind,
     /// What they are.
     things: &'static str,
-    /// This many are worth a warning if they keep growing, and this many in any case.
-    growing: u64,
-    many: u64,
+    height: Height,
+    /// The flag that sets their limit.
+    flag: Option<&'static str>,
     /// What clients get at the limit.
     errors: &'static [ErrorKind],
     advice: &'static str,
     /// The trouble and the advice if no client has much of it.
-    crowd: (&'static str, &'static str),
+    crowd: (Kind, &'static str),
 }
 
 const PILES: [Pile; 4] = [
     Pile {
         stock: Stock::Watchers,
-        name: "watcher_leak",
+        kind: Kind::WatcherLeak,
         things: "watchers",
-        growing: 500,
-        many: 10_000,
+        height: WATCHERS,
+        flag: Some("--max-watchers"),
         errors: &[ErrorKind::TooManyWatchers],
         advice: "Let that client cancel the watchers that it no longer reads. Its restart frees \
-                 them for now. --max-watchers sets the limit.",
-        crowd: ("many_watchers", "Raise --max-watchers, or spread the clients over more members."),
+                 them for now.",
+        crowd: (Kind::ManyWatchers, "Spread the clients over more members."),
     },
     Pile {
         stock: Stock::Leases,
-        name: "lease_leak",
+        kind: Kind::LeaseLeak,
         things: "leases",
-        growing: 300,
-        many: 10_000,
+        height: LEASES,
+        flag: None,
         errors: &[],
         advice: "Let that client reuse or revoke its leases, or give them a shorter time. \
                  `etcdctl lease list` shows them.",
-        crowd: ("lease_leak", "Let the clients reuse or revoke their leases."),
+        crowd: (Kind::LeaseLeak, "Let the clients reuse or revoke their leases."),
     },
     Pile {
         stock: Stock::Waiters,
-        name: "lock_queue",
+        kind: Kind::LockQueue,
         things: "clients that wait for a lock or an election",
-        growing: 5,
-        many: 10,
+        height: WAITERS,
+        flag: None,
         errors: &[],
         advice: LOCK_ADVICE,
-        crowd: ("lock_queue", LOCK_ADVICE),
+        crowd: (Kind::LockQueue, LOCK_ADVICE),
     },
     Pile {
         stock: Stock::Connections,
-        name: "connection_leak",
+        kind: Kind::ConnectionLeak,
         things: "client connections",
-        growing: 200,
-        many: 2_000,
+        height: CONNECTIONS,
+        flag: Some("--max-connections"),
         errors: &[ErrorKind::TooManyConnections],
         advice: "Let that client close its connections, or share one. A restart of it frees them \
                  for now.",
         crowd: (
-            "many_connections",
-            "Raise that limit, or spread the clients over more members. If their number has not \
-             grown, each may leak connections.",
+            Kind::ManyConnections,
+            "Spread the clients over more members. If their number has not grown, each \
+             may leak connections.",
         ),
     },
 ];
@@ -95,17 +95,29 @@ pub fn lease_holder(scene: &Scene, period: Period) -> Option<Holder> {
     Some(Holder { who: top.who, what: String::new(), amount: top.tally.requests })
 }
 
-/// What limits the connections of `member`.
-fn connection_limit(member: &MemberHistory) -> String {
-    let Some(files) = member.open_files else { return "--max-connections sets it.".into() };
-    format!(
-        "That is because the process may open only {} files (LimitNOFILE=, `ulimit -n`).",
-        count(files)
-    )
+/// Whether clients keep renewing the `leases` that the cluster had at the end of `period`.
+fn are_renewed(scene: &Scene, leases: u64, period: Period) -> bool {
+    let sum = scene.sum(Period::new(period.until.since(MINUTE), period.until));
+    let renewals = sum.operations.iter().filter(|row| row.operation == "keep-alive");
+    let renewals: u64 = renewals.map(|row| row.tally.requests).sum();
+    renewals as f64 / sum.period.seconds() >= leases as f64 / LONGEST_RENEWAL_GAP
+}
+
+/// A pile at its highest in the period.
+struct Peak<'a> {
+    level: &'a Level,
+    /// When it was high, or growing.
+    period: Period,
+    /// Its growth, if that lasted to the end of that time.
+    growth: Option<Growth>,
+    holder: Option<Holder>,
+    /// Whether many clients hold it, and none a large part.
+    is_crowd: bool,
+    is_nearly_full: bool,
 }
 
 impl Pile {
-    fn suspect(&self, scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
+    fn peak<'a>(&self, scene: &Scene, member: &'a MemberHistory) -> Option<Peak<'a>> {
         let level_of = |place: usize| member.slices[place].levels.get(&self.stock);
         let places = 0..member.slices.len();
         let places = places.filter(|place| member.slices[*place].period.overlaps(scene.period));
@@ -114,9 +126,9 @@ impl Pile {
         let top = places.clone().rev().max_by_key(peak_of)?;
         let level = level_of(top)?;
         let growth = growth(&member.slices[..=top], self.stock);
-        let is_growing = growth.is_some() && level.peak >= self.growing;
-        let is_nearly_full = level.limit > 0 && part(level.peak, level.limit) >= NEARLY_FULL;
-        if !is_growing && !is_nearly_full && level.peak < self.many {
+        let is_growing = growth.is_some() && level.peak >= self.height.growing;
+        let is_nearly_full = NEARLY_FULL.is_reached(level.peak, level.limit);
+        if !is_growing && !is_nearly_full && level.peak < self.height.many {
             return None;
         }
 
@@ -124,51 +136,85 @@ impl Pile {
         let high = span(high.map(|place| member.slices[place].period));
         let period = growth.map_or(high, |growth| growth.period.joined(high));
         let holder = match self.stock {
-            Stock::Leases => lease_holder(scene, Period::new(Micros(0), period.until)),
+            Stock::Leases if are_renewed(scene, level.peak, member.slices[top].period) => {
+                return None;
+            }
+            Stock::Leases => lease_holder(scene, scene.lately(period.until)),
             _ => level.holders.first().cloned(),
         };
-        let is_crowd = holder.as_ref().is_some_and(|it| part(it.amount, level.peak) < LARGE_SHARE);
-        let holder = holder.filter(|_| !is_crowd);
-        let (kind, advice) = if is_crowd { self.crowd } else { (self.name, self.advice) };
-        let name = member.state.name();
-        let culprit = holder.as_ref().map_or_else(|| name.clone(), |holder| holder.who.clone());
-        let mut suspect = Suspect::warning(kind, culprit, period);
-        let subject = if self.stock == Stock::Leases { "The cluster" } else { &name };
-        let lasts = period.overlaps(scene.end());
-        let (has, are) = if lasts { ("has", "are") } else { ("had", "were") };
+        let is_crowd =
+            holder.as_ref().is_some_and(|it| !LARGE_SHARE.is_reached(it.amount, level.peak));
         let growth = growth.filter(|it| it.period.until + SECOND + SECOND >= period.until);
-        let gains = if lasts { "gains" } else { "gained" };
-        suspect.words = format!("{subject} {has} {} {}", count(level.peak), self.things);
-        if let Some(growth) = growth {
-            suspect.words += &format!(", and {gains} {} a second", number(growth.per_second, 1));
+        let holder = holder.filter(|_| !is_crowd);
+        Some(Peak { level, period, growth, holder, is_crowd, is_nearly_full })
+    }
+
+    /// Whether `peak` needs nobody: it has room, and does not grow beyond what the member knows.
+    fn is_normal(&self, scene: &Scene, member: &MemberHistory, peak: &Peak) -> bool {
+        if peak.is_nearly_full {
+            return false;
         }
-        suspect.words += ".";
-        if let Some(Holder { who, what, amount }) = holder {
-            suspect.add(&format!(
-                "{} of them {are} from {who}{}.",
-                count(amount.min(level.peak)),
-                under(&what)
-            ));
-        } else if is_crowd {
-            suspect.add(&format!("They {are} from many clients, and none has a large part."));
+        let Some(growth) = peak.growth.filter(|_| peak.period.overlaps(scene.end())) else {
+            return true;
+        };
+        // A slow leak was nearly as high an hour ago, but has not fallen since.
+        let earlier = member.during(Period::new(Micros(0), growth.period.from));
+        let levels = earlier.iter().filter_map(|slice| slice.levels.get(&self.stock));
+        let mut since_high =
+            levels.skip_while(|it| !USUAL_HEIGHT.is_reached(it.peak, peak.level.peak));
+        let has_fallen = since_high.any(|it| !USUAL_HEIGHT.is_reached(it.value, peak.level.peak));
+        let left = growth.seconds_until(peak.level.limit);
+        let is_far_off = growth.period.length() >= HABIT_AGE
+            && left.is_none_or(|it| it > FORECAST_HOURS * 3_600.0);
+        has_fallen || is_far_off || peak.is_crowd
+    }
+
+    fn words(&self, name: &str, peak: &Peak, lasts: bool) -> String {
+        let Level { peak: height, limit, .. } = *peak.level;
+        let subject = if self.stock == Stock::Leases { "The cluster" } else { name };
+        let [has, are, gains] =
+            if lasts { ["has", "are", "gains"] } else { ["had", "were", "gained"] };
+        let mut words = format!("{subject} {has} {} {}", count(height), self.things);
+        if let Some(growth) = peak.growth {
+            words += &format!(", and {gains} {} a second", number(growth.per_second, 1));
         }
-        if let Some(seconds) = growth
-            .and_then(|growth| growth.seconds_until(level.limit))
-            .filter(|it| lasts && *it > 0.0)
-        {
-            suspect.add(&format!(
-                "The limit of {} is reached in about {}.",
-                count(level.limit),
-                about(seconds)
-            ));
-        } else if is_nearly_full {
-            suspect.add(&format!("The limit is {}.", count(level.limit)));
+        words += ".";
+        if let Some(Holder { who, what, amount }) = &peak.holder {
+            let own = count(height.min(*amount));
+            words += &format!(" {own} of them {are} from {who}{}.", under(what));
+        } else if peak.is_crowd {
+            words += &format!(" They {are} from many clients, and none has a large part.");
         }
-        if self.stock == Stock::Connections && is_nearly_full {
-            suspect.add(&connection_limit(member));
+        let left = peak.growth.and_then(|growth| growth.seconds_until(limit));
+        if let Some(seconds) = left.filter(|seconds| lasts && *seconds > 0.0) {
+            words +=
+                &format!(" The limit of {} is reached in about {}.", count(limit), about(seconds));
+        } else if peak.is_nearly_full {
+            words += &format!(" The limit is {}.", count(limit));
         }
-        suspect.advice = advice.to_owned();
-        suspect.errors = self.errors;
+        words
+    }
+
+    fn suspect(&self, scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
+        let peak = self.peak(scene, member)?;
+        let (kind, advice) = if peak.is_crowd { self.crowd } else { (self.kind, self.advice) };
+        let name = member.state.name();
+        let culprit = peak.holder.as_ref().map_or_else(|| name.clone(), |it| it.who.clone());
+        let mut suspect = Suspect {
+            words: self.words(&name, &peak, peak.period.overlaps(scene.end())),
+            advice: advice.to_owned(),
+            errors: self.errors,
+            is_normal: self.is_normal(scene, member, &peak),
+            ..Suspect::warning(kind, culprit, peak.period)
+        };
+        let Some(flag) = self.flag.filter(|_| peak.is_nearly_full) else { return Some(suspect) };
+        if let Some(files) = member.open_files.filter(|_| self.stock == Stock::Connections) {
+            suspect
+                .add(&format!("That is because the process may open only {} files.", count(files)));
+            suspect.advice += " LimitNOFILE= or `ulimit -n` raises the limit.";
+        } else {
+            suspect.advice += &format!(" `{flag}={}` doubles the limit.", 2 * peak.level.limit);
+        }
         Some(suspect)
     }
 }
@@ -179,8 +225,9 @@ fn last_level<'a>(scene: &Scene, member: &'a MemberHistory, stock: Stock) -> Opt
 
 fn full_memory(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
     let level = last_level(scene, member, Stock::Memory)?;
-    let share = Some(part(level.peak, level.limit)).filter(|share| *share >= NEARLY_FULL)?;
-    let mut suspect = Suspect::warning("memory_full", member.state.name(), scene.end());
+    let share =
+        NEARLY_FULL.is_reached(level.peak, level.limit).then(|| part(level.peak, level.limit))?;
+    let mut suspect = Suspect::warning(Kind::MemoryFull, member.state.name(), scene.end());
     suspect.members = vec![member.state.rank];
     suspect.words = format!(
         "{} uses {} of its {} of memory.",
@@ -204,16 +251,18 @@ fn full_connection(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
     let (_, Level { limit, holders, .. }) = full.last()?;
     let who = &holders.first()?.who;
     let period = span(full.iter().map(|(period, _)| *period));
-    let mut suspect = Suspect::warning("streams_used_up", who.clone(), period);
+    let mut suspect = Suspect::warning(Kind::StreamsUsedUp, who.clone(), period);
     suspect.words = format!(
         "The watches and other open calls of {who} take all {} streams of its connection to {}. \
          Its further requests wait in the client, where no member sees them.",
         count(*limit),
         member.state.name(),
     );
-    suspect.advice = "Raise --max-concurrent-streams, or let that client put its watchers on one \
-                      stream, and cancel those that it no longer reads."
-        .into();
+    suspect.advice = format!(
+        "Let that client put its watchers on one stream, and cancel those that it no longer reads. \
+         Or set `--max-concurrent-streams={}`.",
+        2 * limit
+    );
     Some(suspect)
 }
 
@@ -221,7 +270,7 @@ fn ending_certificate(scene: &Scene, member: &MemberHistory) -> Option<Suspect> 
     let level = last_level(scene, member, Stock::Certificate)?;
     let Holder { who, what, .. } = level.holders.first()?;
     let left = level.limit.saturating_sub(level.value);
-    if left > RENEWAL_SECONDS.min(level.limit / 5) {
+    if left > RENEWAL_SHARE.of(level.limit).min(RENEWAL_DAYS * 86_400) {
         return None;
     }
     let name = member.state.name();
@@ -229,13 +278,13 @@ fn ending_certificate(scene: &Scene, member: &MemberHistory) -> Option<Suspect> 
         "" => (name.clone(), format!("The certificate {what} of {name}")),
         client => (client.to_owned(), format!("The certificate of the client {client}")),
     };
-    let mut suspect = Suspect::warning("certificate_expiring", owner, scene.end());
+    let mut suspect = Suspect::warning(Kind::CertificateExpiring, owner, scene.end());
     suspect.words = format!("{which} expires in {}.", about(left as f64));
     if left == 0 {
         let ago = level.value - level.limit;
         let since = scene.period.until.since(Micros::from_seconds(ago + 1));
         let period = Period::new(since.max(scene.period.from), scene.period.until);
-        suspect = Suspect::warning("certificate_expired", suspect.culprit, period);
+        suspect = Suspect::warning(Kind::CertificateExpired, suspect.culprit, period);
         suspect.words = format!("{which} expired {} ago.", about(ago as f64));
         suspect.errors = &[ErrorKind::Tls];
     }

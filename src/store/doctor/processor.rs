@@ -3,12 +3,16 @@
 use laconic_budget::words::{count, number, percent};
 use laconic_history::{Processor, Slice};
 
+use crate::kind::Kind;
 use crate::phrases::{size, time};
 use crate::scene::Scene;
 use crate::suspect::{Resource, Sighting, Suspect, runs_by_size, span, warning_if};
+use crate::thresholds::{Delay, HELD_BACK, LONG_PAUSE};
 
-/// A member that is held back for this part of the time is worth a warning.
-const NOTABLE_SHARE: f64 = 0.25;
+/// A shorter delay makes no request slow.
+const SHORTEST_DELAY: Delay = Delay(50);
+/// A share of the time counts only over this many seconds.
+const LASTING_SECONDS: f64 = 3.0;
 /// A member that uses this part of a CPU may be keeping the machine busy itself.
 const BUSY_SHARE: f64 = 0.15;
 /// Reading this many pages of memory from the disk in a second is swapping.
@@ -20,11 +24,11 @@ fn sighting(scene: &Scene, slice: &Slice) -> Option<Sighting> {
     let held_back = per_second(processor.throttled_us).max(per_second(processor.run_queue_us) / 2);
     let delay = processor.longest_pause_us.max(processor.longest_turn_us).max(held_back / 2);
     // A slice ends only when the process runs again, so it contains the whole pause.
-    (2 * delay >= scene.goal).then_some(Sighting { period: slice.period, delay })
+    (delay >= scene.us(SHORTEST_DELAY)).then_some(Sighting { period: slice.period, delay })
 }
 
 /// The kind of trouble, its words after the member's name, and the advice.
-fn explain(figures: &Processor, seconds: f64) -> (&'static str, String, &'static str) {
+fn explain(figures: &Processor, seconds: f64) -> (Kind, String, &'static str) {
     let share = |time: u64| percent((time as f64 / 1e6 / seconds).min(1.0));
     let longest = time(figures.longest_pause_us.max(figures.longest_turn_us));
     let is_throttled = figures.throttled_us > 0 && 3 * figures.throttled_us >= figures.paused_us;
@@ -34,7 +38,7 @@ fn explain(figures: &Processor, seconds: f64) -> (&'static str, String, &'static
             format!("is throttled by its CPU limit: it did not run for {share} of the time.");
         let advice = "Raise or remove the CPU limit of its container or service (resources.limits.\
                       cpu, CPUQuota=).";
-        return ("throttled_process", words, advice);
+        return (Kind::ThrottledProcess, words, advice);
     }
     if figures.major_faults as f64 >= SWAP_FAULTS * seconds {
         let words = format!(
@@ -43,7 +47,7 @@ fn explain(figures: &Processor, seconds: f64) -> (&'static str, String, &'static
             count(figures.major_faults),
             size(figures.swapped_bytes),
         );
-        return ("swapping_process", words, "Give it more memory, or turn off swap for it.");
+        return (Kind::SwappingProcess, words, "Give it more memory, or turn off swap for it.");
     }
     if figures.run_queue_us >= figures.paused_us.max(figures.longest_turn_us / 2) {
         let words = format!(
@@ -52,11 +56,11 @@ fn explain(figures: &Processor, seconds: f64) -> (&'static str, String, &'static
         );
         let advice = "Find what uses that machine's CPUs with `top`. Move it away, or give the \
                       member a higher priority (CPUWeight=, nice).";
-        return ("starved_process", words, advice);
+        return (Kind::StarvedProcess, words, advice);
     }
     if 2 * figures.longest_pause_us < figures.longest_turn_us {
         let words = format!("was busy: its main thread took no message for up to {longest}.");
-        return ("busy_member", words, "See who keeps it busy with `laconic budget`.");
+        return (Kind::BusyMember, words, "See who keeps it busy with `laconic budget`.");
     }
     let causes = if 2 * figures.stolen_us >= figures.paused_us {
         "the hypervisor gave its machine's CPUs to others"
@@ -72,7 +76,7 @@ fn explain(figures: &Processor, seconds: f64) -> (&'static str, String, &'static
     };
     let advice = "Look for a CPU limit, a snapshot or migration of the virtual machine, a frozen \
                   container or a debugger at that time.";
-    ("paused_process", words, advice)
+    (Kind::PausedProcess, words, advice)
 }
 
 fn suspect(scene: &Scene, rank: u8, run: &[(&Slice, Sighting)]) -> Suspect {
@@ -83,9 +87,10 @@ fn suspect(scene: &Scene, rank: u8, run: &[(&Slice, Sighting)]) -> Suspect {
         seconds += slice.period.seconds();
     }
     let (kind, words, advice) = explain(&figures, seconds);
-    let whole = span(run.iter().map(|(slice, _)| slice.period)).seconds();
-    let held_back = figures.paused_us.max(figures.throttled_us) as f64 / 1e6;
-    let is_lasting = whole >= 3.0 && held_back >= NOTABLE_SHARE * whole;
+    let whole = span(run.iter().map(|(slice, _)| slice.period));
+    let held_back = figures.paused_us.max(figures.throttled_us);
+    let is_lasting =
+        whole.seconds() >= LASTING_SECONDS && HELD_BACK.is_reached(held_back, whole.length().0);
     let is_busy = figures.used_us as f64 / 1e6 >= BUSY_SHARE * seconds;
     let name = scene.name(rank);
     Suspect {
@@ -93,8 +98,8 @@ fn suspect(scene: &Scene, rank: u8, run: &[(&Slice, Sighting)]) -> Suspect {
         resource: Resource::Processor(rank),
         words: format!("{name} {words}"),
         advice: advice.to_owned(),
-        severity: warning_if(is_lasting || figures.longest_pause_us >= 5 * scene.goal),
-        may_be_load: kind == "busy_member" || (kind == "starved_process" && is_busy),
+        severity: warning_if(is_lasting || figures.longest_pause_us >= scene.us(LONG_PAUSE)),
+        may_be_load: kind == Kind::BusyMember || (kind == Kind::StarvedProcess && is_busy),
         ..Suspect::new(kind, name, run.iter().map(|(_, sighting)| *sighting).collect())
     }
 }

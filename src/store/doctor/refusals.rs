@@ -3,207 +3,272 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use laconic_budget::words::counted;
-use laconic_history::{ErrorKind, Failures};
+use laconic_history::{ErrorKind, Failures, Sign, is_same_error};
+use laconic_raft::Micros;
 
-use crate::phrases::{list, under};
+use crate::expected::{Expected, covers};
+use crate::kind::Kind;
+use crate::phrases::{few, list, under};
+use crate::rewinds;
 use crate::scene::{GAP, LONGEST_BACKOFF, Scene};
 use crate::suspect::{Sighting, Suspect, runs_within, span};
 use crate::symptoms::Symptom;
-
-/// What to do about a client that knows later revisions than the store has.
-pub const AFTER_RESTORE: &str = "Restart that client, so that it drops its cache. A restore with \
-                                 --bump-revision makes all clients do that by themselves.";
-
-/// Part of etcd's error for a request without a token.
-const NO_USER: &str = "user name is empty";
+use crate::thresholds::{FEW_ERRORS, MISTAKES, REPEATED_ERRORS, TOKEN_ERRORS};
 
 /// What one class of errors means.
 struct Meaning {
-    name: &'static str,
+    kind: Kind,
     /// Fewer of them in a row are part of normal work.
     least: u64,
     cause: &'static str,
     advice: &'static str,
 }
 
-const fn meaning(kind: ErrorKind) -> Meaning {
-    let (name, least, cause, advice) = match kind {
+const fn meaning(error: ErrorKind) -> Meaning {
+    let (kind, least, cause, advice) = match error {
         ErrorKind::ShortDeadline => (
-            "short_deadline",
-            3,
+            Kind::ShortDeadline,
+            FEW_ERRORS,
             "The client's deadline is shorter than a healthy cluster needs",
             "Give that client a timeout of some seconds.",
         ),
         ErrorKind::TooLarge => (
-            "request_too_large",
+            Kind::RequestTooLarge,
             1,
             "Requests are above a limit on their size",
-            "Split them, or raise --max-request-bytes or --max-txn-ops on all members.",
+            "Split them, or raise --max-request-bytes on all members.",
         ),
         ErrorKind::Compacted => (
-            "compacted_revision",
-            3,
+            Kind::CompactedRevision,
+            FEW_ERRORS,
             "A client asks for revisions that are compacted",
             "Let it list again and go on from that revision, or compact less eagerly.",
         ),
         ErrorKind::FutureRevision => (
-            "future_revision",
-            3,
-            "A client asks for revisions that do not exist yet, as after a restore from a backup",
-            AFTER_RESTORE,
+            Kind::FutureRevision,
+            FEW_ERRORS,
+            "A client asks for revisions that do not exist yet",
+            "",
         ),
         ErrorKind::Login => (
-            "wrong_password",
-            3,
+            Kind::WrongPassword,
+            FEW_ERRORS,
             "Logins fail, because the user or the password is wrong",
             "Give that client the current password.",
         ),
         ErrorKind::Token => (
-            "invalid_token",
-            10,
+            Kind::InvalidToken,
+            TOKEN_ERRORS,
             "A client sends a token that has expired or is no longer valid",
             "Let it log in again after this error, or raise --auth-token-ttl.",
         ),
         ErrorKind::Denied => (
-            "permission_denied",
+            Kind::PermissionDenied,
             1,
             "A user lacks a permission",
             "See its roles with `etcdctl user get NAME --detail`, and `role grant-permission`.",
         ),
         ErrorKind::LeaseLost => (
-            "lease_expired",
-            2,
+            Kind::LeaseExpired,
+            REPEATED_ERRORS,
             "A client uses a lease that has expired or was revoked, although the cluster answered \
              in time",
             "Let it renew earlier, give its leases a longer time, and take a new one after this.",
         ),
         ErrorKind::TooManyWatchers => {
-            ("many_watchers", 1, "A member has all its watchers", "Raise --max-watchers.")
+            (Kind::ManyWatchers, 1, "A member has all its watchers", "Raise --max-watchers.")
         }
         ErrorKind::TooManyConnections => (
-            "many_connections",
+            Kind::ManyConnections,
             1,
             "A member takes no more connections",
             "Raise --max-connections.",
         ),
         ErrorKind::TooManyGuests => (
-            "many_without_user",
+            Kind::ManyWithoutUser,
             1,
             "Too many logins and other requests without a valid user are open at once",
             "Let clients keep their tokens, and wait for a random time before they connect again. \
              Give credentials to those that have none. No flag raises this limit.",
         ),
         ErrorKind::Tls => (
-            "tls_rejected",
-            2,
+            Kind::TlsRejected,
+            REPEATED_ERRORS,
             "Connections fail in their TLS handshake",
-            "Correct the certificate, the authority or the scheme that this error names.",
+            "Correct the certificate, the CA or the scheme that this error names.",
         ),
         ErrorKind::Stranger => (
-            "peer_rejected",
-            2,
+            Kind::PeerRejected,
+            REPEATED_ERRORS,
             "The peer port gets calls that it cannot accept",
             "Give a client the client URL. Correct the URLs or the certificate of a member.",
         ),
         ErrorKind::Learner => (
-            "requests_at_learner",
+            Kind::RequestsAtLearner,
             1,
             "Clients use a learner, which serves only serializable reads",
-            "Run `etcdctl member promote`, or take it out of their endpoints.",
+            "Take it out of their endpoints.",
         ),
         ErrorKind::Unserved => (
-            "unserved_api",
-            5,
+            Kind::UnservedApi,
+            MISTAKES,
             "A client uses an API that is not served, such as etcd's v2",
             "Switch that client to the v3 API. docs/differences.md lists what is missing.",
         ),
         ErrorKind::Mistake => {
-            ("bad_requests", 5, "A client keeps making a mistake", "Correct that client.")
+            (Kind::BadRequests, MISTAKES, "A client keeps making a mistake", "Correct that client.")
         }
-        _ => ("failing_requests", 1, "Requests fail", "Look for this error in the member's log."),
+        _ => {
+            (Kind::FailingRequests, 1, "Requests fail", "Look for this error in the member's log.")
+        }
     };
-    Meaning { name, least, cause, advice }
+    Meaning { kind, least, cause, advice }
 }
 
-/// The cause and the advice, if the text of an `error` says more than its class. In TLS, an alert
-/// comes from the client.
-fn closer_meaning(error: &str) -> Option<(&'static str, &'static str)> {
-    let has = |words: &str| error.contains(words);
-    Some(if has(NO_USER) {
-        (
+/// The cause and the advice, if the `sign` of an error says more than its class.
+const fn closer_meaning(sign: Sign) -> Option<(&'static str, &'static str)> {
+    Some(match sign {
+        Sign::NoUser => (
             "Authentication is on, and a client sends no credentials",
             "Give that client a user and its password, or a client certificate.",
-        )
-    } else if has("fatal alert: UnknownCA") {
-        (
-            "A client does not trust the authority of the member's certificate",
-            "Give that client the authority that has signed --cert-file.",
-        )
-    } else if has("fatal alert") && has("Certificate") {
-        (
+        ),
+        Sign::TooManyOperations => (
+            "Transactions have too many operations",
+            "Split them, or raise --max-txn-ops on all members.",
+        ),
+        Sign::OwnAuthorityRejected => (
+            "A client does not trust the CA of the member's certificate",
+            "Give that client the CA that has signed --cert-file.",
+        ),
+        Sign::OwnCertificateRejected => (
             "A client rejects the member's own certificate, which may lack the host name that the \
-             client uses, come from an authority that it does not trust, or have expired",
-            "Compare `openssl x509 -text` of --cert-file with that client's endpoints and \
-             authority.",
-        )
-    } else if has("extended key usage") {
-        (
+             client uses, come from a CA that it does not trust, or have expired",
+            "Compare `openssl x509 -text` of --cert-file with that client's endpoints and CA.",
+        ),
+        Sign::WrongKeyUsage => (
             "A client's certificate is not meant for clients",
             "Issue it again with the extended key usage clientAuth.",
-        )
-    } else if has("invalid peer certificate") || has("no certificates") {
-        (
+        ),
+        Sign::ExpiredCertificate => {
+            ("A client's certificate has expired", "Give that client a new certificate.")
+        }
+        Sign::BadCertificate => (
             "The member rejects a client's certificate, or gets none",
-            "Give that client a current certificate from the authority in --trusted-ca-file.",
-        )
-    } else if has("plaintext") {
-        ("A client uses the wrong scheme", "Correct http or https in that client's endpoints.")
-    } else {
-        return None;
+            "Give that client a current certificate from the CA in --trusted-ca-file.",
+        ),
+        Sign::WrongScheme => {
+            ("A client uses the wrong scheme", "Correct http or https in that client's endpoints.")
+        }
+        _ => return None,
     })
 }
 
-fn suspect(scene: &Scene, kind: ErrorKind, run: Vec<Symptom>) -> Option<Suspect> {
-    let Meaning { name, least, cause, advice } = meaning(kind);
-    let mut rows = Vec::new();
-    run.iter().flat_map(|it| it.failures.clone()).for_each(|failures| failures.add_to(&mut rows));
-    let count: u64 = rows.iter().map(|row| row.count).sum();
-    let Failures { text, who, operation, what, count: own, .. } =
-        rows.into_iter().max_by_key(|row| row.count).filter(|_| count >= least)?;
-    let (cause, advice) = closer_meaning(&text).unwrap_or((cause, advice));
-    let sender = if who.is_empty() { "many clients" } else { &who };
-    let keys = scene.sum(span(run.iter().map(|symptom| symptom.period))).keys;
-    let key = keys.iter().find(|key| key.who == who && 2 * key.tally.failed > own);
-    let words = format!(
-        "{cause}: {} ({operation}{}) from {sender} at {} ended with \"{text}\".",
-        counted(own, "attempt", "attempts"),
-        key.map_or_else(|| under(&what), |key| format!(" of the key {}", key.what)),
-        list(BTreeSet::from_iter(run.iter().map(|symptom| scene.name(symptom.member)))),
-    );
-    let sightings = run.iter().map(|symptom| Sighting::of(symptom.period)).collect();
-    let name = if text.contains(NO_USER) { "no_credentials" } else { name };
-    let suspect = Suspect::new(name, who, sightings);
-    Some(Suspect { words, advice: advice.to_owned(), symptoms: run, is_involved: true, ..suspect })
+/// Errors that have the same cause.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Class {
+    error: ErrorKind,
+    sign: Option<Sign>,
 }
 
-/// One suspect for each incident among `errors`.
-pub fn suspects(scene: &Scene, errors: Vec<Symptom>) -> Vec<Suspect> {
-    let mut by_kind = BTreeMap::<ErrorKind, Vec<Symptom>>::new();
+impl Class {
+    fn of(failures: &Failures) -> Class {
+        let sign = Sign::of(&failures.text).filter(|sign| closer_meaning(*sign).is_some());
+        Class { error: failures.kind, sign }
+    }
+
+    fn kind(self) -> Kind {
+        if self.sign == Some(Sign::NoUser) { Kind::NoCredentials } else { meaning(self.error).kind }
+    }
+
+    /// The longest gap between two errors in a row. A healthy client gets some errors now and then,
+    /// and recovers. After the others, it tries again or is restarted.
+    const fn gap(self) -> Micros {
+        use ErrorKind::*;
+        match (self.error, self.sign) {
+            (ShortDeadline | Compacted | Token | LeaseLost | Mistake, None) => GAP,
+            _ => LONGEST_BACKOFF,
+        }
+    }
+
+    /// Those of its `errors` that are more than normal work has.
+    fn incidents(self, errors: Vec<Symptom>) -> Vec<Symptom> {
+        let least = meaning(self.error).least;
+        let is_incident = |run: &Vec<Symptom>| {
+            let count: u64 = run.iter().map(Symptom::failed).sum();
+            // An old slice is long, and hides the gaps between its errors.
+            let length = span(run.iter().map(|symptom| symptom.period)).length();
+            least == 1 || count >= least.max(length.0 / self.gap().0 / 2)
+        };
+        let runs = runs_within(self.gap(), errors, |symptom| symptom.period);
+        runs.into_iter().filter(is_incident).flatten().collect()
+    }
+}
+
+/// What the `errors` were, with this `main` one among their `rows`.
+fn evidence(scene: &Scene, errors: &[Symptom], main: &Failures, rows: &[Failures]) -> String {
+    let Failures { text, who, operation, what, count, .. } = main;
+    let keys = scene.sum(span(errors.iter().map(|symptom| symptom.period))).keys;
+    let key = keys.iter().find(|key| key.who == *who && 2 * key.tally.failed > *count);
+    let mut words = format!(
+        "{} ({operation}{}) from {} at {} ended with \"{text}\".",
+        counted(*count, "attempt", "attempts"),
+        key.map_or_else(|| under(what), |key| format!(" of the key {}", key.what)),
+        if who.is_empty() { "many clients" } else { who },
+        list(BTreeSet::from_iter(errors.iter().map(|symptom| scene.name(symptom.member)))),
+    );
+    let (same, different): (Vec<_>, _) = rows.iter().partition(|it| is_same_error(&it.text, text));
+    let others = same.iter().map(|row| row.who.clone()).filter(|it| it != who && !it.is_empty());
+    let others = Vec::from_iter(BTreeSet::from_iter(others));
+    if !others.is_empty() {
+        words += &format!(" So did attempts from {}.", few(&others));
+    }
+    // The rows begin with the latest error.
+    if let Some(Failures { count, text, .. }) = different.first() {
+        words += &format!(" {} ended with \"{text}\".", counted(*count, "other", "others"));
+    }
+    words
+}
+
+fn suspect(scene: &Scene, class: Class, errors: Vec<Symptom>) -> Option<Suspect> {
+    let errors = class.incidents(errors);
+    let mut rows = Vec::new();
+    for failures in errors.iter().rev().flat_map(|symptom| symptom.failures.clone()) {
+        failures.add_to(&mut rows);
+    }
+    let main = rows.iter().max_by_key(|row| row.count)?;
+    let Meaning { cause, advice, .. } = meaning(class.error);
+    let (cause, advice) = class.sign.and_then(closer_meaning).unwrap_or((cause, advice));
+    let sightings = errors.iter().map(|symptom| Sighting::of(symptom.period)).collect();
+    let mut suspect = Suspect::new(class.kind(), main.who.clone(), sightings);
+    suspect.words = format!("{cause}: {}", evidence(scene, &errors, main, &rows));
+    suspect.subject = cause.to_owned();
+    suspect.advice = advice.to_owned();
+    if class.error == ErrorKind::FutureRevision {
+        rewinds::explain(scene, &mut suspect);
+    }
+    let learner = scene.peers().find(|(rank, peer)| *rank == errors[0].member && peer.is_learner);
+    if let Some((_, peer)) = learner.filter(|_| class.error == ErrorKind::Learner) {
+        suspect.advice += &format!(" Or run `etcdctl member promote {:x}` at a voter.", peer.id);
+    }
+    Some(Suspect { symptoms: errors, is_involved: true, ..suspect })
+}
+
+/// One suspect for each class of `errors`. An `expected` client must not hide the others.
+pub fn suspects(scene: &Scene, errors: Vec<Symptom>, expected: &[Expected]) -> Vec<Suspect> {
+    let mut classes = BTreeMap::<_, Vec<Symptom>>::new();
     for symptom in errors {
-        let kind = symptom.failures.as_ref().expect("it is no delay").kind;
-        by_kind.entry(kind).or_default().push(symptom);
+        let failures = symptom.failures.as_ref().expect("it is no delay");
+        let class = Class::of(failures);
+        let is_expected = covers(expected, class.kind(), &failures.who.clone().into());
+        classes.entry((class, is_expected)).or_default().push(symptom);
     }
-    let mut found = Vec::new();
-    for (kind, all) in by_kind {
-        let gap = if kind == ErrorKind::Tls { LONGEST_BACKOFF } else { GAP };
-        let runs = runs_within(gap, all, |symptom| symptom.period).into_iter();
-        found.extend(runs.filter_map(|run| suspect(scene, kind, run)));
-    }
+    let found = classes.into_iter().filter_map(|((class, _), all)| suspect(scene, class, all));
+    let mut found = Vec::from_iter(found);
     // A new password also ends the tokens of the old one.
-    let refused = span(found.iter().filter(|it| it.name == "wrong_password").map(Suspect::span));
-    let is_effect = |it: &mut Suspect| it.name == "invalid_token" && it.was_seen_in(refused);
+    let refused = span(found.iter().filter(|it| it.kind == Kind::WrongPassword).map(Suspect::span));
+    let is_effect = |it: &mut Suspect| it.kind == Kind::InvalidToken && it.was_seen_in(refused);
     let effects = Vec::from_iter(found.extract_if(.., is_effect));
-    if let Some(cause) = found.iter_mut().find(|it| it.name == "wrong_password") {
+    if let Some(cause) = found.iter_mut().find(|it| it.kind == Kind::WrongPassword) {
         cause.symptoms.extend(effects.into_iter().flat_map(|effect| effect.symptoms));
     }
     found

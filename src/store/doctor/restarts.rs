@@ -3,23 +3,38 @@
 
 use laconic_budget::words::{counted, percent};
 use laconic_history::counts::part;
-use laconic_history::{Ending, Event, MemoryKills, Period, Stock};
+use laconic_history::{Ending, Event, MemoryKills, Period, Sign, Stock};
 use laconic_raft::Micros;
 
+use crate::kind::Kind;
+use crate::past::is_loop;
 use crate::phrases::{size, time};
 use crate::scene::{SECOND, Scene};
 use crate::suspect::{Severity, Suspect};
+use crate::thresholds::MANY_RESTARTS;
 
-/// If no member has noticed an end, it is taken to be at most this long before the next start.
+/// A running member notices the end of another within this time.
 const UNNOTICED: Micros = Micros::from_seconds(5);
 /// A member that ends with this part of its memory was probably killed for it.
 const FULL_MEMORY: f64 = 0.7;
+
+/// What is known of the time at which a process has ended.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum End {
+    /// It has noted it, or another member has.
+    Seen,
+    /// It was some time after its last sign of life.
+    Bounded,
+    /// It has left no sign of life.
+    Unknown,
+}
 
 /// One start of a member that had run before.
 pub struct Restart {
     /// From its end until it served again.
     pub period: Period,
     started_at: Micros,
+    end: End,
     ending: Ending,
     memory_kills: Option<MemoryKills>,
     /// The last memory that its history has, and the limit.
@@ -75,6 +90,24 @@ pub fn failed_start<'a>(scene: &Scene<'a>, rank: u8, period: Period) -> Option<&
     }
 }
 
+/// When the process of `rank` has ended without a word. It ran `until` then at least, and was
+/// `missed` then at the latest.
+fn abrupt_end(scene: &Scene, rank: u8, until: Option<Micros>, missed: Micros) -> (Micros, End) {
+    let connected = scene.members().filter_map(|witness| {
+        let mut slices = witness.during(Period::new(Micros(0), missed)).iter();
+        let last = slices.rfind(|slice| {
+            let is_open = slice.links.get(&rank).is_some_and(|link| link.down_us + link.opens == 0);
+            is_open && slice.period.until <= missed
+        });
+        last.map(|slice| slice.period.until)
+    });
+    match connected.chain(until).max() {
+        Some(alive) if missed.since(alive) <= SECOND + SECOND => (alive, End::Seen),
+        Some(alive) => (alive, End::Bounded),
+        None => (missed.since(UNNOTICED), End::Unknown),
+    }
+}
+
 /// The restarts of `rank`. `silent_since` finds when the others first missed it, if they did
 /// during a period.
 pub fn restarts(
@@ -96,17 +129,18 @@ pub fn restarts(
         let earlier = scene.during(rank, Period::new(Micros(0), *at));
         let last = earlier.iter().rfind(|slice| slice.period.until <= *at);
         let known_until = last.map(|slice| slice.period.until).max(before.map(|(at, _)| *at));
-        let (ended_at, ending) = match before {
-            Some((at, Event::Stopped { failure })) => (*at, Ending::of_stop(failure)),
-            _ => {
-                let ended_at = noticed_at.unwrap_or(at.since(UNNOTICED));
-                (ended_at.max(known_until.unwrap_or_default()), after.clone())
-            }
+        let ((ended_at, end), ending) = match before {
+            Some((at, Event::Stopped { failure })) => ((*at, End::Seen), Ending::of_stop(failure)),
+            _ => (
+                abrupt_end(scene, rank, known_until, noticed_at.unwrap_or(*at).min(*at)),
+                after.clone(),
+            ),
         };
         let memory = last.and_then(|slice| slice.levels.get(&Stock::Memory));
         found.push(Restart {
             period: Period::new(ended_at.min(*at), until),
             started_at: *at,
+            end,
             ending,
             memory_kills: *memory_kills,
             memory: memory.map(|level| (level.peak, level.limit)),
@@ -116,21 +150,31 @@ pub fn restarts(
     found
 }
 
+fn remedy(failure: &str) -> &'static str {
+    match Sign::of(failure) {
+        Some(Sign::NoInode) => {
+            "Delete small files outside its data folder, which `du --inodes` finds"
+        }
+        Some(Sign::NoSpace) => "Free space on its disk, outside its data folder",
+        _ => "Remove the cause of that error",
+    }
+}
+
 /// What to do about a member that has ended with `failure`.
 pub fn advice_after(failure: &str) -> String {
-    let remedy = if failure.contains("no free inode") {
-        "Delete small files from its disk, which `du --inodes` finds"
-    } else if failure.contains("No space left") || failure.contains("quota exceeded") {
-        "Free space on its disk"
-    } else {
-        "Remove the cause of that error"
-    };
-    format!("{remedy}, and start it again.")
+    format!("{}, and start it again.", remedy(failure))
 }
 
 fn add_memory(suspect: &mut Suspect, last: &Restart) {
     let full = last.memory.filter(|(used, limit)| part(*used, *limit) >= FULL_MEMORY);
-    if let Some(MemoryKills { count, limit }) = last.memory_kills {
+    if let Some(MemoryKills { count, limit, is_of_machine: true }) = last.memory_kills {
+        suspect.add(&format!(
+            "It probably ran out of its {} of memory: the kernel has killed {} on its machine for \
+             that reason since its last sign of life.",
+            size(limit),
+            counted(count, "process", "processes"),
+        ));
+    } else if let Some(MemoryKills { count, limit, .. }) = last.memory_kills {
         suspect.add(&format!(
             "It runs out of memory: the kernel has killed {} in its cgroup, whose limit is now {}.",
             counted(count, "process", "processes"),
@@ -162,17 +206,25 @@ fn suspect(scene: &Scene, rank: u8, restarts: &[&Restart]) -> Option<Suspect> {
     let name = scene.name(rank);
     let away = restarts.iter().map(|it| it.started_at.since(it.period.from).0).max();
     let away = time(away.unwrap_or(0));
+    let end = restarts.iter().map(|restart| restart.end).max()?;
+    let away = match end {
+        End::Seen if restarts.len() == 1 => away,
+        End::Seen => format!("up to {away}"),
+        End::Bounded => format!("at most {away}, counted from its last sign of life"),
+        End::Unknown => "an unknown time".to_owned(),
+    };
     let how_often = match restarts.len() {
         1 => format!(", and was away for {away}"),
-        times => format!(" {times} times, and was away for up to {away}"),
+        times => format!(" {times} times, and was away for {away}"),
     };
     let periods = restarts.iter().map(|restart| restart.period);
-    let mut suspect = Suspect::of_process("crash", scene, rank, periods);
+    let mut suspect = Suspect::of_process(Kind::Crash, scene, rank, periods);
+    suspect.has_unknown_start = end != End::Seen;
     match &last.ending {
         Ending::Stop => {
-            suspect.name = "restart";
+            suspect.kind = Kind::Restart;
             suspect.words = format!("{name} was stopped and restarted{how_often}.");
-            if restarts.len() < 3 {
+            if !is_loop(restarts.iter().map(|restart| restart.started_at), MANY_RESTARTS) {
                 suspect.severity = Some(Severity::Note);
             } else {
                 suspect.advice = "Find what stops it, such as a failing liveness probe.".into();
@@ -180,19 +232,22 @@ fn suspect(scene: &Scene, rank: u8, restarts: &[&Restart]) -> Option<Suspect> {
         }
         // An earlier version keeps no history, so an upgrade looks like this.
         Ending::Never | Ending::Unknown if restarts.len() == 1 && last.memory_kills.is_none() => {
-            suspect.name = "restart";
+            suspect.kind = Kind::Restart;
             suspect.words = format!("{name} restarted{how_often}. It has no history from before.");
             suspect.severity = Some(Severity::Note);
         }
         Ending::Failure(failure) => {
             suspect.words = format!("{name} failed{how_often}. It ended with: {failure}.");
-            suspect.advice = advice_after(failure).replace(", and start it again", "");
+            suspect.advice = format!("{}.", remedy(failure));
         }
         Ending::Crash | Ending::Never | Ending::Unknown => {
             suspect.words = format!("{name} crashed or was killed{how_often}.");
             suspect.advice = "Look into its log, and into `journalctl -k` for a lack of memory or \
                               a reboot."
                 .into();
+            // Members that end at the same time have mostly lost their power or their host.
+            suspect.is_shared =
+                restarts.len() == 1 && end != End::Seen && last.memory_kills.is_none();
             add_memory(&mut suspect, last);
         }
     }

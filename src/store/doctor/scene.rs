@@ -6,11 +6,18 @@ use laconic_history::counts::Peer;
 use laconic_history::{Ending, Event, Evidence, Link, MemberHistory, Period, Slice};
 use laconic_raft::Micros;
 
+use crate::thresholds::{Delay, LONG_PAUSE};
+
 pub const SECOND: Micros = Micros::from_seconds(1);
 /// What is seen again within this time is the same incident.
 pub const GAP: Micros = Micros::from_seconds(15);
-/// gRPC's libraries wait at most this long before they connect again.
-pub const LONGEST_BACKOFF: Micros = Micros::from_seconds(150);
+/// kubelet waits at most five minutes before it starts a container again, and gRPC less.
+pub const LONGEST_BACKOFF: Micros = Micros::from_seconds(330);
+pub const MINUTE: Micros = Micros::from_seconds(60);
+pub const HOUR: Micros = Micros::from_seconds(3_600);
+pub const DAY: Micros = Micros::from_seconds(86_400);
+/// What has happened this long before the period can be the cause of a trouble in it.
+pub const LEAD: Micros = Micros::from_seconds(900);
 /// A new member may be missing for this long before its first start.
 const TIME_TO_JOIN: Micros = Micros::from_seconds(60);
 
@@ -46,6 +53,26 @@ impl<'a> Scene<'a> {
     /// Whether the period reaches to the moment at which the members were asked.
     pub fn is_now(&self) -> bool {
         self.evidence.is_live && self.period.until + SECOND >= self.evidence.period().until
+    }
+
+    /// The microseconds of `delay` under this cluster's goal.
+    pub const fn us(&self, delay: Delay) -> u64 {
+        delay.under(self.goal)
+    }
+
+    /// The time from a while before the period `until` then.
+    pub const fn lately(&self, until: Micros) -> Period {
+        Period::new(self.period.from.since(LEAD), until)
+    }
+
+    /// All that `member` remembers up to the end of the period.
+    pub fn so_far(&self, member: &'a MemberHistory) -> &'a [Slice] {
+        member.during(Period::new(Micros(0), self.period.until))
+    }
+
+    /// The same for all members.
+    pub fn past(&self) -> impl Iterator<Item = &'a Slice> {
+        self.members().flat_map(|member| self.so_far(member))
     }
 
     /// The last second of the period.
@@ -118,7 +145,7 @@ impl<'a> Scene<'a> {
         let others = self.members().flat_map(|member| member.during(slice.period));
         let links = others.filter_map(|slice| slice.links.get(&rank));
         let of_links = links.map(|link| link.down_us.max(link.longest_probe_us)).max();
-        slice.standing.leaderless_us > 0 || own.max(of_links.unwrap_or(0)) >= 5 * self.goal
+        slice.standing.leaderless_us > 0 || own.max(of_links.unwrap_or(0)) >= self.us(LONG_PAUSE)
     }
 
     /// What the other members' links to `rank` showed in the last seconds of the period.

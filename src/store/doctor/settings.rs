@@ -1,15 +1,15 @@
 //! Finds goals that cannot be met, clocks that differ, and other things that deserve a look.
 
-use laconic_budget::words::counted;
-use laconic_history::{ErrorKind, Event, Failures, MemberHistory, Period};
+use laconic_history::names::is_local_url;
+use laconic_history::{Event, MemberHistory};
 use laconic_raft::Micros;
 
-use crate::phrases::{list, time, under};
-use crate::scene::{GAP, SECOND, Scene};
-use crate::suspect::{Resource, Severity, Suspect, span};
-
-/// etcd warns of clocks that differ by this many microseconds.
-const CLOCK_SKEW: u64 = 1_000_000;
+use crate::kind::Kind;
+use crate::past::is_loop;
+use crate::phrases::{list, time};
+use crate::scene::{SECOND, Scene};
+use crate::suspect::{Resource, Suspect, span};
+use crate::thresholds::{CLOCK_SKEW_SECONDS, MANY_SNAPSHOTS};
 
 fn impossible_goal(scene: &Scene, suspects: &mut [Suspect]) -> Option<Suspect> {
     let leader = &scene.evidence.authority()?.state;
@@ -29,14 +29,17 @@ fn impossible_goal(scene: &Scene, suspects: &mut [Suspect]) -> Option<Suspect> {
         Micros(0) => String::new(),
         pause => format!("pauses of {}, ", time(pause.0)),
     };
-    let mut suspect = Suspect::warning("impossible_goal", leader.name(), scene.end());
+    let mut suspect = Suspect::warning(Kind::ImpossibleGoal, leader.name(), scene.end());
     suspect.words = format!(
         "The failover goal of {goal} cannot be met: with {pauses}round trips of {} and syncs of \
          {}, a failover needs {needed}.",
         time(delays.round_trip.0),
         time(delays.sync.0),
     );
-    suspect.advice = "Raise --failover-goal, or shorten those delays.".into();
+    // The delays vary, so a goal that is just met would soon be missed again.
+    let enough = (2 * plan.failover.0).div_ceil(SECOND.0);
+    suspect.advice =
+        format!("Set `--failover-goal={enough}s` on all members, or shorten those delays.");
     Some(suspect)
 }
 
@@ -45,9 +48,12 @@ fn skewed_clock(scene: &Scene) -> Option<Suspect> {
     members.sort_by_key(|member| member.clock_ahead_us);
     let median = members.get(members.len() / 2)?.clock_ahead_us;
     let skew = |member: &&MemberHistory| member.clock_ahead_us.abs_diff(median);
-    let odd = members.into_iter().max_by_key(skew).filter(|odd| skew(odd) >= CLOCK_SKEW)?;
+    let odd = members
+        .into_iter()
+        .max_by_key(skew)
+        .filter(|odd| skew(odd) >= CLOCK_SKEW_SECONDS * SECOND.0)?;
     let side = if odd.clock_ahead_us > median { "ahead of" } else { "behind" };
-    let mut suspect = Suspect::warning("clock_skew", odd.state.name(), scene.end());
+    let mut suspect = Suspect::warning(Kind::ClockSkew, odd.state.name(), scene.end());
     suspect.members = vec![odd.state.rank];
     suspect.words = format!(
         "The clock of {} is {} {side} the others. Leases and elections do not depend on it, but \
@@ -60,7 +66,7 @@ fn skewed_clock(scene: &Scene) -> Option<Suspect> {
 }
 
 fn only_local(scene: &Scene, member: &MemberHistory) -> Suspect {
-    let mut suspect = Suspect::warning("only_local", member.state.name(), scene.period);
+    let mut suspect = Suspect::warning(Kind::OnlyLocal, member.state.name(), scene.period);
     suspect.members = vec![member.state.rank];
     suspect.words = format!(
         "{} listens for clients only on loopback, but advertises another address. Clients on other \
@@ -78,11 +84,11 @@ fn shared_url(scene: &Scene, suspects: &mut Vec<Suspect>) -> Option<Suspect> {
         Vec::from_iter(users.map(|(rank, _)| rank))
     };
     let mut urls = scene.peers().flat_map(|(_, peer)| &peer.client_urls);
-    let url = urls.find(|url| is_loopback(url) && users(url).len() > 1)?;
+    let url = urls.find(|url| is_local_url(url) && users(url).len() > 1)?;
     let members = users(url);
-    suspects.retain(|it| (it.name, &it.resource) != ("missing_member", &Resource::None));
+    suspects.retain(|it| (it.kind, &it.resource) != (Kind::MissingMember, &Resource::None));
     let names = Vec::from_iter(members.iter().map(|rank| scene.name(*rank)));
-    let mut suspect = Suspect::warning("only_local", names.join(", "), scene.period);
+    let mut suspect = Suspect::warning(Kind::OnlyLocal, names.clone(), scene.period);
     suspect.words = format!(
         "{} all advertise {url} to their clients. A client on another machine fails once it takes \
          its endpoints from the list of members.",
@@ -90,53 +96,6 @@ fn shared_url(scene: &Scene, suspects: &mut Vec<Suspect>) -> Option<Suspect> {
     );
     suspect.advice = "Give each member its own address in --advertise-client-urls.".into();
     suspect.members = members;
-    Some(suspect)
-}
-
-fn is_loopback(url: &str) -> bool {
-    ["//localhost:", "//127.0.0.1:", "//[::1]:", "//0.0.0.0:"].iter().any(|host| url.contains(host))
-}
-
-/// Leases whose clients have stopped to renew them.
-fn lapsed_leases(scene: &Scene, suspects: &[Suspect]) -> Option<Suspect> {
-    let slices = scene.members().flat_map(|member| member.during(scene.period));
-    let slices = Vec::from_iter(slices.filter(|slice| slice.standing.lapsed_leases > 0));
-    let period = span(slices.iter().map(|slice| slice.period));
-    let count = slices.iter().map(|slice| slice.standing.lapsed_leases).sum();
-    let is_explained = |other: &Suspect| {
-        let is_outage = other.longest_delay() >= SECOND.0 && other.resource != Resource::None;
-        let earlier = period.widened(GAP, Micros(0));
-        (is_outage || other.name == "mass_expiry") && other.was_seen_in(earlier)
-    };
-    if slices.is_empty() || suspects.iter().any(is_explained) {
-        return None;
-    }
-    // Its client may notice only much later.
-    let mut suspect = Suspect::warning("lease_expired", String::new(), period.joined(scene.end()));
-    suspect.sightings[0].period.until = scene.period.until.min(period.until + GAP);
-    suspect.severity = Some(Severity::Note);
-    suspect.errors = &[ErrorKind::LeaseLost];
-    suspect.words = format!(
-        "{} expired after being renewed before. The cluster was answering, so the client stopped \
-         to send keep-alives: it ended, was paused, or lost its connection.",
-        counted(count, "lease", "leases"),
-    );
-    suspect.advice = "If that client was running, give its leases a longer time.".into();
-    let errors = scene.sum(Period::new(period.from, scene.period.until)).errors;
-    let lost = errors.into_iter().filter(|failures| failures.kind == ErrorKind::LeaseLost);
-    if let Some(Failures { who, operation, what, .. }) = lost.max_by_key(|failures| failures.count)
-    {
-        suspect.sightings[0].period.until = scene.period.until;
-        suspect.add(&format!(
-            "Its keys are deleted, but {who} went on using it ({operation}{}).",
-            under(&what)
-        ));
-        suspect.advice = format!(
-            "Let {who} take a new lease and put its keys again when a lease is gone. Give its \
-             leases a longer time than its pauses."
-        );
-        suspect.culprit = who;
-    }
     Some(suspect)
 }
 
@@ -149,7 +108,9 @@ fn endless_snapshots(scene: &Scene, rank: u8, suspects: &mut [Suspect]) -> Optio
             _ => None,
         })
     }));
-    let (_, failure) = sent.last().filter(|_| sent.len() >= 3)?;
+    let (_, failure) = sent
+        .last()
+        .filter(|_| is_loop(sent.iter().map(|(period, _)| period.from), MANY_SNAPSHOTS))?;
     let period = span(sent.iter().map(|(period, _)| *period));
     let name = scene.name(rank);
     let mut words = format!("{name} does not catch up: it needed {} snapshots.", sent.len());
@@ -163,7 +124,7 @@ fn endless_snapshots(scene: &Scene, rank: u8, suspects: &mut [Suspect]) -> Optio
         cause.add(&words);
         return None;
     }
-    let mut suspect = Suspect::warning("lagging_member", name, period);
+    let mut suspect = Suspect::warning(Kind::LaggingMember, name, period);
     suspect.members = vec![rank];
     suspect.words = words;
     suspect.advice = "Write less until it has caught up, or raise --snapshot-count.".into();
@@ -180,7 +141,6 @@ pub fn add_suspects(scene: &Scene, suspects: &mut Vec<Suspect>) {
     }
     found.extend(scene.members().filter(|it| it.is_only_local).map(|it| only_local(scene, it)));
     found.extend(shared_url(scene, suspects));
-    found.extend(lapsed_leases(scene, suspects));
     found.extend(scene.peers().filter_map(|(rank, _)| endless_snapshots(scene, rank, suspects)));
     suspects.extend(found);
 }

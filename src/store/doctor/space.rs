@@ -5,32 +5,23 @@ use std::collections::BTreeSet;
 use laconic_budget::words::{counted, percent};
 use laconic_history::counts::part;
 use laconic_history::{ErrorKind, Event, Level, MemberHistory, Period, Slice, Stock};
-use laconic_raft::Micros;
 
-use crate::phrases::{about, byte_rate, size, top_writer};
+use crate::kind::Kind;
+use crate::phrases::{about, byte_rate, size};
+use crate::quota::{DISARM, add_holders};
 use crate::scene::Scene;
 use crate::suspect::{Severity, Suspect, span};
+use crate::thresholds::{FORECAST_HOURS, FULL_DISK, FULL_QUOTA, Percent};
 use crate::trend::{Growth, USUAL_COMPACTION, lasting_growth};
 
-/// A quota or a disk is worth a warning at this part of its size, or this many seconds before it
-/// is full.
-const NEARLY_FULL: f64 = 0.8;
-const NEARLY_FULL_DISK: f64 = 0.9;
-const WARNING_SECONDS: f64 = 6.0 * 3_600.0;
-/// A quota that is full this soon is worth one at once.
+/// A store below this part of its quota has room again.
+const ROOMY_QUOTA: Percent = Percent(60);
+/// A quota that is full this soon is worth a warning at once.
 const URGENT_SECONDS: f64 = 3_600.0;
 /// With less than this free, and less than an eighth, a member raises the alarm.
 const RESERVED_BYTES: u64 = 128 << 20;
 /// A disk with this much free is no reason to worry, however large it is.
 const PLENTY_BYTES: u64 = 4 << 30;
-const COMPACT: &str = "etcdctl compact $(etcdctl endpoint status -w fields | awk \
-                       '/\"Revision\"/ {print $3; exit}')";
-const DISARM: &str = "`etcdctl alarm disarm`";
-
-/// The slices of `member` up to the end of the period.
-fn so_far<'a>(scene: &Scene, member: &'a MemberHistory) -> &'a [Slice] {
-    member.during(Period::new(Micros(0), scene.period.until))
-}
 
 /// When any member has shown this in the period.
 fn times(scene: &Scene, shows: impl Fn(&Slice) -> bool) -> Option<Period> {
@@ -40,39 +31,6 @@ fn times(scene: &Scene, shows: impl Fn(&Slice) -> bool) -> Option<Period> {
 
 fn has_error(slice: &Slice, kind: ErrorKind) -> bool {
     slice.errors.iter().any(|failures| failures.kind == kind)
-}
-
-/// Adds what fills the quota and who has written it in `period`, and the advice that fits.
-fn add_holders(scene: &Scene, suspect: &mut Suspect, period: Period) {
-    let storage = scene.members().find_map(|member| member.state.storage.as_ref());
-    let storage = storage.filter(|it| it.live + it.old > 0 && scene.is_now());
-    let more = "raise `--quota-backend-bytes` on all members";
-    let retention = if scene.members().any(|member| member.compacts_within.is_some()) {
-        "shorten `--auto-compaction-retention`"
-    } else {
-        "set `--auto-compaction-retention=1h`"
-    };
-    let compact = format!("Compact the history with `{COMPACT}`, and {retention}. Or {more}.");
-    suspect.advice = format!("Delete what is not needed. {compact}");
-    if let Some(storage) = storage {
-        let all = storage.live + storage.old;
-        if let Some((prefix, live, old)) = storage.prefixes.first() {
-            suspect.add(&format!("{prefix} holds {} of it.", percent(part(live + old, all))));
-            if storage.live > storage.old {
-                suspect.advice = format!("Delete what is not needed under {prefix}. {compact}");
-            }
-        }
-        if storage.old >= storage.live {
-            let never =
-                if storage.was_compacted { "" } else { ": the history was never compacted" };
-            suspect.add(&format!("{} is old versions{never}.", percent(part(storage.old, all))));
-            suspect.advice = compact;
-        }
-    }
-    if let Some((who, words)) = top_writer(&scene.sum(period)) {
-        suspect.culprit = who;
-        suspect.add(&words);
-    }
 }
 
 /// The member with the least free part of its disk in `period`, if that raises the alarm.
@@ -88,7 +46,7 @@ fn full_disk<'a>(scene: &Scene<'a>, period: Period) -> Option<(&'a MemberHistory
 
 /// How much of the disk at `level` is used, and how much of that by the store of `member`.
 fn disk_words(scene: &Scene, member: &MemberHistory, level: &Level) -> String {
-    let quota = so_far(scene, member).last().and_then(|slice| slice.levels.get(&Stock::Quota));
+    let quota = scene.so_far(member).last().and_then(|slice| slice.levels.get(&Stock::Quota));
     let store = quota.map_or(0, |level| level.value);
     let others = if 4 * store < level.peak { " Other files fill it." } else { "" };
     format!(
@@ -109,7 +67,7 @@ fn no_space(scene: &Scene) -> Option<Suspect> {
     });
     let quotas = Vec::from_iter(quotas);
     let (member, quota) = quotas.iter().min_by_key(|(_, level)| level.limit)?;
-    let mut suspect = Suspect::warning("quota_full", member.state.name(), period);
+    let mut suspect = Suspect::warning(Kind::QuotaFull, member.state.name(), period);
     suspect.severity = Some(Severity::Hurt);
     suspect.errors = &[ErrorKind::NoSpace];
     let alarm = "so the alarm NOSPACE refuses all puts";
@@ -117,8 +75,8 @@ fn no_space(scene: &Scene) -> Option<Suspect> {
     let was_full = full_disk(scene, period);
     if let Some((member, _)) = was_full.filter(|_| lasts && full_disk(scene, scene.end()).is_none())
     {
-        suspect.name = "alarm_not_disarmed";
-        suspect.culprit = member.state.name();
+        suspect.kind = Kind::AlarmNotDisarmed;
+        suspect.culprit = member.state.name().into();
         suspect.words = format!(
             "The disk of {} was full, and has room again. But the alarm NOSPACE is still active, \
              and refuses all puts.",
@@ -126,14 +84,15 @@ fn no_space(scene: &Scene) -> Option<Suspect> {
         );
         suspect.advice = format!("Run {DISARM}.");
     } else if let Some((member, level)) = was_full {
-        suspect.name = "disk_full";
-        suspect.culprit = member.state.name();
+        suspect.kind = Kind::DiskFull;
+        suspect.culprit = member.state.name().into();
         suspect.members = vec![member.state.rank];
         let words = disk_words(scene, member, level);
         suspect.words = format!("The disk of {} is full, {alarm}: {words}", suspect.culprit);
-        suspect.advice = format!("Free space on that disk, and then run {DISARM}.");
-    } else if lasts && part(quota.value, quota.limit) < NEARLY_FULL * 0.75 {
-        suspect.name = "alarm_not_disarmed";
+        suspect.advice =
+            format!("Free space on that disk, outside the data folder. Then run {DISARM}.");
+    } else if lasts && !ROOMY_QUOTA.is_reached(quota.value, quota.limit) {
+        suspect.kind = Kind::AlarmNotDisarmed;
         suspect.words = format!(
             "The alarm NOSPACE is still active and refuses all puts, although the store has only \
              {} of its quota of {}.",
@@ -148,8 +107,7 @@ fn no_space(scene: &Scene) -> Option<Suspect> {
             suspect
                 .add(&format!("That is the quota of {name}; others have {}.", size(other.limit)));
         }
-        add_holders(scene, &mut suspect, Period::new(Micros(0), period.from + Micros(1_000_000)));
-        suspect.advice += &format!(" Then run {DISARM}.");
+        add_holders(scene, member, &mut suspect);
     }
     Some(suspect)
 }
@@ -159,33 +117,28 @@ fn outlook(slices: &[Slice], stock: Stock) -> Option<(&Level, Option<(Growth, f6
     let level = slices.last()?.levels.get(&stock).filter(|level| level.limit > 0)?;
     let growth = lasting_growth(slices, stock, level.limit);
     let forecast = growth.and_then(|growth| Some((growth, growth.seconds_until(level.limit)?)));
-    Some((level, forecast.filter(|(_, seconds)| *seconds <= WARNING_SECONDS)))
+    Some((level, forecast.filter(|(_, seconds)| *seconds <= FORECAST_HOURS * 3_600.0)))
 }
 
 /// A quota that is nearly full, or fills up. If a suspect writes most of it, that one says so.
 fn filling_quota(scene: &Scene, suspects: &mut [Suspect]) -> Option<Suspect> {
     let limit = |it: &&MemberHistory| Some(it.slices.last()?.levels.get(&Stock::Quota)?.limit);
     let member = scene.members().filter(|it| limit(it).is_some()).min_by_key(limit)?;
-    let (level, forecast) = outlook(so_far(scene, member), Stock::Quota)?;
+    let (level, forecast) = outlook(scene.so_far(member), Stock::Quota)?;
     let share = part(level.value, level.limit);
-    if share < NEARLY_FULL && forecast.is_none() {
+    let is_nearly_full = FULL_QUOTA.is_reached(level.value, level.limit);
+    if !is_nearly_full && forecast.is_none() {
         return None;
     }
     let period = forecast.map_or(scene.end(), |(growth, _)| growth.period.joined(scene.end()));
-    let mut suspect = Suspect::warning("quota_filling", member.state.name(), period);
+    let mut suspect = Suspect::warning(Kind::QuotaFilling, member.state.name(), period);
     suspect.words =
         format!("The store has {} of its quota of {}.", percent(share), size(level.limit));
     if let Some((growth, seconds)) = forecast {
         let rate = byte_rate(growth.per_second as u64, 1.0);
         suspect.add(&format!("It grows by {rate}, and is full in about {}.", about(seconds)));
     }
-    let written = if forecast.is_some() { period } else { Period::new(Micros(0), period.until) };
-    add_holders(scene, &mut suspect, written);
-    let is_the_writer = |it: &&mut Suspect| is_writer(it, &suspect) && it.severity.is_some();
-    if let Some((writer, (_, seconds))) = suspects.iter_mut().find(is_the_writer).zip(forecast) {
-        writer.add(&format!("It fills the quota in about {}.", about(seconds)));
-        return None;
-    }
+    add_holders(scene, member, &mut suspect);
     // A compaction may be on its way, and nothing shows yet how much that frees.
     let next_compaction = member.compacts_within.unwrap_or(USUAL_COMPACTION).as_seconds();
     let is_premature = forecast.is_some_and(|(growth, seconds)| {
@@ -193,26 +146,36 @@ fn filling_quota(scene: &Scene, suspects: &mut [Suspect]) -> Option<Suspect> {
             if member.compacts_within.is_some() { next_compaction } else { URGENT_SECONDS };
         growth.period.seconds() < 2.0 * next_compaction && seconds > can_wait
     });
-    (share >= NEARLY_FULL || !is_premature).then_some(suspect)
+    let is_due = is_nearly_full || !is_premature;
+    let is_the_writer = |it: &&mut Suspect| is_writer(it, &suspect) && it.severity.is_some();
+    if let Some((writer, (_, seconds))) = suspects.iter_mut().find(is_the_writer).zip(forecast) {
+        writer.add(&format!("It fills the quota in about {}.", about(seconds)));
+        if is_due {
+            writer.is_normal = false;
+            writer.advice = suspect.advice;
+        }
+        return None;
+    }
+    is_due.then_some(suspect)
 }
 
 /// Whether `other` is about the writes that `quota` blames.
 fn is_writer(other: &Suspect, quota: &Suspect) -> bool {
-    ["hot_key", "heavy_writer"].contains(&other.name) && other.culprit.contains(&quota.culprit)
+    [Kind::HotKey, Kind::HeavyWriter].contains(&other.kind) && other.culprit.overlap(&quota.culprit)
 }
 
 fn filling_disk(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
-    let slices = so_far(scene, member);
+    let slices = scene.so_far(member);
     let (level, forecast) = outlook(slices, Stock::Disk)?;
     let free = level.limit.saturating_sub(level.value);
-    let is_nearly_full = part(level.value, level.limit) >= NEARLY_FULL_DISK && free < PLENTY_BYTES;
+    let is_nearly_full = FULL_DISK.is_reached(level.value, level.limit) && free < PLENTY_BYTES;
     let forecast = forecast.filter(|(it, _)| it.seconds_until_disk_is_full(level.limit).is_some());
     let lacks_room = slices.last()?.disk.lacks_room > 0;
     if !is_nearly_full && !lacks_room && forecast.is_none() {
         return None;
     }
     let period = forecast.map_or(scene.end(), |(growth, _)| growth.period.joined(scene.end()));
-    let mut suspect = Suspect::warning("disk_filling", member.state.name(), period);
+    let mut suspect = Suspect::warning(Kind::DiskFilling, member.state.name(), period);
     suspect.members = vec![member.state.rank];
     let words = disk_words(scene, member, level);
     suspect.words = format!("The disk of {} runs out of space: {words}", suspect.culprit);
@@ -222,7 +185,8 @@ fn filling_disk(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
     if lacks_room {
         suspect.add("The member cannot catch up, because the leader's snapshot does not fit.");
     }
-    suspect.advice = "Free space on that disk; `du -x` shows what fills it.".into();
+    suspect.advice =
+        "Free space on that disk, outside the data folder. `du -x` shows what fills it.".into();
     Some(suspect)
 }
 
@@ -232,7 +196,7 @@ fn corruption(scene: &Scene) -> Option<Suspect> {
     let closed = times(scene, |it| it.standing.closed_us > 0);
     let refusing = times(scene, |it| has_error(it, ErrorKind::Corrupt));
     let period = [corrupt, closed, refusing].into_iter().flatten().reduce(Period::joined)?;
-    let mut suspect = Suspect::warning("corrupt_cluster", String::new(), period);
+    let mut suspect = Suspect::warning(Kind::CorruptCluster, String::new(), period);
     suspect.severity = Some(Severity::Hurt);
     suspect.errors = &[ErrorKind::Corrupt];
     if closed.is_none() || corrupt.is_some() {
@@ -248,8 +212,8 @@ fn corruption(scene: &Scene) -> Option<Suspect> {
 
 /// Rewords the `suspect` of the alarm CORRUPT, if only a move has raised it.
 fn closed_for_move(scene: &Scene, mut suspect: Suspect) -> Suspect {
-    suspect.name = "closed_for_move";
-    let last_slices = scene.members().filter_map(|member| so_far(scene, member).last());
+    suspect.kind = Kind::ClosedForMove;
+    let last_slices = scene.members().filter_map(|member| scene.so_far(member).last());
     let newest = last_slices.max_by_key(|slice| slice.period.until);
     if newest.is_some_and(|slice| slice.standing.closed_us > 0) {
         suspect.words = "A move has closed the store, so requests for keys are refused.".into();
@@ -265,7 +229,7 @@ fn closed_for_move(scene: &Scene, mut suspect: Suspect) -> Suspect {
 fn lost_folder(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
     let slices = member.during(scene.period).iter().filter(|slice| slice.disk.lacks_folder > 0);
     let period = slices.map(|slice| slice.period).reduce(Period::joined)?;
-    let mut suspect = Suspect::warning("lost_folder", member.state.name(), period);
+    let mut suspect = Suspect::warning(Kind::LostFolder, member.state.name(), period);
     suspect.members = vec![member.state.rank];
     suspect.words = format!(
         "The data folder of {} was deleted or moved, so the member loses its data when it stops.",
@@ -295,7 +259,7 @@ fn damage(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
     if periods.is_empty() {
         return None;
     }
-    let mut suspect = Suspect::warning("damaged_files", member.state.name(), span(periods));
+    let mut suspect = Suspect::warning(Kind::DamagedFiles, member.state.name(), span(periods));
     suspect.members = vec![member.state.rank];
     suspect.errors = &[ErrorKind::Damaged];
     suspect.words = format!("{} has found damage on its disk.", suspect.culprit);
@@ -315,14 +279,14 @@ fn damage(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
 pub fn add_suspects(scene: &Scene, suspects: &mut Vec<Suspect>) {
     let full = no_space(scene);
     let is_full_now = full.as_ref().is_some_and(|full| full.was_seen_in(scene.end()));
-    if let Some(full) = full.as_ref().filter(|full| full.name == "quota_full") {
+    if let Some(full) = full.as_ref().filter(|full| full.kind == Kind::QuotaFull) {
         suspects.retain(|other| !is_writer(other, full));
     }
     if !is_full_now {
         let filling = filling_quota(scene, suspects);
         suspects.extend(filling);
     }
-    if !is_full_now || full.as_ref().is_some_and(|full| full.name != "disk_full") {
+    if !is_full_now || full.as_ref().is_some_and(|full| full.kind != Kind::DiskFull) {
         suspects.extend(scene.members().filter_map(|member| filling_disk(scene, member)));
     }
     suspects.extend(full);

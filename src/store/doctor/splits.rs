@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use laconic_history::{Period, sign_of_split};
+use laconic_history::{Period, Sign};
 
+use crate::kind::Kind;
 use crate::phrases::list;
 use crate::scene::Scene;
 use crate::suspect::{Suspect, span};
@@ -13,7 +14,7 @@ const ADVICE: &str = "Keep clients away from the side with the wrong data, and s
                       and an empty folder with --initial-cluster-state=existing.";
 
 /// One refusal between two clusters.
-struct Sign<'a> {
+struct Refusal<'a> {
     period: Period,
     /// The member that has seen it.
     seen_by: u8,
@@ -22,29 +23,35 @@ struct Sign<'a> {
     error: &'a str,
 }
 
-fn signs<'a>(scene: &Scene<'a>) -> Vec<Sign<'a>> {
+fn signs<'a>(scene: &Scene<'a>) -> Vec<Refusal<'a>> {
     let mut found = Vec::new();
     for member in scene.members() {
         let seen_by = member.state.rank;
         for slice in member.during(scene.period) {
             let calls = slice.links.iter().map(|(to, link)| (Some(*to), &link.error));
             let called = slice.errors.iter().map(|failures| (None, &failures.text));
-            let refusals = calls.chain(called).filter(|(_, error)| sign_of_split(error).is_some());
+            let refusals =
+                calls.chain(called).filter(|(_, error)| Sign::of(error) == Some(Sign::Split));
             let period = slice.period;
-            found.extend(refusals.map(|(called, error)| Sign { period, seen_by, called, error }));
+            found.extend(refusals.map(|(called, error)| Refusal {
+                period,
+                seen_by,
+                called,
+                error,
+            }));
         }
     }
     found
 }
 
-fn from_signs(scene: &Scene, signs: &[Sign]) -> Option<Suspect> {
+fn from_signs(scene: &Scene, signs: &[Refusal]) -> Option<Suspect> {
     let error = signs.last()?.error;
     let strays = BTreeSet::from_iter(signs.iter().filter_map(|sign| sign.called));
     let witnesses = BTreeSet::from_iter(signs.iter().map(|sign| sign.seen_by));
     let members = if strays.is_empty() { &witnesses } else { &strays };
     let names = Vec::from_iter(members.iter().map(|rank| scene.name(*rank)));
     let period = span(signs.iter().map(|sign| sign.period));
-    let mut suspect = Suspect::warning("split_cluster", names.join(", "), period);
+    let mut suspect = Suspect::warning(Kind::SplitCluster, names.clone(), period);
     suspect.members = members.iter().copied().collect();
     let names = list(names);
     suspect.words = if strays.is_empty() {
@@ -65,7 +72,8 @@ pub fn add_suspects(scene: &Scene, suspects: &mut Vec<Suspect>) {
     let mut split = from_signs(scene, &signs(scene));
     if scene.is_now() && !scene.evidence.foreign.is_empty() {
         let urls = scene.evidence.foreign.join(", ");
-        let new = || Suspect::warning("split_cluster", urls.clone(), scene.end());
+        let new =
+            || Suspect::warning(Kind::SplitCluster, scene.evidence.foreign.clone(), scene.end());
         split.get_or_insert_with(new).add(&format!(
             "The endpoints are not of one cluster: {urls} has other data than the first one."
         ));
@@ -74,7 +82,7 @@ pub fn add_suspects(scene: &Scene, suspects: &mut Vec<Suspect>) {
     let during = split.span();
     let is_effect = |other: &mut Suspect| {
         let is_same_member = other.members.iter().any(|rank| split.members.contains(rank));
-        let is_absence = ["missing_member", "peer_unreachable"].contains(&other.name);
+        let is_absence = [Kind::MissingMember, Kind::PeerUnreachable].contains(&other.kind);
         is_absence && is_same_member && other.was_seen_in(during)
     };
     for effect in Vec::from_iter(suspects.extract_if(.., is_effect)) {

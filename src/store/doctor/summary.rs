@@ -1,142 +1,16 @@
-//! The verdict, and the tables that show a cluster at a glance.
+//! The tables that show a cluster at a glance.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use laconic_budget::words::{count, counted};
 use laconic_history::counts::{Peer, part};
-use laconic_history::{Holder, Link, MemberHistory, Period, Slice, Stock};
+use laconic_history::{Holder, Link, MemberHistory, Slice, Stock};
 use laconic_raft::Micros;
 use serde::Serialize;
 
-use crate::phrases::{about, time, time_of_day};
 use crate::piles::lease_holder;
 use crate::scene::Scene;
-use crate::suspect::Severity;
-use crate::symptoms::refused_connections;
 use crate::trend::{growth, lasting_growth};
-use crate::trouble::Trouble;
-
-/// The state of a cluster in one word.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Status {
-    /// No client has suffered, and nothing calls for action.
-    Healthy,
-    /// No client has suffered yet.
-    Warning,
-    /// Clients have suffered.
-    Hurt,
-    /// No member remembers this period.
-    Unknown,
-}
-
-/// The answer in short.
-#[derive(Clone, Debug, Serialize)]
-pub struct Verdict {
-    /// In one word.
-    pub status: Status,
-    /// In a few sentences.
-    pub words: String,
-    /// The time that the members remember of the period.
-    pub period: Period,
-    /// Whether clients suffered up to its end.
-    pub is_ongoing: bool,
-    /// A request that takes longer than this is slow.
-    pub latency_goal_us: u64,
-    /// The requests that ended in it.
-    pub requests: u64,
-    /// The requests and connections that failed or were refused.
-    pub failed: u64,
-    /// The requests that were answered slowly.
-    pub slow: u64,
-    /// The leases that expired.
-    pub expired_leases: u64,
-    /// The median time of a request.
-    pub median_us: Option<Micros>,
-    /// The 99th percentile.
-    pub p99_us: Option<Micros>,
-}
-
-/// The slices of the period, without those from before `member` had joined.
-fn served<'a>(scene: &Scene, member: &'a MemberHistory) -> impl Iterator<Item = &'a Slice> {
-    let slices = member.during(scene.period).iter();
-    slices.filter(|slice| !scene.is_joining(member.state.rank, slice.period.until))
-}
-
-impl Verdict {
-    pub(super) fn of(scene: &Scene, troubles: &[Trouble]) -> Verdict {
-        let sum = Slice::sum(scene.members().flat_map(|member| served(scene, member)));
-        let failed = sum.total.failed.max(troubles.iter().map(|trouble| trouble.failed).sum());
-        let is_hurt = |trouble: &&Trouble| trouble.severity == Severity::Hurt;
-        let is_ongoing = troubles.iter().any(|trouble| trouble.is_hurting);
-        let has_cause = troubles.iter().filter(is_hurt).any(|trouble| trouble.is_ongoing);
-        let (status, lead) = match troubles.iter().map(|trouble| trouble.severity).max() {
-            _ if scene.period.length() == Micros(0) => {
-                (Status::Unknown, "No member remembers this period.")
-            }
-            Some(Severity::Hurt) if is_ongoing && scene.is_now() => {
-                (Status::Hurt, "Clients are hurt.")
-            }
-            Some(Severity::Hurt) if has_cause && scene.is_now() => {
-                (Status::Hurt, "Clients were hurt, and the cause is still there.")
-            }
-            Some(Severity::Hurt) if !is_ongoing && !has_cause => {
-                (Status::Hurt, "Clients were hurt, and that is over.")
-            }
-            Some(Severity::Hurt) => (Status::Hurt, "Clients were hurt."),
-            Some(Severity::Warning) => {
-                (Status::Warning, "The members saw no client hurt, but there is trouble.")
-            }
-            _ if failed > 0 => {
-                (Status::Healthy, "The cluster has refused only a few wrong requests.")
-            }
-            _ => (Status::Healthy, "The cluster is healthy."),
-        };
-        let mut words = lead.to_owned();
-        let refused = refused_connections(sum.errors.iter());
-        let of_requests = sum.errors.iter().map(|failures| failures.count).sum::<u64>() - refused;
-        if status != Status::Unknown {
-            words += &format!(
-                " In {}, it had {}: {} failed, and {} took longer than {}.",
-                about(scene.period.seconds()),
-                counted(sum.total.requests, "request", "requests"),
-                count(of_requests.max(sum.total.failed)),
-                count(sum.total.slow),
-                time(scene.goal),
-            );
-        }
-        if refused > 0 {
-            words += &format!(" {} failed.", counted(refused, "connection", "connections"));
-        }
-        if !scene.evidence.is_live && status == Status::Healthy {
-            words += &format!(" Nothing is known after {}.", time_of_day(scene.period.until));
-        }
-        let earlier = scene.members().filter_map(|member| {
-            let before = member.during(Period::new(Micros(0), scene.period.from)).iter();
-            let before = before.filter(|it| !scene.is_joining(member.state.rank, it.period.from));
-            let last = before.rev().find(|slice| slice.shows_suffering());
-            last.map(|slice| slice.period.until).or(member.suffered_before)
-        });
-        if let Some(last) = earlier.max().filter(|_| status == Status::Healthy) {
-            let ago = about(scene.period.until.since(last).as_seconds());
-            words +=
-                &format!(" A request was last slow or failed {ago} before its end; see --since.");
-        }
-        Verdict {
-            status,
-            words,
-            period: scene.period,
-            is_ongoing,
-            latency_goal_us: scene.goal,
-            requests: sum.total.requests,
-            failed,
-            slow: sum.total.slow,
-            expired_leases: sum.standing.expired_leases,
-            median_us: sum.latency(0.5),
-            p99_us: sum.latency(0.99),
-        }
-    }
-}
+use crate::verdict::served;
 
 /// What the clients of one member suffered in one operation.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -155,6 +29,8 @@ pub struct SymptomRow {
     pub waiting: u64,
     /// The most frequent error.
     pub error: String,
+    /// How often each error occurred.
+    pub errors: BTreeMap<String, u64>,
 }
 
 impl SymptomRow {
@@ -177,12 +53,17 @@ impl SymptomRow {
                 let tally = own.map(|own| own.tally).unwrap_or_default();
                 let errors = || sum.errors.iter().filter(|failures| failures.operation == name);
                 let failed = errors().map(|failures| failures.count).sum();
-                let commonest = errors().max_by_key(|failures| failures.count);
+                let mut by_text = BTreeMap::new();
+                for failures in errors() {
+                    *by_text.entry(failures.text.clone()).or_default() += failures.count;
+                }
+                let commonest = by_text.iter().max_by_key(|(_, count)| **count);
                 rows.push(SymptomRow {
                     requests: tally.requests.max(failed),
                     failed,
                     slow: if name == "watch" { late } else { tally.slow },
-                    error: commonest.map(|failures| failures.text.clone()).unwrap_or_default(),
+                    error: commonest.map(|(text, _)| text.clone()).unwrap_or_default(),
+                    errors: by_text,
                     ..row(name)
                 });
             }
@@ -302,7 +183,7 @@ pub struct LevelRow {
 
 impl LevelRow {
     fn of(scene: &Scene, member: &MemberHistory, stock: Stock) -> Option<LevelRow> {
-        let slices = member.during(Period::new(Micros(0), scene.period.until));
+        let slices = scene.so_far(member);
         let level = slices.last()?.levels.get(&stock)?;
         let growth = match stock {
             Stock::Quota | Stock::Disk => lasting_growth(slices, stock, level.limit),
@@ -346,7 +227,7 @@ impl LevelRow {
         let mut rows = Vec::from_iter(fullest);
         if let Some(leases) = rows.iter_mut().find(|row| row.name == Stock::Leases && row.value > 0)
         {
-            let granted = lease_holder(scene, Period::new(Micros(0), scene.period.until));
+            let granted = lease_holder(scene, scene.lately(scene.period.until));
             let held = |it: Holder| Holder { amount: it.amount.min(leases.value), ..it };
             leases.holders = Vec::from_iter(granted.map(held));
         }

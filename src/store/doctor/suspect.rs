@@ -4,12 +4,15 @@ use laconic_history::{ErrorKind, Period};
 use laconic_raft::Micros;
 use serde::Serialize;
 
+use crate::culprits::Culprits;
+use crate::kind::Kind;
 use crate::scene::{GAP, Scene};
 use crate::symptoms::Symptom;
 
 /// How much a trouble matters.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, strum::Display)]
 #[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
 pub enum Severity {
     /// It is worth knowing, and needs no action.
     Note,
@@ -71,21 +74,32 @@ impl Sighting {
 /// Something that may have hurt clients.
 #[derive(Clone, Debug)]
 pub struct Suspect {
-    /// Its kind, as in the manual.
-    pub name: &'static str,
+    pub kind: Kind,
     /// The member, client or controller behind it.
-    pub culprit: String,
+    pub culprit: Culprits,
+    /// The key, lock or error that it is about, if one culprit can have several.
+    pub subject: String,
     /// The ranks of the members that it is about.
     pub members: Vec<u8>,
     pub resource: Resource,
     /// In order, and never empty.
     pub sightings: Vec<Sighting>,
-    /// What was seen.
+    /// What was seen. No decision reads this.
     pub words: String,
+    /// What clients have suffered, if no symptom shows that.
+    pub harm: String,
     /// What to do.
     pub advice: String,
     /// How much it matters if it has hurt no client; `None`: it is not worth a word then.
     pub severity: Option<Severity>,
+    /// Whether it is normal for this cluster. It is then a note, unless it has hurt clients.
+    pub is_normal: bool,
+    /// Whether it is one trouble with others of its kind that are seen at the same time.
+    pub is_shared: bool,
+    /// Whether it may have begun at any time after the start of its sightings.
+    pub has_unknown_start: bool,
+    /// The kinds that have been folded into it, and that its words tell of.
+    pub effects: Vec<Kind>,
     /// Whether a heavy load would cause the same figures.
     pub may_be_load: bool,
     /// The errors that it causes.
@@ -98,18 +112,24 @@ pub struct Suspect {
 
 impl Suspect {
     /// A suspect without words, which delays nothing and is not worth a word by itself.
-    pub fn new(name: &'static str, culprit: String, mut sightings: Vec<Sighting>) -> Suspect {
-        assert!(!sightings.is_empty(), "{name} was never seen");
+    pub fn new(kind: Kind, culprit: impl Into<Culprits>, mut sightings: Vec<Sighting>) -> Suspect {
+        assert!(!sightings.is_empty(), "{kind} was never seen");
         sightings.sort_by_key(|sighting| sighting.period);
         Suspect {
-            name,
-            culprit,
+            kind,
+            culprit: culprit.into(),
+            subject: String::new(),
             members: Vec::new(),
             resource: Resource::None,
             sightings,
             words: String::new(),
+            harm: String::new(),
             advice: String::new(),
             severity: None,
+            is_normal: false,
+            is_shared: kind.is_shared(),
+            has_unknown_start: false,
+            effects: Vec::new(),
             may_be_load: false,
             errors: &[],
             symptoms: Vec::new(),
@@ -118,14 +138,14 @@ impl Suspect {
     }
 
     /// A suspect that is worth a warning by itself.
-    pub fn warning(name: &'static str, culprit: String, period: Period) -> Suspect {
-        let suspect = Suspect::new(name, culprit, vec![Sighting::of(period)]);
+    pub fn warning(kind: Kind, culprit: impl Into<Culprits>, period: Period) -> Suspect {
+        let suspect = Suspect::new(kind, culprit, vec![Sighting::of(period)]);
         Suspect { severity: Some(Severity::Warning), ..suspect }
     }
 
     /// The member with this `rank`, which was down in these `periods`.
     pub fn of_process(
-        name: &'static str,
+        kind: Kind,
         scene: &Scene,
         rank: u8,
         periods: impl IntoIterator<Item = Period>,
@@ -135,8 +155,13 @@ impl Suspect {
             members: vec![rank],
             resource: Resource::Process(rank),
             severity: Some(Severity::Warning),
-            ..Suspect::new(name, scene.name(rank), sightings)
+            ..Suspect::new(kind, scene.name(rank), sightings)
         }
+    }
+
+    /// How much it matters if it has hurt no client, given what is normal.
+    pub fn concern(&self) -> Option<Severity> {
+        self.severity.map(|severity| if self.is_normal { Severity::Note } else { severity })
     }
 
     /// From its first sighting to its last.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use laconic_budget::words::counted;
-use laconic_history::{ErrorKind, Failures, Period, Slice, Wait, sign_of_split};
+use laconic_history::{ErrorKind, Failures, Period, Sign, Slice, Wait};
 use laconic_raft::Micros;
 
 use crate::phrases::{list, time};
@@ -85,7 +85,7 @@ fn of_slice(scene: &Scene, member: u8, slice: &Slice) -> Vec<Symptom> {
     }
     let was_joining = scene.is_joining(member, slice.period.from);
     // The members of another cluster are no clients.
-    for failures in slice.errors.iter().filter(|it| sign_of_split(&it.text).is_none()) {
+    for failures in slice.errors.iter().filter(|it| Sign::of(&it.text) != Some(Sign::Split)) {
         let mut symptom = Symptom { failures: Some(failures.clone()), ..plain.clone() };
         match (failures.kind, slowest) {
             (ErrorKind::Unavailable, _) if was_joining => continue,

@@ -8,6 +8,7 @@ const HORIZONS: [u64; 6] = [6 * 3_600, 3_600, 600, 120, 30, 10];
 const SHORTEST_SECONDS: f64 = 6.0;
 /// A forecast reaches at most this many times as far as the growth was seen.
 const REACH: f64 = 1_000.0;
+const DISK_REACH: f64 = 20.0;
 /// Kubernetes compacts this often.
 pub const USUAL_COMPACTION: Micros = Micros::from_seconds(300);
 
@@ -34,7 +35,7 @@ impl Growth {
     /// In how many seconds a disk reaches `limit`, if that is soon. Other programs may share the
     /// disk, and write in bursts of minutes, such as a download.
     pub fn seconds_until_disk_is_full(&self, limit: u64) -> Option<f64> {
-        self.seconds_until(limit).filter(|seconds| *seconds <= 20.0 * self.period.seconds())
+        self.seconds_until(limit).filter(|seconds| *seconds <= DISK_REACH * self.period.seconds())
     }
 }
 

@@ -6,28 +6,29 @@ use laconic_budget::words::counted;
 use laconic_history::{Act, Event, Period};
 use laconic_raft::Micros;
 
+use crate::kind::Kind;
+use crate::past::{goes_on, is_loop};
 use crate::phrases::{about, list};
 use crate::scene::{GAP, SECOND, Scene};
 use crate::suspect::{Severity, span};
+use crate::thresholds::MANY_MOVES;
 use crate::trouble::Trouble;
 
 /// A client with a token or a cache notices an act only after a while.
 const LONGEST_LEAD: Micros = Micros::from_seconds(300);
-/// Moving the leadership this often is no maintenance.
-const MANY_MOVES: usize = 4;
 
-/// The act that can cause the trouble with this `name`, and its words.
-fn trigger_of(name: &str) -> Option<(Act, &'static str)> {
-    Some(match name {
-        "compacted_revision" => (Act::Compaction, "compacted the history"),
-        "saturated_link" => (Act::Backup, "began a backup"),
-        "transfer" => (Act::LeaderMove, "moved the leadership"),
-        "peer_unreachable" | "member_removed" => (Act::MemberChange, "changed the members"),
-        "wrong_password" | "invalid_token" => {
+/// The act that can cause this `kind` of trouble, and its words.
+fn trigger_of(kind: Kind) -> Option<(Act, &'static str)> {
+    Some(match kind {
+        Kind::CompactedRevision => (Act::Compaction, "compacted the history"),
+        Kind::SaturatedLink => (Act::Backup, "began a backup"),
+        Kind::Transfer => (Act::LeaderMove, "moved the leadership"),
+        Kind::PeerUnreachable | Kind::MemberRemoved => (Act::MemberChange, "changed the members"),
+        Kind::WrongPassword | Kind::InvalidToken => {
             (Act::UserChange, "changed a password or deleted a user")
         }
-        "permission_denied" => (Act::Revocation, "took a role or a permission away"),
-        "no_credentials" => (Act::Lockdown, "turned authentication on"),
+        Kind::PermissionDenied => (Act::Revocation, "took a role or a permission away"),
+        Kind::NoCredentials => (Act::Lockdown, "turned authentication on"),
         _ => return None,
     })
 }
@@ -44,7 +45,7 @@ fn acts<'a>(scene: &Scene<'a>, wanted: Act, period: Period) -> Vec<(Micros, &'a 
 
 /// Adds to `trouble` who has set it off, if someone has.
 pub fn add_to(scene: &Scene, trouble: &mut Trouble) {
-    let Some((act, deed)) = trigger_of(trouble.name) else { return };
+    let Some((act, deed)) = trigger_of(trouble.kind) else { return };
     let period = span(trouble.periods.iter().copied());
     let lead = match act {
         Act::LeaderMove => SECOND,
@@ -67,8 +68,11 @@ pub fn add_to(scene: &Scene, trouble: &mut Trouble) {
             about(times.seconds()),
         ),
     };
-    if act == Act::LeaderMove && acts.len() >= MANY_MOVES {
+    let is_repeated = is_loop(acts.iter().map(|(at, _)| *at), MANY_MOVES);
+    if act == Act::LeaderMove && is_repeated && !trouble.is_expected {
         trouble.severity = trouble.severity.max(Severity::Warning);
+        trouble.is_ongoing =
+            goes_on(scene, &Vec::from_iter(acts.iter().map(|(at, _)| Period::new(*at, *at))));
         trouble.advice = "Stop that client: requests wait during each move.".into();
     }
 }

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use laconic_budget::words::{count, counted};
 use laconic_history::{ErrorKind, LateStream};
 
+use crate::kind::Kind;
 use crate::phrases::{time, under};
-use crate::refusals::AFTER_RESTORE;
+use crate::rewinds;
 use crate::scene::Scene;
 use crate::suspect::{Severity, Sighting, Suspect, runs};
 
@@ -17,20 +18,20 @@ fn suspect(scene: &Scene, rank: u8, run: &[(Sighting, &LateStream)]) -> Suspect 
     let sightings = run.iter().map(|(sighting, _)| *sighting).collect();
     let name = scene.name(rank);
     if *is_ahead {
-        return Suspect {
+        let mut suspect = Suspect {
             words: format!(
                 "A watcher of {who}{} at {name} waits for a revision that is {} ahead of the \
-                 store, so it has missed all events for {}. That happens after a restore from a \
-                 backup.",
+                 store, so it has missed all events for {}.",
                 under(what),
                 count(*revisions),
                 time(*late_us),
             ),
-            advice: AFTER_RESTORE.into(),
             severity: Some(Severity::Hurt),
             errors: &[ErrorKind::FutureRevision],
-            ..Suspect::new("future_revision", who.clone(), sightings)
+            ..Suspect::new(Kind::FutureRevision, who.clone(), sightings)
         };
+        rewinds::explain(scene, &mut suspect);
+        return suspect;
     }
     let behind = format!(
         "{} of {who}{} fell {} behind at {name}, and {} late for {}",
@@ -46,7 +47,7 @@ fn suspect(scene: &Scene, rank: u8, run: &[(Sighting, &LateStream)]) -> Suspect 
             advice: "Let that client take events off its stream at once, and work on them \
                      elsewhere. Check the network to it."
                 .into(),
-            ..Suspect::new("slow_watcher", who.clone(), sightings)
+            ..Suspect::new(Kind::SlowWatcher, who.clone(), sightings)
         }
     } else {
         Suspect {
@@ -54,7 +55,7 @@ fn suspect(scene: &Scene, rank: u8, run: &[(Sighting, &LateStream)]) -> Suspect 
             advice: "Let that client use fewer watchers, and start them at a recent revision."
                 .into(),
             may_be_load: true,
-            ..Suspect::new("late_watch_events", who.clone(), sightings)
+            ..Suspect::new(Kind::LateWatchEvents, who.clone(), sightings)
         }
     };
     suspect.severity = Some(Severity::Hurt);

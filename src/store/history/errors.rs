@@ -90,11 +90,10 @@ impl ErrorKind {
     }
 }
 
-/// The words in `error` that show that the two ends of a call are in different clusters. Members of
-/// all versions refuse each other with these words, so they must not change.
-pub fn sign_of_split(error: &str) -> Option<&'static str> {
-    let signs = ["called one of cluster", "has separated these", "started from different states"];
-    signs.into_iter().find(|sign| error.contains(sign))
+/// Whether two texts are of the same error. Its sizes and times may differ.
+pub fn is_same_error(one: &str, other: &str) -> bool {
+    let is_kept = |byte: &u8| !byte.is_ascii_digit();
+    one.bytes().filter(is_kept).eq(other.bytes().filter(is_kept))
 }
 
 /// Why one request failed.
@@ -138,20 +137,30 @@ pub struct Failures {
 }
 
 impl Failures {
-    /// Beyond this many rows, each kind of error gets only one more.
+    /// Beyond this many rows, new ones have no client. Beyond twice as many, they have no text of
+    /// their own either.
     const MAX_ROWS: usize = 12;
+    /// The text of a row that takes different errors.
+    const VARIOUS: &str = "various errors";
 
-    /// Adds these to the row that is like them. No error is ever left uncounted.
-    pub fn add_to(self, rows: &mut Vec<Failures>) {
-        let is_full = rows.len() >= Failures::MAX_ROWS;
-        let is_same = |row: &Failures| {
-            (row.kind, &row.who, &row.operation) == (self.kind, &self.who, &self.operation)
-        };
-        let is_overflow = |row: &Failures| is_full && row.kind == self.kind && row.who.is_empty();
-        match rows.iter().position(is_same).or_else(|| rows.iter().position(is_overflow)) {
+    /// Adds these to the row that is like them. No error is left uncounted, or counted as another.
+    pub fn add_to(mut self, rows: &mut Vec<Failures>) {
+        if rows.len() >= Failures::MAX_ROWS && self.place_in(rows).is_none() {
+            self.who.clear();
+        }
+        if rows.len() >= 2 * Failures::MAX_ROWS && self.place_in(rows).is_none() {
+            Failures::VARIOUS.clone_into(&mut self.text);
+        }
+        match self.place_in(rows) {
             Some(place) => rows[place].count += self.count,
-            None if is_full => rows.push(Failures { who: String::new(), ..self }),
             None => rows.push(self),
         }
+    }
+
+    fn place_in(&self, rows: &[Failures]) -> Option<usize> {
+        rows.iter().position(|row| {
+            (row.kind, &row.who, &row.operation) == (self.kind, &self.who, &self.operation)
+                && is_same_error(&row.text, &self.text)
+        })
     }
 }

@@ -27,13 +27,25 @@ impl Ending {
     }
 }
 
-/// The processes that the kernel has killed in a cgroup, because that had no memory left.
+/// The processes that the kernel has killed for a lack of memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemoryKills {
-    /// How many since the cgroup was made.
+    /// How many.
     pub count: u64,
-    /// The cgroup's limit in bytes.
+    /// The member's limit in bytes.
     pub limit: u64,
+    /// Whether they were anywhere on its machine, and not known to be in its cgroup.
+    #[serde(default)]
+    pub is_of_machine: bool,
+}
+
+/// How many processes the kernel has killed for a lack of memory since it booted.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MachineKills {
+    /// The kernel's ID for that boot.
+    pub boot: String,
+    /// How many.
+    pub count: u64,
 }
 
 /// A rare request that changes what other clients can do.
@@ -69,7 +81,7 @@ pub enum Event {
         after: Ending,
         /// The number of this start.
         number: u32,
-        /// Set if the one before has ended abruptly, and its cgroup has run out of memory.
+        /// Set if the one before has ended abruptly, and memory has run out.
         memory_kills: Option<MemoryKills>,
     },
     /// It has caught up, and serves clients.

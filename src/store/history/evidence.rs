@@ -10,7 +10,7 @@ use laconic_raft::Micros;
 use serde::{Deserialize, Serialize};
 
 use crate::counts::Observation;
-use crate::events::Event;
+use crate::events::{Event, MachineKills};
 use crate::period::Period;
 use crate::slice::Slice;
 
@@ -43,6 +43,8 @@ pub struct MemberHistory {
     pub suffered_before: Option<Micros>,
     /// When it last sent a whole backup.
     pub last_backup: Option<Micros>,
+    /// Its next process compares this count, to learn whether it was killed.
+    pub machine_kills: Option<MachineKills>,
     /// Its slices, in order. It did not run in a gap, or has lost that part in a crash.
     pub slices: Vec<Slice>,
 }
@@ -98,7 +100,7 @@ pub struct Evidence {
     pub dead_endpoints: Vec<String>,
     /// Whether the members were running, so that their states are those at the end.
     pub is_live: bool,
-    /// The period that it was fetched for. Its slices begin earlier, so that trends show.
+    /// The period that it was fetched for. Its slices begin earlier, for comparison.
     pub asked: Option<Period>,
     /// Why it is incomplete.
     pub problems: Vec<String>,

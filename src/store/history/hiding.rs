@@ -2,24 +2,63 @@
 
 use std::collections::HashMap;
 
-use crate::errors::sign_of_split;
+use crate::counts::controller::ENCRYPTED;
 use crate::events::{Ending, Event};
 use crate::evidence::Evidence;
+use crate::names;
+use crate::signs::Sign;
 use crate::slice::Slice;
 
 const HIDDEN: &str = "(hidden)";
 /// Kubernetes has chosen these parts of keys, and the diagnosis knows some of them.
 const PUBLIC_PARTS: [&str; 4] = ["registry", "leases", "events", "health"];
 
-/// Gives equal names equal numbers.
+/// The number that stands for each name.
 #[derive(Default)]
-struct Numbers(HashMap<String, usize>);
+pub struct Aliases {
+    /// Of members and clients.
+    names: HashMap<String, String>,
+    /// Of the parts of keys, and of URLs.
+    places: HashMap<String, String>,
+}
 
-impl Numbers {
-    fn hide(&mut self, kind: &str, name: &mut String) {
-        if !name.is_empty() {
-            let next = self.0.len() + 1;
-            *name = format!("{kind}{}", self.0.entry(std::mem::take(name)).or_insert(next));
+fn replace(aliases: &mut HashMap<String, String>, stem: &str, name: &mut String) {
+    if !name.is_empty() {
+        let next = aliases.len() + 1;
+        let alias = aliases.entry(std::mem::take(name)).or_insert_with(|| format!("{stem}{next}"));
+        name.clone_from(alias);
+    }
+}
+
+impl Aliases {
+    /// What the member or client with this `name` is called now.
+    pub fn of(&self, name: &str) -> Option<&str> {
+        self.names.get(name).map(String::as_str)
+    }
+
+    fn hide_member(&mut self, name: &mut String) {
+        replace(&mut self.names, "member-", name);
+    }
+
+    fn hide_client(&mut self, who: &mut String) {
+        let mut all = Vec::from_iter(names::alternatives(who).map(str::to_owned));
+        for name in all.iter_mut().filter(|name| *name != ENCRYPTED) {
+            let stem = if names::is_of_kubernetes(name) {
+                names::KUBERNETES
+            } else if names::is_local_client(name) {
+                names::LOOPBACK
+            } else {
+                "client"
+            };
+            replace(&mut self.names, &format!("{stem}-"), name);
+        }
+        *who = all.join(names::OR);
+    }
+
+    fn hide_urls(&mut self, urls: &mut Vec<String>) {
+        urls.retain(|url| names::is_local_url(url));
+        for url in urls {
+            replace(&mut self.places, "http://localhost:", url);
         }
     }
 
@@ -30,7 +69,7 @@ impl Numbers {
             let mut name = part.trim_end_matches(['/', ':']).to_owned();
             let separator = &part[name.len()..];
             if !PUBLIC_PARTS.contains(&name.as_str()) {
-                self.hide("k", &mut name);
+                replace(&mut self.places, "k", &mut name);
             }
             hidden += &name;
             hidden += separator;
@@ -39,7 +78,7 @@ impl Numbers {
     }
 
     fn hide_pair(&mut self, who: &mut String, what: &mut String) {
-        self.hide("client-", who);
+        self.hide_client(who);
         self.hide_key(what);
     }
 
@@ -58,7 +97,7 @@ impl Numbers {
             self.hide_pair(&mut row.who, &mut row.what);
         }
         for (mut address, link) in std::mem::take(&mut slice.client_links) {
-            self.hide("client-", &mut address);
+            self.hide_client(&mut address);
             slice.client_links.insert(address, link);
         }
         for row in &mut slice.locks {
@@ -81,9 +120,9 @@ impl Numbers {
             | Event::HugeRead { words }
             | Event::HugeWrite { words }
             | Event::Slow { words } => hide_text(words),
-            Event::Acted { who, .. } | Event::StreamsCut { who, .. } => self.hide("client-", who),
+            Event::Acted { who, .. } | Event::StreamsCut { who, .. } => self.hide_client(who),
             Event::Deleted { who, what, .. } => self.hide_pair(who, what),
-            Event::Removed { name, .. } => self.hide("member-", name),
+            Event::Removed { name, .. } => self.hide_member(name),
             Event::Heard { event, .. } => self.hide_event(event),
             Event::Started { .. } | Event::Ready | Event::LeaderChanged { .. } => {}
             Event::Budget { .. } | Event::Unknown => {}
@@ -93,27 +132,29 @@ impl Numbers {
 
 fn hide_text(text: &mut String) {
     if !text.is_empty() {
-        sign_of_split(text).unwrap_or(HIDDEN).clone_into(text);
+        Sign::phrase_in(text).unwrap_or(HIDDEN).clone_into(text);
     }
 }
 
 impl Evidence {
     /// Replaces the names of members, clients, controllers, keys and files by numbers, and removes
-    /// URLs and all free text.
-    pub fn hide_names(&mut self) {
-        let mut numbers = Numbers::default();
+    /// URLs and free text. It keeps what `names` and `signs` read, so the verdict stays the same.
+    pub fn hide_names(&mut self) -> Aliases {
+        let mut aliases = Aliases::default();
         self.problems.iter_mut().chain(&mut self.foreign).for_each(hide_text);
         self.dead_endpoints.iter_mut().for_each(hide_text);
         self.absent.iter_mut().for_each(|absent| hide_text(&mut absent.reason));
         for member in &mut self.members {
             for peer in member.state.members.values_mut() {
-                numbers.hide("member-", &mut peer.name);
-                peer.client_urls.clear();
+                aliases.hide_member(&mut peer.name);
+                aliases.hide_urls(&mut peer.client_urls);
             }
             for (prefix, ..) in member.state.storage.iter_mut().flat_map(|it| &mut it.prefixes) {
-                numbers.hide_key(prefix);
+                aliases.hide_key(prefix);
             }
-            member.slices.iter_mut().for_each(|slice| numbers.hide_slice(slice));
+            member.slices.iter_mut().for_each(|slice| aliases.hide_slice(slice));
+            member.machine_kills = None;
         }
+        aliases
     }
 }

@@ -22,6 +22,11 @@ const NOTABLE_US: u64 = 100_000;
 /// How many rows each list of a sum keeps at least.
 const SUMMED_ROWS: usize = 128;
 
+/// `time`, rounded up by at most an eighth.
+pub fn bucket(time: u64) -> u64 {
+    time.next_multiple_of(1 << time.max(8).ilog2().saturating_sub(3))
+}
+
 /// What a slow request has spent most of its time on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -258,6 +263,11 @@ impl Slice {
             Vec::from_iter(parts.into_iter().filter(|it| !it.is_empty()).map(Slice::sum));
         sums.iter_mut().for_each(Slice::trim);
         sums
+    }
+
+    /// How many requests have certainly taken longer than `time`.
+    pub fn requests_longer_than(&self, time: Micros) -> u64 {
+        self.latencies.range(bucket(time.0) + 1..).map(|(_, count)| count).sum()
     }
 
     /// The time within which `share` of the requests were answered.

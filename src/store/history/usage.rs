@@ -14,7 +14,7 @@ use crate::events::Event;
 use crate::evidence::MemberHistory;
 use crate::period::Period;
 use crate::served::{ReadHashes, ServedRequest, Timing};
-use crate::slice::{Slice, SlowRequests};
+use crate::slice::{Slice, SlowRequests, bucket};
 use crate::uses::{Sender, Use, UseTable};
 
 const MAX_EVENTS: usize = 64;
@@ -66,11 +66,6 @@ fn keep<T>(ring: &mut VecDeque<T>, max: usize, item: T) {
         ring.pop_front();
     }
     ring.push_back(item);
-}
-
-/// `time`, rounded up by at most an eighth.
-fn bucket(time: u64) -> u64 {
-    time.next_multiple_of(1 << time.max(8).ilog2().saturating_sub(3))
 }
 
 impl Usage {

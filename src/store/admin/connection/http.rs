@@ -4,11 +4,15 @@
 use std::io;
 use std::time::Duration;
 
+use laconic_doctor::time_of_day;
+use laconic_raft::Micros;
 use laconic_server::for_admin::{Url, VISIT};
 use prost::bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::pki_types::UnixTime;
+use tokio_rustls::rustls::{self, CertificateError};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 pub const MAX_ANSWER_BYTES: usize = 64 << 20;
@@ -41,7 +45,33 @@ async fn open_or_visit(url: &Url, connector: Option<TlsConnector>) -> Result<Sen
         // The member may have no connection left.
         opened = open_with(&[VISIT], url, connector).await.or(opened);
     }
-    opened.map_err(|error| if is_hang_up(&error) { HANG_UP.into() } else { error })
+    opened.map_err(|error| explanation(&error).map_or(error, Error::from))
+}
+
+/// The cause of `error` and its remedy, if its own text does not give them.
+fn explanation(error: &Error) -> Option<String> {
+    if is_hang_up(error) {
+        return Some(HANG_UP.to_owned());
+    }
+    let of_tls = error.downcast_ref::<io::Error>()?.get_ref()?.downcast_ref()?;
+    let rustls::Error::InvalidCertificate(cause) = of_tls else { return None };
+    let date = |time: &UnixTime| time_of_day(Micros::from_seconds(time.as_secs()));
+    Some(match cause {
+        CertificateError::ExpiredContext { not_after, .. } => format!(
+            "its certificate expired at {}, so no client can connect to it. Renew the files of its \
+             --cert-file and --key-file; it needs no restart. Until then, `laconic doctor FOLDER` \
+             reads its history",
+            date(not_after)
+        ),
+        CertificateError::NotValidYetContext { not_before, .. } => format!(
+            "its certificate is not valid before {}. Check the clocks of this machine and of the CA",
+            date(not_before)
+        ),
+        CertificateError::UnknownIssuer => {
+            format!("{error}. The CA in --cacert has not signed the member's --cert-file")
+        }
+        _ => return None,
+    })
 }
 
 /// Opens a connection whose `first` bytes are these.

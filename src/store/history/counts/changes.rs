@@ -9,6 +9,24 @@ use serde::Serialize;
 use super::observation::{NotableEvent, Observation};
 use super::words::shown;
 
+/// Why a leader has lost its role.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ChangeCause {
+    /// It was asked to transfer it, or to stop.
+    Transfer,
+    /// It transferred it, because its disk had stalled.
+    StalledDisk,
+    /// It did not run.
+    Pause,
+    /// It ran, but was cut off.
+    Partition,
+    /// Its process ended.
+    Crash,
+    /// It fell silent, and has not said why.
+    Unknown,
+}
+
 /// A change of leader, and its cause.
 #[derive(Clone, Debug, Serialize)]
 pub struct ExplainedChange {
@@ -20,8 +38,8 @@ pub struct ExplainedChange {
     pub from: String,
     /// The new leader.
     pub to: String,
-    /// `transfer`, `stalled_disk`, `pause`, `partition`, `crash` or `unknown`.
-    pub cause: &'static str,
+    /// Why.
+    pub cause: ChangeCause,
     /// The longest time for which a member heard no leader.
     pub leaderless_us: u64,
     /// The longest time that a client waited.
@@ -96,30 +114,34 @@ impl Evidence {
 
     /// The name of the cause, and what the former leader did. That leader knows best. Without its
     /// view, the cause is inferred from what the others noticed.
-    fn cause(&self) -> (&'static str, String) {
+    fn cause(&self) -> (ChangeCause, String) {
         let (cause, why) = match self.views.iter().find_map(|view| view.own_cause) {
             Some(OwnCause::Paused(pause)) => {
-                return ("pause", format!("was paused for {}", shown(pause)));
+                return (ChangeCause::Pause, format!("was paused for {}", shown(pause)));
             }
-            Some(OwnCause::Transfer) => ("transfer", "transferred its role on request, or to stop"),
+            Some(OwnCause::Transfer) => {
+                (ChangeCause::Transfer, "transferred its role on request, or to stop")
+            }
             Some(OwnCause::StalledDisk) => {
-                ("stalled_disk", "transferred its role because its disk had stalled")
+                (ChangeCause::StalledDisk, "transferred its role because its disk had stalled")
             }
-            Some(OwnCause::CutOff) => ("partition", "kept running, but could not reach a majority"),
+            Some(OwnCause::CutOff) => {
+                (ChangeCause::Partition, "kept running, but could not reach a majority")
+            }
             Some(OwnCause::Outvoted) => {
-                ("partition", "kept running, but the others did not hear it")
+                (ChangeCause::Partition, "kept running, but the others did not hear it")
             }
             None if self.views.iter().any(|view| view.was_announced) => {
-                ("transfer", "transferred its role")
+                (ChangeCause::Transfer, "transferred its role")
             }
             None if self.views.iter().any(|view| view.has_closed) => {
-                ("crash", "crashed (its connections closed)")
+                (ChangeCause::Crash, "crashed (its connections closed)")
             }
             None if self.has_restarted => {
-                ("crash", "fell silent and has restarted since, as after a power loss")
+                (ChangeCause::Crash, "fell silent and has restarted since, as after a power loss")
             }
             None => (
-                "unknown",
+                ChangeCause::Unknown,
                 "fell silent (a pause, a partition and a power loss look alike from outside)",
             ),
         };

@@ -12,7 +12,7 @@ pub mod table;
 mod tally;
 mod words;
 
-pub use changes::{ExplainedChange, explain, leader_changes};
+pub use changes::{ChangeCause, ExplainedChange, explain, leader_changes};
 pub use observation::{
     MAX_ARRIVALS, NotableEvent, Observation, Peer, Sent, Span, Storage, adjustment_words, mean_sync,
 };

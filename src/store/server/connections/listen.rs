@@ -79,13 +79,17 @@ fn remember(reason: Rejection, from: IpAddr, detail: &impl Display) {
         Rejection::Limit => laconic_history::ErrorKind::TooManyConnections,
         Rejection::Guests => laconic_history::ErrorKind::TooManyGuests,
     };
+    let error = RequestError::new(kind, detail.to_string());
     let mut rejected = locked(&REJECTED);
     // Beyond the limit, a connection counts for another address.
     let is_full = rejected.len() >= MAX_REMEMBERED;
-    match rejected.iter_mut().find(|(at, error, _)| error.kind == kind && (is_full || *at == from))
-    {
+    let is_like = |(at, known, _): &&mut (IpAddr, RequestError, u64)| {
+        let is_same = *at == from && laconic_history::is_same_error(&known.text, &error.text);
+        known.kind == kind && (is_full || is_same)
+    };
+    match rejected.iter_mut().find(is_like) {
         Some((.., count)) => *count += 1,
-        None => rejected.push((from, RequestError::new(kind, detail.to_string()), 1)),
+        None => rejected.push((from, error, 1)),
     }
 }
 

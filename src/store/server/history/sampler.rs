@@ -24,7 +24,7 @@ use crate::security::tls::Tls;
 use crate::telemetry::Telemetry;
 use crate::telemetry::metrics::{DiskFigures, families};
 use crate::telemetry::sensors::client_links;
-use crate::telemetry::sensors::kernel::{Kernel, count_disk_writes, memory_kills};
+use crate::telemetry::sensors::kernel::{Kernel, count_disk_writes, machine_kills, memory_kills};
 use crate::telemetry::sensors::meters::HistoryRequest;
 
 const SECOND: u64 = 1_000_000;
@@ -66,6 +66,7 @@ impl Past {
         // A folder can be restored into another cluster, whose ranks mean other members.
         let last = stored.state.filter(|last| last.state.cluster == cluster);
         let is_own = last.is_some();
+        let earlier_kills = last.as_ref().and_then(|last| last.machine_kills.clone());
         if let Some(at) = last.and_then(|last| last.last_backup).filter(|at| *at <= unix_now()) {
             telemetry.meters.set_last_backup(at);
         }
@@ -77,7 +78,7 @@ impl Past {
         let is_new = was_only_restored || incarnation <= handle.identity.since.max(1);
         let after = if is_new { Ending::Never } else { history.ending() };
         let is_abrupt = matches!(after, Ending::Crash | Ending::Unknown);
-        let memory_kills = memory_kills().filter(|_| is_abrupt);
+        let memory_kills = memory_kills(earlier_kills).filter(|_| is_abrupt);
         let started = Event::Started { after, number: incarnation, memory_kills };
         telemetry.meters.set_news(&started);
         telemetry.profiler.with_usage(|usage| usage.record(Micros(0), started));
@@ -298,6 +299,7 @@ impl Sampler {
             is_only_local: is_only_local(&self.flags),
             open_files: getrlimit(Resource::Nofile).current.filter(|_| is_short_of_files),
             last_backup: self.telemetry.meters.last_backup(),
+            machine_kills: machine_kills(),
             now,
             clock_ahead_us: unix_now().0 as i64 - now.0 as i64,
             ..MemberHistory::default()

@@ -1,6 +1,6 @@
 //! Compares a diagnosis with the faults that were injected.
 
-use laconic_doctor::{Diagnosis, Severity, Trouble};
+use laconic_doctor::{Diagnosis, Kind, Severity, Trouble};
 
 use super::faults::{Fault, Injected};
 use super::recording::name_of;
@@ -32,16 +32,20 @@ pub struct Graded {
 
 /// The cause that `trouble` claims; `None` if it only states an effect.
 fn cause_of(trouble: &Trouble) -> Option<&'static str> {
-    Some(match trouble.name {
-        "unexplained" | "unknown" | "no_leader" | "lost_majority" | "impossible_goal" => {
+    Some(match trouble.kind {
+        Kind::Unexplained
+        | Kind::Unknown
+        | Kind::NoLeader
+        | Kind::LostMajority
+        | Kind::ImpossibleGoal => {
             return None;
         }
-        "crash" | "restart" | "missing_member" => "down",
-        "paused_process" | "pause" => "CPU",
-        "slow_leader_disk" | "slow_follower_disk" | "stalled_disk" => "disk",
-        "slow_apply" => "apply",
-        "partition" | "flapping_link" => "cut",
-        "distant_member" => "far",
+        Kind::Crash | Kind::Restart | Kind::MissingMember => "down",
+        Kind::PausedProcess | Kind::Pause => "CPU",
+        Kind::SlowLeaderDisk | Kind::SlowFollowerDisk | Kind::StalledDisk => "disk",
+        Kind::SlowApply => "apply",
+        Kind::Partition | Kind::FlappingLink => "cut",
+        Kind::DistantMember => "far",
         _ => "other",
     })
 }
@@ -51,7 +55,7 @@ impl Injected {
         let cause = match self.fault {
             Fault::Crash | Fault::PowerLoss => "down",
             // A member that is still paused cannot be asked.
-            Fault::Pause if trouble.name == "missing_member" => "down",
+            Fault::Pause if trouble.kind == Kind::MissingMember => "down",
             Fault::Pause | Fault::Throttling => "CPU",
             Fault::DiskStall | Fault::SlowDisk => "disk",
             Fault::SlowApply => "apply",
@@ -79,7 +83,7 @@ impl Graded {
         let claims = || diagnosis.troubles.iter().filter(|trouble| cause_of(trouble).is_some());
         let wrong = claims().find(|it| it.severity > Severity::Note && !is_true(it, injected));
         let is_explained = claims().any(|trouble| is_true(trouble, injected))
-            && !diagnosis.troubles.iter().any(|trouble| trouble.name == "unexplained");
+            && !diagnosis.troubles.iter().any(|trouble| trouble.kind == Kind::Unexplained);
         let mut answers = Vec::from_iter(injected.iter().map(|fault| {
             let named = claims().find(|trouble| fault.is_cause(trouble)).and_then(cause_of);
             (fault.fault.name(), named.unwrap_or(NOT_NAMED))

@@ -121,7 +121,7 @@ impl DiagnosisCase {
         let diagnosis = Diagnosis::of(&evidence, Period::ALWAYS);
         let troubles = diagnosis.troubles.iter().map(|trouble| {
             let from = trouble.periods[0].from.since(EPOCH);
-            let (name, members, severity) = (trouble.name, &trouble.members, trouble.severity);
+            let (name, members, severity) = (trouble.kind, &trouble.members, trouble.severity);
             format!(
                 "{from} {name} {members:?} {severity:?}: {} {}\n",
                 trouble.words, trouble.effect

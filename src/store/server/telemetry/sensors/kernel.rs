@@ -8,7 +8,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use laconic_history::counts::Spent;
-use laconic_history::{Level, MemoryKills, Processor};
+use laconic_history::{Level, MachineKills, MemoryKills, Processor};
 use laconic_mvcc::frame::DiskMeter;
 use rustix::time::{ClockId, clock_gettime};
 
@@ -169,15 +169,36 @@ fn memory_limit(cgroup_list: &str) -> u64 {
     folders.iter().filter_map(|folder| limit_of(folder, machine)).min().unwrap_or(machine)
 }
 
-/// The kills in the nearest cgroup of this process that has a limit and any. A container gets a new
-/// cgroup at each start, but its pod keeps one. The larger ones above it count other programs.
-pub fn memory_kills() -> Option<MemoryKills> {
+/// The kills in the nearest cgroup of this process that has a limit and any. The larger cgroups
+/// count other programs.
+fn cgroup_kills(cgroup_list: &str) -> Option<MemoryKills> {
     let machine = machine_memory();
-    cgroups(&read("/proc/self/cgroup"), "memory").iter().take(2).find_map(|folder| {
+    cgroups(cgroup_list, "memory").iter().take(2).find_map(|folder| {
         let files = ["memory.events", "memory.oom_control"].map(|name| read(folder.join(name)));
         let count = files.iter().find_map(|text| field(text, "oom_kill")).filter(|it| *it > 0)?;
-        Some(MemoryKills { count, limit: limit_of(folder, machine)? })
+        Some(MemoryKills { count, limit: limit_of(folder, machine)?, is_of_machine: false })
     })
+}
+
+pub fn machine_kills() -> Option<MachineKills> {
+    let boot = read("/proc/sys/kernel/random/boot_id").trim().to_owned();
+    Some(MachineKills { boot, count: field(&read("/proc/vmstat"), "oom_kill")? })
+}
+
+/// The kills that may have ended the last process, which had noted those `before`. systemd and
+/// kubelet give each process a new cgroup, so often only the machine's count is left.
+pub fn memory_kills(before: Option<MachineKills>) -> Option<MemoryKills> {
+    let cgroup_list = read("/proc/self/cgroup");
+    let limit = memory_limit(&cgroup_list);
+    let Some(now) = machine_kills() else { return cgroup_kills(&cgroup_list) };
+    let count = match before {
+        Some(before) if before.boot == now.boot => now.count.saturating_sub(before.count),
+        // A process with a low limit can be killed before it has noted anything.
+        None if limit < machine_memory() => now.count,
+        _ => 0,
+    };
+    let of_machine = MemoryKills { count, limit, is_of_machine: true };
+    (count > 0).then(|| cgroup_kills(&cgroup_list).unwrap_or(of_machine))
 }
 
 #[cfg(test)]

@@ -1,0 +1,121 @@
+//! The verdict, the troubles and the changes as a document. What is wrong now fits the first screen.
+
+use laconic_budget::blocks::heading;
+use laconic_budget::{Block, text};
+
+use crate::diagnosis::Diagnosis;
+use crate::phrases::{about, time_of_day};
+use crate::scene::GAP;
+use crate::suspect::Severity;
+use crate::trouble::Trouble;
+use crate::verdict::{Status, Verdict};
+
+/// The lines that every terminal has.
+pub const SCREEN_LINES: usize = 24;
+/// At most this many headlines stand for the troubles that the first screen has no room for.
+const MAX_HEADLINES: usize = 5;
+
+/// Since when a trouble was seen, and whether it is over.
+fn when(trouble: &Trouble, verdict: &Verdict) -> String {
+    let first = trouble.periods[0];
+    let last = trouble.periods[trouble.periods.len() - 1];
+    let began = time_of_day(first.from);
+    let pause = verdict.period.until.since(last.until).as_seconds();
+    let ago = about(pause);
+    // Most troubles are looked for only a little beyond the period.
+    let began =
+        if first.from < verdict.period.from { format!("{began} or earlier") } else { began };
+    match (trouble.periods.len(), trouble.is_ongoing) {
+        (1, _) if trouble.has_unknown_start => {
+            format!("Until {}, {ago} ago. Its start was not seen.", time_of_day(last.until))
+        }
+        (1, true) if pause > GAP.as_seconds() => format!("Since {began}, last {ago} ago."),
+        (1, true) => format!("Since {began}."),
+        (1, false) => format!("From {began} for {}; it ended {ago} ago.", about(first.seconds())),
+        (times, true) => format!("{times} times since {began}, last {ago} ago. It goes on."),
+        (times, false) => format!("{times} times since {began}; the last ended {ago} ago."),
+    }
+}
+
+/// How much a trouble matters now, in a word or two.
+pub fn label(trouble: &Trouble) -> &'static str {
+    match trouble.severity {
+        Severity::Hurt if trouble.is_current() => "Hurt",
+        Severity::Hurt => "Hurt earlier",
+        Severity::Warning if trouble.is_current() => "Warning",
+        Severity::Warning => "Earlier warning",
+        Severity::Note if trouble.is_expected => "Expected",
+        Severity::Note => "Note",
+    }
+}
+
+/// The lines below the headline of a trouble, each with its label.
+pub fn details(trouble: &Trouble, verdict: &Verdict) -> Vec<(&'static str, String)> {
+    let remedy = if trouble.severity == Severity::Note { "If it matters" } else { "What to do" };
+    let mut lines = vec![
+        ("When", when(trouble, verdict)),
+        ("Effect", trouble.effect.clone()),
+        ("Evidence", trouble.words.clone()),
+        (remedy, trouble.advice.clone()),
+    ];
+    lines.retain(|(_, words)| !words.is_empty());
+    lines
+}
+
+fn headline(trouble: &Trouble) -> String {
+    format!("{} ({}, {})", trouble.headline, trouble.kind, label(trouble).to_lowercase())
+}
+
+fn entries(troubles: &[Trouble], verdict: &Verdict) -> Vec<Block> {
+    let entry = |trouble| {
+        let lines = details(trouble, verdict).into_iter();
+        let lines = lines.map(|(label, words)| format!("{label}: {words}"));
+        [heading(&headline(trouble)), Block::List(lines.collect())]
+    };
+    troubles.iter().flat_map(entry).collect()
+}
+
+/// The verdict, the first `count` of the `current` troubles in full, and the others' headlines.
+fn screen(verdict: &Verdict, current: &[Trouble], count: usize) -> Vec<Block> {
+    let (whole, rest) = current.split_at(count);
+    let mut blocks = vec![Block::Paragraph(verdict.words.clone())];
+    blocks.extend(entries(whole, verdict));
+    let mut headlines = Vec::from_iter(rest.iter().take(MAX_HEADLINES).map(headline));
+    if rest.len() > MAX_HEADLINES {
+        headlines.push(format!("and {} more", rest.len() - MAX_HEADLINES));
+    }
+    if !headlines.is_empty() {
+        blocks.extend([heading("Wrong now, with details below"), Block::List(headlines)]);
+    }
+    blocks
+}
+
+/// What stands in place of the changes if there are none.
+pub const fn no_changes(diagnosis: &Diagnosis) -> &'static str {
+    if diagnosis.has_past {
+        "Nothing differs much from before."
+    } else {
+        "The members remember too little to compare with."
+    }
+}
+
+/// The verdict, the troubles and the changes. Every command shows them in these words.
+pub fn answer(diagnosis: &Diagnosis) -> Vec<Block> {
+    let Diagnosis { verdict, troubles, changes, .. } = diagnosis;
+    let (current, others) = troubles.split_at(troubles.partition_point(Trouble::is_current));
+    let fits =
+        |count: &usize| text(&screen(verdict, current, *count)).lines().count() <= SCREEN_LINES;
+    let count = (0..=current.len().min(MAX_HEADLINES)).rfind(fits).unwrap_or(0);
+    let mut blocks = screen(verdict, current, count);
+    blocks.extend(entries(&current[count..], verdict));
+    blocks.extend(entries(others, verdict));
+    if verdict.status != Status::Unknown {
+        blocks.push(heading("What changed"));
+        blocks.push(if changes.is_empty() {
+            Block::Paragraph(no_changes(diagnosis).to_owned())
+        } else {
+            Block::List(changes.iter().map(|change| change.words.clone()).collect())
+        });
+    }
+    blocks
+}

@@ -1,0 +1,146 @@
+//! Finds much work at once: floods, huge requests, and leases that end together.
+
+use std::collections::BTreeMap;
+
+use laconic_budget::words::{capital, count, counted, percent};
+use laconic_history::counts::part;
+use laconic_history::{Event, Period, Slice, Stock, Use};
+
+use crate::kind::Kind;
+use crate::phrases::{largest, rate, time, under};
+use crate::scene::Scene;
+use crate::suspect::{Resource, Sighting, Suspect, runs, span, warning_if};
+use crate::thresholds::{EXPIRED_KEYS, EXPIRED_LEASES, FLOOD_REQUESTS};
+
+/// A slow cluster limits a flood to this many requests a second, of which this many wait at once.
+const SLOWED_FLOOD_REQUESTS: f64 = 250.0;
+const SLOWED_FLOOD_WAITING: f64 = 16.0;
+/// A burst brings its threshold within this many seconds.
+const BURST_SECONDS: f64 = 5.0;
+
+/// Whether `client` floods its member in `slice`.
+fn is_flooding(client: &Use, slice: &Slice) -> bool {
+    let seconds = slice.period.seconds();
+    let rate = client.tally.requests as f64 / seconds;
+    // A slow cluster limits the rate, and then the requests in progress pile up. They do so too
+    // behind a stall, which is no flood.
+    let longest_stall = slice.syncs.longest_us.max(slice.processor.longest_pause_us) as f64;
+    let in_progress = client.tally.busy_us as f64 / 1e6 / seconds;
+    let is_dense = rate >= SLOWED_FLOOD_REQUESTS
+        && in_progress >= SLOWED_FLOOD_WAITING.max(rate * longest_stall / 1e6);
+    part(client.tally.requests, slice.total.requests) >= 0.5 && (rate >= FLOOD_REQUESTS || is_dense)
+}
+
+fn floods(scene: &Scene) -> Vec<Suspect> {
+    let mut by_client = BTreeMap::<&str, Vec<(Period, u64)>>::new();
+    for slice in scene.members().flat_map(|member| scene.around(member)) {
+        for client in slice.clients.iter().filter(|client| is_flooding(client, slice)) {
+            by_client.entry(&client.who).or_default().push((slice.period, client.tally.requests));
+        }
+    }
+    let mut found = Vec::new();
+    for (client, all) in by_client {
+        for run in runs(all, |(period, _)| *period) {
+            let period = span(run.iter().map(|(period, _)| *period));
+            let requests: u64 = run.iter().map(|(_, requests)| requests).sum();
+            if (requests as f64) < FLOOD_REQUESTS * (period.seconds() / BURST_SECONDS).max(1.0) {
+                continue;
+            }
+            let cluster = scene.sum(period);
+            let sightings = run.iter().map(|(period, _)| Sighting::of(*period)).collect();
+            let mut suspect = Suspect::new(Kind::FloodingClient, client.to_owned(), sightings);
+            suspect.resource = Resource::Load;
+            suspect.severity = warning_if(true);
+            suspect.words = format!(
+                "{client} sends {} requests a second, {} of all.",
+                rate(requests, period.seconds()),
+                percent(part(requests, cluster.total.requests)),
+            );
+            if let Some(top) = largest(&cluster.sources, |tally| tally.requests) {
+                let (operation, place) = (&top.operation, under(&top.what));
+                suspect.add(&format!("The most frequent is a {operation}{place} by {}.", top.who));
+            }
+            suspect.advice = "Limit the rate of that client, or let it batch and watch.".into();
+            found.push(suspect);
+        }
+    }
+    found
+}
+
+/// Single requests that are large enough to delay others.
+fn huge_requests(scene: &Scene) -> Vec<Suspect> {
+    let mut found = Vec::new();
+    for member in scene.members() {
+        let mut by_kind = BTreeMap::<_, Vec<_>>::new();
+        for slice in member.during(scene.period) {
+            for (_, event) in &slice.events {
+                let (kind, words) = match event {
+                    Event::HugeRead { words } => (Kind::HugeRange, words),
+                    Event::HugeWrite { words } => (Kind::HugeWrite, words),
+                    _ => continue,
+                };
+                by_kind.entry(kind).or_default().push((slice.period, words));
+            }
+        }
+        let name = member.state.name();
+        for (kind, all) in by_kind {
+            let sightings = all.iter().map(|(period, _)| Sighting::of(*period)).collect();
+            let (_, request) = all[all.len() - 1];
+            let advice = match kind {
+                Kind::HugeRange => "Let that client read in pages of 500 keys.",
+                _ => "Let that client write or delete in smaller parts.",
+            };
+            found.push(Suspect {
+                resource: Resource::Load,
+                words: format!("{} was served by {name}.", capital(request)),
+                advice: advice.to_owned(),
+                severity: warning_if(true),
+                ..Suspect::new(kind, name.clone(), sightings)
+            });
+        }
+    }
+    found
+}
+
+/// Leases that end, and take very many keys with them.
+fn mass_expiries(scene: &Scene) -> Vec<Suspect> {
+    let Some(member) = scene.evidence.authority() else { return Vec::new() };
+    let level = |slice: &Slice, stock| slice.levels.get(&stock).map_or(0, |level| level.value);
+    let drops = scene.around(member).windows(2).filter_map(|pair| {
+        let fewer = |stock| level(&pair[0], stock).saturating_sub(level(&pair[1], stock));
+        let (keys, leases) = (fewer(Stock::Keys), fewer(Stock::Leases));
+        let weight = part(keys, EXPIRED_KEYS).max(part(leases, EXPIRED_LEASES));
+        let is_many = weight * BURST_SECONDS >= pair[1].period.seconds();
+        (leases > 0 && is_many).then_some((pair[1].period, keys, leases))
+    });
+    let suspect = |run: Vec<(Period, u64, u64)>| {
+        let keys: u64 = run.iter().map(|(_, keys, _)| keys).sum();
+        let leases: u64 = run.iter().map(|(.., leases)| leases).sum();
+        let sightings = run.iter().map(|(period, ..)| Sighting::of(*period)).collect();
+        let before = scene.sum(scene.lately(run[0].0.from));
+        let granter = before.sources.iter().filter(|source| source.operation == "lease grant");
+        let granter = granter.max_by_key(|source| source.tally.requests);
+        let culprit = granter.map_or_else(String::new, |source| source.who.clone());
+        let mut suspect = Suspect::new(Kind::MassExpiry, culprit, sightings);
+        suspect.resource = Resource::Load;
+        suspect.severity = warning_if(keys >= EXPIRED_KEYS || leases >= EXPIRED_LEASES);
+        suspect.words = format!(
+            "{} ended within {}, and {} keys were deleted with them.",
+            counted(leases, "lease", "leases"),
+            time(suspect.span().length().0),
+            count(keys),
+        );
+        if granter.is_some() {
+            suspect.add(&format!("Most leases were granted to {}.", suspect.culprit));
+        }
+        suspect.advice = "Attach fewer keys to one lease, and vary the leases' times.".into();
+        suspect
+    };
+    runs(drops, |(period, ..)| *period).into_iter().map(suspect).collect()
+}
+
+/// A burst that hurts nobody is the work that a cluster is there for.
+pub fn suspects(scene: &Scene) -> Vec<Suspect> {
+    let found = [floods(scene), mass_expiries(scene), huge_requests(scene)].into_iter().flatten();
+    found.map(|suspect| Suspect { is_normal: true, ..suspect }).collect()
+}

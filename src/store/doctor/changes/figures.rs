@@ -1,0 +1,245 @@
+//! The figures that are compared with their past.
+
+use laconic_budget::words::{number, percent};
+use laconic_history::{Slice, Stock, Use};
+use serde::Serialize;
+
+use crate::phrases::{size, time};
+
+/// What is measured.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Figure {
+    /// The errors with one text.
+    Errors,
+    /// The mean time of a sync.
+    SyncTime,
+    /// The mean time of a job that applies entries.
+    ApplyTime,
+    /// The share of the time in which a process was paused or throttled.
+    Paused,
+    /// The CPUs that it used.
+    Cpu,
+    /// Its memory.
+    Memory,
+    /// The share of the time in which the links to it were closed.
+    LinkDown,
+    /// The kernel's round trip to it.
+    RoundTrip,
+    /// The segments that TCP had to send to it again.
+    Retransmissions,
+    /// The share of the quota that the store has.
+    Quota,
+    /// The keys.
+    Keys,
+    /// The leases.
+    Leases,
+    /// The watchers at all members.
+    Watchers,
+    /// The connections to all members.
+    Connections,
+    /// The requests.
+    Requests,
+    /// The new connections.
+    Connects,
+    /// The events sent to watchers.
+    Events,
+    /// The size of the writes.
+    BytesWritten,
+    /// The size of the responses and events.
+    BytesReturned,
+    /// The mean time of a request.
+    Latency,
+}
+
+/// The unit of a figure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Unit {
+    /// Things in a second.
+    PerSecond,
+    /// Bytes in a second.
+    BytesPerSecond,
+    /// Microseconds.
+    Microseconds,
+    /// A part of 1.
+    Share,
+    /// Bytes.
+    Bytes,
+    /// Things.
+    Count,
+}
+
+/// One cause mostly changes several figures of a group, so each group gets its turn in the list.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Group {
+    Errors,
+    Resources,
+    Load,
+    Levels,
+    Latency,
+}
+
+/// What a comparison needs to know of a figure.
+pub struct Nature {
+    pub label: &'static str,
+    pub group: Group,
+    pub unit: Unit,
+    /// A value below this says nothing. It is added to both values before they are divided.
+    pub floor: f64,
+}
+
+impl Figure {
+    pub(super) const fn nature(self) -> Nature {
+        const fn of(label: &'static str, group: Group, unit: Unit, floor: f64) -> Nature {
+            Nature { label, group, unit, floor }
+        }
+        use Group::{Levels, Load, Resources};
+        use Unit::*;
+        match self {
+            Figure::Errors => of("Errors", Group::Errors, PerSecond, 0.005),
+            Figure::SyncTime => of("The time of a sync at", Resources, Microseconds, 3e3),
+            Figure::ApplyTime => of("The time to apply entries at", Resources, Microseconds, 3e3),
+            Figure::Paused => of("The time without a CPU at", Resources, Share, 0.05),
+            Figure::Cpu => of("The CPU use of", Resources, Share, 0.04),
+            Figure::Memory => of("The memory of", Resources, Bytes, 50e6),
+            Figure::LinkDown => of("The time without a link to", Resources, Share, 0.05),
+            Figure::RoundTrip => of("The round trip to", Resources, Microseconds, 20e3),
+            Figure::Retransmissions => of("TCP's retransmissions to", Resources, PerSecond, 0.5),
+            Figure::Quota => of("The use of the quota", Levels, Share, 0.02),
+            Figure::Keys => of("Keys", Levels, Count, 10.0),
+            Figure::Leases => of("Leases", Levels, Count, 5.0),
+            Figure::Watchers => of("Watchers", Levels, Count, 10.0),
+            Figure::Connections => of("Connections", Levels, Count, 10.0),
+            Figure::Requests => of("Requests", Load, PerSecond, 0.3),
+            // This doctor opens some too.
+            Figure::Connects => of("New connections", Load, PerSecond, 2.0),
+            Figure::Events => of("Events", Load, PerSecond, 1.0),
+            Figure::BytesWritten => of("Bytes written", Load, BytesPerSecond, 20e3),
+            Figure::BytesReturned => of("Bytes returned", Load, BytesPerSecond, 20e3),
+            Figure::Latency => of("The time of a request", Group::Latency, Microseconds, 5e3),
+        }
+    }
+}
+
+impl Unit {
+    /// `from BEFORE to AFTER`, in this unit.
+    pub(super) fn range(self, before: f64, after: f64) -> String {
+        let [before, after] = [before, after].map(|value| match self {
+            Unit::PerSecond | Unit::Count => number(value, usize::from(value < 10.0)),
+            Unit::BytesPerSecond | Unit::Bytes => size(value as u64),
+            Unit::Microseconds => time(value as u64),
+            Unit::Share => percent(value),
+        });
+        let is_rate = matches!(self, Unit::PerSecond | Unit::BytesPerSecond);
+        format!("from {before} to {after}{}", if is_rate { " a second" } else { "" })
+    }
+}
+
+/// Whose figure it is. An empty name stands for all.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Subject<'a> {
+    pub member: Option<u8>,
+    pub client: &'a str,
+    pub operation: &'a str,
+    pub prefix: &'a str,
+    pub error: &'a str,
+}
+
+impl Subject<'_> {
+    /// Whether the two can have requests in common.
+    pub fn overlaps(&self, other: &Subject) -> bool {
+        let fits = |one: &str, other: &str| one.is_empty() || other.is_empty() || one == other;
+        let is_nested =
+            self.prefix.starts_with(other.prefix) || other.prefix.starts_with(self.prefix);
+        is_nested && fits(self.client, other.client) && fits(self.operation, other.operation)
+    }
+
+    /// How many of its names are given.
+    pub fn precision(&self) -> usize {
+        [self.client, self.operation, self.prefix].iter().filter(|name| !name.is_empty()).count()
+    }
+}
+
+/// What one slice adds to a figure.
+#[derive(Clone, Copy)]
+pub enum Sample {
+    /// An amount, which is divided by the time in which the cluster ran.
+    Amount(f64),
+    /// A sum, and what it is divided by.
+    Mean(f64, f64),
+}
+
+fn of_load<'a>(slice: &'a Slice, add: &mut impl FnMut(Figure, Subject<'a>, Sample)) {
+    let all = Subject::default();
+    add(Figure::Requests, all, Sample::Amount(slice.total.requests as f64));
+    for Use { who, operation, what, tally, .. } in &slice.sources {
+        let counted = match operation.as_str() {
+            "connect" => Figure::Connects,
+            // Its keep-alives count by themselves.
+            "keep-alive stream" => continue,
+            _ => Figure::Requests,
+        };
+        let wide = Subject { operation, ..all };
+        let subjects = [
+            wide,
+            Subject { client: who, ..wide },
+            Subject { prefix: what, ..wide },
+            Subject { client: who, prefix: what, ..wide },
+        ];
+        let amounts = [
+            (counted, tally.requests),
+            (Figure::Events, tally.events),
+            (Figure::BytesWritten, tally.bytes_written),
+            (Figure::BytesReturned, tally.bytes_returned),
+        ];
+        for (figure, amount) in amounts.into_iter().filter(|(_, amount)| *amount > 0) {
+            for subject in &subjects[..if what.is_empty() { 2 } else { 4 }] {
+                add(figure, *subject, Sample::Amount(amount as f64));
+            }
+        }
+    }
+    for row in &slice.errors {
+        let subject =
+            Subject { client: &row.who, operation: &row.operation, error: &row.text, ..all };
+        add(Figure::Errors, subject, Sample::Amount(row.count as f64));
+    }
+    let timed: u64 = slice.latencies.values().sum();
+    add(Figure::Latency, all, Sample::Mean(slice.total.busy_us as f64, timed as f64));
+}
+
+/// Calls `add` with each figure in a `slice` of the member with this `rank`.
+pub fn each<'a>(rank: u8, slice: &'a Slice, mut add: impl FnMut(Figure, Subject<'a>, Sample)) {
+    of_load(slice, &mut add);
+    let all = Subject::default();
+    let own = Subject { member: Some(rank), ..all };
+    let seconds = slice.period.seconds();
+    let share = |us: u64| Sample::Mean(us as f64 / 1e6, seconds);
+    let held = |value: f64| Sample::Mean(value * seconds, seconds);
+    for (figure, work) in [(Figure::SyncTime, &slice.syncs), (Figure::ApplyTime, &slice.applying)] {
+        add(figure, own, Sample::Mean(work.time_us as f64, work.count as f64));
+    }
+    add(Figure::Paused, own, share(slice.processor.paused_us.max(slice.processor.throttled_us)));
+    add(Figure::Cpu, own, share(slice.processor.used_us));
+    for (to, link) in &slice.links {
+        let peer = Subject { member: Some(*to), ..all };
+        add(Figure::LinkDown, peer, share(link.down_us));
+        add(Figure::Retransmissions, peer, Sample::Amount(link.tcp_retransmissions as f64));
+        if link.sent_bytes > 0 {
+            add(Figure::RoundTrip, peer, held(link.tcp_round_trip_us as f64));
+        }
+    }
+    for (stock, level) in &slice.levels {
+        let value = level.value as f64;
+        match stock {
+            Stock::Memory => add(Figure::Memory, own, held(value)),
+            Stock::Quota => add(Figure::Quota, all, held(value / level.limit.max(1) as f64)),
+            Stock::Keys => add(Figure::Keys, all, held(value)),
+            Stock::Leases => add(Figure::Leases, all, held(value)),
+            // A restart moves these to the other members, so only their sum says anything.
+            Stock::Watchers => add(Figure::Watchers, all, Sample::Amount(value * seconds)),
+            Stock::Connections => add(Figure::Connections, all, Sample::Amount(value * seconds)),
+            _ => {}
+        }
+    }
+}

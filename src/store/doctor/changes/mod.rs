@@ -1,0 +1,206 @@
+//! Finds the figures that differ most from their own past. It knows no kind of trouble.
+//!
+//! Each of the `figures` becomes a `series`, and each series gets its largest `shift`.
+
+mod figures;
+mod series;
+mod shift;
+
+use laconic_history::Period;
+use serde::Serialize;
+
+use crate::phrases::{about, few, time_of_day, under};
+use crate::scene::{MINUTE, Scene};
+pub use figures::{Figure, Unit};
+use figures::{Group, Subject};
+use series::{AllSeries, Axis};
+use shift::{MIN_STEPS, MIN_STEPS_BEFORE, Search, Shift};
+
+const MAX_CHANGES: usize = 5;
+const MAX_PER_GROUP: usize = 3;
+/// Of two equal changes, the one that names a client or a prefix says more.
+const BONUS_PER_NAME: f64 = 0.05;
+/// A slice with this many sources may have left some out.
+const FULL_TABLE: usize = 12;
+
+/// A figure that differs much from before.
+#[derive(Clone, Debug, Serialize)]
+pub struct Change {
+    /// Which one.
+    pub figure: Figure,
+    /// The members that it is about. The values are those of the first.
+    pub members: Vec<String>,
+    /// The client or controller; empty for all.
+    pub client: String,
+    /// The operation; empty for all.
+    pub operation: String,
+    /// The prefix; empty for all.
+    pub prefix: String,
+    /// The text of the error, if it counts one.
+    pub error: String,
+    /// The unit of the values.
+    pub unit: Unit,
+    /// Its mean before.
+    pub before: f64,
+    /// Its mean in `period`.
+    pub after: f64,
+    /// When it differed.
+    pub period: Period,
+    /// Whether it still does.
+    pub is_ongoing: bool,
+    /// Whether it did the same a day earlier.
+    pub is_daily: bool,
+    /// All of this in a sentence.
+    pub words: String,
+}
+
+struct Candidate<'a> {
+    figure: Figure,
+    subject: Subject<'a>,
+    shift: Shift,
+    is_daily: bool,
+    members: Vec<u8>,
+}
+
+impl Candidate<'_> {
+    const fn group(&self) -> Group {
+        self.figure.nature().group
+    }
+
+    fn score(&self) -> f64 {
+        self.shift.score * (1.0 + BONUS_PER_NAME * self.subject.precision() as f64)
+    }
+
+    /// Whether it adds nothing to `other`, except perhaps a member.
+    fn repeats(&self, other: &Candidate) -> bool {
+        let (own, others) = (&self.shift.steps, &other.shift.steps);
+        let is_simultaneous = own.start < others.end && others.start < own.end;
+        let is_related = match self.group() {
+            Group::Load => other.group() == Group::Load && self.subject.overlaps(&other.subject),
+            _ => (self.figure, self.subject.error) == (other.figure, other.subject.error),
+        };
+        is_related && is_simultaneous && self.shift.is_rise() == other.shift.is_rise()
+    }
+
+    /// Whether a load may only seem to change, because the evidence lacks a part of it.
+    fn is_doubtful(&self, scene: &Scene, axis: &Axis, all: &AllSeries) -> bool {
+        let Shift { past, steps, before, after, .. } = &self.shift;
+        let is_summed = self.group() == Group::Load
+            || matches!(self.figure, Figure::Watchers | Figure::Connections);
+        // The clients of a member that does not answer have come to the others.
+        if is_summed && self.shift.is_rise() && !scene.evidence.absent.is_empty() {
+            return true;
+        }
+        if self.group() != Group::Load {
+            return false;
+        }
+        // A source can drop out of a full table, but that does not change its operation's sum.
+        let whole = Subject { operation: self.subject.operation, ..Subject::default() };
+        let sum = all.get(&(self.figure, whole));
+        let moved = sum.and_then(|sum| Some(sum.mean(steps)? - sum.mean(past)?)).unwrap_or(0.0);
+        let lower = axis.period(if self.shift.is_rise() { past } else { steps });
+        let mut slices = scene.members().flat_map(|member| member.during(lower));
+        moved / (after - before) < 0.5 && slices.any(|slice| slice.sources.len() >= FULL_TABLE)
+    }
+
+    fn subject_words(&self, members: &[String]) -> String {
+        let Subject { client, operation, prefix, error, .. } = self.subject;
+        let mut words = self.figure.nature().label.to_owned();
+        if let Some(member) = members.first() {
+            words += &format!(" {member}");
+        }
+        if !error.is_empty() {
+            words += &format!(" \"{error}\"");
+        }
+        if !operation.is_empty() && self.figure != Figure::Connects {
+            words += &format!(" ({operation}{})", under(prefix));
+        }
+        if !client.is_empty() {
+            words += &format!(" of {client}");
+        } else if self.group() == Group::Load {
+            words += " of all clients";
+        }
+        words
+    }
+
+    fn into_change(self, scene: &Scene, axis: &Axis) -> Change {
+        let Shift { before, after, .. } = self.shift;
+        let unit = self.figure.nature().unit;
+        let members = Vec::from_iter(self.members.iter().map(|rank| scene.name(*rank)));
+        let period = axis.period(&self.shift.steps);
+        let is_ongoing = self.shift.steps.end == axis.steps();
+        let mut words = format!(
+            "{} {} {} at {}",
+            self.subject_words(&members),
+            if self.shift.is_rise() { "rose" } else { "fell" },
+            unit.range(before, after),
+            time_of_day(period.from),
+        );
+        if !is_ongoing {
+            words += &format!(", for {}", about(period.seconds()));
+        }
+        words += if self.is_daily { ", as on the day before." } else { "." };
+        if members.len() > 1 {
+            words += &format!(" It also rose for {}.", few(&members[1..]));
+        }
+        Change {
+            figure: self.figure,
+            members,
+            client: self.subject.client.to_owned(),
+            operation: self.subject.operation.to_owned(),
+            prefix: self.subject.prefix.to_owned(),
+            error: self.subject.error.to_owned(),
+            unit,
+            before,
+            after,
+            period,
+            is_ongoing,
+            is_daily: self.is_daily,
+            words,
+        }
+    }
+}
+
+/// The shift of each series that has one, the largest first.
+fn candidates<'a>(scene: &Scene<'a>, axis: &Axis) -> Vec<Candidate<'a>> {
+    let all = series::all(scene, axis);
+    // Whoever asks about an incident may miss its first moments.
+    let steps = axis.during(scene.period.widened(MINUTE, MINUTE));
+    let mut found = Vec::new();
+    for (&(figure, subject), series) in &all {
+        let search = Search { axis, series, nature: figure.nature() };
+        let Some(shift) = search.largest(steps.clone()) else { continue };
+        if axis.period(&shift.steps).overlaps(scene.period) {
+            let is_daily = search.is_daily(&shift);
+            let members = Vec::from_iter(subject.member);
+            found.push(Candidate { figure, subject, shift, is_daily, members });
+        }
+    }
+    found.retain(|candidate| !candidate.is_doubtful(scene, axis, &all));
+    found.sort_by_key(|candidate| (candidate.figure, candidate.subject));
+    found.sort_by(|one, other| {
+        one.is_daily.cmp(&other.is_daily).then(other.score().total_cmp(&one.score()))
+    });
+    found
+}
+
+/// The largest changes in the period; `None` if the members remember too little.
+pub fn largest(scene: &Scene) -> Option<Vec<Change>> {
+    let axis = Axis::new(scene);
+    if axis.steps() < MIN_STEPS_BEFORE + MIN_STEPS {
+        return None;
+    }
+    // Each has its place within its group.
+    let mut chosen = Vec::<(usize, Candidate)>::new();
+    for candidate in candidates(scene, &axis) {
+        let place = chosen.iter().filter(|(_, it)| it.group() == candidate.group()).count();
+        match chosen.iter_mut().find(|(_, larger)| candidate.repeats(larger)) {
+            Some((_, larger)) => larger.members.extend(candidate.members),
+            None if place < MAX_PER_GROUP => chosen.push((place, candidate)),
+            None => {}
+        }
+    }
+    chosen.sort_by_key(|(place, it)| (it.is_daily, *place, it.group()));
+    chosen.truncate(MAX_CHANGES);
+    Some(chosen.into_iter().map(|(_, it)| it.into_change(scene, &axis)).collect())
+}

@@ -1,0 +1,147 @@
+//! Puts the figures of all members on one time axis.
+
+use std::ops::Range;
+
+use laconic_history::Period;
+use laconic_raft::Micros;
+use rustc_hash::FxHashMap;
+
+use super::figures::{self, Figure, Sample, Subject};
+use crate::scene::{DAY, HOUR, Scene};
+
+const SHORTEST_STEP: Micros = Micros::from_seconds(5);
+/// A step is this many times shorter than its age, much as a slice of the history is.
+const STEPS_PER_AGE: u64 = 30;
+/// Clients connect and fill their caches in the first seconds of a cluster.
+const WARM_UP: Micros = Micros::from_seconds(10);
+/// A history with endless names must not take endless memory.
+const MAX_SERIES: usize = 20_000;
+/// A wrong clock can make a period of any length.
+const MAX_STEPS: usize = 500;
+
+/// Steps of time up to the end of the period. The older ones are longer.
+pub struct Axis {
+    /// The start of each step, and the end of the last.
+    edges: Vec<Micros>,
+}
+
+impl Axis {
+    /// It reaches a day and some hours before the period.
+    pub fn new(scene: &Scene) -> Axis {
+        let end = scene.period.until;
+        let known = scene.evidence.period().from + WARM_UP;
+        let start = scene.period.from.since(DAY + HOUR + HOUR).max(known);
+        let mut edges = vec![end];
+        let mut edge = end;
+        while edge >= start + SHORTEST_STEP && edges.len() <= MAX_STEPS {
+            let step = Micros(end.since(edge).0 / STEPS_PER_AGE).clamp(SHORTEST_STEP, HOUR);
+            edge = edge.since(step).max(start);
+            edges.push(edge);
+        }
+        edges.reverse();
+        Axis { edges }
+    }
+
+    pub const fn steps(&self) -> usize {
+        self.edges.len() - 1
+    }
+
+    /// The steps that overlap `period`.
+    pub fn during(&self, period: Period) -> Range<usize> {
+        let first = self.edges[1..].partition_point(|end| *end <= period.from);
+        let end = self.edges[..self.steps()].partition_point(|start| *start < period.until);
+        first..end.max(first)
+    }
+
+    pub fn period(&self, steps: &Range<usize>) -> Period {
+        Period::new(self.edges[steps.start], self.edges[steps.end])
+    }
+
+    /// Each step that overlaps `period`, with the part of `period` that lies in it.
+    fn parts(&self, period: Period) -> Vec<(usize, f64)> {
+        let part = |step: usize| {
+            let from = self.edges[step].max(period.from);
+            let until = self.edges[step + 1].min(period.until);
+            (step, until.since(from).as_seconds() / period.seconds())
+        };
+        self.during(period).map(part).collect()
+    }
+}
+
+/// One figure over time. Both lists are running sums, with an entry for each edge of the axis.
+pub struct Series {
+    amounts: Vec<f64>,
+    weights: Vec<f64>,
+}
+
+impl Series {
+    /// Its mean in these `steps`, unless nothing was measured in them.
+    pub fn mean(&self, steps: &Range<usize>) -> Option<f64> {
+        let weight = self.weights[steps.end] - self.weights[steps.start];
+        (weight > 0.5).then(|| (self.amounts[steps.end] - self.amounts[steps.start]) / weight)
+    }
+}
+
+fn running_sums(values: &[f64]) -> Vec<f64> {
+    let mut sums = vec![0.0];
+    for value in values {
+        sums.push(sums[sums.len() - 1] + value);
+    }
+    sums
+}
+
+/// For how many seconds of each step some member has a history. A gap is no time without requests.
+fn uptime(scene: &Scene, axis: &Axis) -> Vec<f64> {
+    let mut longest = vec![0.0_f64; axis.steps()];
+    for member in scene.members() {
+        let mut own = vec![0.0; axis.steps()];
+        for slice in &member.slices {
+            for (step, part) in axis.parts(slice.period) {
+                own[step] += part * slice.period.seconds();
+                longest[step] = longest[step].max(own[step]);
+            }
+        }
+    }
+    longest
+}
+
+pub type AllSeries<'a> = FxHashMap<(Figure, Subject<'a>), Series>;
+
+pub fn all<'a>(scene: &Scene<'a>, axis: &Axis) -> AllSeries<'a> {
+    let whole = axis.period(&(0..axis.steps()));
+    let slices =
+        scene.members().flat_map(|it| it.during(whole).iter().map(|slice| (it.state.rank, slice)));
+    let mut slices = Vec::from_iter(slices);
+    // If there are too many names, the latest count.
+    slices.sort_by_key(|(_, slice)| std::cmp::Reverse(slice.period));
+    // The weights of an amount stay empty.
+    let mut steps = FxHashMap::<_, (Vec<f64>, Vec<f64>)>::default();
+    for (rank, slice) in slices {
+        let parts = axis.parts(slice.period);
+        let spread = |values: &mut Vec<f64>, value: f64| {
+            values.resize(axis.steps(), 0.0);
+            for (step, part) in &parts {
+                values[*step] += value * part;
+            }
+        };
+        figures::each(rank, slice, |figure, subject, sample| {
+            if steps.len() >= MAX_SERIES && !steps.contains_key(&(figure, subject)) {
+                return;
+            }
+            let (amounts, weights) = steps.entry((figure, subject)).or_default();
+            match sample {
+                Sample::Amount(amount) => spread(amounts, amount),
+                Sample::Mean(sum, weight) => {
+                    spread(amounts, sum);
+                    spread(weights, weight);
+                }
+            }
+        });
+    }
+    let uptime = uptime(scene, axis);
+    let series = steps.into_iter().map(|(key, (amounts, weights))| {
+        let weights = if weights.is_empty() { &uptime } else { &weights };
+        (key, Series { amounts: running_sums(&amounts), weights: running_sums(weights) })
+    });
+    series.collect()
+}

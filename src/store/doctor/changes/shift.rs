@@ -1,0 +1,142 @@
+//! Finds the time in which one series differs most from what came before.
+
+use std::ops::Range;
+
+use laconic_history::Period;
+use laconic_raft::Micros;
+
+use super::figures::{Group, Nature};
+use super::series::{Axis, Series};
+use crate::scene::{DAY, HOUR, LEAD};
+
+/// A change needs this many steps before it, and this many of its own.
+pub const MIN_STEPS_BEFORE: usize = 6;
+pub const MIN_STEPS: usize = 2;
+/// A figure must grow or shrink by this factor.
+const MIN_RATIO: f64 = 2.5;
+/// Two values within this factor are alike.
+const ALIKE: f64 = 1.5;
+
+/// A time in which a series has another mean than before.
+#[derive(Clone)]
+pub struct Shift {
+    pub steps: Range<usize>,
+    /// The steps that it is compared with.
+    pub past: Range<usize>,
+    pub before: f64,
+    pub after: f64,
+    /// It grows with the ratio of the means, and with the steps on both sides.
+    pub score: f64,
+}
+
+impl Shift {
+    pub fn is_rise(&self) -> bool {
+        self.after > self.before
+    }
+}
+
+/// One series, and what is needed to read it.
+pub struct Search<'a> {
+    pub axis: &'a Axis,
+    pub series: &'a Series,
+    pub nature: Nature,
+}
+
+impl Search<'_> {
+    fn ratio(&self, value: f64, base: f64) -> f64 {
+        (value + self.nature.floor) / (base + self.nature.floor)
+    }
+
+    fn shift(&self, past: Range<usize>, steps: Range<usize>) -> Option<Shift> {
+        let before = self.series.mean(&past)?;
+        let after = self.series.mean(&steps)?;
+        let ratio = self.ratio(after, before);
+        // Fewer errors or a faster disk explain no trouble.
+        let may_fall = matches!(self.nature.group, Group::Load | Group::Levels);
+        if ratio < MIN_RATIO && !(may_fall && ratio * MIN_RATIO <= 1.0) {
+            return None;
+        }
+        let support = (past.len() * steps.len()) as f64 / (past.len() + steps.len()) as f64;
+        Some(Shift { steps, past, before, after, score: ratio.ln().abs() * support.sqrt() })
+    }
+
+    /// The steps before `start` that say what is normal.
+    fn past_of(&self, start: usize) -> Range<usize> {
+        let time = self.axis.period(&(start..start)).from;
+        let first = self.axis.during(Period::new(time.since(LEAD), time)).start;
+        first.min(start - MIN_STEPS_BEFORE)..start
+    }
+
+    /// The shift that begins at `start`. `values` has the mean of each step.
+    fn shift_from(&self, start: usize, values: &[Option<f64>]) -> Option<Shift> {
+        let past = self.past_of(start);
+        let before = self.series.mean(&past)?;
+        let first = self.ratio(values[start]?, before);
+        if (1.0 / ALIKE..ALIKE).contains(&first) {
+            return None;
+        }
+        let differs = |step: &usize| {
+            let ratio = values[*step].map_or(1.0, |value| self.ratio(value, before));
+            if first > 1.0 { ratio >= ALIKE } else { ratio * ALIKE <= 1.0 }
+        };
+        // It ends where the series is as before, or not at all.
+        let last = values.len() - 1;
+        let ends =
+            (start..=last).filter(|step| differs(step) && (*step == last || !differs(&(step + 1))));
+        let ends = ends.map(|step| if step + MIN_STEPS > last { last + 1 } else { step + 1 });
+        let shifts =
+            ends.filter_map(|end| self.shift(past.clone(), start..end.max(start + MIN_STEPS)));
+        shifts
+            .filter(|shift| shift.is_rise() == (first > 1.0))
+            .max_by(|one, other| one.score.total_cmp(&other.score))
+    }
+
+    /// Whether the series has done the same within `period` as in `shift`.
+    fn has_occurred(&self, shift: &Shift, period: Period) -> bool {
+        let length = self.axis.period(&shift.steps).length();
+        let all = self.axis.during(period);
+        let all = all.start..all.end.min(shift.steps.start);
+        all.clone().any(|start| {
+            let from = self.axis.period(&(start..start)).from;
+            let window = self.axis.during(Period::new(from, from + length));
+            let Some(mean) = self.series.mean(&window).filter(|_| window.end <= all.end) else {
+                return false;
+            };
+            // An old step is long, so the same burst would move its mean less.
+            let share = (length.as_seconds() / self.axis.period(&window).seconds()).min(1.0);
+            let diluted = shift.before + (shift.after - shift.before) * share;
+            if shift.is_rise() {
+                let is_visible = diluted >= ALIKE * ALIKE * shift.before;
+                ALIKE * mean >= if is_visible { diluted } else { shift.after }
+            } else {
+                self.ratio(mean, shift.after) <= ALIKE
+            }
+        })
+    }
+
+    /// Whether the same has happened at about this time a day earlier.
+    pub fn is_daily(&self, shift: &Shift) -> bool {
+        let Period { from, until } = self.axis.period(&shift.steps);
+        let yesterday = Period::new(from.since(DAY), until.since(DAY));
+        self.has_occurred(shift, yesterday.widened(HOUR, Micros(2 * HOUR.0)))
+    }
+
+    /// The largest shift that begins in these `steps`, unless the series keeps swinging like that.
+    pub fn largest(&self, steps: Range<usize>) -> Option<Shift> {
+        let count = self.axis.steps();
+        let values = Vec::from_iter((0..count).map(|step| self.series.mean(&(step..step + 1))));
+        let highest = values.iter().flatten().copied().fold(0.0, f64::max);
+        if self.ratio(highest, 0.0) < MIN_RATIO {
+            return None;
+        }
+        let starts = steps.start.max(MIN_STEPS_BEFORE)..=count - MIN_STEPS;
+        let shifts = starts.filter_map(|start| self.shift_from(start, &values));
+        let largest = shifts.max_by(|one, other| one.score.total_cmp(&other.score))?;
+        let is_swing = self.has_occurred(&largest, self.axis.period(&largest.past));
+        // The end of a burst is no fall.
+        let lows = values[largest.past.clone()].iter().flatten();
+        let lows = lows.filter(|value| self.ratio(**value, largest.after) <= ALIKE).count();
+        let is_return = !largest.is_rise() && 2 * lows > largest.past.len();
+        (!is_swing && !is_return).then_some(largest)
+    }
+}

@@ -1,0 +1,115 @@
+//! The steps of a diagnosis, in their order.
+
+use laconic_history::{Evidence, Period};
+use laconic_raft::Micros;
+use serde::Serialize;
+
+use crate::changes::{self, Change};
+use crate::expected::Expected;
+use crate::scene::{DAY, HOUR, Scene};
+use crate::summary::{LevelRow, MemberRow, SymptomRow};
+use crate::suspect::Suspect;
+use crate::symptoms::{self, Symptom};
+use crate::trouble::Trouble;
+use crate::verdict::Verdict;
+use crate::{
+    absence, blame, bursts, client_links, disks, effects, groups, links, load, locks, losses,
+    outages, piles, processor, refusals, settings, silence, space, splits, triggers, watches,
+};
+
+/// What is wrong with a cluster in a period.
+#[derive(Clone, Debug, Serialize)]
+pub struct Diagnosis {
+    /// The answer in short.
+    pub verdict: Verdict,
+    /// One entry for each cause: first what is wrong now, and the worst first.
+    pub troubles: Vec<Trouble>,
+    /// The figures that differ most from before. They never decide the verdict.
+    pub changes: Vec<Change>,
+    /// Whether the members remember enough to find changes.
+    pub has_past: bool,
+    /// What clients suffered, by member and operation.
+    pub symptoms: Vec<SymptomRow>,
+    /// The members, with their disks and links.
+    pub member_states: Vec<MemberRow>,
+    /// What can pile up or run out.
+    pub levels: Vec<LevelRow>,
+}
+
+/// These need only the evidence. Of two suspects that imply each other, the earlier one stays.
+const FINDERS: [fn(&Scene) -> Vec<Suspect>; 11] = [
+    absence::suspects,
+    processor::suspects,
+    disks::suspects,
+    links::suspects,
+    client_links::suspects,
+    load::suspects,
+    bursts::suspects,
+    piles::suspects,
+    locks::suspects,
+    losses::suspects,
+    watches::suspects,
+];
+
+fn suspects(scene: &Scene) -> Vec<Suspect> {
+    let mut suspects = Vec::from_iter(FINDERS.iter().flat_map(|find| find(scene)));
+    // A quota and the load that fills it are one suspect.
+    space::add_suspects(scene, &mut suspects);
+    // The finders look a little beyond the period, and that must explain nothing within it.
+    suspects.retain(|suspect| suspect.was_seen_in(scene.period));
+    // A split replaces the members that seem missing, before they absorb any effect.
+    splits::add_suspects(scene, &mut suspects);
+    effects::fold(scene, &mut suspects);
+    // These are troubles of their own only if none of the causes above explains them.
+    outages::add_suspects(scene, &mut suspects);
+    settings::add_suspects(scene, &mut suspects);
+    silence::add_suspects(scene, &mut suspects);
+    suspects
+}
+
+fn troubles(scene: &Scene, expected: &[Expected]) -> Vec<Trouble> {
+    let mut suspects = suspects(scene);
+    let left = blame::assign(&mut suspects, symptoms::all(scene));
+    // An error is its own cause only if no suspect has claimed it.
+    let (delays, errors) = left.into_iter().partition(Symptom::is_delay);
+    suspects.extend(refusals::suspects(scene, errors, expected));
+    let groups = groups::groups(scene, suspects, delays, expected);
+    let mut troubles = Vec::from_iter(groups.iter().map(|group| Trouble::of(scene, group)));
+    for trouble in &mut troubles {
+        triggers::add_to(scene, trouble);
+    }
+    troubles.sort_by_key(Trouble::order);
+    troubles
+}
+
+impl Diagnosis {
+    /// How much earlier the evidence should begin than the period. That shows what is normal on the
+    /// same day of the week.
+    pub const LEAD_TIME: Micros = Micros(7 * DAY.0 + HOUR.0);
+
+    /// The diagnosis of `period`.
+    pub fn of(evidence: &Evidence, period: Period) -> Diagnosis {
+        Diagnosis::expecting(evidence, period, &[])
+    }
+
+    /// The same, in which the `expected` troubles are notes.
+    pub fn expecting(evidence: &Evidence, period: Period, expected: &[Expected]) -> Diagnosis {
+        let scene = Scene::new(evidence, period);
+        let troubles = troubles(&scene, expected);
+        let changes = changes::largest(&scene);
+        Diagnosis {
+            verdict: Verdict::of(&scene, &troubles),
+            has_past: changes.is_some(),
+            changes: changes.unwrap_or_default(),
+            symptoms: SymptomRow::all(&scene),
+            member_states: MemberRow::all(&scene),
+            levels: LevelRow::all(&scene),
+            troubles,
+        }
+    }
+
+    /// Only the troubles of `period`, which take less time.
+    pub fn troubles(evidence: &Evidence, period: Period) -> Vec<Trouble> {
+        troubles(&Scene::new(evidence, period), &[])
+    }
+}

@@ -1,0 +1,215 @@
+//! Finds clients that have fallen silent. No request of theirs fails at a member, so only the past
+//! and their leases show it.
+
+use laconic_budget::words::counted;
+use laconic_history::names::is_lease_of_kubernetes;
+use laconic_history::{ErrorKind, Failures, Period, Slice, Stock};
+use laconic_raft::Micros;
+
+use crate::kind::Kind;
+use crate::past::{SHORTEST_PAST, work};
+use crate::phrases::{about, few, rate, under};
+use crate::scene::{DAY, GAP, HOUR, MINUTE, SECOND, Scene};
+use crate::suspect::{Resource, Severity, Suspect, runs_within, span};
+use crate::thresholds::*;
+
+/// A health check on the members' own machines may go on with this part of the requests.
+const LEFTOVER: f64 = 0.2;
+
+/// The times after a slice that `is_active` in which no member had one.
+fn pauses(scene: &Scene, is_active: impl Fn(&Slice) -> bool) -> Vec<Period> {
+    let active = scene.past().filter(|slice| is_active(slice)).map(|slice| slice.period);
+    let active = Vec::from_iter(runs_within(SECOND, active, |it| *it).into_iter().map(span));
+    let ends = active.iter().skip(1).map(|next| next.from).chain([scene.period.until]);
+    let pauses = active.iter().zip(ends).map(|(before, end)| Period::new(before.until, end));
+    pauses.filter(|pause| pause.length() > SECOND).collect()
+}
+
+/// For how much of `period` a member was ready to serve.
+fn ready_time(scene: &Scene, period: Period) -> Micros {
+    let ready = |slice: &Slice| {
+        let lost = slice.standing.leaderless_us + slice.processor.paused_us;
+        slice.period.length().0.saturating_sub(lost)
+    };
+    let times = scene.members().map(|member| member.during(period).iter().map(ready).sum());
+    Micros(times.max().unwrap_or(0)).min(period.length())
+}
+
+fn count_in(scene: &Scene, period: Period, of: impl Fn(&Slice) -> u64) -> u64 {
+    scene.members().flat_map(|member| member.during(period)).map(of).sum()
+}
+
+fn minute_before(scene: &Scene, pause: Period) -> Slice {
+    scene.sum(Period::new(pause.from.since(MINUTE), pause.from))
+}
+
+/// The suspect of `pause`, which is one of `all`, unless most requests have gone on.
+fn silence(scene: &Scene, pause: Period, all: &[Period]) -> Option<Suspect> {
+    let mut before = minute_before(scene, pause);
+    let usual_rate = work(&before) as f64 / before.period.seconds();
+    let requests = count_in(scene, pause, work);
+    if requests as f64 / pause.seconds() > LEFTOVER * usual_rate {
+        return None;
+    }
+    before.clients.sort_by_key(|row| std::cmp::Reverse(row.tally.requests));
+    let clients = Vec::from_iter(before.clients.iter().map(|row| row.who.clone()));
+    let mut suspect = Suspect::warning(Kind::SilentClients, String::new(), pause);
+    suspect.words = format!(
+        "The members were ready, but got {} in {}. Before, {} sent {} a second.",
+        counted(requests, "request", "requests"),
+        about(pause.seconds()),
+        few(&clients),
+        rate(work(&before), before.period.seconds()),
+    );
+    suspect.advice = "If those clients should be running, try `etcdctl endpoint health` on one of \
+                      their machines. Check the firewall, load balancer and DNS in between."
+        .into();
+    let is_a_day_apart = |other: &Period| {
+        let is_as_long = 2 * other.length().0 >= pause.length().0;
+        is_as_long && other.from.0.abs_diff(pause.from.0).abs_diff(DAY.0) <= HOUR.0
+    };
+    suspect.is_normal = all.iter().any(is_a_day_apart);
+    Some(suspect)
+}
+
+/// Silences in which the leases of the clients have expired.
+fn with_lapsed_leases(scene: &Scene) -> Vec<Suspect> {
+    let all = pauses(scene, |it| it.operations.iter().any(|row| row.operation == "keep-alive"));
+    let outage = |pause: &Period| {
+        let lapsed = count_in(scene, *pause, |slice| slice.standing.lapsed_leases);
+        let mut suspect = (lapsed >= LAPSED_LEASES).then(|| silence(scene, *pause, &all))??;
+        suspect.severity = Some(Severity::Hurt);
+        suspect.errors = &[ErrorKind::LeaseLost];
+        suspect.harm = format!("{lapsed} of their leases expired, with all their keys.");
+        Some(suspect)
+    };
+    all.iter().filter(|pause| pause.overlaps(scene.period)).filter_map(outage).collect()
+}
+
+/// Silences of Kubernetes, whose leases are ordinary keys.
+fn of_kubernetes(scene: &Scene) -> Vec<Suspect> {
+    let all = pauses(scene, |slice| {
+        let mut writes = slice.sources.iter().filter(|row| row.tally.commits > 0);
+        writes.any(|row| is_lease_of_kubernetes(&row.what))
+    });
+    let life = Micros::from_seconds(KUBERNETES_LEASE_SECONDS);
+    let long = all.iter().filter(|it| it.overlaps(scene.period) && ready_time(scene, **it) >= life);
+    let mut found = Vec::from_iter(long.filter_map(|pause| silence(scene, *pause, &all)));
+    for suspect in &mut found {
+        suspect.severity = Some(Severity::Hurt);
+        suspect.harm = "Kubernetes has not renewed the leases of its nodes and leaders.".into();
+    }
+    found
+}
+
+/// A present silence that is far longer than any before.
+fn unusual(scene: &Scene) -> Option<Suspect> {
+    let all = pauses(scene, |slice| work(slice) > 0);
+    let (last, earlier) = all.split_last().filter(|(last, _)| last.overlaps(scene.end()))?;
+    let longest = earlier.iter().map(|pause| ready_time(scene, *pause).0).max().unwrap_or(0);
+    let least = (SILENCE_FACTOR * longest).max(SILENCE_SECONDS * SECOND.0);
+    let began = scene.past().filter(|slice| work(slice) > 0).map(|it| it.period.from).min()?;
+    let past = last.from.since(began);
+    if ready_time(scene, *last).0 < least || past < SHORTEST_PAST {
+        return None;
+    }
+    let mut suspect = silence(scene, *last, &all)?;
+    // Without a whole day, this may be the end of a job, or the first night.
+    suspect.is_normal = past < DAY;
+    Some(suspect)
+}
+
+/// Whether a large part of all leases lapsed soon after `time`, and no new ones took their place.
+fn is_mass_lapse(scene: &Scene, time: Micros) -> bool {
+    let period = Period::new(time.since(SECOND), time + MINUTE);
+    let lapsed = count_in(scene, period, |slice| slice.standing.lapsed_leases);
+    let slices = scene.evidence.authority().map_or(&[][..], |member| member.during(period));
+    let leases = |slice: Option<&Slice>| Some(slice?.levels.get(&Stock::Leases)?.value);
+    let Some((before, after)) = leases(slices.first()).zip(leases(slices.last())) else {
+        return false;
+    };
+    let lost = before.saturating_sub(after).min(lapsed);
+    lost >= MANY_LAPSED_LEASES && LAPSED_SHARE.is_reached(lost, before)
+}
+
+/// Leases whose clients have stopped to renew them.
+fn lapsed_leases(scene: &Scene, suspects: &[Suspect]) -> Option<Suspect> {
+    let slices = scene.members().flat_map(|member| member.during(scene.period));
+    let slices = Vec::from_iter(slices.filter(|slice| slice.standing.lapsed_leases > 0));
+    let period = span(slices.iter().map(|slice| slice.period));
+    let count = slices.iter().map(|slice| slice.standing.lapsed_leases).sum();
+    let is_explained = |other: &Suspect| {
+        let is_outage = other.longest_delay() >= SECOND.0 && other.resource != Resource::None;
+        let earlier = period.widened(GAP, Micros(0));
+        (is_outage || other.kind == Kind::MassExpiry) && other.was_seen_in(earlier)
+    };
+    if slices.is_empty() || suspects.iter().any(is_explained) {
+        return None;
+    }
+    // Its client may notice only much later.
+    let mut suspect =
+        Suspect::warning(Kind::LeaseExpired, String::new(), period.joined(scene.end()));
+    suspect.sightings[0].period.until = scene.period.until.min(period.until + GAP);
+    if !slices.iter().any(|slice| is_mass_lapse(scene, slice.period.from)) {
+        suspect.severity = Some(Severity::Note);
+    }
+    suspect.errors = &[ErrorKind::LeaseLost];
+    suspect.words = format!(
+        "{} expired after being renewed before. The cluster was answering, so the client stopped \
+         to send keep-alives: it ended, was paused, or lost its connection.",
+        counted(count, "lease", "leases"),
+    );
+    suspect.advice = "If that client was running, give its leases a longer time.".into();
+    let errors = scene.sum(Period::new(period.from, scene.period.until)).errors;
+    let lost = errors.into_iter().filter(|failures| failures.kind == ErrorKind::LeaseLost);
+    if let Some(Failures { who, operation, what, .. }) = lost.max_by_key(|failures| failures.count)
+    {
+        suspect.sightings[0].period.until = scene.period.until;
+        suspect.add(&format!(
+            "Its keys are deleted, but {who} went on using it ({operation}{}).",
+            under(&what)
+        ));
+        suspect.advice = format!(
+            "Let {who} take a new lease and put its keys again when a lease is gone. Give its \
+             leases a longer time than its pauses."
+        );
+        suspect.culprit = who.into();
+    }
+    Some(suspect)
+}
+
+/// Whether `cause` keeps clients from reaching the members when `silence` begins.
+fn explains(cause: &Suspect, silence: &Suspect) -> bool {
+    let is_barrier = matches!(
+        cause.kind,
+        Kind::CertificateExpired | Kind::StreamsUsedUp | Kind::MissingMember | Kind::OnlyLocal
+    );
+    is_barrier && cause.was_seen_in(silence.span())
+}
+
+pub fn add_suspects(scene: &Scene, suspects: &mut Vec<Suspect>) {
+    let mut silences = with_lapsed_leases(scene);
+    for other in of_kubernetes(scene).into_iter().chain(unusual(scene)) {
+        if !silences.iter().any(|known| known.was_seen_in(other.span())) {
+            silences.push(other);
+        }
+    }
+    // The clients may have moved to a member whose folder was not read.
+    if !scene.evidence.is_live && scene.members().count() < scene.peers().count() {
+        silences.clear();
+    }
+    if silences.iter().all(|silence| silence.errors.is_empty()) {
+        let lapsed = lapsed_leases(scene, suspects);
+        suspects.extend(lapsed);
+    }
+    for silence in silences {
+        match suspects.iter_mut().find(|cause| explains(cause, &silence)) {
+            Some(cause) => {
+                cause.add(&silence.words);
+                cause.harm.clone_from(&silence.harm);
+                cause.severity = cause.severity.max(silence.concern());
+            }
+            None => suspects.push(silence),
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! Replays the evidence that 0.2.0 has saved on real processes.
+
+use laconic_history::{Evidence, Period};
+
+use super::world::diagnose;
+use crate::Kind::*;
+use crate::*;
+
+const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/incidents");
+
+/// Checks that the file with this `name` gets exactly these troubles, besides notes.
+fn replay(name: &str, kinds: &[Kind]) -> Diagnosis {
+    let evidence =
+        Evidence::decode(&*std::fs::read(format!("{FOLDER}/{name}.gz")).unwrap()).unwrap();
+    let diagnosis = diagnose(&evidence, evidence.asked.unwrap_or(Period::ALWAYS));
+    let accused = diagnosis.troubles.iter().filter(|trouble| trouble.severity > Severity::Note);
+    assert_eq!(Vec::from_iter(accused.map(|trouble| trouble.kind)), kinds, "{name}");
+    diagnosis
+}
+
+#[test]
+fn running_incidents_show_their_cause_and_are_not_over() {
+    let incidents: [(&str, &[Kind], &str); 14] = [
+        ("busy_hour", &[SlowLeaderDisk, StarvedProcess], "may share a device"),
+        ("busy_machine", &[StarvedProcess], "m0, m1 and m2"),
+        ("expired_cert", &[CertificateExpired], "server.crt"),
+        ("firewall", &[Partition], "firewall"),
+        ("locked_out", &[SilentClients], "18 of their leases"),
+        ("login_each_request", &[LoginStorm], "127.0.1.70"),
+        ("no_compaction", &[QuotaFull], "retention=30s"),
+        ("ok_regions", &[DistantMember], "--profile=regions"),
+        ("one_slow_ssd", &[SlowLeaderDisk], "slow: m2"),
+        ("runaway_objects", &[QuotaFull], "Stop cert-manager first"),
+        ("second_deleted", &[LostMajority, MissingMember], "Start m1"),
+        ("shared_storage", &[SlowLeaderDisk], "may share a device"),
+        ("too_many_ops", &[RequestTooLarge], "4 attempts"),
+        ("wiped_store", &[FutureRevision], "founded empty"),
+    ];
+    for (name, kinds, words) in incidents {
+        let trouble = &replay(name, kinds).troubles[0];
+        assert!(
+            trouble.is_ongoing && format!("{trouble:?}").contains(words),
+            "{name}: {trouble:?}"
+        );
+    }
+}
+
+#[test]
+fn a_single_pause_is_over() {
+    let trouble = &replay("vm_snapshot", &[PausedProcess]).troubles[0];
+    assert!(!trouble.is_ongoing && trouble.members == ["m0"]);
+}
+
+#[test]
+fn r74_a_disk_that_degrades_within_the_goal_is_only_a_change() {
+    let change = &replay("disk_degrades", &[]).changes[0];
+    assert_eq!((change.figure, change.members.len()), (Figure::SyncTime, 3));
+    assert!(change.words.contains("from 2.6 ms to 21 ms"), "{change:?}");
+}
+
+#[test]
+fn healthy_clusters_are_healthy() {
+    for name in ["ok_cheap_disk", "ok_patroni", "ok_queue", "ok_regions_profile"] {
+        assert!(replay(name, &[]).changes.is_empty(), "{name}");
+    }
+    assert!(replay("ok_registry", &[]).troubles.is_empty());
+    assert_eq!(replay("ok_rolling", &[]).verdict.status, Status::Healthy);
+}

@@ -1,0 +1,102 @@
+//! Generates the manual's table of troubles. `UPDATE=1` writes it.
+
+use std::fs;
+
+use strum::IntoEnumIterator;
+
+use crate::kind::Kind::{self, *};
+use crate::thresholds::*;
+
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/troubles.md");
+const HEAD: &str = "| `name` | headline | reported at |\n| --- | --- | --- |\n";
+
+fn threshold(kind: Kind) -> String {
+    match kind {
+        Restart => format!("a note; a warning for {MANY_RESTARTS} within {LOOP_MINUTES} minutes"),
+        SilentClients => format!(
+            "{LAPSED_LEASES} renewed leases expire, or those of Kubernetes after \
+             {KUBERNETES_LEASE_SECONDS} s; without leases, {SILENCE_SECONDS} s and \
+             {SILENCE_FACTOR} times any earlier pause"
+        ),
+        PausedProcess | ThrottledProcess | StarvedProcess | SwappingProcess => {
+            format!("{LONG_PAUSE}, or {HELD_BACK} of the time")
+        }
+        SlowApply => format!("a job of {LONG_APPLY}"),
+        SlowLeaderDisk | SlowFollowerDisk => {
+            format!("{SLOW_SYNC} on average, or one of {LONG_SYNC}")
+        }
+        Partition => format!("{LONG_SILENCE}"),
+        FlappingLink => format!("{MANY_CLOSES} times"),
+        MtuMismatch => format!("{STUCK_CONNECTIONS} times"),
+        LossyLink => format!("{LINK_LOSS} for {LINK_SECONDS} s"),
+        SaturatedLink => format!("{LINK_SECONDS} s"),
+        DistantMember => format!("{FAR} for {LINK_SECONDS} s"),
+        DistantClient => format!("{CLIENT_LINK_SECONDS} s; a habit"),
+        LossyClientLink => format!("{CLIENT_LINK_LOSS} for {CLIENT_LINK_SECONDS} s"),
+        IdleTimeout => format!("{IDLE_CUTS} times"),
+        LaggingMember => format!("{MANY_SNAPSHOTS} within {LOOP_MINUTES} minutes"),
+        Transfer => format!("a note; a warning for {MANY_MOVES} within {LOOP_MINUTES} minutes"),
+        QuotaFilling => format!("{FULL_QUOTA}, or full within {FORECAST_HOURS} hours"),
+        DiskFilling => format!("{FULL_DISK}, or full within {FORECAST_HOURS} hours"),
+        MemoryFull => format!("{NEARLY_FULL}"),
+        ClosedForMove => "always; a note once it is open".to_owned(),
+        MassDeletion => {
+            format!("a note; a warning for {LARGE_DELETION} of all keys, the first time")
+        }
+        MemberRemoved => format!("a note; a warning below {MIN_VOTERS} voters"),
+        HugeRange => format!("{READ_MEGABYTES} MB a second; a habit"),
+        HugeWrite => "a note".to_owned(),
+        FloodingClient => format!("{FLOOD_REQUESTS} a second; a note"),
+        HotKey => format!(
+            "{HOT_KEY_REWRITES} times a second, by a controller or with {HOT_KEY_KILOBYTES} \
+             kB; a habit"
+        ),
+        HeavyWriter => format!(
+            "{WRITTEN_MEGABYTES} MB or {OBJECTS} objects a second, or \
+             {OBJECTS_OF_KUBERNETES} from Kubernetes itself; a note"
+        ),
+        WriteConflicts => {
+            format!("{CONFLICTS} a second, and {CONFLICT_SHARE} of the writes; a note")
+        }
+        WatchFanOut => format!("{EVENTS} events a second; a note"),
+        LoginStorm => format!("{LOGINS} a second; a habit"),
+        ConnectionChurn => format!("{CONNECTS} a second; a habit"),
+        WatchChurn => format!("{NEW_WATCHERS} a second; a habit"),
+        WatcherLeak => format!("{WATCHERS}, or {NEARLY_FULL} of the limit"),
+        ConnectionLeak => format!("{CONNECTIONS}, or {NEARLY_FULL} of the limit"),
+        ManyWatchers | ManyConnections => {
+            format!("as for the leak, if no client has {LARGE_SHARE}; a note below the limit")
+        }
+        LeaseLeak => format!("{LEASES}"),
+        LockQueue => format!("{WAITERS}"),
+        StuckLock => format!("a note; a warning with {MANY_WAITERS} waiters"),
+        MassExpiry => format!("{EXPIRED_KEYS} keys or {EXPIRED_LEASES} leases; a note"),
+        LeaseExpired => {
+            format!("a note; a warning for {MANY_LAPSED_LEASES} that are {LAPSED_SHARE} of all")
+        }
+        CertificateExpiring => {
+            format!("the last {RENEWAL_SHARE} of its life, at most {RENEWAL_DAYS} days")
+        }
+        ClockSkew => format!("{CLOCK_SKEW_SECONDS} s"),
+        CompactedRevision | ShortDeadline | WrongPassword => format!("{FEW_ERRORS} in a row"),
+        InvalidToken | NoCredentials => format!("{TOKEN_ERRORS} in a row"),
+        TlsRejected | PeerRejected => format!("{REPEATED_ERRORS} in a row"),
+        UnservedApi | BadRequests => format!("{MISTAKES} in a row"),
+        BusyMember | SlowDiskReads | SlowWatcher | LateWatchEvents | SlowReader
+        | FutureRevision | Unexplained => "only if clients are hurt".to_owned(),
+        _ => "always".to_owned(),
+    }
+}
+
+#[test]
+fn the_manual_lists_each_kind_with_its_threshold() {
+    let row = |kind: Kind| format!("| `{kind}` | {} | {} |\n", kind.headline(), threshold(kind));
+    let page = fs::read_to_string(PAGE).unwrap();
+    let (before, _) = page.split_once(HEAD).expect("the page ends with the table");
+    let wanted = format!("{before}{HEAD}{}", String::from_iter(Kind::iter().map(row)));
+    if std::env::var_os("UPDATE").is_some() {
+        fs::write(PAGE, wanted).unwrap();
+    } else {
+        assert!(page == wanted, "run `UPDATE=1 cargo test -p laconic-doctor manual`");
+    }
+}

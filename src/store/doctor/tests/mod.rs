@@ -1,0 +1,12 @@
+//! Diagnoses of evidence that was made up or saved. `tests/serve` checks the sensors that make it.
+
+mod changes;
+mod incidents;
+mod judging;
+mod kinds;
+mod manual;
+mod members;
+mod normal;
+mod requests;
+mod week;
+mod world;

@@ -1,0 +1,88 @@
+//! What the past makes normal, and when a trouble is over.
+
+use laconic_history::counts::Tally;
+use laconic_history::{ErrorKind, Level, Period, Stock};
+
+use super::world::*;
+use crate::Severity::*;
+use crate::*;
+
+#[test]
+fn waste_is_a_warning_only_while_it_is_new() {
+    let severity = |minutes: &[(u64, u64)]| {
+        let mut world = World::of(180, 60);
+        for (from, until) in minutes {
+            world.each(LEADER, 60 * from..60 * until, |_, it| {
+                add_use(it, CLIENT, "login", "", requests(300))
+            });
+        }
+        let last_minutes = Period::new(time(175 * 60), time(180 * 60));
+        diagnose(&world.evidence, last_minutes).troubles[0].severity
+    };
+    assert_eq!(severity(&[(130, 180)]), Warning);
+    assert_eq!(severity(&[(110, 180)]), Note);
+    assert_eq!(severity(&[(130, 178)]), Note);
+    assert_eq!(severity(&[(10, 20), (170, 180)]), Note);
+}
+
+#[test]
+fn a_habit_that_fills_the_quota_is_a_warning() {
+    let mut world = World::new();
+    world.load("put", Tally { commits: 9, bytes_written: 5_000_000, ..requests(9) });
+    assert_eq!(world.trouble().severity, Note);
+    world.level(Stock::Quota, |second| Level::new(second.saturating_sub(80) * 5_000_000, 1 << 30));
+    assert_eq!(verdicts(&world.diagnose()), [(Kind::HeavyWriter, Warning)]);
+}
+
+#[test]
+fn a_trouble_that_recurs_is_over_only_well_beyond_its_gaps() {
+    let is_hurting = |minutes: &[u64]| {
+        let mut world = World::of(180, 60);
+        for minute in minutes {
+            world.fail(60 * minute..60 * minute + 1, CLIENT, ErrorKind::TooLarge, "");
+        }
+        assert_eq!(world.trouble().failed, minutes.len() as u64);
+        world.trouble().is_hurting
+    };
+    assert!(is_hurting(&[10, 70, 130]));
+    assert!(is_hurting(&[168, 173]));
+    assert!(is_hurting(&[135, 145, 155]));
+    assert!(!is_hurting(&[125, 135, 145]));
+    assert!(!is_hurting(&[10, 170]));
+}
+
+#[test]
+fn r74_kubernetes_that_falls_silent_is_hurt() {
+    let mut world = World::new();
+    let renewal = Tally { commits: 1, ..requests(1) };
+    world
+        .each(LEADER, 0..60, |_, it| add_use(it, "kubelet", "txn", "/registry/leases/n/", renewal));
+    world.each(ALL, 60..100, |_, slice| slice.total.requests = 1);
+    assert_eq!(verdicts(&world.diagnose()), [(Kind::SilentClients, Hurt)]);
+}
+
+#[test]
+fn a_silence_without_leases_is_a_warning_after_a_day_without_one() {
+    let severity = |hours: u64| {
+        let mut world = World::of(6 * hours + 1, 600);
+        world.each(ALL, hours * 3_600..u64::MAX, |_, slice| slice.total.requests = 0);
+        assert!(!world.diagnose().verdict.words.contains("healthy"));
+        world.trouble().severity
+    };
+    assert_eq!([8, 25].map(severity), [Note, Warning]);
+}
+
+#[test]
+fn an_expected_culprit_hides_no_other() {
+    let mut world = World::new();
+    world.fail(0..100, "scanner", ErrorKind::Tls, "plaintext");
+    world.fail(LATE, CLIENT, ErrorKind::Tls, "plaintext");
+    let expecting = |text: &str| {
+        Diagnosis::expecting(&world.evidence, Period::ALWAYS, &[text.parse().unwrap()])
+    };
+    let troubles = expecting("tls_rejected=scanner").troubles;
+    let found = Vec::from_iter(troubles.iter().map(|it| (it.severity, it.failed)));
+    assert_eq!(found, [(Hurt, 20), (Note, 100)]);
+    assert_eq!(expecting("TLS-rejected").verdict.status, Status::Healthy);
+    assert!("tls".parse::<Expected>().is_err());
+}

@@ -1,0 +1,160 @@
+//! From which figure on a trouble is reported. The manual's table is generated from these.
+
+use std::fmt;
+
+use laconic_history::MemberHistory;
+use laconic_history::counts::part;
+
+/// A delay in hundredths of the latency goal. It is shown as it is under the default goal.
+#[derive(Clone, Copy)]
+pub struct Delay(pub u64);
+
+impl Delay {
+    /// Its microseconds under this `goal`.
+    pub const fn under(self, goal: u64) -> u64 {
+        goal * self.0 / 100
+    }
+}
+
+impl fmt::Display for Delay {
+    fn fmt(&self, out: &mut fmt::Formatter) -> fmt::Result {
+        write!(out, "{} ms", self.under(MemberHistory::DEFAULT_LATENCY_GOAL.0) / 1_000)
+    }
+}
+
+/// A share in percent.
+#[derive(Clone, Copy)]
+pub struct Percent(pub u64);
+
+impl Percent {
+    /// Whether `amount` is at least this share of `all`. Nothing is no share of nothing.
+    pub fn is_reached(self, amount: u64, all: u64) -> bool {
+        all > 0 && part(amount, all) >= self.0 as f64 / 100.0
+    }
+
+    pub const fn of(self, all: u64) -> u64 {
+        all.saturating_mul(self.0) / 100
+    }
+}
+
+impl fmt::Display for Percent {
+    fn fmt(&self, out: &mut fmt::Formatter) -> fmt::Result {
+        write!(out, "{} %", self.0)
+    }
+}
+
+/// How high a pile must be.
+#[derive(Clone, Copy)]
+pub struct Height {
+    /// If it grows steadily.
+    pub growing: u64,
+    /// In any case.
+    pub many: u64,
+}
+
+impl fmt::Display for Height {
+    fn fmt(&self, out: &mut fmt::Formatter) -> fmt::Result {
+        write!(out, "{} and growing, or {}", self.growing, self.many)
+    }
+}
+
+// Members
+
+/// Maintenance does not repeat a step this quickly. A loop does, even with kubelet's backoff.
+pub const LOOP_MINUTES: u64 = 15;
+pub const MANY_RESTARTS: usize = 3;
+pub const MANY_MOVES: usize = 4;
+pub const MANY_SNAPSHOTS: usize = 3;
+/// Fewer survive no failure.
+pub const MIN_VOTERS: usize = 3;
+/// etcd warns of this difference too.
+pub const CLOCK_SKEW_SECONDS: u64 = 1;
+
+// CPU and disk
+
+/// A request that met such a pause would be hurt.
+pub const LONG_PAUSE: Delay = Delay(500);
+pub const HELD_BACK: Percent = Percent(25);
+pub const LONG_APPLY: Delay = Delay(1_000);
+/// A write can wait for three syncs: one in progress, the leader's and a follower's.
+pub const SLOW_SYNC: Delay = Delay(30);
+pub const LONG_SYNC: Delay = Delay(800);
+
+// Links
+
+/// A forwarded write needs two round trips.
+pub const FAR: Delay = Delay(40);
+pub const LONG_SILENCE: Delay = Delay(1_000);
+pub const LINK_LOSS: Percent = Percent(1);
+/// Three slices, of which the last may be short.
+pub const LINK_SECONDS: f64 = 2.5;
+pub const MANY_CLOSES: u64 = 3;
+pub const STUCK_CONNECTIONS: u64 = 2;
+pub const CLIENT_LINK_LOSS: Percent = Percent(2);
+pub const CLIENT_LINK_SECONDS: f64 = 3.5;
+pub const IDLE_CUTS: usize = 3;
+
+// Levels
+
+pub const FULL_QUOTA: Percent = Percent(80);
+pub const FULL_DISK: Percent = Percent(90);
+/// Of the limit on memory, watchers or connections.
+pub const NEARLY_FULL: Percent = Percent(85);
+/// What is full later can wait until the morning.
+pub const FORECAST_HOURS: f64 = 6.0;
+pub const WATCHERS: Height = Height { growing: 500, many: 10_000 };
+pub const CONNECTIONS: Height = Height { growing: 200, many: 2_000 };
+pub const LEASES: Height = Height { growing: 300, many: 10_000 };
+pub const WAITERS: Height = Height { growing: 5, many: 10 };
+/// A client with less of a pile is not to blame for it.
+pub const LARGE_SHARE: Percent = Percent(15);
+/// One or two may be spare processes that wait for the holder to fail.
+pub const MANY_WAITERS: u64 = 3;
+/// Automatic renewals come before this last part of a certificate's life.
+pub const RENEWAL_SHARE: Percent = Percent(20);
+pub const RENEWAL_DAYS: u64 = 30;
+
+// Loads, each in a second
+
+pub const READ_MEGABYTES: f64 = 15.0;
+/// The time of reading keys, which sorting and counting take without returning much.
+pub const READ_SECONDS: f64 = 0.45;
+pub const WRITTEN_MEGABYTES: f64 = 4.5;
+pub const FLOOD_REQUESTS: f64 = 1_000.0;
+/// Kubernetes renews a leader's lease once in two seconds, and nothing else more often.
+pub const HOT_KEY_REWRITES: f64 = 1.8;
+/// A counter is rewritten often too, but is small.
+pub const HOT_KEY_KILOBYTES: f64 = 48.0;
+/// Just above the default rate limit of Kubernetes' Go client.
+pub const OBJECTS: f64 = 6.0;
+/// Kubernetes' own programs write many objects in a rollout, and all kubelets have one name.
+pub const OBJECTS_OF_KUBERNETES: f64 = 90.0;
+pub const CONFLICTS: f64 = 4.5;
+pub const CONFLICT_SHARE: Percent = Percent(25);
+pub const EVENTS: f64 = 6_000.0;
+/// A token lasts for minutes.
+pub const LOGINS: f64 = 1.0;
+pub const CONNECTS: f64 = 15.0;
+pub const NEW_WATCHERS: f64 = 30.0;
+
+// Losses
+
+pub const LARGE_DELETION: Percent = Percent(10);
+pub const EXPIRED_KEYS: u64 = 5_000;
+pub const EXPIRED_LEASES: u64 = 500;
+/// A single lease expires whenever its client is killed.
+pub const LAPSED_LEASES: u64 = 2;
+pub const MANY_LAPSED_LEASES: u64 = 5;
+pub const LAPSED_SHARE: Percent = Percent(50);
+/// The life of a node's lease.
+pub const KUBERNETES_LEASE_SECONDS: u64 = 40;
+pub const SILENCE_SECONDS: u64 = 30;
+pub const SILENCE_FACTOR: u64 = 5;
+
+// Errors in a row. Fewer are part of normal work.
+
+pub const REPEATED_ERRORS: u64 = 2;
+pub const FEW_ERRORS: u64 = 3;
+pub const MISTAKES: u64 = 5;
+/// All requests in progress fail when their token expires.
+pub const TOKEN_ERRORS: u64 = 10;

@@ -1,0 +1,163 @@
+//! The answer in short.
+
+use laconic_budget::words::{count, counted};
+use laconic_history::{MemberHistory, Period, Slice};
+use laconic_raft::Micros;
+use serde::Serialize;
+
+use crate::kind::Kind;
+use crate::past::is_present;
+use crate::phrases::{about, time, time_of_day};
+use crate::scene::Scene;
+use crate::suspect::Severity;
+use crate::symptoms::refused_connections;
+use crate::trouble::Trouble;
+
+/// The state of a cluster in one word.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, strum::Display, strum::EnumIter)]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum Status {
+    /// No client has suffered, and nothing calls for action.
+    Healthy,
+    /// No client has suffered yet.
+    Warning,
+    /// Clients have suffered.
+    Hurt,
+    /// No member remembers this period.
+    Unknown,
+}
+
+/// The answer in short.
+#[derive(Clone, Debug, Serialize)]
+pub struct Verdict {
+    /// In one word.
+    pub status: Status,
+    /// In a few sentences.
+    pub words: String,
+    /// The time that the members remember of the period.
+    pub period: Period,
+    /// Whether clients suffered up to its end.
+    pub is_ongoing: bool,
+    /// A request that takes longer than this is slow.
+    pub latency_goal_us: u64,
+    /// The requests that ended in it.
+    pub requests: u64,
+    /// The requests and connections that failed or were refused.
+    pub failed: u64,
+    /// The requests that were answered slowly.
+    pub slow: u64,
+    /// The leases that expired.
+    pub expired_leases: u64,
+    /// The median time of a request.
+    pub median_us: Option<Micros>,
+    /// The 99th percentile.
+    pub p99_us: Option<Micros>,
+}
+
+/// The slices of the period, without those from before `member` had joined.
+pub fn served<'a>(scene: &Scene, member: &'a MemberHistory) -> impl Iterator<Item = &'a Slice> {
+    let slices = member.during(scene.period).iter();
+    slices.filter(|slice| !scene.is_joining(member.state.rank, slice.period.until))
+}
+
+/// The first sentence.
+fn lead(scene: &Scene, status: Status, troubles: &[Trouble], failed: u64) -> &'static str {
+    let is_hurting = troubles.iter().any(|trouble| trouble.is_hurting);
+    let is_present = troubles.iter().any(|it| it.is_hurting && is_present(scene, &it.periods));
+    let has_cause = troubles.iter().any(|it| it.severity == Severity::Hurt && it.is_ongoing);
+    let is_wrong_now = troubles.iter().any(Trouble::is_current);
+    let is_silent = troubles.iter().any(|it| it.kind == Kind::SilentClients && it.is_ongoing);
+    match status {
+        Status::Unknown => "No member remembers this period.",
+        Status::Hurt if is_hurting && scene.is_now() && !is_present => {
+            "Clients are hurt again and again."
+        }
+        Status::Hurt if is_hurting && scene.is_now() => "Clients are hurt.",
+        Status::Hurt if has_cause && scene.is_now() => {
+            "Clients were hurt, and the cause is still there."
+        }
+        Status::Hurt if is_wrong_now => "Clients were hurt.",
+        Status::Hurt => "Clients were hurt, and that is over.",
+        Status::Warning if is_wrong_now => "The members saw no client hurt, but there is trouble.",
+        Status::Warning => "The members saw no client hurt, but there was trouble.",
+        Status::Healthy if is_silent => "The members are well, but their clients are silent.",
+        Status::Healthy if troubles.iter().any(|it| it.is_expected) => "All trouble is expected.",
+        Status::Healthy if failed > 0 => "The cluster has refused only a few wrong requests.",
+        Status::Healthy => "The cluster is healthy.",
+    }
+}
+
+/// What the requests in `sum` have suffered.
+fn figures(scene: &Scene, sum: &Slice) -> String {
+    let refused = refused_connections(sum.errors.iter());
+    let failed = sum.errors.iter().map(|failures| failures.count).sum::<u64>() - refused;
+    // Logins and large requests may take longer before they count as slow.
+    let longer = sum.requests_longer_than(Micros(scene.goal)).max(sum.total.slow);
+    let mut words = format!(
+        " In {}, it had {}: {} failed, and {} took longer than {}.",
+        about(scene.period.seconds()),
+        counted(sum.total.requests.max(failed), "request", "requests"),
+        count(failed.max(sum.total.failed)),
+        count(longer),
+        time(scene.goal),
+    );
+    let patient = sum.operations.iter().filter(|row| {
+        row.tally.slow + row.tally.failed == 0
+            && row.tally.busy_us > row.tally.requests * scene.goal
+    });
+    let main = patient.max_by_key(|row| row.tally.requests);
+    if let Some(row) = main.filter(|row| longer > 0 && 2 * row.tally.requests >= longer) {
+        let mean = time(row.tally.busy_us / row.tally.requests);
+        words += &format!(" A {} request took {mean} on average.", row.operation);
+    }
+    if refused > 0 {
+        words += &format!(" {} failed.", counted(refused, "connection", "connections"));
+    }
+    words
+}
+
+impl Verdict {
+    pub(super) fn of(scene: &Scene, troubles: &[Trouble]) -> Verdict {
+        let sum = Slice::sum(scene.members().flat_map(|member| served(scene, member)));
+        let failed = sum.total.failed.max(troubles.iter().map(|trouble| trouble.failed).sum());
+        let is_ongoing = troubles.iter().any(|trouble| trouble.is_hurting);
+        let status = match troubles.iter().map(|trouble| trouble.severity).max() {
+            _ if scene.period.length() == Micros(0) => Status::Unknown,
+            Some(Severity::Hurt) => Status::Hurt,
+            Some(Severity::Warning) => Status::Warning,
+            Some(Severity::Note) | None => Status::Healthy,
+        };
+        let mut words = lead(scene, status, troubles, failed).to_owned();
+        if status != Status::Unknown {
+            words += &figures(scene, &sum);
+        }
+        if !scene.evidence.is_live && status == Status::Healthy {
+            words += &format!(" Nothing is known after {}.", time_of_day(scene.period.until));
+        }
+        let earlier = scene.members().filter_map(|member| {
+            let before = member.during(Period::new(Micros(0), scene.period.from)).iter();
+            let before = before.filter(|it| !scene.is_joining(member.state.rank, it.period.from));
+            let last = before.rev().find(|slice| slice.shows_suffering());
+            last.map(|slice| slice.period.until).or(member.suffered_before)
+        });
+        if let Some(last) = earlier.max().filter(|_| status == Status::Healthy) {
+            let ago = about(scene.period.until.since(last).as_seconds());
+            words +=
+                &format!(" A request was last slow or failed {ago} before its end; see --since.");
+        }
+        Verdict {
+            status,
+            words,
+            period: scene.period,
+            is_ongoing,
+            latency_goal_us: scene.goal,
+            requests: sum.total.requests,
+            failed,
+            slow: sum.total.slow,
+            expired_leases: sum.standing.expired_leases,
+            median_us: sum.latency(0.5),
+            p99_us: sum.latency(0.99),
+        }
+    }
+}
