@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use laconic_history::{Event, Period, Wait};
 use laconic_raft::Micros;
 
-use crate::blame::reaches;
+use crate::blame::{assign, reaches};
 use crate::expected::{Expected, covers};
 use crate::kind::Kind;
 use crate::past::is_present;
@@ -155,25 +155,15 @@ fn simultaneous(scene: &Scene, suspects: Vec<Suspect>, expected: &[Expected]) ->
     runs.map(|run| Group::new(scene, run, expected)).collect()
 }
 
-/// Merges the `slight` groups that follow each other, because together they can hurt. The one with
-/// the most symptoms takes the blame.
-fn merge_slight(scene: &Scene, mut slight: Vec<Group>) -> Vec<Group> {
-    slight.retain(|group| !group.symptoms.is_empty());
-    let mut merged = Vec::new();
-    for mut run in runs(slight, Group::span) {
-        run.sort_by_key(|group| group.symptoms.len());
-        let mut main = run.pop().expect("a run is not empty");
-        for other in run {
-            if other.class() == main.class() {
-                main.absorb(other);
-            } else {
-                main.symptoms.extend(other.symptoms);
-            }
-        }
-        main.has_hurt = are_an_incident(scene, &main.symptoms);
-        merged.push(main);
-    }
-    merged
+/// The suspect for an `incident` that no single group has caused. If most of its symptoms fit one
+/// of the `slight` suspects or another, the one that fits the most takes the blame.
+fn main_cause(scene: &Scene, slight: &[Suspect], incident: Vec<Symptom>) -> Suspect {
+    let period = span(incident.iter().map(Symptom::window));
+    let mut near = Vec::from_iter(slight.iter().filter(|it| reaches(it, period)).cloned());
+    let is_explained = 2 * assign(&mut near, incident.clone()).len() < incident.len();
+    let main = near.into_iter().max_by_key(|it| it.symptoms.len()).filter(|_| is_explained);
+    let main = main.unwrap_or_else(|| unexplained(scene, &incident));
+    Suspect { symptoms: incident, ..main }
 }
 
 /// Merges the groups that are one trouble at several times. The worst time stays the main one.
@@ -201,13 +191,10 @@ pub fn groups(
     expected: &[Expected],
 ) -> Vec<Group> {
     let mut groups = simultaneous(scene, suspects, expected);
-    let slight = groups.extract_if(.., |group| !group.has_hurt && group.concern().is_none());
-    for group in merge_slight(scene, slight.collect()) {
-        if group.has_hurt {
-            groups.push(group);
-        } else {
-            left.extend(group.symptoms);
-        }
+    let mut slight = Vec::new();
+    for group in groups.extract_if(.., |group| !group.has_hurt && group.concern().is_none()) {
+        left.extend(group.symptoms);
+        slight.extend(group.suspects);
     }
     // An incident has stragglers that fit no path, such as the requests behind its backlog.
     for Group { suspects, symptoms, .. } in groups.iter_mut().filter(|group| group.has_hurt) {
@@ -218,8 +205,7 @@ pub fn groups(
     }
     for symptoms in runs(left, |symptom| symptom.period) {
         if are_an_incident(scene, &symptoms) {
-            let suspect = unexplained(scene, &symptoms);
-            groups.push(Group::new(scene, vec![Suspect { symptoms, ..suspect }], expected));
+            groups.push(Group::new(scene, vec![main_cause(scene, &slight, symptoms)], expected));
         }
     }
     merge_recurrences(scene, groups)
