@@ -734,3 +734,103 @@ tests:
               __dashboardUid__: 'laconic-store'
               __panelId__: '8'
       - { alertname: LaconicAlarm, eval_time: 12m, exp_alerts: [] }
+
+  - name: 'clients are hurt in one verdict, and later for minutes'
+    interval: 1m
+    input_series:
+      - series: 'laconic_doctor_clients_hurt{job="laconic",cluster="l"}'
+        values: 0 1 0 0 1x5 0x5
+      - series: 'laconic_doctor_clients_hurt{job="laconic",cluster="m"}'
+        values: 0x15
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: LaconicClientsHurt
+        exp_alerts:
+          - exp_labels: { severity: "critical", job: "laconic", cluster: "l" }
+            exp_annotations:
+              summary: 'Cluster l: clients are hurt'
+              runbook_url: 'docs/runbooks.md#laconicclientshurt'
+              __dashboardUid__: 'laconic-store'
+              __panelId__: '24'
+      - { alertname: LaconicClientsHurt, eval_time: 1m59s, exp_alerts: [] }
+      - { alertname: LaconicClientsHurt, eval_time: 11m, exp_alerts: [] }
+
+  - name: 'one doctor reaches no member, and then the other does not either'
+    interval: 1m
+    input_series:
+      - series: 'laconic_doctor_up{job="laconic",cluster="l",instance="a"}'
+        values: 0x15
+      - series: 'laconic_doctor_up{job="laconic",cluster="l",instance="b"}'
+        values: 1x5 0x9
+      - series: 'laconic_doctor_up{job="laconic",cluster="m",instance="c"}'
+        values: 1x15
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: LaconicUnreachable
+        exp_alerts:
+          - exp_labels: { severity: "critical", job: "laconic", cluster: "l" }
+            exp_annotations:
+              summary: 'Cluster l: no member answers the doctor'
+              runbook_url: 'docs/runbooks.md#laconicunreachable'
+              __dashboardUid__: 'laconic-store'
+              __panelId__: '24'
+      - { alertname: LaconicUnreachable, eval_time: 5m, exp_alerts: [] }
+
+  - name: 'troubles that go on, also at a new level, beside a note and one that is over'
+    interval: 1m
+    input_series:
+      - series: 'laconic_doctor_trouble{job="laconic",cluster="l",name="slow_leader_disk",culprit="m1",level="warning"}'
+        values: 1x3 stale
+      - series: 'laconic_doctor_trouble{job="laconic",cluster="l",name="slow_leader_disk",culprit="m1",level="hurt"}'
+        values: _ _ _ _ 1x5 0x5
+      - series: 'laconic_doctor_trouble{job="laconic",cluster="l",name="dead_endpoint",culprit="",level="warning"}'
+        values: 1x9 0x5
+      - series: 'laconic_doctor_trouble{job="laconic",cluster="l",name="hot_key",culprit="shop",level="note"}'
+        values: 1x15
+      - series: 'laconic_doctor_trouble{job="laconic",cluster="l",name="crash",culprit="m2",level="hurt"}'
+        values: 0x15
+    alert_rule_test:
+      - eval_time: 7m
+        alertname: LaconicTrouble
+        exp_alerts:
+          - exp_labels: { severity: "warning", job: "laconic", cluster: "l", name: "slow_leader_disk", culprit: "m1" }
+            exp_annotations:
+              summary: 'Cluster l: the doctor reports slow_leader_disk (m1)'
+              runbook_url: 'docs/runbooks.md#laconictrouble'
+              __dashboardUid__: 'laconic-store'
+              __panelId__: '25'
+          - exp_labels: { severity: "warning", job: "laconic", cluster: "l", name: "dead_endpoint" }
+            exp_annotations:
+              summary: 'Cluster l: the doctor reports dead_endpoint'
+              runbook_url: 'docs/runbooks.md#laconictrouble'
+              __dashboardUid__: 'laconic-store'
+              __panelId__: '25'
+      - { alertname: LaconicTrouble, eval_time: 4m, exp_alerts: [] }
+      - { alertname: LaconicTrouble, eval_time: 12m, exp_alerts: [] }
+
+  - name: 'one verdict gets old, one disappears, and one is renewed'
+    interval: 1m
+    input_series:
+      - series: 'laconic_doctor_timestamp_seconds{job="laconic",cluster="l",instance="a"}'
+        values: 0+60x5 300x10
+      - series: 'laconic_doctor_timestamp_seconds{job="laconic",cluster="l",instance="b"}'
+        values: 0+60x5 stale
+      - series: 'laconic_doctor_timestamp_seconds{job="laconic",cluster="l",instance="c"}'
+        values: 0+60x16
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: LaconicStaleVerdict
+        exp_alerts:
+          - exp_labels: { severity: "warning", job: "laconic", cluster: "l", instance: "a" }
+            exp_annotations:
+              summary: 'Cluster l: the last verdict from a is 10m 0s old'
+              runbook_url: 'docs/runbooks.md#laconicstaleverdict'
+              __dashboardUid__: 'laconic-store'
+              __panelId__: '26'
+          - exp_labels: { severity: "warning", job: "laconic", cluster: "l", instance: "b" }
+            exp_annotations:
+              summary: 'Cluster l: the last verdict from b is 10m 0s old'
+              runbook_url: 'docs/runbooks.md#laconicstaleverdict'
+              __dashboardUid__: 'laconic-store'
+              __panelId__: '26'
+      - { alertname: LaconicStaleVerdict, eval_time: 9m, exp_alerts: [] }

@@ -203,3 +203,46 @@ groups:
           runbook_url: docs/runbooks.md#laconicalarm
           __dashboardUid__: laconic-store
           __panelId__: '8'
+      # These need the cron job of docs/on-call.md.
+      - alert: LaconicClientsHurt
+        expr: max by (job, cluster) (laconic_doctor_clients_hurt) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: 'Cluster {{ $labels.cluster }}: clients are hurt'
+          runbook_url: docs/runbooks.md#laconicclientshurt
+          __dashboardUid__: laconic-store
+          __panelId__: '24'
+      - alert: LaconicUnreachable
+        expr: 1 - max by (job, cluster) (laconic_doctor_up) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: 'Cluster {{ $labels.cluster }}: no member answers the doctor'
+          runbook_url: docs/runbooks.md#laconicunreachable
+          __dashboardUid__: laconic-store
+          __panelId__: '24'
+      - alert: LaconicTrouble
+        expr: max by (job, cluster, name, culprit) (laconic_doctor_trouble{level!="note"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: >-
+            Cluster {{ $labels.cluster }}: the doctor reports
+            {{ $labels.name }}{{ with $labels.culprit }} ({{ . }}){{ end }}
+          runbook_url: docs/runbooks.md#laconictrouble
+          __dashboardUid__: laconic-store
+          __panelId__: '25'
+      - alert: LaconicStaleVerdict
+        expr: >-
+          time() - max by (job, cluster, instance) (
+          last_over_time(laconic_doctor_timestamp_seconds[1d])) > 300
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: >-
+            Cluster {{ $labels.cluster }}: the last verdict from {{ $labels.instance }} is
+            {{ $value | humanizeDuration }} old
+          runbook_url: docs/runbooks.md#laconicstaleverdict
+          __dashboardUid__: laconic-store
+          __panelId__: '26'

@@ -9,6 +9,9 @@ from typing import Any
 from members import PORTS, ROOT, Lab, Member, page, until
 
 DASHBOARDS = ROOT / "dashboards"
+DOCTOR_ALERTS = {"ClientsHurt", "Unreachable", "Trouble", "StaleVerdict"}
+DOCTOR_PANELS = {"Verdict", "Troubles", "Age of the verdict"}
+"""`test_on_call` checks these alerts and panels."""
 
 
 def panel_queries() -> dict[tuple[str, str], list[dict[str, str]]]:
@@ -22,8 +25,10 @@ def panel_queries() -> dict[tuple[str, str], list[dict[str, str]]]:
 
 
 class Prometheus:
-    def __init__(self, lab: Lab, members: Sequence[Member], window: int = 60) -> None:
-        """`window` replaces the minute over which the rules take rates."""
+    def __init__(
+        self, lab: Lab, members: Sequence[Member], window: int = 60, jobs: Sequence[object] = ()
+    ) -> None:
+        """`window` replaces the minute over which the rules take rates. `jobs` are scraped too."""
         self.address = f"127.0.0.1:{next(PORTS)}"
         targets = {"targets": [member.metrics for member in members], "labels": {"cluster": "c"}}
         rules = "laconic.rules.yml", "laconic.alerts-fast.yml"
@@ -33,14 +38,14 @@ class Prometheus:
         config = {
             "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
             "rule_files": rules,
-            "scrape_configs": [{"job_name": "laconic", "static_configs": [targets]}],
+            "scrape_configs": [{"job_name": "laconic", "static_configs": [targets]}, *jobs],
         }
         (lab.folder / "prometheus.yml").write_text(json.dumps(config))
         flags = "--config.file=prometheus.yml", "--storage.tsdb.path=series"
         flags_of_web = f"--web.listen-address={self.address}", "--enable-feature=exemplar-storage"
         lab.spawn("prometheus", "prometheus", *flags, *flags_of_web)
         until(lambda: page(self.address, "/-/ready")[0] == 200)
-        until(lambda: self.values("sum(up)") == [len(members)])
+        until(lambda: self.values("sum(up)") == [len(members) + len(jobs)])
 
     def get(self, path: str, **fields: object) -> Any:
         status, text = page(self.address, f"/api/v1/{path}?{urllib.parse.urlencode(fields)}")

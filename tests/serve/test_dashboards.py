@@ -13,7 +13,7 @@ import pytest
 
 from budget import observed, spent, trace_syncs
 from members import Lab, Member, found, leader_first, page, run, until
-from prometheus import DASHBOARDS, Prometheus, panel_queries
+from prometheus import DASHBOARDS, DOCTOR_ALERTS, Prometheus, panel_queries
 from records import Record, cause, id_of, records_of
 from rpc import fails
 
@@ -310,7 +310,7 @@ def test_every_panel_shows_what_the_records_and_the_budget_say(lab: Lab) -> None
 
     assert not wrong, "\n".join(wrong)
     rules = (DASHBOARDS / "laconic.alerts.yml").read_text()
-    assert set(alerts) == set(re.findall(r"alert: Laconic(\w+)", rules))
+    assert set(alerts) | DOCTOR_ALERTS == set(re.findall(r"alert: Laconic(\w+)", rules))
     # `test_numbers` checks the store's dashboard.
     assert checked == {panel for panel in panel_queries() if panel[0] != "store"}
     # A busy machine may be slow or full. Nothing else is wrong but the budget.

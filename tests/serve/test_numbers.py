@@ -7,7 +7,7 @@ import pytest
 
 from budget import observed
 from members import LACONIC, Lab, Member, run, until
-from prometheus import Prometheus, panel_queries
+from prometheus import DOCTOR_PANELS, Prometheus, panel_queries
 from rpc import Watch, fails, put
 
 
@@ -112,6 +112,7 @@ def test_the_stores_dashboard_and_alerts_follow_a_quota_that_fills(lab: Lab) -> 
     # `test_keeping` checks these.
     titles = [f"{it} and their budget" for it in ("Messages", "Syncs", "Bytes a day")]
     checked |= {("store", it) for it in [*titles, "Batch wait", "Decisions for the budget"]}
+    checked |= {("store", it) for it in DOCTOR_PANELS}
     assert checked == {panel for panel in panel_queries() if panel[0] == "store"}
 
     # The runbook's remedy.

@@ -139,12 +139,14 @@ fn names(expression: &str) -> BTreeSet<String> {
         .collect()
 }
 
-/// Whether `name` is a series of the server's own families, which are not in the registry.
+/// Whether `name` is a series of the server or its doctor, which are not in the registry.
 fn is_of_server(name: &str) -> bool {
     let families = include_str!("../../../src/store/server/telemetry/metrics/families.rs");
+    let of_doctor = include_str!("../../../src/store/doctor/prometheus.rs");
     let family = name.strip_suffix("_bucket").unwrap_or(name);
     let is_in_registry = FAMILIES.iter().any(|known| known.name == family);
-    !is_in_registry && families.contains(&format!("\"{family}\""))
+    let quoted = format!("\"{family}\"");
+    !is_in_registry && (families.contains(&quoted) || of_doctor.contains(&quoted))
 }
 
 #[test]
