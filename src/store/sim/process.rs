@@ -107,7 +107,9 @@ impl Cluster {
     pub fn terminate(&mut self, host: usize, down: Micros, until: Micros) {
         self.at_host(host, self.now + Micros::from_millis(10), move |cluster| {
             if cluster.input(host, |node, _| node.flush()) {
-                let process = cluster.process(host);
+                let process = cluster.hosts[host].process.as_mut().expect("the member runs");
+                // Its last input may have committed entries, and no turn follows.
+                cluster.judge.check_core(cluster.now, process.node.raft(), process.checked_commit);
                 let is_synced = process.synced.index >= process.node.state().index;
                 assert!(is_synced, "a member stops before it has synced what it served");
                 // A failure is like a crash.

@@ -103,3 +103,11 @@ fn seeds_that_have_found_a_swing_pass() {
         assert_eq!(Case::draw(seed).run().err(), None, "{seed}");
     }
 }
+
+/// The operator removes a member during a check, and a leader commits in the moment of its stop.
+#[test]
+fn seeds_that_have_found_a_fault_of_the_simulator_pass() {
+    for seed in [60_536, 86_856] {
+        assert_eq!(Case::draw(seed).run().err(), None, "{seed}");
+    }
+}
