@@ -13,7 +13,8 @@ use super::failure::{ExitStatus, Failure};
 #[command(after_help = "\
 It starts three members on loopback, under a load like that of Kubernetes. Then
 one client misbehaves, and the leader is killed. The doctor and the console know
-only what the members have measured. Ctrl-C ends it, and deletes its data.
+only what the members have measured. At last the doctor's command contains that
+client. Ctrl-C ends the demo, and deletes its data.
 
 Example:
   laconic demo --open")]
@@ -41,13 +42,15 @@ mod served {
     use std::time::{Duration, Instant};
 
     use clap::{Args, Command};
+    use laconic_doctor::Diagnosis;
     use laconic_util::interrupt;
     use rustix::process::{Pid, Signal, getpid, kill_process};
 
     use crate::cli::demo::{DemoArguments, load};
     use crate::cli::failure::{ExitStatus, Failure};
+    use crate::cli::live::Source;
     use crate::cli::output::{complain, print};
-    use crate::cli::{cluster, console, doctor};
+    use crate::cli::{cluster, console, doctor, limit};
 
     /// The misbehaving client fills this in a few minutes.
     const QUOTA: &str = "--quota-backend-bytes=100000000";
@@ -90,6 +93,19 @@ mod served {
         kill_process(pid, Signal::KILL).map_err(|error| Failure::io(&file, error))
     }
 
+    /// Runs the command with which the doctor would contain the culprit.
+    fn contain(flag: &str) -> Result<(), Failure> {
+        let (evidence, period) = Source::open(&typed(&[flag])?, &[])?.load(typed(&[])?)?;
+        let troubles = Diagnosis::troubles(&evidence, period);
+        let Some(words) = troubles.iter().find_map(|trouble| trouble.containment.as_ref()) else {
+            return print("\nThe doctor has found no client to contain.\n");
+        };
+        print(&format!("\n$ {}\n\n", words.join(" ")))?;
+        let arguments = Vec::from_iter(words.iter().skip(2).map(String::as_str));
+        limit::run(&typed(&arguments)?)?;
+        print("\nThe controller is contained. Only its own writes fail, and the quota is safe.\n")
+    }
+
     fn play(arguments: &DemoArguments, folder: &Path, cluster: &Cluster) -> Result<(), Failure> {
         let endpoints =
             [0, 2, 4].map(|offset| format!("http://127.0.0.1:{}", arguments.port + offset));
@@ -124,6 +140,7 @@ mod served {
 
         print(&format!("\n$ laconic doctor {flag}\n\n"))?;
         doctor::run(&typed(&[&flag])?)?;
+        contain(&flag)?;
         print("\nThe load and the console go on. Ctrl-C ends the demo.\n")?;
         wait_until(cluster, || false);
         Ok(())

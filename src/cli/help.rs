@@ -4,7 +4,7 @@ use clap::Command;
 
 /// Each heading, and its commands.
 const GROUPS: [(&str, &str); 5] = [
-    ("Run a cluster", "demo cluster serve move backup doctor console top"),
+    ("Run a cluster", "demo cluster serve move backup limit doctor console top"),
     (
         "Take or teach the course",
         "lab sim list replica members hand-over profiles compare tune whatif",

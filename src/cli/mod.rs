@@ -18,6 +18,7 @@ mod help;
 mod import;
 mod lab;
 mod lexicon;
+mod limit;
 mod list;
 #[cfg(feature = "serve")]
 mod live;
@@ -82,6 +83,7 @@ enum Command {
     Serve(serve::ServeArguments),
     Move(moving::MoveArguments),
     Backup(backup::BackupArguments),
+    Limit(limit::LimitArguments),
     Doctor(doctor::DoctorArguments),
     Console(console::ConsoleArguments),
     Budget(budget::BudgetArguments),
@@ -235,6 +237,7 @@ pub fn main(mut arguments: Vec<OsString>) -> ExitCode {
         Command::Cluster(arguments) => cluster::run(&arguments),
         Command::Serve(arguments) => serve::run(&arguments),
         Command::Move(arguments) => moving::run(&arguments),
+        Command::Limit(arguments) => limit::run(&arguments),
         Command::Backup(arguments) => backup::run(&arguments),
         Command::Doctor(arguments) => doctor::run(&arguments),
         Command::Console(arguments) => console::run(&arguments),

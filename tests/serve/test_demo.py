@@ -23,6 +23,7 @@ def test_the_doctor_names_the_misbehaving_client_and_the_killed_leader(lab: Lab)
     (leader,) = re.findall(r"The leader, (m\d), is killed", story)
     assert "shop-operator" in verdict and "/registry/configmaps/shop/state" in verdict
     assert f"{leader} crashed or was killed" in verdict
+    assert "$ laconic limit /registry/configmaps/shop/state" in verdict
     (link,) = re.findall(r"(http://\S+) \(Ctrl-C", story)
     with urllib.request.urlopen(link) as page:
         assert page.status == 200

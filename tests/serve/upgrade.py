@@ -19,6 +19,7 @@ from members import (
     found,
     initial_cluster,
     leader_first,
+    run,
     until,
 )
 from rpc import Client, fails, put
@@ -116,6 +117,17 @@ def test_users_tokens_and_large_values_pass_between_the_versions(lab: Lab, relea
         for client in clients:
             check(client)
     assert all("received a snapshot" in member.process.log() for member in members)
+
+
+def test_r86_a_cluster_with_a_member_of_0_2_refuses_a_limit(lab: Lab) -> None:
+    new, old = members = [Member(lab), members_of(lab, "e561a3a")[0]]
+    found(members)
+    limit = LACONIC, "limit", "/a/", "--writes=9"
+    assert "version 0.2" in run(*limit, f"--endpoints={new.url}", status=4)
+    assert "upgrade it" in run(*limit, f"--endpoints={old.url}", status=4)
+    old.command[0] = LACONIC
+    old.restart()
+    until(lambda: "/a/" in run(*limit, f"--endpoints={new.url}", status=None))
 
 
 @pytest.mark.extended

@@ -69,7 +69,10 @@ impl Client {
             match answer {
                 Ok(answer) => return Ok(answer),
                 Err(error) => {
-                    self.connection = None;
+                    // A limit or a full quota says nothing against the connection.
+                    if code_of(&error) != Some(Code::ResourceExhausted) {
+                        self.connection = None;
+                    }
                     if !may_pass(&error) || began.elapsed() >= self.patience {
                         return Err(self.failure(&error));
                     }
@@ -101,6 +104,15 @@ impl Client {
 
     fn failure(&self, error: &Error) -> Failure {
         let text = error.to_string();
+        if code_of(error) == Some(Code::Unimplemented) {
+            return Failure::environment(
+                &self.url,
+                format!("{text}; it is etcd or an earlier Laconic, so upgrade it"),
+            );
+        }
+        if code_of(error) == Some(Code::InvalidArgument) && text.starts_with("laconic:") {
+            return Failure::input(&self.url, text);
+        }
         let lacks_root = ["permission denied", "user name is empty", "user name not found"];
         if lacks_root.iter().any(|cause| text.contains(cause)) {
             return Failure::input(&self.url, format!("{text}; this needs root: see --user"));

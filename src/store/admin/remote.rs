@@ -67,6 +67,16 @@ fn parse(bytes: &[u8]) -> Result<Observation, String> {
     parsed.filter(|it| !it.cluster.is_empty()).ok_or(FOREIGN.into())
 }
 
+/// The `failures` of these URLs in one line. A cause that several have stands once.
+fn summary(failures: &[(Url, String)]) -> String {
+    let cause = |(url, failure): &(Url, String)| failure.replacen(&format!("{url}: "), "", 1);
+    let parts = failures.chunk_by(|one, next| cause(one) == cause(next)).map(|same| {
+        let urls = Vec::from_iter(same.iter().map(|(url, _)| url.to_string()));
+        format!("{}: {}", urls.join(", "), cause(&same[0]))
+    });
+    Vec::from_iter(parts).join("; ")
+}
+
 impl Remote {
     /// Finds the members from those at `endpoints`.
     ///
@@ -95,8 +105,7 @@ impl Remote {
             }
         }
         if remote.members.is_empty() {
-            let failures = Vec::from_iter(remote.failed.into_iter().map(|(_, failure)| failure));
-            return Err(Failure::Environment(failures.join("; ")));
+            return Err(Failure::Environment(summary(&remote.failed)));
         }
         Ok(remote)
     }

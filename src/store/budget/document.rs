@@ -139,8 +139,8 @@ pub fn doctor(report: &Report) -> Vec<Block> {
     let diagnosis = &report.diagnosis;
     let mut blocks = answer(diagnosis);
     blocks.extend(list("This diagnosis is incomplete", report.problems.clone()));
-    blocks.extend(list("What to change", report.findings.iter().map(finding).collect()));
-    blocks.extend(overview(&diagnosis.symptoms, &diagnosis.member_states, &diagnosis.levels));
+    blocks.extend(list("What could be saved", report.findings.iter().map(finding).collect()));
+    blocks.extend(overview(diagnosis));
     blocks
 }
 

@@ -1,8 +1,8 @@
 //! How full everything is that can pile up or run out.
 
-use laconic_budget::words::capital;
-use laconic_doctor::{Diagnosis, LevelRow, about, stock_amount, stock_label};
-use laconic_history::Stock;
+use laconic_budget::words::{capital, count};
+use laconic_doctor::{Diagnosis, LevelRow, about, size, stock_amount, stock_label};
+use laconic_history::{PrefixLimit, Stock};
 
 use crate::markup::{Element, meter, tag};
 
@@ -45,6 +45,26 @@ fn level(row: &LevelRow, diagnosis: &Diagnosis) -> Element {
         .with(tag("span").class(format!("figure {tone}")).with(format!("{sign}{figure}")))
 }
 
+fn limit((place, limit): (usize, &PrefixLimit)) -> Element {
+    let PrefixLimit { prefix, bytes, max_bytes, writes, max_writes_per_second } = limit;
+    let mut figure = size(*bytes);
+    let mut bar = tag("span");
+    if *max_bytes > 0 {
+        figure += &format!(" of {}", size(*max_bytes));
+        bar = meter(*bytes as f64 / *max_bytes as f64, "");
+    }
+    let mut label = format!("Limit of {prefix}");
+    if *max_writes_per_second > 0 {
+        label += &format!(", {} a second", count(*max_writes_per_second));
+    }
+    tag("div")
+        .class("level limit")
+        .explained(format!("limit-{place}"), &format!("{} writes since it was set", count(*writes)))
+        .with(tag("span").with(label))
+        .with(bar)
+        .with(tag("span").class("figure").with(figure))
+}
+
 /// The levels at the end of the period; `None` if the members measure none.
 pub fn levels(diagnosis: &Diagnosis) -> Option<Element> {
     let mut rows = Vec::from_iter(diagnosis.levels.iter().filter(|row| row.value > 0));
@@ -52,5 +72,6 @@ pub fn levels(diagnosis: &Diagnosis) -> Option<Element> {
     let hint = tag("span").class("quiet").with("at the fullest member");
     let head = tag("div").class("head").with(tag("h2").with("Levels")).with(hint);
     let levels = rows.iter().map(|row| level(row, diagnosis));
+    let levels = levels.chain(diagnosis.prefix_limits.iter().enumerate().map(limit));
     (!rows.is_empty()).then(|| tag("section").with(head).with_all(levels))
 }

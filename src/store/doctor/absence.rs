@@ -152,8 +152,10 @@ fn missing(scene: &Scene, rank: u8, reason: &str, silence: Option<Silence>) -> S
         return suspect;
     }
     suspect.words = format!("{name} does not answer: it is down, or cannot be reached from here.");
-    suspect.advice =
-        format!("Start {name}. Its log and `laconic doctor FOLDER` may say why it ended.");
+    suspect.advice = format!(
+        "Start {name}. If it runs, check that its address is still that in `etcdctl member \
+         list`. Its log and `laconic doctor FOLDER` may say more."
+    );
     let latest = scene.latest_link_to(rank);
     let is_heard = latest.received_bytes + latest.probes + latest.tcp_delivered_bytes > 0;
     // An idle link carries nothing, but it would have closed if the process had ended.

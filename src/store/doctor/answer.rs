@@ -1,4 +1,4 @@
-//! The verdict, the troubles and the changes as a document. What is wrong now fits the first screen.
+//! The verdict, the troubles and the changes as a document. What is wrong now fits one screen.
 
 use laconic_budget::blocks::heading;
 use laconic_budget::{Block, text};

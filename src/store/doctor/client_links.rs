@@ -119,11 +119,13 @@ fn idle_timeout(client: &str, mut cuts: Vec<(Micros, u64)>) -> Option<Suspect> {
         words: format!(
             "Connections from {client} with open watches or other streams keep being closed from \
              the other end, each after {} of silence. That is the idle timeout of a proxy, a load \
-             balancer or a firewall.",
+             balancer or a firewall, unless the client is a job that always takes this long.",
             time(usual)
         ),
         advice: "Raise that timeout, or let the client send keep-alive pings more often.".into(),
         severity: warning_if(true),
+        // A member cannot tell the two apart, and no request has failed.
+        is_normal: true,
         ..Suspect::new(Kind::IdleTimeout, client.to_owned(), sightings)
     })
 }

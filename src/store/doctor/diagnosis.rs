@@ -1,6 +1,6 @@
 //! The steps of a diagnosis, in their order.
 
-use laconic_history::{Evidence, Period};
+use laconic_history::{Evidence, Period, PrefixLimit};
 use laconic_raft::Micros;
 use serde::Serialize;
 
@@ -34,6 +34,8 @@ pub struct Diagnosis {
     pub member_states: Vec<MemberRow>,
     /// What can pile up or run out.
     pub levels: Vec<LevelRow>,
+    /// The limits by prefix, as the members knew them last.
+    pub prefix_limits: Vec<PrefixLimit>,
 }
 
 /// These need only the evidence. Of two suspects that imply each other, the earlier one stays.
@@ -104,6 +106,10 @@ impl Diagnosis {
             symptoms: SymptomRow::all(&scene),
             member_states: MemberRow::all(&scene),
             levels: LevelRow::all(&scene),
+            prefix_limits: evidence
+                .authority()
+                .map(|it| it.prefix_limits.clone())
+                .unwrap_or_default(),
             troubles,
         }
     }

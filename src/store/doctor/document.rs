@@ -6,8 +6,9 @@ use laconic_budget::Block;
 use laconic_budget::blocks::{heading, table};
 use laconic_budget::words::{count, counted, number, percent};
 use laconic_history::counts::part;
-use laconic_history::{Holder, Stock};
+use laconic_history::{Holder, PrefixLimit, Stock};
 
+use crate::diagnosis::Diagnosis;
 use crate::phrases::{about, size, time, under};
 use crate::summary::{LevelRow, LinkRow, MemberRow, SymptomRow};
 
@@ -139,14 +140,29 @@ fn holders(row: &LevelRow) -> Option<String> {
     (!names.is_empty()).then(|| format!("{}: {}", stock_label(row.name), names.join(", ")))
 }
 
+/// The limits by prefix with their use.
+pub fn limits_table(limits: &[PrefixLimit]) -> Block {
+    let or_dash =
+        |limit: u64, show: fn(u64) -> String| if limit > 0 { show(limit) } else { "-".into() };
+    let row = |it: &PrefixLimit| {
+        let rate = or_dash(it.max_writes_per_second, count);
+        vec![it.prefix.clone(), size(it.bytes), or_dash(it.max_bytes, size), count(it.writes), rate]
+    };
+    table(
+        &["prefix", "holds", "may hold", "writes so far", "max writes/s"],
+        1,
+        limits.iter().map(row).collect(),
+    )
+}
+
 /// The tables of a diagnosis.
-pub fn overview(
-    symptom_rows: &[SymptomRow],
-    rows: &[MemberRow],
-    levels: &[LevelRow],
-) -> Vec<Block> {
-    let mut blocks = symptoms(symptom_rows);
-    blocks.extend(members(rows));
+pub fn overview(diagnosis: &Diagnosis) -> Vec<Block> {
+    let Diagnosis { member_states, levels, prefix_limits, .. } = diagnosis;
+    let mut blocks = symptoms(&diagnosis.symptoms);
+    blocks.extend(members(member_states));
+    if !prefix_limits.is_empty() {
+        blocks.extend([heading("Limits"), limits_table(prefix_limits)]);
+    }
     let levels = Vec::from_iter(levels.iter().filter(|row| row.value > 0));
     if !levels.is_empty() {
         let head = ["level", "highest at", "now", "of the limit", "trend", "left"];

@@ -87,6 +87,9 @@ fn consequence(effect: &Suspect, cause: &Suspect) -> Option<String> {
         Kind::MissingMember if is_on_its_links && effect.resource == Resource::None => {
             Some(format!("{member} does not answer at its client URL either."))
         }
+        Kind::Restart if cause.kind == Kind::CertificateExpired && cause.culprit == *member => {
+            Some(format!("{member} was restarted, which does not help."))
+        }
         // A member reads its certificates and resolves names anew when it starts.
         Kind::Restart if is_on_its_links && cause.kind == Kind::PeerUnreachable => {
             let could_not_serve = effect.span().length() > SECOND + SECOND;

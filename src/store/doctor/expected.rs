@@ -22,8 +22,13 @@ impl FromStr for Expected {
             Some((name, culprit)) => (name, Some(culprit.trim().to_owned())),
             None => (text, None),
         };
+        if culprit.as_deref() == Some("") {
+            return Err(format!("{text:?} lacks its culprit"));
+        }
         let kind = name.trim().replace('-', "_").parse();
-        let kind = kind.map_err(|_| format!("{name:?} is no trouble; see docs/troubles.md"))?;
+        let kind = kind.map_err(|_| {
+            format!("{name:?} is not in docs/troubles.md; give NAME=CULPRIT for each culprit")
+        })?;
         Ok(Expected { kind, culprit })
     }
 }

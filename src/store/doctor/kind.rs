@@ -90,6 +90,8 @@ pub enum Kind {
     DiskFull,
     /// An old alarm refuses puts
     AlarmNotDisarmed,
+    /// A limit refuses writes
+    PrefixLimited,
     /// The quota fills up
     QuotaFilling,
     /// A disk fills up

@@ -219,7 +219,7 @@ fn why_cut(link: &Link) -> String {
     if link.tcp_segments > 0 && link.tcp_retransmissions == 0 {
         "TCP saw no loss, so a proxy in between has held the data back.".to_owned()
     } else {
-        "Both were running, so the network has dropped their packets.".to_owned()
+        "They were running, so the network has dropped their packets.".to_owned()
     }
 }
 
@@ -228,7 +228,8 @@ fn why_cut(link: &Link) -> String {
 fn explain(scene: &Scene, worst: &Faulty, links: &str, odd: Option<u8>) -> (Kind, String, String) {
     let Faulty { link, seconds, .. } = worst;
     let (from, to) = (scene.name(worst.from), scene.name(worst.to));
-    let check = format!("Check the network {links}: firewall, routes, MTU and proxies.");
+    let check =
+        format!("Check the network {links}: firewall (peer port), routes, MTU and proxies.");
     match worst.fault {
         Fault::Rejected => {
             let odd = odd.map(|rank| scene.name(rank));

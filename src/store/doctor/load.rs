@@ -8,6 +8,7 @@ use laconic_history::counts::{Tally, part};
 use laconic_history::names::{alternatives, is_lease_of_kubernetes, is_of_kubernetes};
 use laconic_history::{Period, Slice, Use};
 
+use crate::containment::{self, Target};
 use crate::kind::Kind;
 use crate::past::is_new;
 use crate::phrases::{byte_rate, largest, list, rate, size, time, under};
@@ -307,6 +308,13 @@ impl Habit {
             is_normal: !is_alarming,
             ..Suspect::new(self.kind, culprit, periods.into_iter().map(Sighting::of).collect())
         };
+        let target = match self.kind {
+            Kind::HotKey => Some(Target::Key(&seen.all.what)),
+            Kind::HeavyWriter => Some(Target::Prefix(&seen.all.what)),
+            _ => None,
+        };
+        suspect.containment =
+            target.and_then(|it| containment::command(scene, &suspect, it, &seen.cluster));
         if is_encrypted {
             suspect.add("Kubernetes encrypts these values, so their controller cannot be named.");
         }

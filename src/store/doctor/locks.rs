@@ -22,8 +22,8 @@ fn suspect(sighting: Sighting, lock: &HeldLock) -> Suspect {
         ),
         subject: what.clone(),
         advice: format!(
-            "If that client hangs, stop it. Then `etcdctl lease revoke {lease:x}` frees the lock at \
-             once, and deletes all keys of that lease."
+            "If that client hangs, stop it. Then `etcdctl lease revoke {lease:x}` frees the lock \
+             at once, and deletes all keys of that lease."
         ),
         severity: Some(if *waiters >= MANY_WAITERS { Severity::Warning } else { Severity::Note }),
         ..Suspect::new(Kind::StuckLock, who.clone(), vec![sighting])

@@ -4,11 +4,12 @@
 use std::collections::BTreeMap;
 
 use laconic_budget::words::{count, counted};
-use laconic_history::{Event, Period};
+use laconic_history::{Event, Period, Slice, Stock};
 use laconic_raft::Micros;
 
+use crate::containment::is_plain;
 use crate::kind::Kind;
-use crate::past::HABIT_AGE;
+use crate::past::{HABIT_AGE, SHORTEST_PAST};
 use crate::phrases::under;
 use crate::scene::{SECOND, Scene};
 use crate::suspect::{Severity, Suspect};
@@ -24,17 +25,35 @@ fn deletion(scene: &Scene, at: Micros, event: &Event) -> Option<Suspect> {
         under(what),
         count(*left),
     );
-    suspect.advice = format!(
-        "If that was a mistake, stop all compaction. Until the next one, `etcdctl get --rev={}` \
-         still reads them.",
-        revision - 1
-    );
+    let history = |slice: &Slice| slice.levels.get(&Stock::History).map(|level| level.value);
+    let slices = scene.evidence.authority().map_or(&[][..], |member| &member.slices);
+    let (before, since) =
+        slices.split_at(slices.partition_point(|it| it.period.until < at).saturating_sub(1));
+    let prefix = if is_plain(what) { what } else { "''" };
+    let read = format!("`etcdctl get --prefix {prefix} --rev={}`", revision - 1);
+    suspect.advice = if since.is_sorted_by_key(history) {
+        format!(
+            "If that was a mistake, stop all compaction. Until the next one, {read} reads them."
+        )
+    } else {
+        format!(
+            "If that was a mistake, try {read}. The history was compacted since, so they may \
+             be only in a backup."
+        )
+    };
     suspect.subject.clone_from(what);
     // A job that cleans up does so again and again.
     suspect.is_normal = scene.past().flat_map(|slice| &slice.events).any(|(then, other)| {
         let Event::Deleted { what: same, keys: as_many, .. } = other else { return false };
         same == what && 2 * as_many >= *keys && 2 * then.0.abs_diff(at.0) >= HABIT_AGE.0
     });
+    // Or it removes what it has just added to a store that was in use without it.
+    let counts = before.iter().filter(|slice| slice.period.until + HABIT_AGE > at);
+    let without = counts.filter(|it| {
+        it.levels.get(&Stock::Keys).is_some_and(|it| (1..=left + keys / 10).contains(&it.value))
+    });
+    suspect.is_normal |=
+        without.map(|slice| slice.period.length().0).sum::<u64>() >= SHORTEST_PAST.0;
     if !LARGE_DELETION.is_reached(*keys, keys + left) {
         suspect.severity = Some(Severity::Note);
     }

@@ -87,8 +87,8 @@ pub fn largest(rows: &[Use], of: impl Fn(&Tally) -> u64) -> Option<&Use> {
     rows.iter().filter(|row| of(&row.tally) > 0).max_by_key(|row| of(&row.tally))
 }
 
-/// Who has written the most in `sum`, which is for the whole cluster, and that in a sentence.
-pub fn top_writer(sum: &Slice) -> Option<(String, String)> {
+/// The source that has written the most in `sum`, which is for the whole cluster, and its sentence.
+pub fn top_writer(sum: &Slice) -> Option<(Use, String)> {
     let mut writers = Vec::new();
     for Use { who, tally, .. } in sum.sources.iter().cloned() {
         Use { who, tally, ..Use::default() }.add_to(&mut writers);
@@ -105,7 +105,7 @@ pub fn top_writer(sum: &Slice) -> Option<(String, String)> {
     let place = key.map_or_else(|| under(&source.what), |key| format!(" to the key {}", key.what));
     let share = percent(part(written, sum.total.bytes_written).min(1.0));
     let words = format!("{} wrote {}{place}, {share} of the bytes.", source.who, size(written));
-    Some((source.who.clone(), words))
+    Some((source.clone(), words))
 }
 
 /// Why calls to the peer URL of the member `to` end with `error`, and what to do. `odd` is the one
@@ -113,7 +113,11 @@ pub fn top_writer(sum: &Slice) -> Option<(String, String)> {
 pub fn rejection(error: &str, to: &str, odd: Option<&str>) -> (String, String) {
     let sign = Sign::of(error);
     let whose = odd.unwrap_or("the members");
-    if sign.is_some_and(Sign::is_about_certificates) {
+    if sign == Some(Sign::ExpiredCertificate) {
+        let advice = "Renew the files of --peer-cert-file and --peer-key-file, on all members if \
+                      they have the same age.";
+        (format!("the peer certificate of {to} has expired"), advice.to_owned())
+    } else if sign.is_some_and(Sign::is_about_certificates) {
         let why = match odd {
             Some(odd) => format!("the peer certificate or the CA of {odd} does not fit"),
             None => "their peer certificates or CAs do not fit".to_owned(),

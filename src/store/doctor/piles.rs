@@ -12,7 +12,7 @@ use crate::phrases::{about, size, under};
 use crate::scene::{MINUTE, SECOND, Scene};
 use crate::suspect::{Suspect, span};
 use crate::thresholds::*;
-use crate::trend::{Growth, growth};
+use crate::trend::{Growth, growth, time_above};
 
 /// A client that still needs a lease renews it at least this often, in seconds.
 const LONGEST_RENEWAL_GAP: f64 = 200.0;
@@ -227,7 +227,8 @@ fn full_memory(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
     let level = last_level(scene, member, Stock::Memory)?;
     let share =
         NEARLY_FULL.is_reached(level.peak, level.limit).then(|| part(level.peak, level.limit))?;
-    let mut suspect = Suspect::warning(Kind::MemoryFull, member.state.name(), scene.end());
+    let period = time_above(scene.so_far(member), Stock::Memory, NEARLY_FULL)?;
+    let mut suspect = Suspect::warning(Kind::MemoryFull, member.state.name(), period);
     suspect.members = vec![member.state.rank];
     suspect.words = format!(
         "{} uses {} of its {} of memory.",

@@ -4,10 +4,12 @@ use laconic_budget::words::percent;
 use laconic_history::counts::{Storage, part};
 use laconic_history::{MemberHistory, Period, Slice, Stock};
 
+use crate::containment::{self, Target};
 use crate::kind::Kind;
-use crate::phrases::top_writer;
+use crate::phrases::{about, top_writer};
 use crate::scene::{SECOND, Scene};
 use crate::suspect::Suspect;
+use crate::trend::stopped_compaction;
 
 const COMPACT: &str = "`etcdctl compact $(etcdctl endpoint status -w fields | awk \
                        '/\"Revision\"/ {print $3; exit}')`";
@@ -74,9 +76,11 @@ fn add_storage(suspect: &mut Suspect, storage: &Storage) {
     }
 }
 
-/// The steps in their order. `then` is what must follow a compaction.
-fn advice(filling: &Filling, storage: Option<&Storage>, writer: &str, then: &str) -> String {
-    let stop = format!("Stop {writer} first, or the quota fills up again.");
+/// The steps in their order. If the quota `is_full`, its alarm must be disarmed too.
+fn advice(filling: &Filling, storage: Option<&Storage>, writer: &str, is_full: bool) -> String {
+    let [then, disarm] = [" and", ", and run"]
+        .map(|words| if is_full { format!("{words} {DISARM}") } else { String::new() });
+    let stop = format!("The quota fills up again unless you limit or stop {writer}.");
     let retention = filling.retention(storage.map_or(0, |storage| storage.live));
     let keep = retention.map(|time| {
         format!("`--auto-compaction-mode=periodic --auto-compaction-retention={time}`")
@@ -84,7 +88,7 @@ fn advice(filling: &Filling, storage: Option<&Storage>, writer: &str, then: &str
     match (storage, keep) {
         (Some(storage), _) if storage.live > storage.old => format!(
             "{stop} Delete what is not needed under {}, and run {COMPACT}{then}. If all is needed, \
-             set `--quota-backend-bytes={}` on all members.",
+             set `--quota-backend-bytes={}` on all members{disarm}.",
             storage.prefixes.first().map_or("any prefix", |(prefix, ..)| prefix),
             2 * filling.quota,
         ),
@@ -96,8 +100,8 @@ fn advice(filling: &Filling, storage: Option<&Storage>, writer: &str, then: &str
             format!("{stop} No useful history fits at its rate. Then run {COMPACT}{then}.")
         }
         (None, _) => format!(
-            "{stop} Delete what is not needed, and run {COMPACT}{then}. `laconic doctor --endpoints \
-             URL` shows what fills the quota now."
+            "{stop} Delete what is not needed, and run {COMPACT}{then}. `laconic doctor \
+             --endpoints URL` shows what fills the quota now."
         ),
     }
 }
@@ -114,11 +118,27 @@ pub fn add_holders<'a>(scene: &Scene<'a>, member: &'a MemberHistory, suspect: &m
         add_storage(suspect, storage);
     }
     let mut writer = "the busiest writers".to_owned();
-    if let Some((who, words)) = top_writer(&scene.sum(filling.period.widened(SECOND, SECOND))) {
+    let written = scene.sum(filling.period.widened(SECOND, SECOND));
+    if let Some((source, words)) = top_writer(&written) {
         suspect.add(&words);
-        writer.clone_from(&who);
-        suspect.culprit = who.into();
+        writer.clone_from(&source.who);
+        suspect.culprit = source.who.into();
+        // History that a retention can hold needs no limit.
+        if storage.is_some_and(|it| it.live > it.old || filling.retention(it.live).is_none()) {
+            suspect.containment =
+                containment::command(scene, suspect, Target::Prefix(&source.what), &written);
+        }
     }
-    let then = if is_full { format!(" and {DISARM}") } else { String::new() };
-    suspect.advice = advice(&filling, storage, &writer, &then);
+    suspect.advice = advice(&filling, storage, &writer, is_full);
+    if let Some((interval, pause)) = stopped_compaction(scene.so_far(member)) {
+        suspect.add(&format!(
+            "Compaction has stopped: it ran every {}, and last {} ago.",
+            about(interval.as_seconds()),
+            about(pause.as_seconds())
+        ));
+        suspect.advice.insert_str(0, "Start the job again that compacted the history. ");
+    }
+    if !suspect.was_seen_in(scene.end()) {
+        suspect.advice = "Nothing now. The doctor warns if it fills up again.".into();
+    }
 }

@@ -11,8 +11,8 @@ use crate::kind::Kind;
 use crate::phrases::{few, list, under};
 use crate::rewinds;
 use crate::scene::{GAP, LONGEST_BACKOFF, Scene};
-use crate::suspect::{Sighting, Suspect, runs_within, span};
-use crate::symptoms::Symptom;
+use crate::suspect::{Severity, Sighting, Suspect, runs_within, span};
+use crate::symptoms::{self, Symptom};
 use crate::thresholds::{FEW_ERRORS, MISTAKES, REPEATED_ERRORS, TOKEN_ERRORS};
 
 /// What one class of errors means.
@@ -60,7 +60,8 @@ const fn meaning(error: ErrorKind) -> Meaning {
             Kind::InvalidToken,
             TOKEN_ERRORS,
             "A client sends a token that has expired or is no longer valid",
-            "Let it log in again after this error, or raise --auth-token-ttl.",
+            "Let it log in again after this error, or raise --auth-token-ttl. For JWT, that is \
+             ttl= in --auth-token.",
         ),
         ErrorKind::Denied => (
             Kind::PermissionDenied,
@@ -74,6 +75,13 @@ const fn meaning(error: ErrorKind) -> Meaning {
             "A client uses a lease that has expired or was revoked, although the cluster answered \
              in time",
             "Let it renew earlier, give its leases a longer time, and take a new one after this.",
+        ),
+        ErrorKind::Limited => (
+            Kind::PrefixLimited,
+            1,
+            "A prefix is at the limit that was set for it",
+            "Correct that client, or change the limit with `laconic limit`. Below a limit on \
+             bytes, deleting keys and compacting makes room.",
         ),
         ErrorKind::TooManyWatchers => {
             (Kind::ManyWatchers, 1, "A member has all its watchers", "Raise --max-watchers.")
@@ -99,7 +107,7 @@ const fn meaning(error: ErrorKind) -> Meaning {
         ),
         ErrorKind::Stranger => (
             Kind::PeerRejected,
-            REPEATED_ERRORS,
+            FEW_ERRORS,
             "The peer port gets calls that it cannot accept",
             "Give a client the client URL. Correct the URLs or the certificate of a member.",
         ),
@@ -194,7 +202,10 @@ impl Class {
     fn incidents(self, errors: Vec<Symptom>) -> Vec<Symptom> {
         let least = meaning(self.error).least;
         let is_incident = |run: &Vec<Symptom>| {
-            let count: u64 = run.iter().map(Symptom::failed).sum();
+            // A client that tries each endpoint once has made one attempt.
+            let at = |rank| run.iter().filter(|it| it.member == rank).map(Symptom::failed).sum();
+            let ranks = BTreeSet::from_iter(run.iter().map(|symptom| symptom.member));
+            let count: u64 = ranks.into_iter().map(at).max().unwrap_or(0);
             // An old slice is long, and hides the gaps between its errors.
             let length = span(run.iter().map(|symptom| symptom.period)).length();
             least == 1 || count >= least.max(length.0 / self.gap().0 / 2)
@@ -250,6 +261,11 @@ fn suspect(scene: &Scene, class: Class, errors: Vec<Symptom>) -> Option<Suspect>
     if let Some((_, peer)) = learner.filter(|_| class.error == ErrorKind::Learner) {
         suspect.advice += &format!(" Or run `etcdctl member promote {:x}` at a voter.", peer.id);
     }
+    // The operator has asked for these errors, so they must not page.
+    if class.error == ErrorKind::Limited {
+        let harm = symptoms::words(scene, &errors);
+        return Some(Suspect { harm, severity: Some(Severity::Warning), ..suspect });
+    }
     Some(Suspect { symptoms: errors, is_involved: true, ..suspect })
 }
 
@@ -264,12 +280,20 @@ pub fn suspects(scene: &Scene, errors: Vec<Symptom>, expected: &[Expected]) -> V
     }
     let found = classes.into_iter().filter_map(|((class, _), all)| suspect(scene, class, all));
     let mut found = Vec::from_iter(found);
-    // A new password also ends the tokens of the old one.
-    let refused = span(found.iter().filter(|it| it.kind == Kind::WrongPassword).map(Suspect::span));
-    let is_effect = |it: &mut Suspect| it.kind == Kind::InvalidToken && it.was_seen_in(refused);
-    let effects = Vec::from_iter(found.extract_if(.., is_effect));
-    if let Some(cause) = found.iter_mut().find(|it| it.kind == Kind::WrongPassword) {
-        cause.symptoms.extend(effects.into_iter().flat_map(|effect| effect.symptoms));
-    }
+    fold_old_tokens(&mut found);
     found
+}
+
+/// A new password also ends the tokens of the old one. Errors of tokens at any other time have a
+/// cause of their own.
+fn fold_old_tokens(found: &mut Vec<Suspect>) {
+    let Some(cause) = found.iter().position(|it| it.kind == Kind::WrongPassword) else { return };
+    let refused = found[cause].span().widened(GAP, GAP);
+    let is_effect =
+        |it: &Suspect| it.kind == Kind::InvalidToken && it.span().joined(refused) == refused;
+    if let Some(effect) = found.iter().position(is_effect) {
+        let symptoms = std::mem::take(&mut found[effect].symptoms);
+        found[cause].symptoms.extend(symptoms);
+        found.remove(effect);
+    }
 }

@@ -156,7 +156,7 @@ fn remedy(failure: &str) -> &'static str {
             "Delete small files outside its data folder, which `du --inodes` finds"
         }
         Some(Sign::NoSpace) => "Free space on its disk, outside its data folder",
-        _ => "Remove the cause of that error",
+        _ => "Remove the cause that this error names",
     }
 }
 

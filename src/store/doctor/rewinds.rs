@@ -36,7 +36,8 @@ pub fn explain(scene: &Scene, suspect: &mut Suspect) {
         suspect.add("That happens after a restore from a backup, or a start with an old folder.");
         suspect.advice =
             "Its cache may be the last copy of the newer writes, so save those first. \
-                          Then restart it. A restore with --bump-revision makes all clients drop \
+                          Then restart it. A restore with \
+                          `--bump-revision=1000000000 --mark-compacted` makes all clients drop \
                           their caches by themselves."
                 .into();
     }

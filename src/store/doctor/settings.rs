@@ -127,7 +127,7 @@ fn endless_snapshots(scene: &Scene, rank: u8, suspects: &mut [Suspect]) -> Optio
     let mut suspect = Suspect::warning(Kind::LaggingMember, name, period);
     suspect.members = vec![rank];
     suspect.words = words;
-    suspect.advice = "Write less until it has caught up, or raise --snapshot-count.".into();
+    suspect.advice = "Write less until it has caught up.".into();
     Some(suspect)
 }
 

@@ -143,7 +143,14 @@ fn lapsed_leases(scene: &Scene, suspects: &[Suspect]) -> Option<Suspect> {
         let earlier = period.widened(GAP, Micros(0));
         (is_outage || other.kind == Kind::MassExpiry) && other.was_seen_in(earlier)
     };
-    if slices.is_empty() || suspects.iter().any(is_explained) {
+    // The members know why if they have refused the renewals. A member that has since been removed
+    // is no suspect, but the links to it were down.
+    let before = scene.sum(period.widened(GAP, Micros(0)));
+    let is_refusal =
+        |it: &Failures| it.operation.starts_with("keep-alive") && it.kind != ErrorKind::LeaseLost;
+    let was_hindered = before.errors.iter().any(is_refusal)
+        || before.links.values().any(|link| link.down_us >= SECOND.0);
+    if slices.is_empty() || was_hindered || suspects.iter().any(is_explained) {
         return None;
     }
     // Its client may notice only much later.
@@ -164,7 +171,9 @@ fn lapsed_leases(scene: &Scene, suspects: &[Suspect]) -> Option<Suspect> {
     let lost = errors.into_iter().filter(|failures| failures.kind == ErrorKind::LeaseLost);
     if let Some(Failures { who, operation, what, .. }) = lost.max_by_key(|failures| failures.count)
     {
-        suspect.sightings[0].period.until = scene.period.until;
+        let has_error = |it: &&Slice| it.errors.iter().any(|it| it.kind == ErrorKind::LeaseLost);
+        let last_use = scene.past().filter(has_error).map(|slice| slice.period.until).max();
+        suspect.sightings[0].period.until = period.until.max(last_use.unwrap_or_default());
         suspect.add(&format!(
             "Its keys are deleted, but {who} went on using it ({operation}{}).",
             under(&what)

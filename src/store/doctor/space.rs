@@ -12,7 +12,7 @@ use crate::quota::{DISARM, add_holders};
 use crate::scene::Scene;
 use crate::suspect::{Severity, Suspect, span};
 use crate::thresholds::{FORECAST_HOURS, FULL_DISK, FULL_QUOTA, Percent};
-use crate::trend::{Growth, USUAL_COMPACTION, lasting_growth};
+use crate::trend::{Growth, USUAL_COMPACTION, lasting_growth, time_above};
 
 /// A store below this part of its quota has room again.
 const ROOMY_QUOTA: Percent = Percent(60);
@@ -101,7 +101,8 @@ fn no_space(scene: &Scene) -> Option<Suspect> {
         );
         suspect.advice = format!("Run {DISARM}.");
     } else {
-        suspect.words = format!("The quota of {} is full, {alarm}.", size(quota.limit));
+        let state = if lasts { format!("is full, {alarm}") } else { "was full".to_owned() };
+        suspect.words = format!("The quota of {} {state}.", size(quota.limit));
         if let Some((_, other)) = quotas.iter().find(|(_, level)| level.limit > quota.limit) {
             let name = member.state.name();
             suspect
@@ -130,7 +131,9 @@ fn filling_quota(scene: &Scene, suspects: &mut [Suspect]) -> Option<Suspect> {
     if !is_nearly_full && forecast.is_none() {
         return None;
     }
-    let period = forecast.map_or(scene.end(), |(growth, _)| growth.period.joined(scene.end()));
+    let high = time_above(scene.so_far(member), Stock::Quota, FULL_QUOTA).unwrap_or(scene.end());
+    let period =
+        forecast.map_or(high.joined(scene.end()), |(growth, _)| growth.period.joined(scene.end()));
     let mut suspect = Suspect::warning(Kind::QuotaFilling, member.state.name(), period);
     suspect.words =
         format!("The store has {} of its quota of {}.", percent(share), size(level.limit));
@@ -174,7 +177,9 @@ fn filling_disk(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
     if !is_nearly_full && !lacks_room && forecast.is_none() {
         return None;
     }
-    let period = forecast.map_or(scene.end(), |(growth, _)| growth.period.joined(scene.end()));
+    let high = time_above(scene.so_far(member), Stock::Disk, FULL_DISK).unwrap_or(scene.end());
+    let period =
+        forecast.map_or(high.joined(scene.end()), |(growth, _)| growth.period.joined(scene.end()));
     let mut suspect = Suspect::warning(Kind::DiskFilling, member.state.name(), period);
     suspect.members = vec![member.state.rank];
     let words = disk_words(scene, member, level);
@@ -185,8 +190,9 @@ fn filling_disk(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
     if lacks_room {
         suspect.add("The member cannot catch up, because the leader's snapshot does not fit.");
     }
-    suspect.advice =
-        "Free space on that disk, outside the data folder. `du -x` shows what fills it.".into();
+    suspect.advice = "`du -x` shows what fills that disk. Delete no file of the data folder: \
+                      deleting keys and compacting makes that smaller."
+        .into();
     Some(suspect)
 }
 
@@ -277,10 +283,13 @@ fn damage(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
 
 /// Adds these suspects, and drops the writers that they name themselves.
 pub fn add_suspects(scene: &Scene, suspects: &mut Vec<Suspect>) {
-    let full = no_space(scene);
+    let mut full = no_space(scene);
     let is_full_now = full.as_ref().is_some_and(|full| full.was_seen_in(scene.end()));
-    if let Some(full) = full.as_ref().filter(|full| full.kind == Kind::QuotaFull) {
-        suspects.retain(|other| !is_writer(other, full));
+    if let Some(full) = full.as_mut().filter(|full| full.kind == Kind::QuotaFull) {
+        let writers = Vec::from_iter(suspects.extract_if(.., |other| is_writer(other, full)));
+        if full.containment.is_none() {
+            full.containment = writers.into_iter().find_map(|writer| writer.containment);
+        }
     }
     if !is_full_now {
         let filling = filling_quota(scene, suspects);

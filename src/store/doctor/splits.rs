@@ -7,11 +7,12 @@ use laconic_history::{Period, Sign};
 use crate::kind::Kind;
 use crate::phrases::list;
 use crate::scene::Scene;
-use crate::suspect::{Suspect, span};
+use crate::suspect::{Severity, Suspect, span};
 
-const ADVICE: &str = "Keep clients away from the side with the wrong data, and save a backup of \
-                      each side. Then replace its members: `etcdctl member remove`, `member add`, \
-                      and an empty folder with --initial-cluster-state=existing.";
+const ADVICE: &str = "Save a backup of each side, and compare their revisions and sizes with \
+                      `etcdctl endpoint status -w fields`. Keep clients away from the side with \
+                      the wrong data. Then replace its members: `etcdctl member remove`, \
+                      `member add`, and an empty folder with --initial-cluster-state=existing.";
 
 /// One refusal between two clusters.
 struct Refusal<'a> {
@@ -75,7 +76,7 @@ pub fn add_suspects(scene: &Scene, suspects: &mut Vec<Suspect>) {
         let new =
             || Suspect::warning(Kind::SplitCluster, scene.evidence.foreign.clone(), scene.end());
         split.get_or_insert_with(new).add(&format!(
-            "The endpoints are not of one cluster: {urls} has other data than the first one."
+            "The endpoints are not of one cluster: {urls} and the first one have different data."
         ));
     }
     let Some(mut split) = split else { return };
@@ -91,5 +92,9 @@ pub fn add_suspects(scene: &Scene, suspects: &mut Vec<Suspect>) {
     }
     split.sightings.sort_by_key(|sighting| sighting.period);
     split.advice = ADVICE.into();
+    // The clients that use these endpoints get different data.
+    if scene.is_now() && !scene.evidence.foreign.is_empty() {
+        split.severity = Some(Severity::Hurt);
+    }
     suspects.push(split);
 }

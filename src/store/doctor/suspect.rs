@@ -90,6 +90,8 @@ pub struct Suspect {
     pub harm: String,
     /// What to do.
     pub advice: String,
+    /// The words of the command that would contain its culprit.
+    pub containment: Option<Vec<String>>,
     /// How much it matters if it has hurt no client; `None`: it is not worth a word then.
     pub severity: Option<Severity>,
     /// Whether it is normal for this cluster. It is then a note, unless it has hurt clients.
@@ -125,6 +127,7 @@ impl Suspect {
             words: String::new(),
             harm: String::new(),
             advice: String::new(),
+            containment: None,
             severity: None,
             is_normal: false,
             is_shared: kind.is_shared(),

@@ -88,6 +88,8 @@ fn of_slice(scene: &Scene, member: u8, slice: &Slice) -> Vec<Symptom> {
     for failures in slice.errors.iter().filter(|it| Sign::of(&it.text) != Some(Sign::Split)) {
         let mut symptom = Symptom { failures: Some(failures.clone()), ..plain.clone() };
         match (failures.kind, slowest) {
+            // Another client has just done that compaction.
+            (ErrorKind::Compacted, _) if failures.operation == "compact" => continue,
             (ErrorKind::Unavailable, _) if was_joining => continue,
             (ErrorKind::TimedOut, Some(row)) => {
                 symptom.wait = row.wait;

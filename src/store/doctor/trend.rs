@@ -3,12 +3,16 @@
 use laconic_history::{Period, Slice, Stock};
 use laconic_raft::Micros;
 
+use crate::thresholds::Percent;
+
 /// Growth is looked for in these many last seconds, the longest first.
 const HORIZONS: [u64; 6] = [6 * 3_600, 3_600, 600, 120, 30, 10];
 const SHORTEST_SECONDS: f64 = 6.0;
 /// A forecast reaches at most this many times as far as the growth was seen.
 const REACH: f64 = 1_000.0;
 const DISK_REACH: f64 = 20.0;
+/// Compactions have stopped after this many of their intervals.
+const OVERDUE: u64 = 3;
 /// Kubernetes compacts this often.
 pub const USUAL_COMPACTION: Micros = Micros::from_seconds(300);
 
@@ -79,6 +83,22 @@ pub fn compactions(slices: &[Slice]) -> Vec<usize> {
     (1..slices.len()).filter(|at| history(&slices[*at]) < history(&slices[at - 1])).collect()
 }
 
+/// The interval of regular compactions and the time since the last, if they are overdue.
+pub fn stopped_compaction(slices: &[Slice]) -> Option<(Micros, Micros)> {
+    let [.., before, last] = compactions(slices)[..] else { return None };
+    let interval = slices[last].period.until.since(slices[before].period.until);
+    let pause = slices.last()?.period.until.since(slices[last].period.until);
+    (pause.0 > OVERDUE * interval.0).then_some((interval, pause))
+}
+
+/// The last time in `slices` throughout which `stock` had this `share` of its limit.
+pub fn time_above(slices: &[Slice], stock: Stock, share: Percent) -> Option<Period> {
+    let is_high = |slice: &&Slice| {
+        slice.levels.get(&stock).is_some_and(|it| share.is_reached(it.peak, it.limit))
+    };
+    slices.iter().rev().take_while(is_high).map(|slice| slice.period).reduce(Period::joined)
+}
+
 /// How the quota or the disk fills up in the long run. What each compaction frees does not count,
 /// unless `limit` is reached before the next one.
 pub fn lasting_growth(slices: &[Slice], stock: Stock, limit: u64) -> Option<Growth> {
@@ -89,7 +109,7 @@ pub fn lasting_growth(slices: &[Slice], stock: Stock, limit: u64) -> Option<Grow
         [.., before, _] => time_of(last).since(time_of(before)),
         _ => USUAL_COMPACTION,
     };
-    let has_stopped = time_of(slices.len() - 1).since(time_of(last)) > Micros(3 * interval.0);
+    let has_stopped = time_of(slices.len() - 1).since(time_of(last)) > Micros(OVERDUE * interval.0);
     let is_too_fast =
         |growth: &Growth| growth.seconds_until(limit).is_some_and(|it| it < interval.as_seconds());
     let recent = growth(&slices[last..], stock).filter(|it| has_stopped || is_too_fast(it));

@@ -33,6 +33,8 @@ pub struct Trouble {
     pub effect: String,
     /// What to do; empty if nothing.
     pub advice: String,
+    /// The words of the command that would contain the culprit, if there is one.
+    pub containment: Option<Vec<String>>,
     /// The members that it is about.
     pub members: Vec<String>,
     /// When it was seen, in order. There is at least one.
@@ -77,7 +79,8 @@ fn words(group: &Group, culprits: &Culprits) -> String {
     let mut words = join(told(group).map(|suspect| &suspect.words));
     let mut others = culprits.names().to_vec();
     others.retain(|name| !told(group).any(|suspect| suspect.culprit.names().contains(name)));
-    if others.is_empty() {
+    // A transfer has no victims.
+    if others.is_empty() || main.kind == Kind::Transfer {
         return words;
     }
     let others = few(&others);
@@ -87,6 +90,14 @@ fn words(group: &Group, culprits: &Culprits) -> String {
         format!(" This also concerns {others}.")
     };
     words
+}
+
+fn advice(group: &Group) -> String {
+    let commands = told(group).flat_map(|suspect| &suspect.containment);
+    let first = Vec::from_iter(
+        commands.map(|it| format!("Contain it with `{}`; puts beyond that fail.", it.join(" "))),
+    );
+    join(first.iter().chain(told(group).map(|suspect| &suspect.advice)))
 }
 
 impl Trouble {
@@ -123,7 +134,8 @@ impl Trouble {
             culprit,
             severity,
             effect: join([&suspects[0].harm].into_iter().chain(&effect)),
-            advice: join(told(group).map(|suspect| &suspect.advice)),
+            advice: advice(group),
+            containment: told(group).find_map(|suspect| suspect.containment.clone()),
             members: members.into_iter().map(|rank| scene.name(*rank)).collect(),
             periods: runs(seen, |period| *period).into_iter().map(span).collect(),
             has_unknown_start: suspects.iter().any(|suspect| suspect.has_unknown_start),

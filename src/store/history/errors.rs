@@ -19,6 +19,8 @@ pub enum ErrorKind {
     ShortDeadline,
     /// The alarm NOSPACE was active.
     NoSpace,
+    /// A limit of its prefix has refused the request.
+    Limited,
     /// The alarm CORRUPT was active.
     Corrupt,
     /// A value could not be read from the disk.
@@ -68,6 +70,7 @@ impl ErrorKind {
             NoLeader | CutOff | Stopped => ErrorKind::Unavailable,
             TooManyRequests => ErrorKind::Overloaded,
             NoSpace => ErrorKind::NoSpace,
+            PrefixFull | PrefixTooFast => ErrorKind::Limited,
             Corrupt => ErrorKind::Corrupt,
             Unreadable | Repairing | ResponseUnreadable => ErrorKind::Damaged,
             TooLarge | TooManyOps | ReadsTooMuch | ResponseTooLarge => ErrorKind::TooLarge,

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::counts::Observation;
 use crate::events::{Event, MachineKills};
+use crate::levels::PrefixLimit;
 use crate::period::Period;
 use crate::slice::Slice;
 
@@ -43,6 +44,8 @@ pub struct MemberHistory {
     pub suffered_before: Option<Micros>,
     /// When it last sent a whole backup.
     pub last_backup: Option<Micros>,
+    /// The limits by prefix.
+    pub prefix_limits: Vec<PrefixLimit>,
     /// Its next process compares this count, to learn whether it was killed.
     pub machine_kills: Option<MachineKills>,
     /// Its slices, in order. It did not run in a gap, or has lost that part in a crash.

@@ -154,6 +154,9 @@ impl Evidence {
             }
             member.slices.iter_mut().for_each(|slice| aliases.hide_slice(slice));
             member.machine_kills = None;
+            for limit in &mut member.prefix_limits {
+                aliases.hide_key(&mut limit.prefix);
+            }
         }
         aliases
     }

@@ -1,7 +1,9 @@
 //! Everything that can pile up or run out in a member.
 
+use laconic_mvcc::api::LimitUse;
 use serde::{Deserialize, Serialize};
 
+use crate::counts::printable_in_full;
 use crate::figures::is_default;
 
 /// Something that can pile up or run out.
@@ -82,6 +84,34 @@ impl Level {
         if later.peak >= self.peak {
             self.peak = later.peak;
             self.holders.clone_from(&later.holders);
+        }
+    }
+}
+
+/// The limit of a prefix, and its use. A limit of 0 is none.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PrefixLimit {
+    /// The prefix.
+    pub prefix: String,
+    /// What it holds, with its history.
+    pub bytes: u64,
+    /// What it may hold.
+    pub max_bytes: u64,
+    /// Its writes since the limit was set.
+    pub writes: u64,
+    /// How many it may have in a second.
+    pub max_writes_per_second: u64,
+}
+
+impl From<&LimitUse> for PrefixLimit {
+    fn from(LimitUse { limit, bytes, writes }: &LimitUse) -> PrefixLimit {
+        PrefixLimit {
+            prefix: printable_in_full(&limit.prefix),
+            bytes: *bytes,
+            max_bytes: limit.max_bytes,
+            writes: *writes,
+            max_writes_per_second: limit.writes_per_second,
         }
     }
 }

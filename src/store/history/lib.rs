@@ -35,7 +35,7 @@ pub use events::{Act, Ending, Event, MachineKills, MemoryKills};
 pub use evidence::{Absent, Evidence, MemberHistory};
 pub use figures::{Disk, Link, Processor, Standing, Work};
 pub use hiding::Aliases;
-pub use levels::{HeldLock, Holder, LateStream, Level, Stock};
+pub use levels::{HeldLock, Holder, LateStream, Level, PrefixLimit, Stock};
 pub use memory::{History, Packed};
 pub use meters::{ProbeMeter, WorkMeter};
 pub use node::NodeReading;

@@ -70,6 +70,8 @@ pub struct ReadHashes {
 pub struct ServedRequest {
     /// The name of its client.
     pub client: Arc<str>,
+    /// A number that differs between connections.
+    pub connection: u64,
     /// The controller of Kubernetes that has asked for it, if its value names one.
     pub controller: Option<Arc<str>>,
     /// What it does, if that can explain trouble that follows.

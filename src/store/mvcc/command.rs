@@ -40,7 +40,7 @@ pub struct Command {
     #[prost(fixed64, tag = "5")]
     pub seen_digest: u64,
     /// The change to make.
-    #[prost(oneof = "Write", tags = "6, 7, 8, 9, 10, 11, 12, 13, 14, 16, 18")]
+    #[prost(oneof = "Write", tags = "6, 7, 8, 9, 10, 11, 12, 13, 14, 16, 18, 20")]
     pub write: Option<Write>,
     /// Set if [`Write::is_deep`]. Without it, such a write is from `3281029`, which skipped it.
     #[prost(bool, tag = "17")]
@@ -181,6 +181,9 @@ pub enum Write {
     /// Changes users or roles.
     #[prost(message, tag = "18")]
     Auth(AuthWrite),
+    /// Sets or removes the limit of a prefix.
+    #[prost(message, tag = "20")]
+    Limit(Limit),
 }
 
 /// A granted lease.

@@ -198,6 +198,14 @@ pub enum Error {
     CannotSign,
     #[error("etcdserver: the first user or role needs all members to be running and upgraded")]
     NotUpgraded,
+    #[error("laconic: the first limit needs all members to be running, and none of version 0.2")]
+    LimitsNeedUpgrade,
+    #[error("laconic: there can be 64 limits, each for a prefix of 1 to 1,024 bytes")]
+    InvalidLimit,
+    #[error("laconic: prefix limit exceeded")]
+    PrefixFull,
+    #[error("laconic: prefix rate exceeded")]
+    PrefixTooFast,
     #[error("etcdserver: authentication was turned on; log in and open the stream again")]
     AuthTurnedOn,
     #[error("etcdserver: this member is cut off from its leader, and has not started the request")]

@@ -14,6 +14,7 @@
 //! - [`disk`] keeps the log and the snapshots in files. [`recovery`] founds a cluster from them.
 //! - [`etcd_file`] reads and writes etcd's snapshots, which are also our backups.
 
+pub mod admission;
 pub mod api;
 mod apply;
 mod chunks;

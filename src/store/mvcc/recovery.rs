@@ -22,22 +22,25 @@ pub fn with_whole_log(state: State, mut log: Log) -> Snapshot {
     Snapshot { base: log, state: replay(state, entries) }
 }
 
-/// The keys, leases, users and roles of `backup`, as the first snapshot of a cluster of `members`.
+/// The keys, leases, users and limits of `backup`, as the first snapshot of a cluster of `members`.
 /// A store that was closed for a move stays closed.
 pub fn restored(backup: State, members: &Members) -> Snapshot {
-    let State { index, keys, leases, auth, alarms, .. } = backup;
+    let State { index, keys, leases, auth, limits, alarms, .. } = backup;
     let alarms = Alarms::closed_if(alarms.is_closed());
     // The index goes on, because leases are told apart by the index of their grant.
     let index = index.max(1);
     let mut base = Log::default();
     base.push_row(index, Entry { term: 1, command: Arc::default() });
-    let state = State { index, keys, leases, auth, alarms, ..State::new(members.clone()) };
+    let state = State { index, keys, leases, auth, limits, alarms, ..State::new(members.clone()) };
     Snapshot { base, state }
 }
 
 /// Identifies the state from which a cluster starts. It is never 0.
 pub fn origin(state: &State) -> u64 {
     let mut numbers = vec![state.index, state.keys.digest(), state.keys.compacted() as u64];
+    for used in state.limits.all() {
+        numbers.push(xxh3_64(&used.limit.encode_to_vec()));
+    }
     for lease in state.leases.iter() {
         numbers.push(lease.id as u64);
         numbers.push(lease.ttl as u64);

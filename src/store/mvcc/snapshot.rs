@@ -15,7 +15,7 @@ use prost::Message;
 use crate::api::{AlarmMember, Bytes, KeyValue};
 use crate::chunks::{self, Chunks, Magic, invalid};
 use crate::command::Lease;
-use crate::state::{Auth, MAX_NUMBER, Members, RANKS, Restorer, State};
+use crate::state::{Auth, Limits, MAX_NUMBER, Members, RANKS, Restorer, State};
 use crate::values::{FileId, Numbers, Pinned, ValueFiles, Version};
 
 pub(crate) const MAGIC: &Magic = b"laconic state 1\n";
@@ -57,6 +57,8 @@ struct Head {
     digest: u64,
     #[prost(message, optional, tag = "7")]
     auth: Option<Auth>,
+    #[prost(message, optional, tag = "8")]
+    limits: Option<Limits>,
 }
 
 /// Every further chunk.
@@ -152,7 +154,7 @@ impl Snapshot {
 
     /// The first chunk.
     pub(crate) fn head(&self) -> Vec<u8> {
-        let State { keys, leases, members, auth, .. } = &self.state;
+        let State { keys, leases, members, auth, limits, .. } = &self.state;
         let rows = self.base.cleaned().map(|(through, entry)| Row {
             through,
             term: entry.term,
@@ -167,6 +169,7 @@ impl Snapshot {
             digest: keys.digest(),
             // Members of `3281029` must be able to read the snapshot of a cluster without users.
             auth: auth.is_used().then(|| Auth::clone(auth)),
+            limits: limits.is_used().then(|| Limits::clone(limits)),
         };
         head.encode_to_vec()
     }
@@ -229,6 +232,7 @@ impl Snapshot {
             alarms: head.alarms.into_iter().collect(),
             members: head.members.into(),
             auth: head.auth.unwrap_or_default().into(),
+            limits: head.limits.unwrap_or_default().into(),
         };
         Ok(Snapshot { base, state })
     }

@@ -27,6 +27,8 @@ pub struct Case {
     change_gap: Micros,
     /// Whether users, roles and permissions change, and the clients have names.
     has_users: bool,
+    /// Whether limits by prefix come and go.
+    has_limits: bool,
     /// The time of each fault, and the seed of its details.
     faults: Vec<(Micros, u64)>,
     condition: Option<Condition>,
@@ -94,7 +96,8 @@ impl Case {
         faults.sort();
         // This has its own random numbers, so a seed without users keeps its run.
         let has_users = RandomStream::new(seed, "users", 0).below(3) == 0;
-        Case { seed, setup, request_gap, change_gap, has_users, faults, condition }
+        let has_limits = seed % 20 == 1;
+        Case { seed, setup, request_gap, change_gap, has_users, has_limits, faults, condition }
     }
 
     /// Runs only the accidents of this case, which are a small part of its time.
@@ -133,6 +136,7 @@ impl Case {
         }
         add(&|case| case.condition = None);
         add(&|case| case.has_users = false);
+        add(&|case| case.has_limits = false);
         add(&|case| case.change_gap = NEVER);
         add(&|case| case.request_gap = NEVER);
         add(&|case| case.setup.bandwidth = u64::MAX);
@@ -146,6 +150,7 @@ impl Case {
         let parts = [
             self.condition.is_some(),
             self.has_users,
+            self.has_limits,
             self.change_gap < NEVER,
             self.request_gap < NEVER,
             self.setup.bandwidth < u64::MAX,
@@ -186,6 +191,9 @@ impl Case {
         if self.has_users {
             cluster.has_users = true;
             cluster.repeat(Micros::from_millis(200), FAULTS_END, Cluster::change_users);
+        }
+        if self.has_limits {
+            cluster.repeat(operator_gap, FAULTS_END, Cluster::change_limit);
         }
         for &(time, seed) in &self.faults {
             cluster.at(time, move |cluster| cluster.inject_fault(seed));

@@ -27,8 +27,18 @@ pub fn after_faults(cluster: &mut Cluster) {
     cluster.setup.bandwidth = u64::MAX;
     cluster.setup.max_value_bytes = 0;
     check_rest(cluster);
+    lift_limits(cluster);
     check_speed(cluster);
     check_space(cluster);
+}
+
+/// Removes the limits by prefix that are left, so that the later checks can write.
+fn lift_limits(cluster: &mut Cluster) {
+    for prefix in cluster.judge.model.latest().limits.clone().into_keys() {
+        let leader = cluster.leader().expect("a cluster at rest has a leader");
+        let limit = laconic_mvcc::api::Limit { prefix, ..Default::default() };
+        cluster.must_write(leader, laconic_mvcc::command::Write::Limit(limit));
+    }
 }
 
 /// Ends what a lasting condition has left, so that further checks meet fast machines.

@@ -193,6 +193,11 @@ impl Judge {
             && has_keys_of(point.revision)
             && state.leases.iter().eq(point.leases.values().copied());
         assert!(is_equal || self.expects_divergence, "the state at {} is wrong", state.index);
+        let limits =
+            state.limits.all().iter().map(|it| (&it.limit.prefix, it.limit.max_bytes, it.bytes));
+        let expected =
+            point.limits.iter().map(|(it, max)| (it, *max, self.model.bytes_under(point, it)));
+        assert!(limits.eq(expected), "the limits at {} are wrong", state.index);
         assert_eq!(Users::of(&state.auth), *point.users, "the users at {} are wrong", state.index);
         if self.members_at.last_key_value().is_none_or(|(last, _)| *last < state.index) {
             self.members = state.members.clone();

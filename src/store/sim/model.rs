@@ -19,6 +19,8 @@ pub struct Point {
     pub compacted: i64,
     pub leases: BTreeMap<i64, Lease>,
     pub users: Rc<Users>,
+    /// The bytes that each limited prefix may hold.
+    pub limits: BTreeMap<Bytes, u64>,
 }
 
 pub struct Model {
@@ -44,10 +46,34 @@ fn holds(keys: &Map, compare: &Compare) -> bool {
     [order.is_eq(), order.is_gt(), order.is_lt(), order.is_ne()][compare.result as usize]
 }
 
+const fn cost(key: &[u8], value: &[u8]) -> u64 {
+    (key.len() + value.len()) as u64 + 36
+}
+
+fn most_added(keys: &Map, prefix: &[u8], op: &RequestOp) -> u64 {
+    match &op.request {
+        Some(Request::Put(put)) if put.key.starts_with(prefix) => {
+            let kept = keys.get(&put.key).map(|old| &old.value);
+            let value = if put.ignore_value { kept } else { Some(&put.value) };
+            value.map_or(0, |value| cost(&put.key, value))
+        }
+        Some(Request::Txn(txn)) => {
+            let sum = |ops: &[RequestOp]| ops.iter().map(|op| most_added(keys, prefix, op)).sum();
+            u64::max(sum(&txn.success), sum(&txn.failure))
+        }
+        _ => 0,
+    }
+}
+
 impl Default for Model {
     fn default() -> Model {
-        let first =
-            Point { revision: 1, compacted: -1, leases: BTreeMap::new(), users: Rc::default() };
+        let first = Point {
+            revision: 1,
+            compacted: -1,
+            leases: BTreeMap::new(),
+            users: Rc::default(),
+            limits: BTreeMap::new(),
+        };
         Model { keys: vec![Map::new(); 2], points: vec![first] }
     }
 }
@@ -84,6 +110,12 @@ impl Model {
         write: &Write,
     ) -> Option<Result<Option<Response>, Error>> {
         Some(match *write {
+            Write::Limit(Limit { ref prefix, max_bytes, .. }) => {
+                point.limits.insert(prefix.clone(), max_bytes);
+                point.limits.retain(|_, max_bytes| *max_bytes > 0);
+                Ok(None)
+            }
+            Write::Keys(ref op) if self.exceeds_limit(point, keys, op) => Err(Error::PrefixFull),
             Write::Keys(ref op) => self.run(point, keys, op.request.as_ref()?).map(Some),
             Write::Compact(revision) if revision <= point.compacted => Err(Error::Compacted),
             Write::Compact(revision) if revision > point.revision => Err(Error::FutureRevision),
@@ -112,6 +144,22 @@ impl Model {
                 result.map(|()| None)
             }
             _ => return None,
+        })
+    }
+
+    /// The size of all versions under `prefix` that can be read at `point`.
+    pub fn bytes_under(&self, point: &Point, prefix: &[u8]) -> u64 {
+        let readable = &self.keys[point.compacted.max(0) as usize..=point.revision as usize];
+        let versions =
+            readable.iter().flat_map(Map::values).filter(|it| it.key.starts_with(prefix));
+        let distinct = BTreeMap::from_iter(versions.map(|it| ((&it.key, it.mod_revision), it)));
+        distinct.values().map(|it| cost(&it.key, &it.value)).sum()
+    }
+
+    fn exceeds_limit(&self, point: &Point, keys: &Map, op: &RequestOp) -> bool {
+        point.limits.iter().any(|(prefix, max_bytes)| {
+            let added = most_added(keys, prefix, op);
+            added > 0 && self.bytes_under(point, prefix) + added > *max_bytes
         })
     }
 

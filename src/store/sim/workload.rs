@@ -56,6 +56,19 @@ impl Cluster {
         }
     }
 
+    /// Sets or removes a limit. It is small, so that it refuses many puts.
+    pub fn change_limit(&mut self) {
+        let Some(host) = self.any_running() else { return };
+        let limit = Limit {
+            prefix: self.key(),
+            max_bytes: 70 * self.random.below(5),
+            writes_per_second: 0,
+        };
+        *self.counts.entry("limits changed").or_default() += 1;
+        let sender = self.any_sender();
+        self.ask_as(host, Call::Write(Write::Limit(limit)), sender);
+    }
+
     /// Lets one watcher read, usually from the same member as before.
     pub fn read_watch(&mut self) {
         let place = self.number(WATCHES) as usize;

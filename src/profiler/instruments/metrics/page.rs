@@ -84,6 +84,12 @@ impl Page {
         self.series(name, FamilyKind::Counter, "", help).push(line);
     }
 
+    /// Does the same for a gauge.
+    pub fn add_passing_gauge(&mut self, name: &str, help: &str, label: (&str, &str), value: u64) {
+        let line = format!("{name}{{{}=\"{}\"}} {value}\n", label.0, escaped(label.1));
+        self.series(name, FamilyKind::Gauge, "", help).push(line);
+    }
+
     /// The whole text.
     pub fn finish(self) -> String {
         let mut text = String::new();

@@ -64,7 +64,7 @@ fn explanation(error: &Error) -> Option<String> {
             date(not_after)
         ),
         CertificateError::NotValidYetContext { not_before, .. } => format!(
-            "its certificate is not valid before {}. Check the clocks of this machine and of the CA",
+            "its certificate is not valid before {}. Check the clocks of this machine and the CA",
             date(not_before)
         ),
         CertificateError::UnknownIssuer => {

@@ -152,14 +152,15 @@ impl Connection {
         responses.next().await?.ok_or("it sends no answer".into())
     }
 
-    /// Calls a `method` with an encoded `request`.
+    /// Calls a `method` with an encoded `request`. One that is not etcd's has its whole path.
     pub async fn stream(&self, method: &str, request: Vec<u8>) -> Result<Responses, Error> {
         let mut request = tonic::Request::new(request);
         if let Some(token) = &self.token {
             request.metadata_mut().insert("token", token.parse()?);
         }
         let origin = self.url.to_string().parse()?;
-        let path = format!("/etcdserverpb.{method}").parse()?;
+        let package = if method.starts_with('/') { "" } else { "/etcdserverpb." };
+        let path = format!("{package}{method}").parse()?;
         let client = Grpc::with_origin(Transport(self.sender.clone()), origin);
         let mut client = client.max_decoding_message_size(MAX_ANSWER_BYTES);
         let response = client.server_streaming(request, path, RawCodec).await.map_err(Refusal)?;

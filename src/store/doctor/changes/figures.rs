@@ -123,7 +123,7 @@ impl Figure {
 }
 
 impl Unit {
-    /// `from BEFORE to AFTER`, in this unit.
+    /// `from BEFORE to a mean of AFTER`, in this unit.
     pub(super) fn range(self, before: f64, after: f64) -> String {
         let [before, after] = [before, after].map(|value| match self {
             Unit::PerSecond | Unit::Count => number(value, usize::from(value < 10.0)),
@@ -132,7 +132,7 @@ impl Unit {
             Unit::Share => percent(value),
         });
         let is_rate = matches!(self, Unit::PerSecond | Unit::BytesPerSecond);
-        format!("from {before} to {after}{}", if is_rate { " a second" } else { "" })
+        format!("from {before} to a mean of {after}{}", if is_rate { " a second" } else { "" })
     }
 }
 

@@ -130,7 +130,7 @@ impl Candidate<'_> {
         let period = axis.period(&self.shift.steps);
         let is_ongoing = self.shift.steps.end == axis.steps();
         let mut words = format!(
-            "{} {} {} at {}",
+            "{} {} {} near {}",
             self.subject_words(&members),
             if self.shift.is_rise() { "rose" } else { "fell" },
             unit.range(before, after),

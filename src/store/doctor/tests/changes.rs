@@ -17,8 +17,8 @@ fn loaded(count: u64, length: u64, rate: fn(u64) -> u64) -> World {
 #[test]
 fn a_step_has_its_time_its_values_and_its_names() {
     let diagnosis = loaded(100, 1, |second| if second < 70 { 2 } else { 40 }).diagnose();
-    let words = "Requests (put under /jobs/) of 10.0.0.7 rose from 2 to 40 a second at 2023-11-14 \
-                 00:01:10 UTC.";
+    let words = "Requests (put under /jobs/) of 10.0.0.7 rose from 2 to a mean of 40 a second near \
+                 2023-11-14 00:01:10 UTC.";
     assert_eq!(Vec::from_iter(diagnosis.changes.iter().map(|it| &it.words)), [words]);
     assert_eq!(diagnosis.verdict.status, Status::Healthy);
 }

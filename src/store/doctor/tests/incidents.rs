@@ -1,4 +1,4 @@
-//! Replays the evidence that 0.2.0 has saved on real processes.
+//! Replays the evidence that was saved on real processes.
 
 use laconic_history::{Evidence, Period};
 
@@ -30,7 +30,7 @@ fn running_incidents_show_their_cause_and_are_not_over() {
         ("no_compaction", &[QuotaFull], "retention=30s"),
         ("ok_regions", &[DistantMember], "--profile=regions"),
         ("one_slow_ssd", &[SlowLeaderDisk], "slow: m2"),
-        ("runaway_objects", &[QuotaFull], "Stop cert-manager first"),
+        ("runaway_objects", &[QuotaFull], "limit /registry/cert-manager.io/certificatereq"),
         ("second_deleted", &[LostMajority, MissingMember], "Start m1"),
         ("shared_storage", &[SlowLeaderDisk], "may share a device"),
         ("too_many_ops", &[RequestTooLarge], "4 attempts"),
@@ -55,7 +55,28 @@ fn a_single_pause_is_over() {
 fn r74_a_disk_that_degrades_within_the_goal_is_only_a_change() {
     let change = &replay("disk_degrades", &[]).changes[0];
     assert_eq!((change.figure, change.members.len()), (Figure::SyncTime, 3));
-    assert!(change.words.contains("from 2.6 ms to 21 ms"), "{change:?}");
+    assert!(change.words.contains("from 2.6 ms to a mean of 21 ms"), "{change:?}");
+}
+
+#[test]
+fn a_mistyped_password_neither_pages_nor_hides_an_outage() {
+    replay("ok_mistyped_password", &[]);
+    assert!(replay("token_and_mistyped_password", &[InvalidToken, Restart]).verdict.is_ongoing);
+}
+
+#[test]
+fn jobs_that_take_locks_or_clean_up_are_healthy() {
+    replay("ok_locks", &[]);
+    replay("ok_two_compactors", &[]);
+    let troubles = replay("ok_batch", &[]).troubles;
+    assert!(troubles.iter().any(|trouble| trouble.advice.contains("was compacted since")));
+}
+
+#[test]
+fn a_compaction_that_has_stopped_is_named() {
+    assert!(
+        replay("compactor_stopped", &[QuotaFull]).troubles[0].words.contains("every 8 seconds")
+    );
 }
 
 #[test]

@@ -221,7 +221,7 @@ fn the_advised_retention_fits_the_rate() {
     assert!(advice(60_000, 0).contains("retention=1h"));
     assert!(advice(60_000, 400_000_000).contains("retention=30m"));
     assert!(advice(3_000_000, 0).contains("retention=1m"));
-    assert!(advice(60_000, 800_000_000).starts_with("Stop "));
+    assert!(advice(60_000, 800_000_000).contains("stop the busiest writers"));
 }
 
 #[test]

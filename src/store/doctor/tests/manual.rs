@@ -33,7 +33,7 @@ fn threshold(kind: Kind) -> String {
         DistantMember => format!("{FAR} for {LINK_SECONDS} s"),
         DistantClient => format!("{CLIENT_LINK_SECONDS} s; a habit"),
         LossyClientLink => format!("{CLIENT_LINK_LOSS} for {CLIENT_LINK_SECONDS} s"),
-        IdleTimeout => format!("{IDLE_CUTS} times"),
+        IdleTimeout => format!("{IDLE_CUTS} times; a note"),
         LaggingMember => format!("{MANY_SNAPSHOTS} within {LOOP_MINUTES} minutes"),
         Transfer => format!("a note; a warning for {MANY_MOVES} within {LOOP_MINUTES} minutes"),
         QuotaFilling => format!("{FULL_QUOTA}, or full within {FORECAST_HOURS} hours"),
@@ -41,7 +41,10 @@ fn threshold(kind: Kind) -> String {
         MemoryFull => format!("{NEARLY_FULL}"),
         ClosedForMove => "always; a note once it is open".to_owned(),
         MassDeletion => {
-            format!("a note; a warning for {LARGE_DELETION} of all keys, the first time")
+            format!(
+                "a note; a warning for {LARGE_DELETION} of all keys, unless they were new, or it \
+             is a routine"
+            )
         }
         MemberRemoved => format!("a note; a warning below {MIN_VOTERS} voters"),
         HugeRange => format!("{READ_MEGABYTES} MB a second; a habit"),
@@ -78,9 +81,11 @@ fn threshold(kind: Kind) -> String {
             format!("the last {RENEWAL_SHARE} of its life, at most {RENEWAL_DAYS} days")
         }
         ClockSkew => format!("{CLOCK_SKEW_SECONDS} s"),
-        CompactedRevision | ShortDeadline | WrongPassword => format!("{FEW_ERRORS} in a row"),
+        CompactedRevision | ShortDeadline | WrongPassword | PeerRejected => {
+            format!("{FEW_ERRORS} in a row")
+        }
         InvalidToken | NoCredentials => format!("{TOKEN_ERRORS} in a row"),
-        TlsRejected | PeerRejected => format!("{REPEATED_ERRORS} in a row"),
+        TlsRejected => format!("{REPEATED_ERRORS} in a row"),
         UnservedApi | BadRequests => format!("{MISTAKES} in a row"),
         BusyMember | SlowDiskReads | SlowWatcher | LateWatchEvents | SlowReader
         | FutureRevision | Unexplained => "only if clients are hurt".to_owned(),

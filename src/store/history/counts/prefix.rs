@@ -48,10 +48,15 @@ pub fn contains(parent: &str, child: &str) -> bool {
     child.len() > parent.len() && child.starts_with(parent) && parent.ends_with(['/', ':'])
 }
 
-/// `name` as text that no terminal interprets. Different names stay different.
+/// The start of `name` as text that no terminal interprets.
 pub fn printable(name: &[u8]) -> String {
+    printable_in_full(&name[..name.len().min(MAX_NAME_BYTES)])
+}
+
+/// All of `name` as such a text. Different names stay different.
+pub fn printable_in_full(name: &[u8]) -> String {
     let mut text = String::new();
-    for chunk in name[..name.len().min(MAX_NAME_BYTES)].utf8_chunks() {
+    for chunk in name.utf8_chunks() {
         for letter in chunk.valid().chars() {
             if matches!(letter, '"' | '\'') {
                 text.push(letter);

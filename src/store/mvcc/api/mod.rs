@@ -7,6 +7,7 @@ mod cluster;
 mod election;
 mod kv;
 mod lease;
+mod limit;
 mod nesting;
 mod watch;
 
@@ -15,6 +16,7 @@ pub use cluster::*;
 pub use election::*;
 pub use kv::*;
 pub use lease::*;
+pub use limit::*;
 pub use nesting::MAX_TXN_DEPTH;
 pub use prost::bytes::Bytes;
 pub use watch::*;

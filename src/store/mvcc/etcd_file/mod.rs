@@ -13,7 +13,7 @@ use std::io::{self, Read, Seek};
 
 use prost::Message;
 
-use crate::api::{AlarmMember, KeyValue, Role, User};
+use crate::api::{AlarmMember, KeyValue, Limit, Role, User};
 use crate::command::Lease;
 use crate::state::{Auth, NEVER_COMPACTED, Revision};
 use page::{HEADER_BYTES, MAGIC, Meta, damaged};
@@ -26,6 +26,8 @@ pub const MAX_REVISION: Revision = 1 << 60;
 const REVISION_BYTES: usize = 17;
 /// A compaction is scheduled first, and finished when its versions are gone.
 const COMPACTIONS: [&str; 2] = ["finishedCompactRev", "scheduledCompactRev"];
+/// A bucket of our own. etcd keeps it, and never reads it.
+const LIMITS: &str = "laconicLimits";
 
 /// All of a database but the versions.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -36,6 +38,8 @@ pub struct Head {
     pub leases: Vec<Lease>,
     /// The users and roles.
     pub auth: Auth,
+    /// The limits by prefix, in the order of their prefixes.
+    pub limits: Vec<Limit>,
     /// Whether a move has closed the store.
     pub is_closed: bool,
 }
@@ -130,11 +134,15 @@ pub fn write(
         pairs.sort();
         file.bucket(name, pairs.into_iter().map(Ok))?;
     }
+    if !head.limits.is_empty() {
+        let pair = |limit: &Limit| Ok((limit.prefix.to_vec(), limit.encode_to_vec()));
+        file.bucket(LIMITS, head.limits.iter().map(pair))?;
+    }
     file.finish().map(Layout)
 }
 
 fn small_buckets(head: &Head) -> [(&'static str, Vec<Pair>); 9] {
-    let Head { compacted, leases, auth, is_closed } = head;
+    let Head { compacted, leases, auth, is_closed, .. } = head;
     let pair = |key: &str, value: &[u8]| (key.as_bytes().to_vec(), value.to_vec());
     // Restoring replaces the configuration, the index and the term.
     let mut meta = vec![
@@ -217,6 +225,9 @@ impl<R: Read + Seek> Database<R> {
         for (_, value) in self.all("authRoles")? {
             let role: Role = decode(value)?;
             head.auth.roles.insert(role);
+        }
+        for (_, value) in self.all(LIMITS)? {
+            head.limits.push(decode(value)?);
         }
         for (key, _) in self.all("alarm")? {
             head.is_closed |= decode(key).is_ok_and(|it: AlarmMember| it == AlarmMember::CLOSED);

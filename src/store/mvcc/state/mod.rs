@@ -6,8 +6,8 @@
 //!
 //! - `keys` has the versions of the keys, and drops them after a compaction.
 //! - `txn` runs puts, deletions and transactions, `range` runs reads, and `read_limit` bounds both.
-//! - `leases`, `alarms`, `members` and `auth` are the small parts. `table` and `coverage` serve
-//!   `auth`.
+//! - `leases`, `alarms`, `members`, `limits` and `auth` are the small parts. `table` and `coverage`
+//!   serve `auth`.
 //! - `loader` fills a response, and `unread` leaves its slow parts to the client's own thread.
 //! - `restorer` builds the keys from a snapshot.
 
@@ -16,6 +16,7 @@ mod auth;
 mod coverage;
 mod keys;
 mod leases;
+mod limits;
 mod loader;
 mod members;
 mod range;
@@ -35,6 +36,7 @@ pub use auth::{Auth, ROOT};
 pub(crate) use coverage::{Access, Coverage};
 pub use keys::{Change, Keys, NEVER_COMPACTED, in_range};
 pub use leases::Leases;
+pub use limits::Limits;
 pub use members::{MAX_MEMBERS, Members, RANKS, Slot};
 pub(crate) use restorer::MAX_NUMBER;
 pub use restorer::Restorer;
@@ -70,6 +72,8 @@ pub struct State {
     pub members: Arc<Members>,
     /// The users and roles.
     pub auth: Arc<Auth>,
+    /// The limits by prefix.
+    pub limits: Arc<Limits>,
 }
 
 /// The result of a write.
@@ -93,6 +97,7 @@ impl State {
             alarms: Alarms::default(),
             members: Arc::new(members),
             auth: Arc::default(),
+            limits: Arc::default(),
         }
     }
 
@@ -223,6 +228,11 @@ impl State {
             Write::Compact(revision) => {
                 self.alarms.check_corruption()?;
                 self.keys.compact(revision)?;
+                Arc::make_mut(&mut self.limits).on_compaction(&self.keys);
+            }
+            Write::Limit(limit) => {
+                self.alarms.check_corruption()?;
+                Arc::make_mut(&mut self.limits).set(&self.keys, limit)?;
             }
             Write::Grant(request) => {
                 self.grant(Lease { id: request.id, ttl: request.ttl, granted: self.index })?;
@@ -255,6 +265,10 @@ impl State {
         if request.has_put() {
             self.alarms.check_space()?;
         }
+        let is_limited = self.limits.concerning(request).next().is_some();
+        if is_limited && self.limits.exceeded_by(&self.keys, request).is_some() {
+            return Err(Error::PrefixFull.into());
+        }
         // While a clone exists, each change copies its nodes. So most requests do without one.
         let before = looks_back(request).then(|| self.keys.clone());
         let loader = (client == Client::Here).then(|| Loader::lazy(ReadLimit::of(&self.keys)));
@@ -267,6 +281,9 @@ impl State {
             assert!(!self.keys.has_open_revision(), "a failed request has changed a key");
         }
         let answer = result?;
+        if is_limited && self.keys.has_open_revision() {
+            Arc::make_mut(&mut self.limits).on_revision(&self.keys);
+        }
         self.keys.close_revision(source);
         match answer {
             Answer::Built(draft) => Ok(Outcome::Keys(draft)),

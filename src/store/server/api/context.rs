@@ -9,6 +9,7 @@ use laconic_mvcc::state::State;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio_util::sync::CancellationToken;
 
+use super::admission::Admission;
 use crate::flags::Flags;
 use crate::member::audience::Audience;
 use crate::member::handle::Handle;
@@ -19,9 +20,6 @@ use crate::telemetry::account::{self, Profiler, ScanWait};
 use crate::telemetry::sensors::holdings::Holding;
 use crate::telemetry::sensors::meters::Meters;
 
-/// Each long read holds its result in memory, so only this many run at a time.
-const CONCURRENT_SCANS: usize = 8;
-
 /// What all calls of clients share. The public parts never change, or guard themselves.
 pub struct Api {
     pub node: Arc<Handle>,
@@ -29,14 +27,13 @@ pub struct Api {
     pub profiler: Arc<Profiler>,
     pub meters: Arc<Meters>,
     pub audience: Arc<Audience>,
+    pub admission: Admission,
     pub passwords: Passwords,
     pub tokens: Tokens,
     /// Cancelled when this member stops taking clients.
     pub stopping: CancellationToken,
     /// Room for watchers.
     watchers: Semaphore,
-    /// Room for reads that may take long.
-    scans: Arc<Semaphore>,
 }
 
 impl Api {
@@ -46,16 +43,17 @@ impl Api {
         telemetry: &Telemetry,
         tokens: Tokens,
     ) -> Arc<Api> {
+        let audience = Arc::<Audience>::default();
         Arc::new(Api {
+            admission: Admission::new(node.clone(), audience.clone(), telemetry.profiler.clone()),
             node,
             profiler: telemetry.profiler.clone(),
             meters: telemetry.meters.clone(),
-            audience: Arc::default(),
+            audience,
             passwords: Passwords::new(flags.bcrypt_cost),
             tokens,
             stopping: CancellationToken::new(),
             watchers: Semaphore::new(flags.max_watchers as usize),
-            scans: Arc::new(Semaphore::new(CONCURRENT_SCANS)),
             flags,
         })
     }
@@ -79,15 +77,16 @@ impl Api {
         &self,
         read: impl FnOnce(&State) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
-        let was_behind_others = self.scans.available_permits() == 0;
+        let mut ticket = self.admission.scan();
+        let was_behind_others = ticket.must_wait();
         let asked_at = self.profiler.clock.now();
-        let permit = self.scans.clone().acquire_owned().await;
+        ticket.wait().await?;
         let wait = ScanWait { asked_at, admitted_at: self.profiler.clock.now(), was_behind_others };
         let view = self.node.view();
         let account = account::current();
         let scan = move || {
-            // The thread keeps the permit, so a client that leaves cannot start more of them.
-            let _permit = permit;
+            // The thread keeps the ticket, so a client that leaves cannot start more of them.
+            let _ticket = ticket;
             match account {
                 Some(account) => account.run_scan(wait, || read(&view.state)),
                 None => read(&view.state),

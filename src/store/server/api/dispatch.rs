@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 use std::io::{self, Cursor};
 use std::pin::pin;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -53,6 +53,9 @@ const CONNECTION_WINDOW_BYTES: u32 = 256 << 20;
 const MAX_RESETS: usize = 100_000;
 /// A GOAWAY frame whose last stream is 0: no call was started. hyper cannot send it.
 const NOTHING_STARTED: &[u8] = b"\0\0\x20\x07\0\0\0\0\0\0\0\0\0\0\0\0\0this member is not ready";
+
+/// How many connections there have been.
+static CONNECTIONS: AtomicU64 = AtomicU64::new(0);
 
 /// What a port offers.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -128,6 +131,7 @@ impl ClientService {
             service: self,
             client: Client {
                 name,
+                connection: CONNECTIONS.fetch_add(1, Ordering::Relaxed),
                 credentials,
                 visit: visit.clone(),
                 streams: info.streams.clone(),

@@ -1,6 +1,6 @@
 //! Answers a scrape. The gauges here are read from a view, so they cost the driver nothing.
 
-use laconic_history::Detail;
+use laconic_history::{Detail, PrefixLimit};
 use laconic_instruments::metrics::exposition::Format;
 use laconic_instruments::metrics::{MetricsHandle, Page};
 use laconic_mvcc::api::alarm;
@@ -17,9 +17,13 @@ pub fn render(api: &Api, recorded: &MetricsHandle, format: Format) -> String {
     set_state(api);
     set_members(api);
     set_alarms(api);
+    for (gate, count) in api.admission.waiting() {
+        gauge!(WAITING, "gate" => gate).set(count as f64);
+    }
     let mut page = Page::new(format);
     recorded.add_to(&mut page);
     add_busiest(api, &mut page);
+    add_limits(api, &mut page);
     page.finish()
 }
 
@@ -67,6 +71,26 @@ fn set_members(api: &Api) {
             gauge!(ACTIVE_PEERS, "Local" => own.clone(), "Remote" => other.clone())
                 .set(u8::from(is_active));
         }
+    }
+}
+
+/// Adds the series of the limits by prefix. A limit can be removed, so no recorder keeps them.
+fn add_limits(api: &Api, page: &mut Page) {
+    for limit in api.node.view().state.limits.all().iter().map(PrefixLimit::from) {
+        let label = ("prefix", limit.prefix.as_str());
+        for (family, help, value) in [
+            (LIMIT_BYTES, "What a limited prefix holds.", limit.bytes),
+            (LIMIT_MAX_BYTES, "What it may hold, or 0.", limit.max_bytes),
+            (LIMIT_MAX_WRITES, "Its highest rate of writes, or 0.", limit.max_writes_per_second),
+        ] {
+            page.add_passing_gauge(family, help, label, value);
+        }
+        page.add_passing_counter(
+            LIMIT_WRITES,
+            "The writes of a limited prefix.",
+            label,
+            limit.writes,
+        );
     }
 }
 

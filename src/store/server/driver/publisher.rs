@@ -6,6 +6,7 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use laconic_history::Event;
 use laconic_history::counts::member_name;
 use laconic_mvcc::api::alarm;
+use laconic_mvcc::frame::{LIMITS_SINCE, USERS_SINCE};
 use laconic_mvcc::node::Node;
 use laconic_mvcc::state::{Members, State};
 use laconic_raft::Member;
@@ -78,7 +79,12 @@ impl Publisher {
             LinkState::Open { version } => {
                 view.connected.insert(member);
                 view.unreachable.remove(member);
-                if version > 1 {
+                if version >= LIMITS_SINCE {
+                    view.without_limits.remove(member);
+                } else {
+                    view.without_limits.insert(member);
+                }
+                if version >= USERS_SINCE {
                     view.not_upgraded.remove(member);
                 } else {
                     view.not_upgraded.insert(member);

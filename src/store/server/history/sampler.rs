@@ -300,6 +300,7 @@ impl Sampler {
             open_files: getrlimit(Resource::Nofile).current.filter(|_| is_short_of_files),
             last_backup: self.telemetry.meters.last_backup(),
             machine_kills: machine_kills(),
+            prefix_limits: self.handle.view().state.limits.all().iter().map(Into::into).collect(),
             now,
             clock_ahead_us: unix_now().0 as i64 - now.0 as i64,
             ..MemberHistory::default()

@@ -10,7 +10,7 @@ use laconic_mvcc::api::KeyValue;
 use laconic_mvcc::etcd_file::{Database, Head, MAX_REVISION, is_database};
 use laconic_mvcc::recovery;
 use laconic_mvcc::snapshot::Snapshot;
-use laconic_mvcc::state::{Alarms, Keys, Members, Restorer, Revision, State};
+use laconic_mvcc::state::{Alarms, Keys, Limits, Members, Restorer, Revision, State};
 use laconic_mvcc::values::ValueFiles;
 use ring::digest::{Context, SHA256, SHA256_OUTPUT_LEN};
 
@@ -125,13 +125,15 @@ impl Reader<'_> {
             check_hash(&mut file)?;
         }
         let mut database = Database::open(file)?;
-        let Head { mut compacted, leases, auth, is_closed } = database.head()?;
+        let Head { mut compacted, leases, auth, limits, is_closed } = database.head()?;
         if self.bump > 0 {
             let last = database.versions()?.try_fold(1, |_, it| it.map(|it| it.mod_revision))?;
             compacted = self.bumped(compacted.max(last))?;
         }
+        let keys = self.keys_of(compacted, database.versions()?)?;
         Ok(State {
-            keys: self.keys_of(compacted, database.versions()?)?,
+            limits: Limits::on(&keys, limits).map_err(io::Error::other)?.into(),
+            keys,
             leases: leases.into_iter().collect(),
             auth: auth.into(),
             alarms: Alarms::closed_if(is_closed),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use laconic_mvcc::Error;
 use laconic_mvcc::api::{AlarmRequest, alarm, alarm_action};
 use laconic_mvcc::command::{Caller, Write};
-use laconic_mvcc::frame::{Query, ReadResult};
+use laconic_mvcc::frame::{Query, ReadResult, USERS_SINCE};
 use laconic_mvcc::node::Node;
 use laconic_mvcc::state::Outcome;
 use laconic_mvcc::values::ValueFiles;
@@ -88,6 +88,24 @@ impl Handle {
 
     pub fn has_users_or_roles(&self) -> bool {
         self.views.borrow().state.auth.is_used()
+    }
+
+    pub fn has_limits(&self) -> bool {
+        !self.views.borrow().state.limits.all().is_empty()
+    }
+
+    /// Whether every member that has ever served is connected in time, and has this `version` of
+    /// the peer protocol. Any other cannot serve before it has announced its client URLs, and is
+    /// refused from then on.
+    pub async fn do_all_speak(&self, version: u32) -> bool {
+        let are_connected = |view: &View| {
+            let mut members = view.state.members.current();
+            members.all(|(rank, it)| it.client_urls.is_empty() || view.connected.contains(rank))
+        };
+        let is_known = self.until(are_connected).await.is_ok();
+        let view = self.view();
+        let older = if version > USERS_SINCE { view.without_limits } else { view.not_upgraded };
+        is_known && view.state.members.current().all(|(rank, _)| !older.contains(rank))
     }
 
     /// Sends the driver an `event` that has a reply, and waits for that.

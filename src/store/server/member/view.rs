@@ -1,5 +1,6 @@
 //! What the other threads see of the node.
 
+use laconic_mvcc::frame::{LIMITS_SINCE, USERS_SINCE};
 use laconic_mvcc::node::Node;
 use laconic_mvcc::state::State;
 use laconic_raft::{Configuration, Index, Member, MemberSet, Term};
@@ -23,6 +24,8 @@ pub struct View {
     pub unreachable: MemberSet,
     /// The members that spoke version 1 of the peer protocol when they were last connected.
     pub not_upgraded: MemberSet,
+    /// Those that spoke a version without limits by prefix.
+    pub without_limits: MemberSet,
     /// Whether this member has caught up since its start.
     pub is_ready: bool,
 }
@@ -41,7 +44,19 @@ impl View {
             connected: MemberSet::only(me),
             unreachable: MemberSet::EMPTY,
             not_upgraded: MemberSet::EMPTY,
+            without_limits: MemberSet::EMPTY,
             is_ready: false,
+        }
+    }
+
+    /// Why a member with this `version` of the peer protocol must be refused, if it must.
+    pub fn refusal_of(&self, version: u32) -> Option<&'static str> {
+        if version < USERS_SINCE && self.state.auth.is_used() {
+            Some("the cluster has users or roles, so every member needs a newer Laconic")
+        } else if version < LIMITS_SINCE && self.state.limits.is_used() {
+            Some("this cluster has had limits, so each member must be newer than 0.2")
+        } else {
+            None
         }
     }
 

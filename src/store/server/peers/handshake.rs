@@ -21,8 +21,6 @@ use crate::security::tls::Tls;
 use crate::telemetry::metrics::{self, families};
 
 pub const MAGIC: &[u8; 15] = b"laconic peer 1\n";
-/// Why a member of version 1 is refused. It would ignore permissions, and serve every client.
-pub const TOO_OLD: &str = "the cluster has users or roles, so every member needs a newer Laconic";
 const MAX_HELLO_BYTES: u32 = 1 << 20;
 /// The kind of error for a call that a process has taken, and has not answered.
 pub const UNANSWERED: ErrorKind = ErrorKind::ResourceBusy;

@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::blocking::Blocking;
 use super::certificate::may_act_as;
-use super::handshake::{Hello, MAGIC, TOO_OLD, Welcome, read_message, write_message};
+use super::handshake::{Hello, MAGIC, Welcome, read_message, write_message};
 use super::outbound::Peers;
 use super::wire::Receiver;
 use crate::connections::listen::{Connection, ConnectionInfo, HANDSHAKE_TIMEOUT, Serve, reject};
@@ -154,8 +154,8 @@ impl Peers {
         if self.handle.view().is_removed(rank, slot.since) {
             return Admission::Removed;
         }
-        if hello.version < 2 && self.handle.has_users_or_roles() {
-            return Admission::Refused(TOO_OLD.to_owned());
+        if let Some(reason) = self.handle.view().refusal_of(hello.version) {
+            return Admission::Refused(reason.to_owned());
         }
         if !may_act_as(&self.handle, &self.flags, self.tls.as_ref(), caller, rank, slot).await {
             return Admission::Refused(format!(

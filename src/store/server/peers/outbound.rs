@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{Instrument, Span};
 
 use super::blocking::{Blocking, SILENCE_TIMEOUT};
-use super::handshake::{Dialled, Hello, TOO_OLD, dial, write_message};
+use super::handshake::{Dialled, Hello, dial, write_message};
 use super::meter::LinkMeter;
 use super::wire::{MAX_FRAME_BYTES, translate, watch_receipts};
 use crate::flags::Flags;
@@ -266,8 +266,8 @@ impl Peers {
         if let Some(conflict) = identity.origin.conflict(welcome.origin) {
             return Err(io::Error::other(conflict));
         }
-        if welcome.version < 2 && self.handle.has_users_or_roles() {
-            return Err(io::Error::other(TOO_OLD));
+        if let Some(reason) = self.handle.view().refusal_of(welcome.version) {
+            return Err(io::Error::other(reason));
         }
         welcome.version = welcome.version.max(1);
         Ok(dialled)
@@ -372,13 +372,13 @@ impl Peers {
     }
 
     /// Ends when a member that speaks `version` must be refused. One that has never served may be
-    /// connected when the cluster gets its first user (rule R63).
+    /// connected when the cluster gets its first user or limit (rules R63 and R86).
     pub(super) async fn until_too_old(&self, version: u32) {
-        if version >= 2 {
+        if version >= VERSION {
             return std::future::pending().await;
         }
         let mut views = self.handle.subscribe_to_views();
-        let _ = views.wait_for(|view| view.state.auth.is_used()).await;
+        let _ = views.wait_for(|view| view.refusal_of(version).is_some()).await;
     }
 
     async fn report(&self, rank: Member, state: LinkState) {

@@ -18,7 +18,7 @@ use crate::values::{Damage, Generation, Revision, ValueFiles, Values, Version};
 pub const OVERHEAD_BYTES: u64 = 400;
 /// What a version or a deletion costs towards the quota besides its key and value. It takes at
 /// least that in etcd's database, so a store that fits a quota there fits it here (rule R76).
-const QUOTA_OVERHEAD_BYTES: u64 = 36;
+pub const QUOTA_OVERHEAD_BYTES: u64 = 36;
 /// About what a version takes in a state file, besides its key.
 const RECORD_BYTES: u64 = 24;
 
@@ -134,7 +134,7 @@ pub struct Keys {
 }
 
 /// What `version` costs towards the quota.
-fn quota_bytes(version: &Version) -> u64 {
+pub fn quota_bytes(version: &Version) -> u64 {
     version.key().len() as u64 + version.numbers().value_bytes + QUOTA_OVERHEAD_BYTES
 }
 

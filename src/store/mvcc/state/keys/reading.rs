@@ -224,6 +224,16 @@ impl Keys {
         live.chain(old.map(|version| (version, quota_bytes(version), false)))
     }
 
+    /// What the versions under `prefix` cost towards the quota, without those that are compacted.
+    pub(in crate::state) fn bytes_under(&self, prefix: &[u8]) -> u64 {
+        let is_under = |version: &Version| version.key().starts_with(prefix);
+        let live = self.live.iter_from(self.find_live(prefix).0).take_while(|it| is_under(it));
+        let replaced = self.replaced.iter_from(self.find_replaced(prefix, 0).0);
+        let replaced = replaced.take_while(|old| is_under(&old.version));
+        let visible = replaced.filter(|old| old.at > self.compacted).map(|old| &old.version);
+        live.chain(visible).map(quota_bytes).sum()
+    }
+
     /// Every version that a read or a watcher can still get from this state. A save keeps the
     /// files that have their values.
     pub(crate) fn readable(&self) -> impl Iterator<Item = &Version> {

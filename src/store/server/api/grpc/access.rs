@@ -256,7 +256,8 @@ pub async fn write_as(api: &Api, write: Write, caller: Option<Caller>) -> Result
     let may_be_enabled = caller.is_none() && api.node.has_users_or_roles();
     // The copy is for a second attempt. A cluster without users never pays for it.
     let copy = may_be_enabled.then(|| Box::new(write.clone()));
-    match (api.node.write_as(write, caller).await, copy) {
+    let bytes = write.encoded_len();
+    match (api.admission.write(bytes, || api.node.write_as(write, caller)).await, copy) {
         // Authentication was turned on just before the write, which therefore had no effect.
         (Err(Error::UserEmpty), Some(write)) => {
             let caller = check_keys(api, &api.node.view().state, write.need()).await?;

@@ -6,13 +6,13 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::{AuthChange, Write};
+use laconic_mvcc::frame::USERS_SINCE;
 use laconic_mvcc::permissions::Need;
 use laconic_mvcc::state::{Auth, ROOT};
 
 use super::access::{self, CREDENTIALS};
 use super::{kv, users};
 use crate::api::context::Api;
-use crate::member::view::View;
 use crate::security::auth::new_key;
 use crate::telemetry::account;
 
@@ -33,24 +33,12 @@ async fn change(api: &Api, change: AuthChange) -> Changed {
             if !trial.auth.is_used() {
                 return Ok(HeaderResponse { header: api.header() });
             }
-            until_upgraded(api).await?;
+            if !api.node.do_all_speak(USERS_SINCE).await {
+                return Err(Error::NotUpgraded);
+            }
         }
     }
     kv::write(api, write).await
-}
-
-/// Waits until every member that has ever served is connected, and speaks the current protocol.
-/// Any other cannot serve before it has announced its client URLs, and is refused from then on.
-async fn until_upgraded(api: &Api) -> Result<(), Error> {
-    let are_connected = |view: &View| {
-        let mut members = view.state.members.current();
-        members.all(|(rank, member)| member.client_urls.is_empty() || view.connected.contains(rank))
-    };
-    let known = api.node.until(are_connected).await;
-    let view = api.node.view();
-    let mut members = view.state.members.current();
-    let is_upgraded = known.is_ok() && members.all(|(rank, _)| !view.not_upgraded.contains(rank));
-    if is_upgraded { Ok(()) } else { Err(Error::NotUpgraded) }
 }
 
 /// The users and roles with every acknowledged change, if the caller has what it needs.

@@ -169,6 +169,7 @@ fn send_backup(
         compacted: state.keys.compacted(),
         leases: state.leases.iter().collect(),
         auth: Auth::clone(&state.auth),
+        limits: state.limits.all().iter().map(|used| used.limit.clone()).collect(),
         is_closed: state.alarms.is_closed(),
     };
     let may_leave_out = api.flags.backup_without_lost_values.into();

@@ -102,6 +102,8 @@ fn act(path: &str) -> Option<Act> {
 pub struct Client {
     /// What the budget calls it.
     pub name: Arc<str>,
+    /// The number of its connection.
+    pub connection: u64,
     pub credentials: Credentials,
     pub visit: Arc<Visit>,
     pub streams: OpenStreams,
@@ -139,6 +141,7 @@ impl Call {
         {
             let mut served = account.served();
             served.act = act(path);
+            served.connection = client.connection;
             served.is_go_client = is_go_client;
         }
         let mut call = Call {
@@ -240,6 +243,11 @@ impl Call {
         match (error, kind) {
             (Error::NotForLearner, CallKind::Unary) => {
                 Status::new(self.learner_code, error.to_string())
+            }
+            // Its account has the text that names the limit.
+            (Error::PrefixFull | Error::PrefixTooFast, _) => {
+                let text = self.account.served().error.as_ref().map(|error| error.text.clone());
+                text.map_or_else(|| status(error), Status::resource_exhausted)
             }
             (Error::CutOff, CallKind::Unary) if self.is_go_client => not_started(),
             (Error::CutOff, _) if self.requires_leader => status(Error::NoLeader),

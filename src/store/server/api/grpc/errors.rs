@@ -11,6 +11,7 @@ pub fn status(error: Error) -> Status {
         | Error::ValueProvided
         | Error::LeaseProvided
         | Error::TooManyOps
+        | Error::InvalidLimit
         | Error::DuplicateKey
         | Error::InvalidSort
         | Error::TooLarge
@@ -25,6 +26,8 @@ pub fn status(error: Error) -> Status {
         Error::NoSpace
         | Error::NoRoomToCleanUp
         | Error::ReadsTooMuch
+        | Error::PrefixFull
+        | Error::PrefixTooFast
         | Error::ResponseTooLarge
         | Error::TooManyRequests
         | Error::TooManyMembers => Code::ResourceExhausted,
@@ -47,6 +50,7 @@ pub fn status(error: Error) -> Status {
         | Error::AuthNotEnabled
         | Error::FilesInUse
         | Error::NotUpgraded
+        | Error::LimitsNeedUpgrade
         | Error::BadTransferee => Code::FailedPrecondition,
         Error::NotForLearner
         | Error::NoLeader

@@ -10,7 +10,7 @@ use laconic_mvcc::permissions::Need;
 use laconic_mvcc::quota::{self, Freshness, Verdict};
 use laconic_mvcc::state::{Outcome, State};
 
-use super::{access, backlog};
+use super::{access, backlog, limits};
 use crate::api::context::Api;
 use crate::member::values::{self, Patience};
 use crate::telemetry::account;
@@ -99,6 +99,12 @@ async fn write_keys(api: &Api, request: Request) -> Result<Response, Error> {
         return Err(Error::TooLarge);
     }
     let caller = access::require(api, Need::Keys(&request)).await?;
+    // A put that its prefix refuses must not raise the alarm for all.
+    let limited = if api.node.has_limits() {
+        Some(Box::pin(limits::admit(api, &request)).await?)
+    } else {
+        None
+    };
     // Deletions pass a full store, because they are the way out.
     if request.has_put() {
         SERIES.count_put_bytes(&request);
@@ -113,7 +119,12 @@ async fn write_keys(api: &Api, request: Request) -> Result<Response, Error> {
     };
     let first_key = request.first_key().cloned().unwrap_or_default();
     let candidate = held_locks::candidate_key(&request);
-    let outcome = access::write_as(api, Write::Keys(request.into()), caller).await?;
+    let outcome = access::write_as(api, Write::Keys(request.into()), caller).await;
+    drop(limited);
+    if matches!(outcome, Err(Error::PrefixFull)) {
+        limits::explain_refusal(api, &first_key);
+    }
+    let outcome = outcome?;
     drop(dependencies);
     if let Some(key) = candidate {
         api.meters.locks.add(key, account::client());
@@ -182,7 +193,7 @@ async fn read_keys(api: &Api, request: Request) -> Result<Response, Error> {
         if api.node.is_learner() {
             return Err(Error::NotForLearner);
         }
-        api.node.linearizable().await?;
+        api.admission.confirm_read().await?;
     } else {
         api.node.catch_up_with(highest_revision(&request)).await;
     }

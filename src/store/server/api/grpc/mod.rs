@@ -17,6 +17,7 @@ mod errors;
 mod health;
 mod kv;
 mod lease;
+mod limits;
 mod maintenance;
 mod meter;
 mod parts;

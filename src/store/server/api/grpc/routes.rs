@@ -1,7 +1,7 @@
 //! The handler of each gRPC method. A new method also needs its permission in `access`, and its
 //! messages in the gateway's `schema.txt`.
 
-use super::{auth, backup, cluster, election, health, kv, lease, maintenance};
+use super::{auth, backup, cluster, election, health, kv, lease, limits, maintenance};
 use super::{range_stream, stream, unary, watch};
 
 /// How a method is served.
@@ -39,6 +39,8 @@ pub fn find(path: &str) -> Option<Route> {
         }
         "Maintenance/Snapshot" => Stream(|input| input.pass_to(backup::snapshot)),
         "Maintenance/MoveLeader" => Unary(|input| input.pass_to(maintenance::move_leader)),
+        "/laconic.Limits/Set" => Unary(|input| input.pass_to(limits::set)),
+        "/laconic.Limits/List" => Unary(|input| input.pass_to(limits::list)),
         "/v3lockpb.Lock/Lock" => Unary(|input| input.pass_to(election::lock)),
         "/v3lockpb.Lock/Unlock" => Unary(|input| input.pass_to(election::unlock)),
         "/v3electionpb.Election/Campaign" => Unary(|input| input.pass_to(election::campaign)),

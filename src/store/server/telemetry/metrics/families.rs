@@ -68,6 +68,11 @@ pub const OF_CLIENTS: [&str; 3] = [
     "laconic_client_commits_total",
     "laconic_client_watch_events_total",
 ];
+pub const WAITING: &str = "laconic_admission_waiting_requests";
+pub const LIMIT_BYTES: &str = "laconic_limit_used_bytes";
+pub const LIMIT_MAX_BYTES: &str = "laconic_limit_max_bytes";
+pub const LIMIT_WRITES: &str = "laconic_limit_writes_total";
+pub const LIMIT_MAX_WRITES: &str = "laconic_limit_max_writes_per_second";
 pub const OF_PREFIXES: [&str; 3] = [
     "laconic_prefix_requests_total",
     "laconic_prefix_commits_total",
@@ -103,6 +108,7 @@ pub fn describe() {
 fn describe_those_of_etcd() {
     describe_counter!(CALLS_STARTED, "Calls that have begun.");
     describe_counter!(CALLS_HANDLED, "Calls that have ended, by their status.");
+    describe_gauge!(WAITING, "The requests that wait for their turn under overload.");
     describe_gauge!(SERVER_VERSION, "The etcd version that this member reports.");
     describe_gauge!(CLUSTER_VERSION, "The etcd version that the cluster reports.");
     describe_gauge!(SERVER_ID, "This member's ID.");

@@ -1,0 +1,125 @@
+//! Self-clocked fair queueing (Golestani, INFOCOM 1994).
+//!
+//! Each request gets the virtual time at which it would end if all flows were served at once. The
+//! earliest goes first. The latest belongs to the flow with the most work in the queue.
+
+use std::collections::BTreeMap;
+
+/// Requests that wait behind each other. Clients get equal shares, and so do the parts of a client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Flow {
+    /// Stands for the client.
+    pub client: u64,
+    /// Stands for its connection and its resource.
+    pub part: u64,
+}
+
+/// Where a request is in the queue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Place {
+    end: u64,
+    serial: u64,
+}
+
+struct Waiting<T> {
+    flow: Flow,
+    cost: u64,
+    start: u64,
+    item: T,
+}
+
+/// The requests of one flow.
+#[derive(Default)]
+struct Backlog {
+    count: usize,
+    /// The virtual time at which its last one ends.
+    end: u64,
+}
+
+/// A queue in which a request waits behind its own flow, and hardly behind others.
+pub struct FairQueue<T> {
+    waiting: BTreeMap<Place, Waiting<T>>,
+    /// By client and part. Only flows with waiting requests are here.
+    backlogs: BTreeMap<u64, BTreeMap<u64, Backlog>>,
+    time: u64,
+    serial: u64,
+    cost: u64,
+}
+
+impl<T> Default for FairQueue<T> {
+    fn default() -> FairQueue<T> {
+        FairQueue {
+            waiting: BTreeMap::new(),
+            backlogs: BTreeMap::new(),
+            time: 0,
+            serial: 0,
+            cost: 0,
+        }
+    }
+}
+
+impl<T> FairQueue<T> {
+    /// How many requests wait.
+    pub fn count(&self) -> usize {
+        self.waiting.len()
+    }
+
+    /// What they cost together.
+    pub const fn cost(&self) -> u64 {
+        self.cost
+    }
+
+    /// Whether any request of `flow` waits.
+    fn has(&self, flow: Flow) -> bool {
+        self.backlogs.get(&flow.client).is_some_and(|parts| parts.contains_key(&flow.part))
+    }
+
+    /// Adds a request.
+    pub fn push(&mut self, flow: Flow, cost: u64, item: T) -> Place {
+        // More connections must not give a client a larger share.
+        let is_new = !self.has(flow);
+        let parts = self.backlogs.entry(flow.client).or_default();
+        let sharers = parts.len() as u64 + u64::from(is_new);
+        let backlog = parts.entry(flow.part).or_default();
+        let start = backlog.end.max(self.time);
+        backlog.end = start + cost * sharers;
+        backlog.count += 1;
+        self.serial += 1;
+        self.cost += cost;
+        let place = Place { end: backlog.end, serial: self.serial };
+        self.waiting.insert(place, Waiting { flow, cost, start, item });
+        place
+    }
+
+    /// Takes the request whose turn it is.
+    pub fn pop(&mut self) -> Option<T> {
+        let place = *self.waiting.first_key_value()?.0;
+        self.time = place.end;
+        self.remove(place)
+    }
+
+    /// Takes the latest request of the heaviest flow.
+    pub fn pop_heaviest(&mut self) -> Option<T> {
+        self.remove(*self.waiting.last_key_value()?.0)
+    }
+
+    /// Takes the request at `place`, if it still waits.
+    pub fn remove(&mut self, place: Place) -> Option<T> {
+        let Waiting { flow, cost, start, item } = self.waiting.remove(&place)?;
+        self.cost -= cost;
+        let parts = self.backlogs.get_mut(&flow.client).expect("its client has a backlog");
+        let backlog = parts.get_mut(&flow.part).expect("its flow has a backlog");
+        backlog.count -= 1;
+        // A flow does not pay for what was refused.
+        if backlog.end == place.end {
+            backlog.end = start;
+        }
+        if backlog.count == 0 {
+            parts.remove(&flow.part);
+        }
+        if parts.is_empty() {
+            self.backlogs.remove(&flow.client);
+        }
+        Some(item)
+    }
+}

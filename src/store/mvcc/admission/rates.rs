@@ -1,0 +1,85 @@
+//! Keeps the writes under each prefix within its rate.
+//!
+//! The log has no clock, so the member that gets a write decides. Each member charges its token
+//! bucket with the writes of all members, which the state counts. Writes that several members admit
+//! at the same moment become a debt at each, so the rate holds for the whole cluster.
+
+use std::collections::BTreeMap;
+
+use laconic_raft::Micros;
+
+use crate::api::{Bytes, LimitUse, Request};
+use crate::state::{Limits, MAX_MEMBERS};
+
+#[derive(Debug)]
+struct Bucket {
+    /// The writes that may begin now. It holds a second's worth.
+    tokens: f64,
+    filled_at: Micros,
+    /// The state's count of writes at that time.
+    counted: u64,
+    /// The writes that this member has admitted, and that have not ended.
+    in_progress: u64,
+}
+
+impl Bucket {
+    fn update(&mut self, now: Micros, used: &LimitUse) {
+        let rate = used.limit.writes_per_second as f64;
+        let earned = now.since(self.filled_at).as_seconds() * rate;
+        let spent = used.writes.saturating_sub(self.counted) as f64;
+        // A larger debt would be from the time of a higher limit.
+        self.tokens = (self.tokens + earned - spent).clamp(-rate * MAX_MEMBERS as f64, rate);
+        self.filled_at = now;
+        self.counted = used.writes;
+    }
+}
+
+/// One member's token buckets.
+#[derive(Debug, Default)]
+pub struct Rates {
+    by_prefix: BTreeMap<Bytes, Bucket>,
+}
+
+impl Rates {
+    /// Admits `request`, and returns the prefixes to pass to [`Rates::on_ended`].
+    ///
+    /// # Errors
+    /// The limit that refuses it.
+    pub fn admit<'a>(
+        &mut self,
+        now: Micros,
+        limits: &'a Limits,
+        request: &Request,
+    ) -> Result<Vec<Bytes>, &'a LimitUse> {
+        let mut prefixes = Vec::new();
+        for used in limits.concerning(request).filter(|used| used.limit.writes_per_second > 0) {
+            let tokens = used.limit.writes_per_second as f64;
+            let full = Bucket { tokens, filled_at: now, counted: used.writes, in_progress: 0 };
+            let bucket = self.by_prefix.entry(used.limit.prefix.clone()).or_insert(full);
+            bucket.update(now, used);
+            if bucket.tokens < (bucket.in_progress + 1) as f64 {
+                return Err(used);
+            }
+            prefixes.push(used.limit.prefix.clone());
+        }
+        for prefix in &prefixes {
+            self.bucket(prefix).in_progress += 1;
+        }
+        if self.by_prefix.len() > limits.all().len() {
+            let is_limited = |prefix| limits.all().iter().any(|used| used.limit.prefix == prefix);
+            self.by_prefix.retain(|prefix, it| it.in_progress > 0 || is_limited(prefix.clone()));
+        }
+        Ok(prefixes)
+    }
+
+    /// A write under these `prefixes` has ended. If it has put a key, the state counts it now.
+    pub fn on_ended(&mut self, prefixes: &[Bytes]) {
+        for prefix in prefixes {
+            self.bucket(prefix).in_progress -= 1;
+        }
+    }
+
+    fn bucket(&mut self, prefix: &Bytes) -> &mut Bucket {
+        self.by_prefix.get_mut(prefix).expect("a bucket outlives its writes")
+    }
+}

@@ -1,0 +1,66 @@
+//! The order in which waiting requests are admitted.
+
+use laconic_mvcc::admission::{FairQueue, Flow, Window};
+use laconic_raft::Micros;
+
+const GREEDY: Flow = Flow { client: 1, part: 0 };
+const QUIET: Flow = Flow { client: 2, part: 0 };
+
+/// What each of these `flows` gets of 10,000 turns, if it always has 50 requests of its cost.
+fn shares(flows: &[(Flow, u64)]) -> Vec<u64> {
+    let mut queue = FairQueue::default();
+    for (place, (flow, cost)) in flows.iter().enumerate().cycle().take(50 * flows.len()) {
+        queue.push(*flow, *cost, place);
+    }
+    let mut served = vec![0; flows.len()];
+    for _ in 0..10_000 {
+        let place = queue.pop().unwrap();
+        let (flow, cost) = flows[place];
+        served[place] += cost;
+        queue.push(flow, cost, place);
+    }
+    served
+}
+
+#[test]
+fn r87_a_quiet_flow_passes_a_flood_and_is_refused_last() {
+    for quiet in [QUIET, Flow { part: 1, ..GREEDY }] {
+        let mut queue = FairQueue::default();
+        for number in 1..=4_000 {
+            queue.push(GREEDY, 1, number);
+        }
+        queue.push(quiet, 1, 0);
+        assert_eq!(queue.pop_heaviest(), Some(4_000));
+        let mut order = Vec::from_iter(std::iter::from_fn(|| queue.pop()));
+        assert!(order[..3].contains(&0));
+        order.retain(|number| *number > 0);
+        assert!(order.is_sorted() && queue.cost() == 0);
+    }
+}
+
+#[test]
+fn r87_clients_get_equal_shares_whatever_their_sizes_and_connections() {
+    let served = shares(&[(GREEDY, 50), (QUIET, 1)]);
+    assert!(served[0].abs_diff(served[1]) <= 50, "{served:?}");
+
+    let mut flows = Vec::from_iter((0..20).map(|part| (Flow { part, ..GREEDY }, 1)));
+    flows.push((QUIET, 1));
+    assert!(shares(&flows)[20].abs_diff(5_000) <= 20);
+}
+
+#[test]
+fn a_window_follows_the_quickest_request() {
+    let mut window = Window::new(100, 4_000);
+    let mut now = Micros(0);
+    let mut size_after = |millis: &[u64]| {
+        for took in millis.iter().cycle().take(1_000) {
+            now += Micros::from_millis(1);
+            window.on_ended(now, Micros::from_millis(*took));
+        }
+        window.size()
+    };
+    assert_eq!(size_after(&[5, 300]), 100);
+    assert_eq!(size_after(&[80, 300]), 800);
+    assert_eq!(size_after(&[900]), 4_000);
+    assert_eq!(size_after(&[1]), 100);
+}

@@ -1,0 +1,154 @@
+//! The gates in front of the log, the leader's confirmations and the long reads (rule R87).
+//!
+//! Together they admit fewer requests than the node takes, and leave it room for all renewals of
+//! leases. Those pass no gate.
+
+use std::hash::BuildHasher;
+use std::sync::{Arc, Mutex};
+
+use laconic_history::Stage;
+use laconic_history::counts::prefixes;
+use laconic_mvcc::Error;
+use laconic_mvcc::admission::{Flow, Rates, Window};
+use rustc_hash::FxBuildHasher;
+use tokio::time::timeout;
+
+use super::gate::{BYTES_PER_COST, Gate, Ticket};
+use crate::member::audience::Audience;
+use crate::member::handle::Handle;
+use crate::telemetry::account::{self, Profiler};
+
+/// This many small writes in progress keep a CPU busy.
+const WRITES_PER_CPU: u64 = 64;
+const MAX_WRITES: u64 = 4_096;
+const MAX_READS: u64 = 1_024;
+/// Each long read holds its result in memory, so only this many run at a time.
+const MAX_SCANS: u64 = 8;
+
+/// The resource of Kubernetes that `key` belongs to; empty for any other key.
+fn resource(key: &[u8]) -> &[u8] {
+    let mut prefixes = prefixes(key);
+    if prefixes.next() != Some(b"/registry/") {
+        return &[];
+    }
+    // A custom resource has its group's domain before its name.
+    let first = prefixes.next().unwrap_or_default();
+    if first.contains(&b'.') { prefixes.next().unwrap_or(first) } else { first }
+}
+
+/// The flow of the current call.
+fn flow() -> Flow {
+    let mut flow = Flow { client: 0, part: 0 };
+    account::update(|served| {
+        flow.client = FxBuildHasher.hash_one(&served.client);
+        flow.part =
+            FxBuildHasher.hash_one((served.connection, resource(&served.key), &served.controller));
+    });
+    flow
+}
+
+/// Admits the calls of clients.
+pub struct Admission {
+    node: Arc<Handle>,
+    audience: Arc<Audience>,
+    profiler: Arc<Profiler>,
+    writes: Gate,
+    reads: Gate,
+    scans: Gate,
+    pub rates: Mutex<Rates>,
+}
+
+impl Admission {
+    pub fn new(node: Arc<Handle>, audience: Arc<Audience>, profiler: Arc<Profiler>) -> Admission {
+        let cpus = std::thread::available_parallelism().map_or(1, usize::from) as u64;
+        Admission {
+            node,
+            audience,
+            profiler,
+            writes: Gate::new(Window::new(MAX_WRITES.min(cpus * WRITES_PER_CPU), MAX_WRITES)),
+            reads: Gate::new(Window::new(MAX_READS, MAX_READS)),
+            scans: Gate::new(Window::new(MAX_SCANS, MAX_SCANS)),
+            rates: Mutex::default(),
+        }
+    }
+
+    /// How many requests wait at each gate.
+    pub fn waiting(&self) -> [(&'static str, usize); 3] {
+        let gates = [("write", &self.writes), ("read", &self.reads), ("scan", &self.scans)];
+        gates.map(|(name, gate)| (name, gate.waiting()))
+    }
+
+    /// Runs `write`, which has this many `bytes`, in its turn.
+    pub async fn write<T, F: Future<Output = Result<T, Error>>>(
+        &self,
+        bytes: usize,
+        write: impl FnOnce() -> F,
+    ) -> Result<T, Error> {
+        self.run(self.writes.arrive(1 + bytes as u64 / BYTES_PER_COST, flow), write).await
+    }
+
+    /// Waits until the view has every write that was answered before this call.
+    pub async fn confirm_read(&self) -> Result<(), Error> {
+        self.run(self.reads.arrive(1, flow), || self.node.linearizable()).await.map(drop)
+    }
+
+    /// The current call's place among the long reads.
+    pub fn scan(&self) -> Ticket {
+        self.scans.arrive(1, flow)
+    }
+
+    async fn run<T, F: Future<Output = Result<T, Error>>>(
+        &self,
+        mut ticket: Ticket,
+        work: impl FnOnce() -> F,
+    ) -> Result<T, Error> {
+        if !ticket.must_wait() {
+            return self.measure(ticket, work).await;
+        }
+        let in_turn = async {
+            self.wait(&mut ticket).await?;
+            self.measure(ticket, work).await
+        };
+        // The box keeps this rare path from enlarging the future of every call.
+        Box::pin(timeout(self.node.request_timeout(), in_turn)).await.unwrap_or(Err(Error::Timeout))
+    }
+
+    async fn measure<T, F: Future<Output = Result<T, Error>>>(
+        &self,
+        ticket: Ticket,
+        work: impl FnOnce() -> F,
+    ) -> Result<T, Error> {
+        let began = self.profiler.clock.now();
+        let result = work().await?;
+        let now = self.profiler.clock.now();
+        ticket.finish(now, now.since(began));
+        Ok(result)
+    }
+
+    /// Waits for the turn of `ticket`. A member that is cut off sends its client away (rule R72).
+    async fn wait(&self, ticket: &mut Ticket) -> Result<(), Error> {
+        let began = self.profiler.clock.now();
+        let mut changes = self.audience.subscribe_to_rare_changes();
+        let result = loop {
+            if self.node.is_cut_off() {
+                break Err(Error::CutOff);
+            }
+            tokio::select! {
+                biased;
+                result = ticket.wait() => break result,
+                changed = changes.changed() => changed.map_err(|_| Error::Stopped)?,
+            }
+        };
+        account::update(|served| {
+            served.spend(Stage::Queue, self.profiler.clock.now().since(began))
+        });
+        result
+    }
+}
+
+#[test]
+fn only_kubernetes_has_resources() {
+    assert_eq!(resource(b"/registry/pods/shop/a"), b"/registry/pods/");
+    assert_eq!(resource(b"/registry/acme.io/orders/shop/a"), b"/registry/acme.io/orders/");
+    assert_eq!(resource(b"/jobs/a/b"), b"");
+}

@@ -1,0 +1,97 @@
+//! Sets and lists the limits by prefix, and refuses puts before they reach the log (rule R86).
+
+use std::sync::Arc;
+
+use laconic_history::{ErrorKind, PrefixLimit, RequestError};
+use laconic_mvcc::Error;
+use laconic_mvcc::api::{Bytes, Limit, LimitUse, LimitsResponse, Request};
+use laconic_mvcc::command::Write;
+use laconic_mvcc::frame::LIMITS_SINCE;
+
+use super::access;
+use crate::api::context::Api;
+use crate::tasks::{self, locked};
+use crate::telemetry::account;
+
+pub async fn list(api: Arc<Api>, (): ()) -> Result<LimitsResponse, Error> {
+    Ok(LimitsResponse { limits: api.node.linearizable().await?.state.limits.all().to_vec() })
+}
+
+pub async fn set(api: Arc<Api>, limit: Limit) -> Result<LimitsResponse, Error> {
+    let write = Write::Limit(limit);
+    // A member of 0.2.0 cannot read such an entry. It is refused once the cluster has had a limit,
+    // so no entry may come before the one that sets the first.
+    let mut trial = api.node.linearizable().await?.state.clone();
+    let is_first = !trial.limits.is_used();
+    let has_limit =
+        tasks::aside(|| trial.apply(write.clone()).map(|_| trial.limits.is_used())).await?;
+    drop(trial);
+    if has_limit {
+        if is_first && !api.node.do_all_speak(LIMITS_SINCE).await {
+            return Err(Error::LimitsNeedUpgrade);
+        }
+        access::write(&api, write).await?;
+    }
+    list(api, ()).await
+}
+
+/// Gives the current call an `error` whose text names the limit.
+fn refuse(error: Error, used: &LimitUse) -> Error {
+    let PrefixLimit { prefix, max_bytes, max_writes_per_second, .. } = used.into();
+    let text = match error {
+        Error::PrefixFull => {
+            format!("{error}: {prefix} may hold {max_bytes} bytes with its history")
+        }
+        _ => format!("{error}: {prefix} may have {max_writes_per_second} writes a second"),
+    };
+    account::update(|served| served.error = Some(RequestError::new(ErrorKind::Limited, text)));
+    error
+}
+
+/// A write that the limits have let pass. It counts for their rates until this is dropped.
+pub struct Admitted<'a> {
+    api: &'a Api,
+    prefixes: Vec<Bytes>,
+}
+
+impl Drop for Admitted<'_> {
+    fn drop(&mut self) {
+        locked(&self.api.admission.rates).on_ended(&self.prefixes);
+    }
+}
+
+/// Checks a write against this member's state.
+fn check<'a>(api: &'a Api, request: &Request) -> Result<Admitted<'a>, (Error, LimitUse)> {
+    // The view is taken under the lock, so that the buckets never see a count go back.
+    let mut rates = locked(&api.admission.rates);
+    let state = &api.node.view().state;
+    if let Some(used) = state.limits.exceeded_by(&state.keys, request) {
+        return Err((Error::PrefixFull, used.clone()));
+    }
+    match rates.admit(api.profiler.clock.now(), &state.limits, request) {
+        Ok(prefixes) => Ok(Admitted { api, prefixes }),
+        Err(used) => Err((Error::PrefixTooFast, used.clone())),
+    }
+}
+
+pub async fn admit<'a>(api: &'a Api, request: &Request) -> Result<Admitted<'a>, Error> {
+    if let Ok(admitted) = check(api, request) {
+        return Ok(admitted);
+    }
+    // Another member may just have made room, or removed the limit (rule R83).
+    api.admission.confirm_read().await?;
+    check(api, request).map_err(|(error, used)| refuse(error, &used))
+}
+
+/// Names the limit that has refused a write in the log. Other writes have taken its room, or the
+/// limit is new. Its request is gone, so this is the fullest limit, if possible of its `first_key`.
+pub fn explain_refusal(api: &Api, first_key: &[u8]) {
+    let limits = &api.node.view().state.limits;
+    let sized = limits.all().iter().filter(|used| used.limit.max_bytes > 0);
+    let fullest = sized.min_by_key(|LimitUse { limit, bytes, .. }| {
+        (!first_key.starts_with(&limit.prefix), limit.max_bytes.saturating_sub(*bytes))
+    });
+    if let Some(used) = fullest {
+        refuse(Error::PrefixFull, used);
+    }
+}

@@ -1,0 +1,116 @@
+"""`laconic limit`, and fairness under overload."""
+
+import json
+import signal
+
+import grpc
+import pytest
+
+from api_server import LEASES, MAPS, Api, start_api_server
+from members import LACONIC, PORTS, Lab, Member, assert_same_keys, run, until
+from rpc import PATIENCE, fails, put
+from snapshots import restored, save
+from test_doctor import repeated, trouble
+from users import CHEAP, add_user, enable, prefix
+
+
+def limit(member: Member, *words: str, status: int = 0) -> str:
+    return run(LACONIC, "limit", f"--endpoints={member.url}", *words, status=status)
+
+
+def uses(member: Member) -> dict[str, tuple[int, int]]:
+    rows = json.loads(limit(member, "--json"))["prefix_limits"]
+    return {row["prefix"]: (row["bytes"], row["max_bytes"]) for row in rows}
+
+
+def test_r86_only_the_puts_of_a_full_prefix_fail_until_it_has_room(lab: Lab) -> None:
+    leader, follower, _ = members = lab.cluster()
+    limit(follower, "/a/", "--bytes=1kB")
+    calls = [
+        it.client.method("Put").future({"key": b"/a/1", "value": bytes(60)}) for it in members * 10
+    ]
+    errors = [call.exception().details() for call in calls if call.exception()]
+    assert len(errors) == 20 and all("/a/ may hold 1000 bytes" in error for error in errors)
+    with fails("RESOURCE_EXHAUSTED", "/a/ may hold"):
+        follower.client.call("Txn", success=[put(b"/b/1"), put(b"/a/2")])
+    assert leader.client.get(b"/b/1") is None and not leader.client.call("Alarm").alarms
+    assert follower.metric("laconic_limit_used_bytes") == 1_000
+    leader.client.call("Compact", revision=leader.client.put(b"/b/1"))
+    follower.client.put(b"/a/2", bytes(60))
+    assert uses(leader) == {"/a/": (200, 1_000)}
+    assert_same_keys(members)
+
+
+def test_a_rate_refuses_puts_and_can_be_removed(lab: Lab) -> None:
+    member = lab.single()
+    limit(member, "/a/", "--writes=1")
+    with fails("RESOURCE_EXHAUSTED", "/a/ may have 1 write"):
+        for _ in range(100):
+            member.client.put(b"/a/1")
+    until(lambda: member.client.put(b"/a/1"))
+    limit(member, "/a/", "--remove")
+    for _ in range(20):
+        member.client.put(b"/a/1")
+    assert "has no limit" in limit(member, "/a/", "--remove", status=2)
+    assert "1 to 1,024 bytes" in limit(member, "", "--writes=1", status=2)
+
+
+def test_limits_survive_a_restart_and_a_backup_that_etcd_reads(lab: Lab) -> None:
+    member = lab.single("--snapshot-count=5")
+    limit(member, "/a/", "--bytes=1MB")
+    for _ in range(20):
+        member.client.put(b"/a/1", bytes(60))
+    member.restart()
+    backup = save(member)
+    assert uses(member) == uses(restored(lab, "laconic", backup)) == {"/a/": (2_000, 1_000_000)}
+    assert restored(lab, "etcd", backup).client.get(b"/a/1") == bytes(60)
+
+
+def test_limits_need_root(lab: Lab) -> None:
+    member = lab.single(CHEAP)
+    add_user(enable(member.client), "app", prefix(b"/a/"))
+    assert "needs root" in limit(member, "/a/", "--writes=1", "--user=app:APP", status=2)
+    assert "/a/" in limit(member, "/a/", "--writes=1", "--user=root:ROOT")
+
+
+def test_r87_a_full_queue_refuses_the_flood_and_lets_another_resource_pass(lab: Lab) -> None:
+    leader, follower = lab.cluster("--election-timeout=20000", size=2)
+    follower.process.signal(signal.SIGSTOP)
+    start = leader.client.method("Put").future
+    large = {"key": b"/registry/events/a", "value": bytes(1_000_000)}
+    flood = [start(large, PATIENCE) for _ in range(80)]
+    refused = until(lambda: [call for call in flood if call.done()])[0]
+    assert refused.code() == grpc.StatusCode.RESOURCE_EXHAUSTED
+    quiet = start({"key": b"/registry/leases/a"}, PATIENCE)
+    until(lambda: leader.metric("grpc_server_started_total", "Put") == 81)
+    follower.process.signal(signal.SIGCONT)
+    assert quiet.result().header.revision < 30
+
+
+@pytest.mark.extended
+@pytest.mark.usefixtures("undisturbed")
+def test_the_doctors_commands_contain_two_controllers_of_kubernetes(lab: Lab) -> None:
+    member, port = lab.single("--quota-backend-bytes=40000000"), next(PORTS)
+    start_api_server(lab, [member.url], port)
+    until(lambda: Api(port).call("POST", LEASES, metadata={"name": "node"}))
+    admin, rewriter, creator = (Api(port) for _ in range(3))
+    assert admin.call("POST", "/api/v1/namespaces", metadata={"name": "jobs"})
+    jobs, data = MAPS.replace("default", "jobs"), {"pad": "x" * 30_000}
+    assert admin.call("POST", f"{MAPS}?fieldManager=shop", metadata={"name": "state"}, data=data)
+
+    def rewrite(turn: int) -> None:
+        rewriter.call("PATCH", f"{MAPS}/state?fieldManager=shop", data={"n": str(turn)})
+
+    def create(turn: int) -> None:
+        creator.call("POST", f"{jobs}?fieldManager=jobs", metadata={"name": f"j{turn}"}, data=data)
+
+    with repeated(rewrite), repeated(create):
+        for name in "hot_key", "heavy_writer":
+            run(LACONIC, *trouble(member, name)["containment"][1:])
+        # Without the limits, these attempts would fill the quota.
+        until(lambda: member.metric("grpc_server_handled_total", "ResourceExhausted") > 600)
+        until(lambda: member.metric("grpc_server_handled_total", "ResourceExhausted") > 1_200)
+        assert admin.call("PATCH", f"{LEASES}/node", spec={"holderIdentity": "node"})
+        assert admin.call("POST", MAPS, metadata={"name": "other"}, data=data)
+        assert admin.call("DELETE", f"{jobs}/j0") and admin.call("DELETE", f"{MAPS}/state")
+    assert len(uses(member)) == 2 and not member.client.call("Alarm").alarms
