@@ -33,6 +33,11 @@ pub struct KeyRange {
 }
 
 impl KeyRange {
+    /// Whether it has no key but its start.
+    pub fn is_single(&self) -> bool {
+        matches!(&self.end, End::Before(end) if end.strip_suffix(&[0]) == Some(&self.start))
+    }
+
     /// A range as etcd writes it: see [`in_range`](crate::state::in_range).
     pub fn new(start: &Bytes, end: &Bytes) -> KeyRange {
         let end = match &**end {

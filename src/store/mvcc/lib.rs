@@ -40,8 +40,10 @@ pub mod state;
 mod topics;
 pub mod values;
 pub mod watch;
+mod watch_cache;
 mod watch_index;
 mod watch_keys;
+mod watch_ranges;
 mod watch_response;
 
 pub use error::Error;

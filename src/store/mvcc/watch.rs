@@ -12,12 +12,13 @@ use std::sync::Arc;
 
 use prost::Message;
 
-use crate::api::{Bytes, Event, KeyValue, WatchCreateRequest, WatchResponse, filter};
+use crate::api::{Bytes, Event, KeyValue, SharedEvent, WatchCreateRequest, WatchResponse, filter};
 use crate::error::Error;
 use crate::key_range::KeyRange;
 use crate::state::{Change, Keys, Revision, Version, in_range};
 use crate::topics::TopicShare;
 pub use crate::topics::Topics;
+use crate::watch_cache::{EventCache, Selection};
 pub use crate::watch_index::{Audience, Subscription, WatchIndex};
 use crate::watch_index::{Hit, Listener, Trigger};
 use crate::watch_keys::KeyShare;
@@ -97,6 +98,7 @@ struct Reading<'a> {
     through: Revision,
     patience: Patience,
     steps: &'a Cell<u64>,
+    cache: &'a EventCache,
 }
 
 impl Watchers {
@@ -254,7 +256,8 @@ impl Watchers {
         for _ in 0..self.due.len() {
             let Some((id, span)) = self.next_due() else { break };
             let watcher = self.watchers.get_mut(&id).expect("a watcher that is due exists");
-            let reading = Reading { keys, through, patience, steps: &self.steps };
+            let cache = self.index.event_cache();
+            let reading = Reading { keys, through, patience, steps: &self.steps, cache };
             let response = match watcher.poll(reading, span) {
                 Ok(response) => response,
                 Err(Error::Repairing) if responses.is_empty() => return Err(Error::Repairing),
@@ -360,6 +363,29 @@ enum Patience {
 }
 
 impl Reading<'_> {
+    /// The event for `change`, if it is `wanted`.
+    fn event(&self, wanted: &Selection, change: &Change) -> Result<Option<SharedEvent>, Error> {
+        let numbers = change.new.numbers();
+        let is_delete = numbers.is_deletion();
+        let is_hidden = if is_delete { wanted.hides_deletions } else { wanted.hides_puts };
+        if is_hidden {
+            return Ok(None);
+        }
+        // A transaction can delete a key and create it again. The new key has no previous version.
+        let is_creation = numbers.version == 1;
+        let shows_old = wanted.shows_old_after.is_some_and(|after| change.revision() > after);
+        let kv = Some(self.load(&change.new)?);
+        let prev_kv = match &change.old {
+            Some(old) if shows_old && !is_creation => match self.load(old) {
+                // Replacing a lost value must not end the watchers of its key.
+                Err(Error::Unreadable) => None,
+                loaded => Some(loaded?),
+            },
+            _ => None,
+        };
+        Ok(Some(Event { is_delete, kv, prev_kv }.into()))
+    }
+
     fn load(&self, version: &Version) -> Result<KeyValue, Error> {
         match self.patience {
             Patience::None => self.keys.load_if_quick(version).ok_or(Error::Repairing),
@@ -433,23 +459,34 @@ impl Watcher {
         reading: Reading,
         span: Span,
         oldest: Revision,
-    ) -> Result<Vec<Event>, Error> {
-        let Reading { keys, through, steps, .. } = reading;
-        let WatchCreateRequest { key, range_end, .. } = &self.request;
-        let wanted = span.first..=span.last.min(through);
+    ) -> Result<Vec<SharedEvent>, Error> {
+        let Reading { keys, through, steps, cache, .. } = reading;
+        let WatchCreateRequest { key, range_end, filters, prev_kv, .. } = &self.request;
+        let wanted = Selection {
+            revisions: span.first..=span.last.min(through),
+            shows_old_after: prev_kv.then_some(oldest),
+            hides_puts: filters.contains(&filter::NO_PUT),
+            hides_deletions: filters.contains(&filter::NO_DELETE),
+            range: self.range.clone(),
+        };
+        // The index has noted nothing else for it, so it is up to date after these events.
+        let up_to_date = self.next.max(through + 1);
+        if let Some(events) = cache.get(&wanted) {
+            self.next = up_to_date;
+            return Ok(events);
+        }
         let mut events = Vec::new();
         let mut bytes = 0;
         let mut revisions = 0;
         let mut newest = 0;
-        for change in keys.history_of(key, range_end, wanted, steps) {
+        for change in keys.history_of(key, range_end, wanted.revisions.clone(), steps) {
             let is_new_revision = change.revision() > newest;
             let is_full = bytes >= RESPONSE_BYTES || revisions == RESPONSE_REVISIONS;
             if is_new_revision && is_full {
                 self.next = change.revision();
                 return Ok(events);
             }
-            let has_old = change.revision() > oldest;
-            let Some(event) = self.event(reading, change, has_old)? else { continue };
+            let Some(event) = reading.event(&wanted, change)? else { continue };
             if is_new_revision {
                 newest = change.revision();
                 revisions += 1;
@@ -457,37 +494,8 @@ impl Watcher {
             bytes += event.encoded_len();
             events.push(event);
         }
-        // The index has noted nothing else for it, so it is up to date.
-        self.next = self.next.max(through + 1);
+        cache.keep(wanted, &events);
+        self.next = up_to_date;
         Ok(events)
-    }
-
-    /// The event for `change`, if it wants one. `has_old`: the previous version is not compacted.
-    fn event(
-        &self,
-        reading: Reading,
-        change: &Change,
-        has_old: bool,
-    ) -> Result<Option<Event>, Error> {
-        let request = &self.request;
-        let numbers = change.new.numbers();
-        let is_delete = numbers.is_deletion();
-        let hiding_filter = if is_delete { filter::NO_DELETE } else { filter::NO_PUT };
-        if request.filters.contains(&hiding_filter) {
-            return Ok(None);
-        }
-        // A transaction can delete a key and create it again. The new key has no previous version.
-        let is_creation = numbers.version == 1;
-        let shows_old = request.prev_kv && has_old && !is_creation;
-        let kv = Some(reading.load(&change.new)?);
-        let prev_kv = match &change.old {
-            Some(old) if shows_old => match reading.load(old) {
-                // Replacing a lost value must not end the watchers of its key.
-                Err(Error::Unreadable) => None,
-                loaded => Some(loaded?),
-            },
-            _ => None,
-        };
-        Ok(Some(Event { is_delete, kv, prev_kv }))
     }
 }

@@ -12,12 +12,13 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use crate::api::Bytes;
-use crate::key_range::{End, KeyRange};
-use crate::list::{List, Marked};
+use crate::key_range::KeyRange;
 use crate::lock::locked;
 use crate::state::{Keys, Revision};
 use crate::topics::{TopicCounts, TopicShare, Topics};
+use crate::watch_cache::EventCache;
 use crate::watch_keys::KeyBudget;
+use crate::watch_ranges::RangeMap;
 
 /// The most changes, new triggers and fired triggers that count as little work, each.
 const QUICK_STEPS: usize = 128;
@@ -86,21 +87,10 @@ struct Inbox {
     waiting: Vec<Arc<Listener>>,
 }
 
-/// A search for a key skips the ranges that end before it.
-impl Marked for Arc<KeyRange> {
-    type Mark = End;
-
-    fn mark(&self) -> End {
-        self.end.clone()
-    }
-}
-
 /// The triggers that are set. Those with the same range share one entry.
 #[derive(Default)]
 struct Triggers {
-    /// The keys of `owners`, in the same order.
-    ranges: List<Arc<KeyRange>>,
-    owners: BTreeMap<Arc<KeyRange>, BTreeMap<Serial, Owner>>,
+    ranges: RangeMap<BTreeMap<Serial, Owner>>,
     /// The streams that have new hits. They are woken when all hits of a revision are there.
     to_wake: Vec<Arc<Listener>>,
     /// The latest revision that has fired a trigger.
@@ -112,6 +102,7 @@ struct Triggers {
 struct Shared {
     inbox: Mutex<Inbox>,
     triggers: Mutex<Triggers>,
+    event_cache: EventCache,
     key_budget: KeyBudget,
     topic_counts: TopicCounts,
 }
@@ -130,6 +121,10 @@ pub struct Audience {
 pub struct WatchIndex(Arc<Shared>);
 
 impl WatchIndex {
+    pub(crate) fn event_cache(&self) -> &EventCache {
+        &self.0.event_cache
+    }
+
     pub(crate) fn key_budget(&self) -> &KeyBudget {
         &self.0.key_budget
     }
@@ -283,39 +278,23 @@ impl Drop for Subscription {
 }
 
 impl Triggers {
-    fn position(&self, range: &KeyRange) -> usize {
-        let (position, _) = self.ranges.search(|other| **other < *range);
-        position
-    }
-
     fn edit(&mut self, serial: Serial, edit: Edit) {
         match edit {
             Edit::Set(range, owner) => {
-                if !self.owners.contains_key(&range) {
-                    self.ranges.insert(self.position(&range), range.clone());
-                }
-                self.owners.entry(range).or_default().insert(serial, owner);
+                self.ranges.entry(range).insert(serial, owner);
             }
             Edit::Remove(range) => {
-                let Some(owners) = self.owners.get_mut(&range) else { return };
+                let owners = self.ranges.entry(range.clone());
                 owners.remove(&serial);
                 if owners.is_empty() {
-                    self.take(&range);
+                    self.ranges.remove(&range);
                 }
             }
         }
     }
 
-    /// Removes and returns all triggers for exactly this range.
-    fn take(&mut self, range: &Arc<KeyRange>) -> BTreeMap<Serial, Owner> {
-        let Some(owners) = self.owners.remove(range) else { return BTreeMap::new() };
-        let removed = self.ranges.remove(self.position(range));
-        assert_eq!(removed, *range, "another range is removed");
-        owners
-    }
-
     fn fire(&mut self, range: &Arc<KeyRange>, first: Revision) {
-        for (serial, Owner { listener, id }) in self.take(range) {
+        for (serial, Owner { listener, id }) in self.ranges.remove(range).unwrap_or_default() {
             self.steps += 1;
             self.woken_at = self.woken_at.max(first);
             locked(&listener.hits).push(Hit { id, serial, first });
@@ -326,18 +305,11 @@ impl Triggers {
         }
     }
 
-    /// The ranges that have `key`.
-    fn around<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = &'a Arc<KeyRange>> {
-        let (begun, _) = self.ranges.search(|range| *range.start <= *key);
-        let candidates = self.ranges.marked(0..begun, |end| end.is_after(key));
-        candidates.filter(|range| range.end.is_after(key))
-    }
-
     /// Fires the triggers for the changes from the revision `first` on.
     fn fire_for(&mut self, keys: &Keys, first: Revision) {
         if first < keys.history_from() {
             // A snapshot has skipped changes, and any watcher may have missed one.
-            while let Some(range) = self.ranges.last().cloned() {
+            for range in self.ranges.ranges() {
                 self.fire(&range, first);
             }
         }
@@ -346,7 +318,8 @@ impl Triggers {
                 break;
             }
             self.steps += 1;
-            for range in Vec::from_iter(self.around(change.new.key()).cloned()) {
+            let around = self.ranges.around(change.new.key());
+            for range in Vec::from_iter(around.map(|(range, _)| range.clone())) {
                 self.fire(&range, change.revision());
             }
         }
@@ -364,11 +337,11 @@ impl Triggers {
         }
         let mut fired = 0;
         for change in keys.history(first) {
-            for range in self.around(change.new.key()) {
+            for (range, owners) in self.ranges.around(change.new.key()) {
                 if found.iter().any(|(earlier, _)| Arc::ptr_eq(earlier, range)) {
                     continue;
                 }
-                fired += self.owners[range].len();
+                fired += owners.len();
                 if fired > QUICK_STEPS {
                     return None;
                 }

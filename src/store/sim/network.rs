@@ -221,7 +221,7 @@ impl Cluster {
     fn transmit(&mut self, host: usize, to: Member, bytes: Vec<u8>) {
         let now = self.now;
         let process = self.process(host);
-        let frame = Frame::decode(&bytes).expect("a frame can be decoded");
+        let frame = Frame::decode(&*bytes).expect("a frame can be decoded");
         let is_synced = match &frame.body {
             Body::Raft(Message::AppendReply(reply)) if reply.refusal.is_none() => {
                 LogEnd { term: reply.term, index: reply.through } <= process.synced
@@ -309,7 +309,7 @@ impl Cluster {
             + self.about(if is_slow { STALE_AFTER } else { Micros(self.setup.latency.0 * 8) });
         let to = self.process(host).links[rank.rank()].host;
         if let Some(to) = to.filter(|to| self.can_connect(host, *to)) {
-            let frame = Frame::decode(&frame).expect("a frame can be decoded");
+            let frame = Frame::decode(&*frame).expect("a frame can be decoded");
             self.at_host(to, end, move |cluster| {
                 match Snapshot::decode(&*bytes, cluster.node(to).state().keys.files()) {
                     Ok(copy) => cluster.deliver(host, to, frame, Some(copy)),

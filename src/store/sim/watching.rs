@@ -58,7 +58,7 @@ impl Watch {
     fn check(&mut self, response: WatchResponse, compacted: i64, model: &Model) {
         let WatchCreateRequest { key, range_end, start_revision: first, .. } = &mut self.request;
         let last = response.header.unwrap_or_default().revision;
-        let mut events = response.events;
+        let mut events = Vec::from_iter(response.events.iter().map(|event| (**event).clone()));
         let place = |event: &Event| {
             event.kv.as_ref().map(|kv| (kv.mod_revision, kv.key.clone())).unwrap_or_default()
         };

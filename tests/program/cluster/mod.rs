@@ -22,7 +22,9 @@ fn watch(client: &Client, start_revision: i64) -> impl Iterator<Item = i64> {
     let request = WatchRequest { create, ..Default::default() };
     let mut responses = client.stream::<WatchResponse, _>("Watch/Watch", request);
     assert!(responses.next().unwrap().created);
-    responses.flat_map(|response| response.events).map(|event| event.kv.unwrap().mod_revision)
+    responses
+        .flat_map(|response| response.events)
+        .map(|event| event.kv.clone().unwrap().mod_revision)
 }
 
 fn is_leader(member: &mut Member) -> bool {

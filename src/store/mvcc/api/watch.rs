@@ -1,7 +1,11 @@
 //! Watches and their events.
 
-use prost::Message;
-use prost::bytes::Bytes;
+use std::ops::Deref;
+use std::sync::{Arc, OnceLock};
+
+use prost::bytes::{Buf, BufMut, Bytes};
+use prost::encoding::{DecodeContext, WireType};
+use prost::{DecodeError, Message};
 
 use super::kv::{KeyValue, ResponseHeader};
 
@@ -13,6 +17,75 @@ pub struct Event {
     pub kv: Option<KeyValue>,
     #[prost(message, optional, tag = "3")]
     pub prev_kv: Option<KeyValue>,
+}
+
+/// An [`Event`] that several watchers may get. Clones share it and its encoding.
+#[derive(Clone, Debug, Default)]
+pub struct SharedEvent(Arc<Encoded>);
+
+#[derive(Debug, Default)]
+struct Encoded {
+    event: Event,
+    length: usize,
+    bytes: OnceLock<Vec<u8>>,
+}
+
+impl SharedEvent {
+    /// Keeps its encoding from now on. For a single watcher, that would only be one more copy.
+    pub(crate) fn encode_once(&self) {
+        self.0.bytes.get_or_init(|| self.0.event.encode_to_vec());
+    }
+}
+
+impl From<Event> for SharedEvent {
+    fn from(event: Event) -> SharedEvent {
+        let length = event.encoded_len();
+        SharedEvent(Arc::new(Encoded { event, length, bytes: OnceLock::new() }))
+    }
+}
+
+impl Deref for SharedEvent {
+    type Target = Event;
+
+    fn deref(&self) -> &Event {
+        &self.0.event
+    }
+}
+
+impl PartialEq for SharedEvent {
+    fn eq(&self, other: &SharedEvent) -> bool {
+        self.0.event == other.0.event
+    }
+}
+
+impl Message for SharedEvent {
+    fn encode_raw(&self, out: &mut impl BufMut) {
+        match self.0.bytes.get() {
+            Some(bytes) => out.put_slice(bytes),
+            None => self.0.event.encode_raw(out),
+        }
+    }
+
+    fn merge_field(
+        &mut self,
+        tag: u32,
+        wire_type: WireType,
+        input: &mut impl Buf,
+        context: DecodeContext,
+    ) -> Result<(), DecodeError> {
+        let mut event = self.0.event.clone();
+        event.merge_field(tag, wire_type, input, context)?;
+        *self = event.into();
+        Ok(())
+    }
+
+    fn encoded_len(&self) -> usize {
+        self.0.length
+    }
+
+    fn clear(&mut self) {
+        *self = SharedEvent::default();
+    }
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -68,7 +141,7 @@ pub struct WatchResponse {
     #[prost(bool, tag = "7")]
     pub fragment: bool,
     #[prost(message, repeated, tag = "11")]
-    pub events: Vec<Event>,
+    pub events: Vec<SharedEvent>,
 }
 
 /// Values in `WatchCreateRequest::filters`.

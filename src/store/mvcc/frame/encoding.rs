@@ -9,6 +9,7 @@ use laconic_raft::message::{
 };
 use laconic_raft::{Cause, Entry, Kind, Member, MemberSet, Message as RaftMessage, Micros};
 use prost::Message;
+use prost::bytes::{Buf, Bytes};
 
 use super::annex::{Annex, DiskMeter, TracedWrite};
 use super::body::{Answer, Ask, Body, Frame};
@@ -65,8 +66,8 @@ pub(super) struct Fields {
     pub promise_us: u64,
     #[prost(uint64, repeated, tag = "14")]
     pub terms: Vec<u64>,
-    #[prost(bytes = "vec", repeated, tag = "15")]
-    pub commands: Vec<Vec<u8>>,
+    #[prost(bytes = "bytes", repeated, tag = "15")]
+    pub commands: Vec<Bytes>,
     #[prost(uint64, tag = "16")]
     pub election_timeout_us: u64,
     #[prost(uint64, tag = "17")]
@@ -119,6 +120,11 @@ fn members(bits: u64) -> Option<MemberSet> {
     (bits < 1 << RANKS).then_some(MemberSet(bits as u32))
 }
 
+/// A command's bytes, without a copy.
+fn shared(command: &Arc<[u8]>) -> Bytes {
+    Bytes::from_owner(command.clone())
+}
+
 impl Fields {
     pub fn of(frame: &Frame) -> Fields {
         let Annex { meter, traced } = frame.annex.clone();
@@ -131,7 +137,7 @@ impl Fields {
                 Fields { kind, cause, ..head }.with(message)
             }
             Body::Forward(commands) => {
-                let commands = commands.iter().map(|command| command.to_vec()).collect();
+                let commands = commands.iter().map(shared).collect();
                 Fields { kind: FORWARD, commands, ..head }
             }
             Body::Ask(ask) => Fields { kind: ASK, ask: Some(*ask), ..head },
@@ -160,7 +166,7 @@ impl Fields {
                 route: append.route.iter().map(|hop| hop.0.into()).collect(),
                 promise_us: append.promise.0,
                 terms: append.entries.iter().map(|entry| entry.term).collect(),
-                commands: append.entries.iter().map(|entry| entry.command.to_vec()).collect(),
+                commands: append.entries.iter().map(|entry| shared(&entry.command)).collect(),
                 election_timeout_us: append.election_timeout.0,
                 inquiries: append.inquiries,
                 loss_ppm: append.loss_ppm,
@@ -197,7 +203,7 @@ impl Fields {
     }
 
     pub fn into_frame(mut self) -> Option<Frame> {
-        let commands = std::mem::take(&mut self.commands).into_iter().map(Arc::from);
+        let commands = std::mem::take(&mut self.commands).into_iter().map(|it| Arc::from(&*it));
         let body = match self.kind {
             FORWARD => Body::Forward(commands.collect()),
             ASK => Body::Ask(self.ask?),
@@ -292,8 +298,8 @@ impl Frame {
         Fields::of(self).encode_to_vec()
     }
 
-    /// Decodes a frame; `None` if it is malformed.
-    pub fn decode(bytes: &[u8]) -> Option<Frame> {
+    /// Decodes a frame; `None` if it is malformed. From [`Bytes`], each command is copied once.
+    pub fn decode(bytes: impl Buf) -> Option<Frame> {
         Fields::decode(bytes).ok()?.into_frame()
     }
 }

@@ -3,6 +3,7 @@
 
 use laconic_raft::{Cause, Kind};
 use prost::Message;
+use prost::bytes::Bytes;
 use serde_json::{Value, json};
 
 use super::body::{Answer, Ask, Frame};
@@ -19,8 +20,8 @@ struct Envelope {
     json: Vec<u8>,
     #[prost(uint64, repeated, tag = "4")]
     terms: Vec<u64>,
-    #[prost(bytes = "vec", repeated, tag = "5")]
-    commands: Vec<Vec<u8>>,
+    #[prost(bytes = "bytes", repeated, tag = "5")]
+    commands: Vec<Bytes>,
     #[prost(message, optional, tag = "6")]
     ask: Option<Ask>,
     #[prost(message, optional, tag = "7")]

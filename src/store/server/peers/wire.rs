@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use laconic_mvcc::frame::{Frame, REPAIRS_SINCE, needs_repairs, version_1};
 use laconic_mvcc::node::Node;
+use prost::bytes::{BufMut, Bytes};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, BufStream};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
@@ -36,7 +37,7 @@ pub fn translate(frame: Vec<u8>, version: u32) -> Option<Vec<u8>> {
     if frame.is_empty() {
         return None;
     }
-    version_1::encode(&Frame::decode(&frame)?)
+    version_1::encode(&Frame::decode(&*frame)?)
 }
 
 /// Reads receipts until the connection closes or is found dead. After each `doubt`, it calls `ask`,
@@ -96,28 +97,30 @@ impl Receiver {
                 _ => return Err(invalid("not the peer protocol of Laconic")),
             }
         };
-        let mut bytes = vec![0; length];
-        let mut filled = 0;
+        let mut bytes = Vec::with_capacity(length);
         let pause = Duration::from_micros(Node::BYTES_NOTICE.0);
         let mut notice_at = Instant::now() + pause;
-        while filled < length {
-            let count = self.stream.read(&mut bytes[filled..]).await?;
+        while bytes.len() < length {
+            let missing = length - bytes.len();
+            let count = self.stream.read_buf(&mut (&mut bytes).limit(missing)).await?;
             if count == 0 {
                 return Err(ErrorKind::UnexpectedEof.into());
             }
-            filled += count;
             self.unconfirmed += count;
             let now = Instant::now();
             if self.unconfirmed >= RECEIPT_BYTES && now >= self.receipt_at {
                 self.send_receipt().await?;
             }
-            if filled < length && now >= notice_at {
+            if bytes.len() < length && now >= notice_at {
                 notice_at = now + pause;
                 on_bytes();
             }
         }
-        let frame =
-            if self.version > 1 { Frame::decode(&bytes) } else { version_1::decode(&bytes) };
+        let frame = if self.version > 1 {
+            Frame::decode(Bytes::from(bytes))
+        } else {
+            version_1::decode(&bytes)
+        };
         Ok((frame.ok_or_else(|| invalid("it sent a malformed message"))?, length))
     }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use hyper::HeaderMap;
 use laconic_history::counts::{NotableEvent, Span, longest_prefix, member_name, printable};
 use laconic_history::{ErrorKind, ReadHashes, RequestError, ServedRequest, Stage, Timing, Usage};
-use laconic_mvcc::api::{Event, Request, Response};
+use laconic_mvcc::api::{Request, Response, SharedEvent};
 use laconic_mvcc::state::Members;
 use laconic_raft::{Member, Micros};
 use laconic_records::MonotonicClock;
@@ -68,7 +68,7 @@ pub fn client() -> Arc<str> {
 }
 
 /// Counts the events that the current call is about to send.
-pub fn note_events<'a>(events: impl Iterator<Item = &'a Event>) {
+pub fn note_events<'a>(events: impl Iterator<Item = &'a SharedEvent>) {
     let Some(account) = current() else { return };
     let sizes =
         events.flat_map(|event| Some((&*event.kv.as_ref()?.key, event.encoded_len() as u64)));

@@ -7,6 +7,7 @@ use laconic_mvcc::api::*;
 use laconic_mvcc::command::Write;
 use laconic_mvcc::state::{Members, State};
 use laconic_mvcc::watch::{WatchIndex, Watchers};
+use prost::Message;
 
 fn key(number: usize) -> Bytes {
     format!("{number:05}").into()
@@ -167,4 +168,34 @@ fn a_compaction_frees_its_versions_in_steps() {
     assert_eq!((state.keys.bytes(), state.keys.is_compacting()), (live * 3 / 2, true));
     state.keys.sweep(500);
     assert_eq!((state.keys.bytes(), state.keys.is_compacting()), (live, false));
+}
+
+#[test]
+fn equal_watchers_share_an_event_and_others_get_their_own() {
+    let mut state = filled(2);
+    let index = index_at(&state);
+    let plain = WatchCreateRequest { key: key(0), ..Default::default() };
+    let others = [
+        WatchCreateRequest { prev_kv: true, ..plain.clone() },
+        WatchCreateRequest { range_end: key(2), ..plain.clone() },
+        WatchCreateRequest { start_revision: 1, ..plain.clone() },
+        WatchCreateRequest { filters: vec![filter::NO_PUT], ..plain.clone() },
+        WatchCreateRequest { filters: vec![filter::NO_DELETE], ..plain.clone() },
+    ];
+    for other in others {
+        let mut streams = [&plain, &plain, &other].map(|request| {
+            let mut stream = Watchers::new(&index, 1 << 20, || ());
+            stream.create(&state.keys, request.clone());
+            stream
+        });
+        [0, 1].into_iter().for_each(|number| put(&mut state, number));
+        let deletion = DeleteRangeRequest { key: key(0), ..Default::default() };
+        state.apply(Write::Keys(Request::DeleteRange(deletion).into())).unwrap();
+        index.advance(&state.keys);
+        let [first, second, third] =
+            streams.each_mut().map(|it| it.poll(&state.keys).unwrap()[0].encode_to_vec());
+        assert!(first == second && first != third, "{other:?}");
+        assert_eq!(WatchResponse::decode(&*second).unwrap().events.len(), 2);
+        assert_eq!(streams[1].steps(), 0);
+    }
 }

@@ -79,7 +79,7 @@ fn watch(state: &State, start_revision: i64) -> Watch {
 /// The revisions of the events in the next response.
 fn next(watch: &mut Watch, state: &State) -> Vec<i64> {
     let events = watch.poll(state).events;
-    events.into_iter().map(|event| event.kv.unwrap().mod_revision).collect()
+    events.into_iter().map(|event| event.kv.clone().unwrap().mod_revision).collect()
 }
 
 #[test]

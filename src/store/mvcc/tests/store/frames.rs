@@ -61,7 +61,7 @@ fn frames() -> Vec<Frame> {
 #[test]
 fn every_frame_survives_both_versions_of_the_protocol() {
     for frame in frames() {
-        assert_eq!(Frame::decode(&frame.encode()).as_ref(), Some(&frame));
+        assert_eq!(Frame::decode(&*frame.encode()).as_ref(), Some(&frame));
         let old = version_1::encode(&frame).map(|bytes| version_1::decode(&bytes).unwrap());
         assert_eq!(old, (frame.body != Body::Alive).then_some(frame));
     }
@@ -74,7 +74,7 @@ fn r75_topics_survive_their_frame_and_go_to_no_older_member() {
     for topics in [Arc::default(), index.audience().topics] {
         let frame = Frame::new(99, 7, Body::Watching(topics));
         assert!(needs_repairs(&frame.encode()));
-        assert_eq!(Frame::decode(&frame.encode()), Some(frame));
+        assert_eq!(Frame::decode(&*frame.encode()), Some(frame));
     }
 }
 
@@ -85,9 +85,10 @@ fn a_damaged_frame_is_refused_or_is_another_frame() {
             for (at, bit) in (0..bytes.len()).flat_map(|at| [(at, 1), (at, 0x20), (at, 0x80)]) {
                 let mut damaged = bytes.clone();
                 damaged[at] ^= bit;
-                for other in [Frame::decode(&damaged), version_1::decode(&damaged)].iter().flatten()
+                for other in
+                    [Frame::decode(&*damaged), version_1::decode(&damaged)].iter().flatten()
                 {
-                    assert_eq!(Frame::decode(&other.encode()).as_ref(), Some(other));
+                    assert_eq!(Frame::decode(&*other.encode()).as_ref(), Some(other));
                 }
             }
         }

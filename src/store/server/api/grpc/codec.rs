@@ -8,9 +8,17 @@ use std::marker::PhantomData;
 use prost::Message;
 use prost::bytes::{Buf, Bytes};
 use tonic::Status;
-use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
+use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 
 use crate::telemetry::metrics::SERIES;
+
+/// tonic would take two buffers of 8 KiB for each call. Small ones are much cheaper to allocate,
+/// and they grow as needed.
+fn small_buffers() -> BufferSettings {
+    const FIRST_BYTES: usize = 512;
+    const FRAME_BYTES: usize = 32 << 10;
+    BufferSettings::new(FIRST_BYTES, FRAME_BYTES)
+}
 
 /// Decodes a request, and counts its bytes.
 pub fn decode<Q: Message + Default>(bytes: Bytes) -> Result<Q, Status> {
@@ -69,6 +77,10 @@ impl<R: Encode> Encoder for ResponseCodec<R> {
     type Item = R;
     type Error = Status;
 
+    fn buffer_settings(&self) -> BufferSettings {
+        small_buffers()
+    }
+
     fn encode(&mut self, response: R, out: &mut EncodeBuf) -> Result<(), Status> {
         response.encode_to(out);
         Ok(())
@@ -81,6 +93,10 @@ pub struct RawDecoder;
 impl Decoder for RawDecoder {
     type Item = Bytes;
     type Error = Status;
+
+    fn buffer_settings(&self) -> BufferSettings {
+        small_buffers()
+    }
 
     fn decode(&mut self, input: &mut DecodeBuf) -> Result<Option<Bytes>, Status> {
         Ok(Some(input.copy_to_bytes(input.remaining())))

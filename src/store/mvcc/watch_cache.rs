@@ -1,0 +1,47 @@
+//! Keeps the events that a watcher has read last. Watchers of one range are woken together, so the
+//! next one often wants the same. The history never changes, so they cannot be outdated.
+
+use std::ops::RangeInclusive;
+use std::sync::{Arc, Mutex};
+
+use prost::Message;
+
+use crate::api::SharedEvent;
+use crate::key_range::KeyRange;
+use crate::state::Revision;
+
+/// Larger events are not kept, because an idle member would hold them for good.
+const MAX_BYTES: usize = 64 << 10;
+
+/// Everything that decides which events a watcher gets.
+#[derive(PartialEq)]
+pub struct Selection {
+    pub revisions: RangeInclusive<Revision>,
+    /// The events after this revision show their previous versions; `None`: none does.
+    pub shows_old_after: Option<Revision>,
+    pub hides_puts: bool,
+    pub hides_deletions: bool,
+    pub range: Arc<KeyRange>,
+}
+
+/// The last selection, with all its events. A stream does without them rather than wait.
+#[derive(Default)]
+pub struct EventCache(Mutex<Option<(Selection, Vec<SharedEvent>)>>);
+
+impl EventCache {
+    pub fn get(&self, wanted: &Selection) -> Option<Vec<SharedEvent>> {
+        let last = self.0.try_lock().ok()?;
+        let (_, events) = last.as_ref().filter(|(selection, _)| selection == wanted)?;
+        events.iter().for_each(SharedEvent::encode_once);
+        Some(events.clone())
+    }
+
+    pub fn keep(&self, selection: Selection, events: &[SharedEvent]) {
+        let bytes: usize = events.iter().map(Message::encoded_len).sum();
+        if bytes <= MAX_BYTES
+            && let Ok(mut last) = self.0.try_lock()
+        {
+            *last = Some((selection, events.to_vec()));
+        }
+    }
+}
