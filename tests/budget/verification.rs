@@ -45,7 +45,7 @@ fn slow_five_savings_on_textbook_raft_are_as_expected() {
     assert_holds(&paced, &names);
     let bursts = verified(in_bursts(), tuning("textbook"), false);
     assert_holds(&bursts, &names);
-    // At the pace few entries come together, and less is saved than expected (docs/reports.md).
+    // At the pace few entries come together, and less is saved than expected.
     assert_holds(&bursts, &["small_batches"]);
 }
 
@@ -57,7 +57,7 @@ fn slow_commit_messages_and_chains_save_what_is_expected() {
     let eager = Tuning { heartbeat_interval_us: 130_000, ..tuning("eager") };
     let bursts = verified(in_bursts(), eager.clone(), false);
     assert_holds(&bursts, &["commit_messages", "wide_fan_out"]);
-    // At the pace a narrower fan-out saves more than expected (docs/reports.md).
+    // At the pace a narrower fan-out saves more than expected.
     let paced = verified(scenario("simple-2"), eager, false);
     assert_holds(&paced, &["commit_messages"]);
     for mut scenario in [scenario("simple-2"), in_bursts()] {

@@ -26,7 +26,9 @@ def call(stream: int, method: str, *extra: tuple[str, str]) -> bytes:
 
 
 def message(stream: int, body: bytes, flags: int = 0) -> bytes:
-    return frame(DATA, stream, struct.pack(">BI", 0, len(body)) + body, flags)
+    data, most = struct.pack(">BI", 0, len(body)) + body, 16 << 10
+    *parts, last = (data[at : at + most] for at in range(0, len(data), most))
+    return b"".join(frame(DATA, stream, part) for part in parts) + frame(DATA, stream, last, flags)
 
 
 class Connection:

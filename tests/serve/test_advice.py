@@ -247,7 +247,8 @@ def test_a_longer_life_of_tokens_outlasts_the_pause_of_a_client(lab: Lab) -> Non
     with running(lambda: client.put(b"a")):
         advice = operator.advice("invalid_token")
     stop(member, how=signal.SIGTERM)
-    member.start(setting(advice, 300))
+    for_simple_tokens, _ = advice.split("For JWT")
+    member.start(setting(for_simple_tokens, 300))
     client = until(lambda: log_in(member.client, "root"))
     time.sleep(4)
     operator.sees_it_end(lambda: client.put(b"a"))

@@ -1,7 +1,10 @@
 """`laconic limit`, and fairness under overload."""
 
+import contextlib
 import json
 import signal
+import time
+from collections.abc import Iterator
 
 import grpc
 import pytest
@@ -89,28 +92,74 @@ def test_r87_a_full_queue_refuses_the_flood_and_lets_another_resource_pass(lab: 
 
 @pytest.mark.extended
 @pytest.mark.usefixtures("undisturbed")
-def test_the_doctors_commands_contain_two_controllers_of_kubernetes(lab: Lab) -> None:
-    member, port = lab.single("--quota-backend-bytes=40000000"), next(PORTS)
+def test_r87_a_flood_expires_no_lease_that_is_renewed(lab: Lab) -> None:
+    _, follower, _ = lab.cluster()
+    start = follower.client.method("Put").future
+    lease = follower.client.call("LeaseGrant", TTL=5).ID
+    renew = follower.client.method("LeaseKeepAlive")
+
+    def flood(_: int) -> None:
+        calls = [start({"key": b"a", "value": bytes(10_000)}, PATIENCE) for _ in range(500)]
+        for call in calls:
+            call.exception()
+
+    with repeated(flood):
+        for _ in range(16):
+            assert next(renew(iter([{"ID": lease}]), PATIENCE)).TTL == 5
+            time.sleep(0.5)
+
+
+JOBS, DATA = MAPS.replace("default", "jobs"), {"pad": "x" * 30_000}
+SMALL_QUOTA = "--quota-backend-bytes=40000000"
+
+
+@contextlib.contextmanager
+def two_controllers(lab: Lab, member: Member) -> Iterator[tuple[Api, list[bool]]]:
+    """One rewrites a ConfigMap, and one creates them. Yields whether a node's renewals succeed."""
+    port = next(PORTS)
     start_api_server(lab, [member.url], port)
     until(lambda: Api(port).call("POST", LEASES, metadata={"name": "node"}))
-    admin, rewriter, creator = (Api(port) for _ in range(3))
+    admin, rewriter, creator, kubelet = (Api(port) for _ in range(4))
     assert admin.call("POST", "/api/v1/namespaces", metadata={"name": "jobs"})
-    jobs, data = MAPS.replace("default", "jobs"), {"pad": "x" * 30_000}
-    assert admin.call("POST", f"{MAPS}?fieldManager=shop", metadata={"name": "state"}, data=data)
+    assert admin.call("POST", f"{MAPS}?fieldManager=shop", metadata={"name": "state"}, data=DATA)
+    renewals = []
 
     def rewrite(turn: int) -> None:
         rewriter.call("PATCH", f"{MAPS}/state?fieldManager=shop", data={"n": str(turn)})
 
     def create(turn: int) -> None:
-        creator.call("POST", f"{jobs}?fieldManager=jobs", metadata={"name": f"j{turn}"}, data=data)
+        creator.call("POST", f"{JOBS}?fieldManager=jobs", metadata={"name": f"j{turn}"}, data=DATA)
 
-    with repeated(rewrite), repeated(create):
+    def renew(turn: int) -> None:
+        renewals.append(kubelet.call("PATCH", f"{LEASES}/node", spec={"leaseTransitions": turn}))
+        time.sleep(1)
+
+    with repeated(rewrite), repeated(create), repeated(renew):
+        yield admin, renewals
+
+
+@pytest.mark.extended
+@pytest.mark.usefixtures("undisturbed")
+def test_the_doctors_commands_contain_two_controllers_of_kubernetes(lab: Lab) -> None:
+    member = lab.single(SMALL_QUOTA)
+    with two_controllers(lab, member) as (admin, renewals):
         for name in "hot_key", "heavy_writer":
             run(LACONIC, *trouble(member, name)["containment"][1:])
         # Without the limits, these attempts would fill the quota.
         until(lambda: member.metric("grpc_server_handled_total", "ResourceExhausted") > 600)
         until(lambda: member.metric("grpc_server_handled_total", "ResourceExhausted") > 1_200)
-        assert admin.call("PATCH", f"{LEASES}/node", spec={"holderIdentity": "node"})
-        assert admin.call("POST", MAPS, metadata={"name": "other"}, data=data)
-        assert admin.call("DELETE", f"{jobs}/j0") and admin.call("DELETE", f"{MAPS}/state")
+        assert admin.call("POST", MAPS, metadata={"name": "other"}, data=DATA)
+        assert admin.call("DELETE", f"{JOBS}/j0") and admin.call("DELETE", f"{MAPS}/state")
+    assert set(renewals) == {True}
     assert len(uses(member)) == 2 and not member.client.call("Alarm").alarms
+
+
+@pytest.mark.extended
+@pytest.mark.usefixtures("undisturbed")
+def test_the_same_controllers_stop_all_writes_of_etcd(lab: Lab) -> None:
+    (member,) = lab.cluster(SMALL_QUOTA, size=1, store="etcd")
+    with two_controllers(lab, member) as (admin, renewals):
+        until(lambda: member.client.call("Status").dbSize > 20_000_000)
+        until(lambda: False in renewals)
+        assert not admin.call("POST", MAPS, metadata={"name": "other"})
+    assert member.client.call("Alarm").alarms

@@ -59,6 +59,10 @@ fn number_or_size<'a, D: Deserializer<'a>>(input: D) -> Result<Option<u64>, D::E
 /// The rule that `text` breaks.
 pub fn parse_size(text: &str) -> Result<u64, &'static str> {
     let size = text.trim().parse::<bytesize::ByteSize>().ok().map(|size| size.as_u64());
+    // The parser saturates.
+    if size == Some(u64::MAX) {
+        return Err("is too large");
+    }
     size.filter(|bytes| *bytes > 0).ok_or("must be a size above 0, such as 500MB or 20GiB")
 }
 

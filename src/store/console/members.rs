@@ -39,7 +39,7 @@ fn processor(row: &MemberRow, is_held_back: bool) -> Chip {
     let pause = time(row.longest_pause_us as f64);
     Chip {
         figure: if is_held_back {
-            format!("waits {}", short(row.longest_pause_us))
+            short(row.longest_pause_us)
         } else {
             number((row.cpu * 100.0).ceil(), 0) + " %"
         },

@@ -9,7 +9,7 @@ use laconic_raft::tuning::Reads;
 use crate::cluster::{Cluster, Counts, SMALL_PAGE_BYTES, Setup};
 use crate::conditions::Condition;
 use crate::faults::LONGEST_FAULT;
-use crate::{accidents, budgets, checks, damage, notices, rot, space, starvation};
+use crate::{accidents, budgets, checks, damage, floods, notices, rot, space, starvation};
 
 const FAULTS_END: Micros = Micros::from_seconds(30);
 /// A longer gap between events means that there are none.
@@ -221,6 +221,7 @@ impl Case {
             cluster.counts.insert("leases expired", cluster.judge.expired.len() as u64);
             accidents::check(cluster, self.seed);
             budgets::check(cluster, self.seed);
+            floods::check(cluster, self.seed);
         });
         result.map_err(|text| {
             let words = text.split_whitespace().filter(|word| !word.contains(char::is_numeric));

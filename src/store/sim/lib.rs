@@ -16,6 +16,7 @@
 //! - `accidents` ends a run with a new cluster on pages of the real size, and with `quota`.
 //!   `advice` starts members as a supervisor does, and follows their messages as an operator does.
 //! - `budgets` gives some runs a budget, and ends them with a new cluster under a changing load.
+//!   `floods` ends others with a greedy client beside a quiet one.
 //! - `diagnosis` has runs of its own, which judge `laconic doctor`. Only they use `meters`.
 //! - `replay` runs given requests without faults, and counts their costs.
 
@@ -35,6 +36,7 @@ mod diagnosis;
 mod disk_threads;
 mod engine;
 mod faults;
+mod floods;
 mod judge;
 mod meters;
 mod model;

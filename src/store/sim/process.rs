@@ -157,18 +157,24 @@ impl Cluster {
     /// Sends a request of `sender` to `host`.
     pub fn ask_as(&mut self, host: usize, call: Call, sender: Sender) {
         self.at_host(host, self.now, move |cluster| {
-            let id = cluster.input(host, |node, now| match &call {
-                Call::Write(write) => match &sender {
-                    Sender::Member => node.write(now, write.clone()),
-                    Sender::Client(caller) => node.write_as(now, write.clone(), caller.clone()),
-                },
-                Call::Read(_) => node.read(now),
-                Call::Query(query) => node.query(now, *query),
-            });
-            cluster.note(host, format_args!("request {id} of {sender:?}: {call:?}"));
-            let asked = Asked { call, sender, at: cluster.now, commit: cluster.judge.commit() };
-            cluster.process(host).asked.insert(id, asked);
+            cluster.ask_now(host, call, sender);
         });
+    }
+
+    /// Gives a request to the node of `host`, which must not be paused.
+    pub fn ask_now(&mut self, host: usize, call: Call, sender: Sender) -> RequestId {
+        let id = self.input(host, |node, now| match &call {
+            Call::Write(write) => match &sender {
+                Sender::Member => node.write(now, write.clone()),
+                Sender::Client(caller) => node.write_as(now, write.clone(), caller.clone()),
+            },
+            Call::Read(_) => node.read(now),
+            Call::Query(query) => node.query(now, *query),
+        });
+        self.note(host, format_args!("request {id} of {sender:?}: {call:?}"));
+        let asked = Asked { call, sender, at: self.now, commit: self.judge.commit() };
+        self.process(host).asked.insert(id, asked);
+        id
     }
 
     /// Sends a request and waits for its answer. No other request may be waiting.

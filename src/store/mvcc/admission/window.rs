@@ -4,6 +4,12 @@ use laconic_raft::Micros;
 
 /// A window suits a cluster whose quickest request takes at most this long.
 const SHORT_PATH: Micros = Micros::from_millis(10);
+/// A full link delays the quickest request too, and a larger window would only add to that. So it
+/// grows to at most the work of this time. Renewals of leases share the link, and have 2 s or more.
+const LONGEST_BACKLOG: Micros = Micros::from_millis(400);
+/// This many small writes in progress keep a CPU busy.
+const WRITES_PER_CPU: u64 = 32;
+const MAX_WRITES: u64 = 4_096;
 /// The quickest request is measured anew after this time.
 const PERIOD: Micros = Micros::from_millis(100);
 
@@ -17,13 +23,20 @@ pub struct Window {
     size: u64,
     /// The quickest request that has ended in this period.
     quickest: Micros,
-    period_ends: Micros,
+    /// The cost of all that have.
+    ended: u64,
+    period_began: Micros,
 }
 
 impl Window {
     /// A window of a size from `min` to `max`.
     pub const fn new(min: u64, max: u64) -> Window {
-        Window { min, max, size: min, quickest: Micros::NEVER, period_ends: Micros(0) }
+        Window { min, max, size: min, quickest: Micros::NEVER, ended: 0, period_began: Micros(0) }
+    }
+
+    /// The window for the writes of a member with this many `cpus`.
+    pub fn for_writes(cpus: u64) -> Window {
+        Window::new(MAX_WRITES.min(cpus * WRITES_PER_CPU), MAX_WRITES)
     }
 
     /// Its size now.
@@ -31,15 +44,21 @@ impl Window {
         self.size
     }
 
-    /// A request has ended `now`, after it `took` this long from its admission.
-    pub fn on_ended(&mut self, now: Micros, took: Micros) {
+    /// A request of this `cost` has ended `now`, after it `took` this long from its admission.
+    pub fn on_ended(&mut self, now: Micros, took: Micros, cost: u64) {
         self.quickest = self.quickest.min(took);
-        if now >= self.period_ends {
-            let wanted = self.min.saturating_mul(self.quickest.0) / SHORT_PATH.0;
-            // One stall must not let a whole flood in.
-            self.size = wanted.clamp(self.min, self.max.min(2 * self.size));
-            self.quickest = Micros::NEVER;
-            self.period_ends = now + PERIOD;
+        self.ended += cost;
+        let period = now.since(self.period_began);
+        // Requests end in batches, so a rate needs the time of a whole request.
+        if period < PERIOD.max(self.quickest) {
+            return;
         }
+        let wanted = self.min.saturating_mul(self.quickest.0) / SHORT_PATH.0;
+        let backlog = self.ended * LONGEST_BACKLOG.0 / period.0;
+        // One stall must not let a whole flood in.
+        self.size = wanted.min(backlog).min(2 * self.size).clamp(self.min, self.max);
+        self.quickest = Micros::NEVER;
+        self.ended = 0;
+        self.period_began = now;
     }
 }

@@ -4,26 +4,28 @@
 //! leases. Those pass no gate.
 
 use std::hash::BuildHasher;
+use std::pin::pin;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use laconic_history::Stage;
 use laconic_history::counts::prefixes;
 use laconic_mvcc::Error;
-use laconic_mvcc::admission::{Flow, Rates, Window};
+use laconic_mvcc::admission::{Flow, Rates, Window, cost_of};
+use laconic_raft::Micros;
 use rustc_hash::FxBuildHasher;
 use tokio::time::timeout;
 
-use super::gate::{BYTES_PER_COST, Gate, Ticket};
+use super::gate::{Gate, Ticket};
 use crate::member::audience::Audience;
 use crate::member::handle::Handle;
 use crate::telemetry::account::{self, Profiler};
 
-/// This many small writes in progress keep a CPU busy.
-const WRITES_PER_CPU: u64 = 64;
-const MAX_WRITES: u64 = 4_096;
 const MAX_READS: u64 = 1_024;
 /// Each long read holds its result in memory, so only this many run at a time.
 const MAX_SCANS: u64 = 8;
+/// A list has its turn for this long. One that is huge or waits for the disk lets others begin.
+const LIST_TURN: Duration = Duration::from_millis(2);
 
 /// The resource of Kubernetes that `key` belongs to; empty for any other key.
 fn resource(key: &[u8]) -> &[u8] {
@@ -54,6 +56,7 @@ pub struct Admission {
     profiler: Arc<Profiler>,
     writes: Gate,
     reads: Gate,
+    lists: Gate,
     scans: Gate,
     pub rates: Mutex<Rates>,
 }
@@ -65,16 +68,19 @@ impl Admission {
             node,
             audience,
             profiler,
-            writes: Gate::new(Window::new(MAX_WRITES.min(cpus * WRITES_PER_CPU), MAX_WRITES)),
+            writes: Gate::new(Window::for_writes(cpus)),
             reads: Gate::new(Window::new(MAX_READS, MAX_READS)),
+            // The threads that encode the results have the other half of the CPUs.
+            lists: Gate::new(Window::new(cpus.div_ceil(2), cpus.div_ceil(2))),
             scans: Gate::new(Window::new(MAX_SCANS, MAX_SCANS)),
             rates: Mutex::default(),
         }
     }
 
     /// How many requests wait at each gate.
-    pub fn waiting(&self) -> [(&'static str, usize); 3] {
-        let gates = [("write", &self.writes), ("read", &self.reads), ("scan", &self.scans)];
+    pub fn waiting(&self) -> [(&'static str, usize); 4] {
+        let Admission { writes, reads, lists, scans, .. } = self;
+        let gates = [("write", writes), ("read", reads), ("list", lists), ("scan", scans)];
         gates.map(|(name, gate)| (name, gate.waiting()))
     }
 
@@ -84,12 +90,30 @@ impl Admission {
         bytes: usize,
         write: impl FnOnce() -> F,
     ) -> Result<T, Error> {
-        self.run(self.writes.arrive(1 + bytes as u64 / BYTES_PER_COST, flow), write).await
+        self.run(self.writes.arrive(cost_of(bytes as u64), flow), write).await
     }
 
     /// Waits until the view has every write that was answered before this call.
     pub async fn confirm_read(&self) -> Result<(), Error> {
         self.run(self.reads.arrive(1, flow), || self.node.linearizable()).await.map(drop)
+    }
+
+    /// Runs `read`, which returns many keys, in its turn. More of them at once would only take the
+    /// CPUs from the writes.
+    pub async fn list<T>(&self, read: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+        let began = self.profiler.clock.now();
+        let mut ticket = self.lists.arrive(1, flow);
+        ticket.wait().await?;
+        self.count_wait(began);
+        let mut read = pin!(read);
+        let in_turn = timeout(LIST_TURN, &mut read).await;
+        drop(ticket);
+        let Ok(result) = in_turn else { return read.await };
+        if self.lists.waiting() > 0 {
+            // The next list is then read while this one is encoded.
+            tokio::task::yield_now().await;
+        }
+        result
     }
 
     /// The current call's place among the long reads.
@@ -139,10 +163,13 @@ impl Admission {
                 changed = changes.changed() => changed.map_err(|_| Error::Stopped)?,
             }
         };
-        account::update(|served| {
-            served.spend(Stage::Queue, self.profiler.clock.now().since(began))
-        });
+        self.count_wait(began);
         result
+    }
+
+    fn count_wait(&self, began: Micros) {
+        let waited = self.profiler.clock.now().since(began);
+        account::update(|served| served.spend(Stage::Queue, waited));
     }
 }
 

@@ -53,9 +53,9 @@ fn a_window_follows_the_quickest_request() {
     let mut window = Window::new(100, 4_000);
     let mut now = Micros(0);
     let mut size_after = |millis: &[u64]| {
-        for took in millis.iter().cycle().take(1_000) {
+        for took in millis.iter().cycle().take(5_000) {
             now += Micros::from_millis(1);
-            window.on_ended(now, Micros::from_millis(*took));
+            window.on_ended(now, Micros::from_millis(*took), 20);
         }
         window.size()
     };
@@ -63,4 +63,14 @@ fn a_window_follows_the_quickest_request() {
     assert_eq!(size_after(&[80, 300]), 800);
     assert_eq!(size_after(&[900]), 4_000);
     assert_eq!(size_after(&[1]), 100);
+}
+
+#[test]
+fn r87_a_window_does_not_grow_on_its_own_backlog() {
+    let mut window = Window::new(100, 4_000);
+    // A link carries one request in a millisecond.
+    for now in 1..=60_000 {
+        window.on_ended(Micros::from_millis(now), Micros::from_millis(window.size()), 1);
+        assert!(window.size() <= 400);
+    }
 }

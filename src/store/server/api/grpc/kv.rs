@@ -17,6 +17,9 @@ use crate::telemetry::account;
 use crate::telemetry::metrics::SERIES;
 use crate::telemetry::sensors::held_locks;
 
+/// A deletion or a range of this many keys is large.
+const MANY_KEYS: u64 = 100;
+
 /// Refuses a write of `bytes` that would exceed the quota, and raises the alarm.
 pub async fn check_quota(api: &Api, bytes: usize) -> Result<(), Error> {
     let mut freshness = Freshness::Unknown;
@@ -152,7 +155,6 @@ fn deleted(response: &Response) -> u64 {
 
 /// Lets the history remember who has deleted many keys, and from which revision they can be read.
 fn record_large_deletion(api: &Api, first_key: &[u8], response: &Response) {
-    const MANY_KEYS: u64 = 100;
     let keys = deleted(response);
     let header = match response {
         Response::DeleteRange(deletion) if keys >= MANY_KEYS => &deletion.header,
@@ -214,9 +216,20 @@ async fn read_keys(api: &Api, request: Request) -> Result<Response, Error> {
     Ok(response)
 }
 
+/// Whether `request` is a range that probably returns many keys.
+fn is_list(state: &State, request: &Request) -> bool {
+    let Request::Range(range) = request else { return false };
+    if range.count_only || (1..MANY_KEYS as i64).contains(&range.limit) {
+        return false;
+    }
+    let (count, _) = state.keys.count_range(&range.key, &range.range_end, state.keys.revision());
+    count as u64 >= MANY_KEYS
+}
+
 /// Answers a read that may take long.
 async fn scan_keys(api: &Api, request: Request, caller: Option<Caller>) -> Result<Response, Error> {
     let account = account::current();
+    let is_list = is_list(&api.node.view().state, &request);
     let request = Arc::new(request);
     let read = move |state: &State| {
         state.permit(caller.as_ref(), Need::Keys(&request))?;
@@ -228,7 +241,8 @@ async fn scan_keys(api: &Api, request: Request, caller: Option<Caller>) -> Resul
     };
     let mut patience = Patience::new(&api.node);
     loop {
-        let response = api.scan(read.clone()).await;
+        let scan = api.scan(read.clone());
+        let response = if is_list { api.admission.list(scan).await } else { scan.await };
         if !patience.waits_after(response.as_ref().err().copied()).await {
             return response;
         }

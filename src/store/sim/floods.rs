@@ -1,0 +1,142 @@
+//! One client floods a member through the server's gate. A quiet client's writes must pass the
+//! flood, and its lease must stay alive (rule R87).
+
+use std::collections::BTreeMap;
+
+use laconic_campaign::random_stream::RandomStream;
+use laconic_mvcc::admission::{Flow, Gate, Window, cost_of};
+use laconic_mvcc::api::LeaseGrantRequest;
+use laconic_mvcc::command::{RequestId, Write};
+use laconic_mvcc::control::Goals;
+use laconic_mvcc::frame::Query;
+use laconic_mvcc::node::Settings;
+use laconic_raft::Micros;
+
+use crate::cluster::{Cluster, Setup};
+use crate::judge::{Call, Sender};
+use crate::workload::put_of;
+
+/// One seed in this many has a flood.
+const EVERY: u64 = 100;
+const GREEDY: Flow = Flow { client: 1, part: 0 };
+const LEASE: LeaseGrantRequest = LeaseGrantRequest { id: 1, ttl: 2 };
+const STEP: Micros = Micros::from_millis(10);
+/// The quiet client writes and renews this often, in steps.
+const QUIET_STEPS: u64 = 30;
+const FLOOD_STEPS: u64 = 500;
+const LONGEST_QUIET_WRITE: Micros = Micros::from_millis(1_500);
+
+#[derive(Clone, Copy)]
+struct Put {
+    flow: Flow,
+    bytes: u64,
+    sent_at: Micros,
+}
+
+/// The side of a server that faces its clients.
+struct Front {
+    host: usize,
+    gate: Gate<Put>,
+    /// The puts at the node, each with the time of its admission.
+    admitted: BTreeMap<RequestId, (Put, Micros)>,
+}
+
+impl Front {
+    fn send(&mut self, cluster: &mut Cluster, flow: Flow, bytes: u64) {
+        let put = Put { flow, bytes, sent_at: cluster.now };
+        if self.gate.try_admit(cost_of(bytes)) {
+            self.pass_on(cluster, put);
+        } else {
+            self.gate.enqueue(flow, cost_of(bytes), put);
+        }
+    }
+
+    fn pass_on(&mut self, cluster: &mut Cluster, put: Put) {
+        let id = cluster.ask_now(self.host, put_of(put.bytes), Sender::Member);
+        self.admitted.insert(id, (put, cluster.now));
+    }
+
+    /// Returns the puts that were answered, and admits others in their place.
+    fn take_answered(&mut self, cluster: &mut Cluster) -> Vec<Put> {
+        let mut answered = Vec::new();
+        let mut next = Vec::new();
+        self.admitted.retain(|id, &mut (put, since)| {
+            let waits = cluster.process(self.host).asked.contains_key(id);
+            if !waits {
+                self.gate.measure(cluster.now, cluster.now.since(since), cost_of(put.bytes));
+                self.gate.release(cost_of(put.bytes), |put| next.push(put));
+                answered.push(put);
+            }
+            waits
+        });
+        next.into_iter().for_each(|put| self.pass_on(cluster, put));
+        answered
+    }
+}
+
+/// Ends some runs with a new cluster under a flood.
+pub fn check(cluster: &mut Cluster, seed: u64) {
+    if seed % EVERY != 7 {
+        return;
+    }
+    let mut random = RandomStream::new(seed, "floods", 0);
+    let mut pick = |values: &[u64]| values[random.below(values.len() as u64) as usize];
+    let members = pick(&[3, 3, 5]);
+    let bytes = pick(&[500, 5_000, 50_000]);
+    let settings = Settings::for_goals(Goals::FAILOVER, Micros(0));
+    let mut setup = Setup { page_bytes: 4_096, ..Setup::calm(members, settings) };
+    setup.set_delays(Micros(pick(&[300, 10_000, 60_000])), Micros(pick(&[1_000, 30_000])));
+    // The links limit the flood. They carry this much cost in a second.
+    setup.bandwidth = pick(&[300, 600]) * bytes / cost_of(bytes);
+    let old = std::mem::replace(cluster, Cluster::for_load(seed, setup));
+    cluster.story = old.story.map(|story| story + "A new cluster is flooded.\n");
+
+    let host = pick(&[0, 1, 2]) as usize;
+    let gate = Gate::new(Window::for_writes(pick(&[1, 2])));
+    let mut front = Front { host, gate, admitted: BTreeMap::new() };
+    cluster.call(host, Call::Write(Write::Grant(LEASE))).expect("a calm cluster grants a lease");
+    // The larger flood overfills the queue.
+    for _ in 0..pick(&[4_000, 12_000]) {
+        front.send(cluster, GREEDY, bytes);
+    }
+    // It is another client, or another resource of the same one.
+    let quiet = Flow { client: pick(&[1, 2]), part: 1 };
+    write_quietly(cluster, &mut front, quiet);
+    cluster.counts = old.counts;
+    cluster.count("floods");
+}
+
+/// Keeps the flood going, while the `quiet` flow writes and renews the lease.
+fn write_quietly(cluster: &mut Cluster, front: &mut Front, quiet: Flow) {
+    let leaders = cluster.judge.leaders.len();
+    let mut unanswered = Vec::new();
+    for step in 0..FLOOD_STEPS {
+        if step % QUIET_STEPS == 0 {
+            front.send(cluster, quiet, 0);
+            unanswered.push(cluster.now);
+            cluster.ask(front.host, Call::Query(Query::Renew(LEASE.id)));
+        }
+        cluster.run_for(STEP);
+        for put in front.take_answered(cluster) {
+            if put.flow == quiet {
+                unanswered.retain(|sent_at| *sent_at != put.sent_at);
+            } else {
+                front.send(cluster, GREEDY, put.bytes);
+            }
+        }
+        let is_late = |sent_at: &Micros| cluster.now > *sent_at + LONGEST_QUIET_WRITE;
+        assert!(!unanswered.iter().any(is_late), "a quiet client waits behind a flood");
+    }
+    assert!(cluster.judge.expired.is_empty(), "a flood expires a lease that is being renewed");
+    assert_eq!(cluster.counted("requests timed out"), 0, "an admitted request times out");
+    assert_eq!(cluster.judge.leaders.len(), leaders, "a flood causes an election");
+}
+
+#[test]
+fn r87_a_flood_delays_no_quiet_client_and_expires_no_lease() {
+    for number in 0..laconic_campaign::test_seeds::count(20) {
+        let mut cluster = Cluster::new(0, Setup::calm(1, Settings::new(Goals::FAILOVER)));
+        check(&mut cluster, number * EVERY + 7);
+        assert_eq!(cluster.counted("floods"), 1);
+    }
+}
