@@ -1,4 +1,4 @@
-"""Counts what small requests cost a lone member, and fails above the bounds: `instructions`.
+"""Counts what requests cost a lone member, and fails above the bounds: `instructions`.
 
 Valgrind counts the instructions of all threads. The requests come in waves of a fixed size, each
 in one write, so the counts hardly depend on the machine or on its load.
@@ -17,7 +17,6 @@ from members import Lab, Member, found, isolate, run
 from rpc import Message
 
 KEYS = 20_480
-WAVE = 64
 CALLGRIND = [
     "valgrind",
     "--tool=callgrind",
@@ -34,6 +33,10 @@ def key(number: int) -> bytes:
 
 def put(number: int) -> Message:
     return rpc_pb2.PutRequest(key=key(number), value=bytes(256))
+
+
+def large_put(number: int) -> Message:
+    return rpc_pb2.PutRequest(key=key(number), value=b"v" * 100_000)
 
 
 def get(number: int) -> Message:
@@ -54,27 +57,29 @@ class Requests:
     max_instructions: int
     max_system_calls: float
     """Reads and writes of files and sockets, and the writes that wake a thread."""
+    wave: int = 64
 
 
 ALL = {
     "put": Requests("KV/Put", put, KEYS, 96_000, 0.5),
     "get": Requests("KV/Range", get, KEYS, 82_000, 0.5),
     "page of 40": Requests("KV/Range", page, 1_024, 270_000, 5),
+    "put of 100 kB": Requests("KV/Put", large_put, 512, 1_000_000, 20, wave=4),
 }
 
 
 def send_all(lab: Lab, member: Member, requests: Requests) -> None:
     connection = http2.Connection(lab, member.address)
-    for first in range(0, requests.count, WAVE):
+    for first in range(0, requests.count, requests.wave):
         frames = []
-        for number in range(first, first + WAVE):
+        for number in range(first, first + requests.wave):
             stream, body = 2 * number + 1, requests.message(number).SerializeToString()
             frames.append(http2.call(stream, requests.method))
             frames.append(http2.message(stream, body, http2.END_STREAM))
         connection.send(*frames)
         # Each response fits into one frame, and a call that fails has none.
         responses = (kind for kind, _, _ in connection.frames() if kind == http2.DATA)
-        assert len(list(itertools.islice(responses, WAVE))) == WAVE
+        assert len(list(itertools.islice(responses, requests.wave))) == requests.wave
 
 
 def system_calls(member: Member) -> int:

@@ -27,8 +27,7 @@ def measure(store: Store, operation: str, in_flight: int, size: int) -> Figures:
         return {"p99": p99, "p50": quiet["p50"], "rate": result(greedy)["rate"]}
 
 
-def main(rounds: int) -> None:
-    isolate()
+def print_neighbours(rounds: int) -> None:
     print_head("in flight", "etcd's p99, ms", "ours", "ratio", "goal", "of medians", "of rates")
     for name, (operation, in_flight, size, goal) in GREEDY.items():
         load = operation, in_flight, size
@@ -42,4 +41,5 @@ def main(rounds: int) -> None:
 
 
 if __name__ == "__main__":
-    main(int(sys.argv[1]) if sys.argv[1:] else 3)
+    isolate()
+    print_neighbours(int(sys.argv[1]) if sys.argv[1:] else 3)

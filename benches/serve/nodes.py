@@ -12,10 +12,10 @@ RENEWAL_SECONDS = 10
 RENEWALS = 6
 
 
-def start_nodes(lab: Lab, members: list[Member], nodes: int) -> int:
+def start_nodes(lab: Lab, members: list[Member], nodes: int, *flags: str) -> int:
     """Starts an API server that has these nodes and their leases. Returns its port."""
     port = next(PORTS)
-    start_api_server(lab, [member.url for member in members], port)
+    start_api_server(lab, [member.url for member in members], port, *flags)
     until(lambda: Api(port).call("GET", "/readyz"))
     api = Api(port)
     for node in range(nodes):

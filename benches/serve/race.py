@@ -1,6 +1,6 @@
 """Runs workloads alternately on fresh clusters of etcd and Laconic: `race [ROUNDS [WORKLOAD...]]`.
 
-docs/research/speed.md describes the method.
+Without names, the table of `neighbour` follows. docs/research/speed.md describes the method.
 """
 
 import os
@@ -8,7 +8,9 @@ import shlex
 import statistics
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
+from functools import cache
 
 from driving import (
     QUOTA,
@@ -24,13 +26,15 @@ from driving import (
     start,
     written,
 )
+from neighbour import print_neighbours
 from nodes import renewals
 
 from certificates import Authority
-from members import Lab, Member, Store, found, isolate
+from members import Lab, Member, Store, found, isolate, run
 
 SECONDS = 4
 SYNCS = 1_000
+DISK_MEGABYTES = 400
 SLOW_SYNC_MS = 5
 # The member stays our child, and stops only at its syncs.
 SLOW_SYNCS = shlex.split(
@@ -64,13 +68,13 @@ class Workload:
 WORKLOADS = {
     "put-1": Workload("put", 1, 256, {"p50": 0.5}, members_asked=1),
     "put-16": Workload("put", 16, 256, {"rate": 3}),
-    "put-256": Workload("put", 256, 256, {"rate": 3}),
+    "put-256": Workload("put", 256, 256, {"rate": 3.3}),
     "update-64": Workload("update", 64, 2_048, {"rate": 4}),
     "update-64-tls": Workload("update", 64, 2_048, has_tls=True),
     "update-64-flash": Workload("update", 64, 2_048, has_slow_syncs=True),
     "get-64": Workload("get", 64, 256, {"rate": 2.5}),
     "watchers-10k": Workload("watchers", 16, 10_000, {"rate": 2.7}),
-    "fan-out": Workload("fan-out", 1, 1_000, {"rate": 2}),
+    "fan-out": Workload("fan-out", 1, 1_000, {"rate": 2.5}),
     "list-20k": Workload("list", 1, 20_000, {"rate": 3}, members_asked=1),
     "list-200k": Workload("list", 1, 200_000, members_asked=1),
     "put-100k": Workload("put", 8, 100_000, {"rate": 3.5}),
@@ -146,6 +150,16 @@ def bare_sync() -> float:
         return statistics.median(times) * 1e3
 
 
+@cache
+def disk_rate() -> float:
+    """The bytes a second that three writers can append and sync together, a megabyte at a time."""
+    words = f"dd if=/dev/zero bs=1M count={DISK_MEGABYTES} oflag=direct,dsync".split()
+    with new_lab() as lab, ThreadPoolExecutor(3) as pool:
+        began = time.perf_counter()
+        list(pool.map(lambda name: run(*words, f"of={lab.folder / name}"), "abc"))
+        return (3 * DISK_MEGABYTES << 20) / (time.perf_counter() - began)
+
+
 @dataclass
 class Race:
     """The rounds of one workload."""
@@ -172,6 +186,8 @@ class Race:
         rates = [median(self.ours, "empty_rate"), median(self.ours, "client_rate")]
         if self.load.has_slow_syncs:
             rates.append(self.load.in_flight * 1e3 / (SLOW_SYNC_MS + sync_ms))
+        if self.load.operation == "put":
+            rates.append(disk_rate() / (3 * self.load.size))
         return min(rates)
 
     def cells(self, figure: str, sync_ms: float) -> list[str]:
@@ -202,7 +218,8 @@ def main() -> None:
         sys.exit(f"there is no workload {unknown[0]}; there are {', '.join(WORKLOADS)}")
     isolate()
     sync_ms = bare_sync()
-    print(f"A bare write and sync takes {sync_ms:.2f} ms.\n")
+    print(f"A bare write and sync takes {sync_ms:.2f} ms.")
+    print(f"The disk takes {disk_rate() / 1e6:.0f} MB a second.\n")
     races = {name: Race(WORKLOADS[name]) for name in names}
     print_head(
         "workload", "figure", "etcd", "Laconic", "ratio", "lowest", "highest", "goal", "limit"
@@ -214,6 +231,9 @@ def main() -> None:
             print_row(f"`{name}`", *race.cells(figure, sync_ms))
     print()
     print_costs(races)
+    if not sys.argv[2:]:
+        print()
+        print_neighbours(rounds)
 
 
 if __name__ == "__main__":

@@ -1,14 +1,13 @@
 """Three members at full load, with watchers, compaction and restarts: `soak [SECONDS]`.
 
-One member never restarts. Its memory, open files and disk use must stay flat: their means in the
-last third of the run may exceed those in the middle third by at most a quarter.
+One member never restarts. Its memory, open files and disk use must stay level.
 """
 
-import statistics
 import sys
 import time
 
-from driving import QUOTA, disk_megabytes, new_lab, own_megabytes, result, start
+from driving import QUOTA, new_lab, result, start
+from levels import are_level, sample
 
 from members import isolate
 
@@ -26,8 +25,7 @@ def main() -> None:
         began, revision = time.monotonic(), 1
         for second in range(1, seconds):
             time.sleep(max(0, began + second - time.monotonic()))
-            files = steady.process.open_files()
-            samples.append((own_megabytes([steady]), files, disk_megabytes(steady)))
+            samples.append(sample(steady))
             if second % COMPACTION_SECONDS == 0:
                 steady.client.call("Compact", revision=revision)
                 revision = steady.client.put(b"mark")
@@ -37,12 +35,7 @@ def main() -> None:
         for row in map(result, clients):
             print(f"{row['rate']:.0f} writes a second, {row['errors']:.0f} failed")
             assert row["errors"] < row["done"] / 1_000, "the load was not served"
-    third = len(samples) // 3
-    for place, name in enumerate(["own memory, MB", "open files", "disk, MB"]):
-        parts = samples[:third], samples[third : 2 * third], samples[2 * third :]
-        means = [statistics.mean(sample[place] for sample in part) for part in parts]
-        print(f"{name}, by thirds: " + ", ".join(f"{mean:.0f}" for mean in means))
-        assert means[2] <= 1.25 * means[1], f"{name} grows"
+    assert are_level(samples), "the member grows"
 
 
 if __name__ == "__main__":
