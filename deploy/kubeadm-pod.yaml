@@ -15,7 +15,7 @@ spec:
   securityContext: {seccompProfile: {type: RuntimeDefault}}
   containers:
     - name: etcd
-      image: localhost/laconic:0.2.0
+      image: localhost/laconic:0.3.0
       command:
         - laconic
         - serve
