@@ -33,7 +33,7 @@ pub fn after_faults(cluster: &mut Cluster) {
 }
 
 /// Removes the limits by prefix that are left, so that the later checks can write.
-fn lift_limits(cluster: &mut Cluster) {
+pub fn lift_limits(cluster: &mut Cluster) {
     for prefix in cluster.judge.model.latest().limits.clone().into_keys() {
         let leader = cluster.leader().expect("a cluster at rest has a leader");
         let limit = laconic_mvcc::api::Limit { prefix, ..Default::default() };

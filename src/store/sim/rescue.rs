@@ -9,6 +9,7 @@ use laconic_raft::log::Log;
 use laconic_raft::{Index, Micros};
 use laconic_wal::{Files, StoreError};
 
+use crate::checks::lift_limits;
 use crate::cluster::{Cluster, LogEnd, Setup};
 use crate::network::encoded;
 use crate::process::value_files;
@@ -59,6 +60,7 @@ impl Cluster {
             self.run_until(Micros::from_seconds(5), |cluster| cluster.leader().is_some()),
             "a recovered cluster elects no leader"
         );
+        lift_limits(&mut self);
         let is_served = self.call(0, put()).and(self.call(0, get())).is_ok();
         assert!(is_served, "a recovered cluster does not serve a client");
     }

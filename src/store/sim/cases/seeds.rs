@@ -111,3 +111,9 @@ fn seeds_that_have_found_a_fault_of_the_simulator_pass() {
         assert_eq!(Case::draw(seed).run().err(), None, "{seed}");
     }
 }
+
+/// A restored cluster inherits a limit on the key that the check puts.
+#[test]
+fn a_recovered_cluster_serves_once_its_limits_are_lifted() {
+    assert_eq!(Case::draw(601).run().err(), None);
+}
