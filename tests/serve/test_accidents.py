@@ -253,3 +253,22 @@ def test_r83_a_clean_up_uses_the_room_that_it_really_has(lab: Lab, disk: str) ->
     member.client.call("Compact", revision=member.client.call("DeleteRange", **ALL).header.revision)
     member.client.call("Defragment")
     assert folder_bytes(member) < before - 15 * MIB
+
+
+@pytest.mark.parametrize("spared", ["nothing", "identity", "term"])
+def test_r82_only_a_folder_that_was_wholly_emptied_is_left_empty(lab: Lab, spared: str) -> None:
+    member = lab.single()
+    write(member)
+    # The folder's log goes last, so that its repair cannot begin before the rest is gone.
+    for file in sorted(member.folder.iterdir(), key=lambda file: file.name.startswith("log-")):
+        if file.name != spared:
+            file.unlink()
+    write(member)
+    member.process.wait_for("saved a snapshot")
+    member.client.call("Defragment")
+    (member.folder / "snapshot-1.db").write_text("a backup")
+    stop(member, how=signal.SIGTERM)
+    if spared == "nothing":
+        assert os.listdir(member.folder) == ["snapshot-1.db"]
+    else:
+        assert any(member.folder.glob("state-*")) and any(member.folder.glob("log-*"))

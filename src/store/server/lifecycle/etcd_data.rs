@@ -13,7 +13,7 @@ use crate::flags::{ClusterState, Flags};
 use crate::member::identity::write_file;
 
 /// etcd keeps its data in a folder of this name. It cannot start if a file has the name.
-const ETCD_DATA: &str = "member";
+pub const ETCD_DATA: &str = "member";
 const ETCD_STOPPER: &[u8] =
     b"This is a data folder of Laconic. etcd would serve an empty store here, \
 and this file stops it.\n";

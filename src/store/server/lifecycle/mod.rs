@@ -6,8 +6,10 @@
 //! - At the first start, `founding` finds the member's identity. `restore` can give it the data of
 //!   a snapshot, which may need `unpacking`.
 //! - At a later start, `rebuild` deals with damaged files. `token_file` keeps clients logged in.
+//! - A folder that was `emptied` under its member is left empty.
 
 pub mod bootstrap;
+mod emptied;
 mod etcd_data;
 pub mod founding;
 mod marker;

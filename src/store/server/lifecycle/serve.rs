@@ -23,6 +23,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
+use super::emptied::FolderWatch;
 use super::{bootstrap, marker, preflight, rebuild, stop, token_file};
 use crate::api::context::Api;
 use crate::api::dispatch::{ClientService, PortKind};
@@ -193,6 +194,7 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
     let Prepared { settings, retention, tls, tokens, client_ports, peer_ports, stored } = prepared?;
     let (identity, disk, recovered) = stored;
     let [client_tls, peer_tls] = tls;
+    let folder_watch = FolderWatch::open(flags.folder());
 
     let me = identity.me();
     log_start(&identity, &flags);
@@ -264,6 +266,9 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
     tasks::spawn(stop::on_removal(api.clone()));
     let exit = driver.run().await;
     stop::say_farewell(&api, &peers, exit.as_ref().err()).await;
+    if let (Ok(_), Ok(folder_watch)) = (&exit, folder_watch) {
+        folder_watch.tidy();
+    }
     exit
 }
 
