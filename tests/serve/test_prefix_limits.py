@@ -109,6 +109,19 @@ def test_r87_a_flood_expires_no_lease_that_is_renewed(lab: Lab) -> None:
             time.sleep(0.5)
 
 
+@pytest.mark.extended
+def test_the_doctor_prints_no_limit_that_would_hit_a_longer_key(lab: Lab) -> None:
+    member = lab.single()
+
+    def write(turn: int) -> None:
+        member.client.put(b"/app/job1", b"%d" % turn + bytes(30_000))
+        if turn % 10 == 0:
+            member.client.put(b"/app/job10", b"%d" % turn)
+
+    with repeated(write):
+        assert not trouble(member, "hot_key").get("containment")
+
+
 JOBS, DATA = MAPS.replace("default", "jobs"), {"pad": "x" * 30_000}
 SMALL_QUOTA = "--quota-backend-bytes=40000000"
 

@@ -35,6 +35,11 @@ fn is_own(suspect: &Suspect, prefix: &str, sum: &Slice) -> bool {
     !is_shared && OWN_SHARE.is_reached(own.map(bytes).sum(), under().map(bytes).sum())
 }
 
+/// A limit on `job1` would hit `job10` too.
+fn begins_other_key(key: &str, sum: &Slice) -> bool {
+    sum.keys.iter().any(|row| row.what != key && row.what.starts_with(key))
+}
+
 /// The bytes that `prefix` may hold, as a round size.
 fn allowance(scene: &Scene, prefix: &str) -> Option<String> {
     let levels =
@@ -59,7 +64,9 @@ pub fn command(
 ) -> Option<Vec<String>> {
     let (prefix, rate) = match target {
         Target::Prefix(prefix) if is_own(suspect, prefix, sum) => (prefix, None),
-        Target::Key(key) if !is_lease_of_kubernetes(key) => (key, Some("--writes=1".to_owned())),
+        Target::Key(key) if !is_lease_of_kubernetes(key) && !begins_other_key(key, sum) => {
+            (key, Some("--writes=1".to_owned()))
+        }
         Target::Prefix(_) | Target::Key(_) => return None,
     };
     let authority = scene.evidence.authority()?;

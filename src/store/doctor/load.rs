@@ -290,7 +290,8 @@ impl Habit {
         let seconds = period.seconds();
         let active = periods.iter().map(|period| period.seconds()).sum::<f64>().min(seconds);
         let is_notable = active >= self.patience && weight >= seconds;
-        if !is_notable && weight < SUSPICIOUS {
+        let is_written_once = self.kind == Kind::HotKey && tally.commits == 1;
+        if is_written_once || (!is_notable && weight < SUSPICIOUS) {
             return None;
         }
         let culprit = Vec::from_iter(senders.iter().cloned());

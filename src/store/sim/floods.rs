@@ -47,7 +47,7 @@ impl Front {
         if self.gate.try_admit(cost_of(bytes)) {
             self.pass_on(cluster, put);
         } else {
-            self.gate.enqueue(flow, cost_of(bytes), put);
+            self.gate.enqueue(flow, cost_of(bytes), bytes, put);
         }
     }
 

@@ -5,15 +5,14 @@ use laconic_raft::Micros;
 use super::queue::{FairQueue, Flow, Place};
 use super::window::Window;
 
-/// This many bytes take a member about as long as one small write.
-const BYTES_PER_COST: u64 = 6_000;
 /// The most requests that may wait at a gate.
 pub const MAX_WAITING: usize = 10_000;
 const MAX_WAITING_BYTES: u64 = 64 << 20;
 
-/// What a write of this size costs. A small request costs 1.
-pub const fn cost_of(bytes: u64) -> u64 {
-    1 + bytes / BYTES_PER_COST
+struct Waiting<T> {
+    cost: u64,
+    bytes: u64,
+    request: T,
 }
 
 /// Guards one resource. A waiting request is a `T`.
@@ -21,13 +20,14 @@ pub struct Gate<T> {
     window: Window,
     /// The cost of the requests that were let in, and have not ended.
     in_progress: u64,
-    queue: FairQueue<(u64, T)>,
+    queue: FairQueue<Waiting<T>>,
+    waiting_bytes: u64,
 }
 
 impl<T> Gate<T> {
     /// An idle gate.
     pub fn new(window: Window) -> Gate<T> {
-        Gate { window, in_progress: 0, queue: FairQueue::default() }
+        Gate { window, in_progress: 0, queue: FairQueue::default(), waiting_bytes: 0 }
     }
 
     /// How many requests wait.
@@ -46,17 +46,18 @@ impl<T> Gate<T> {
     }
 
     /// Lets `request` wait. A full queue drops the latest requests of its heaviest flow.
-    pub fn enqueue(&mut self, flow: Flow, cost: u64, request: T) -> Place {
-        let place = self.queue.push(flow, cost, (cost, request));
+    pub fn enqueue(&mut self, flow: Flow, cost: u64, bytes: u64, request: T) -> Place {
+        self.waiting_bytes += bytes;
+        let place = self.queue.push(flow, cost, Waiting { cost, bytes, request });
         while self.is_overfull() {
-            self.queue.pop_heaviest();
+            self.waiting_bytes -= self.queue.pop_heaviest().expect("the queue is full").bytes;
         }
         place
     }
 
     /// Drops the request at `place`, if it still waits.
     pub fn withdraw(&mut self, place: Place) {
-        self.queue.remove(place);
+        self.waiting_bytes -= self.queue.remove(place).map_or(0, |waiting| waiting.bytes);
     }
 
     /// A request of this `cost` has succeeded `now`, after it `took` this long from its admission.
@@ -68,9 +69,10 @@ impl<T> Gate<T> {
     pub fn release(&mut self, cost: u64, mut admit: impl FnMut(T)) {
         self.in_progress -= cost;
         while self.has_room()
-            && let Some((cost, request)) = self.queue.pop()
+            && let Some(Waiting { cost, bytes, request }) = self.queue.pop()
         {
             self.in_progress += cost;
+            self.waiting_bytes -= bytes;
             admit(request);
         }
     }
@@ -80,7 +82,6 @@ impl<T> Gate<T> {
     }
 
     fn is_overfull(&self) -> bool {
-        let bytes = (self.queue.cost() - self.waiting() as u64) * BYTES_PER_COST;
-        self.waiting() > MAX_WAITING || bytes > MAX_WAITING_BYTES
+        self.waiting() > MAX_WAITING || self.waiting_bytes > MAX_WAITING_BYTES
     }
 }

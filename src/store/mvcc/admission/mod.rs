@@ -3,12 +3,14 @@
 //! A [`Gate`] lets a [`Window`] of requests in. The rest waits in a [`FairQueue`] (rule R87).
 //! [`Rates`] refuses the puts beyond a prefix's limit (rule R86). None of them has a clock.
 
+mod cost;
 mod gate;
 mod queue;
 mod rates;
 mod window;
 
-pub use gate::{Gate, MAX_WAITING, cost_of};
+pub use cost::{cost_of, cost_to_apply, is_large};
+pub use gate::{Gate, MAX_WAITING};
 pub use queue::{FairQueue, Flow, Place};
 pub use rates::Rates;
 pub use window::Window;

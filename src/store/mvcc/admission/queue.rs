@@ -23,7 +23,6 @@ pub struct Place {
 
 struct Waiting<T> {
     flow: Flow,
-    cost: u64,
     start: u64,
     item: T,
 }
@@ -43,18 +42,11 @@ pub struct FairQueue<T> {
     backlogs: BTreeMap<u64, BTreeMap<u64, Backlog>>,
     time: u64,
     serial: u64,
-    cost: u64,
 }
 
 impl<T> Default for FairQueue<T> {
     fn default() -> FairQueue<T> {
-        FairQueue {
-            waiting: BTreeMap::new(),
-            backlogs: BTreeMap::new(),
-            time: 0,
-            serial: 0,
-            cost: 0,
-        }
+        FairQueue { waiting: BTreeMap::new(), backlogs: BTreeMap::new(), time: 0, serial: 0 }
     }
 }
 
@@ -62,11 +54,6 @@ impl<T> FairQueue<T> {
     /// How many requests wait.
     pub fn count(&self) -> usize {
         self.waiting.len()
-    }
-
-    /// What they cost together.
-    pub const fn cost(&self) -> u64 {
-        self.cost
     }
 
     /// Whether any request of `flow` waits.
@@ -85,9 +72,8 @@ impl<T> FairQueue<T> {
         backlog.end = start + cost * sharers;
         backlog.count += 1;
         self.serial += 1;
-        self.cost += cost;
         let place = Place { end: backlog.end, serial: self.serial };
-        self.waiting.insert(place, Waiting { flow, cost, start, item });
+        self.waiting.insert(place, Waiting { flow, start, item });
         place
     }
 
@@ -105,8 +91,7 @@ impl<T> FairQueue<T> {
 
     /// Takes the request at `place`, if it still waits.
     pub fn remove(&mut self, place: Place) -> Option<T> {
-        let Waiting { flow, cost, start, item } = self.waiting.remove(&place)?;
-        self.cost -= cost;
+        let Waiting { flow, start, item } = self.waiting.remove(&place)?;
         let parts = self.backlogs.get_mut(&flow.client).expect("its client has a backlog");
         let backlog = parts.get_mut(&flow.part).expect("its flow has a backlog");
         backlog.count -= 1;

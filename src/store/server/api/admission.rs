@@ -87,22 +87,23 @@ impl Admission {
     /// Runs `write`, which has this many `bytes`, in its turn.
     pub async fn write<T, F: Future<Output = Result<T, Error>>>(
         &self,
-        bytes: usize,
+        bytes: u64,
+        cost_to_apply: u64,
         write: impl FnOnce() -> F,
     ) -> Result<T, Error> {
-        self.run(self.writes.arrive(cost_of(bytes as u64), flow), write).await
+        self.run(self.writes.arrive(cost_of(bytes) + cost_to_apply, bytes, flow), write).await
     }
 
     /// Waits until the view has every write that was answered before this call.
     pub async fn confirm_read(&self) -> Result<(), Error> {
-        self.run(self.reads.arrive(1, flow), || self.node.linearizable()).await.map(drop)
+        self.run(self.reads.arrive(1, 0, flow), || self.node.linearizable()).await.map(drop)
     }
 
-    /// Runs `read`, which returns many keys, in its turn. More of them at once would only take the
+    /// Runs `read`, which returns much, in its turn. More of them at once would only take the
     /// CPUs from the writes.
     pub async fn list<T>(&self, read: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
         let began = self.profiler.clock.now();
-        let mut ticket = self.lists.arrive(1, flow);
+        let mut ticket = self.lists.arrive(1, 0, flow);
         ticket.wait().await?;
         self.count_wait(began);
         let mut read = pin!(read);
@@ -118,7 +119,7 @@ impl Admission {
 
     /// The current call's place among the long reads.
     pub fn scan(&self) -> Ticket {
-        self.scans.arrive(1, flow)
+        self.scans.arrive(1, 0, flow)
     }
 
     async fn run<T, F: Future<Output = Result<T, Error>>>(

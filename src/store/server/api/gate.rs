@@ -41,14 +41,14 @@ impl Gate {
         locked(&self.0).waiting()
     }
 
-    /// A request of this `cost` arrives. Its `flow` is needed only if it must wait.
-    pub fn arrive(&self, cost: u64, flow: impl FnOnce() -> Flow) -> Ticket {
+    /// A request of this `cost` and size arrives. Its `flow` is needed only if it must wait.
+    pub fn arrive(&self, cost: u64, bytes: u64, flow: impl FnOnce() -> Flow) -> Ticket {
         let mut state = locked(&self.0);
         if state.try_admit(cost) {
             return Ticket { gate: self.clone(), cost, stage: Stage::Admitted };
         }
         let (sender, receiver) = oneshot::channel();
-        let place = state.enqueue(flow(), cost, sender);
+        let place = state.enqueue(flow(), cost, bytes, sender);
         Ticket { gate: self.clone(), cost, stage: Stage::Waiting(place, receiver) }
     }
 }
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     fn arrive(gate: &Gate, client: u64) -> Ticket {
-        gate.arrive(1, || Flow { client, part: 0 })
+        gate.arrive(1, 0, || Flow { client, part: 0 })
     }
 
     #[tokio::test]

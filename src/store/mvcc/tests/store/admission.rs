@@ -34,7 +34,7 @@ fn r87_a_quiet_flow_passes_a_flood_and_is_refused_last() {
         let mut order = Vec::from_iter(std::iter::from_fn(|| queue.pop()));
         assert!(order[..3].contains(&0));
         order.retain(|number| *number > 0);
-        assert!(order.is_sorted() && queue.cost() == 0);
+        assert!(order.is_sorted() && queue.count() == 0);
     }
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
+use laconic_mvcc::admission::{cost_to_apply, is_large};
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::Write;
 use laconic_mvcc::state::{Members, State};
@@ -198,4 +199,26 @@ fn equal_watchers_share_an_event_and_others_get_their_own() {
         assert_eq!(WatchResponse::decode(&*second).unwrap().events.len(), 2);
         assert_eq!(streams[1].steps(), 0);
     }
+}
+
+#[test]
+fn r87_a_request_costs_the_keys_that_it_names() {
+    let mut state = filled(5_120);
+    let large = PutRequest { key: key(1), value: vec![0; 100_000].into(), ..Default::default() };
+    state.apply(Write::Keys(Request::Put(large).into())).unwrap();
+    let cost = |compares, range_end: &'static str, puts| {
+        let compare = Compare { key: key(0), range_end: range_end.into(), ..Default::default() };
+        let success = vec![Request::Put(PutRequest::default()).into(); puts];
+        let txn = TxnRequest { compare: vec![compare; compares], success, failure: Vec::new() };
+        cost_to_apply(&Request::Txn(txn), &state.keys)
+    };
+    assert_eq!([cost(1, "", 1), cost(0, "", 128), cost(60, "\0", 1)], [0, 32, 1_200]);
+
+    let reads = [(0, "", 0), (1, "", 0), (0, "\0", 0), (0, "\0", 1), (5_100, "\0", 0)];
+    let verdicts = reads.map(|(first, end, limit)| {
+        let range =
+            RangeRequest { key: key(first), range_end: end.into(), limit, ..<_>::default() };
+        is_large(&range, &state.keys)
+    });
+    assert_eq!(verdicts, [false, true, true, false, false]);
 }

@@ -248,16 +248,24 @@ pub async fn confirm(api: &Api, need: Need<'_>) -> Result<(), Error> {
 /// Makes a write for the current call.
 pub async fn write(api: &Api, write: Write) -> Result<Outcome, Error> {
     let caller = require(api, write.need()).await?;
-    write_as(api, write, caller).await
+    write_as(api, write, caller, 0).await
 }
 
 /// Makes a write for the current call, whose `caller` is the result of [`require`].
-pub async fn write_as(api: &Api, write: Write, caller: Option<Caller>) -> Result<Outcome, Error> {
+pub async fn write_as(
+    api: &Api,
+    write: Write,
+    caller: Option<Caller>,
+    cost_to_apply: u64,
+) -> Result<Outcome, Error> {
     let may_be_enabled = caller.is_none() && api.node.has_users_or_roles();
     // The copy is for a second attempt. A cluster without users never pays for it.
     let copy = may_be_enabled.then(|| Box::new(write.clone()));
-    let bytes = write.encoded_len();
-    match (api.admission.write(bytes, || api.node.write_as(write, caller)).await, copy) {
+    let bytes = write.encoded_len() as u64;
+    match (
+        api.admission.write(bytes, cost_to_apply, || api.node.write_as(write, caller)).await,
+        copy,
+    ) {
         // Authentication was turned on just before the write, which therefore had no effect.
         (Err(Error::UserEmpty), Some(write)) => {
             let caller = check_keys(api, &api.node.view().state, write.need()).await?;

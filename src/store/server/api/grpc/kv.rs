@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use laconic_history::counts::{longest_prefix, printable};
 use laconic_mvcc::Error;
+use laconic_mvcc::admission::{cost_to_apply, is_large};
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::{Caller, Write};
 use laconic_mvcc::permissions::Need;
@@ -13,12 +14,10 @@ use laconic_mvcc::state::{Outcome, State};
 use super::{access, backlog, limits};
 use crate::api::context::Api;
 use crate::member::values::{self, Patience};
+use crate::tasks;
 use crate::telemetry::account;
 use crate::telemetry::metrics::SERIES;
 use crate::telemetry::sensors::held_locks;
-
-/// A deletion or a range of this many keys is large.
-const MANY_KEYS: u64 = 100;
 
 /// Refuses a write of `bytes` that would exceed the quota, and raises the alarm.
 pub async fn check_quota(api: &Api, bytes: usize) -> Result<(), Error> {
@@ -114,6 +113,10 @@ async fn write_keys(api: &Api, request: Request) -> Result<Response, Error> {
         check_quota(api, bytes).await?;
     }
     let (request, range_bytes) = check_cost(api, request).await?;
+    let estimate = || cost_to_apply(&request, &api.node.view().state.keys);
+    // Only wide parts need a search, and each takes at least eight bytes.
+    let is_wide = request.has_wide_read() || request.has_wide_delete();
+    let cost = tasks::aside_if_many(if is_wide { bytes / 8 } else { 0 }, estimate).await;
     backlog::reserve_for_write(range_bytes).await;
     let dependencies = if request.needs_values() {
         Box::pin(values::check_dependencies(&api.node, &request)).await?
@@ -122,7 +125,7 @@ async fn write_keys(api: &Api, request: Request) -> Result<Response, Error> {
     };
     let first_key = request.first_key().cloned().unwrap_or_default();
     let candidate = held_locks::candidate_key(&request);
-    let outcome = access::write_as(api, Write::Keys(request.into()), caller).await;
+    let outcome = access::write_as(api, Write::Keys(request.into()), caller, cost).await;
     drop(limited);
     if matches!(outcome, Err(Error::PrefixFull)) {
         limits::explain_refusal(api, &first_key);
@@ -155,6 +158,7 @@ fn deleted(response: &Response) -> u64 {
 
 /// Lets the history remember who has deleted many keys, and from which revision they can be read.
 fn record_large_deletion(api: &Api, first_key: &[u8], response: &Response) {
+    const MANY_KEYS: u64 = 100;
     let keys = deleted(response);
     let header = match response {
         Response::DeleteRange(deletion) if keys >= MANY_KEYS => &deletion.header,
@@ -201,8 +205,8 @@ async fn read_keys(api: &Api, request: Request) -> Result<Response, Error> {
     }
     let caller = access::require(api, Need::Keys(&request)).await?;
     let is_one_key = matches!(&request, Request::Range(range) if range.range_end.is_empty());
-    // One key is found more quickly than another thread is woken.
-    if !is_one_key || request.needs_values() {
+    // One small value is found more quickly than another thread is woken.
+    if !is_one_key || request.needs_values() || is_list(api, &request) {
         return Box::pin(scan_keys(api, request, caller)).await;
     }
     let draft = {
@@ -216,20 +220,14 @@ async fn read_keys(api: &Api, request: Request) -> Result<Response, Error> {
     Ok(response)
 }
 
-/// Whether `request` is a range that probably returns many keys.
-fn is_list(state: &State, request: &Request) -> bool {
-    let Request::Range(range) = request else { return false };
-    if range.count_only || (1..MANY_KEYS as i64).contains(&range.limit) {
-        return false;
-    }
-    let (count, _) = state.keys.count_range(&range.key, &range.range_end, state.keys.revision());
-    count as u64 >= MANY_KEYS
+fn is_list(api: &Api, request: &Request) -> bool {
+    matches!(request, Request::Range(range) if is_large(range, &api.node.view().state.keys))
 }
 
 /// Answers a read that may take long.
 async fn scan_keys(api: &Api, request: Request, caller: Option<Caller>) -> Result<Response, Error> {
     let account = account::current();
-    let is_list = is_list(&api.node.view().state, &request);
+    let is_list = is_list(api, &request);
     let request = Arc::new(request);
     let read = move |state: &State| {
         state.permit(caller.as_ref(), Need::Keys(&request))?;

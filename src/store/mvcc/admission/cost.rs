@@ -1,0 +1,57 @@
+//! What a request costs, in units of one small write.
+
+use crate::api::{RangeRequest, Request};
+use crate::state::Keys;
+
+/// Each of these takes a member about as long as one small write.
+const BYTES: u64 = 6_000;
+const COMPARED_KEYS: u64 = 256;
+const CHANGED_KEYS: u64 = 4;
+
+/// A read is large from this many keys on, or if its one value has this size.
+const LARGE_KEYS: u64 = 100;
+const LARGE_BYTES: u64 = 64 << 10;
+
+/// What a write of this size costs.
+pub const fn cost_of(bytes: u64) -> u64 {
+    1 + bytes / BYTES
+}
+
+/// What applying `request` to `keys` adds to that. A few bytes can name many keys.
+pub fn cost_to_apply(request: &Request, keys: &Keys) -> u64 {
+    work(request, keys) / COMPARED_KEYS
+}
+
+/// In compared keys. The ranges of a write are read later, by a thread of its client.
+fn work(request: &Request, keys: &Keys) -> u64 {
+    const CHANGE: u64 = COMPARED_KEYS / CHANGED_KEYS;
+    match request {
+        Request::Range(_) => 1,
+        Request::Put(_) => CHANGE,
+        Request::DeleteRange(deletion) => CHANGE * count(keys, &deletion.key, &deletion.range_end),
+        Request::Txn(txn) => {
+            let compared = txn.compare.iter().map(|it| count(keys, &it.key, &it.range_end));
+            compared.chain(txn.operations().map(|it| work(it, keys))).sum()
+        }
+    }
+}
+
+fn count(keys: &Keys, start: &[u8], end: &[u8]) -> u64 {
+    if end.is_empty() {
+        return 1;
+    }
+    let (count, _) = keys.count_range(start, end, keys.revision());
+    count as u64
+}
+
+/// Whether `range` probably has a large response.
+pub fn is_large(range: &RangeRequest, keys: &Keys) -> bool {
+    if range.count_only {
+        return false;
+    }
+    if range.range_end.is_empty() {
+        return keys.get(&range.key).is_some_and(|it| it.numbers().value_bytes >= LARGE_BYTES);
+    }
+    let has_low_limit = (1..LARGE_KEYS as i64).contains(&range.limit);
+    !has_low_limit && count(keys, &range.key, &range.range_end) >= LARGE_KEYS
+}
