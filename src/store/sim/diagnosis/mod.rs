@@ -177,6 +177,11 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_slow_request_that_ends_as_the_doctor_asks_counts() {
+        assert!(DiagnosisCase::draw(3_585).run().unwrap().grade == Grade::Right);
+    }
+
+    #[test]
     fn the_diagnosis_names_the_injected_faults() {
         let grades = Vec::from_iter((1..=40).map(|seed| DiagnosisCase::draw(seed).run().unwrap()));
         let hurt = Vec::from_iter(grades.iter().filter(|run| run.is_hurt).map(|run| run.grade));

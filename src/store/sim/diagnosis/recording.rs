@@ -200,6 +200,8 @@ impl Cluster {
                     .push(Absent { rank: host as u8, reason: "it does not answer".into() });
                 continue;
             }
+            // A request that has just ended counts nowhere until the turn that answers it.
+            self.turn(host);
             let now = self.now;
             if now > self.meters(host).sampled_at {
                 self.sample(host);
