@@ -64,7 +64,7 @@ ALL = {
     "put": Requests("KV/Put", put, KEYS, 96_000, 0.5),
     "get": Requests("KV/Range", get, KEYS, 82_000, 0.5),
     "page of 40": Requests("KV/Range", page, 1_024, 270_000, 5),
-    "put of 100 kB": Requests("KV/Put", large_put, 512, 1_000_000, 20, wave=4),
+    "put of 100 kB": Requests("KV/Put", large_put, 512, 1_470_000, 12, wave=4),
 }
 
 
