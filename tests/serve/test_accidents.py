@@ -23,6 +23,7 @@ from members import (
     until,
 )
 from rpc import ALL, PATIENCE, fails, put
+from snapshots import restored
 
 KEYS = 60
 MIB = 1 << 20
@@ -255,14 +256,18 @@ def test_r83_a_clean_up_uses_the_room_that_it_really_has(lab: Lab, disk: str) ->
     assert folder_bytes(member) < before - 15 * MIB
 
 
-@pytest.mark.parametrize("spared", ["nothing", "identity", "term"])
-def test_r82_only_a_folder_that_was_wholly_emptied_is_left_empty(lab: Lab, spared: str) -> None:
-    member = lab.single()
-    write(member)
+def empty_folder(member: Member, spared: str = "") -> None:
     # The folder's log goes last, so that its repair cannot begin before the rest is gone.
     for file in sorted(member.folder.iterdir(), key=lambda file: file.name.startswith("log-")):
         if file.name != spared:
             file.unlink()
+
+
+@pytest.mark.parametrize("spared", ["nothing", "identity", "term"])
+def test_r82_only_a_folder_that_was_wholly_emptied_is_left_empty(lab: Lab, spared: str) -> None:
+    member = lab.single()
+    write(member)
+    empty_folder(member, spared)
     write(member)
     member.process.wait_for("saved a snapshot")
     member.client.call("Defragment")
@@ -272,3 +277,15 @@ def test_r82_only_a_folder_that_was_wholly_emptied_is_left_empty(lab: Lab, spare
         assert os.listdir(member.folder) == ["snapshot-1.db"]
     else:
         assert any(member.folder.glob("state-*")) and any(member.folder.glob("log-*"))
+
+
+def test_r82_a_backup_in_an_emptied_folder_outlasts_the_stop(lab: Lab) -> None:
+    member = lab.single()
+    member.client.put(b"a", b"kept")
+    empty_folder(member)
+    member.client.put(b"b")
+    member.process.wait_for("saved a snapshot")
+    backup = member.folder / "snapshot-20261229"
+    member.etcdctl("snapshot", "save", backup)
+    stop(member, how=signal.SIGTERM)
+    assert restored(lab, "laconic", backup).client.get(b"a") == b"kept"

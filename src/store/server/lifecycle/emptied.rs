@@ -9,15 +9,14 @@ use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
 
-use super::etcd_data::ETCD_DATA;
+use super::etcd_data::{ETCD_DATA, is_backup};
 use crate::member::identity;
 
 /// A running member writes files with these names, and with these prefixes and a number.
 const NAMES: [&str; 4] = ["history", "reserve", "term", "tokens"];
 const PREFIXES: [&str; 4] = ["log-", "snapshot-", "state-", "values-"];
 
-/// The folder may also have a backup that the operator has just saved.
-fn is_own(name: &str) -> bool {
+fn is_own_name(name: &str) -> bool {
     let name = name.trim_end_matches(".new");
     let number = PREFIXES.iter().find_map(|prefix| name.strip_prefix(prefix));
     NAMES.contains(&name) || number.is_some_and(|number| number.parse::<u64>().is_ok())
@@ -57,7 +56,9 @@ impl FolderWatch {
         let mut files = Vec::new();
         for entry in fs::read_dir(&self.path)? {
             let entry = entry?;
-            if !entry.file_name().to_str().is_some_and(is_own) {
+            let has_own_name = entry.file_name().to_str().is_some_and(is_own_name);
+            // The member has asked for a backup, which may be here as `snapshot-20261229`.
+            if !has_own_name || is_backup(&entry.path())? {
                 continue;
             }
             if entry.metadata()?.created()? < UNIX_EPOCH + since_epoch {

@@ -75,6 +75,12 @@ pub fn keep_etcd_out(folder: &mut Folder, path: &Path) -> io::Result<()> {
     Ok(())
 }
 
+/// Whether the file at `path` has the content of a backup, whatever its name.
+pub fn is_backup(path: &Path) -> io::Result<bool> {
+    let start = start_of(&mut fs::File::open(path)?)?;
+    Ok(is_database(&start))
+}
+
 /// Jobs in a pod save backups in the data folder, under names such as `snapshot-20261229`. A start
 /// would take that for a damaged file of its own, and drop the log before it.
 pub fn put_backups_aside(folder: &mut Folder, path: &Path) -> io::Result<()> {
@@ -83,8 +89,7 @@ pub fn put_backups_aside(folder: &mut Folder, path: &Path) -> io::Result<()> {
         if number.is_none() && !name.starts_with("state-") {
             continue;
         }
-        let start = fs::File::open(path.join(&name)).and_then(|mut file| start_of(&mut file));
-        if start.is_ok_and(|start| is_database(&start)) {
+        if is_backup(&path.join(&name)).unwrap_or(false) {
             let aside = format!("{}/{name}", folder.make_folder("backup")?);
             folder.rename(&name, &aside)?;
             let aside = folder.path(&aside);
