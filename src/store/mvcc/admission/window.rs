@@ -4,8 +4,8 @@ use laconic_raft::Micros;
 
 /// A window suits a cluster whose quickest request takes at most this long.
 const SHORT_PATH: Micros = Micros::from_millis(10);
-/// A full link delays the quickest request too, and a larger window would only add to that. So it
-/// grows to at most the work of this time. Renewals of leases share the link, and have 2 s or more.
+/// The window grows to at most what the cluster finishes in this time. On a saturated link, more
+/// would only delay the renewals of leases, which can expire after 2 s.
 const LONGEST_BACKLOG: Micros = Micros::from_millis(400);
 /// This many small writes in progress keep a CPU busy.
 const WRITES_PER_CPU: u64 = 32;
@@ -23,7 +23,7 @@ pub struct Window {
     size: u64,
     /// The quickest request that has ended in this period.
     quickest: Micros,
-    /// The cost of all that have.
+    /// The cost of the requests that have ended in this period.
     ended: u64,
     period_began: Micros,
 }

@@ -83,6 +83,15 @@ async fn cost_of(api: &Api, request: Request) -> Result<(Request, Result<u64, Er
     if is_wide { api.scan(check).await } else { check(&api.node.view().state) }
 }
 
+/// What applying `request`, which has this many `bytes`, will cost. Each of its ranges needs a
+/// search of the keys, so a request with room for very many is estimated on another thread.
+async fn estimate_applying(api: &Api, request: &Request, bytes: usize) -> u64 {
+    const BYTES_PER_RANGE: usize = 8;
+    let has_ranges = request.has_wide_read() || request.has_wide_delete();
+    let searches = if has_ranges { bytes / BYTES_PER_RANGE } else { 0 };
+    tasks::aside_if_many(searches, || cost_to_apply(request, &api.node.view().state.keys)).await
+}
+
 async fn execute(api: &Api, request: Request) -> Result<Response, Error> {
     let profiler = &api.profiler;
     let controller = profiler.controllers.of(&request, || profiler.clock.now());
@@ -113,10 +122,7 @@ async fn write_keys(api: &Api, request: Request) -> Result<Response, Error> {
         check_quota(api, bytes).await?;
     }
     let (request, range_bytes) = check_cost(api, request).await?;
-    let estimate = || cost_to_apply(&request, &api.node.view().state.keys);
-    // Only wide parts need a search, and each takes at least eight bytes.
-    let is_wide = request.has_wide_read() || request.has_wide_delete();
-    let cost = tasks::aside_if_many(if is_wide { bytes / 8 } else { 0 }, estimate).await;
+    let cost = estimate_applying(api, &request, bytes).await;
     backlog::reserve_for_write(range_bytes).await;
     let dependencies = if request.needs_values() {
         Box::pin(values::check_dependencies(&api.node, &request)).await?
@@ -205,9 +211,10 @@ async fn read_keys(api: &Api, request: Request) -> Result<Response, Error> {
     }
     let caller = access::require(api, Need::Keys(&request)).await?;
     let is_one_key = matches!(&request, Request::Range(range) if range.range_end.is_empty());
+    let is_list = is_list(api, &request);
     // One small value is found more quickly than another thread is woken.
-    if !is_one_key || request.needs_values() || is_list(api, &request) {
-        return Box::pin(scan_keys(api, request, caller)).await;
+    if !is_one_key || request.needs_values() || is_list {
+        return Box::pin(scan_keys(api, request, caller, is_list)).await;
     }
     let draft = {
         let state = &api.node.view().state;
@@ -225,9 +232,13 @@ fn is_list(api: &Api, request: &Request) -> bool {
 }
 
 /// Answers a read that may take long.
-async fn scan_keys(api: &Api, request: Request, caller: Option<Caller>) -> Result<Response, Error> {
+async fn scan_keys(
+    api: &Api,
+    request: Request,
+    caller: Option<Caller>,
+    is_list: bool,
+) -> Result<Response, Error> {
     let account = account::current();
-    let is_list = is_list(api, &request);
     let request = Arc::new(request);
     let read = move |state: &State| {
         state.permit(caller.as_ref(), Need::Keys(&request))?;
