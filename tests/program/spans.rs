@@ -1,5 +1,6 @@
 //! Span files of real replicas: what they hold, what a sample is, and what can go wrong with them.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::net::UdpSocket;
@@ -243,7 +244,12 @@ fn a_sampled_request_is_whole_and_others_leave_nothing() {
 fn a_file_that_is_torn_is_drawn_up_to_there_and_a_foreign_one_is_named() {
     let run = Run::with("1", "course");
     let folder = run.folder.path();
-    let path = |rank: u8| folder.join(format!("run/spans/{rank:04X}.json"));
+    // The election decides which replicas form the quorum. The others may see few requests.
+    let mut ranks = Vec::from_iter(0..run.spans.len());
+    let is_of_request = |span: &&Span| span.mids().next().is_some();
+    ranks.sort_by_key(|rank| Reverse(run.spans[*rank].iter().filter(is_of_request).count()));
+    let file = |place: usize| format!("spans/{:04X}.json", ranks[place]);
+    let path = |place: usize| folder.join("run").join(file(place));
     let drawn = |status: i32| {
         let mut command = Command::new(PROGRAM);
         let output = command.args(["trace", "run"]).current_dir(folder).output().unwrap();
@@ -251,8 +257,8 @@ fn a_file_that_is_torn_is_drawn_up_to_there_and_a_foreign_one_is_named() {
         let trace = fs::read(folder.join("trace.json")).unwrap();
         let trace: Value = serde_json::from_slice(&trace).unwrap();
         let events = trace["traceEvents"].as_array().unwrap();
-        let of = |rank: u8| {
-            let name = format!("{rank:04X} spans");
+        let of = |place: usize| {
+            let name = format!("{:04X} spans", ranks[place]);
             let track = events.iter().find(|event| event["args"]["name"] == *name);
             let is = |event: &&Value| {
                 track.is_some_and(|track| track["tid"] == event["tid"])
@@ -273,7 +279,7 @@ fn a_file_that_is_torn_is_drawn_up_to_there_and_a_foreign_one_is_named() {
     fs::write(path(2), "{}\n").unwrap();
     let (counts, printed) = drawn(2);
     assert_eq!((counts[2], printed.lines().count()), (0, 1));
-    assert!(printed.contains("spans/0002.json: not a span file"), "{printed}");
+    assert!(printed.contains(&format!("{}: not a span file", file(2))), "{printed}");
 }
 
 /// Runs a replica with this environment until it has said hello and `meanwhile` is done. Then
