@@ -149,6 +149,7 @@ pub fn name(segment: u64) -> String {
 }
 
 /// The segment that has this file name.
-pub fn number(name: &str) -> Option<u64> {
-    name.strip_prefix(PREFIX)?.parse().ok()
+pub fn number(file: &str) -> Option<u64> {
+    // A name such as `log-1` is not ours, and its file must never be deleted.
+    file.strip_prefix(PREFIX)?.parse().ok().filter(|segment| name(*segment) == file)
 }

@@ -104,6 +104,7 @@ pub fn name(segment: u64) -> String {
 }
 
 /// The first segment after the snapshot with this file name.
-pub fn number(name: &str) -> Option<u64> {
-    name.strip_prefix(PREFIX)?.parse().ok()
+pub fn number(file: &str) -> Option<u64> {
+    // A name such as `snapshot-1` is not ours, and its file must never be deleted.
+    file.strip_prefix(PREFIX)?.parse().ok().filter(|segment| name(*segment) == file)
 }

@@ -289,3 +289,18 @@ def test_r82_a_backup_in_an_emptied_folder_outlasts_the_stop(lab: Lab) -> None:
     member.etcdctl("snapshot", "save", backup)
     stop(member, how=signal.SIGTERM)
     assert restored(lab, "laconic", backup).client.get(b"a") == b"kept"
+
+
+def test_r82_files_whose_names_only_resemble_a_members_are_kept(lab: Lab) -> None:
+    member = lab.single("--snapshot-count=10")
+    names = "snapshot-1", "state-1", "state-monday.gz", "state-monday.new", "log-1", "values-1"
+    for name in names:
+        (member.folder / name).write_text(name)
+    for key in range(KEYS):
+        member.client.put(b"%d" % key, bytes(100_000))
+    member.client.call("Defragment")
+    stop(member, how=signal.SIGTERM)
+    member.start()
+    member.wait_until_ready()
+    assert member.client.get(b"0") == bytes(100_000)
+    assert all((member.folder / name).read_text() == name for name in names)

@@ -22,7 +22,7 @@ use crate::values::{FileId, Numbers, Place, ValueFiles, Version};
 
 const MAGIC: &Magic = b"laconic index 1\n";
 pub const PREFIX: &str = "state-";
-pub const UNFINISHED: &str = ".new";
+const UNFINISHED: &str = ".new";
 pub const DAMAGED_PARITY: &str = "its parity is damaged";
 /// The file is synced after each so many bytes, because one large sync would delay the log.
 const SYNC_BYTES: usize = 8 << 20;
@@ -31,8 +31,13 @@ pub fn name(index: Index) -> String {
     format!("{PREFIX}{index:020}")
 }
 
-pub fn index_of(name: &str) -> Option<Index> {
-    name.strip_prefix(PREFIX)?.parse().ok()
+/// A name such as `state-1` is not ours, and its file must never be deleted.
+pub fn index_of(file: &str) -> Option<Index> {
+    file.strip_prefix(PREFIX)?.parse().ok().filter(|index| name(*index) == file)
+}
+
+pub fn is_unfinished(file: &str) -> bool {
+    file.strip_suffix(UNFINISHED).and_then(index_of).is_some()
 }
 
 /// The version before the current one.

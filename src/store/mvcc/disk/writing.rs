@@ -11,7 +11,7 @@ use laconic_wal::{Files, Flag, Store, StoreError, command_offsets};
 use super::cleaning::Purpose;
 use super::damaged;
 use super::saving::{SaveResult, Saved, save, storage};
-use super::state_file::{self, PREFIX, UNFINISHED};
+use super::state_file;
 use crate::snapshot::Snapshot;
 use crate::values::{FileId, LastSegment, LogPositions, Place, ValueFiles};
 
@@ -123,7 +123,8 @@ impl<F: Files> Disk<F> {
         };
         // A crash may have left files that the last snapshot had replaced. No view needs them.
         disk.remove(|name| {
-            name.starts_with(PREFIX) && state_file::index_of(name) != Some(saved_index)
+            let is_replaced = state_file::index_of(name).is_some_and(|index| index != saved_index);
+            is_replaced || state_file::is_unfinished(name)
         })?;
         let unused = disk.unused_files(used)?;
         disk.remove(|name| FileId::of(name).is_some_and(|file| unused.contains(&file)))?;
@@ -241,7 +242,7 @@ impl<F: Files> Disk<F> {
     /// Any I/O error. The files remain valid.
     pub fn retire(&mut self, snapshot: &Snapshot, saved: &Saved) -> Result<SaveResult, StoreError> {
         // An earlier save may have failed to remove its file.
-        self.remove(|name| name.starts_with(PREFIX) && name.ends_with(UNFINISHED))?;
+        self.remove(state_file::is_unfinished)?;
         self.give_up_replaced_files(snapshot, saved)
     }
 
