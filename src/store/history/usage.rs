@@ -170,7 +170,7 @@ impl Usage {
     }
 
     fn count(&mut self, client: &str, operation: &str, tally: &Tally) {
-        self.recent.slice.total.add(tally);
+        self.recent.slice.total.add_measured(tally);
         self.clients.add(client.as_bytes(), tally);
         self.operations.add(operation.as_bytes(), tally);
     }

@@ -147,7 +147,7 @@ impl UseTable {
         let what = &what[..what.len().min(MAX_NAME_BYTES)];
         let hash = FxBuildHasher.hash_one((&**who.name, operation, what));
         if let Some(row) = self.rows.get_mut(&hash) {
-            row.tally.add(tally);
+            row.tally.add_measured(tally);
             return true;
         }
         if self.rows.len() >= UseTable::MAX_ROWS {
@@ -184,7 +184,7 @@ impl UseTable {
         match self.rows.get_mut(&hash) {
             Some(rest) => {
                 rest.what.truncate(common_prefix(&rest.what, prefix));
-                rest.tally.add(tally);
+                rest.tally.add_measured(tally);
             }
             None if has_room => {
                 drop(self.rows.insert(hash, Row::new(who, operation, prefix, tally)))

@@ -42,6 +42,8 @@ pub(super) struct Requests {
     waiting: Waiting,
     /// The latest answer, if its request was slow.
     slow: Option<Slow>,
+    /// The answer that got the latest exemplar.
+    last_exemplar: Option<Slow>,
     /// The number of gets answered ok.
     pub reads: u64,
     /// The number of puts answered ok.
@@ -64,6 +66,7 @@ impl Requests {
             held: exporter.counter(&REQUESTS_HELD, &[]),
             waiting: Waiting::default(),
             slow: None,
+            last_exemplar: None,
             reads: 0,
             writes: 0,
         }
@@ -112,17 +115,20 @@ impl Requests {
         }
     }
 
-    /// Whether the latest answer was slow, and has no exemplar yet.
-    pub const fn is_slow(&self) -> bool {
+    /// Whether the latest answer was slow, and no similar one of its batch is an exemplar. Under
+    /// load all are slow, and each would only replace the one before it.
+    pub fn needs_exemplar(&mut self) -> bool {
+        self.slow.take_if(|slow| self.last_exemplar.is_some_and(|last| slow.resembles(last)));
         self.slow.is_some()
     }
 
     /// Keeps `mid` as the exemplar of the latest answer, if that was slow. The replica started at
     /// `start_unix_seconds`.
     pub fn on_answering(&mut self, mid: &str, start_unix_seconds: f64) {
-        let Some(Slow { place, took, at }) = self.slow.take() else {
+        let Some(Slow { place, took, at }) = self.slow else {
             return;
         };
+        self.last_exemplar = self.slow.take();
         // OpenMetrics allows 128 characters, the label's name included.
         if mid.chars().count() <= LONGEST_MID {
             let unix_seconds = start_unix_seconds + at.as_seconds();
@@ -147,6 +153,13 @@ struct Slow {
     took: Micros,
     /// When the answer was given.
     at: Micros,
+}
+
+impl Slow {
+    fn resembles(self, other: Slow) -> bool {
+        let is_as_slow = (other.took.0 / 2..other.took.0 * 2).contains(&self.took.0);
+        self.at == other.at && self.place == other.place && is_as_slow
+    }
 }
 
 /// A request that came in.

@@ -276,7 +276,7 @@ impl Sink for MetricsSink {
             Fact::Answered { request, outcome, index, .. } => {
                 self.requests.on_answered(now, request, outcome, index);
                 // The store's requests have no MID, so exemplars name them as the records do.
-                if self.is_store && self.requests.is_slow() {
+                if self.is_store && self.requests.needs_exemplar() {
                     self.requests.on_answering(&format!("{request:016x}"), self.started);
                 }
             }

@@ -55,10 +55,10 @@ pub fn printable(name: &[u8]) -> String {
 
 /// All of `name` as such a text. Different names stay different.
 pub fn printable_in_full(name: &[u8]) -> String {
-    let mut text = String::new();
+    let mut text = String::with_capacity(name.len());
     for chunk in name.utf8_chunks() {
         for letter in chunk.valid().chars() {
-            if matches!(letter, '"' | '\'') {
+            if letter.is_ascii_graphic() && letter != '\\' {
                 text.push(letter);
             } else {
                 text.extend(letter.escape_debug());

@@ -56,7 +56,7 @@ impl Table {
         let name = &name[..name.len().min(MAX_NAME_BYTES)];
         if let Some(known) = self.rows.get_mut(name) {
             known.weight += weight;
-            known.row.tally.add(tally);
+            known.row.tally.add_measured(tally);
             return;
         }
         if self.rows.len() >= MAX_ROWS {

@@ -17,6 +17,12 @@ macro_rules! counters {
                 $(self.$field = self.$field.saturating_add(other.$field);)*
             }
 
+            /// Adds what this process has measured, which cannot overflow. Without a check for
+            /// that, the compiler adds several counters at once.
+            pub const fn add_measured(&mut self, other: &$name) {
+                $(self.$field = self.$field.wrapping_add(other.$field);)*
+            }
+
             /// What remains without `other`.
             pub const fn without(&self, other: &$name) -> $name {
                 $name { $($field: self.$field.saturating_sub(other.$field),)* }
