@@ -27,10 +27,24 @@ pub trait Marked: Clone {
     }
 }
 
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(super) enum Content<T: Marked> {
     Leaf(Vec<T>),
     Branch(Vec<List<T>>),
+}
+
+impl<T: Marked> Clone for Content<T> {
+    fn clone(&self) -> Content<T> {
+        match self {
+            // Most leaves are copied in order to insert an item, so the copy has room for that.
+            Content::Leaf(items) => {
+                let mut copy = Vec::with_capacity(WIDTH.min(items.len() + 1));
+                copy.extend_from_slice(items);
+                Content::Leaf(copy)
+            }
+            Content::Branch(children) => Content::Branch(children.clone()),
+        }
+    }
 }
 
 #[derive(Clone, Debug)]

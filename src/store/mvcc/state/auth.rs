@@ -145,7 +145,9 @@ impl Auth {
 
     /// Whether anything has ever changed. Members of `3281029` cannot follow such a cluster.
     pub fn is_used(&self) -> bool {
-        *self != Auth::default()
+        let Auth { is_enabled, changes, users, roles, token_key, coverages: _ } = self;
+        let is_empty = users.is_empty() && roles.is_empty() && token_key.is_empty();
+        *is_enabled || *changes > 0 || !is_empty
     }
 
     /// What `user` may read and write, if that has been computed since the last change.

@@ -220,7 +220,8 @@ impl Session {
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .max_pending_accept_reset_streams(MAX_RESETS)
             .max_local_error_reset_streams(MAX_RESETS);
-        let service = service_fn(|request| self.clone().answer(request));
+        // hyper and tokio would copy this large future several times.
+        let service = service_fn(|request| Box::pin(self.clone().answer(request)));
         let corked = Corked::new(stream);
         let serve = async {
             let mut served = pin!(builder.serve_connection(TokioIo::new(&corked), service));

@@ -43,7 +43,9 @@ impl Outbox {
     /// Ends the turn, and returns its actions.
     pub fn take_actions(&mut self) -> Vec<Action> {
         self.has_begun_step = false;
-        std::mem::take(&mut self.actions)
+        // Actions are large, and a list that grows from nothing would copy them several times.
+        let next = Vec::with_capacity(self.actions.len());
+        std::mem::replace(&mut self.actions, next)
     }
 
     /// The number for a new message.
