@@ -90,6 +90,17 @@ def test_r87_a_full_queue_refuses_the_flood_and_lets_another_resource_pass(lab: 
     assert quiet.result().header.revision < 30
 
 
+@pytest.mark.parametrize("method", ["LeaseTimeToLive", "LeaseLeases", "Alarm"])
+def test_r87_other_questions_to_the_leader_wait_like_reads(lab: Lab, method: str) -> None:
+    leader, follower = lab.cluster("--election-timeout=20000", size=2)
+    leader.process.signal(signal.SIGSTOP)
+    start = follower.client.method(method).future
+    flood = [start({}, PATIENCE) for _ in range(1_100)]
+    until(lambda: follower.metric("laconic_admission_waiting_requests", "read") == 1_100 - 1_024)
+    leader.process.signal(signal.SIGCONT)
+    assert not any(call.exception() for call in flood)
+
+
 @pytest.mark.extended
 @pytest.mark.usefixtures("undisturbed")
 def test_r87_a_flood_expires_no_lease_that_is_renewed(lab: Lab) -> None:

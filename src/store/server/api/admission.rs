@@ -12,6 +12,7 @@ use laconic_history::Stage;
 use laconic_history::counts::prefixes;
 use laconic_mvcc::Error;
 use laconic_mvcc::admission::{Flow, Rates, Window, cost_of};
+use laconic_mvcc::frame::{Query, ReadResult};
 use laconic_raft::Micros;
 use rustc_hash::FxBuildHasher;
 use tokio::time::timeout;
@@ -19,6 +20,7 @@ use tokio::time::timeout;
 use super::gate::{Gate, Ticket};
 use crate::member::audience::Audience;
 use crate::member::handle::Handle;
+use crate::member::view::View;
 use crate::telemetry::account::{self, Profiler};
 
 const MAX_READS: u64 = 1_024;
@@ -94,9 +96,14 @@ impl Admission {
         self.run(self.writes.arrive(cost_of(bytes) + cost_to_apply, bytes, flow), write).await
     }
 
-    /// Waits until the view has every write that was answered before this call.
-    pub async fn confirm_read(&self) -> Result<(), Error> {
-        self.run(self.reads.arrive(1, 0, flow), || self.node.linearizable()).await.map(drop)
+    /// A view that has every write that was answered before this call.
+    pub async fn linearizable(&self) -> Result<Arc<View>, Error> {
+        self.run(self.reads.arrive(1, 0, flow), || self.node.linearizable()).await
+    }
+
+    /// Asks the leader, in turn with the linearizable reads.
+    pub async fn query(&self, query: Query) -> Result<ReadResult, Error> {
+        self.run(self.reads.arrive(1, 0, flow), || self.node.query(query)).await
     }
 
     /// Runs `read`, which returns much, in its turn. More of them at once would only take the

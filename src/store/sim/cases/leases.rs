@@ -4,6 +4,7 @@ use laconic_mvcc::Error;
 use laconic_mvcc::api::LeaseGrantRequest;
 use laconic_mvcc::command::Write;
 use laconic_mvcc::frame::{Query, ReadResult};
+use laconic_mvcc::node::Action;
 
 use super::script::{MOMENT, seconds, started};
 use crate::cluster::Cluster;
@@ -65,4 +66,18 @@ fn r50_a_keep_alive_fails_once_the_expiry_is_proposed() {
         |cluster: &Cluster| cluster.node(leader).raft().log().last_index() > cluster.judge.commit();
     assert!(cluster.run_until(seconds(6), is_proposed));
     assert_eq!(cluster.call(leader, RENEW), Ok(NOT_FOUND));
+}
+
+#[test]
+fn r87_a_node_that_refuses_reads_still_takes_a_renewal() {
+    let (mut cluster, [_, follower, _]) = leased();
+    let now = cluster.now;
+    let node = &mut cluster.hosts[follower].process.as_mut().unwrap().node;
+    let reads = Vec::from_iter((0..10_001).map(|_| node.read(now)));
+    node.query(now, Query::Renew(1));
+    let refused = node.turn(now).into_iter().filter_map(|action| match action {
+        Action::Read(id, Err(Error::TooManyRequests), _) => Some(id),
+        _ => None,
+    });
+    assert_eq!(Vec::from_iter(refused), reads[10_000..]);
 }

@@ -223,7 +223,7 @@ async fn check_current(api: &Api, state: &State, need: Need<'_>) -> Result<Optio
     match check_keys(api, state, need).await {
         // A lease may have lost a forbidden key since this state (rule R83).
         Err(Error::PermissionDenied) if names_lease => {
-            check_keys(api, &api.node.linearizable().await?.state, need).await
+            check_keys(api, &api.admission.linearizable().await?.state, need).await
         }
         checked => checked,
     }

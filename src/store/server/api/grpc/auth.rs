@@ -27,7 +27,7 @@ async fn change(api: &Api, change: AuthChange) -> Changed {
         // A member with version 1 of the peer protocol cannot read such an entry. It is refused
         // once the cluster has a user or a role, so no entry may come before the one that adds the
         // first.
-        let mut trial = api.node.linearizable().await?.state.clone();
+        let mut trial = api.admission.linearizable().await?.state.clone();
         if !trial.auth.is_used() {
             trial.apply(write.clone())?;
             if !trial.auth.is_used() {
@@ -43,7 +43,7 @@ async fn change(api: &Api, change: AuthChange) -> Changed {
 
 /// The users and roles with every acknowledged change, if the caller has what it needs.
 async fn read(api: &Api, need: Need<'_>) -> Result<Arc<Auth>, Error> {
-    let state = &api.node.linearizable().await?.state;
+    let state = &api.admission.linearizable().await?.state;
     access::check(api, state, need).map(|_| state.auth.clone())
 }
 

@@ -48,7 +48,7 @@ pub async fn add(api: Arc<Api>, request: MemberAddRequest) -> Result<MemberAddRe
 }
 
 pub async fn remove(api: Arc<Api>, request: MemberId) -> Result<MembersResponse, Error> {
-    let view = api.node.linearizable().await?;
+    let view = api.admission.linearizable().await?;
     let (rank, _) = view.state.members.find(request.id)?;
     let remaining = view.configured.voters.without(MemberSet::only(rank));
     if remaining.is_empty() {
@@ -76,7 +76,7 @@ pub async fn update(api: Arc<Api>, request: MemberUpdateRequest) -> Result<Membe
 
 pub async fn list(api: Arc<Api>, request: MemberListRequest) -> Result<MembersResponse, Error> {
     if request.linearizable {
-        api.node.linearizable().await?;
+        api.admission.linearizable().await?;
     }
     Ok(members(&api))
 }

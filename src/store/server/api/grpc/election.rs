@@ -282,7 +282,7 @@ pub async fn campaign(api: Arc<Api>, request: CampaignRequest) -> Result<Campaig
         };
         until_gone(&api, &other).await?;
     }
-    let keys = &api.node.linearizable().await?.state.keys;
+    let keys = &api.admission.linearizable().await?.state.keys;
     withdrawal.cancel();
     if !exists(keys, &own.key, own.create_revision) {
         return Err(Error::SessionExpired);
@@ -313,7 +313,7 @@ pub async fn resign(api: Arc<Api>, request: ProclaimRequest) -> Result<HeaderRes
 
 pub async fn leader(api: Arc<Api>, name: Bytes) -> Result<LeaderResponse, Error> {
     let queue = Queue::of(&name);
-    let state = &api.node.linearizable().await?.state;
+    let state = &api.admission.linearizable().await?.state;
     access::check_keys(&api, state, queue.need()).await?;
     let keys = &state.keys;
     let first = queue.first(&api, keys, keys.revision()).await?.ok_or(Error::NoCandidate)?;
@@ -332,7 +332,7 @@ pub async fn observe(
     let mut rare_changes = api.audience.subscribe_to_rare_changes();
     let mut changes = Changes::of(&api, &queue.start, &queue.end);
     let (mut seen, mut leader) = {
-        let state = &api.node.linearizable().await?.state;
+        let state = &api.admission.linearizable().await?.state;
         access::check_again(&api, state, queue.need())?;
         let revision = state.keys.revision();
         (revision, queue.first(&api, &state.keys, revision).await?)

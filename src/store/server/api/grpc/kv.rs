@@ -28,7 +28,7 @@ pub async fn check_quota(api: &Api, bytes: usize) -> Result<(), Error> {
         match verdict {
             Verdict::Accept => return Ok(()),
             Verdict::CatchUp => {
-                api.node.linearizable().await?;
+                Box::pin(api.admission.linearizable()).await?;
                 Box::pin(api.node.until(|view| !view.state.keys.is_compacting())).await?;
                 freshness = Freshness::Confirmed;
             }
@@ -205,7 +205,7 @@ async fn read_keys(api: &Api, request: Request) -> Result<Response, Error> {
         if api.node.is_learner() {
             return Err(Error::NotForLearner);
         }
-        api.admission.confirm_read().await?;
+        api.admission.linearizable().await?;
     } else {
         api.node.catch_up_with(highest_revision(&request)).await;
     }

@@ -113,7 +113,7 @@ pub async fn time_to_live(
     request: LeaseTimeToLiveRequest,
 ) -> Result<LeaseTimeToLiveResponse, Error> {
     let id = request.id;
-    let result = api.node.query(Query::Remaining(id)).await?;
+    let result = api.admission.query(Query::Remaining(id)).await?;
     let state = &api.node.view().state;
     let need = if request.keys { Need::ReadLease(id) } else { Need::User };
     access::check_keys(&api, state, need).await?;
@@ -137,7 +137,7 @@ pub async fn time_to_live(
 /// As in etcd, the lease that expires first comes first. Only the leader knows the deadlines, so a
 /// follower sorts by the time to live, and then by age.
 pub async fn list(api: Arc<Api>, (): ()) -> Result<LeaseLeasesResponse, Error> {
-    let state = &api.node.linearizable().await?.state;
+    let state = &api.admission.linearizable().await?.state;
     access::check_keys(&api, state, Need::ReadLeases).await?;
     let mut timed = Vec::with_capacity(state.leases.len());
     let mut unasked = state.leases.iter().peekable();

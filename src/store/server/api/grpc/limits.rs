@@ -14,14 +14,14 @@ use crate::tasks::{self, locked};
 use crate::telemetry::account;
 
 pub async fn list(api: Arc<Api>, (): ()) -> Result<LimitsResponse, Error> {
-    Ok(LimitsResponse { limits: api.node.linearizable().await?.state.limits.all().to_vec() })
+    Ok(LimitsResponse { limits: api.admission.linearizable().await?.state.limits.all().to_vec() })
 }
 
 pub async fn set(api: Arc<Api>, limit: Limit) -> Result<LimitsResponse, Error> {
     let write = Write::Limit(limit);
     // A member of 0.2.0 cannot read such an entry. It is refused once the cluster has had a limit,
     // so no entry may come before the one that sets the first.
-    let mut trial = api.node.linearizable().await?.state.clone();
+    let mut trial = api.admission.linearizable().await?.state.clone();
     let is_first = !trial.limits.is_used();
     let has_limit =
         tasks::aside(|| trial.apply(write.clone()).map(|_| trial.limits.is_used())).await?;
@@ -79,7 +79,7 @@ pub async fn admit<'a>(api: &'a Api, request: &Request) -> Result<Admitted<'a>, 
         return Ok(admitted);
     }
     // Another member may just have made room, or removed the limit (rule R83).
-    api.admission.confirm_read().await?;
+    api.admission.linearizable().await?;
     check(api, request).map_err(|(error, used)| refuse(error, &used))
 }
 

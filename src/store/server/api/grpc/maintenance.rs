@@ -23,7 +23,7 @@ const MAX_LOST_KEYS: usize = 100;
 pub async fn alarm(api: Arc<Api>, request: AlarmRequest) -> Result<AlarmResponse, Error> {
     let alarms = if request.action == alarm_action::GET {
         // Health checks list the alarms all the time, so this must not cost a log entry.
-        api.node.linearizable().await?.state.alarms.list(request.alarm)
+        api.admission.linearizable().await?.state.alarms.list(request.alarm)
     } else {
         match access::write(&api, Write::Alarm(request)).await? {
             Outcome::Alarms(alarms) => alarms,
