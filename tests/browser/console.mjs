@@ -25,7 +25,7 @@ async function after(act) {
 async function showsTheIncidentAndKeepsNamesAsText() {
   assert.match(await text(".verdict"), /quota/);
   assert.ok((await text(".verdict")).includes(prefix), await text(".verdict"));
-  assert.match(await text(".trouble >> nth=0"), /What to do: /);
+  assert.match(await text(".trouble >> nth=0"), /What to do:\s\w/);
   assert.equal(await page.locator(".members tbody tr").count(), 3);
   assert.equal(await page.locator(".role", { hasText: /^leader$/ }).count(), 1);
   assert.match(await text(".level:has(.bad)"), /Quota/);

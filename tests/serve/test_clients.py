@@ -49,7 +49,9 @@ ETCDCTL = [
     "role list",
 ]
 TXN = 'value("a") = "3"\n\nput b 1\nget a\n\ndel a\n\n'
-DOCUMENTED = {"endpoint hashkv"}
+DOCUMENTED = {name: {"endpoint hashkv"} for name in ETCDCTL_VERSIONS} | {
+    "Rust": {"revision of that lock"}
+}
 """The differences that docs/differences.md lists."""
 
 VARYING = r'(cluster_id|member_id|raft_term)\W+\d+|127.0.0.1:\d+|took[ =]+\S+|\{"level".*'
@@ -77,7 +79,7 @@ def test_clients_see_only_the_documented_differences(lab: Lab, name: str) -> Non
     for (step, expected), (_, found) in pairs:
         print(f"| {name} | {step} | {expected} | {found} |")
     different = {step for (step, _), _ in pairs}
-    assert different == (DOCUMENTED if name in ETCDCTL_VERSIONS else set())
+    assert different == DOCUMENTED.get(name, set())
 
 
 def test_etcdctl_elects_one_candidate_at_a_time(lab: Lab, store: Store) -> None:

@@ -9,7 +9,8 @@ import pytest
 from api_server import MAPS, Api, start_api_server
 from budget import observed, trace_syncs
 from collector import Collector, Span
-from members import LACONIC, PORTS, Lab, Member, leader_first, run, stop, until
+from members import LACONIC, PORTS, Lab, Member, assert_same_keys, leader_first, run, stop, until
+from test_damage import assert_filled, fill, overwrite_value
 
 CALLER = "00f067aa0ba902b7"
 PUT = "etcdserverpb.KV/Put"
@@ -91,6 +92,19 @@ def test_rare_work_and_a_share_of_the_requests_begin_traces(lab: Lab) -> None:
     assert 70 < len(collector.named(PUT)) < 130
     run("curl", "-sfH", ": ".join(*in_trace(7)), f"{leader.url}/v3/kv/put", "-d", '{"key":"YQ=="}')
     until(lambda: any(it.trace == f"{7:032x}" for it in collector.named(PUT)))
+
+
+def test_a_repair_has_a_span(lab: Lab) -> None:
+    collector = Collector(lab)
+    damaged, *_ = members = lab.cluster(*collector.flags)
+    fill(damaged, 10)
+    assert_same_keys(members)
+    damaged.client.call("Defragment")
+    stop(damaged, how=signal.SIGTERM)
+    damaged.restart()
+    overwrite_value(damaged, 5)
+    assert_filled(damaged, 10)
+    until(lambda: collector.named("repair", task="serve_copies"))
 
 
 def test_a_stalled_or_dead_collector_loses_only_spans(lab: Lab) -> None:

@@ -48,7 +48,6 @@ async fn locks(client: &mut Client) -> Result<(), Box<dyn std::error::Error>> {
         tokio::spawn(async move { client.lock("lock", Some(options)).await })
     };
     show("lock", lock(1).await?);
-    show("lock again", lock(1).await?);
     show("lock without its lease", lock(9).await?);
     let cancelled = lock(2);
     until_count(client, "lock/2", 1).await?;
@@ -88,5 +87,10 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut client = Client::connect(Vec::from_iter(std::env::args().skip(1)), None).await?;
     keys(&mut client).await?;
     locks(&mut client).await?;
-    elections(&mut client).await
+    elections(&mut client).await?;
+    // Only Laconic takes a revision for this, so it comes last.
+    let again = client.lock("lock", Some(LockOptions::new().with_lease(3))).await?;
+    show("lock again", Ok(again.key()));
+    show("revision of that lock", Ok(again.header().map(|header| header.revision())));
+    Ok(())
 }
