@@ -38,6 +38,8 @@ pub struct Usage {
     latency_goal: Option<Micros>,
     /// The part of the next slice that is counted request by request.
     recent: Recent,
+    /// The tables and `recent.sources` lack these requests.
+    streak: Option<Streak>,
     /// This and `latencies` lack what is in `recent`.
     total: Tally,
     clients: Table,
@@ -59,6 +61,35 @@ struct Recent {
     slice: Slice,
     sources: UseTable,
     keys: UseTable,
+}
+
+/// The latest requests, which all count in the same rows. Under load there are many such in a row,
+/// and their rows are looked up once.
+struct Streak {
+    client: Arc<str>,
+    controller: Option<Arc<str>>,
+    operation: &'static str,
+    prefix: Vec<u8>,
+    tally: Tally,
+}
+
+impl Streak {
+    fn new(served: &ServedRequest, tally: Tally) -> Streak {
+        Streak {
+            client: served.client.clone(),
+            controller: served.controller.clone(),
+            operation: served.operation,
+            prefix: longest_prefix(&served.key).to_vec(),
+            tally,
+        }
+    }
+
+    fn is_continued_by(&self, served: &ServedRequest) -> bool {
+        let is_same_sender = self.client == served.client && self.controller == served.controller;
+        is_same_sender
+            && self.operation == served.operation
+            && self.prefix == longest_prefix(&served.key)
+    }
 }
 
 fn keep<T>(ring: &mut VecDeque<T>, max: usize, item: T) {
@@ -99,13 +130,24 @@ impl Usage {
             let size = (tally.commits > 0).then_some(tally.bytes_written as u32);
             keep(&mut self.arrivals, MAX_ARRIVALS, (served.began, size));
         }
-        self.count(&served.client, served.operation, &tally);
-        let prefix = self.count_key(&served.key, &tally);
-        let sender = Sender { name: served.sender(), is_controller: served.controller.is_some() };
-        self.recent.sources.add_source(sender, served.operation, prefix, &tally);
+        self.recent.slice.total.add_measured(&tally);
+        match &mut self.streak {
+            Some(streak) if streak.is_continued_by(served) => streak.tally.add_measured(&tally),
+            _ => {
+                self.end_streak();
+                self.streak = Some(Streak::new(served, tally));
+            }
+        }
         if !served.key.is_empty() && served.keys <= 1 {
+            let sender = Sender::behind(&served.client, served.controller.as_ref());
             self.recent.keys.add_key(sender, &served.key, &tally);
         }
+    }
+
+    fn end_streak(&mut self) {
+        let Some(streak) = self.streak.take() else { return };
+        let sender = Sender::behind(&streak.client, streak.controller.as_ref());
+        self.count(&streak.client, sender, streak.operation, &streak.prefix, &streak.tally);
     }
 
     fn add_latency(&mut self, served: &ServedRequest, tally: &mut Tally) {
@@ -163,22 +205,24 @@ impl Usage {
                 count += 1;
             }
             let tally = Tally { events: count, bytes_returned, ..Tally::default() };
-            self.count_key(key, &tally);
-            self.count(client, "watch", &tally);
-            self.recent.sources.add_source(Sender::client(client), "watch", prefix, &tally);
+            self.recent.slice.total.add_measured(&tally);
+            self.count(client, Sender::client(client), "watch", prefix, &tally);
         }
     }
 
-    fn count(&mut self, client: &str, operation: &str, tally: &Tally) {
-        self.recent.slice.total.add_measured(tally);
+    /// Counts `tally` under each of these names, and under the shorter prefixes.
+    fn count(
+        &mut self,
+        client: &str,
+        sender: Sender,
+        operation: &'static str,
+        prefix: &[u8],
+        tally: &Tally,
+    ) {
         self.clients.add(client.as_bytes(), tally);
         self.operations.add(operation.as_bytes(), tally);
-    }
-
-    /// Counts `tally` in all prefixes of `key`, and returns the longest.
-    fn count_key<'a>(&mut self, key: &'a [u8], tally: &Tally) -> &'a [u8] {
-        let counted = prefixes(key).inspect(|prefix| self.prefixes.add(prefix, tally));
-        counted.last().unwrap_or_default()
+        prefixes(prefix).for_each(|prefix| self.prefixes.add(prefix, tally));
+        self.recent.sources.add_source(sender, operation, prefix, tally);
     }
 
     /// Keeps an event for the history. `at` is on the member's own clock.
@@ -192,6 +236,7 @@ impl Usage {
     /// The clients' part of the slice for `period`: all since the last call. `started` is the Unix
     /// time at which the member's own clock showed 0.
     pub fn take_slice(&mut self, period: Period, started: Micros) -> Slice {
+        self.end_streak();
         let Recent { mut slice, sources, keys } = std::mem::take(&mut self.recent);
         self.total.add(&slice.total);
         for (limit, count) in &slice.latencies {
@@ -248,7 +293,8 @@ impl Usage {
     }
 
     /// The part of an observation that is about the clients.
-    pub fn observe(&self, detail: Detail) -> Observation {
+    pub fn observe(&mut self, detail: Detail) -> Observation {
+        self.end_streak();
         let rings = [&self.leader_events, &self.member_events, &self.request_events];
         let mut events = Vec::from_iter(rings.into_iter().flatten().cloned());
         events.sort_by_key(|(at, _)| *at);

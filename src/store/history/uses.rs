@@ -120,6 +120,11 @@ impl Sender<'_> {
     pub const fn client(name: &Arc<str>) -> Sender<'_> {
         Sender { name, is_controller: false }
     }
+
+    /// The `controller` behind `client`, or else that client.
+    pub fn behind<'a>(client: &'a Arc<str>, controller: Option<&'a Arc<str>>) -> Sender<'a> {
+        Sender { name: controller.unwrap_or(client), is_controller: controller.is_some() }
+    }
 }
 
 /// Counts the [`Use`]s of one slice, in a fixed amount of memory.

@@ -133,7 +133,7 @@ impl Driver {
             audience,
             peers,
             waiting,
-            recent: VecDeque::new(),
+            recent: VecDeque::with_capacity(RECENT_RECORDS),
             own_results: Vec::new(),
             is_stopping: false,
             leave_at: None,

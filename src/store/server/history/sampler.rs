@@ -28,8 +28,10 @@ use crate::telemetry::sensors::kernel::{Kernel, count_disk_writes, machine_kills
 use crate::telemetry::sensors::meters::HistoryRequest;
 
 const SECOND: u64 = 1_000_000;
-/// The thread sleeps this long while there are requests, and so measures pauses to within this.
-const BUSY_TICK: Micros = Micros::from_millis(20);
+/// The thread measures pauses to within the time that it sleeps. Waking costs CPU time, so that
+/// is shortest only after a pause or a slow request.
+const ALERT_TICK: Micros = Micros::from_millis(20);
+const BUSY_TICK: Micros = Micros::from_millis(50);
 const IDLE_TICK: Micros = Micros::from_millis(200);
 /// A thread that wakes less late than this was not paused.
 const SHORTEST_PAUSE: Micros = Micros::from_millis(15);
@@ -113,8 +115,8 @@ struct Sampler {
     reading: NodeReading,
     /// The pauses since then.
     pauses: Processor,
-    /// Whether the last slice had requests or writes.
-    is_busy: bool,
+    /// How long the thread sleeps.
+    tick: Micros,
 }
 
 /// Starts the threads. They run until the member asks for its last save.
@@ -143,7 +145,7 @@ impl Sampler {
             sampled_at: Micros(0),
             reading: NodeReading::default(),
             pauses: Processor::default(),
-            is_busy: true,
+            tick: BUSY_TICK,
             handle: sources.handle,
             flags: sources.flags,
             telemetry: sources.telemetry,
@@ -164,7 +166,7 @@ impl Sampler {
         loop {
             let request = self.sleep(requests);
             if self.telemetry.meters.longest_wait(self.now()) >= self.suspicious_wait() {
-                self.is_busy = true;
+                self.tick = ALERT_TICK;
                 self.peers.probe_all();
             }
             match request {
@@ -200,14 +202,14 @@ impl Sampler {
         requests: &Receiver<HistoryRequest>,
     ) -> Result<HistoryRequest, RecvTimeoutError> {
         let now = self.now();
-        let tick = if self.is_busy { BUSY_TICK } else { IDLE_TICK };
-        let due = self.next_slice_at().clamp(now, now + tick);
+        let due = self.next_slice_at().clamp(now, now + self.tick);
         let request = requests.recv_timeout(Duration::from_micros(due.since(now).0));
         let late = self.now().since(due);
         if late >= SHORTEST_PAUSE {
             let pause =
                 Processor { paused_us: late.0, longest_pause_us: late.0, ..Processor::default() };
             self.pauses.merge(&pause);
+            self.tick = ALERT_TICK;
         }
         request
     }
@@ -215,7 +217,7 @@ impl Sampler {
     /// Ends the current slice.
     fn sample(&mut self) {
         let slice = self.measure();
-        self.is_busy = slice.total.requests + slice.spent.log_syncs + slice.standing.waiting > 0;
+        self.tick = self.tick_after(&slice);
         self.peers.probe_suspicious(&slice, self.flags.latency_goal());
         self.history.push(Packed::of(&slice));
         self.schedule.add(slice);
@@ -224,6 +226,18 @@ impl Sampler {
             && let Some(save) = self.schedule.due()
         {
             self.save(save);
+        }
+    }
+
+    fn tick_after(&self, slice: &Slice) -> Micros {
+        let is_idle = slice.total.requests + slice.spent.log_syncs + slice.standing.waiting == 0;
+        let was_held_back = slice.processor.paused_us + slice.processor.throttled_us > 0;
+        if is_idle {
+            IDLE_TICK
+        } else if was_held_back || slice.total.slow > 0 {
+            ALERT_TICK
+        } else {
+            self.suspicious_wait().clamp(ALERT_TICK, BUSY_TICK)
         }
     }
 
