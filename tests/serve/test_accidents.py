@@ -268,9 +268,9 @@ def test_r82_only_a_folder_that_was_wholly_emptied_is_left_empty(lab: Lab, spare
     member = lab.single()
     write(member)
     empty_folder(member, spared)
-    write(member)
-    member.process.wait_for("saved a snapshot")
+    member.client.put(b"begins a segment", bytes(MIB))
     member.client.call("Defragment")
+    member.process.wait_for("saved a snapshot")
     (member.folder / "snapshot-1.db").write_text("a backup")
     stop(member, how=signal.SIGTERM)
     if spared == "nothing":
@@ -279,12 +279,25 @@ def test_r82_only_a_folder_that_was_wholly_emptied_is_left_empty(lab: Lab, spare
         assert any(member.folder.glob("state-*")) and any(member.folder.glob("log-*"))
 
 
+def test_r82_a_member_does_not_repair_a_folder_that_was_emptied(lab: Lab) -> None:
+    member = lab.single()
+    write(member)
+    member.process.signal(signal.SIGSTOP)
+    empty_folder(member)
+    member.process.signal(signal.SIGCONT)
+    member.process.wait_for("the data folder was deleted")
+    write(member)
+    stop(member)
+    assert "repairing it" not in member.process.log()
+    assert not any(member.folder.glob("*-0*"))
+
+
 def test_r82_a_backup_in_an_emptied_folder_outlasts_the_stop(lab: Lab) -> None:
     member = lab.single()
     member.client.put(b"a", b"kept")
     empty_folder(member)
     member.client.put(b"b")
-    member.process.wait_for("saved a snapshot")
+    member.process.wait_for("the data folder was deleted")
     backup = member.folder / "snapshot-20261229"
     member.etcdctl("snapshot", "save", backup)
     stop(member, how=signal.SIGTERM)

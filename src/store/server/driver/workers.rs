@@ -213,10 +213,14 @@ fn remove_unused(values: &ValueFiles, patience: Duration) -> Option<Removal> {
 }
 
 /// A member without a folder goes on, because its open files may be the last copy of the store.
-fn check_folder(folder: &Path) {
+fn check_folder(folder: &Path, handle: &Handle) {
     let is_gone = identity::is_gone(folder);
     if DiskFigures::set_lacks_folder(is_gone) && is_gone {
         tracing::error!("{}", damage::NO_FOLDER);
+    }
+    // No start could use a repair there, and its files would outlast `kubeadm reset`.
+    if !is_gone {
+        check_last_segment(&handle.view().state.keys);
     }
 }
 
@@ -244,10 +248,9 @@ fn keep_snapshots(
     let values = handle.value_files().expect("a member's state has files");
     let mut identity = handle.identity.clone();
     loop {
-        check_last_segment(&handle.view().state.keys);
+        check_folder(folder, handle);
         let lost_values = handle.view().state.keys.lost().len() as u64;
         DiskFigures::set_measured(values.space().room().ok(), lost_values);
-        check_folder(folder);
         let next = jobs.recv_timeout(REMOVAL_PAUSE);
         remember_members(&mut identity, handle, &values);
         let job = match next {
