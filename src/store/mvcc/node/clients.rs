@@ -119,15 +119,13 @@ impl Node {
     pub(super) fn add_request(&mut self, now: Micros, work: Work) -> RequestId {
         self.now = now;
         let operation = if work.is_write() { OperationKind::Put } else { OperationKind::Get };
-        // No flood may expire a lease (rule R87). The caller bounds the renewals.
-        let is_renewal = matches!(work, Work::Query(Query::Renew(_)));
         let id = self.requests.add(now, work);
         self.record(Fact::Asked {
             client: client_address(self.origin.member),
             request: request_number(self.origin, id),
             operation,
         });
-        if self.requests.is_overloaded() && !is_renewal {
+        if self.requests.is_overloaded() {
             self.fail(id, Error::TooManyRequests);
         }
         id

@@ -71,7 +71,7 @@ fn r50_a_keep_alive_fails_once_the_expiry_is_proposed() {
 #[test]
 fn r87_a_node_that_refuses_reads_still_takes_a_renewal() {
     let (mut cluster, [_, follower, _]) = leased();
-    let now = cluster.now;
+    let now = cluster.clock(follower);
     let node = &mut cluster.hosts[follower].process.as_mut().unwrap().node;
     let reads = Vec::from_iter((0..10_001).map(|_| node.read(now)));
     node.query(now, Query::Renew(1));
@@ -79,5 +79,5 @@ fn r87_a_node_that_refuses_reads_still_takes_a_renewal() {
         Action::Read(id, Err(Error::TooManyRequests), _) => Some(id),
         _ => None,
     });
-    assert_eq!(Vec::from_iter(refused), reads[10_000..]);
+    assert_eq!(Vec::from_iter(refused), reads[10_000 - 4_096..]);
 }

@@ -17,6 +17,8 @@ use crate::node::settings::Settings;
 /// The most requests that may wait, and the most bytes of their writes.
 const MAX_PENDING: usize = 10_000;
 const MAX_PENDING_BYTES: usize = 64 << 20;
+/// This many of those places are only for renewals, so that no flood expires a lease (rule R87).
+const KEPT_FOR_RENEWALS: usize = 4_096;
 
 /// What a client asks for.
 #[derive(Debug)]
@@ -88,6 +90,8 @@ pub struct Requests {
     pending: BTreeMap<RequestId, Pending>,
     /// The size of the pending writes.
     write_bytes: usize,
+    /// How many of the pending requests renew a lease.
+    renewals: usize,
     /// The requests to send. Some may have ended meanwhile.
     unsent: Vec<RequestId>,
     /// The confirmed reads, by the index that must be applied first. Some may have timed out.
@@ -114,8 +118,10 @@ impl Requests {
     /// Adds a request, also beyond the limits. Check [`Requests::is_overloaded`] afterwards.
     pub fn add(&mut self, now: Micros, work: Work) -> RequestId {
         self.last_id += 1;
-        if let Work::Write(command) = &work {
-            self.write_bytes += command.len();
+        match &work {
+            Work::Write(command) => self.write_bytes += command.len(),
+            Work::Query(Query::Renew(_)) => self.renewals += 1,
+            _ => {}
         }
         let pending = Pending { work, sent_in: None, progress: Progress::new(now) };
         self.pending.insert(self.last_id, pending);
@@ -127,8 +133,10 @@ impl Requests {
     pub fn remove(&mut self, id: RequestId) -> Option<(Work, Progress)> {
         let Pending { work, progress, .. } = self.pending.remove(&id)?;
         self.of_users.remove(&id);
-        if let Work::Write(command) = &work {
-            self.write_bytes -= command.len();
+        match &work {
+            Work::Write(command) => self.write_bytes -= command.len(),
+            Work::Query(Query::Renew(_)) => self.renewals -= 1,
+            _ => {}
         }
         Some((work, progress))
     }
@@ -138,7 +146,8 @@ impl Requests {
     }
 
     pub fn is_overloaded(&self) -> bool {
-        self.pending.len() > MAX_PENDING || self.write_bytes > MAX_PENDING_BYTES
+        let kept_free = KEPT_FOR_RENEWALS.saturating_sub(self.renewals);
+        self.pending.len() + kept_free > MAX_PENDING || self.write_bytes > MAX_PENDING_BYTES
     }
 
     pub fn is_pending(&self, id: RequestId) -> bool {
@@ -306,7 +315,7 @@ impl Requests {
     /// Checks what must hold between two turns, in constant time.
     pub fn assert_consistent(&self) {
         assert!(!self.is_overloaded(), "more requests wait than the limits allow");
-        let has_leaked = self.pending.is_empty() && self.write_bytes > 0;
-        assert!(!has_leaked, "an ended write still counts towards the limit");
+        let has_leaked = self.pending.is_empty() && self.write_bytes + self.renewals > 0;
+        assert!(!has_leaked, "an ended request still counts towards the limit");
     }
 }
