@@ -300,8 +300,10 @@ def test_r82_a_backup_in_an_emptied_folder_outlasts_the_stop(lab: Lab) -> None:
     member.process.wait_for("the data folder was deleted")
     backup = member.folder / "snapshot-20261229"
     member.etcdctl("snapshot", "save", backup)
+    (member.folder / "snapshot-1").write_text("in another format")
     stop(member, how=signal.SIGTERM)
     assert restored(lab, "laconic", backup).client.get(b"a") == b"kept"
+    assert (member.folder / "snapshot-1").exists()
 
 
 def test_r82_files_whose_names_only_resemble_a_members_are_kept(lab: Lab) -> None:

@@ -12,14 +12,18 @@ use std::time::{Duration, UNIX_EPOCH};
 use super::etcd_data::{ETCD_DATA, is_backup};
 use crate::member::identity;
 
-/// A running member writes files with these names, and with these prefixes and a number.
+/// A running member writes files with these names, and with these prefixes and this many digits.
 const NAMES: [&str; 4] = ["history", "reserve", "term", "tokens"];
-const PREFIXES: [&str; 4] = ["log-", "snapshot-", "state-", "values-"];
+const NUMBERED: [(&str, usize); 4] =
+    [("log-", 8), ("snapshot-", 8), ("state-", 20), ("values-", 8)];
 
 fn is_own_name(name: &str) -> bool {
     let name = name.trim_end_matches(".new");
-    let number = PREFIXES.iter().find_map(|prefix| name.strip_prefix(prefix));
-    NAMES.contains(&name) || number.is_some_and(|number| number.parse::<u64>().is_ok())
+    let is_numbered = NUMBERED.iter().any(|&(prefix, digits)| {
+        let number = name.strip_prefix(prefix).and_then(|rest| rest.parse::<u64>().ok());
+        number.is_some_and(|number| name == format!("{prefix}{number:0digits$}"))
+    });
+    NAMES.contains(&name) || is_numbered
 }
 
 /// Notices whether a member's folder is emptied.
