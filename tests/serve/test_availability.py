@@ -48,6 +48,18 @@ def test_stopping_member_answers_its_puts_and_ends_its_watches(lab: Lab) -> None
     assert follower.process.wait() == 0
 
 
+def test_stopping_leader_hands_over_before_it_sends_its_clients_away(lab: Lab) -> None:
+    leader, *others = lab.cluster("--election-timeout=10000")
+    term = leader.client.call("Status").raftTerm
+    watch = Watch(leader.client, key=b"a")
+    # This client keeps the member running long after the watch has ended.
+    http2.Connection(lab, leader.address)
+    leader.process.signal(signal.SIGTERM)
+    with fails("UNAVAILABLE", "server stopped"):
+        watch.next()
+    assert [member.client.call("Status").raftTerm for member in others] == [term + 1] * 2
+
+
 def test_client_that_ignores_goaway_cannot_keep_a_member_running(lab: Lab) -> None:
     member = lab.single()
     connection = http2.Connection(lab, member.address)

@@ -35,6 +35,10 @@ pub async fn on_signal(api: Arc<Api>, drained: impl Future) {
         _ = orphaned, if api.flags.supervised => {}
     }
     tracing::info!("stopping");
+    // One member's count is enough, and it takes long.
+    let storage = if api.node.is_leader() { StorageCount::Include } else { StorageCount::Skip };
+    // The term must not rise while its clients reconnect: Patroni would discard what it just read.
+    transfer_leadership(&api).await;
     api.stopping.cancel();
     tokio::select! {
         waited = timeout(DRAIN_TIMEOUT, drained) => if waited.is_err() {
@@ -43,8 +47,7 @@ pub async fn on_signal(api: Arc<Api>, drained: impl Future) {
         // The operator does not want to wait.
         _ = interrupt.recv() => {}
     }
-    // One member's count is enough, and it takes long.
-    let storage = if api.node.is_leader() { StorageCount::Include } else { StorageCount::Skip };
+    // It may have been elected meanwhile.
     transfer_leadership(&api).await;
     // Neither the budget nor the tokens are worth delaying the exit for.
     let saved =
