@@ -1,5 +1,6 @@
 """Bad pages, old folders and outdated figures lose no write (rules R78 to R83)."""
 
+import gzip
 import os
 import shutil
 import signal
@@ -301,9 +302,11 @@ def test_r82_a_backup_in_an_emptied_folder_outlasts_the_stop(lab: Lab) -> None:
     backup = member.folder / "snapshot-20261229"
     member.etcdctl("snapshot", "save", backup)
     (member.folder / "snapshot-1").write_text("in another format")
+    (member.folder / "snapshot-20261230").write_bytes(gzip.compress(backup.read_bytes()))
     stop(member, how=signal.SIGTERM)
     assert restored(lab, "laconic", backup).client.get(b"a") == b"kept"
     assert (member.folder / "snapshot-1").exists()
+    assert (member.folder / "snapshot-20261230").exists()
 
 
 def test_r82_files_whose_names_only_resemble_a_members_are_kept(lab: Lab) -> None:

@@ -75,10 +75,13 @@ pub fn keep_etcd_out(folder: &mut Folder, path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Whether the file at `path` has the content of a backup, whatever its name.
+/// Whether the file at `path` is a backup, whatever its name. Any compressed file may be one.
 pub fn is_backup(path: &Path) -> io::Result<bool> {
+    /// How the files of gzip, bzip2, xz, zstd and zip begin.
+    const COMPRESSED: [&[u8]; 5] =
+        [b"\x1f\x8b\x08", b"BZh", b"\xfd7zXZ", b"\x28\xb5\x2f\xfd", b"PK\x03\x04"];
     let start = start_of(&mut fs::File::open(path)?)?;
-    Ok(is_database(&start))
+    Ok(is_database(&start) || COMPRESSED.iter().any(|magic| start.starts_with(magic)))
 }
 
 /// Jobs in a pod save backups in the data folder, under names such as `snapshot-20261229`. A start
