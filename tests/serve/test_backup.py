@@ -4,6 +4,8 @@ import json
 import signal
 import time
 
+import pytest
+
 from members import LACONIC, Lab, Member, run, stop, until
 from snapshots import revision_of
 
@@ -40,13 +42,14 @@ def test_the_last_backups_stay_through_an_outage_and_a_wiped_store(lab: Lab) -> 
     assert revisions(lab) == [4, 5, 7, 8]
 
 
-def test_a_backup_in_the_data_folder_is_not_taken_for_a_damaged_file(lab: Lab) -> None:
+@pytest.mark.parametrize("name", ["snapshot-20261229", "log-20261229"])
+def test_a_backup_in_the_data_folder_is_not_taken_for_a_damaged_file(lab: Lab, name: str) -> None:
     member = lab.single()
     revision = member.client.put(b"a", b"kept")
-    member.etcdctl("snapshot", "save", member.folder / "snapshot-20261229")
+    member.etcdctl("snapshot", "save", member.folder / name)
     member.restart()
     assert member.client.get(b"a") == b"kept"
-    (backup,) = member.folder.glob("*/snapshot-20261229")
+    (backup,) = member.folder.glob(f"*/{name}")
     assert revision_of(backup, "etcd") == revision
 
 

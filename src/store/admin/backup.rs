@@ -62,7 +62,8 @@ pub fn rotate(clients: Vec<Client>, folder: &Path, kept: NonZeroUsize) -> Result
     let lock = File::open(folder).map_err(failed)?;
     // A network file system may have no such locks.
     if flock(&lock, FlockOperation::NonBlockingLockExclusive) == Err(rustix::io::Errno::AGAIN) {
-        return Err(Failure::environment(folder.display(), "another backup is running"));
+        let cause = "another backup is running, or a member has its data here";
+        return Err(Failure::environment(folder.display(), cause));
     }
     let unfinished = folder.join(UNFINISHED);
     if unfinished.exists() {

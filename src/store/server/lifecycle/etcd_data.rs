@@ -7,7 +7,7 @@ use std::{fs, io};
 use laconic_mvcc::etcd_file::is_database;
 use laconic_wal::{Files, Folder};
 
-use super::unpacking::start_of;
+use super::unpacking::{is_packed, start_of};
 use crate::failure::Failure;
 use crate::flags::{ClusterState, Flags};
 use crate::member::identity::write_file;
@@ -75,20 +75,21 @@ pub fn keep_etcd_out(folder: &mut Folder, path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Whether the file at `path` is a backup, whatever its name. Any compressed file may be one.
+/// Whether the file at `path` is a backup, whatever its name. Any packed file may be one.
 pub fn is_backup(path: &Path) -> io::Result<bool> {
-    /// How the files of gzip, bzip2, xz, zstd and zip begin.
-    const COMPRESSED: [&[u8]; 5] =
-        [b"\x1f\x8b\x08", b"BZh", b"\xfd7zXZ", b"\x28\xb5\x2f\xfd", b"PK\x03\x04"];
     let start = start_of(&mut fs::File::open(path)?)?;
-    Ok(is_database(&start) || COMPRESSED.iter().any(|magic| start.starts_with(magic)))
+    // A member's own file can have the mark of tar in a key or a value.
+    let is_own = start.starts_with(b"laconic\n") || start.starts_with(b"laconic ");
+    Ok(!is_own && (is_database(&start) || is_packed(&start)))
 }
 
 /// Jobs in a pod save backups in the data folder, under names such as `snapshot-20261229`. A start
 /// would take that for a damaged file of its own, and drop the log before it.
 pub fn put_backups_aside(folder: &mut Folder, path: &Path) -> io::Result<()> {
     for name in folder.names()? {
-        let number = name.strip_prefix("snapshot-").and_then(|rest| rest.parse::<u64>().ok());
+        // A file of values has no header, so it can look like anything.
+        let rest = name.strip_prefix("snapshot-").or(name.strip_prefix("log-"));
+        let number = rest.and_then(|rest| rest.parse::<u64>().ok());
         if number.is_none() && !name.starts_with("state-") {
             continue;
         }
@@ -100,4 +101,20 @@ pub fn put_backups_aside(folder: &mut Folder, path: &Path) -> io::Result<()> {
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_cannot_make_a_members_file_look_like_an_archive() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for (start, is_tar) in
+            [("laconic\n", false), ("laconic index", false), ("laconic.db", true)]
+        {
+            fs::write(file.path(), format!("{start:256}mustard")).unwrap();
+            assert_eq!(is_backup(file.path()).unwrap(), is_tar, "{start}");
+        }
+    }
 }

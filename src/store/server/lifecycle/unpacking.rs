@@ -17,7 +17,7 @@ use crate::failure::Failure;
 const START_BYTES: u64 = 512;
 /// A backup job may pack a file that k3s has packed already.
 const MAX_LAYERS: usize = 3;
-const GZIP: &[u8] = b"\x1f\x8b";
+const GZIP: &[u8] = b"\x1f\x8b\x08";
 const ZIP: &[u8] = b"PK\x03\x04";
 /// Formats that the operator must unpack: a name, and the offset and bytes that show it.
 const OTHERS: [(&str, usize, &[u8]); 5] = [
@@ -37,6 +37,16 @@ pub fn start_of(file: &mut File) -> io::Result<Vec<u8>> {
     Ok(start)
 }
 
+/// Whether a file with this `start` is compressed, or an archive.
+pub fn is_packed(start: &[u8]) -> bool {
+    start.starts_with(GZIP) || start.starts_with(ZIP) || other_format(start).is_some()
+}
+
+fn other_format(start: &[u8]) -> Option<&'static str> {
+    let has = |at: usize, magic| start.get(at..).is_some_and(|rest| rest.starts_with(magic));
+    OTHERS.iter().find(|(_, at, magic)| has(*at, magic)).map(|(name, ..)| *name)
+}
+
 /// The unpacked content of `path`. If that needs a copy, it is made in the folder `scratch`.
 pub fn open(path: &Path, scratch: &Path) -> Result<File, Failure> {
     let source = Source { path, scratch };
@@ -50,12 +60,11 @@ pub fn open(path: &Path, scratch: &Path) -> Result<File, Failure> {
     }
     for _ in 0..=MAX_LAYERS {
         let start = start_of(&mut file).map_err(|error| source.wrong(error))?;
-        let has = |at: usize, magic| start.get(at..).is_some_and(|rest| rest.starts_with(magic));
-        if has(0, GZIP) {
+        if start.starts_with(GZIP) {
             file = source.copy(MultiGzDecoder::new(BufReader::new(file)))?;
-        } else if has(0, ZIP) {
+        } else if start.starts_with(ZIP) {
             file = source.unzip(file)?;
-        } else if let Some((name, ..)) = OTHERS.iter().find(|(_, at, magic)| has(*at, magic)) {
+        } else if let Some(name) = other_format(&start) {
             return Err(source.wrong(format!("is packed with {name}: unpack it, also into a pipe")));
         } else {
             return Ok(file);
