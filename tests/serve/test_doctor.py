@@ -20,7 +20,19 @@ import pytest
 
 from api_server import MAPS, Api, start_api_server, start_controllers
 from budget import Report, names
-from members import LACONIC, PORTS, Lab, Member, found, move_leader, page, run, stop, until
+from members import (
+    LACONIC,
+    PORTS,
+    Lab,
+    Member,
+    found,
+    initial_cluster,
+    move_leader,
+    page,
+    run,
+    stop,
+    until,
+)
 from network import Network
 from rpc import PATIENCE, Watch, fails, put
 from snapshots import restored, save
@@ -486,3 +498,20 @@ def test_a_move_is_no_corruption(lab: Lab) -> None:
     until(lambda: trouble(member, "closed_for_move")["severity"] == "note")
     member.client.call("Alarm", action="ACTIVATE", alarm="CORRUPT", memberID=member.id())
     assert "hashkv" in trouble(member, "corrupt_cluster")["advice"]
+
+
+def test_a_restart_of_all_members_hurts_nobody_if_nobody_asks(lab: Lab) -> None:
+    members = [Member(lab) for _ in range(3)]
+
+    def start(pause: float) -> None:
+        for member in members:
+            member.start(initial_cluster(members), "--latency-goal=300ms")
+            time.sleep(pause)
+        # A read would be a client that waits.
+        until(lambda: all(page(member.metrics, "/readyz")[0] == 200 for member in members))
+
+    start(pause=0)
+    stop(*members, how=signal.SIGTERM)
+    # The first member's own announcement waits this long for a quorum.
+    start(pause=3)
+    assert trouble(members[0], "lost_majority")["severity"] == "warning"

@@ -58,7 +58,7 @@ fn floods(scene: &Scene) -> Vec<Suspect> {
             );
             if let Some(top) = largest(&cluster.sources, |tally| tally.requests) {
                 let (operation, place) = (&top.operation, under(&top.what));
-                suspect.add(&format!("The most frequent is a {operation}{place} by {}.", top.who));
+                suspect.add(&format!("The most frequent is {operation}{place} by {}.", top.who));
             }
             suspect.advice = "Limit the rate of that client, or let it batch and watch.".into();
             found.push(suspect);

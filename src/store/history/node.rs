@@ -116,6 +116,12 @@ impl NodeReading {
         }
     }
 
+    /// Leaves the waiting requests out. Until a member serves, they are all its own.
+    pub const fn forget_requests(&mut self) {
+        self.waiting = 0;
+        self.oldest_request_at = None;
+    }
+
     /// Fills `slice` with what has happened since the reading `before`.
     pub fn fill(&self, before: &NodeReading, quota: u64, slice: &mut Slice) {
         let recent = self.observation.clone().since(&before.observation);

@@ -267,6 +267,9 @@ impl Driver {
             self.node.on_disk_counted(kernel::disk_meter());
         }
         let mut reading = NodeReading::of(&self.node, now);
+        if !self.handle.view().is_ready {
+            reading.forget_requests();
+        }
         reading.observation.message_times = spans::message_times();
         self.telemetry.meters.set_node(reading.clone(), std::mem::take(&mut self.longest_turn));
         reading
