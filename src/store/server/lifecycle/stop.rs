@@ -85,6 +85,7 @@ async fn transfer_leadership(api: &Api) {
         let is_alone = view.connected.len() == 1;
         is_alone || view.leader.is_some_and(|leader| leader != api.node.identity.me())
     });
-    // If the transfer fails, the others elect a leader as after a crash.
-    let _ = timeout(TRANSFER_TIMEOUT, replaced).await;
+    if timeout(TRANSFER_TIMEOUT, replaced).await.is_err() {
+        tracing::warn!("no successor has taken over, so the others must elect one");
+    }
 }
