@@ -432,3 +432,12 @@ def test_alerts_on_flapping_failures_and_a_full_disk_have_the_right_values(lab: 
     with fails("UNAVAILABLE", "timed out"):
         survivor.client.put(b"a")
     assert 0.1 < value("LaconicRequestsFailing") <= 1
+
+
+@pytest.mark.parametrize("method", ["Put", "Range"])
+def test_requests_at_a_follower_do_not_count_as_idle_messages(lab: Lab, method: str) -> None:
+    leader, follower, _ = lab.cluster()
+    for _ in range(200):
+        follower.client.call(method, key=b"a")
+        time.sleep(0.015)
+    assert leader.metric("laconic_budget_spent", "idle_messages_per_second") < 20

@@ -258,7 +258,11 @@ impl Sink for MetricsSink {
             Fact::Garbage { reason, .. } | Fact::Refused { reason, .. } => {
                 self.traffic.on_dropped(reason);
             }
-            Fact::Taken { index, .. } => self.commits.on_taken(now, index),
+            Fact::Taken { index, .. } => {
+                // Its client may have asked at a follower.
+                self.traffic.seen.disturb();
+                self.commits.on_taken(now, index);
+            }
             Fact::Woken | Fact::Retuned { .. } | Fact::Decided(_) => {}
             // Only replicas with a disk record `Began`.
             Fact::Began { .. } => drop(self.disk()),

@@ -182,6 +182,7 @@ impl Seen {
             // A follower counts the reads that it asks about.
             let is_for_follower = [READ_REQUEST, READ_ANSWER].contains(&(kind, why));
             self.for_reads += u64::from(why.cause() == Cause::Confirm && !is_for_follower);
+            self.idle.disturbed |= is_for_follower;
         }
     }
 
