@@ -37,7 +37,7 @@ fn bugs() -> Vec<(&'static str, Bounds, &'static str)> {
         ("answer_of_old_term_counted", three_terms(), "which it has not accepted"),
         ("shared_ack_of_refused", drains(), "does not hold them"),
         ("ack_of_own_last", large(three_terms()), "does not hold them"),
-        ("heartbeat_unchecked", from_a_leader(Star), "which it does not hold"),
+        ("heartbeat_unchecked", from_a_leader(Star), "committed outside the log"),
         ("truncates_matching", large(fresh()), "does not hold them"),
         ("truncates_to_append", two_terms(), "does not hold them"),
         ("commit_past_checked", large(three_terms()), "commits another entry"),
