@@ -7,7 +7,7 @@ use crate::case::Case;
 #[test]
 fn random_clusters_survive_random_faults() {
     let run = |seed| Case::draw(seed).run().unwrap_or_else(|one| panic!("seed {seed}: {one:?}"));
-    let runs: Vec<_> = (1..=test_seeds::count(20)).map(run).collect();
+    let runs: Vec<_> = (1..=test_seeds::count(30)).map(run).collect();
     // A few seeds need not meet everything.
     if !test_seeds::tries_all() {
         return;
