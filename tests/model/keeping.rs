@@ -106,11 +106,9 @@ impl Cluster {
             Act::Deliver(letter) => Some(self.letters.get(letter)),
             _ => None,
         };
-        // A failed assertion of the core needs its story too.
-        let after = || self.nodes.get(before).node.after(&self.bounds, act, letter);
-        let acted = match laconic_campaign::panics::catch(after) {
-            Ok(Ok(acted)) => acted,
-            Ok(Err(broken)) | Err(broken) => return Step::Broken(broken),
+        let acted = match self.nodes.get(before).node.after(&self.bounds, act, letter) {
+            Ok(acted) => acted,
+            Err(broken) => return Step::Broken(broken),
         };
         if acted.node.raft.term() > self.bounds.terms {
             return Step::Nothing;

@@ -151,6 +151,11 @@ impl Node {
         act: Act,
         letter: Option<&Letter>,
     ) -> Result<Acted, String> {
+        // A failed assertion of the core needs its story too.
+        laconic_campaign::panics::catch(|| self.act(bounds, act, letter))?
+    }
+
+    fn act(&self, bounds: &Bounds, act: Act, letter: Option<&Letter>) -> Result<Acted, String> {
         let mut node = self.clone();
         let mut outputs = Vec::new();
         let input = match act {
