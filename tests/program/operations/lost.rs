@@ -52,7 +52,12 @@ fn a_log_that_was_cut_off_is_refused_and_no_acknowledged_put_disappears() {
 
 #[test]
 fn an_empty_folder_of_a_replica_that_has_lived_is_refused_when_others_say_so() {
-    let mut cluster = with_one_behind(|_| {});
+    let mut cluster = with_one_behind(|cluster| {
+        // Replica 2 stores the first start of 1 only with its next entries (rule R43).
+        cluster.end(0, Signal::TERM);
+        cluster.serves();
+        cluster.restart(0, 3, "");
+    });
     fs::remove_dir_all(cluster.folder(1)).unwrap();
     cluster.restart(1, 3, "");
     cluster.restart(2, 3, "");
