@@ -4,6 +4,7 @@ import gzip
 import os
 import shutil
 import signal
+import time
 from functools import partial
 from pathlib import Path
 
@@ -290,6 +291,21 @@ def test_r82_a_member_does_not_repair_a_folder_that_was_emptied(lab: Lab) -> Non
     write(member)
     stop(member)
     assert "repairing it" not in member.process.log()
+    assert not any(member.folder.glob("*-0*"))
+
+
+def test_r82_a_repair_that_has_begun_writes_nothing_into_an_emptied_folder(lab: Lab) -> None:
+    member = lab.single()
+    write(member)
+    (member.folder / "log-00000001").unlink()
+    member.process.wait_for("repairing it")
+    empty_folder(member)
+    member.process.wait_for("the data folder was deleted")
+    # An ordinary repair would be over after this.
+    time.sleep(2)
+    member.client.put(b"still serves")
+    stop(member)
+    assert "saved a snapshot" not in member.process.log()
     assert not any(member.folder.glob("*-0*"))
 
 

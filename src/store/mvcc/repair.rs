@@ -1,6 +1,7 @@
 //! The parts of a repair that read the disk, and so run on a thread of their own (rule R61).
 
 use std::collections::BTreeSet;
+use std::io::ErrorKind;
 
 use laconic_raft::Member;
 
@@ -99,6 +100,14 @@ impl RepairJob {
             Task::Check(_) => Some("check_files"),
             Task::Scrub(_) => None,
         }
+    }
+
+    /// Whether the job begins the repair of a file that was deleted.
+    pub fn lacks_a_file(&self) -> bool {
+        let Task::Check(damaged) = &self.task else { return false };
+        let volume = self.state.keys.files().expect("a member's state has files").volume();
+        let mut errors = damaged.iter().filter_map(|file| volume.size(&file.name()).err());
+        errors.any(|error| error.kind() == ErrorKind::NotFound)
     }
 
     /// Does the job. It writes nothing.

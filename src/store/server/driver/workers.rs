@@ -36,6 +36,10 @@ const REMOVAL_PAUSE: Duration = Duration::from_secs(1);
 /// A save waits this long for the views that keep its unused files, and looks that often.
 const REMOVAL_PATIENCE: Duration = Duration::from_secs(3);
 const SHORT_REMOVAL_PAUSE: Duration = Duration::from_millis(10);
+/// `kubeadm reset` has emptied a folder within the first time, and killed its member within the
+/// second.
+const DELETION_TIME: Duration = Duration::from_secs(1);
+const RESET_TIME: Duration = Duration::from_secs(60);
 /// The free space is checked after this many bytes.
 const CHECKED_BYTES: usize = 256 << 10;
 /// Puts are refused when a disk has less free than this, and less than an eighth. The rest is for
@@ -275,8 +279,22 @@ fn keep_snapshots(
     }
 }
 
-fn keep_repairing(jobs: Receiver<Box<RepairJob>>, handle: &Handle) {
+/// `kubeadm reset` deletes the files one by one, and then kills the member. The files of a repair
+/// would outlast that, and block the next `kubeadm init`.
+fn wait_out_a_reset(folder: &Path) {
+    let until = Instant::now() + RESET_TIME;
+    thread::sleep(DELETION_TIME);
+    while identity::is_gone(folder) && Instant::now() < until {
+        thread::sleep(DELETION_TIME);
+    }
+}
+
+fn keep_repairing(jobs: Receiver<Box<RepairJob>>, handle: &Handle, folder: &Path) {
     for job in jobs {
+        // Whoever has missed the file, the save that replaces it follows this job.
+        if job.lacks_a_file() {
+            wait_out_a_reset(folder);
+        }
         let span = job.repair_task().map(|task| span_below!(Parent::Root, "repair", %task));
         let result = job.run();
         drop(span);
@@ -313,12 +331,13 @@ impl Workers {
         let log = spawn("log", move |jobs| keep_log(disk, jobs, &own, &timing))?;
         let own = handle.clone();
         let retire = log.clone();
-        let save = spawn("snapshot", move |jobs| keep_snapshots(&jobs, &retire, &own, &folder))?;
+        let path = folder.clone();
+        let save = spawn("snapshot", move |jobs| keep_snapshots(&jobs, &retire, &own, &path))?;
         let own = handle.clone();
         let timing = telemetry.clone();
         let apply = spawn("apply", move |jobs| keep_applying(jobs, &own, &timing))?;
         let own = handle.clone();
-        let repair = spawn("repair", move |jobs| keep_repairing(jobs, &own))?;
+        let repair = spawn("repair", move |jobs| keep_repairing(jobs, &own, &folder))?;
         Ok(Workers { log, save, repair, apply })
     }
 
