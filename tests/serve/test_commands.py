@@ -50,6 +50,10 @@ def test_cluster_keeps_the_black_boxes_when_it_restarts_a_member(lab: Lab) -> No
     os.kill(int((lab.folder / "data/m2.pid").read_text()), signal.SIGKILL)
     until(lambda: (lab.folder / "data/m2.log").read_text().count("ready to serve") == 2)
     assert "Replica m2 fell silent" in run(LACONIC, "postmortem", lab.folder / "data/crash")
+    kept = {file: file.read_bytes() for file in lab.folder.glob("data/crash/*")}
+    os.kill(int((lab.folder / "data/m3.pid").read_text()), signal.SIGTERM)
+    until(lambda: (lab.folder / "data/m3.log").read_text().count("ready to serve") == 2)
+    assert all(file.read_bytes() == content for file, content in kept.items())
 
 
 def test_cluster_does_not_restart_a_removed_member(lab: Lab) -> None:

@@ -25,6 +25,8 @@ pub struct Member {
     state: State,
     /// Whether it has ever been ready, or is removed. The cluster then no longer waits for it.
     has_started: bool,
+    /// Whether its last process was killed. A clean stop must not replace a crash's records.
+    has_crashed: bool,
     /// The last notice of its current process.
     notice: Option<Notice>,
 }
@@ -46,7 +48,15 @@ impl Member {
         // A member stops when its input closes, and writes its notices to its output.
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let state = State::Due(Instant::now());
-        Member { name, folder: folder.to_owned(), command, state, has_started: false, notice: None }
+        Member {
+            name,
+            folder: folder.to_owned(),
+            command,
+            state,
+            has_started: false,
+            has_crashed: false,
+            notice: None,
+        }
     }
 
     pub const fn has_started(&self) -> bool {
@@ -81,7 +91,7 @@ impl Member {
     }
 
     fn start(&mut self) -> io::Result<()> {
-        if self.has_started {
+        if self.has_started && self.has_crashed {
             match copy_boxes(&self.folder) {
                 Ok(copy) => {
                     complain(format!("{} restarts; see `laconic postmortem {copy}`", self.name));
@@ -99,6 +109,7 @@ impl Member {
     fn on_exit(&mut self, status: process::ExitStatus) -> Option<Failure> {
         self.state = State::Ended;
         self.remove_pid_file();
+        self.has_crashed = status.code().is_none();
         let name = &self.name;
         let was_killed_or_stopped = status.code().is_none_or(|code| code == 0);
         let reason = match self.notice.take() {
