@@ -61,8 +61,9 @@ mod served {
 
     /// The first member that answers, and its limits.
     fn connect(flags: &Endpoints) -> Result<(Client, Vec<LimitUse>), Failure> {
+        let credentials = credentials(flags)?;
         let ask = |endpoint: &str| {
-            let mut client = Client::new(endpoint, &credentials(flags)?, Duration::ZERO)?;
+            let mut client = Client::new(endpoint, &credentials, Duration::ZERO)?;
             let LimitsResponse { limits } = client.call("/laconic.Limits/List", &())?;
             Ok((client, limits))
         };
@@ -110,8 +111,10 @@ mod served {
         if arguments.json {
             print(&format!("{}\n", serde_json::json!({ "prefix_limits": limits })))?;
         } else if limits.is_empty() {
-            let is_lookup = arguments.prefix.is_some() && !arguments.remove;
-            print(if is_lookup { "That prefix has no limit.\n" } else { "There is no limit.\n" })?;
+            match arguments.prefix.as_ref().filter(|_| !arguments.remove) {
+                Some(given) => print(&format!("The prefix {given:?} has no limit.\n"))?,
+                None => print("There is no limit.\n")?,
+            }
         } else {
             print_styled(&laconic_budget::text(&[laconic_doctor::limits_table(&limits)]))?;
         }

@@ -55,6 +55,7 @@ def test_a_rate_refuses_puts_and_can_be_removed(lab: Lab) -> None:
     for _ in range(20):
         member.client.put(b"/a/1")
     assert "has no limit" in limit(member, "/a/", "--remove", status=2)
+    assert '"list" has no limit' in limit(member, "list")
     assert "1 to 1,024 bytes" in limit(member, "", "--writes=1", status=2)
 
 
