@@ -359,6 +359,31 @@ def test_the_holder_of_a_lock_that_others_wait_for_is_named(lab: Lab) -> None:
     assert "/elections" not in stuck["words"]
 
 
+def test_a_restart_does_not_hide_a_stuck_lock(lab: Lab) -> None:
+    member = lab.single()
+    leases = [member.client.call("LeaseGrant", TTL=600).ID for _ in range(4)]
+    for lease in leases:
+        member.client.put(b"/locks/db/%x" % lease, b"", lease=lease)
+        member.client.put(b"/elections/db/%x" % lease, b"me", lease=lease)
+    member.restart()
+    stuck = trouble(member, "stuck_lock")
+    assert "An unknown client holds the lock /locks/db and" in stuck["words"]
+    assert f"lease revoke {leases[0]:x}" in stuck["advice"]
+
+
+@pytest.mark.parametrize("has_keys", [False, True])
+def test_r74_silent_clients_are_hurt_only_if_their_leases_had_keys(
+    lab: Lab, has_keys: bool
+) -> None:
+    member = lab.single()
+    leases = [member.client.call("LeaseGrant", TTL=4).ID for _ in range(3)]
+    for lease in 30 * leases:
+        member.client.put(b"%x" % lease, lease=lease if has_keys else 0)
+        next(member.client.method("LeaseKeepAlive")(iter([{"ID": lease}]), PATIENCE))
+    found = trouble(member, "silent_clients" if has_keys else "lease_expired")
+    assert found["severity"] == ("hurt" if has_keys else "note")
+
+
 def test_a_crowd_of_clients_is_no_leak(lab: Lab) -> None:
     member = lab.single("--max-connections=20")
     for host in range(2, 32):

@@ -3,16 +3,17 @@
 use std::collections::BTreeMap;
 
 use laconic_budget::words::counted;
-use laconic_history::HeldLock;
+use laconic_history::{HeldLock, Period};
 
 use crate::kind::Kind;
 use crate::phrases::time;
-use crate::scene::Scene;
+use crate::scene::{SECOND, Scene};
 use crate::suspect::{Severity, Sighting, Suspect};
 use crate::thresholds::MANY_WAITERS;
 
-fn suspect(sighting: Sighting, lock: &HeldLock) -> Suspect {
-    let HeldLock { who, what, lease, waiters, waited_us } = lock;
+fn suspect(sighting: Sighting, lock: &HeldLock, holder: Option<&str>) -> Suspect {
+    let HeldLock { what, lease, waiters, waited_us, .. } = lock;
+    let who = holder.unwrap_or("An unknown client");
     Suspect {
         words: format!(
             "{who} holds the lock {} and does not release it: {} for up to {}.",
@@ -26,17 +27,24 @@ fn suspect(sighting: Sighting, lock: &HeldLock) -> Suspect {
              at once, and deletes all keys of that lease."
         ),
         severity: Some(if *waiters >= MANY_WAITERS { Severity::Warning } else { Severity::Note }),
-        ..Suspect::new(Kind::StuckLock, who.clone(), vec![sighting])
+        ..Suspect::new(Kind::StuckLock, holder.unwrap_or_default().to_owned(), vec![sighting])
     }
 }
 
 pub fn suspects(scene: &Scene) -> Vec<Suspect> {
-    let mut latest = BTreeMap::new();
+    let mut seen: BTreeMap<_, Vec<(Period, &HeldLock)>> = BTreeMap::new();
     for slice in scene.members().flat_map(|member| member.during(scene.period)) {
         for lock in &slice.locks {
-            let sighting = Sighting::of_delay(slice.period, lock.waited_us);
-            latest.insert((&lock.what, lock.lease), (sighting, lock));
+            seen.entry((&lock.what, lock.lease)).or_default().push((slice.period, lock));
         }
     }
-    latest.into_values().map(|(sighting, lock)| suspect(sighting, lock)).collect()
+    let of_lock = |rows: Vec<(Period, &HeldLock)>| {
+        let holder = rows.iter().map(|(_, lock)| lock.who.as_str()).rfind(|who| !who.is_empty());
+        // A member that has just started has seen only the end of the wait.
+        let end = rows.iter().map(|(period, _)| period.until).max()?;
+        let latest = rows.iter().filter(|(period, _)| period.until + SECOND > end);
+        let (period, lock) = latest.max_by_key(|(_, lock)| lock.waited_us)?;
+        Some(suspect(Sighting::of_delay(*period, lock.waited_us), lock, holder))
+    };
+    seen.into_values().filter_map(of_lock).collect()
 }

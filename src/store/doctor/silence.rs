@@ -39,6 +39,11 @@ fn count_in(scene: &Scene, period: Period, of: impl Fn(&Slice) -> u64) -> u64 {
     scene.members().flat_map(|member| member.during(period)).map(of).sum()
 }
 
+/// A client that ends in order may delete its keys and leave its lease, as `etcdctl lock` does.
+const fn lapsed_with_keys(slice: &Slice) -> u64 {
+    slice.standing.lapsed_leases.saturating_sub(slice.standing.lapsed_without_keys)
+}
+
 fn minute_before(scene: &Scene, pause: Period) -> Slice {
     scene.sum(Period::new(pause.from.since(MINUTE), pause.from))
 }
@@ -76,7 +81,7 @@ fn silence(scene: &Scene, pause: Period, all: &[Period]) -> Option<Suspect> {
 fn with_lapsed_leases(scene: &Scene) -> Vec<Suspect> {
     let all = pauses(scene, |it| it.operations.iter().any(|row| row.operation == "keep-alive"));
     let outage = |pause: &Period| {
-        let lapsed = count_in(scene, *pause, |slice| slice.standing.lapsed_leases);
+        let lapsed = count_in(scene, *pause, lapsed_with_keys);
         let mut suspect = (lapsed >= LAPSED_LEASES).then(|| silence(scene, *pause, &all))??;
         suspect.severity = Some(Severity::Hurt);
         suspect.errors = &[ErrorKind::LeaseLost];
@@ -122,7 +127,7 @@ fn unusual(scene: &Scene) -> Option<Suspect> {
 /// Whether a large part of all leases lapsed soon after `time`, and no new ones took their place.
 fn is_mass_lapse(scene: &Scene, time: Micros) -> bool {
     let period = Period::new(time.since(SECOND), time + MINUTE);
-    let lapsed = count_in(scene, period, |slice| slice.standing.lapsed_leases);
+    let lapsed = count_in(scene, period, lapsed_with_keys);
     let slices = scene.evidence.authority().map_or(&[][..], |member| member.during(period));
     let leases = |slice: Option<&Slice>| Some(slice?.levels.get(&Stock::Leases)?.value);
     let Some((before, after)) = leases(slices.first()).zip(leases(slices.last())) else {

@@ -192,6 +192,8 @@ figures! {
         sum expired_leases: u64,
         /// Those of them that their clients had renewed before.
         sum lapsed_leases: u64,
+        /// Those of the latter that had no key.
+        sum lapsed_without_keys: u64,
         /// How long it let writes wait for the budget, as the leader.
         max batch_wait_us: u64,
     }

@@ -156,7 +156,7 @@ impl LateStream {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct HeldLock {
-    /// The client that holds it.
+    /// The client that holds it; empty if it asked before this member started.
     pub who: String,
     /// Its name, with a slash.
     pub what: String,

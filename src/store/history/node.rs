@@ -26,6 +26,7 @@ pub struct NodeReading {
     is_closed: bool,
     expired_leases: u64,
     lapsed_leases: u64,
+    lapsed_without_keys: u64,
     batch_wait: Micros,
     levels: [u64; 4],
 }
@@ -111,6 +112,7 @@ impl NodeReading {
             is_closed: state.alarms.is_closed(),
             expired_leases: node.costs().expired_leases,
             lapsed_leases: node.costs().lapsed_leases,
+            lapsed_without_keys: node.costs().lapsed_without_keys,
             batch_wait: node.steering().map_or(Micros(0), Steering::wait),
             levels: [state.size(), history as u64, keys.count() as u64, state.leases.len() as u64],
         }
@@ -145,6 +147,7 @@ impl NodeReading {
         standing.longest_wait_us = self.oldest_request_at.map_or(0, |at| recent.until.since(at).0);
         standing.expired_leases = self.expired_leases - before.expired_leases;
         standing.lapsed_leases = self.lapsed_leases - before.lapsed_leases;
+        standing.lapsed_without_keys = self.lapsed_without_keys - before.lapsed_without_keys;
 
         let [size, history, keys, leases] = self.levels;
         slice.levels.extend([

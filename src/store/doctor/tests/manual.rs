@@ -14,7 +14,7 @@ fn threshold(kind: Kind) -> String {
     match kind {
         Restart => format!("a note; a warning for {MANY_RESTARTS} within {LOOP_MINUTES} minutes"),
         SilentClients => format!(
-            "{LAPSED_LEASES} renewed leases expire, or those of Kubernetes after \
+            "{LAPSED_LEASES} renewed leases expire with keys, or those of Kubernetes after \
              {KUBERNETES_LEASE_SECONDS} s; without leases, {SILENCE_SECONDS} s and \
              {SILENCE_FACTOR} times any earlier pause"
         ),

@@ -79,6 +79,8 @@ pub struct Costs {
     pub expired_leases: u64,
     /// Those of them that it had renewed before.
     pub lapsed_leases: u64,
+    /// Those of the latter that had no key.
+    pub lapsed_without_keys: u64,
     /// Its part of the cluster's minimum.
     pub minimum: Minimum,
 }

@@ -143,7 +143,8 @@ impl Node {
     /// Queues the expiry of the leases that had run out at `time`.
     fn propose_expiries(&mut self, time: Micros) {
         for lease in self.leadership.leases.end_expiry(time, MAX_EXPIRIES) {
-            self.measures.on_expiry(self.leadership.leases.was_renewed(lease.id));
+            let has_keys = self.state.keys.of_lease(lease.id, &[]).next().is_some();
+            self.measures.on_expiry(self.leadership.leases.was_renewed(lease.id), has_keys);
             // This is no request, so it is never repeated at a later leader. That one may have
             // renewed the lease (rule R50). It never times out either.
             let command = self.encode_command(NO_REQUEST, Write::Expire(lease), None);

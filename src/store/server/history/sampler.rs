@@ -115,6 +115,8 @@ struct Sampler {
     reading: NodeReading,
     /// The pauses since then.
     pauses: Processor,
+    /// Whether it has looked for the locks from before the start.
+    has_adopted_locks: bool,
     /// How long the thread sleeps.
     tick: Micros,
 }
@@ -145,6 +147,7 @@ impl Sampler {
             sampled_at: Micros(0),
             reading: NodeReading::default(),
             pauses: Processor::default(),
+            has_adopted_locks: false,
             tick: BUSY_TICK,
             handle: sources.handle,
             flags: sources.flags,
@@ -269,8 +272,17 @@ impl Sampler {
         slice.processor.merge(&std::mem::take(&mut self.pauses));
         slice.levels.insert(Stock::Memory, memory);
         measure_disk(&mut slice);
+        self.adopt_locks();
         self.measure_holdings(now, &mut slice);
         slice
+    }
+
+    fn adopt_locks(&mut self) {
+        let view = self.handle.view();
+        if view.is_ready && !self.has_adopted_locks {
+            self.telemetry.meters.locks.adopt(&view.state);
+            self.has_adopted_locks = true;
+        }
     }
 
     fn measure_holdings(&self, now: Micros, slice: &mut Slice) {

@@ -128,9 +128,10 @@ impl Measures {
     }
 
     /// This leader lets a lease expire.
-    pub fn on_expiry(&mut self, was_renewed: bool) {
+    pub fn on_expiry(&mut self, was_renewed: bool, has_keys: bool) {
         self.costs.expired_leases += 1;
         self.costs.lapsed_leases += u64::from(was_renewed);
+        self.costs.lapsed_without_keys += u64::from(was_renewed && !has_keys);
     }
 
     /// A write has arrived at this leader while another was not committed yet.

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use laconic_history::HeldLock;
 use laconic_history::counts::printable;
 use laconic_mvcc::api::{Bytes, Request};
-use laconic_mvcc::state::{Keys, Revision};
+use laconic_mvcc::state::{Keys, Revision, State};
 use laconic_raft::Micros;
 
 use crate::tasks::locked;
@@ -18,6 +18,9 @@ use crate::tasks::locked;
 const MAX_CANDIDATES: usize = 256;
 const MAX_KEY_BYTES: usize = 512;
 const MAX_QUEUE: usize = 1_000;
+/// A start looks at this many leases, and at this many keys of each.
+const MAX_ADOPTED_LEASES: usize = 10_000;
+const MAX_ADOPTED_KEYS: usize = 4;
 /// A shorter wait is what locks are for.
 const LONG_WAIT: Micros = Micros::from_seconds(5);
 
@@ -61,8 +64,22 @@ impl Locks {
     /// The client `who` has put this `key` of a candidate.
     pub fn add(&self, key: Bytes, who: Arc<str>) {
         let mut candidates = locked(&self.0);
-        if candidates.len() < MAX_CANDIDATES {
+        // Adopted candidates must leave room for those of this member's own clients.
+        let room = if who.is_empty() { MAX_CANDIDATES / 2 } else { MAX_CANDIDATES };
+        if candidates.len() < room {
             candidates.entry(key).or_insert(Candidate { who, blocks_since: None });
+        }
+    }
+
+    /// Adds the candidates in `state`, whose clients a restart has made unknown.
+    pub fn adopt(&self, state: &State) {
+        for lease in state.leases.iter().take(MAX_ADOPTED_LEASES) {
+            for key in state.keys.of_lease(lease.id, &[]).take(MAX_ADOPTED_KEYS) {
+                let is_empty = state.keys.get(key).is_some_and(|it| it.has_value(b""));
+                if is_empty && key.len() <= MAX_KEY_BYTES && lock_of(key, lease.id).is_some() {
+                    self.add(Bytes::copy_from_slice(key), Arc::default());
+                }
+            }
         }
     }
 
