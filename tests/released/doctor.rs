@@ -1,4 +1,4 @@
-//! The files `history` of three members of `e561a3a`, and its file of `doctor --out`.
+//! The files `history` of three members of each release, and its file of `doctor --out`.
 //!
 //! The leader was killed and started again, and then a client filled the quota. The JSON files have
 //! what that program's doctor answered.
@@ -7,14 +7,14 @@ use serde_json::Value;
 
 use crate::{assert_agrees, laconic, of, read_json, unpack};
 
-const COMMIT: &str = "e561a3a";
+const COMMITS: [&str; 2] = ["e561a3a", "55edc3c"];
 
 /// The figures must be the same. A later doctor may use other words, and may find more.
-fn assert_same_diagnosis(sources: &[&str], answer_file: &str) {
+fn assert_same_diagnosis(commit: &str, sources: &[&str], answer_file: &str) {
     let output = laconic(&[&["doctor", "--json"], sources].concat());
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     let now: Value = serde_json::from_slice(&output.stdout).unwrap();
-    let then = read_json(COMMIT, answer_file);
+    let then = read_json(commit, answer_file);
     for part in ["verdict", "symptoms", "member_states", "levels"] {
         assert_agrees(&then[part], &now[part], part);
     }
@@ -30,17 +30,25 @@ fn assert_same_diagnosis(sources: &[&str], answer_file: &str) {
 
 #[test]
 fn a_saved_file_has_the_same_diagnosis() {
-    let file = of(COMMIT, "doctor/evidence.gz");
-    assert_same_diagnosis(&[file.to_str().unwrap()], "doctor/evidence.json");
+    for commit in COMMITS {
+        let file = of(commit, "doctor/evidence.gz");
+        assert_same_diagnosis(commit, &[file.to_str().unwrap()], "doctor/evidence.json");
+    }
 }
 
 #[test]
 fn the_histories_of_three_members_have_the_same_diagnosis() {
-    let parent = tempfile::tempdir().unwrap();
-    let folders = ["m1", "m2", "m3"].map(|name| {
-        let folder = parent.path().join(name);
-        unpack(&of(COMMIT, &format!("doctor/{name}")), &folder);
-        folder.display().to_string()
-    });
-    assert_same_diagnosis(&folders.each_ref().map(String::as_str), "doctor/history.json");
+    for commit in COMMITS {
+        let parent = tempfile::tempdir().unwrap();
+        let folders = ["m1", "m2", "m3"].map(|name| {
+            let folder = parent.path().join(name);
+            unpack(&of(commit, &format!("doctor/{name}")), &folder);
+            folder.display().to_string()
+        });
+        assert_same_diagnosis(
+            commit,
+            &folders.each_ref().map(String::as_str),
+            "doctor/history.json",
+        );
+    }
 }

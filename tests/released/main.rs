@@ -14,6 +14,7 @@ mod api_3281029;
 #[path = "9fc8b99/api.rs"]
 #[rustfmt::skip]
 mod api_9fc8b99;
+// `55edc3c` exports the same.
 #[cfg(all(feature = "lab", feature = "serve", feature = "top"))]
 #[path = "e561a3a/api.rs"]
 #[rustfmt::skip]

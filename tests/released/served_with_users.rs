@@ -1,8 +1,8 @@
-//! The data folders and backups that `9fc8b99` and `e561a3a` wrote, and a live budget.
+//! The data folders and backups of the releases that have users, and a live budget.
 //!
 //! Each store got users and roles, values of up to 1 MB, leases and a compaction. `answers.json`
 //! has requests to the JSON gateway, and what that program answered before it stopped. A password
-//! is its user's name in capitals.
+//! is its user's name in capitals. The stores of `55edc3c` also have limits by prefix.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use crate::member::{Member, PATIENCE, free_address};
 use crate::{assert_agrees, of, read_json, told, unpack, unpacked};
 
-const COMMITS: [&str; 2] = ["9fc8b99", "e561a3a"];
+const COMMITS: [&str; 3] = ["9fc8b99", "e561a3a", "55edc3c"];
 /// `answers.json` has only the length and the checksum of a longer text.
 const MAX_TEXT_BYTES: usize = 100;
 

@@ -119,6 +119,7 @@ def test_users_tokens_and_large_values_pass_between_the_versions(lab: Lab, relea
     assert all("received a snapshot" in member.process.log() for member in members)
 
 
+@pytest.mark.extended
 def test_r86_a_cluster_with_a_member_of_0_2_refuses_a_limit(lab: Lab) -> None:
     new, old = members = [Member(lab), members_of(lab, "e561a3a")[0]]
     found(members)
