@@ -258,7 +258,7 @@ fn a_file_that_is_torn_is_drawn_up_to_there_and_a_foreign_one_is_named() {
         let trace: Value = serde_json::from_slice(&trace).unwrap();
         let events = trace["traceEvents"].as_array().unwrap();
         let of = |place: usize| {
-            let name = format!("{:04X} spans", ranks[place]);
+            let name = format!("{:04X} spans · row", ranks[place]);
             let track = events.iter().find(|event| event["args"]["name"] == *name);
             let is = |event: &&Value| {
                 track.is_some_and(|track| track["tid"] == event["tid"])

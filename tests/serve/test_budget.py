@@ -240,9 +240,10 @@ def test_trace_after_the_election_has_the_roles_and_loses_no_request(lab: Lab) -
     events = json.loads(file.read_text())["traceEvents"]
     tracks = {it["tid"]: it["args"]["name"] for it in events if it.get("name") == "thread_name"}
     roles = {(tracks[it["tid"]], it["name"]) for it in events if it.get("cat") == "role"}
-    expected = {(f"{member.name} role", f"follower of term {term}") for member in others}
-    assert roles == expected | {(f"{leader.name} role", f"leader of term {term}")}
-    assert not {"lost: never completed", "lost: answers never received"} & set(tracks.values())
+    expected = {(f"{member.name} role · row", f"follower of term {term}") for member in others}
+    assert roles == expected | {(f"{leader.name} role · row", f"leader of term {term}")}
+    lost = {"lost: never completed · row", "lost: answers never received · row"}
+    assert not lost & set(tracks.values())
 
 
 def test_trace_keeps_requests_that_overlap(lab: Lab) -> None:

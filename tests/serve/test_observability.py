@@ -71,7 +71,7 @@ def test_black_box_and_trace_show_a_killed_leader(lab: Lab) -> None:
     names = {event.get("name") for event in events}
     assert {"forward", "read_request", "read_answer", "commit_notice"} <= names
     tracks = {event["args"]["name"] for event in events if event.get("name") == "thread_name"}
-    assert f"{leader.name} role" in tracks
+    assert f"{leader.name} role · row" in tracks
     for path in lab.folder / "run", *lab.folder.glob("run/records/*.bin"):
         text = run(LACONIC, "records", "--text", path, status=None)
         assert f" {leader.name}" in text and not re.search(r" 000\d\b", text), text

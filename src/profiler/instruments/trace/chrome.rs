@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
+use std::ops::Range;
 
 use laconic_raft::Micros;
 use laconic_records::Fate;
@@ -11,28 +12,12 @@ use serde_json::{Value, json};
 
 use super::arrows::Arrows;
 use super::nanos::Nanos;
+use super::rows::{HEADING, Part, Row, Rows, label};
 
 /// Largest width of a slice whose end is not recorded, in nanoseconds.
 const WIDEST_NS: u64 = 10_000;
 /// The maximum number of slices in the same microsecond. Further ones move into the next.
 const MAX_IN_ONE: usize = 250;
-
-/// Number of the clients' process.
-pub(super) const CLIENTS: u32 = 1;
-/// Number of the process for the network between the replicas.
-const NETWORK: u32 = 2;
-/// Number of the process for all replicas. Viewers sort processes by their content but keep the
-/// tracks of one process in the order in which they were made, so the replicas are in order.
-pub(super) const REPLICAS: u32 = 3;
-/// The maximum number of tracks of a process. Track IDs are unique in the file.
-const TRACKS: u32 = 100_000;
-
-/// Where slices are drawn: a thread of a process, in the format's words.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Place {
-    pid: u32,
-    tid: u32,
-}
 
 /// One end of an arrow, in a slice.
 #[derive(Clone, Debug)]
@@ -56,7 +41,7 @@ pub(super) struct Arrow {
 /// A slice to be drawn, with the arrows that start and end in it.
 #[derive(Clone, Debug)]
 pub(super) struct Slice {
-    /// The kind of slice: `handling`, `sync`, `request`, `role`, `partition`, `lost`, `span`.
+    /// The kind of slice: `handling`, `sync`, `request`, `role`, `flight` and so on.
     pub category: &'static str,
     /// The slice's name.
     pub name: String,
@@ -66,6 +51,13 @@ pub(super) struct Slice {
     pub tips: Vec<Tip>,
 }
 
+impl Slice {
+    /// A slice without details or arrows.
+    pub fn new(category: &'static str, name: String) -> Slice {
+        Slice { category, name, details: json!({}), tips: Vec::new() }
+    }
+}
+
 /// The ways in which an arrow does not reach a receiver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum LostArrow {
@@ -73,6 +65,8 @@ pub(super) enum LostArrow {
     Message(Fate),
     /// A message that was received no later than it was sent, by clocks that disagree.
     AgainstTheClock,
+    /// A message without a receipt, in a run that has no simulator to say why.
+    Unexplained,
     Request,
     Answer,
     Waiting,
@@ -91,6 +85,7 @@ impl LostArrow {
                 Fate::Delivered | Fate::Stale | Fate::Duplicate | Fate::Implausible => "received",
             },
             LostArrow::AgainstTheClock => "arrived before it was sent (clock skew)",
+            LostArrow::Unexplained => "no receipt recorded",
             LostArrow::Request => "lost: requests never received",
             LostArrow::Answer => "lost: answers never received",
             LostArrow::Waiting => "lost: never completed",
@@ -98,17 +93,17 @@ impl LostArrow {
     }
 }
 
-/// Slices of one place whose widths are known only when the next comes.
+/// Slices of one row whose widths are known only when the next comes.
 #[derive(Debug)]
 pub(super) struct Track {
-    place: Place,
+    row: Row,
     at: Micros,
     pending: Vec<Slice>,
 }
 
 impl Track {
-    pub fn new(place: Place) -> Track {
-        Track { place, at: Micros(0), pending: Vec::new() }
+    pub fn new(row: Row) -> Track {
+        Track { row, at: Micros(0), pending: Vec::new() }
     }
 
     /// Adds a slice that begins at `at`. Times never decrease.
@@ -142,7 +137,7 @@ impl Track {
                 if order as usize == last { start + room.min(WIDEST_NS) } else { begin + share };
             // Slightly narrower, so that no rounding makes slices overlap.
             let width = (end - begin) * 3 / 4;
-            chrome.slice(self.place, SliceTime { begin, width }, &slice);
+            chrome.slice(self.row, SliceTime { begin, width }, &slice);
         }
     }
 }
@@ -218,33 +213,31 @@ pub(super) struct ChromeFile<W: Write> {
     failed: Option<io::Error>,
     begun: bool,
     arrows: u64,
-    tracks: BTreeMap<u32, u32>,
-    moments: Option<Place>,
+    rows: Rows,
+    moments: Option<Row>,
     lost: BTreeMap<LostArrow, Track>,
-    counters: BTreeMap<&'static str, u64>,
     window: Window,
     /// What is added to every time.
     origin_ns: u64,
     /// In a window: ends of arrows whose other end is not known yet.
-    half_arrows: BTreeMap<u64, (Place, u64, Tip)>,
+    half_arrows: BTreeMap<u64, (Row, u64, Tip)>,
     /// Arrows that end after the window.
     beyond: Vec<Arrow>,
     /// The values of counters before the window.
-    counted_before: BTreeMap<(u32, String), (String, u64)>,
+    counted_before: BTreeMap<String, (String, u64)>,
 }
 
 impl<W: Write> ChromeFile<W> {
-    /// Begins the file. It shows the run's time 0 as `origin`.
-    pub fn begin(out: W, window: Window, origin: Micros) -> ChromeFile<W> {
+    /// Begins the file, with its `title`. It shows the run's time 0 as `origin`.
+    pub fn begin(out: W, title: &str, window: Window, origin: Micros) -> ChromeFile<W> {
         let mut chrome = ChromeFile {
             out,
             failed: None,
             begun: false,
             arrows: 0,
-            tracks: BTreeMap::new(),
+            rows: Rows::new(),
             moments: None,
             lost: BTreeMap::new(),
-            counters: BTreeMap::new(),
             window,
             origin_ns: origin.0.saturating_mul(1_000),
             half_arrows: BTreeMap::new(),
@@ -252,9 +245,7 @@ impl<W: Write> ChromeFile<W> {
             counted_before: BTreeMap::new(),
         };
         chrome.write(|out| out.write_all(b"{\"displayTimeUnit\":\"ns\",\"traceEvents\":[\n"));
-        chrome.name_process(CLIENTS, "clients");
-        chrome.name_process(NETWORK, "network");
-        chrome.name_process(REPLICAS, "replicas");
+        chrome.describe(Row(0), "process_name", &json!({"name": label(title)}));
         chrome
     }
 
@@ -273,56 +264,32 @@ impl<W: Write> ChromeFile<W> {
         });
     }
 
-    /// Names a process. Processes are shown in the order of their numbers.
-    pub fn name_process(&mut self, pid: u32, name: &str) {
-        let place = Place { pid, tid: 0 };
-        self.describe(place, "process_name", &json!({"name": name}));
-        self.describe(place, "process_sort_index", &json!({"sort_index": pid}));
-    }
-
-    fn describe(&mut self, Place { pid, tid }: Place, name: &str, args: &Value) {
+    fn describe(&mut self, Row(tid): Row, name: &str, args: &Value) {
         self.event(&ChromeEvent {
             ph: "M",
             name,
-            pid,
+            pid: HEADING,
             tid,
             args: Some(args),
             ..ChromeEvent::default()
         });
     }
 
-    /// A new place in process `pid`, below its other places.
-    pub fn new_place(&mut self, pid: u32, name: &str) -> Place {
-        self.new_place_at(self.tracks.get(&pid).copied().unwrap_or_default(), pid, name)
+    /// A new row, below the others of its `part`.
+    pub fn new_row(&mut self, part: Part, name: &str) -> Row {
+        let row = self.reserve_row(part);
+        self.name_row(row, name);
+        row
     }
 
-    /// A new place in process `pid`. A process shows its places by `order`.
-    pub fn new_place_at(&mut self, order: u32, pid: u32, name: &str) -> Place {
-        let place = self.reserve_place(pid);
-        self.show_place(place, order, name);
-        place
+    /// A new row that must get its name before its first slice.
+    pub fn reserve_row(&mut self, part: Part) -> Row {
+        self.rows.add(part)
     }
 
-    /// A place that is shown only if it gets a name. Perfetto goes by numbers, whatever the order.
-    pub fn reserve_place(&mut self, pid: u32) -> Place {
-        let track = self.tracks.entry(pid).or_default();
-        *track += 1;
-        Place { pid, tid: pid * TRACKS + *track }
-    }
-
-    /// Shows a reserved place where it was reserved.
-    pub fn name_place(&mut self, place: Place, name: &str) {
-        self.show_place(place, place.tid % TRACKS - 1, name);
-    }
-
-    fn show_place(&mut self, place: Place, order: u32, name: &str) {
-        self.describe(place, "thread_name", &json!({"name": name}));
-        self.describe(place, "thread_sort_index", &json!({"sort_index": order}));
-    }
-
-    /// A new place in the network's process.
-    pub fn new_network_place(&mut self, name: &str) -> Place {
-        self.new_place(NETWORK, name)
+    pub fn name_row(&mut self, row: Row, name: &str) {
+        self.describe(row, "thread_name", &json!({"name": label(name)}));
+        self.describe(row, "thread_sort_index", &json!({"sort_index": row.0}));
     }
 
     /// A new arrow.
@@ -331,10 +298,16 @@ impl<W: Write> ChromeFile<W> {
         Arrow { id: self.arrows, category, name: name.into() }
     }
 
+    /// Draws a slice without arrows that lasted for `time`, unless that is empty.
+    pub fn period(&mut self, row: Row, time: Range<Micros>, slice: &Slice) {
+        let width = time.end.since(time.start).0 * 1_000;
+        self.slice(row, SliceTime { begin: time.start.0 * 1_000, width }, slice);
+    }
+
     /// Draws a slice of known width, and its ends of arrows at its beginning.
-    pub fn slice(&mut self, place: Place, span: SliceTime, slice: &Slice) {
+    pub fn slice(&mut self, row: Row, span: SliceTime, slice: &Slice) {
         let Some(shown) = self.window.cut(span) else {
-            return slice.tips.iter().for_each(|tip| self.tip(place, span.begin, tip));
+            return slice.tips.iter().for_each(|tip| self.tip(row, span.begin, tip));
         };
         self.event(&ChromeEvent {
             ph: "X",
@@ -342,21 +315,21 @@ impl<W: Write> ChromeFile<W> {
             cat: Some(slice.category),
             ts: Some(Nanos(self.origin_ns + shown.begin)),
             dur: Some(Nanos(shown.width)),
-            pid: place.pid,
-            tid: place.tid,
+            pid: HEADING,
+            tid: row.0,
             args: Some(&slice.details),
             ..ChromeEvent::default()
         });
-        slice.tips.iter().for_each(|tip| self.tip(place, span.begin, tip));
+        slice.tips.iter().for_each(|tip| self.tip(row, span.begin, tip));
     }
 
     /// Draws one end of an arrow, at the beginning of its slice. In a window only arrows that start
     /// in it are drawn, so the first end waits until the second is known.
-    fn tip(&mut self, place: Place, at_ns: u64, tip: &Tip) {
+    fn tip(&mut self, row: Row, at_ns: u64, tip: &Tip) {
         if self.window.is_all() {
-            return self.draw_tip(place, at_ns, tip);
+            return self.draw_tip(row, at_ns, tip);
         }
-        let one = (place, at_ns, tip.clone());
+        let one = (row, at_ns, tip.clone());
         let Some(other) = self.half_arrows.remove(&tip.arrow.id) else {
             self.half_arrows.insert(tip.arrow.id, one);
             return;
@@ -379,7 +352,7 @@ impl<W: Write> ChromeFile<W> {
         if arrows.is_empty() {
             return;
         }
-        let place = self.new_network_place("ends after the window");
+        let row = self.new_row(Part::Details, "ends after the window");
         let begin = self.window.to_ns.saturating_add(WIDEST_NS);
         self.event(&ChromeEvent {
             ph: "X",
@@ -387,45 +360,45 @@ impl<W: Write> ChromeFile<W> {
             cat: Some("window"),
             ts: Some(Nanos(self.origin_ns + begin)),
             dur: Some(Nanos(WIDEST_NS)),
-            pid: place.pid,
-            tid: place.tid,
+            pid: HEADING,
+            tid: row.0,
             ..ChromeEvent::default()
         });
         for arrow in arrows {
-            self.draw_tip(place, begin, &Tip { arrow, starts: false });
+            self.draw_tip(row, begin, &Tip { arrow, starts: false });
         }
     }
 
-    fn draw_tip(&mut self, place: Place, at_ns: u64, tip: &Tip) {
+    fn draw_tip(&mut self, row: Row, at_ns: u64, tip: &Tip) {
         self.event(&ChromeEvent {
             ph: if tip.starts { "s" } else { "f" },
             name: &tip.arrow.name,
             cat: Some(tip.arrow.category),
             ts: Some(Nanos(self.origin_ns + at_ns)),
-            pid: place.pid,
-            tid: place.tid,
+            pid: HEADING,
+            tid: row.0,
             id: Some(format!("0x{:x}", tip.arrow.id)),
             bp: (!tip.starts).then_some("e"),
             ..ChromeEvent::default()
         });
     }
 
-    /// Marks a moment of the run, on a track of the network's process.
+    /// Marks a moment of the run.
     pub fn moment(&mut self, at: Micros, name: &str) {
         if !self.window.has(at.0 * 1_000) {
             return;
         }
         let moments = self.moments;
-        let place = moments.unwrap_or_else(|| self.new_network_place("moments"));
-        self.moments = Some(place);
-        self.instant(at, place, "moment", name, None);
+        let row = moments.unwrap_or_else(|| self.new_row(Part::Details, "moments"));
+        self.moments = Some(row);
+        self.instant(at, row, "moment", name, None);
     }
 
-    /// Marks a moment at a place: a category and a name, and the details that viewers show.
+    /// Marks a moment on a row: a category and a name, and the details that viewers show.
     pub fn instant(
         &mut self,
         at: Micros,
-        place: Place,
+        row: Row,
         category: &'static str,
         name: &str,
         details: Option<&Value>,
@@ -438,8 +411,8 @@ impl<W: Write> ChromeFile<W> {
             name,
             cat: Some(category),
             ts: Some(Nanos(self.origin_ns + at.0 * 1_000)),
-            pid: place.pid,
-            tid: place.tid,
+            pid: HEADING,
+            tid: row.0,
             s: Some("t"),
             args: details,
             ..ChromeEvent::default()
@@ -448,45 +421,39 @@ impl<W: Write> ChromeFile<W> {
 
     /// Draws a counter's new value. In a window the counter begins with the value that it had
     /// before. Viewers show the unit after the name.
-    pub fn counter(&mut self, at: Micros, pid: u32, name: &str, unit: &str, value: u64) {
+    pub fn counter(&mut self, at: Micros, name: &str, unit: &str, value: u64) {
         let at_ns = at.0 * 1_000;
         if at_ns < self.window.from_ns {
-            self.counted_before.insert((pid, name.to_owned()), (unit.to_owned(), value));
+            self.counted_before.insert(name.to_owned(), (unit.to_owned(), value));
             return;
         }
         if !self.counted_before.is_empty()
-            && let Some((_, before)) = self.counted_before.remove(&(pid, name.to_owned()))
+            && let Some((_, before)) = self.counted_before.remove(name)
         {
-            self.draw_counter(self.window.from_ns, pid, name, unit, before);
+            self.draw_counter(self.window.from_ns, name, unit, before);
         }
         if self.window.has(at_ns) {
-            self.draw_counter(at_ns, pid, name, unit, value);
+            self.draw_counter(at_ns, name, unit, value);
         }
     }
 
-    fn draw_counter(&mut self, at_ns: u64, pid: u32, name: &str, unit: &str, value: u64) {
+    fn draw_counter(&mut self, at_ns: u64, name: &str, unit: &str, value: u64) {
         self.event(&ChromeEvent {
             ph: "C",
             name,
             cat: Some("counter"),
             ts: Some(Nanos(self.origin_ns + at_ns)),
-            pid,
+            pid: HEADING,
             args: Some(&json!({unit: value})),
             ..ChromeEvent::default()
         });
     }
 
-    /// Sets a counter of the network's process to this value.
-    pub fn count(&mut self, at: Micros, name: &'static str, unit: &str, value: u64) {
-        if self.counters.insert(name, value) != Some(value) {
-            self.counter(at, NETWORK, name, unit, value);
-        }
-    }
-
     /// Ends an arrow that began at `since` where it was lost, at time `at`.
     pub fn lose(&mut self, loss: LostArrow, since: Micros, at: Micros, arrow: Arrow) {
         let track = self.lost.remove(&loss);
-        let mut track = track.unwrap_or_else(|| Track::new(self.new_network_place(loss.name())));
+        let mut track =
+            track.unwrap_or_else(|| Track::new(self.new_row(Part::Details, loss.name())));
         let name = arrow.name.clone();
         let tips = vec![Tip { arrow, starts: false }];
         let slice = Slice { category: "lost", name, details: json!({}), tips };
@@ -502,8 +469,8 @@ impl<W: Write> ChromeFile<W> {
         for (_, mut track) in std::mem::take(&mut self.lost) {
             track.lay_out(None, &mut self);
         }
-        for ((pid, name), (unit, value)) in std::mem::take(&mut self.counted_before) {
-            self.draw_counter(self.window.from_ns, pid, &name, &unit, value);
+        for (name, (unit, value)) in std::mem::take(&mut self.counted_before) {
+            self.draw_counter(self.window.from_ns, &name, &unit, value);
         }
         self.end_beyond();
         let summary = json!({"laconic_version": env!("CARGO_PKG_VERSION"), "messages": arrows});

@@ -1,6 +1,6 @@
-//! The clients' process: one track for each client. On it each request has a slice from its sending
-//! to its answer, with one slice inside for its way to the replica and one for the answer. Arrows
-//! lead from clients to replicas and back.
+//! The clients, with a row for each. On it each request has a slice from its sending to its answer,
+//! with one slice inside for its way to the replica and one for the answer. Arrows lead from
+//! clients to replicas and back.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -9,7 +9,8 @@ use laconic_raft::Micros;
 use laconic_records::{Address, AnswerKind, ClientRequest, RequestId};
 use serde_json::json;
 
-use super::chrome::{Arrow, CLIENTS, ChromeFile, LostArrow, Place, Slice, SliceTime, Tip};
+use super::chrome::{Arrow, ChromeFile, LostArrow, Slice, SliceTime, Tip};
+use super::rows::{Part, Row};
 
 /// An answer on its way to the client.
 #[derive(Debug)]
@@ -113,13 +114,13 @@ impl Clients {
         }
         for (client, requests) in by_client {
             let name = format!("client {client}");
-            let place = chrome.new_place_at(u32::from(client.0), CLIENTS, &name);
-            draw_client(requests, end, place, chrome);
+            let row = chrome.new_row(Part::Details, &name);
+            draw_client(requests, end, row, chrome);
         }
         let mut waiting = 0;
         for (at, change) in changes {
             waiting += change;
-            chrome.counter(at, CLIENTS, "requests in flight", "requests", waiting.max(0) as u64);
+            chrome.counter(at, "requests in flight", "requests", waiting.max(0) as u64);
         }
     }
 }
@@ -188,7 +189,7 @@ fn drawn_until(moments: &[Moment], requests: usize, end_ns: u64) -> Vec<u64> {
 fn draw_client<W: Write>(
     mut requests: Vec<(ClientRequest, Drawn)>,
     end: Micros,
-    place: Place,
+    row: Row,
     chrome: &mut ChromeFile<W>,
 ) {
     let moments = moments(&requests);
@@ -202,12 +203,12 @@ fn draw_client<W: Write>(
             let tip =
                 progress.answer.take().map(|answer| Tip { arrow: answer.arrow, starts: false });
             let span = SliceTime { begin: moment.begin, width: moment.width };
-            draw_stage(answer, request, span, tip, place, chrome);
+            draw_stage(answer, request, span, tip, row, chrome);
             continue;
         }
         let until = until[moment.request];
         let next = moments.get(order + 1).map_or(end_ns, |next| next.begin);
-        draw_request(request, progress.asked.take(), *moment, until, next, place, chrome);
+        draw_request(request, progress.asked.take(), *moment, until, next, row, chrome);
     }
 }
 
@@ -219,7 +220,7 @@ fn draw_request<W: Write>(
     sending: Moment,
     until: u64,
     next: u64,
-    place: Place,
+    row: Row,
     chrome: &mut ChromeFile<W>,
 ) {
     let (arrow, received_at) = asked.unwrap_or_else(|| {
@@ -237,11 +238,11 @@ fn draw_request<W: Write>(
     let begin = sending.begin;
     let whole = SliceTime { begin, width: until - begin };
     let slice = Slice { category: "request", name, details, tips: Vec::new() };
-    chrome.slice(place, whole, &slice);
+    chrome.slice(row, whole, &slice);
     let over = received_at.max(sending.at + Micros(1)).0 * 1_000;
     let width = over.min(next).min(until) - begin;
     let tip = Some(Tip { arrow, starts: true });
-    draw_stage("on its way", request, SliceTime { begin, width }, tip, place, chrome);
+    draw_stage("on its way", request, SliceTime { begin, width }, tip, row, chrome);
 }
 
 /// A slice within a request's slice. Viewers show arrows from the slice in which they start, so the
@@ -251,11 +252,11 @@ fn draw_stage<W: Write>(
     request: &ClientRequest,
     span: SliceTime,
     tip: Option<Tip>,
-    place: Place,
+    row: Row,
     chrome: &mut ChromeFile<W>,
 ) {
     let details = json!({"mid": &*request.mid});
     let tips = tip.into_iter().collect();
     let slice = Slice { category: "request", name: name.to_owned(), details, tips };
-    chrome.slice(place, span, &slice);
+    chrome.slice(row, span, &slice);
 }

@@ -7,14 +7,15 @@ use laconic_raft::Micros;
 use laconic_records::{Fact, Record};
 use serde_json::json;
 
-use super::chrome::{ChromeFile, Place, REPLICAS, Slice, SliceTime, Tip, Track};
+use super::chrome::{ChromeFile, Slice, SliceTime, Tip, Track};
 use super::messages::Messages;
+use super::rows::{Part, Row};
 
 /// The track of a replica's disk.
 #[derive(Debug)]
 pub(super) struct DiskTrack {
     member: String,
-    place: Place,
+    row: Row,
     /// Whether something was stored yet. If nothing ever is, the track is not shown.
     is_shown: bool,
     /// When the latest sync ended.
@@ -22,10 +23,10 @@ pub(super) struct DiskTrack {
 }
 
 impl DiskTrack {
-    /// Of the replica `member`, below its other tracks.
+    /// Of the replica `member`, below its handlings.
     pub fn new<W: Write>(member: &str, chrome: &mut ChromeFile<W>) -> DiskTrack {
-        let place = chrome.reserve_place(REPLICAS);
-        DiskTrack { member: member.to_owned(), place, is_shown: false, reached: Micros(0) }
+        let row = chrome.reserve_row(Part::Details);
+        DiskTrack { member: member.to_owned(), row, is_shown: false, reached: Micros(0) }
     }
 
     /// Draws the sync in a `Stored` record.
@@ -34,7 +35,7 @@ impl DiskTrack {
             return;
         };
         if !std::mem::replace(&mut self.is_shown, true) {
-            chrome.name_place(self.place, &format!("{} disk", self.member));
+            chrome.name_row(self.row, &format!("{} disk", self.member));
         }
         // By a clock that drifts it might have begun before the last one ended.
         let from = at.since(took).max(self.reached);
@@ -42,7 +43,7 @@ impl DiskTrack {
         let span = SliceTime { begin: from.0 * 1_000, width: (at.since(from).0 * 1_000).max(1) };
         let details = json!({"entries": entries, "bytes": bytes});
         let slice = Slice { category: "sync", name: "sync".to_owned(), details, tips: Vec::new() };
-        chrome.slice(self.place, span, &slice);
+        chrome.slice(self.row, span, &slice);
     }
 }
 

@@ -8,10 +8,14 @@ use laconic_records::{Ends, Fact, Fate, MessageEnd, MessageId, Record, type_name
 
 use super::arrows::Arrows;
 use super::chrome::{Arrow, ChromeFile, LostArrow, Slice, Tip};
+use super::periods::Period;
+use super::traffic::{Topic, Traffic, Trip};
 
 /// A message in flight.
 #[derive(Debug)]
 struct Flight {
+    id: MessageId,
+    topic: Topic,
     arrow: Arrow,
     sent_at: Micros,
     /// Whether it is a leader's own append, which never waits for a disk (rule R35).
@@ -30,17 +34,13 @@ pub(super) struct Messages {
     early: BTreeSet<MessageId>,
     killed: BTreeMap<Member, Micros>,
     arrows: Arrows,
+    traffic: Traffic,
 }
 
 impl Messages {
     /// Of `replicas` replicas.
     pub fn new(replicas: u8) -> Messages {
         Messages { replicas, ..Messages::default() }
-    }
-
-    /// How many messages are in flight.
-    pub fn in_flight(&self) -> u64 {
-        self.flights.len() as u64
     }
 
     /// Starts an arrow for each receiver in the slice of the sending.
@@ -58,13 +58,17 @@ impl Messages {
         for id in MessageId::each(from, number, to, self.replicas.into()) {
             let arrow = chrome.new_arrow("message", format!("{} {}", type_name(kind, why), why));
             slice.tips.push(Tip { arrow: arrow.clone(), starts: true });
+            let flight = Flight {
+                id,
+                topic: (type_name(kind, why), why.cause()),
+                arrow,
+                sent_at: record.at,
+                is_own_append: kind == Kind::Append && matches!(why, Why::Own(_)),
+                ends: Ends::default(),
+            };
             if self.early.remove(&id) {
-                self.arrows.against_the_clock += 1;
-                chrome.lose(LostArrow::AgainstTheClock, record.at, record.at, arrow);
+                self.on_clock_skew(record.at, flight, chrome);
             } else {
-                let is_own_append = kind == Kind::Append && matches!(why, Why::Own(_));
-                let (sent_at, ends) = (record.at, Ends::default());
-                let flight = Flight { arrow, sent_at, is_own_append, ends };
                 self.flights.insert(id, flight);
             }
         }
@@ -111,25 +115,27 @@ impl Messages {
         match slice {
             Some(slice) if flight.sent_at < record.at => {
                 *self.arrows.of(fate) += 1;
+                self.add_trip(&flight, record.at, false);
                 slice.tips.push(Tip { arrow: flight.arrow, starts: false });
             }
-            Some(_) => {
-                self.arrows.against_the_clock += 1;
-                chrome.lose(LostArrow::AgainstTheClock, flight.sent_at, record.at, flight.arrow);
+            Some(_) => self.on_clock_skew(record.at, flight, chrome),
+            None => {
+                *self.arrows.of(fate) += 1;
+                self.add_trip(&flight, record.at, true);
+                chrome.lose(LostArrow::Message(fate), flight.sent_at, record.at, flight.arrow);
             }
-            None => self.lose(fate, record.at, flight, chrome),
         }
     }
 
-    fn lose<W: Write>(
-        &mut self,
-        fate: Fate,
-        at: Micros,
-        flight: Flight,
-        chrome: &mut ChromeFile<W>,
-    ) {
-        *self.arrows.of(fate) += 1;
-        chrome.lose(LostArrow::Message(fate), flight.sent_at, at, flight.arrow);
+    fn add_trip(&mut self, flight: &Flight, until: Micros, is_lost: bool) {
+        let trip = Trip { from: flight.id.from, to: flight.id.to, is_lost };
+        self.traffic.add(flight.topic, Period::new(flight.sent_at, until, trip));
+    }
+
+    fn on_clock_skew<W: Write>(&mut self, at: Micros, flight: Flight, chrome: &mut ChromeFile<W>) {
+        self.arrows.against_the_clock += 1;
+        self.add_trip(&flight, at, false);
+        chrome.lose(LostArrow::AgainstTheClock, flight.sent_at, at, flight.arrow);
     }
 
     /// Notes that the sockets of `member` are closed.
@@ -138,19 +144,31 @@ impl Messages {
     }
 
     /// Ends the arrows that are left: what is still on its way at the run's `end` has not arrived.
-    pub fn finish<W: Write>(mut self, end: Micros, chrome: &mut ChromeFile<W>) -> Arrows {
+    /// Only a simulator can say where it was lost.
+    pub fn finish<W: Write>(
+        mut self,
+        end: Micros,
+        has_simulator: bool,
+        chrome: &mut ChromeFile<W>,
+    ) -> (Arrows, Traffic) {
         let closed = |member: Member| self.killed.get(&member).copied().unwrap_or(end);
         let mut lost: Vec<(Micros, Fate, Flight)> = std::mem::take(&mut self.flights)
             .into_iter()
             .map(|(id, flight)| match flight.ends.fate() {
                 Some(fate) => (closed(id.to), fate, flight),
-                None => (closed(id.from), Fate::UnreadBySimulator, flight),
+                None if has_simulator => (closed(id.from), Fate::UnreadBySimulator, flight),
+                None => (flight.sent_at, Fate::UnreadBySimulator, flight),
             })
             .collect();
         lost.sort_by_key(|(at, ..)| *at);
         for (at, fate, flight) in lost {
-            self.lose(fate, at, flight, chrome);
+            *self.arrows.of(fate) += 1;
+            // It is known to have been in flight only until it was last seen.
+            self.add_trip(&flight, flight.ends.last_seen_at().unwrap_or(flight.sent_at), true);
+            let loss =
+                if has_simulator { LostArrow::Message(fate) } else { LostArrow::Unexplained };
+            chrome.lose(loss, flight.sent_at, at, flight.arrow);
         }
-        self.arrows
+        (self.arrows, self.traffic)
     }
 }

@@ -1,19 +1,22 @@
 //! The cluster trace: a run as one Chrome trace file for Perfetto (ui.perfetto.dev) or
 //! chrome://tracing, a fold over its records and the history of its clients.
 //!
-//! The clients, the network and the replicas are processes. In them each client and each replica
-//! has tracks, in order. A slice is a *handling*: what one datagram or one wake-up made a replica
-//! do. An arrow is a message to one receiver. The arrow of a lost message ends in a slice of the
-//! network's process, on the track that says how it was lost. So a request can be followed: from
-//! its client's slice (`request`) to the leader's, where its entry waits for a batch (`batch`),
-//! through the followers (`message`), back to the handling that commits it, and to the client
-//! (`answer`). If the answers to a later batch were faster, `wait` leads from the request to the
-//! handling that commits it. For a put that was held, `wait` leads to where it came into the log,
-//! and on from there. Where replicas have disks, `sync` leads from a handling over its sync to what
-//! left only then.
+//! The upper rows are an overview: the leader, the elections, each replica's role, the batches, and
+//! the messages in flight by type and cause. Their slices last as long as what they show.
+//!
+//! The lower rows have the details. A replica's slice there is a *handling*: what one datagram or
+//! one wake-up made it do. An arrow is a message to one receiver. The arrow of a lost message ends
+//! on a row that says how it was lost. So a request can be followed: from its client's slice
+//! (`request`) to the leader's, where its entry waits for a batch (`batch`), through the followers
+//! (`message`), back to the handling that commits it, and to the client (`answer`). If the answers
+//! to a later batch were faster, `wait` leads from the request to the handling that commits it. For
+//! a put that was held, `wait` leads to where it came into the log, and on from there. Where
+//! replicas have disks, `sync` leads from a handling over its sync to what left only then.
 //!
 //! - `chrome`: the events of the format, slices on tracks, and where lost messages end;
+//! - `rows`: the order and the labels of the rows;
 //! - `nanos`: how times are written;
+//! - `leadership`, `batches`, `traffic`: the rows of the overview; `periods` joins what overlaps;
 //! - `handling`: which records make one handling;
 //! - `messages`: messages from their sending to their end;
 //! - `arrows`: how many messages ended in each way;
@@ -32,33 +35,41 @@
 //!
 //! Times can be compared because the sources of a run share a clock: the virtual one, or the
 //! machine's monotonic clock. A run on several machines would need measured clock offsets (accurate
-//! to half a round trip at best). An arrow that seems to end before it begins ends on the network's
-//! track for clock skew. This also happens in virtual runs with drifting clocks.
+//! to half a round trip at best). An arrow that seems to end before it begins ends on the row
+//! for clock skew. This also happens in virtual runs with drifting clocks.
 
 mod arrows;
+mod batches;
 mod chrome;
 mod clients;
 mod disk;
 mod handling;
+mod leadership;
 mod messages;
 mod nanos;
 mod partition;
+mod periods;
 mod replica;
+mod rows;
 mod spans;
 #[cfg(test)]
 mod tests;
+mod traffic;
 
 use std::io::{self, Write};
 
 use laconic_raft::{Member, Micros};
 use laconic_records::{ClientRequest, Fact, Record, SIMULATOR};
 
+use batches::Batches;
 use chrome::ChromeFile;
 use clients::Clients;
 use handling::{Handling, Handlings};
+use leadership::Leadership;
 use messages::Messages;
 use partition::Partition;
 use replica::ReplicaTracks;
+use rows::name_of;
 
 pub use arrows::Arrows;
 pub use chrome::Window;
@@ -110,21 +121,22 @@ pub fn draw_named(
     let mut drawing = Drawing::new(&labels, requests, window, out);
     records.into_iter().for_each(|record| drawing.take_in(&record));
     for file in spans {
-        let name = labels.names.get(usize::from(file.rank())).cloned();
-        let name = name.unwrap_or_else(|| Member(file.rank()).to_string());
+        let name = name_of(&labels.names, Member(file.rank()));
         file.draw(&name, &mut drawing.chrome);
     }
     drawing.finish()
 }
 
-/// The name of the counter of messages in flight.
-const IN_FLIGHT: &str = "messages in flight";
-
 /// A trace while it is drawn.
 struct Drawing<W: Write> {
     chrome: ChromeFile<W>,
+    names: Vec<String>,
     /// The names of a store's members, by rank. Its clients are called after them.
     hosts: Vec<String>,
+    /// Whether a simulator has recorded anything so far. Only it sees crashes and losses.
+    has_simulator: bool,
+    leadership: Leadership,
+    batches: Batches,
     handlings: Handlings,
     replicas: Vec<ReplicaTracks>,
     clients: Clients,
@@ -136,10 +148,21 @@ struct Drawing<W: Write> {
 impl<W: Write> Drawing<W> {
     fn new(labels: &Labels, requests: Vec<ClientRequest>, window: Window, out: W) -> Drawing<W> {
         let names = &labels.names;
-        let mut chrome = ChromeFile::begin(out, window, labels.origin.unwrap_or_default());
+        let noun = if labels.is_store { "member" } else { "replica" };
+        let plural = if names.len() == 1 { "" } else { "s" };
+        let title = format!("{} {noun}{plural}", names.len());
+        let mut chrome = ChromeFile::begin(out, &title, window, labels.origin.unwrap_or_default());
+        // Rows are shown in the order in which they are made.
+        let leadership = Leadership::begin(names, &mut chrome);
+        let replicas = names.iter().map(|name| ReplicaTracks::begin(name, &mut chrome)).collect();
+        let batches = Batches::begin(&mut chrome);
         Drawing {
+            names: names.clone(),
             hosts: if labels.is_store { names.clone() } else { Vec::new() },
-            replicas: names.iter().map(|name| ReplicaTracks::begin(name, &mut chrome)).collect(),
+            has_simulator: false,
+            leadership,
+            batches,
+            replicas,
             handlings: Handlings::default(),
             messages: Messages::new(names.len() as u8),
             clients: Clients::new(requests),
@@ -151,6 +174,9 @@ impl<W: Write> Drawing<W> {
 
     fn take_in(&mut self, record: &Record) {
         self.end = self.end.max(record.at);
+        self.has_simulator |= record.source == SIMULATOR;
+        self.leadership.on_record(record, &mut self.chrome);
+        self.batches.on_record(record);
         let over = match record.source {
             SIMULATOR => self.handlings.finish(),
             _ => self.handlings.take_in(record),
@@ -176,7 +202,7 @@ impl<W: Write> Drawing<W> {
             // there.
             handling.complete(slice, hosts);
             handling.records.iter().for_each(|record| messages.on_sent(record, slice, chrome));
-            return chrome.count(handling.at, IN_FLIGHT, "messages", messages.in_flight());
+            return;
         }
         let mut slice = handling.slice(hosts);
         for record in &handling.records {
@@ -194,16 +220,12 @@ impl<W: Write> Drawing<W> {
             }
         }
         replica.on_handling(handling, slice, chrome);
-        chrome.count(handling.at, IN_FLIGHT, "messages", messages.in_flight());
     }
 
     fn on_simulators(&mut self, record: &Record) {
         let Drawing { chrome, replicas, messages, .. } = self;
         match record.fact {
-            Fact::Routed { .. } => {
-                messages.on_end(record, None, chrome);
-                chrome.count(record.at, IN_FLIGHT, "messages", messages.in_flight());
-            }
+            Fact::Routed { .. } => messages.on_end(record, None, chrome),
             Fact::Killed { member, by_itself } => {
                 messages.on_killed(record.at, member);
                 if let Some(replica) = replicas.get_mut(member.rank()) {
@@ -221,11 +243,16 @@ impl<W: Write> Drawing<W> {
         if let Some(handling) = self.handlings.finish() {
             self.on_handling(&handling);
         }
-        let Drawing { mut chrome, replicas, clients, messages, partition, end, .. } = self;
-        let arrows = messages.finish(end, &mut chrome);
-        replicas.into_iter().for_each(|replica| replica.finish(end, &mut chrome));
-        clients.finish(end, &mut chrome);
-        partition.finish(end, &mut chrome);
+        let Drawing { mut chrome, has_simulator, end, .. } = self;
+        self.leadership.finish(end, &mut chrome);
+        self.batches.finish(&mut chrome);
+        self.partition.finish(end, &mut chrome);
+        let (arrows, traffic) = self.messages.finish(end, has_simulator, &mut chrome);
+        traffic.draw(&self.names, &mut chrome);
+        for replica in self.replicas {
+            replica.finish(end, has_simulator, &mut chrome);
+        }
+        self.clients.finish(end, &mut chrome);
         chrome.finish(&arrows)?;
         Ok(arrows)
     }

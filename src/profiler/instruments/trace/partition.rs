@@ -1,16 +1,16 @@
-//! The periods of partitions, on a track of the network's process.
+//! The periods of partitions.
 
 use std::io::Write;
 
 use laconic_raft::{MemberSet, Micros};
-use serde_json::json;
 
-use super::chrome::{ChromeFile, Place, Slice, SliceTime};
+use super::chrome::{ChromeFile, Slice};
+use super::rows::{Part, Row};
 
 /// The present partition, if there is one.
 #[derive(Debug, Default)]
 pub(super) struct Partition {
-    place: Option<Place>,
+    row: Option<Row>,
     standing: Option<(Micros, String)>,
 }
 
@@ -42,9 +42,7 @@ impl Partition {
         let Some((since, name)) = self.standing.take() else {
             return;
         };
-        let place = *self.place.get_or_insert_with(|| chrome.new_network_place("partitions"));
-        let span = SliceTime { begin: since.0 * 1_000, width: at.since(since).0 * 1_000 };
-        let (category, details) = ("partition", json!({}));
-        chrome.slice(place, span, &Slice { category, name, details, tips: Vec::new() });
+        let row = *self.row.get_or_insert_with(|| chrome.new_row(Part::Overview, "partitions"));
+        chrome.period(row, since..at, &Slice::new("partition", name));
     }
 }

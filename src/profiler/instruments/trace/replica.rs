@@ -8,10 +8,11 @@ use laconic_raft::{Event, Index, Micros, RoleName, Term};
 use laconic_records::{Address, Decision, Fact, Record, RequestId};
 use serde_json::json;
 
-use super::chrome::{Arrow, ChromeFile, LostArrow, Place, REPLICAS, Slice, SliceTime, Tip, Track};
+use super::chrome::{Arrow, ChromeFile, LostArrow, Slice, Tip, Track};
 use super::disk::{DiskTrack, move_delayed_arrows};
 use super::handling::Handling;
 use super::messages::Messages;
+use super::rows::{Part, Row};
 
 /// Something that waits within a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,10 +30,12 @@ pub(super) struct ReplicaTracks {
     member: String,
     handlings: Track,
     disk: DiskTrack,
-    roles: Place,
+    roles: Row,
     /// The replica's role, its term, and since when it has them.
     role: (RoleName, Term, Micros),
-    dead: bool,
+    /// Since when it is down, if a simulator has seen it end.
+    down_since: Option<Micros>,
+    last_record_at: Option<Micros>,
     counters: BTreeMap<&'static str, u64>,
     waiting: BTreeMap<Waiting, (Micros, Arrow)>,
 }
@@ -40,15 +43,16 @@ pub(super) struct ReplicaTracks {
 impl ReplicaTracks {
     /// Tracks for the replica `member`.
     pub fn begin<W: Write>(member: &str, chrome: &mut ChromeFile<W>) -> ReplicaTracks {
-        let roles = chrome.new_place(REPLICAS, &format!("{member} role"));
-        let handlings = chrome.new_place(REPLICAS, &format!("{member} handling"));
+        let roles = chrome.new_row(Part::Overview, &format!("{member} role"));
+        let handlings = chrome.new_row(Part::Details, &format!("{member} handling"));
         ReplicaTracks {
             member: member.to_owned(),
             handlings: Track::new(handlings),
             disk: DiskTrack::new(member, chrome),
             roles,
             role: (RoleName::Follower, 0, Micros(0)),
-            dead: false,
+            down_since: None,
+            last_record_at: None,
             counters: BTreeMap::new(),
             waiting: BTreeMap::new(),
         }
@@ -82,12 +86,7 @@ impl ReplicaTracks {
         let mut begun: Vec<Waiting> = Vec::new();
         for record in &handling.records {
             match record.fact {
-                Fact::Began { life, term, .. } => {
-                    if life > 1 {
-                        chrome.moment(handling.at, &format!("replica {} restarted", self.member));
-                    }
-                    (self.dead, self.role) = (false, (RoleName::Follower, term, handling.at));
-                }
+                Fact::Began { life, term, .. } => self.on_began(handling.at, life, term, chrome),
                 Fact::State(event) => {
                     self.on_event(handling.at, event, chrome);
                     if let Event::BatchSent { last, .. } = event {
@@ -123,6 +122,34 @@ impl ReplicaTracks {
             self.begin_waiting(handling.at, waiting, &mut slice, chrome);
         }
         self.handlings.add(handling.at, slice, chrome);
+        self.last_record_at = Some(handling.at);
+    }
+
+    fn on_began<W: Write>(
+        &mut self,
+        at: Micros,
+        life: u32,
+        term: Term,
+        chrome: &mut ChromeFile<W>,
+    ) {
+        if life > 1 {
+            chrome.moment(at, &format!("replica {} restarted", self.member));
+        }
+        self.draw_absence(at, "silent, then restarted", chrome);
+        self.down_since = None;
+        self.role = (RoleName::Follower, term, at);
+    }
+
+    /// Draws the time before `at` in which the replica did not run. If no simulator has seen it
+    /// end, its role is known only until its last record, and the rest is called `silence`.
+    fn draw_absence<W: Write>(&self, at: Micros, silence: &str, chrome: &mut ChromeFile<W>) {
+        let (since, name) = match (self.down_since, self.last_record_at) {
+            (Some(since), _) => (since, "down"),
+            (None, Some(since)) => (since, silence),
+            (None, None) => return,
+        };
+        self.draw_role(since, chrome);
+        chrome.period(self.roles, since..at, &Slice::new("absence", name.to_owned()));
     }
 
     fn begin_waiting<W: Write>(
@@ -200,18 +227,16 @@ impl ReplicaTracks {
     ) {
         if self.counters.insert(name, value) != Some(value) {
             let name = format!("{} {name}", self.member);
-            chrome.counter(at, REPLICAS, &name, unit, value);
+            chrome.counter(at, &name, unit, value);
         }
     }
 
     /// Draws the slice of the role that the replica had until `at`.
     fn draw_role<W: Write>(&self, at: Micros, chrome: &mut ChromeFile<W>) {
         let (role, term, since) = self.role;
-        if at > since && !self.dead {
+        if self.down_since.is_none() {
             let name = format!("{} of term {term}", role.name());
-            let span = SliceTime { begin: since.0 * 1_000, width: at.since(since).0 * 1_000 };
-            let (category, details) = ("role", json!({}));
-            chrome.slice(self.roles, span, &Slice { category, name, details, tips: Vec::new() });
+            chrome.period(self.roles, since..at, &Slice::new("role", name));
         }
     }
 
@@ -220,12 +245,21 @@ impl ReplicaTracks {
         let how = if by_itself { "exited" } else { "killed" };
         chrome.moment(at, &format!("replica {} {how}", self.member));
         self.draw_role(at, chrome);
-        self.dead = true;
+        self.down_since.get_or_insert(at);
     }
 
-    /// Ends the run.
-    pub fn finish<W: Write>(mut self, end: Micros, chrome: &mut ChromeFile<W>) {
-        self.draw_role(end, chrome);
+    /// Ends the run. `has_simulator` says whether a simulator has recorded the crashes.
+    pub fn finish<W: Write>(
+        mut self,
+        end: Micros,
+        has_simulator: bool,
+        chrome: &mut ChromeFile<W>,
+    ) {
+        if has_simulator && self.down_since.is_none() {
+            self.draw_role(end, chrome);
+        } else {
+            self.draw_absence(end, "no further records", chrome);
+        }
         self.handlings.lay_out(None, chrome);
         for (_, (since, arrow)) in std::mem::take(&mut self.waiting) {
             chrome.lose(LostArrow::Waiting, since, end, arrow);

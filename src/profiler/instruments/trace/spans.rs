@@ -1,5 +1,5 @@
-//! Span files of replicas (`LACONIC_SPANS`). They are brought onto the run's clock and drawn below
-//! their process.
+//! Span files of replicas (`LACONIC_SPANS`). They are brought onto the run's clock and drawn on
+//! rows of their own.
 //!
 //! tracing-chrome writes these files: one event on each line, `B` and `E` for the two ends of a
 //! span, times in microseconds since the file's beginning. The anchors at the beginning say what
@@ -16,7 +16,8 @@ use laconic_raft::Kind;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::chrome::{ChromeFile, REPLICAS, Slice, SliceTime};
+use super::chrome::{ChromeFile, Slice, SliceTime};
+use super::rows::Part;
 
 /// Why a file cannot be read as a span file.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
@@ -155,11 +156,11 @@ impl SpanFile {
 
     /// Draws the spans on a track of their own.
     pub(super) fn draw<W: std::io::Write>(self, name: &str, chrome: &mut ChromeFile<W>) {
-        let place = chrome.new_place(REPLICAS, &format!("{name} spans"));
+        let row = chrome.new_row(Part::Details, &format!("{name} spans"));
         for ClosedSpan { name, fields, time } in self.spans {
             let width = time.end.saturating_sub(time.start).max(1);
             let slice = Slice { category: "span", name, details: fields, tips: Vec::new() };
-            chrome.slice(place, SliceTime { begin: time.start, width }, &slice);
+            chrome.slice(row, SliceTime { begin: time.start, width }, &slice);
         }
     }
 }
