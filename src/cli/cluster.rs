@@ -5,7 +5,7 @@ mod member;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -43,7 +43,7 @@ pub struct ClusterArguments {
     /// The members' goals: default, flash, regions, or a TOML file
     #[arg(long, value_name = "NAME")]
     profile: Option<String>,
-    /// Let each member write its spans to DIR/traces, as a Chrome trace
+    /// Let each member write a Chrome trace to DIR/traces; `laconic trace DIR` merges them
     #[arg(long)]
     chrome_trace: bool,
     /// More flags of `laconic serve`, for every member
@@ -124,7 +124,8 @@ fn first_port(arguments: &ClusterArguments) -> Result<u16, Failure> {
     Ok(port)
 }
 
-fn announce(folder: &Path, port: u16) -> Result<(), Failure> {
+fn announce(arguments: &ClusterArguments, port: u16) -> Result<(), Failure> {
+    let folder = &arguments.folder;
     let addresses: Vec<String> = (0..MEMBERS).map(|rank| address(port + 2 * rank)).collect();
     let targets = json!([{"targets": addresses, "labels": {"cluster": "local"}}]);
     fs::write(folder.join("targets.json"), targets.to_string())
@@ -132,6 +133,11 @@ fn announce(folder: &Path, port: u16) -> Result<(), Failure> {
     let all = addresses.join(",http://");
     let first = &addresses[0];
     let folder = shell_word(&folder.to_string_lossy());
+    let traces = if arguments.chrome_trace {
+        format!("  traces    in {folder}/traces; laconic trace {folder} merges them for Perfetto\n")
+    } else {
+        String::new()
+    };
     print(&format!(
         "The cluster is ready. Ctrl-C stops it.
 
@@ -141,11 +147,16 @@ fn announce(folder: &Path, port: u16) -> Result<(), Failure> {
   metrics   http://{first}/metrics; {folder}/targets.json lists all for Prometheus
   logs      {folder}/m1.log, m2.log, m3.log
   crashes   laconic postmortem {folder}/boxes, or {folder}/crash after a restart
-"
+{traces}"
     ))
 }
 
-fn supervise(members: &mut [Member], folder: &Path, port: u16) -> Result<ExitStatus, Failure> {
+fn supervise(
+    members: &mut [Member],
+    arguments: &ClusterArguments,
+    port: u16,
+) -> Result<ExitStatus, Failure> {
+    let folder = &arguments.folder;
     let mut is_announced = false;
     while !interrupt::seen() {
         for member in members.iter_mut() {
@@ -160,7 +171,7 @@ fn supervise(members: &mut [Member], folder: &Path, port: u16) -> Result<ExitSta
         }
         if !is_announced && members.iter().all(Member::has_started) {
             is_announced = true;
-            announce(folder, port)?;
+            announce(arguments, port)?;
         }
         thread::sleep(POLL_INTERVAL);
     }
@@ -179,7 +190,7 @@ pub fn run(arguments: &ClusterArguments) -> Result<ExitStatus, Failure> {
     let members: io::Result<Vec<Member>> =
         (0..MEMBERS).map(|rank| member(arguments, port, rank)).collect();
     let mut members = members.map_err(|error| Failure::io(folder, error))?;
-    let result = supervise(&mut members, folder, port);
+    let result = supervise(&mut members, arguments, port);
     stop(&mut members);
     result
 }

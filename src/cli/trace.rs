@@ -1,4 +1,4 @@
-//! `laconic trace`: a kept run as one Chrome trace file.
+//! `laconic trace`: a kept run, or a served cluster, as one Chrome trace file.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -18,43 +18,44 @@ use laconic_sim::folder::files_of_a_run;
 
 use super::endpoints::{Endpoints, parse_period};
 use super::failure::{ExitStatus, Failure};
+#[cfg(feature = "serve")]
+use super::live::{self, MemberFiles, Recent};
 use super::names::names_in;
 use super::output::{check_files, complain, print};
 
-/// Export a saved run as a Chrome trace, for ui.perfetto.dev or chrome://tracing
+/// Draw a simulated run or a served cluster as a Chrome trace, for ui.perfetto.dev
 #[derive(Args)]
 #[command(after_help = "\
-A slice shows how a replica handled one datagram or wake-up. Records have its
-start but not its duration, so it extends to the next slice, at most 10 µs wide.
-Arrows, by category: message (one for each receiver; a lost one ends on a
-network track that names the reason), request and answer (client and replica),
-batch (an entry waits for the batch that carries it), wait (a request waits for
-its answer). Select `on its way` in a client's request and follow the arrows: to
-the leader, to the followers, and back. Counters: term and commit index,
-messages and requests in flight. Instants: kills, partitions, new leaders. With
---from or --to, arrows that end later end on a track that says so.
+The upper rows show who leads, the elections, each replica's role, the batches,
+and the messages in flight, with a row for each type and cause. Their slices
+last as long as what they show. Messages that overlap share a slice.
 
-A real run under LACONIC_SPANS (see laconic replica --help) has span files too:
-each replica then has a track of spans, with the measured time of receive
-(decode, step (apply, answer)), encode, send.
+Below, a `handling` shows how a replica handled one datagram or wake-up. Records
+have its start but not its duration, so it is drawn at most 10 µs wide. Select
+one, or `on its way` in a client's request, to see the arrows: to the leader, to
+the followers, and back. A lost message ends on a row that names the reason.
+A real run under LACONIC_SPANS (see laconic replica --help) also has rows of
+spans, with the measured time of receive, decode, step, encode and send.
 
-With --endpoints, the members of a served cluster hand out their latest records
-and sampled requests. Their clocks are aligned from their messages. Its times
-are Unix times, and --from and --to count from its start.
+For a served cluster, give the folder of `laconic cluster --chrome-trace`, or
+the files of `laconic serve --chrome-trace`. With --endpoints, running members
+hand out their latest records instead. Such a trace has Unix times, and --from
+and --to count from its start.
 
 Exit status: 0 success; 2 if a file of the run cannot be read in full (the rest
 is drawn) or there is none; 4 if the trace cannot be written.
 
 Examples:
-  laconic trace --endpoints localhost:2379 --last 10s
   laconic sim crash-4 --seed 1 --out run
   laconic trace run -o trace.json
   laconic trace run --from 12 --to 15 -o kill.json.gz
-  LACONIC_SPANS=1/10 laconic sim simple-2 --real --trace trace.json")]
+  LACONIC_SPANS=1/10 laconic sim simple-2 --real --trace trace.json
+  laconic trace data           # after laconic cluster data --chrome-trace
+  laconic trace --endpoints localhost:2379 --last 10s")]
 pub struct TraceArguments {
-    /// A run folder from `laconic sim ... --out`
+    /// A run folder from `laconic sim ... --out`, or folders and files from `--chrome-trace`
     #[arg(required_unless_present = "endpoints")]
-    run: Option<PathBuf>,
+    run: Vec<PathBuf>,
     /// The file to write
     #[arg(short, long, value_name = "FILE", default_value = "trace.json")]
     output: PathBuf,
@@ -125,15 +126,13 @@ fn is_gzip(path: &Path) -> bool {
 /// Draws the trace, and prints what is in it.
 pub fn run(arguments: &TraceArguments) -> Result<ExitStatus, Failure> {
     let drawing = DrawingOptions::of(arguments)?;
-    arguments.endpoints.is_chosen(arguments.run.is_some())?;
-    let Some(run) = &arguments.run else { return run_live(arguments, drawing) };
-    let ended_at = ended_at(run);
-    if let Some((from, end)) = arguments.from.zip(ended_at).filter(|(from, end)| from >= end) {
-        let from = from.as_seconds();
-        let run = run.display();
-        let end = end.as_seconds();
-        return Err(Failure::input(format!("--from {from}: {run} ended at {end:.3} s")));
+    arguments.endpoints.is_chosen(!arguments.run.is_empty())?;
+    #[cfg(feature = "serve")]
+    if let Some(status) = run_served(arguments, drawing)? {
+        return Ok(status);
     }
+    let [run] = &arguments.run[..] else { return Err(super::serve::not_built()) };
+    check_from(arguments, run, ended_at(run))?;
     check_files(&[&arguments.output], &files_of_a_run(run).unwrap_or_default())?;
     let (arrows, problems) = draw_run(run, &arguments.output, drawing)?;
     let part = if drawing.window == Window::ALL { "" } else { "a part of " };
@@ -142,30 +141,80 @@ pub fn run(arguments: &TraceArguments) -> Result<ExitStatus, Failure> {
     Ok(if problems.is_empty() { ExitStatus::Good } else { ExitStatus::BadInput })
 }
 
-#[cfg(not(feature = "serve"))]
-fn run_live(_: &TraceArguments, _: DrawingOptions) -> Result<ExitStatus, Failure> {
-    Err(super::serve::not_built())
+/// By default no more records are drawn. They make about 150 MB, which Perfetto still opens.
+#[cfg(feature = "serve")]
+const MAX_RECORDS: usize = 400_000;
+
+/// Draws a served cluster. `None` if the arguments name a saved run instead.
+#[cfg(feature = "serve")]
+fn run_served(
+    arguments: &TraceArguments,
+    drawing: DrawingOptions,
+) -> Result<Option<ExitStatus>, Failure> {
+    if arguments.run.is_empty() {
+        check_files(&[&arguments.output], &[])?;
+        let recent = live::trace(&arguments.endpoints, arguments.last)?;
+        return draw_recent(recent, arguments, drawing).map(Some);
+    }
+    let files = MemberFiles::read(&arguments.run)?;
+    files.map(|files| merge(files, arguments, drawing)).transpose()
 }
 
 #[cfg(feature = "serve")]
-fn run_live(arguments: &TraceArguments, drawing: DrawingOptions) -> Result<ExitStatus, Failure> {
-    let output = &arguments.output;
-    check_files(&[output], &[])?;
-    let super::live::Recent { records, names, spans, start, length, problems } =
-        super::live::trace(&arguments.endpoints, arguments.last)?;
-    let ranks =
-        records.iter().map(|record| record.source.0).chain(spans.iter().map(SpanFile::rank));
-    let replicas = ranks.max().unwrap_or(0) + 1;
-    let labels = Labels { origin: Some(start), ..labels(names, replicas) };
-    let arrows = write(records, labels, Vec::new(), spans, output, drawing)?;
-    print(&format!(
-        "{}: the last {:.1} s, {}\n",
-        output.display(),
-        length.as_seconds(),
-        summary(&arrows)
-    ))?;
+fn merge(
+    files: MemberFiles,
+    arguments: &TraceArguments,
+    mut drawing: DrawingOptions,
+) -> Result<ExitStatus, Failure> {
+    check_files(&[&arguments.output], &files.paths())?;
+    let (recent, mut notes) = files.merge()?;
+    check_from(arguments, &arguments.run[0], Some(recent.length))?;
+    let last_omitted = recent.records.iter().nth_back(MAX_RECORDS);
+    if let Some(record) = last_omitted.filter(|_| drawing.window == Window::ALL) {
+        drawing.window = Window::new(record.at, Micros::NEVER);
+        notes.push(format!(
+            "the whole trace would be too large, so it begins at {:.3} s; --from and --to choose \
+             another part",
+            record.at.as_seconds()
+        ));
+    }
+    let status = draw_recent(recent, arguments, drawing)?;
+    notes.iter().for_each(complain);
+    Ok(status)
+}
+
+#[cfg(feature = "serve")]
+fn draw_recent(
+    Recent { records, names, spans, start, length, problems }: Recent,
+    arguments: &TraceArguments,
+    drawing: DrawingOptions,
+) -> Result<ExitStatus, Failure> {
+    let sources = records.iter().map(|record| record.source.0);
+    let ranks = sources.chain(spans.iter().map(SpanFile::rank)).chain(names.keys().copied());
+    let members = ranks.max().unwrap_or(0).saturating_add(1);
+    let labels = Labels { origin: Some(start), ..labels(names, members) };
+    let arrows = write(records, labels, Vec::new(), spans, &arguments.output, drawing)?;
+    let output = arguments.output.display();
+    let part = if drawing.window == Window::ALL { "" } else { "a part of " };
+    let seconds = length.as_seconds();
+    print(&format!("{output}: {part}the last {seconds:.1} s, {}\n", summary(&arrows)))?;
     problems.iter().for_each(complain);
     Ok(if problems.is_empty() { ExitStatus::Good } else { ExitStatus::BadInput })
+}
+
+/// Refuses a `--from` that is not before the `end` of `input`.
+fn check_from(
+    arguments: &TraceArguments,
+    input: &Path,
+    end: Option<Micros>,
+) -> Result<(), Failure> {
+    let Some((from, end)) = arguments.from.zip(end).filter(|(from, end)| from >= end) else {
+        return Ok(());
+    };
+    let from = from.as_seconds();
+    let input = input.display();
+    let end = end.as_seconds();
+    Err(Failure::input(format!("--from {from}: {input} ended at {end:.3} s")))
 }
 
 /// When the kept run `run` ended, if its `run.json` says so.
@@ -281,5 +330,6 @@ fn summary(arrows: &Arrows) -> String {
         .collect();
     let counted = arrows.counted();
     let unread = arrows.unread;
-    format!("{counted} messages ({}), and {unread} never read", parts.join(", "))
+    let ends = if parts.is_empty() { String::new() } else { format!(" ({})", parts.join(", ")) };
+    format!("{counted} messages{ends}, and {unread} never read")
 }

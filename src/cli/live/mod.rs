@@ -17,4 +17,4 @@ pub use postmortem::postmortem;
 pub use source::Source;
 #[cfg(feature = "top")]
 pub use top::Busiest;
-pub use trace::{Recent, trace};
+pub use trace::{MemberFiles, Recent, trace};

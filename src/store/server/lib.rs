@@ -34,3 +34,4 @@ mod testing;
 
 pub use failure::Failure;
 pub use lifecycle::serve;
+pub use telemetry::spans::MemberTrace;

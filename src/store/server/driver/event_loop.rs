@@ -114,7 +114,7 @@ impl Driver {
         let instruments = Instruments::open(&handle, &flags, clock);
         let contact = Contact::new(handle.identity.me(), clock.now(), flags.last_survivor);
         Ok(Driver {
-            tracer: Box::new(Tracer::new(&flags, &node)),
+            tracer: Box::new(Tracer::new(&flags, &node, clock)),
             node,
             clock,
             events: channels.events,

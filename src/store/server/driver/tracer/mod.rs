@@ -16,14 +16,14 @@ use laconic_mvcc::node::{Node, RequestId};
 use laconic_mvcc::state::Revision;
 use laconic_raft::{Event, Index, Kind, Member, Micros, To};
 use laconic_records::message_type::FORWARD;
-use laconic_records::{Fact, OperationKind, Record};
+use laconic_records::{Fact, MonotonicClock, OperationKind, Record};
 use prost::Message;
 use tracing::Span;
 use tracing::field::{Empty, display};
 
 use crate::flags::Flags;
 use crate::telemetry::account::name_of;
-use crate::telemetry::spans::{Parent, span_below};
+use crate::telemetry::spans::{Backlog, Parent, span_below, unix_time};
 use entries::Entries;
 use messages::{MessageSampler, Passage};
 use requests::Requests;
@@ -32,6 +32,8 @@ use requests::Requests;
 pub struct Tracer {
     /// Whether a file or a collector takes spans. Otherwise only the messages' times are of use.
     has_output: bool,
+    /// The Unix time at which the records' time is 0, if a Chrome trace takes them.
+    records_origin: Option<Micros>,
     messages: MessageSampler,
     requests: Requests,
     entries: Entries,
@@ -44,10 +46,31 @@ pub struct Tracer {
     compacted: Revision,
 }
 
+/// The Unix time at which `clock` showed 0. A pause between two readings makes the result too
+/// early, so the latest of a few counts.
+fn origin_of(clock: MonotonicClock) -> Micros {
+    (0..5).map(|_| unix_time().since(clock.now())).fold(Micros(0), Micros::max)
+}
+
+/// Passes `record` to the Chrome trace, with the members' names whenever they may have changed.
+fn write_to_file(node: &Node, record: &Record, origin: Micros) {
+    if let Fact::Began { .. }
+    | Fact::State(
+        Event::BecameLeader { .. } | Event::LeaderHeard { .. } | Event::MembersChanged { .. },
+    ) = record.fact
+    {
+        let members = &node.state().members;
+        let ranks = (0..members.slots.len()).map(|rank| Member(rank as u8));
+        Backlog::set_names(ranks.map(|rank| name_of(members, rank)).collect());
+    }
+    Backlog::add(Record { at: origin + record.at, ..*record });
+}
+
 impl Tracer {
-    pub fn new(flags: &Flags, node: &Node) -> Tracer {
+    pub fn new(flags: &Flags, node: &Node, clock: MonotonicClock) -> Tracer {
         Tracer {
             has_output: flags.chrome_trace.is_some() || flags.enable_distributed_tracing,
+            records_origin: flags.chrome_trace.as_ref().map(|_| origin_of(clock)),
             messages: MessageSampler::new(Some(flags.spans).filter(|_| !flags.no_instruments)),
             requests: Requests::default(),
             entries: Entries::default(),
@@ -112,6 +135,9 @@ impl Tracer {
     }
 
     pub fn on_record(&mut self, node: &Node, record: &Record) {
+        if let Some(origin) = self.records_origin {
+            write_to_file(node, record, origin);
+        }
         match record.fact {
             Fact::Sent { .. } => self.leaving = Some(*record),
             _ if !self.has_output => {}

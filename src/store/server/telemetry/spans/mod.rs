@@ -18,6 +18,7 @@ use tracing_subscriber::{Layer, Registry};
 
 use crate::failure::Failure;
 use crate::flags::Flags;
+pub use chrome::{Backlog, MemberTrace, unix_time};
 pub use parent::Parent;
 pub use timing::{keep_runs, message_times, take_runs, time_message};
 

@@ -1,28 +1,50 @@
 //! Writes the spans as a Chrome trace with `tracing-chrome`, in bounded memory and disk space.
+//!
+//! - `events` has the file's events, and `reader` reads them back.
+//! - `backlog` brings the node's records, which the file has beside the spans.
 
+mod backlog;
+mod events;
+mod reader;
+
+use std::fmt::Display;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
-use std::time::Duration;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, SystemTime};
 
+use laconic_raft::Micros;
+use serde_json::Value;
 use tracing_chrome::{ChromeLayerBuilder, EventOrSpan, TraceStyle};
 use tracing_subscriber::filter::{FilterExt, Targets, dynamic_filter_fn};
 use tracing_subscriber::{Layer, Registry};
 
+pub use backlog::Backlog;
+use events::Relabeller;
+pub use reader::MemberTrace;
+
 /// The library's queue has no bound. So no span is opened for it while this many events wait.
 const MAX_QUEUED_EVENTS: i64 = 20_000;
-const FLUSH_PAUSE: Duration = Duration::from_secs(1);
+/// A member that is killed loses the events of this time.
+const FLUSH_PAUSE: Duration = Duration::from_millis(100);
+/// Such an event has 9 kB, so it fits into the smallest file.
+const MAX_RECORDS_IN_EVENT: usize = 100;
 const END: &str = "\n]\n";
+
+/// The present Unix time.
+pub fn unix_time() -> Micros {
+    Micros(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64)
+}
 
 /// `NAME.json`, and `NAME.previous.json` before it. Each is valid JSON after every write.
 struct Files {
     path: PathBuf,
-    /// The beginning of each file, which names the member.
-    head: String,
+    /// The beginning of each file. It is known once the library has started its clock.
+    head: Arc<OnceLock<String>>,
     max_bytes_each: u64,
     /// The present file, and its length without [`END`]. Only the first event opens one, so a start
     /// that is refused leaves the files of a running member alone.
@@ -35,8 +57,9 @@ impl Files {
             fs::rename(&self.path, self.path.with_extension("previous.json"))?;
         }
         let mut file = File::create(&self.path)?;
-        write!(file, "{}{END}", self.head)?;
-        Ok((file, self.head.len() as u64))
+        let head = self.head.wait();
+        file.write_all(format!("{head}{END}").as_bytes())?;
+        Ok((file, head.len() as u64))
     }
 
     /// Appends `events`, which each begin with a comma. If that fails, only they are lost.
@@ -62,6 +85,7 @@ impl Files {
 struct Writer {
     files: Files,
     unwritten: Vec<u8>,
+    relabeller: Relabeller,
     queued: Arc<AtomicI64>,
     has_warned: bool,
 }
@@ -72,18 +96,38 @@ impl Writer {
         let mut events = String::new();
         for line in String::from_utf8_lossy(&lines).lines() {
             // The other lines have a bracket, or name a thread, which has no track here.
-            if line.contains(r#""ts":"#) {
-                events += ",\n";
-                events += line.trim_end_matches(',');
-                self.queued.fetch_sub(1, Ordering::Relaxed);
+            let event = serde_json::from_str::<Value>(line.trim_end_matches(',')).ok();
+            let Some(event) = event.filter(|event| event.get("ts").is_some()) else { continue };
+            self.queued.fetch_sub(1, Ordering::Relaxed);
+            for event in self.relabeller.relabel(event) {
+                events += &format!(",\n{event}");
             }
         }
-        if !events.is_empty()
-            && let Err(error) = self.files.append(&events)
-            && !std::mem::replace(&mut self.has_warned, true)
-        {
+        if !events.is_empty() {
+            self.append(&events);
+        }
+    }
+
+    fn write_records(&mut self) {
+        let backlog = Backlog::take();
+        for records in backlog.records.chunks(MAX_RECORDS_IN_EVENT) {
+            self.append(&format!(",\n{}", events::of_records(records, &backlog.names)));
+        }
+        if backlog.is_full() {
+            self.warn("the file is written too slowly");
+        }
+    }
+
+    fn append(&mut self, events: &str) {
+        if let Err(error) = self.files.append(events) {
+            self.warn(error);
+        }
+    }
+
+    fn warn(&mut self, reason: impl Display) {
+        if !std::mem::replace(&mut self.has_warned, true) {
             let file = self.files.path.display();
-            tracing::warn!(%file, "the Chrome trace loses spans: {error}");
+            tracing::warn!(%file, "the Chrome trace loses spans: {reason}");
         }
     }
 }
@@ -98,11 +142,12 @@ impl Write for Writer {
     /// The library flushes only between events.
     fn flush(&mut self) -> io::Result<()> {
         self.write_first(self.unwritten.len());
+        self.write_records();
         Ok(())
     }
 }
 
-/// Flushes the trace every second, and when it is dropped. It never waits for the disk.
+/// Flushes the trace ten times a second, and when it is dropped. It never waits for the disk.
 pub struct Flusher {
     _running: Sender<()>,
 }
@@ -118,10 +163,8 @@ pub fn open(
     // This fails if the member may not write there.
     tempfile::tempfile_in(folder)?;
     let path = folder.join(format!("{}.json", name.replace('/', "_")));
-    let title =
-        serde_json::json!({"ph": "M", "pid": 1, "name": "process_name", "args": {"name": name}});
-    let head = format!("[\n{title}");
-    let files = Files { path, head, max_bytes_each: max_bytes / 2, present: None };
+    let head = Arc::new(OnceLock::new());
+    let files = Files { path, head: head.clone(), max_bytes_each: max_bytes / 2, present: None };
 
     let queued = Arc::new(AtomicI64::new(0));
     let counted = queued.clone();
@@ -133,13 +176,21 @@ pub fn open(
             EventOrSpan::Span(span) => span.name().to_owned(),
         }
     };
+    let writer = Writer {
+        files,
+        unwritten: Vec::new(),
+        relabeller: Relabeller::default(),
+        queued: queued.clone(),
+        has_warned: false,
+    };
     let (layer, guard) = ChromeLayerBuilder::new()
-        .writer(Writer { files, unwritten: Vec::new(), queued: queued.clone(), has_warned: false })
+        .writer(writer)
         .trace_style(TraceStyle::Async)
         .name_fn(Box::new(name_of))
         .include_args(true)
         .include_locations(false)
         .build();
+    head.get_or_init(|| events::head(name, unix_time()));
     let (running, stopped) = channel();
     std::thread::Builder::new().name("trace".into()).spawn(move || {
         while stopped.recv_timeout(FLUSH_PAUSE) == Err(RecvTimeoutError::Timeout) {
