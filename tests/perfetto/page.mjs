@@ -52,9 +52,10 @@ export async function open(trace, viewport = { width: 1500, height: 1000 }) {
       '--disable-background-networking', '--disable-component-update', '--disable-sync'],
   });
   const page = await browser.newPage({ viewport });
+  page.setDefaultTimeout(180000);
   await page.goto(`${origin}/#!/viewer?url=${origin}/trace.json`);
   const isShown = () => globalThis.app?.trace?.engine && !globalThis.app.isLoadingTrace;
-  await page.waitForFunction(isShown, null, { timeout: 180000 });
+  await page.waitForFunction(isShown);
   async function close() {
     await browser.close();
     server.close();

@@ -65,7 +65,8 @@ def test_a_running_cluster_is_merged_with_the_command_in_its_banner(lab: Lab) ->
     trace = Merged(lab, "data")
     assert {"m1 role", "m2 role", "m3 role", "append (replicate)"} <= set(trace.rows.values())
     assert re.fullmatch(r"m\d leads term \d+", trace.labels("leader")[1])
-    assert trace.slices("batches committing") and SKEW not in trace.rows.values()
+    assert trace.slices("batches committing")
+    assert SKEW not in trace.rows.values()
     times = [it["ts"] / 1e6 for it in trace.events if "ts" in it]
     assert began < min(times) < max(times) < time.time()
     files = sorted(lab.folder.glob("data/traces/*"))
@@ -76,14 +77,16 @@ def test_a_running_cluster_is_merged_with_the_command_in_its_banner(lab: Lab) ->
 def test_every_message_has_its_arrow_although_spans_are_sampled(lab: Lab) -> None:
     leader, follower, _ = members = stopped_cluster(lab, "--spans=1/1000")
     trace = Merged(lab, "traces")
-    assert forwards(trace, members) == 20
+    # A follower also forwards a write of its own when it starts.
+    assert forwards(trace, members) > 20
     label = f"{follower.name} → {leader.name}: forward (replicate)"
-    assert trace.labels("forward (replicate)") == [label] * 20
+    assert trace.labels("forward (replicate)")[-20:] == [label] * 20
     spans = [it for it in trace.slices(f"{follower.name} spans") if "send forward" in it["name"]]
-    assert 0 < len(spans) < 20
+    assert 0 < len(spans) < forwards(trace, members)
     assert spans[0]["name"] == f"send forward (replicate) to {leader.name}"
     # Spans and records have different clocks in a member's file.
-    assert abs(spans[0]["ts"] - trace.slices("forward (replicate)")[0]["ts"]) < 50_000
+    sendings = [it["ts"] for it in trace.slices("forward (replicate)")]
+    assert min(abs(span["ts"] - at) for span in spans for at in sendings) < 5_000
     assert "secret" not in trace.file.read_text()
 
     own = json.loads((lab.folder / f"traces/{follower.name}.json").read_text())
@@ -114,7 +117,7 @@ def test_a_killed_leader_keeps_both_of_its_runs_and_its_name(lab: Lab) -> None:
 
     trace = Merged(lab, "traces")
     leaders = [label.split(" term ")[0] for label in trace.labels("leader")]
-    assert leaders[1:4] == [f"{old.name} leads", "no leader", f"{new.name} leads"]
+    assert leaders[1:4] == [f"{old.name} leads", f"{old.name} is silent", f"{new.name} leads"]
     roles = [label.split(" of term ")[0] for label in trace.labels(f"{old.name} role")]
     restart = roles.index("silent, then restarted")
     assert (roles[restart - 1], roles[restart + 1]) == ("leader", "follower")
@@ -122,9 +125,9 @@ def test_a_killed_leader_keeps_both_of_its_runs_and_its_name(lab: Lab) -> None:
 
 
 def test_files_that_were_replaced_give_the_time_that_all_still_cover(lab: Lab) -> None:
-    members = stopped_cluster(lab, "--chrome-trace-bytes=200kB", puts=300)
+    members = stopped_cluster(lab, "--chrome-trace-bytes=100kB", puts=150)
     trace = Merged(lab, "traces")
-    assert 10 < forwards(trace, members) < 300
+    assert 10 < forwards(trace, members) < 150
     assert trace.labels("leader")[0].startswith(f"{members[0].name} leads")
     assert trace.arrows("forward").total() == forwards(trace, members)
 
@@ -148,6 +151,7 @@ def test_bad_input_gets_one_line_and_the_rest_is_drawn(lab: Lab) -> None:
         return line.removeprefix("laconic: ")
 
     members = stopped_cluster(lab)
+    whole = forwards(Merged(lab, "traces"), members)
     leader, _, third = (Path(f"traces/{it.name}.json") for it in members)
     text = (lab.folder / third).read_text()
     assert refusal("traces", "-o", third).startswith(f"{third}: this output would overwrite")
@@ -170,4 +174,4 @@ def test_bad_input_gets_one_line_and_the_rest_is_drawn(lab: Lab) -> None:
         (lab.folder / third).write_text(damaged)
         trace = Merged(lab, "traces", status=2)
         assert re.search(f"laconic: {third}: {reason}", trace.output), trace.output
-        assert forwards(trace, members) == 20
+        assert forwards(trace, members) == whole

@@ -38,7 +38,7 @@ fn id_of(record: &Value) -> String {
 }
 
 #[test]
-fn the_top_rows_say_who_leads_and_who_is_down() {
+fn the_top_rows_say_who_leads_and_who_is_dead() {
     let kept = Kept::of("crash-4 --seed 1");
     let trace = &kept.trace;
     let top: Vec<&str> = trace.names.values().take(4).map(String::as_str).collect();
@@ -48,8 +48,9 @@ fn the_top_rows_say_who_leads_and_who_is_down() {
     let kills = kept.records("killed");
     assert_eq!((wins.len(), kills.len()), (3, 2));
     let terms = trace.row("leader").chunks(2);
-    let won = trace.row("elections").iter().filter(|election| election.name != "no winner");
-    assert_eq!((terms.len(), won.clone().count()), (3, 3));
+    let won = trace.row("elections");
+    assert_eq!((terms.len(), won.len()), (3, 3), "{won:?}");
+    assert_eq!(won[0].begin, time_of(&kept.records("became_pre_candidate")[0]));
     for (place, (slices, election)) in terms.zip(won).enumerate() {
         let [gap, led] = slices else { panic!("{slices:?}") };
         let win = &wins[place];
@@ -59,9 +60,9 @@ fn the_top_rows_say_who_leads_and_who_is_down() {
         assert_eq!(election.name, format!("{id} wins term {}", win["term"]));
         assert!(gap.begin <= election.begin && election.end == led.begin, "{election:?}");
         if let Some(kill) = kills.get(place) {
-            let down = trace.row(&format!("{id} role")).last().unwrap();
-            assert_eq!(down.name, "down");
-            assert_eq!([led.end, down.begin], [time_of(kill); 2]);
+            let dead = trace.row(&format!("{id} role")).last().unwrap();
+            assert_eq!(dead.name, "dead");
+            assert_eq!([led.end, dead.begin], [time_of(kill); 2]);
         }
     }
 }

@@ -69,7 +69,8 @@ impl Batches {
             Event::Appended { last, .. } => unsent.push_back((at, last)),
             Event::BatchSent { first, last } => {
                 let batch = Batch { first, last };
-                if let Some(&(since, _)) = unsent.front() {
+                // The entry that opens a term may have left with a heartbeat.
+                if let Some(&(since, _)) = unsent.iter().find(|(_, index)| *index >= first) {
                     self.filling.push(Period::new(since, at, batch));
                 }
                 unsent.drain(..unsent.partition_point(|(_, index)| *index <= last));

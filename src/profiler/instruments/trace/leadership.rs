@@ -60,9 +60,7 @@ impl Leadership {
             Fact::State(Event::BecameLeader { term, .. }) => {
                 self.on_elected(Leader { member: source, term, last_record_at: at }, chrome);
             }
-            Fact::State(Event::LeaderHeard { .. } | Event::TermStarted { .. }) => {
-                self.withdraw(at, source, chrome);
-            }
+            Fact::State(Event::LeaderHeard { .. }) => self.withdraw(at, source, chrome),
             Fact::State(Event::SteppedDown { .. }) => self.depose(at, source, chrome),
             Fact::Killed { member, .. } => {
                 self.withdraw(at, member, chrome);

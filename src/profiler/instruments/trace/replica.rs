@@ -33,8 +33,8 @@ pub(super) struct ReplicaTracks {
     roles: Row,
     /// The replica's role, its term, and since when it has them.
     role: (RoleName, Term, Micros),
-    /// Since when it is down, if a simulator has seen it end.
-    down_since: Option<Micros>,
+    /// Since when it is dead, if a simulator has seen it end.
+    dead_since: Option<Micros>,
     last_record_at: Option<Micros>,
     counters: BTreeMap<&'static str, u64>,
     waiting: BTreeMap<Waiting, (Micros, Arrow)>,
@@ -51,7 +51,7 @@ impl ReplicaTracks {
             disk: DiskTrack::new(member, chrome),
             roles,
             role: (RoleName::Follower, 0, Micros(0)),
-            down_since: None,
+            dead_since: None,
             last_record_at: None,
             counters: BTreeMap::new(),
             waiting: BTreeMap::new(),
@@ -136,15 +136,15 @@ impl ReplicaTracks {
             chrome.moment(at, &format!("replica {} restarted", self.member));
         }
         self.draw_absence(at, "silent, then restarted", chrome);
-        self.down_since = None;
+        self.dead_since = None;
         self.role = (RoleName::Follower, term, at);
     }
 
     /// Draws the time before `at` in which the replica did not run. If no simulator has seen it
     /// end, its role is known only until its last record, and the rest is called `silence`.
     fn draw_absence<W: Write>(&self, at: Micros, silence: &str, chrome: &mut ChromeFile<W>) {
-        let (since, name) = match (self.down_since, self.last_record_at) {
-            (Some(since), _) => (since, "down"),
+        let (since, name) = match (self.dead_since, self.last_record_at) {
+            (Some(since), _) => (since, "dead"),
             (None, Some(since)) => (since, silence),
             (None, None) => return,
         };
@@ -234,7 +234,7 @@ impl ReplicaTracks {
     /// Draws the slice of the role that the replica had until `at`.
     fn draw_role<W: Write>(&self, at: Micros, chrome: &mut ChromeFile<W>) {
         let (role, term, since) = self.role;
-        if self.down_since.is_none() {
+        if self.dead_since.is_none() {
             let name = format!("{} of term {term}", role.name());
             chrome.period(self.roles, since..at, &Slice::new("role", name));
         }
@@ -245,7 +245,7 @@ impl ReplicaTracks {
         let how = if by_itself { "exited" } else { "killed" };
         chrome.moment(at, &format!("replica {} {how}", self.member));
         self.draw_role(at, chrome);
-        self.down_since.get_or_insert(at);
+        self.dead_since.get_or_insert(at);
     }
 
     /// Ends the run. `has_simulator` says whether a simulator has recorded the crashes.
@@ -255,7 +255,7 @@ impl ReplicaTracks {
         has_simulator: bool,
         chrome: &mut ChromeFile<W>,
     ) {
-        if has_simulator && self.down_since.is_none() {
+        if has_simulator && self.dead_since.is_none() {
             self.draw_role(end, chrome);
         } else {
             self.draw_absence(end, "no further records", chrome);
