@@ -22,6 +22,7 @@ class Merged:
         command = LACONIC, "trace", *arguments, "-o", self.file
         self.output = run(*command, status=status, cwd=lab.folder)
         self.events: list[dict[str, Any]] = json.loads(self.file.read_text())["traceEvents"]
+        assert all(isinstance(it.get("ts", 0), int) for it in self.events), "a float is too coarse"
         names = [it for it in self.events if it["name"] == "thread_name"]
         self.rows = {it["tid"]: it["args"]["name"].removesuffix(" · row") for it in names}
 

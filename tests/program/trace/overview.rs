@@ -83,7 +83,7 @@ fn without_a_simulator_a_replica_has_a_role_only_until_its_last_record() {
     assert_eq!(silence.name, format!("{id} is silent"));
     assert_eq!(led.end / 1_000, last_step / 1_000);
     assert!(
-        trace.labels(&format!("{id} role")).ends_with(&["leader of term 1", "no further records"])
+        trace.labels(&format!("{id} role")).ends_with(&["leader of term 1", "no more records"])
     );
     let ends = trace.ends_of("message");
     assert_eq!(Vec::from_iter(ends.into_keys()), ["handling", "no receipt recorded"]);

@@ -108,7 +108,10 @@ impl Track {
 
     /// Adds a slice that begins at `at`. Times never decrease.
     pub fn add<W: Write>(&mut self, at: Micros, slice: Slice, chrome: &mut ChromeFile<W>) {
-        let full = self.pending.len() == MAX_IN_ONE;
+        // Perfetto reads a time with a fraction as a float. For a Unix time that is so coarse that
+        // the slices of one microsecond would overlap.
+        let most = if chrome.origin_ns == 0 { MAX_IN_ONE } else { 1 };
+        let full = self.pending.len() == most;
         let at = at.max(self.at + Micros(u64::from(full)));
         if at > self.at {
             self.lay_out(Some(at), chrome);

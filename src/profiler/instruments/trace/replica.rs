@@ -258,7 +258,7 @@ impl ReplicaTracks {
         if has_simulator && self.dead_since.is_none() {
             self.draw_role(end, chrome);
         } else {
-            self.draw_absence(end, "no further records", chrome);
+            self.draw_absence(end, "no more records", chrome);
         }
         self.handlings.lay_out(None, chrome);
         for (_, (since, arrow)) in std::mem::take(&mut self.waiting) {
