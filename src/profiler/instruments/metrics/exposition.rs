@@ -33,11 +33,13 @@ impl Format {
     ) -> String {
         let mut kind = of_family.name();
         if self == Format::OpenMetrics && of_family == FamilyKind::Counter {
-            // OpenMetrics names a counter family without `_total`. If a deprecated gauge has that
-            // name, the counter keeps its full name and gets the type `unknown`.
-            let stem = name.trim_end_matches("_total");
-            let is_taken = FORMER.iter().any(|former| former.name == stem);
-            (name, kind) = if is_taken { (name, "unknown") } else { (stem, kind) };
+            // In OpenMetrics a counter's samples end in `_total`, and its family's name does not.
+            // Some of etcd's counters lack the suffix, and deprecated gauges have taken some stems.
+            let is_free = |stem: &&str| FORMER.iter().all(|former| former.name != *stem);
+            match name.strip_suffix("_total").filter(is_free) {
+                Some(stem) => name = stem,
+                None => kind = "unknown",
+            }
         }
         let mut text = format!("# HELP {name} {help}\n# TYPE {name} {kind}\n");
         if self == Format::OpenMetrics && name.ends_with(unit) && !unit.is_empty() {
