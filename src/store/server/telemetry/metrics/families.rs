@@ -15,6 +15,7 @@ pub const REPAIRS: &str = "laconic_repairs_total";
 pub const FOLDER_BYTES: &str = "laconic_folder_bytes";
 pub const LAST_BACKUP: &str = "laconic_last_backup_timestamp_seconds";
 pub const ALARM: &str = "laconic_alarm";
+pub const VOTERS: &str = "laconic_voters";
 pub const REJECTED: &str = "laconic_connections_rejected_total";
 pub const CALLS_STARTED: &str = "grpc_server_started_total";
 pub const CALLS_HANDLED: &str = "grpc_server_handled_total";
@@ -64,7 +65,7 @@ pub const MAX_FILES: &str = "process_max_fds";
 
 /// The requests, commits and watch events of the busiest names. No recorder keeps these.
 pub const OF_CLIENTS: [&str; 3] = [
-    "laconic_client_requests_total",
+    "laconic_requests_by_client_total",
     "laconic_client_commits_total",
     "laconic_client_watch_events_total",
 ];
@@ -73,6 +74,7 @@ pub const LIMIT_BYTES: &str = "laconic_limit_used_bytes";
 pub const LIMIT_MAX_BYTES: &str = "laconic_limit_max_bytes";
 pub const LIMIT_WRITES: &str = "laconic_limit_writes_total";
 pub const LIMIT_MAX_WRITES: &str = "laconic_limit_max_writes_per_second";
+pub const LIMIT_REFUSALS: &str = "laconic_limit_refusals_total";
 pub const OF_PREFIXES: [&str; 3] = [
     "laconic_prefix_requests_total",
     "laconic_prefix_commits_total",
@@ -101,7 +103,9 @@ pub fn describe() {
         "When this member last sent a whole backup; 0 if it remembers none."
     );
     describe_gauge!(ALARM, "Whether this alarm is raised.");
+    describe_gauge!(VOTERS, "Members that have a vote, which learners do not.");
     describe_counter!(REJECTED, "Connections that were rejected, by reason.");
+    describe_counter!(LIMIT_REFUSALS, "Calls that the limit of a prefix has refused.");
     describe_those_of_etcd();
 }
 
