@@ -61,6 +61,8 @@ fn set_members(api: &Api) {
     let view = api.node.view();
     let own = format!("{:x}", api.node.identity.member_id);
     gauge!(SERVER_ID, "server_id" => own.clone()).set(1);
+    let voters = view.state.members.current().filter(|(_, member)| !member.is_learner);
+    gauge!(VOTERS).set(voters.count() as f64);
     for (rank, slot) in view.state.members.ranked() {
         let other = format!("{:x}", slot.member.id);
         let is_member = !slot.is_removed();

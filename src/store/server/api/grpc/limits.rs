@@ -12,6 +12,7 @@ use super::access;
 use crate::api::context::Api;
 use crate::tasks::{self, locked};
 use crate::telemetry::account;
+use crate::telemetry::metrics::SERIES;
 
 pub async fn list(api: Arc<Api>, (): ()) -> Result<LimitsResponse, Error> {
     Ok(LimitsResponse { limits: api.admission.linearizable().await?.state.limits.all().to_vec() })
@@ -35,7 +36,7 @@ pub async fn set(api: Arc<Api>, limit: Limit) -> Result<LimitsResponse, Error> {
     list(api, ()).await
 }
 
-/// Gives the current call an `error` whose text names the limit.
+/// Gives the current call an `error` whose text names the limit, and counts the refusal.
 fn refuse(error: Error, used: &LimitUse) -> Error {
     let PrefixLimit { prefix, max_bytes, max_writes_per_second, .. } = used.into();
     let text = match error {
@@ -45,6 +46,7 @@ fn refuse(error: Error, used: &LimitUse) -> Error {
         _ => format!("{error}: {prefix} may have {max_writes_per_second} writes a second"),
     };
     account::update(|served| served.error = Some(RequestError::new(ErrorKind::Limited, text)));
+    SERIES.limit_refusals.increment(1);
     error
 }
 
