@@ -51,7 +51,9 @@ tests:
       - series: 'laconic_budget_allowed{job="laconic",cluster="b",replica="0000",limit="messages_per_commit"}'
         values: 4x80
       - series: 'laconic_telemetry_message_seconds{job="laconic",cluster="b",replica="0000"}'
-        values: 5e-05x80
+        values: 0.03x80
+      - series: 'laconic_messages_received_total{job="laconic",cluster="b",replica="0000"}'
+        values: 0+50x80
     alert_rule_test:
       - eval_time: 10s
         alertname: LaconicNoLeader

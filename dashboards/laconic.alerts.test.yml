@@ -130,7 +130,9 @@ tests:
       - series: 'laconic_budget_allowed{job="laconic",cluster="b",replica="0000",limit="messages_per_commit"}'
         values: 4x80
       - series: 'laconic_telemetry_message_seconds{job="laconic",cluster="b",replica="0000"}'
-        values: 5e-05x80
+        values: 0.03x80
+      - series: 'laconic_messages_received_total{job="laconic",cluster="b",replica="0000"}'
+        values: 0+50x80
     alert_rule_test:
       - eval_time: 19m
         alertname: LaconicNoLeader
@@ -218,7 +220,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: "info", job: "laconic", cluster: "b" }
             exp_annotations:
-              summary: 'Cluster b: recording takes 50us per message'
+              summary: "Cluster b: recording takes 30% of a member's time"
               runbook_url: 'docs/runbooks.md#laconictelemetrycost'
               __dashboardUid__: 'laconic-budget'
               __panelId__: '23'
@@ -707,6 +709,8 @@ tests:
     input_series:
       - series: 'etcd_mvcc_db_total_size_in_bytes{job="laconic",cluster="k",instance="a"}'
         values: 500x20 900x60
+      - series: 'laconic_replicas{job="laconic",cluster="k",instance="a"}'
+        values: 1x80
       - series: 'etcd_server_quota_backend_bytes{job="laconic",cluster="k",instance="a"}'
         values: 1000x80
       - series: 'laconic_alarm{job="laconic",cluster="k",instance="a",alarm="NOSPACE"}'
@@ -834,3 +838,122 @@ tests:
               __dashboardUid__: 'laconic-store'
               __panelId__: '26'
       - { alertname: LaconicStaleVerdict, eval_time: 9m, exp_alerts: [] }
+
+  - name: 'a healthy lone member is silent'
+    interval: 15s
+    input_series:
+      - series: 'laconic_replicas{job="laconic",cluster="n",instance="a",replica="0000"}'
+        values: 1x80
+      - series: 'laconic_role{job="laconic",cluster="n",instance="a",replica="0000",role="leader"}'
+        values: 1x80
+      - series: 'laconic_leader{job="laconic",cluster="n",instance="a",replica="0000",leader="0000"}'
+        values: 1x80
+    promql_expr_test:
+      - { expr: ALERTS, eval_time: 19m, exp_samples: [] }
+
+  - name: 'slow recording of few messages, as on a busy machine, is silent'
+    interval: 15s
+    input_series:
+      - series: 'laconic_telemetry_message_seconds{job="laconic",cluster="n",instance="a",replica="0000"}'
+        values: 0.0002x80
+      - series: 'laconic_messages_sent_total{job="laconic",cluster="n",instance="a",replica="0000"}'
+        values: 0+900x80
+      - series: 'laconic_messages_received_total{job="laconic",cluster="n",instance="a",replica="0000"}'
+        values: 0+900x80
+    alert_rule_test:
+      - { alertname: LaconicTelemetryCost, eval_time: 19m, exp_alerts: [] }
+
+  - name: 'the ports of a local cluster that nobody has started are silent'
+    interval: 15s
+    input_series:
+      - series: 'up{job="laconic",cluster="local",instance="a"}'
+        values: 0x80
+    promql_expr_test:
+      - { expr: ALERTS, eval_time: 19m, exp_samples: [] }
+
+  - name: 'under the job of etcd, the quota fills and then the member dies for over an hour, beside a real etcd'
+    interval: 15s
+    input_series:
+      - series: 'up{job="etcd",cluster="o",instance="a"}'
+        values: 1x40 0x330
+      - series: 'laconic_replicas{job="etcd",cluster="o",instance="a",replica="0000"}'
+        values: 1x40 stale
+      - series: 'laconic_role{job="etcd",cluster="o",instance="a",replica="0000",role="leader"}'
+        values: 1x40 stale
+      - series: 'etcd_mvcc_db_total_size_in_bytes{job="etcd",cluster="o",instance="a"}'
+        values: 900x40 stale
+      - series: 'etcd_server_quota_backend_bytes{job="etcd",cluster="o",instance="a"}'
+        values: 1000x40 stale
+      - series: 'up{job="etcd",cluster="real-etcd",instance="b"}'
+        values: 1x40 0x330
+      - series: 'etcd_mvcc_db_total_size_in_bytes{job="etcd",cluster="real-etcd",instance="b"}'
+        values: 900x40 stale
+      - series: 'etcd_server_quota_backend_bytes{job="etcd",cluster="real-etcd",instance="b"}'
+        values: 1000x40 stale
+    alert_rule_test:
+      - eval_time: 9m
+        alertname: LaconicQuotaNearlyFull
+        exp_alerts:
+          - exp_labels: { severity: "warning", job: "etcd", cluster: "o" }
+            exp_annotations:
+              summary: 'Cluster o: 90% of the quota is used'
+              runbook_url: 'docs/runbooks.md#laconicquotanearlyfull'
+              __dashboardUid__: 'laconic-store'
+              __panelId__: '6'
+      - { alertname: LaconicNoLeader, eval_time: 9m, exp_alerts: [] }
+      - eval_time: 90m
+        alertname: LaconicNoLeader
+        exp_alerts:
+          - exp_labels: { severity: "critical", job: "etcd", cluster: "o" }
+            exp_annotations:
+              summary: 'Cluster o: no replica leads'
+              runbook_url: 'docs/runbooks.md#laconicnoleader'
+              __dashboardUid__: 'laconic-cluster'
+              __panelId__: '2'
+      - eval_time: 90m
+        alertname: LaconicMemberDown
+        exp_alerts:
+          - exp_labels: { severity: "warning", job: "etcd", cluster: "o" }
+            exp_annotations:
+              summary: 'Cluster o: 1 members are not scraped'
+              runbook_url: 'docs/runbooks.md#laconicmemberdown'
+              __dashboardUid__: 'laconic-cluster'
+              __panelId__: '7'
+
+  - name: 'a target is forgotten once it answers as etcd again'
+    interval: 15s
+    input_series:
+      - series: 'up{job="etcd",cluster="o",instance="a"}'
+        values: 1x80
+      - series: 'laconic_replicas{job="etcd",cluster="o",instance="a",replica="0000"}'
+        values: 1x20 stale
+      - series: 'laconic_role{job="etcd",cluster="o",instance="a",replica="0000",role="leader"}'
+        values: 1x20 stale
+    promql_expr_test:
+      - { expr: ALERTS, eval_time: 19m, exp_samples: [] }
+
+  - name: 'refusals by a limit are no failures, and do not hide other failures'
+    interval: 15s
+    input_series:
+      - series: 'laconic_client_requests_total{job="laconic",cluster="limited",outcome="ok"}'
+        values: 0+30x80
+      - series: 'laconic_client_requests_total{job="laconic",cluster="limited",outcome="fail"}'
+        values: 0+30x80
+      - series: 'laconic_limit_refusals_total{job="laconic",cluster="limited"}'
+        values: 0+30x80
+      - series: 'laconic_client_requests_total{job="laconic",cluster="failing",outcome="ok"}'
+        values: 0+30x80
+      - series: 'laconic_client_requests_total{job="laconic",cluster="failing",outcome="fail"}'
+        values: 0+30x80
+      - series: 'laconic_limit_refusals_total{job="laconic",cluster="failing"}'
+        values: 0+15x80
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: LaconicRequestsFailing
+        exp_alerts:
+          - exp_labels: { severity: "warning", job: "laconic", cluster: "failing" }
+            exp_annotations:
+              summary: 'Cluster failing: 25% of the requests fail'
+              runbook_url: 'docs/runbooks.md#laconicrequestsfailing'
+              __dashboardUid__: 'laconic-cluster'
+              __panelId__: '32'

@@ -36,9 +36,10 @@ groups:
           runbook_url: docs/runbooks.md#laconicmemberdown
           __dashboardUid__: laconic-cluster
           __panelId__: '7'
+      # A lone member has no spare to lose.
       - alert: LaconicQuorumAtRisk
         expr: >-
-          (laconic:members_following:max > 0)
+          (laconic:members_following:max > 0 and on (job, cluster) laconic:members:count > 1)
           <= floor(laconic:members:count / 2) + 1
         for: 5m
         labels: { severity: critical }
@@ -127,13 +128,13 @@ groups:
           __dashboardUid__: laconic-budget
           __panelId__: '18'
       - alert: LaconicTelemetryCost
-        expr: max by (job, cluster) (laconic_telemetry_message_seconds) > 0.00001
+        expr: max by (job, cluster) (laconic:telemetry_time:ratio_rate1m) > 0.1
         for: 15m
         labels: { severity: info }
         annotations:
           summary: >-
-            Cluster {{ $labels.cluster }}: recording takes {{ $value | humanizeDuration }} per
-            message
+            Cluster {{ $labels.cluster }}: recording takes {{ $value | humanizePercentage }} of a
+            member's time
           runbook_url: docs/runbooks.md#laconictelemetrycost
           __dashboardUid__: laconic-budget
           __panelId__: '23'
@@ -181,11 +182,12 @@ groups:
           runbook_url: docs/runbooks.md#laconiclostvalues
           __dashboardUid__: laconic-cluster
           __panelId__: '41'
+      # etcd has these series too, and alerts of its own.
       - alert: LaconicQuotaNearlyFull
         expr: >-
           max by (job, cluster) (
-          etcd_mvcc_db_total_size_in_bytes{job=~".*laconic.*"} / etcd_server_quota_backend_bytes)
-          > 0.8
+          etcd_mvcc_db_total_size_in_bytes / etcd_server_quota_backend_bytes
+          and on (job, cluster, instance) laconic_replicas) > 0.8
         for: 5m
         labels: { severity: warning }
         annotations:

@@ -2,18 +2,26 @@
 # laconic.alerts.yml (operations) and laconic.alerts-fast.yml (simulator runs). Rates are over a
 # minute, so scrape at least every 15 s.
 #
-# Targets must have a job whose name contains "laconic", and should have the label `cluster`, which
-# tells clusters of one job apart: a discovery file of `laconic sim --metrics` gives it. Each
-# replica gives its series the label `replica` itself.
+# The job can have any name. Give the targets the label `cluster` if one job has several clusters.
+# Each member gives its series the label `replica` itself.
 
 groups:
   - name: laconic-members
     rules:
-      # The cluster size comes from any replica that answers. If none does, targets are counted.
+      # The cluster size that each target last reported. The rule reads its own result, so it
+      # remembers a dead member for as long as Prometheus tries to scrape it.
+      - record: laconic:target_replicas:last
+        expr: >-
+          max by (job, cluster, instance, replica, member) (laconic_replicas)
+          or on (job, cluster, instance) (last_over_time(laconic:target_replicas:last[1h])
+          and on (job, cluster, instance) up == 0)
+      # If no member has ever answered, only the job's name can show that its targets are ours.
+      # prometheus.yml lists the cluster "local" even if nobody has started it.
       - record: laconic:members:count
         expr: >-
           max by (job, cluster) (laconic_replicas)
-          or count by (job, cluster) (up{job=~".*laconic.*"})
+          or max by (job, cluster) (laconic:target_replicas:last)
+          or count by (job, cluster) (up{job=~".*laconic.*",cluster!="local"})
       - record: laconic:members_up:count
         expr: count by (job, cluster) (laconic_replicas) or 0 * laconic:members:count
       - record: laconic:leaders:count
@@ -30,9 +38,12 @@ groups:
         expr: >-
           histogram_quantile(0.99, sum by (job, cluster, le) (
           rate(laconic_client_request_duration_seconds_bucket{outcome="ok"}[1m])))
+      # A prefix's limit that refuses a request works as its operator intends.
       - record: laconic:client_requests_failed:ratio_rate1m
         expr: >-
-          sum by (job, cluster) (rate(laconic_client_requests_total{outcome="fail"}[1m]))
+          (clamp_min(sum by (job, cluster) (rate(laconic_client_requests_total{outcome="fail"}[1m]))
+          - sum by (job, cluster) (rate(laconic_limit_refusals_total[1m])), 0)
+          or sum by (job, cluster) (rate(laconic_client_requests_total{outcome="fail"}[1m])))
           / (sum by (job, cluster) (
           rate(laconic_client_requests_total{outcome=~"ok|fail"}[1m])) > 0)
 
@@ -93,6 +104,13 @@ groups:
           (sum by (job, cluster) (laconic:messages_sent:rate1m{cause=~"resend|retry"})
           or 0 * sum by (job, cluster) (laconic:messages_sent:rate1m))
           / (sum by (job, cluster) (laconic:messages_sent:rate1m) > 0)
+      # The share of a member's time. The time per message alone is high whenever messages are few
+      # and the machine is busy, although recording then costs next to nothing.
+      - record: laconic:telemetry_time:ratio_rate1m
+        expr: >-
+          max by (job, cluster, replica, member) (laconic_telemetry_message_seconds)
+          * (sum by (job, cluster, replica, member) (rate(laconic_messages_sent_total[1m]))
+          + sum by (job, cluster, replica, member) (rate(laconic_messages_received_total[1m])))
 
   - name: laconic-disks
     rules:
