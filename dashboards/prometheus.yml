@@ -1,11 +1,5 @@
-# Prometheus for runs of the simulator: targets come from the file that
-# `laconic sim --real --metrics targets.json` writes. Run it in this folder; the feature keeps the
-# MIDs of slow requests (exemplars):
-#
-#   prometheus --config.file=prometheus.yml --enable-feature=exemplar-storage
-#
-# In production, use laconic.alerts.yml instead of the fast alerts, a scrape every 5 to 15 s,
-# and a target label `cluster` from your own discovery.
+# Prometheus for clusters on this machine. It scrapes every second, and its alerts fire within
+# seconds. For real machines, start from prometheus-machines.yml. README.md has the commands.
 
 global:
   scrape_interval: 1s
@@ -17,6 +11,11 @@ rule_files:
 
 scrape_configs:
   - job_name: laconic
+    # The client ports of `laconic cluster`, wherever its folder is.
+    static_configs:
+      - targets: [127.0.0.1:2379, 127.0.0.1:2381, 127.0.0.1:2383]
+        labels: { cluster: local }
+    # What `laconic sim --real --metrics targets.json` writes, in the repository's root or here.
     file_sd_configs:
-      - files: [targets.json]
+      - files: [../targets*.json, targets*.json]
         refresh_interval: 1s

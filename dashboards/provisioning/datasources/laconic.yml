@@ -6,7 +6,6 @@ datasources:
     type: prometheus
     access: proxy
     url: $LACONIC_PROMETHEUS
-    isDefault: true
     jsonData:
       # How often Prometheus scrapes, so that each window of a rate has several samples. Without the
       # variable Grafana assumes 15s, which suits every shorter interval; 1s fits runs of the simulator.

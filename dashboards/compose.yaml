@@ -1,0 +1,33 @@
+# Prometheus and Grafana for clusters on this machine, at http://127.0.0.1:3000.
+#
+# Members listen on the host's loopback address, which a container on a bridge network cannot reach.
+# So both containers use the host's network, and listen only on loopback themselves.
+# Docker Desktop needs version 4.34 or later, with "Enable host networking" turned on.
+name: laconic
+
+services:
+  prometheus:
+    image: prom/prometheus:v3.5.0
+    network_mode: host
+    command:
+      - --config.file=/laconic/dashboards/prometheus.yml
+      - --web.listen-address=127.0.0.1:9090
+      - --storage.tsdb.path=/prometheus
+      - --enable-feature=exemplar-storage
+    volumes:
+      # The whole repository, because the simulator writes targets.json into its root.
+      - ..:/laconic:ro
+
+  grafana:
+    image: grafana/grafana:13.2.3
+    network_mode: host
+    environment:
+      GF_SERVER_HTTP_ADDR: 127.0.0.1
+      GF_AUTH_ANONYMOUS_ENABLED: "true"
+      GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /laconic/dashboards/grafana/cluster.json
+      GF_PATHS_PROVISIONING: /laconic/dashboards/provisioning
+      LACONIC_DASHBOARDS: /laconic/dashboards
+      LACONIC_PROMETHEUS: http://127.0.0.1:9090
+      LACONIC_SCRAPE_INTERVAL: 1s
+    volumes:
+      - .:/laconic/dashboards:ro
