@@ -11,6 +11,9 @@ from grafana_foundation_sdk.cog.encoder import JSONEncoder
 from grafana_foundation_sdk.cog.plugins import register_default_plugins
 from grafana_foundation_sdk.models.dashboard import Dashboard
 
+OF_PROMETHEUS = {"titleFormat", "textFormat"}
+"""Keys of annotations that belong to Prometheus' data source, so the SDK does not know them."""
+
 
 def differences(before, after, path):
     """What `after` lacks of `before`, or has otherwise."""
@@ -18,7 +21,7 @@ def differences(before, after, path):
         for key, value in before.items():
             if key in after:
                 yield from differences(value, after[key], f"{path}/{key}")
-            else:
+            elif key not in OF_PROMETHEUS:
                 yield f"{path}/{key} is dropped"
     elif isinstance(before, list) and isinstance(after, list) and len(before) == len(after):
         for place, pair in enumerate(zip(before, after)):
