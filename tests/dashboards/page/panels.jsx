@@ -32,9 +32,10 @@ const emptyText = ({ fieldConfig }) => fieldConfig.defaults.noValue ?? 'No data'
 
 function useShown(panel, values) {
   useLayoutEffect(() => {
-    const fields = panel.data.series.flatMap((frame) => frame.fields).filter(({ type }) => type === 'number');
+    const fields = panel.data.series.flatMap((frame) => frame.fields).filter(({ type }) => type !== 'time');
+    const isData = (value) => typeof value === 'string' || Number.isFinite(value);
     shown[panel.id] = {
-      empty: !fields.some((field) => field.values.some(Number.isFinite)),
+      empty: !fields.some((field) => field.values.some(isData)),
       values: values.length ? values : [{ text: emptyText(panel) }],
       links: fields.flatMap((field) => field.getLinks({ valueRowIndex: 0 }).map(({ href }) => href)),
     };
