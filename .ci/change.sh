@@ -26,10 +26,10 @@ packages() {
     install_packages "${names[@]}"
 }
 
-step tools "packages" "installs etcd, its clients, Kubernetes and Playwright"
+step tools "packages" "installs etcd, its clients, Kubernetes, Playwright and Grafana's libraries"
 tools() {
     require go micromamba
-    tests/tools python etcd-3.7 storm kubernetes node-client browser
+    tests/tools python etcd-3.7 storm kubernetes node-client browser grafana-page
 }
 
 step scripts "tools" "shellcheck, oxlint, ruff, mypy, gofmt, go vet and go test"
@@ -37,11 +37,18 @@ scripts() {
     # A shell script is a file whose first line names a shell.
     git grep -nE '^#!.*[/ ](ba)?sh$' | sed -n 's/:1:#!.*//p' |
         xargs shellcheck --external-sources --check-sourced
-    git ls-files '*.js' '*.mjs' |
+    git ls-files '*.js' '*.jsx' '*.mjs' |
         xargs target/tools/browser/node_modules/.bin/oxlint --deny-warnings
     tests/serve/run lint
     source tests/go/environment
     go -C tests/go test -vet=off ./...
+}
+
+step alerts "packages" "Prometheus' configurations, and the cases of its rules"
+alerts() {
+    cd dashboards
+    promtool check config prometheus.yml prometheus-machines.yml
+    promtool test rules ./*.test.yml
 }
 
 step main_job "" "the README's first command"

@@ -25,9 +25,9 @@ all_seeds() {
     LACONIC_TEST_SEEDS=all cargo test --locked -- --ignored slow_
 }
 
-step more_tools "tools" "installs etcd 3.6, the Rust clients, Perfetto and Grafana's SDK"
+step more_tools "tools" "installs etcd 3.6, the Rust clients, Perfetto, Grafana's SDK and Compose"
 more_tools() {
-    tests/tools etcd-3.6 rust-client bench-client perfetto grafana-sdk
+    tests/tools etcd-3.6 rust-client bench-client perfetto grafana-sdk compose
 }
 
 step extended "more_tools program" "the server's long tests, and those with further tools"
@@ -110,14 +110,8 @@ fuzzing() {
         LACONIC="$laconic" fuzz/run 10
 }
 
-step dashboards "more_tools" "Prometheus' rules and Grafana's dashboards"
+step dashboards "more_tools" "the dashboards' files, read by Grafana's SDK"
 dashboards() {
-    (
-        cd dashboards
-        promtool check rules laconic.rules.yml laconic.alerts.yml laconic.alerts-fast.yml
-        promtool test rules laconic.alerts.test.yml laconic.alerts-fast.test.yml \
-            laconic.queries.test.yml
-    )
     target/tools/grafana-sdk/bin/python tests/dashboards/round_trip.py dashboards/grafana/*.json
 }
 

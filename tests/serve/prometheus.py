@@ -2,6 +2,7 @@
 
 import json
 import re
+import shutil
 import urllib.parse
 from collections.abc import Sequence
 from typing import Any
@@ -26,10 +27,14 @@ def panel_queries() -> dict[tuple[str, str], list[dict[str, str]]]:
 
 class Prometheus:
     def __init__(
-        self, lab: Lab, members: Sequence[Member], window: int = 60, jobs: Sequence[object] = ()
+        self,
+        lab: Lab,
+        members: Sequence[Member],
+        window: int = 60,
+        jobs: Sequence[object] = (),
+        job: str = "laconic",
     ) -> None:
         """`window` replaces the minute over which the rules take rates. `jobs` are scraped too."""
-        self.address = f"127.0.0.1:{next(PORTS)}"
         targets = {"targets": [member.metrics for member in members], "labels": {"cluster": "c"}}
         rules = "laconic.rules.yml", "laconic.alerts-fast.yml"
         for name in rules:
@@ -38,14 +43,18 @@ class Prometheus:
         config = {
             "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
             "rule_files": rules,
-            "scrape_configs": [{"job_name": "laconic", "static_configs": [targets]}, *jobs],
+            "scrape_configs": [{"job_name": job, "static_configs": [targets]}, *jobs],
         }
         (lab.folder / "prometheus.yml").write_text(json.dumps(config))
-        flags = "--config.file=prometheus.yml", "--storage.tsdb.path=series"
+        self.start(lab, "prometheus.yml")
+        until(lambda: self.values("sum(up)") == [len(members) + len(jobs)])
+
+    def start(self, lab: Lab, config: str) -> None:
+        self.address = f"127.0.0.1:{next(PORTS)}"
+        flags = f"--config.file={config}", "--storage.tsdb.path=series"
         flags_of_web = f"--web.listen-address={self.address}", "--enable-feature=exemplar-storage"
         lab.spawn("prometheus", "prometheus", *flags, *flags_of_web)
         until(lambda: page(self.address, "/-/ready")[0] == 200)
-        until(lambda: self.values("sum(up)") == [len(members) + len(jobs)])
 
     def get(self, path: str, **fields: object) -> Any:
         status, text = page(self.address, f"/api/v1/{path}?{urllib.parse.urlencode(fields)}")
@@ -80,7 +89,7 @@ class Prometheus:
         for target in panel_queries()[board, title]:
             query, window = target["expr"], f"{seconds}s"
             variables = {"__rate_interval": window, "__range": window, "job": "laconic"}
-            for name, text in (variables | {"cluster": "c", "replica": replica}).items():
+            for name, text in (variables | {"cluster": "c", "member": replica}).items():
                 query = query.replace(f"${name}", text)
             for labels, value in self.series(query, time=at):
                 legend = target["legendFormat"]
@@ -88,3 +97,13 @@ class Prometheus:
                     legend = legend.replace("{{" + name + "}}", text)
                 shown[legend] = value
         return shown
+
+
+class ShippedPrometheus(Prometheus):
+    """Has the unchanged `dashboards/prometheus.yml`. The lab's folder is the repository's root."""
+
+    def __init__(self, lab: Lab) -> None:
+        (folder := lab.folder / "dashboards").mkdir()
+        for file in DASHBOARDS.glob("*.yml"):
+            shutil.copy(file, folder)
+        self.start(lab, "dashboards/prometheus.yml")

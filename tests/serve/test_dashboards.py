@@ -76,7 +76,7 @@ def test_every_panel_shows_what_the_records_and_the_budget_say(lab: Lab) -> None
     whole = {member: records_of(member) for member in members}
     own = {member: whole[member][skipped[member] :] for member in members}
     every = [record for member in members for record in own[member]]
-    named = {int(ids[member], 16): f"{member.name} {ids[member]}" for member in members}
+    named = {int(ids[member], 16): member.name for member in members}
     checked, wrong = set(), []
 
     def shown(board: str, title: str) -> Shown:
@@ -99,7 +99,7 @@ def test_every_panel_shows_what_the_records_and_the_budget_say(lab: Lab) -> None
                 wrong.append(f"{title}, {name}: {found.get(name)}, not {low} to {high}")
 
     def each(value: Callable[[Member], float]) -> Shown:
-        return {f"{member.name} {ids[member]}": value(member) for member in members}
+        return {member.name: value(member) for member in members}
 
     def rate(records: list[Record], fact: str, weight: str = "") -> float:
         return rates(records, fact, lambda _: "", weight).get("", 0)
@@ -133,10 +133,16 @@ def test_every_panel_shows_what_the_records_and_the_budget_say(lab: Lab) -> None
     for row in report["messages"]:
         purposes[row["purpose"]] += row["messages"]
     messages, for_reads = spent(report, "messages"), purposes["confirm"] + purposes["ask"]
-    per_commit = {"seen": messages / commits, "floor": least["messages"] / commits}
+    check(board, "Messages", {"messages": messages})
+    check(board, "Commits", {"commits": commits})
+    per_commit = {"sent": messages / commits}
+    least_per_commit = {"minimum": least["messages"] / commits}
     check(board, "Messages per commit", per_commit)
-    check(board, "Messages per read", {"seen": for_reads / reads})
-    syncs = {"seen": spent(report, "syncs") / commits, "minimum": least["syncs"] / commits}
+    check(board, "Minimum per commit", least_per_commit)
+    check(board, "Messages per commit over time", per_commit | least_per_commit)
+    check(board, "Above the minimum", {"above": messages / least["messages"] - 1}, 0.02)
+    check(board, "Messages per read", {"sent": for_reads / reads})
+    syncs = {"syncs": spent(report, "syncs") / commits, "minimum": least["syncs"] / commits}
     check(board, "Syncs per commit", syncs)
     parts = {
         "quorum": "reaching a quorum",
@@ -144,69 +150,53 @@ def test_every_panel_shows_what_the_records_and_the_budget_say(lab: Lab) -> None
         "notice": "commit notices",
         "idle": "heartbeats",
     }
-    minima = {f"minimum: {part}": least[name] / WINDOW for part, name in parts.items()}
-    by_purpose = {name: count / WINDOW for name, count in purposes.items()}
-    check(board, "Messages per second by purpose", by_purpose | minima)
-    quorum = {
-        "floor": minima["minimum: quorum"],
-        "seen": by_purpose["write"] + by_purpose["confirm"],
-    }
-    check(board, "Minimum messages per second for the batches", quorum)
+    check(board, "Parts of the minimum", {part: least[it] / WINDOW for part, it in parts.items()})
     sizes = {"sent": rate(every, "sent", "bytes"), "sent, minimum": least["bytes sent"] / WINDOW}
     sizes["stored"] = spent(report, "bytes written") / WINDOW
     check(board, "Bytes per second", sizes | {"stored, minimum": least["bytes written"] / WINDOW})
     causes, sent = rates(every, "sent", cause), rate(every, "sent")
     again = causes.get("resend", 0) + causes.get("retry", 0)
     waste = {"waste": (again + causes.get("catch_up", 0)) / sent, "resends": again / sent}
-    check(board, "Waste", waste | {"above the minimum": 1 - least["messages"] / messages}, 0.01)
+    check(board, "Waste", waste, 0.01)
     for_writes = sum(purposes[name] for name in ("write", "forward", "notice", "catch_up"))
     used = {"messages_per_commit": for_writes / commits, "messages_per_read": for_reads / reads}
-    leaderless = max(one.metric("laconic_leaderless_seconds_total") for one in members)
-    others = {"idle_messages_per_second": causes["heartbeat"], "leaderless_seconds": leaderless}
-    check(board, "Spent", used | others, 0.15)
     shares = {name: used[name] / limit for name, limit in zip(used, (2, 8), strict=True)}
     check(board, "Share of budget used", shares, 0.01)
     check(board, "Messages per second by cause", causes)
     check(board, "Share by cause", {name: it / sent for name, it in causes.items()}, 0.01)
     kinds = rates(every, "sent", lambda it: f"{it.get('type', it['kind'])} {form(it)}")
     assert {"forward relay", "read_request relay", "read_answer own"} < set(kinds)
-    check(board, "Messages per second by kind and form", kinds)
+    check(board, "Messages per second by type", kinds)
     check(board, "Bytes per second by cause", rates(every, "sent", cause, "bytes"), 5)
-    check(board, "Sent and received", {"sent": sent, "taken in": rate(every, "received")})
+    check(board, "Sent and received", {"sent": sent, "received": rate(every, "received")})
     check(
         board, "Entries per batch, mean", {"entries": commits / WINDOW / rate(every, "batch_sent")}
     )
-    check(board, "Batches per second", each(lambda it: rate(own[it], "batch_sent")))
-    seen = WINDOW * (rate(whole[leader], "sent") + rate(whole[leader], "received"))
-    since = {f"{leader.name} {ids[leader]}": seen / (WINDOW * rate(whole[leader], "taken"))}
-    check(board, "Messages per commit, since the leader began", since)
+    check(board, "Batches per second", {"batches": rate(every, "batch_sent")})
     status = json.loads(page(leader.metrics, "/status")[1])
     tuning = status["tuning"]
     timeout = tuning["election_timeout_min_us"] / 1e6
-    within(board, "Time knobs", {"election_timeout_min_seconds": (timeout * 0.8, timeout * 1.25)})
-    within(
-        board, "Number and switch knobs", {"lag_most_entries": (tuning["lag_most_entries"],) * 2}
-    )
-    within(board, "Choice knobs", {f"reads: {tuning['reads']}": (1, 1)})
-    costs = shown(board, "Telemetry per message")
+    within(board, "Timers", {"election timeout": (timeout * 0.8, timeout * 1.25)})
+    check(board, "Batch wait", {"wait": tuning["linger_us"] / 1e6}, 0.001)
+    within(board, "Choices", {f"reads: {tuning['reads']}": (1, 1)})
+    costs = shown(board, "Time spent recording")
     for member in members:
-        # No record holds this time. It is a part of the CPU time for each message.
-        count = WINDOW * (rate(whole[member], "sent") + rate(whole[member], "received"))
-        cost = costs[f"{member.name} {ids[member]}"]
-        assert 1e-8 < cost < member.metric("process_cpu_seconds_total") / count
+        # No record holds this time. It is a part of the CPU time.
+        assert 1e-8 < costs[member.name] < member.metric("process_cpu_seconds_total") / WINDOW
 
     # The cluster.
     board, term, index = "cluster", status["term"], status["commit"]
     check(board, "Leaders", {"leaders": 1})
-    check(board, "Term", {"term": term})
-    check(board, "Members", {"members": 3, "scraped": 3})
-    check(board, "Members that follow the leader", {"follow": 3, "quorum": 2, "members": 3})
+    # The panels map these numbers to words: healthy, leader and follower.
+    check(board, "Health", {"health": 6}, 0)
+    check(board, "Members", each(lambda it: 3 if it is leader else 2), 0)
+    check(board, "Members that follow the leader", {"follow": 3, "quorum": 2})
     check(board, "Who leads", each(lambda it: int(it is leader)))
-    check(board, "Term by replica", each(lambda _: term))
-    check(board, "Followers by leader", {f"{leader.name} {ids[leader]}": 3})
-    check(board, "Commits per second", {"commits": commits / WINDOW})
+    check(board, "Term by member", each(lambda _: term))
+    check(board, "Commits/s", {"commits": commits / WINDOW})
     check(board, "Requests answered", {"put ok": commits / WINDOW, "get ok": reads / WINDOW})
-    check(board, "Requests failed", {"failed": 0}, 0)
+    for title in "Requests failed", "Failed, 1 min":
+        check(board, title, {"failed": 0}, 0)
     check(board, "Elections", {"won": 0}, 0)
     check(board, "Leaderships lost", {"no_quorum": 0}, 0)
     check(board, "Lag by follower", each(lambda _: 0), 0)
@@ -214,10 +204,8 @@ def test_every_panel_shows_what_the_records_and_the_budget_say(lab: Lab) -> None
         check(board, title, each(lambda _: 0), 0)
     check(board, "Requests waiting for a leader", each(lambda _: 0), 0)
     check(board, "Lease remaining", each(lambda _: 0), 0)
-    for title in "Commit index", "Applied index", "Last index":
-        assert shown(board, title) == each(lambda _: index)
-    within(board, "Median latency", latency(members, ["put", "get"], p50=0.5))
-    for title in "99th percentile", "Latency, 99th percentile":
+    assert shown(board, "Commit index") == each(lambda _: index)
+    for title in "p99, 1 min", "Latency, 99th percentile":
         within(board, title, latency(members, ["put", "get"], p99=0.99))
     for kind in "put", "get":
         within(board, f"Latency of {kind}s", latency(members, [kind], p50=0.5, p90=0.9, p99=0.99))
@@ -235,7 +223,7 @@ def test_every_panel_shows_what_the_records_and_the_budget_say(lab: Lab) -> None
     per_sync = each(lambda it: rate(own[it], "stored", "entries") / rate(own[it], "stored"))
     check(board, "Entries per sync, mean", per_sync)
     times = [it["took_us"] for it in own[leader] if it["fact"] == "stored"]
-    within(board, "Sync time, 99th percentile", quantiles(times, **dict.fromkeys(since, 0.99)))
+    within(board, "Sync time, 99th percentile", quantiles(times, **{leader.name: 0.99}))
     disk = os.statvfs(lab.folder)
     check(board, "Free disk space", each(lambda _: disk.f_bavail / disk.f_blocks), 0.05)
     for title in "Damaged files in a week", "Lost values":
@@ -243,13 +231,14 @@ def test_every_panel_shows_what_the_records_and_the_budget_say(lab: Lab) -> None
 
     # The leader.
     board, records = "replica", own[leader]
-    check(board, "Role", {"leader": 1})
+    check(board, "State", {"state": 3}, 0)
+    check(board, "Role", {"role": 2}, 0)
     check(board, "Term", {"term": term})
-    check(board, "Build", {status["version"]: 1})
+    check(board, "Version", {status["version"]: 1})
     check(board, "Indexes", dict.fromkeys(("last", "committed", "applied"), index))
     check(board, "Sent by peer", rates(records, "sent", lambda it: named[it["to"]]))
     check(board, "Received by peer", rates(records, "received", lambda it: named[it["from"]]))
-    check(board, "Sent by cause", rates(records, "sent", lambda it: f"{cause(it)} {form(it)}"))
+    check(board, "Sent by cause", rates(records, "sent", cause))
     by_peer = rates(records, "sent", lambda it: named[it["to"]], "bytes")
     check(board, "Bytes per second by peer", by_peer)
     results = rates(records, "received", lambda it: it["disposition"])
@@ -262,10 +251,10 @@ def test_every_panel_shows_what_the_records_and_the_budget_say(lab: Lab) -> None
     within(board, "Time from arrival to answer", ranges)
     peers = {named[int(it["id"], 16)]: it for it in status["followers"]}
     check(board, "Lag", dict.fromkeys(peers, 0), 0)
-    check(board, "Loss", {id: it["loss_ppm"] / 1e6 for id, it in peers.items()}, 0.05)
+    losses = {id: it["loss_ppm"] / 1e6 for id, it in peers.items()}
+    check(board, "Late or lost answers", losses, 0.05)
     check(board, "Round trip", {id: it["round_trip_us"] / 1e6 for id, it in peers.items()}, 0.05)
     check(board, "Uptime", {"uptime": at - born}, 5)
-    assert shown(board, "Started")["started"] / 1000 == pytest.approx(born, abs=5)
     memory, files = leader.process.memory(), leader.process.open_files()
     within(board, "Memory", {"memory": (memory / 2, memory * 2)})
     check(board, "Open descriptors", {"open": files}, 5)
@@ -315,7 +304,6 @@ def test_every_panel_shows_what_the_records_and_the_budget_say(lab: Lab) -> None
     assert checked == {panel for panel in panel_queries() if panel[0] != "store"}
     # A busy machine may be slow or full. Nothing else is wrong but the budget.
     of_machine = {"LaconicSlowDisk", "LaconicClientLatency", "LaconicDiskNearlyFull"}
-    of_machine |= {"LaconicTelemetryCost"} if max(costs.values()) > 1e-6 else set()
     query = f"count by (alertname) (count_over_time(ALERTS{{alertstate='firing'}}[{WINDOW}s]))"
     fired = {labels["alertname"] for labels, _ in prometheus.series(query, time=at)}
     assert fired - of_machine == {"LaconicBudgetBurn"}
@@ -325,7 +313,7 @@ def test_every_panel_shows_what_the_records_and_the_budget_say(lab: Lab) -> None
 @pytest.mark.long
 def test_alerts_count_missing_members_and_entries_and_end_with_their_remedies(lab: Lab) -> None:
     first, second, dead = members = lab.cluster("--out=run")
-    prometheus, legend = Prometheus(lab, members), f"{dead.name} {id_of(dead)}"
+    prometheus = Prometheus(lab, members)
 
     def write(count: int) -> None:
         put = second.client.method("Put")
@@ -334,7 +322,7 @@ def test_alerts_count_missing_members_and_entries_and_end_with_their_remedies(la
                 answer.result()
 
     def lag() -> float:
-        return prometheus.panel("cluster", "Lag by follower", ".*", time.time(), 4)[legend]
+        return prometheus.panel("cluster", "Lag by follower", ".*", time.time(), 4)[dead.name]
 
     def value(alert: str) -> float:
         return float(until(lambda: prometheus.firing().get(alert))["value"])

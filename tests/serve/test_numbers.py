@@ -90,6 +90,7 @@ def test_the_stores_dashboard_and_alerts_follow_a_quota_that_fills(lab: Lab) -> 
     until(write)
     until(lambda: shown("Watch events")["events"] > 0 and shown("Watch events by prefix")["/a/"])
     assert {"Put", "Range"} <= set(shown("Calls by method"))
+    assert shown("Calls per second")["calls"] > 0
     assert 0 < shown("Latency by method, 99th percentile")["Put"] < 10
     assert shown("Requests by prefix")["/a/"] > shown("Commits by prefix")["/a/"]
     assert shown("Commits by client")["127.0.0.1"] > 0
@@ -98,7 +99,9 @@ def test_the_stores_dashboard_and_alerts_follow_a_quota_that_fills(lab: Lab) -> 
     size = member.metric("etcd_mvcc_db_total_size_in_bytes")
     revision = client.put(b"/a/b", bytes(900_000 - int(size)))
     until(lambda: shown("Keys and history") == {"keys": 1, "revisions": revision})
-    assert shown("Quota used")["used"] == pytest.approx(0.9, abs=0.01)
+    assert shown("Keys") == {"keys": 1}
+    for title in "Quota used", "Quota used now":
+        assert shown(title)["used"] == pytest.approx(0.9, abs=0.01)
 
     def refuse() -> bool:
         with fails("RESOURCE_EXHAUSTED", "space exceeded"):
@@ -109,6 +112,11 @@ def test_the_stores_dashboard_and_alerts_follow_a_quota_that_fills(lab: Lab) -> 
     until(refuse)
     assert shown("Errors by method and code")["Put ResourceExhausted"] > 0
     assert shown("Alarms") == {"NOSPACE": 1, "CORRUPT": 0}
+    assert shown("Failed, 1 min")["failed"] > 0.01
+    # A full quota is no limit of a prefix.
+    assert shown("Refused by limits") == {"refused": 0}
+    # The panel maps this number to "Alarm raised".
+    assert shown("Health") == {"health": 3}
     # `test_keeping` checks these.
     titles = [f"{it} and their budget" for it in ("Messages", "Syncs", "Bytes a day")]
     checked |= {("store", it) for it in [*titles, "Batch wait", "Decisions for the budget"]}

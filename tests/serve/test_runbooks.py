@@ -126,24 +126,25 @@ def test_remedies_for_flapping_and_failures(lab: Lab) -> None:
 def test_remedy_for_the_cost_of_telemetry(lab: Lab) -> None:
     """strace makes the log slow. The bounds leave room for an unoptimised program."""
     members = lab.cluster("--log-level=debug")
-    prometheus = Prometheus(lab, members)
+    prometheus = Prometheus(lab, members, WINDOW)
     words = "-f", "-o", "/dev/null", "-e", "trace=write", "-e", "inject=write:delay_enter=1000"
     lab.spawn("strace", "strace", *words, "-p", members[0].process.child.pid).wait_for("attached")
-    reach(
-        prometheus,
-        "LaconicTelemetryCost",
-        lambda it: it > 5e-4,
-        lambda: members[0].client.put(b"a"),
-    )
+
+    def write() -> None:
+        for _ in range(20):
+            members[0].client.put(b"a")
+
+    def seconds_per_message() -> float:
+        members[0].client.put(b"a")
+        return max(prometheus.values("laconic_telemetry_message_seconds"), default=0)
+
+    reach(prometheus, "LaconicTelemetryCost", lambda it: it > 0.1, write)
+    until(lambda: seconds_per_message() > 5e-4)
     for member in members:
         member.command.remove("--log-level=debug")
     members = restart(members)
-    reach(
-        prometheus,
-        "LaconicTelemetryCost",
-        lambda it: 0 < it < 2e-4,
-        lambda: members[0].client.put(b"a"),
-    )
+    until(lambda: 0 < seconds_per_message() < 2e-4)
+    reach(prometheus, "LaconicTelemetryCost", lambda it: 0 < it < 0.1, write)
 
 
 @pytest.mark.extended

@@ -1,31 +1,28 @@
-//! Dashboards and rules: they name only what the registry has, and a real Prometheus beside a real
-//! run has an answer to each of their queries.
+//! The dashboards' files: they name only what the registry has, and follow our rules of design.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt;
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use laconic::metrics::family::{FAMILIES, FamilyKind, markdown_table};
-use laconic::raft::Micros;
-use laconic::sim::real::{RealOptions, run};
-use laconic::sim::scenario::{Event, EventKind, Scenario};
-use laconic_instruments::metrics::family::{MEMBER_LABEL, SERVED};
+use laconic::raft::Cause;
+use laconic_instruments::metrics::family::SERVED;
 use serde_json::Value;
-use tempfile::TempDir;
 
-use super::prometheus::Prometheus;
-use super::real::options;
-use super::rules::{ALERTS, FAST_ALERTS, RECORDED, rules};
-use super::short_scenario;
+use super::rules::{ALERTS, RECORDED, rules};
 
 /// The types of panels that the dashboards use.
 const PANELS: [&str; 6] = ["row", "stat", "timeseries", "state-timeline", "bargauge", "table"];
 /// The units that the panels use.
-const UNITS: [&str; 7] = ["short", "s", "ops", "percentunit", "Bps", "bytes", "dateTimeAsIso"];
+const UNITS: [&str; 7] = ["short", "locale", "s", "reqps", "percentunit", "Bps", "bytes"];
 /// The labels that keep the clusters of all jobs apart.
 const OF_CLUSTER: &str = r#"job="$job",cluster="$cluster""#;
+/// Averages since a leader began. Beside rates, they would give one figure two values.
+const ON_NO_PANEL: [&str; 3] = [
+    "laconic_messages_per_commit",
+    "laconic_messages_per_commit_floor",
+    "laconic_messages_per_read",
+];
 
 pub(super) fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("dashboards")
@@ -42,7 +39,7 @@ pub(super) struct Board {
 pub(super) struct Asked {
     pub title: String,
     pub expression: String,
-    legend: String,
+    pub legend: String,
 }
 
 impl Asked {
@@ -122,12 +119,12 @@ impl Board {
             .replace("$__interval", "1s")
             .replace("$job", "laconic")
             .replace("$cluster", cluster)
-            .replace("$replica", replica)
+            .replace("$member", replica)
     }
 }
 
 /// The names of series that an expression uses.
-fn names(expression: &str) -> BTreeSet<String> {
+pub(super) fn names(expression: &str) -> BTreeSet<String> {
     let is_part = |letter: char| letter.is_ascii_alphanumeric() || "_:".contains(letter);
     expression
         .split(|letter| !is_part(letter))
@@ -140,7 +137,7 @@ fn names(expression: &str) -> BTreeSet<String> {
 }
 
 /// Whether `name` is a series of the server or its doctor, which are not in the registry.
-fn is_of_server(name: &str) -> bool {
+pub(super) fn is_of_server(name: &str) -> bool {
     let families = include_str!("../../../src/store/server/telemetry/metrics/families.rs");
     let of_doctor = include_str!("../../../src/store/doctor/prometheus.rs");
     let family = name.strip_suffix("_bucket").unwrap_or(name);
@@ -162,8 +159,8 @@ fn every_query_speaks_of_what_there_is_and_every_family_is_on_a_panel() {
         }
     }
     let recorded: BTreeSet<String> = rules(RECORDED).into_iter().map(|rule| rule.name).collect();
-    assert_eq!(recorded.len(), 16, "{recorded:?}");
-    let mut shown = BTreeSet::new();
+    assert_eq!(recorded.len(), 18, "{recorded:?}");
+    let mut shown = BTreeSet::from(ON_NO_PANEL);
     let boards = boards();
     let asked = boards.iter().flat_map(|board| [board.queries(), board.annotations()].concat());
     let of_rules = [RECORDED, ALERTS].into_iter().flat_map(rules).map(|rule| rule.expression);
@@ -211,7 +208,7 @@ fn dashboards_are_well_formed() {
 }
 
 #[test]
-fn every_panel_says_what_it_shows_in_which_unit_and_how_much_it_was() {
+fn every_panel_says_what_it_shows_and_in_which_unit() {
     for board in boards() {
         for (title, panel) in board.shown() {
             assert_eq!(panel["datasource"]["uid"], "${DS}", "{title}");
@@ -226,10 +223,7 @@ fn every_panel_says_what_it_shows_in_which_unit_and_how_much_it_was() {
                 let steps = defaults["thresholds"]["steps"].as_array();
                 assert!(steps.is_some_and(|steps| !steps.is_empty()), "{title}: no thresholds");
             }
-            if kind == "timeseries" {
-                let calculated = serde_json::json!(["lastNotNull", "max"]);
-                assert_eq!(panel["options"]["legend"]["calcs"], calculated, "{title}");
-            }
+            assert!(defaults["noValue"].is_string(), "{title}: no text for missing data");
         }
         for asked in board.queries().iter().filter(|asked| asked.counts_events()) {
             let mut panels = board.shown().filter(|(title, _)| title.ends_with(&asked.title));
@@ -237,6 +231,64 @@ fn every_panel_says_what_it_shows_in_which_unit_and_how_much_it_was() {
             assert!(whole, "{}: events are counted whole", asked.title);
         }
     }
+}
+
+/// A reducer that skips gaps shows a dead member's last value for as long as the time range lasts.
+#[test]
+fn no_panel_shows_an_old_value_as_the_current_one_and_missing_data_is_not_green() {
+    for board in boards() {
+        for (title, panel) in board.shown() {
+            assert!(!panel["options"].to_string().contains("lastNotNull"), "{title}");
+            if panel["type"] == "stat" {
+                assert_eq!(panel["targets"][0]["instant"], true, "{title}");
+                // Missing data gets the colour of the first step.
+                let first = &panel["fieldConfig"]["defaults"]["thresholds"]["steps"][0];
+                assert!(["text", "red"].contains(&&*text(&first["color"])), "{title}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_legend_of_labels_shows_the_largest_series_first() {
+    for board in boards() {
+        for (title, panel) in board.shown().filter(|(_, panel)| panel["type"] == "timeseries") {
+            if text(&panel["targets"][0]["legendFormat"]).contains("{{") {
+                let legend = &panel["options"]["legend"];
+                assert_eq!(text(&legend["sortBy"]).to_lowercase(), legend["calcs"][0], "{title}");
+                assert_eq!(legend["sortDesc"], true, "{title}");
+            }
+        }
+    }
+}
+
+/// Grafana's default theme is dark, so the colours are those of the report's dark page.
+#[test]
+fn a_cause_has_the_same_colour_as_in_the_report() {
+    let palette = include_str!("../../../src/profiler/budget/charts/palette.rs");
+    let of_report = Cause::ALL.map(|cause| {
+        let start = format!("(\"{}\", \"#", cause.name());
+        let row = palette.lines().find(|line| line.trim().starts_with(&start)).unwrap();
+        (cause.name().to_owned(), row.rsplit('"').nth(1).unwrap().to_owned())
+    });
+    let mut count = 0;
+    for board in boards() {
+        for (title, panel) in board.shown() {
+            if !text(&panel["targets"][0]["legendFormat"]).contains("{{cause}}") {
+                continue;
+            }
+            let overrides = panel["fieldConfig"]["overrides"].as_array().unwrap().iter();
+            let colours = overrides.map(|one| {
+                (
+                    text(&one["matcher"]["options"]),
+                    text(&one["properties"][0]["value"]["fixedColor"]),
+                )
+            });
+            assert_eq!(BTreeMap::from_iter(colours), BTreeMap::from(of_report.clone()), "{title}");
+            count += 1;
+        }
+    }
+    assert_eq!(count, 4);
 }
 
 #[test]
@@ -255,9 +307,10 @@ fn every_query_is_of_the_one_cluster_that_is_chosen() {
         }
         let name = |variable: &Value| text(&variable["name"]);
         let names: Vec<String> = board.variables().iter().map(name).collect();
-        assert_eq!(names, ["DS", "job", "cluster", "replica"], "{}", board.name);
+        let own: &[&str] = if board.uid() == "laconic-replica" { &["member"] } else { &[] };
+        assert_eq!(names, [&["DS", "job", "cluster"], own].concat(), "{}", board.name);
         // With several values at once, the panels would show sums.
-        for variable in &board.variables()[1..3] {
+        for variable in &board.variables()[1..] {
             assert_eq!(
                 (&variable["multi"], &variable["includeAll"]),
                 (&false.into(), &false.into())
@@ -268,180 +321,4 @@ fn every_query_is_of_the_one_cluster_that_is_chosen() {
         assert_eq!(titles, ["Elections", "Kills"], "{}", board.name);
         assert_eq!(board.json["links"][0]["includeVars"], true, "{}", board.name);
     }
-}
-
-/// An alert's expression without its comparison.
-fn compared(expression: &str) -> &str {
-    let ends = [" <= ", " > ", " < "];
-    let sign = ends.into_iter().filter_map(|sign| Some((expression.rfind(sign)?, sign.len())));
-    match sign.max() {
-        Some((place, length)) => {
-            let limit = &expression[place + length..];
-            let is_limit = limit.parse::<f64>().is_ok() || limit.starts_with("floor(");
-            if is_limit { &expression[..place] } else { expression }
-        }
-        None => expression,
-    }
-}
-
-/// Five replicas with disks of which one is killed, and five without of which three are killed, so
-/// that the rest have no leader.
-fn scenarios() -> [Scenario; 2] {
-    let mut scenario = short_scenario();
-    (scenario.drops, scenario.mix) = (0.05, 0.5);
-    scenario.lifetime = Micros::from_seconds(32);
-    scenario.requests = 1_100;
-    scenario.max_packets *= 3;
-    let event = |kind, millis| Event { kind, at: Micros::from_millis(millis) };
-    let mut leaderless = Scenario { name: "leaderless".into(), ..scenario.clone() };
-    scenario.events = vec![event(EventKind::KillNonLeader, 2_000)];
-    leaderless.events = (0..2).map(|n| event(EventKind::KillNonLeader, 2_500 + n * 300)).collect();
-    leaderless.events.push(event(EventKind::KillLeader, 3_500));
-    [scenario, leaderless]
-}
-
-/// A program in `folder` that starts replicas with a disk each.
-fn with_disks(folder: &Path) -> PathBuf {
-    let (program, laconic) = (folder.join("with-disks"), env!("CARGO_BIN_EXE_laconic"));
-    let text = format!("#!/bin/sh\nLACONIC_DATA={folder:?} exec {laconic:?} replica \"$@\"\n");
-    fs::write(&program, text).unwrap();
-    fs::set_permissions(&program, Permissions::from_mode(0o755)).unwrap();
-    program
-}
-
-/// The leader of the first cluster.
-const LEADING: &str = "laconic_role{role=\"leader\",cluster=\"short\"} == 1";
-/// How many replicas of each cluster live at the end.
-const ALIVE: [(&str, f64); 2] = [("short", 4.0), ("leaderless", 2.0)];
-
-/// Each panel and each rule shows the first cluster correctly, beside another that has no leader.
-#[test]
-#[ignore = "needs prometheus (Debian package)"]
-fn every_panel_and_every_rule_has_finite_data_in_a_real_run_with_faults_beside_another_cluster() {
-    let bench = TempDir::new().unwrap();
-    let files = ["short", "leaderless"].map(|name| bench.path().join(format!("{name}.json")));
-    let [one, other] = &files;
-    let mut prometheus = Prometheus::start(bench.path(), &[one, other], &[RECORDED, FAST_ALERTS]);
-    let profile = bench.path().join("limited.toml");
-    let course = include_str!("../../../profiles/course.toml");
-    let budget = "[budget]\nmessages_per_commit = 9\nidle_messages_per_second = 90\n";
-    fs::write(&profile, format!("{course}\n{budget}")).unwrap();
-    let scenarios = scenarios();
-    let mut options = files.clone().map(|file| {
-        let name = file.file_stem().unwrap();
-        let folder = bench.path().join("of").join(name);
-        fs::create_dir_all(&folder).unwrap();
-        RealOptions {
-            discovery: Some(file.clone()),
-            profile: Some(profile.display().to_string()),
-            ..options(&folder)
-        }
-    });
-    options[0].program = Some(with_disks(bench.path()));
-    std::thread::scope(|scope| {
-        let runners: Vec<_> = scenarios
-            .iter()
-            .zip(&options)
-            .map(|(scenario, options)| scope.spawn(|| run(scenario, options).unwrap()))
-            .collect();
-        // By the middle of the run, everything that the dashboards show has happened.
-        std::thread::sleep(Duration::from_secs(14));
-        let all_run = || !runners.iter().any(|runner| runner.is_finished());
-        // On a busy machine the next leader comes later, or a scrape is missed. The queries take
-        // longer than the rest of a run, so all ask for the moment at which everything was seen.
-        prometheus.stand_still();
-        while all_run() && !shows_all(&prometheus) {
-            std::thread::sleep(Duration::from_millis(250));
-            prometheus.stand_still();
-        }
-        assert!(shows_all(&prometheus), "a run is over too soon");
-        assert_answers(&prometheus);
-        assert_kept_apart(&prometheus);
-        runners.into_iter().for_each(|runner| drop(runner.join().unwrap()));
-    });
-}
-
-/// Whether the first cluster has a leader, and each replica that lives has just been scraped.
-fn shows_all(prometheus: &Prometheus) -> bool {
-    let is_up = |(cluster, alive): (&str, f64)| {
-        let up = prometheus.query(&format!("sum(up{{cluster=\"{cluster}\"}})"));
-        up.first().is_some_and(|(_, count)| *count == alive)
-    };
-    // A recording rule sees a new leader up to one evaluation later.
-    let recorded = "laconic:leaders:count{cluster=\"short\"} == 1";
-    [LEADING, recorded].iter().all(|query| !prometheus.query(query).is_empty())
-        && ALIVE.into_iter().all(is_up)
-}
-
-fn assert_answers(prometheus: &Prometheus) {
-    let leading = prometheus.query(LEADING);
-    let leader = leading[0].0["replica"].as_str().unwrap().to_owned();
-    let panels: Vec<Asked> = boards().iter().flat_map(Board::queries).collect();
-    let rules = [RECORDED, FAST_ALERTS].into_iter().flat_map(rules).map(|rule| Asked {
-        title: rule.name,
-        expression: compared(&rule.expression).to_owned(),
-        legend: String::new(),
-    });
-    let asked: Vec<Asked> = panels.iter().cloned().chain(rules).collect();
-    // tests/serve/test_dashboards.py checks what only `laconic serve` has, and its members' names.
-    let needs_server = |expression: &str| {
-        let is_served =
-            |name: &String| is_of_server(name) || SERVED.iter().any(|family| family.name == name);
-        names(expression).iter().any(is_served)
-            && !expression.contains(" or ")
-            && !expression.contains(" unless ")
-    };
-    for Asked { title, expression, legend } in &asked {
-        if needs_server(expression) {
-            continue;
-        }
-        let query = Board::substituted(expression, "short", &leader);
-        let series = prometheus.query(&query);
-        let finite = series.iter().filter(|(_, value)| value.is_finite()).count();
-        assert!(finite > 0, "{title}: {query} finds {series:?}");
-        for label in legend.split("{{").skip(1).filter_map(|rest| rest.split("}}").next()) {
-            let is_there = series[0].0[label].is_string()
-                || [MEMBER_LABEL, "peer_name", "leader_name"].contains(&label);
-            assert!(is_there, "{title}: no label {label}: {series:?}");
-        }
-    }
-    // No query for the other cluster is refused, and queries for all its replicas never return the
-    // first cluster.
-    for Asked { title, expression, .. } in &panels {
-        let query = Board::substituted(expression, "leaderless", ".*");
-        for (labels, _) in prometheus.query(&query) {
-            assert_ne!(labels["cluster"], "short", "{title}: {query}");
-        }
-    }
-    println!("{} queries answered, {} of two clusters", asked.len(), panels.len());
-}
-
-fn assert_kept_apart(prometheus: &Prometheus) {
-    let value = |query: &str| {
-        let found = prometheus.query(query);
-        assert_eq!(found.len(), 1, "{query}: {found:?}");
-        found[0].1
-    };
-    let cluster = boards().into_iter().find(|board| board.uid() == "laconic-cluster").unwrap();
-    let shows = |title: &str, place: usize, name: &str| {
-        let mut asked = cluster.queries();
-        asked.retain(|asked| asked.title == title);
-        value(&Board::substituted(&asked[place].expression, name, "0003"))
-    };
-    for ((name, up), leaders) in ALIVE.into_iter().zip([1.0, 0.0]) {
-        // This must not depend on the replica that is selected.
-        assert_eq!(shows("Leaders", 0, name), leaders, "{name}");
-        assert_eq!(shows("Members", 0, name), 5.0, "{name}");
-        assert_eq!(shows("Members", 1, name), up, "{name}");
-        let of = format!("{{job=\"laconic\",cluster=\"{name}\"}}");
-        assert_eq!(value(&format!("laconic:leaders:count{of}")), leaders);
-        assert_eq!(value(&format!("laconic:members_up:count{of}")), up);
-    }
-    let firing = prometheus.query("ALERTS{alertname=\"LaconicNoLeader\",alertstate=\"firing\"}");
-    let clusters: Vec<&str> =
-        firing.iter().map(|(labels, _)| labels["cluster"].as_str().unwrap()).collect();
-    assert_eq!(clusters, ["leaderless"]);
-    let a_commit = prometheus.query("laconic:messages_per_commit:ratio_rate1m");
-    println!("messages per commit: {a_commit:?}");
-    assert!(a_commit.iter().all(|(labels, _)| labels["cluster"].is_string()), "{a_commit:?}");
 }

@@ -25,7 +25,7 @@ const MOVED: [(&str, &str); 14] = [
     ("Lag by follower", "the leader is cut off"),
     ("Waste", "5 % of messages are lost"),
     ("Resend timeouts", "5 % of messages are lost"),
-    ("Loss", "5 % of messages are lost"),
+    ("Late or lost answers", "5 % of messages are lost"),
     ("Lag", "the leader is cut off"),
     ("Results of received messages", "the leader is cut off: it rejects, and is rejected"),
     ("Requests answered", "clients are sent on"),
@@ -60,7 +60,8 @@ fn panels_that_tell_of_faults_move_in_a_run_with_these_faults() {
         assert!(titles.contains(panel), "no panel {panel}");
         for asked in asked.iter().filter(|asked| asked.title == panel) {
             // A panel about one replica is asked for all replicas.
-            let query = asked.expression.replace("=\"$replica\"", "=~\"$replica\"");
+            let query = asked.expression.replace("=\"$member\"", "=~\"$member\"");
+            let query = query.replace("$__range", "60s");
             let query = Board::substituted(&query, "short", ".+");
             let highest = prometheus.highest(&query, 60);
             println!("{panel}: {highest:?}");

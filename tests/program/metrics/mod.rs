@@ -7,6 +7,7 @@ mod faults;
 mod increase;
 mod prometheus;
 mod promtool;
+mod queries;
 mod real;
 mod rules;
 mod virtual_time;

@@ -74,7 +74,9 @@ fn every_rule_keeps_the_clusters_of_every_job_apart() {
                     let by = &expression[call + aggregation.len()..];
                     assert!(by.starts_with(" by (job, cluster"), "{name}: {expression}");
                 }
-                assert!(!expression.contains(&format!("{aggregation}(")), "{name}: {expression}");
+                let has_no_labels =
+                    expression.replace("clamp_min(", "").contains(&format!("{aggregation}("));
+                assert!(!has_no_labels, "{name}: {expression}");
             }
             for on in expression.split(" on ").skip(1) {
                 assert!(on.starts_with("(job, cluster"), "{name}: {expression}");
