@@ -97,11 +97,11 @@ families! {
     /// Every family, in the order of listings.
     FAMILIES;
     MESSAGES_SENT: Counter "laconic_messages_sent_total" [""] {"kind", "form", "cause", "peer"}
-        Always &[], "Messages sent to a peer, by kind, form (own, relay, ack, reject) and cause. \
+        Always &[], "Messages sent to a peer, by type, form (own, relay, ack, reject) and cause. \
                      A broadcast counts once per receiver.";
     MESSAGES_RECEIVED: Counter "laconic_messages_received_total" [""]
         {"kind", "form", "cause", "peer"}
-        Always &[], "Messages received from a peer, by kind, form and the sender's cause.";
+        Always &[], "Messages received from a peer, by type, form and the sender's cause.";
     SENT_BYTES: Counter "laconic_sent_bytes_total" ["bytes"] {"kind", "form", "cause", "peer"}
         Always &[], "Bytes sent to a peer. A broadcast counts once per receiver.";
     MESSAGES_HANDLED: Counter "laconic_messages_handled_total" [""] {"disposition"}
@@ -182,9 +182,9 @@ families! {
     LEASE_REMAINING: Gauge "laconic_lease_remaining_seconds" ["seconds"] {}
         Always &[], "Time left on this leader's read lease; 0 without a lease.";
     TUNING: Gauge "laconic_tuning" [""] {"knob"}
-        Always &[], "Value of each knob that is a number or a switch; times in seconds.";
+        Always &[], "Value of each setting that is a number or a switch; times in seconds.";
     TUNING_CHOICE: Gauge "laconic_tuning_choice" [""] {"knob", "choice"}
-        Always &[], "1 for the current value of each knob that is a choice.";
+        Always &[], "1 for the current value of each setting that is a choice.";
     MESSAGES_PER_COMMIT: Gauge "laconic_messages_per_commit" [""] {}
         Always &[], "Messages that this replica sent and received as leader, per acknowledged \
                      put; 0 before the first.";
