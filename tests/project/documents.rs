@@ -354,6 +354,7 @@ fn pages() -> Vec<PathBuf> {
         "docs/research",
         "profiles",
         "src/raft",
+        "tests/dashboards",
         "tests/foreign/labelled",
         "tests/model",
         "tests/mutants",
