@@ -104,13 +104,17 @@ groups:
           (sum by (job, cluster) (laconic:messages_sent:rate1m{cause=~"resend|retry"})
           or 0 * sum by (job, cluster) (laconic:messages_sent:rate1m))
           / (sum by (job, cluster) (laconic:messages_sent:rate1m) > 0)
+      # A member's counters restart together, so their sum has a rate too, which is much cheaper.
+      - record: laconic:messages_sent_and_received:sum
+        expr: >-
+          sum by (job, cluster, replica, member) (laconic_messages_sent_total)
+          + sum by (job, cluster, replica, member) (laconic_messages_received_total)
       # The share of a member's time. The time per message alone is high whenever messages are few
       # and the machine is busy, although recording then costs next to nothing.
       - record: laconic:telemetry_time:ratio_rate1m
         expr: >-
           max by (job, cluster, replica, member) (laconic_telemetry_message_seconds)
-          * (sum by (job, cluster, replica, member) (rate(laconic_messages_sent_total[1m]))
-          + sum by (job, cluster, replica, member) (rate(laconic_messages_received_total[1m])))
+          * rate(laconic:messages_sent_and_received:sum[1m])
 
   - name: laconic-disks
     rules:

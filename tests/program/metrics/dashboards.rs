@@ -159,7 +159,7 @@ fn every_query_speaks_of_what_there_is_and_every_family_is_on_a_panel() {
         }
     }
     let recorded: BTreeSet<String> = rules(RECORDED).into_iter().map(|rule| rule.name).collect();
-    assert_eq!(recorded.len(), 18, "{recorded:?}");
+    assert_eq!(recorded.len(), 19, "{recorded:?}");
     let mut shown = BTreeSet::from(ON_NO_PANEL);
     let boards = boards();
     let asked = boards.iter().flat_map(|board| [board.queries(), board.annotations()].concat());
