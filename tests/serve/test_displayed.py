@@ -22,8 +22,8 @@ def moment_when(prometheus: Prometheus, query: str) -> float:
     """Waits until `query` has a result, and returns a time at which it had one."""
 
     def moment() -> float | None:
-        # The scrapes of the last second may not be stored yet.
-        at = round(time.time() - 1, 3)
+        # A scrape has the time at which it began, and is stored up to a second later.
+        at = round(time.time() - 2, 3)
         return at if prometheus.series(query, time=at) else None
 
     return until(moment)
@@ -163,7 +163,8 @@ def test_the_shipped_setup_finds_both_kinds_of_cluster_and_links_lead_to_data(la
     }
     chart = pages["budget"].panels["Messages per second by cause"]
     means = {it["name"]: float(it["text"]) for it in chart["values"]}
-    assert [means[name] for name in chart["legend"]] == sorted(means.values(), reverse=True)
+    in_legend = [means[name.strip()] for name in chart["legend"]]
+    assert in_legend == sorted(means.values(), reverse=True)
 
 
 @pytest.mark.extended
@@ -171,7 +172,8 @@ def test_the_shipped_setup_finds_both_kinds_of_cluster_and_links_lead_to_data(la
 def test_the_panels_that_a_simulated_run_leaves_empty_say_why(lab: Lab) -> None:
     prometheus = ShippedPrometheus(lab)
     with running(lab, *SIMULATE):
-        at = moment_when(prometheus, has_committed("simple-2"))
+        all_answer = "count(laconic_replicas) == 5"
+        at = moment_when(prometheus, f"{has_committed('simple-2')} and on () {all_answer}")
     pages = follow_links(prometheus, "simple-2", at)
     disks = {"Only for members with a disk", "No syncs, or no disks", SERVED}
     assert set(pages["cluster"].empty().values()) == disks
