@@ -83,7 +83,7 @@ async function draw(page, origin, path) {
   await page.goto(origin + path);
   await page.waitForFunction(() => window.displayed?.(), null, { polling: 250 });
   await page.waitForLoadState("networkidle");
-  if (flags.png) await page.screenshot({ path: flags.png, fullPage: true });
+  if (flags.png) await page.screenshot({ path: flags.png });
   return page.evaluate(() => window.displayed());
 }
 
