@@ -33,6 +33,7 @@ class Prometheus:
         window: int = 60,
         jobs: Sequence[object] = (),
         job: str = "laconic",
+        interval: int = 1,
     ) -> None:
         """`window` replaces the minute over which the rules take rates. `jobs` are scraped too."""
         targets = {"targets": [member.metrics for member in members], "labels": {"cluster": "c"}}
@@ -41,7 +42,7 @@ class Prometheus:
             text = (DASHBOARDS / name).read_text()
             (lab.folder / name).write_text(text.replace("[1m]", f"[{window}s]"))
         config = {
-            "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
+            "global": {"scrape_interval": f"{interval}s", "evaluation_interval": "1s"},
             "rule_files": rules,
             "scrape_configs": [{"job_name": job, "static_configs": [targets]}, *jobs],
         }

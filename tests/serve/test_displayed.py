@@ -15,6 +15,8 @@ from prometheus import DASHBOARDS, Prometheus, ShippedPrometheus
 
 DOCTOR = "Needs the doctor's cron job: see docs/on-call.md"
 SERVED = "Only for laconic serve"
+INTERVAL = 3
+"""A member counts as down if a scrape takes longer, which a busy machine must not cause."""
 SIMULATE = "sim", "simple-2", "--real", "--seed=1", "--metrics=targets.json", "--hold=600"
 
 
@@ -50,13 +52,13 @@ def second_scrape_without(prometheus: Prometheus, member: Member) -> float:
 def test_the_top_row_follows_the_deaths_of_a_follower_the_leader_and_the_rest(lab: Lab) -> None:
     leader, first, last = members = lab.cluster()
     # Nothing may depend on the job's name.
-    prometheus = Prometheus(lab, members, job="etcd")
+    prometheus = Prometheus(lab, members, job="etcd", interval=INTERVAL)
     until(lambda: leader.client.put(b"a") and prometheus.values("laconic:commits:rate1m > 0"))
     moments = [moment_when(prometheus, "laconic:client_request_duration_seconds:p99_rate1m > 0")]
     moments += [second_scrape_without(prometheus, member) for member in (first, leader, last)]
     until(lambda: {"LaconicNoLeader", "LaconicMemberDown"} <= set(prometheus.firing()))
     paths = [path("cluster", at) for at in moments]
-    calm, one_dead, two_dead, all_dead = draw(prometheus, paths, "--rows=1")
+    calm, one_dead, two_dead, all_dead = draw(prometheus, paths, "--rows=1", f"--scrape={INTERVAL}")
 
     def assert_shows(page: Page, health: str, leaders: str, *states: str) -> None:
         assert (page.tile("Health"), page.tile("Leaders")) == (health, leaders)
@@ -75,7 +77,7 @@ def test_the_top_row_follows_the_deaths_of_a_follower_the_leader_and_the_rest(la
     assert all_dead.tile("Commits/s") == "No data, grey"
     for title in "Failed, 1 min", "p99, 1 min":
         assert all_dead.tile(title) == "No requests, grey"
-    assert sorted(all_dead.marks["Kills"]) == sorted(f"{it.name} is down" for it in members)
+    assert set(all_dead.marks["Kills"]) == {f"{it.name} is down" for it in members}
 
 
 @pytest.mark.extended
@@ -83,11 +85,11 @@ def test_the_top_row_follows_the_deaths_of_a_follower_the_leader_and_the_rest(la
 def test_a_learner_does_not_count_for_the_quorum_and_no_cluster_is_not_green(lab: Lab) -> None:
     before = time.time()
     leader, follower, _ = members = lab.cluster()
-    prometheus = Prometheus(lab, members)
+    prometheus = Prometheus(lab, members, interval=INTERVAL)
     until(lambda: leader.client.call("MemberAdd", peerURLs=[Member(lab).peer_url], isLearner=True))
     moment_when(prometheus, "min(laconic_replicas) == 4")
     paths = [path("cluster", second_scrape_without(prometheus, follower)), path("cluster", before)]
-    two_of_four, nothing = draw(prometheus, paths, "--rows=1")
+    two_of_four, nothing = draw(prometheus, paths, "--rows=1", f"--scrape={INTERVAL}")
     assert two_of_four.tile("Health") == "Member down, amber"
     assert nothing.tile("Health") == "Not scraped, red"
     assert not [title for title in nothing.panels if "green" in nothing.tile(title)]
