@@ -652,7 +652,7 @@ fn perfetto_takes_a_members_own_file_and_the_merged_trace() {
         assert!(merged.contains(row), "{merged}");
     }
     let own = in_perfetto(&folder.path().join("data/traces/m2.json"))["rows"].to_string();
-    assert!(own.starts_with(r#"["m2, process "#) && own.contains(" append (replicate) "), "{own}");
+    assert!(own.contains(" append (replicate) "), "{own}");
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The events in a member's Chrome trace, one on each line.
 //!
-//! Spans are asynchronous events of the member's process. Two kinds of metadata, which viewers
+//! Spans are asynchronous events. Two kinds of metadata, which viewers
 //! ignore, have what `laconic trace` needs to merge the files of a cluster.
 
 use std::collections::HashMap;
@@ -55,7 +55,7 @@ struct Root {
     open_spans: usize,
 }
 
-/// Rewrites the library's events, so that a viewer labels them with their member and their type.
+/// Rewrites the library's events, so that a viewer labels each message with its type.
 #[derive(Default)]
 pub struct Relabeller {
     roots: HashMap<u64, Root>,
@@ -66,17 +66,14 @@ impl Relabeller {
     /// The events that replace one end of a span.
     pub fn relabel(&mut self, mut event: Value) -> Vec<Value> {
         let begins = event["ph"] == "b";
-        let id = event.as_object_mut().and_then(|keys| keys.remove("id")?.as_u64());
-        let serial = self.serial_of(id.unwrap_or_default(), begins);
-        // With a global ID, Perfetto would not show the span under its process.
-        event["id2"] = json!({"local": format!("{serial:#x}")});
+        event["id"] = self.serial_of(event["id"].as_u64().unwrap_or_default(), begins).into();
         event["pid"] = process::id().into();
         let name = event["name"].as_str().unwrap_or_default();
         let Some(label) = message_label(name, &event["args"]) else { return vec![event] };
         // The names of spans are promised, so the label gets a slice of its own around the span.
         let around = json!({
             "ph": event["ph"], "name": label, "cat": MESSAGE, "ts": event["ts"],
-            "pid": event["pid"], "tid": event["tid"], "id2": event["id2"],
+            "pid": event["pid"], "tid": event["tid"], "id": event["id"],
         });
         if begins { vec![around, event] } else { vec![event, around] }
     }

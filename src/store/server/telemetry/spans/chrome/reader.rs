@@ -41,9 +41,8 @@ struct Event {
     cat: String,
     #[serde(default)]
     ts: f64,
-    /// Version 0.3.0 wrote `id`.
-    #[serde(default, alias = "id")]
-    id2: Value,
+    #[serde(default)]
+    id: Value,
     #[serde(default)]
     args: Value,
 }
@@ -116,7 +115,7 @@ impl MemberTrace {
         match event.ph.as_str() {
             "M" if event.name == RECORDS => self.add_records(&event.args)?,
             _ if event.cat == MESSAGE => {}
-            "b" => trees.entry(event.id2).or_default().open.push((event.name, at_ns)),
+            "b" => trees.entry(event.id).or_default().open.push((event.name, at_ns)),
             "e" => self.close(event, at_ns, trees),
             _ => {}
         }
@@ -125,7 +124,7 @@ impl MemberTrace {
 
     fn close(&mut self, event: Event, at_ns: u64, trees: &mut HashMap<Value, Tree>) {
         // The span may have begun in the file before this one.
-        let Some(tree) = trees.get_mut(&event.id2) else { return };
+        let Some(tree) = trees.get_mut(&event.id) else { return };
         let Some(place) = tree.open.iter().rposition(|(name, _)| *name == event.name) else {
             return;
         };
@@ -133,7 +132,7 @@ impl MemberTrace {
         let name = message_label(&name, &event.args).unwrap_or(name);
         tree.closed.push(ClosedSpan { name, fields: event.args, time: began_ns..at_ns });
         if tree.open.is_empty() {
-            self.spans.extend(trees.remove(&event.id2).map(|tree| tree.closed));
+            self.spans.extend(trees.remove(&event.id).map(|tree| tree.closed));
         }
     }
 
