@@ -1,17 +1,20 @@
-# `make` builds ./laconic as `cargo build --release` does, and a copy with the name that the course expects.
+# `make` builds ./laconic and ./4730kvstore, optimised. `make 4730kvstore` builds only the course's
+# replica, which is much quicker.
 
 .PHONY: all install dist test check bench clean
 
-all: 4730kvstore
-
 # A profile of Cargo.toml. Cargo calls the folder of `dev` debug.
 PROFILE = release
-program = target/$(PROFILE:dev=debug)/laconic
+built = target/$(PROFILE:dev=debug)
+
+# One call of cargo builds both programs, so that they share their crates.
+all:
+	cargo build --profile $(PROFILE) --locked
+	cp -f $(built)/laconic $(built)/4730kvstore .
 
 4730kvstore: FORCE
-	cargo build --profile $(PROFILE) --locked
-	cp -f $(program) $@
-	cp -f $(program) laconic
+	cargo build --profile $(PROFILE) --locked --package laconic-process
+	cp -f $(built)/$@ .
 
 FORCE:
 
@@ -19,7 +22,7 @@ FORCE:
 PREFIX ?= /usr/local
 
 install: all
-	deploy/install $(program) $(DESTDIR)$(PREFIX)
+	deploy/install laconic $(DESTDIR)$(PREFIX)
 
 # Archives and Debian packages with the same files, for x86-64 and Arm, in target/dist.
 dist:
