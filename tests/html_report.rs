@@ -67,7 +67,7 @@ impl Runs {
 
     /// The output of `laconic budget` for the runs, in a format.
     fn told(&self, format: &str) -> String {
-        let mut arguments = vec!["budget", "--format", format];
+        let mut arguments = vec!["budget", "--full", "--format", format];
         arguments.extend(self.paths.iter().map(|path| path.to_str().unwrap()));
         laconic(&arguments).1
     }

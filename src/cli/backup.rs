@@ -9,7 +9,7 @@ use clap::Args;
 use super::endpoints::{Endpoints, parse_period};
 use super::failure::{ExitStatus, Failure};
 
-/// Save a backup in a folder, check it, and keep the last few
+/// Save a backup of a served cluster, check it, and keep the last few
 #[derive(Args)]
 #[command(after_help = "\
 Example:

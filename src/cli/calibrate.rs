@@ -31,7 +31,7 @@ const SYNCS: usize = 500;
 const BATCH_BYTES: usize = 4 << 10;
 const BATCHES: &str = "batches";
 
-/// Measure this machine's delays for use in virtual runs (takes two minutes)
+/// Measure this machine's delays for simulated runs (takes two minutes)
 #[derive(Args)]
 #[command(after_help = "\
 Examples:

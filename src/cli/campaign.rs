@@ -24,7 +24,7 @@ use super::shard::{AskedShard, parse_shard, shard_of};
 use super::sim::parse_seed;
 use progress::{Bar, Printed};
 
-/// Search for bugs in thousands of random clusters with random faults
+/// Search for bugs in thousands of simulated runs with random faults
 #[derive(Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 #[command(after_help = "\

@@ -24,7 +24,7 @@ const MEMBERS: u16 = 3;
 /// A member needs up to 6 s to answer its last requests and to transfer leadership.
 const STOP_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// Run three durable members with etcd's v3 API on this machine
+/// Start a served cluster of three members on this machine
 #[derive(Args)]
 #[command(after_help = "\
 The members listen on loopback. Ctrl-C stops them, and the same command

@@ -10,7 +10,7 @@ use super::failure::{ExitStatus, Failure};
 pub use engines::machine;
 pub(super) use profiles::load_scenarios;
 
-/// Compare profiles, or compare virtual runs with real ones
+/// Compare profiles over many simulated runs, or virtual time with real processes
 #[derive(Args)]
 #[command(after_help = "\
 Examples:

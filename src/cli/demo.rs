@@ -8,7 +8,7 @@ use clap::{Args, value_parser};
 #[cfg(not(feature = "serve"))]
 use super::failure::{ExitStatus, Failure};
 
-/// See within a minute how Laconic explains an incident
+/// See within a minute how a served cluster explains an incident
 #[derive(Args)]
 #[command(after_help = "\
 It starts three members on loopback, under a load like that of Kubernetes. Then

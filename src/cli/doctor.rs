@@ -8,7 +8,7 @@ use super::endpoints::Endpoints;
 use super::failure::{ExitStatus, Failure};
 use super::period::PeriodFlags;
 
-/// Say whether a cluster's clients are hurt, since when, by what, and what to do
+/// Say what is wrong with a served cluster, since when, and what to do
 #[derive(Args)]
 #[command(after_help = "\
 It answers at once, from what the members remember of the last week. By default

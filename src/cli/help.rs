@@ -1,17 +1,16 @@
-//! The list of commands in `laconic --help`, grouped by reader as in the README.
+//! The list of commands in `laconic --help`, grouped by task as in the README.
 
 use clap::Command;
 
 /// Each heading, and its commands.
-const GROUPS: [(&str, &str); 5] = [
-    ("Run a cluster", "demo cluster serve move backup limit doctor console top"),
-    (
-        "Take or teach the course",
-        "lab sim list replica members hand-over profiles compare tune whatif",
-    ),
-    ("Profile Laconic or another program", "budget trace postmortem records import lexicon watch"),
-    ("Change Laconic", "campaign calibrate"),
-    ("Install it", "completions man"),
+const GROUPS: [(&str, &str); 7] = [
+    ("Simulate", "sim list lab"),
+    ("Profile the messages", "budget trace postmortem records top"),
+    ("Find better settings", "profiles whatif compare tune"),
+    ("Serve a cluster with etcd's API", "demo cluster serve doctor console limit backup move"),
+    ("Run the course's replica", "replica members hand-over"),
+    ("Profile another Raft program", "import lexicon watch"),
+    ("Change or install Laconic", "campaign calibrate completions man"),
 ];
 
 /// Makes the help of `program` group its commands. clap has only one list, so each group is the

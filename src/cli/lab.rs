@@ -6,7 +6,7 @@ use clap::Args;
 
 use super::failure::{ExitStatus, Failure};
 
-/// Change knobs and watch a simulated cluster in your browser
+/// Watch a simulated run in your browser, and change its settings
 #[derive(Args)]
 #[command(after_help = "\
 Examples:
@@ -55,14 +55,13 @@ pub fn run(arguments: &LabArguments) -> Result<ExitStatus, Failure> {
 /// The run in `folder`.
 #[cfg(feature = "lab")]
 fn kept(folder: &std::path::Path) -> Result<laconic_lab::Kept, Failure> {
-    use laconic_budget::read_run;
-    use laconic_records::archive::{RunRecords, read_history};
+    use laconic_records::archive::RunRecords;
 
     let report = super::budget::analyse(folder)?;
-    let records = RunRecords::open(folder).map_err(Failure::input)?.collect();
-    let requests = read_history(folder).unwrap_or_default();
-    let mut run = read_run(folder).map_err(Failure::input)?;
-    let scenario = run["scenario"].take();
-    let outcome = run["outcome"].take();
+    let run = super::saved_run::SavedRun::open(folder)?;
+    let records = run.complete(&mut RunRecords::open(folder).map_err(Failure::input)?).collect();
+    let requests = run.requests().unwrap_or_default();
+    let scenario = run.json()["scenario"].clone();
+    let outcome = run.json()["outcome"].clone();
     Ok(laconic_lab::Kept { report, records, requests, scenario, outcome })
 }

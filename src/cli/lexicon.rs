@@ -8,7 +8,7 @@ use super::failure::{ExitStatus, Failure};
 use super::import::course::suggest_for;
 use super::output::print;
 
-/// Describe how another program encodes Raft's messages
+/// Describe which JSON fields carry Raft's messages in another course replica
 #[derive(Args)]
 pub struct LexiconArguments {
     #[command(subcommand)]

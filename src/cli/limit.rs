@@ -8,7 +8,7 @@ use super::endpoints::Endpoints;
 #[cfg(not(feature = "serve"))]
 use super::failure::{ExitStatus, Failure};
 
-/// Set, list or remove the limits on what a key prefix may use
+/// Limit what a key prefix may use in a served cluster
 #[derive(Args)]
 #[command(after_help = "\
 Examples:

@@ -9,7 +9,7 @@ use serde_json::json;
 use super::failure::{ExitStatus, Failure};
 use super::output::print;
 
-/// List the built-in scenarios and profiles
+/// List the scenarios and profiles that a simulated run can use
 #[derive(Args)]
 #[command(after_help = "\
 Examples:

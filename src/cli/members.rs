@@ -9,7 +9,7 @@ use laconic_records::Address;
 use super::failure::{ExitStatus, Failure};
 use super::output;
 
-/// List the members of a running cluster, or remove one
+/// List or remove the course's replicas, through a replica's data folder
 #[derive(Args)]
 #[command(after_help = "\
 Contacts any one replica that runs on this machine with `--data`. A removed
@@ -28,7 +28,7 @@ pub struct MembersArguments {
     remove: Option<Address>,
 }
 
-/// Transfer leadership to another replica
+/// Transfer leadership between the course's replicas, through a data folder
 #[derive(Args)]
 #[command(after_help = "\
 Contacts a replica that runs on this machine with `--data`. A follower only

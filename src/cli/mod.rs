@@ -31,6 +31,7 @@ mod period;
 mod postmortem;
 mod profiles;
 mod records;
+mod saved_run;
 mod serve;
 mod shard;
 mod sim;
@@ -54,18 +55,23 @@ pub use failure::{ExitStatus, Failure};
 #[command(
     name = "laconic",
     version = concat!(env!("CARGO_PKG_VERSION"), " (commit ", env!("LACONIC_COMMIT"), ")"),
-    about = "A Raft key-value store with etcd's API that knows why it sent each message",
+    about = "A Raft key-value store that counts and explains every message that it sends",
     after_help = "\
 Examples:
-  laconic demo --open             a cluster, two incidents, and their causes
-  laconic cluster data            three members on loopback, for any etcd client
-  laconic doctor --endpoints URL  what is wrong, since when, and who causes it
-  laconic list                    the built-in scenarios and profiles
-  laconic sim simple-2            one scenario in virtual time, and its messages
-  laconic sim all --repeat 20     the course's seventeen, 20 seeds each
-  laconic sim simple-2 --out run  save the run, then: laconic budget run
-  laconic trace run -o x.json     the same as arrows and slices, for Perfetto
-  laconic tune simple-2           search for a better profile
+  laconic sim simple-2 --out run             simulate a run, and save it
+  laconic budget run                         its message-count report
+  laconic trace run -o trace.json            its trace, for ui.perfetto.dev
+  laconic budget run --save-profile my.toml  the report's advice as settings
+  laconic sim simple-2 --profile my.toml     try those settings
+  laconic cluster data                       serve three members on loopback
+  laconic doctor --endpoints localhost:2379  what is wrong with them, and why
+
+To improve settings, begin with `budget --save-profile`, and check the result
+with `budget diff`. `whatif` tries a single change, `compare` measures profiles
+on many seeds, and `tune` searches for changes that no report suggests.
+
+Members and `sim --real` serve metrics for Prometheus. dashboards/README.md
+says how to see them in Grafana.
 
 Exit status: 0 success, 1 a check failed, 2 bad input or usage, 3 only a budget
 exceeded, 4 the environment failed (port, child, disk), 130 interrupted."
@@ -109,7 +115,7 @@ enum Command {
     Replica(ReplicaArguments),
 }
 
-/// Run one replica (also available as 4730kvstore)
+/// Run one replica for a simulated run, as 4730kvstore does
 #[derive(Args)]
 #[command(after_help = "\
 Environment (nothing set: no files, only warnings printed, profile course):

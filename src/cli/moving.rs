@@ -9,7 +9,7 @@ use super::endpoints::{Endpoints, parse_period};
 #[cfg(not(feature = "serve"))]
 use super::failure::{ExitStatus, Failure};
 
-/// Check and take the steps of a move from etcd, or back
+/// Migrate an etcd cluster to a served cluster, or back
 #[derive(Args)]
 #[command(after_help = "\
 The script laconic-move takes all steps on all machines:

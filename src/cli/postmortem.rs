@@ -19,7 +19,7 @@ use super::names::names_in;
 use super::output::{complain, print};
 use from_records::{Recovered, collect};
 
-/// Analyse a cluster's last failure: leader, logs, and messages and requests in flight
+/// Explain the last failure of a simulated run or a served cluster
 #[derive(Args)]
 #[command(after_help = "\
 If simulator.bin is next to the boxes, the failure is the last time a replica

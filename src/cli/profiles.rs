@@ -8,7 +8,7 @@ use serde_json::json;
 use super::failure::{ExitStatus, Failure};
 use super::output::{print, print_styled};
 
-/// Explain the built-in profiles, or show one in full
+/// Explain the profiles, which are the sets of settings for a simulated run
 #[derive(Args)]
 #[command(args_conflicts_with_subcommands = true)]
 #[command(after_help = "\
@@ -22,6 +22,9 @@ value, reason, from: the profile that sets it).")]
 pub struct ProfilesArguments {
     #[command(subcommand)]
     command: Option<ProfilesCommand>,
+    /// Print this profile in full, as `show` does
+    #[arg(value_name = "PROFILE")]
+    profile: Option<String>,
     /// Print a list of JSON objects
     #[arg(long)]
     json: bool,
@@ -53,9 +56,10 @@ struct ShowArguments {
 /// Explains.
 pub fn run(arguments: &ProfilesArguments) -> Result<ExitStatus, Failure> {
     if let Some(ProfilesCommand::Show(show)) = &arguments.command {
-        let profile = explain(&show.profile).map_err(Failure::input)?;
-        print(&if show.json { format!("{}\n", json!(profile)) } else { profile.toml() })?;
-        return Ok(ExitStatus::Good);
+        return print_one(&show.profile, show.json);
+    }
+    if let Some(name) = &arguments.profile {
+        return print_one(name, arguments.json);
     }
     let profiles = built_in()?;
     if arguments.json {
@@ -64,6 +68,12 @@ pub fn run(arguments: &ProfilesArguments) -> Result<ExitStatus, Failure> {
         let blocks: Vec<Block> = profiles.iter().flat_map(explained).collect();
         print_styled(&text(&blocks))?;
     }
+    Ok(ExitStatus::Good)
+}
+
+fn print_one(name: &str, as_json: bool) -> Result<ExitStatus, Failure> {
+    let profile = explain(name).map_err(Failure::input)?;
+    print(&if as_json { format!("{}\n", json!(profile)) } else { profile.toml() })?;
     Ok(ExitStatus::Good)
 }
 
@@ -82,7 +92,7 @@ fn explained(profile: &ExplainedProfile) -> Vec<Block> {
     match &profile.base {
         None => {
             let count = profile.knobs.len();
-            let words = format!("It sets all {count} knobs, and is the base of the others.");
+            let words = format!("It sets all {count} settings, and is the base of the others.");
             blocks.push(Block::Paragraph(words));
         }
         Some(base) => {

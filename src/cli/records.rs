@@ -3,22 +3,23 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
-use laconic_budget::{RunInfo, read_run};
+use laconic_budget::RunInfo;
 use laconic_foreign::log::{self, Line, Request};
 use laconic_foreign::observe::LogExporter;
 use laconic_instruments::metrics::KeptMetrics;
 use laconic_raft::Micros;
 use laconic_records::Sink;
-use laconic_records::archive::{RunFiles, RunRecords, read_history};
+use laconic_records::archive::{RunFiles, RunRecords};
 
 use super::failure::{ExitStatus, Failure};
 use super::names::{named, names_in};
 use super::output::{complain, print};
+use super::saved_run::SavedRun;
 
 /// Lines are printed in pieces of about this many bytes.
 const CHUNK_BYTES: usize = 1 << 16;
 
-/// Print the records of a run in time order, as JSON lines or text
+/// Print the raw records of a simulated run, as JSON lines or text
 #[derive(Args)]
 #[command(after_help = "\
 Each line is an object: at_us (microseconds since the start of the run), source
@@ -112,27 +113,29 @@ pub fn run(arguments: &RecordsArguments) -> Result<ExitStatus, Failure> {
     Ok(if records.problems().is_empty() { ExitStatus::Good } else { ExitStatus::BadInput })
 }
 
+fn info_of(run: &Path, saved: &SavedRun) -> Result<RunInfo, Failure> {
+    let info = RunInfo::from_json(saved.json());
+    info.map_err(|reason| Failure::input_at(&run.join("run.json"), reason))
+}
+
 /// Prints the metrics computed from the records.
 fn print_metrics(run: &Path, records: &mut RunRecords) -> Result<(), Failure> {
-    let described = read_run(run).map_err(Failure::input)?;
-    let is_ours = described["outcome"]["foreign"] != true;
-    let info = RunInfo::from_json(&described).map_err(|reason| {
-        Failure::input(format!("{}: {reason}", run.join("run.json").display()))
-    })?;
-    let mut metrics = KeptMetrics::new(info, is_ours);
-    records.for_each(|record| metrics.record(&record));
+    let saved = SavedRun::open(run)?;
+    let is_ours = saved.json()["outcome"]["foreign"] != true;
+    let mut metrics = KeptMetrics::new(info_of(run, &saved)?, is_ours);
+    saved.complete(records).for_each(|record| metrics.record(&record));
     print(&metrics.finish())
 }
 
 /// Prints the run as a message log: its clients' requests, then all that happened, in time order.
 fn print_message_log(run: &Path, records: &mut RunRecords) -> Result<(), Failure> {
-    let replicas = RunFiles::of(run).map_err(Failure::input)?.map(|files| files.replicas);
-    let replicas = replicas.ok_or_else(|| {
-        Failure::input(format!("{}: needs run.json, which lists the replicas", run.display()))
-    })?;
-    let described = read_run(run).map_err(Failure::input)?;
-    print(&(log::header(replicas, described) + "\n"))?;
-    let requests = read_history(run).map_err(Failure::input)?;
+    let saved = SavedRun::open(run)?;
+    let replicas = match RunFiles::of(run).map_err(Failure::input)? {
+        Some(files) => files.replicas,
+        None => info_of(run, &saved)?.replicas,
+    };
+    print(&(log::header(replicas, saved.json().clone()) + "\n"))?;
+    let requests = saved.requests().map_err(Failure::input)?;
     let mut requests = requests.iter().map(Request::of_client).peekable();
     let mut exporter = LogExporter::new(replicas);
     let mut lines = Vec::new();
@@ -149,7 +152,7 @@ fn print_message_log(run: &Path, records: &mut RunRecords) -> Result<(), Failure
         }
         if text.len() >= CHUNK_BYTES { print(&std::mem::take(text)) } else { Ok(()) }
     };
-    for record in records.by_ref() {
+    for record in saved.complete(records) {
         exporter.record(&record, &mut lines);
         tell(&mut lines, &mut text, record.at)?;
     }

@@ -4,7 +4,7 @@ use clap::Args;
 
 use super::failure::{ExitStatus, Failure};
 
-/// Run one member of a cluster with etcd's v3 API
+/// Run one member of a served cluster, with etcd's flags
 #[derive(Args)]
 #[command(disable_help_flag = cfg!(feature = "serve"), after_help = "\
 Example:

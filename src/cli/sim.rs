@@ -126,22 +126,22 @@ fn print_result(arguments: &SimArguments, done: &Done) -> Result<ExitStatus, Fai
     })
 }
 
-/// The files that the single run has written, in one line; empty if there are none.
+/// The files that the single run has written, each with how to open it.
 fn written(arguments: &SimArguments) -> String {
-    let show = |path: &PathBuf| path.display().to_string();
     let kept = |out: &PathBuf| {
         let folder = shell_word(&out.to_string_lossy());
         format!("{} (next: laconic budget {folder})", out.display())
     };
-    let drawn = |path: &PathBuf| format!("{} (for ui.perfetto.dev)", path.display());
-    let parts = [
+    let with_use = |path: &Option<PathBuf>, words: &str| {
+        path.as_ref().map(|path| format!("{} ({words})", path.display()))
+    };
+    let files = [
         arguments.out.as_ref().map(kept),
-        arguments.report.as_ref().map(show),
-        arguments.trace.as_ref().map(drawn),
-        arguments.open_metrics.as_ref().map(show),
+        with_use(&arguments.report, "open it in a browser"),
+        with_use(&arguments.trace, "open it at https://ui.perfetto.dev"),
+        with_use(&arguments.open_metrics, "for Prometheus"),
     ];
-    let parts: Vec<String> = parts.into_iter().flatten().collect();
-    if parts.is_empty() { String::new() } else { format!("Written: {}\n", parts.join(", ")) }
+    files.into_iter().flatten().map(|file| format!("Written: {file}\n")).collect()
 }
 
 /// Whether there are several scenarios.

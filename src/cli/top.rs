@@ -8,7 +8,7 @@ use super::endpoints::Endpoints;
 #[cfg(not(feature = "top"))]
 use super::failure::{ExitStatus, Failure};
 
-/// Watch a running cluster in the terminal
+/// Watch a served cluster, or a simulated run with --real, in the terminal
 #[derive(Args)]
 #[command(after_help = "\
 Asks each replica for /metrics and /status at each interval; q or Escape quits,

@@ -21,7 +21,7 @@ use super::output::{check_files, check_folder, print, print_styled, progress_bar
 use super::shard::{AskedShard, parse_shard, shard_of};
 use super::sim::parse_seed;
 
-/// Search for better knob values with thousands of runs in virtual time
+/// Search for better settings with thousands of simulated runs
 #[derive(Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 #[command(after_help = "\

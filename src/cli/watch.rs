@@ -21,7 +21,7 @@ use super::output::print;
 /// Unencrypted members send a readable message within this time, in microseconds.
 const ENCRYPTED_US: u64 = 500_000;
 
-/// Watch the messages of another program's cluster live
+/// Capture the packets between etcd's members, and count their messages live
 #[derive(Args)]
 pub struct WatchArguments {
     #[command(subcommand)]

@@ -11,12 +11,12 @@ use laconic_sim::virtual_time::Retuning;
 use laconic_util::nearest::did_you_mean;
 use serde_json::{Value, json};
 
-use super::budget::{DiffFormat, DifferenceForm, check_output, experiment_of};
+use super::budget::{DiffFormat, DifferenceForm, check_beside_runs, experiment_of};
 use super::failure::{ExitStatus, Failure};
 use super::output::print_styled;
 use super::trace::parse_moment;
 
-/// Replay a saved run with different knobs from a given time on
+/// Replay a simulated run with other settings from a given time on
 #[derive(Args)]
 #[command(after_help = "\
 Examples:
@@ -25,22 +25,22 @@ Examples:
   laconic whatif run --at 12.5 --set fan_out=chain --set lag_most_entries=128 \\
     --format html -o whatif.html
 
-The run is repeated in virtual time with its scenario, seed and knobs, and must
-match the saved records up to the given time. It is then repeated again, and all
-live replicas get the new knobs at that time. The output is the difference, as
-in laconic budget diff. The HTML page shows both space-time diagrams from that
-time on. Both runs use the floors of the original knobs.
+The run is repeated in virtual time with its scenario, seed and settings, and
+must match the saved records up to the given time. It is then repeated again,
+and all live replicas get the new settings at that time. The output is the
+difference, as in laconic budget diff. The HTML page shows both space-time
+diagrams from that time on. Both runs use the minimums of the original settings.
 
-Exit status: 0 success; 1 if the new knobs make a check fail; 2 bad input or
+Exit status: 0 success; 1 if the new settings make a check fail; 2 bad input or
 usage, or a run that cannot be repeated.")]
 pub struct WhatifArguments {
     /// The folder of a virtual run from `laconic sim ... --out`
     run: PathBuf,
-    /// When to change the knobs, in seconds of the run, such as 12.5 or 12.5s
+    /// When to change the settings, in seconds of the run, such as 12.5 or 12.5s
     #[arg(long, value_name = "T", value_parser = parse_seconds)]
     at: Micros,
-    /// A knob and its value from then on; can be given several times
-    #[arg(long, required = true, value_name = "KNOB=VALUE", value_parser = parse_knob)]
+    /// A setting and its value from then on; can be given several times
+    #[arg(long, required = true, value_name = "SETTING=VALUE", value_parser = parse_knob)]
     set: Vec<(String, Value)>,
     #[command(flatten)]
     form: DifferenceForm,
@@ -51,15 +51,17 @@ fn parse_seconds(text: &str) -> Result<Micros, String> {
     parse_moment(text.strip_suffix('s').unwrap_or(text))
 }
 
-/// `KNOB=VALUE`: a number, true, false or a word.
+/// `SETTING=VALUE`: a number, true, false or a word.
 fn parse_knob(text: &str) -> Result<(String, Value), String> {
-    let (name, value) = text.split_once('=').ok_or("must be KNOB=VALUE, as in linger_us=2000")?;
+    let (name, value) =
+        text.split_once('=').ok_or("must be SETTING=VALUE, as in linger_us=2000")?;
     Ok((name.to_owned(), written(value)))
 }
 
 /// Forks the run.
 pub fn run(arguments: &WhatifArguments) -> Result<ExitStatus, Failure> {
-    check_output(arguments.form.output.as_deref(), std::slice::from_ref(&arguments.run))?;
+    let output = arguments.form.output.as_deref();
+    check_beside_runs(output.as_slice(), std::slice::from_ref(&arguments.run))?;
     let folder = arguments.run.display();
     let (experiment, facts) = experiment_of(&arguments.run, 1)?;
     if facts.engine != "virtual" {
@@ -108,7 +110,7 @@ fn turned(tuning: &Tuning, set: &[(String, Value)]) -> Result<Tuning, Failure> {
     for (name, _) in set {
         if known.get(name).is_none() {
             let hint = did_you_mean(name, names());
-            return Err(Failure::input(format!("--set: no knob is called {name}{hint}")));
+            return Err(Failure::input(format!("--set: no setting is called {name}{hint}")));
         }
     }
     let knobs = set.iter().map(|(name, value)| (name.as_str(), value));
@@ -130,7 +132,7 @@ fn heading(arguments: &WhatifArguments) -> Vec<Block> {
     vec![
         Block::Heading(format!("{run}, and from {at} s on {}", describe_knobs(arguments))),
         Block::Paragraph(
-            "Before: the original run. After: the same run with these knobs.".to_owned(),
+            "Before: the original run. After: the same run with these settings.".to_owned(),
         ),
     ]
 }

@@ -249,7 +249,7 @@ mod tests {
             ("requests=1000000000", "scenario: requests: must be"),
             ("requests=100000", "at most 20000 requests"),
             ("lifetime=100000", "at most 1200 simulated seconds"),
-            ("set.linger=5", "no knob is called linger"),
+            ("set.linger=5", "no setting is called linger"),
             ("set.linger_us=soon", "linger_us: invalid type"),
             ("set.chain_length=11", "chain_length: must be 0 to 10, is 11"),
             ("then.linger_us=5", "then: needs from"),

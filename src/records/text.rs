@@ -73,8 +73,8 @@ impl fmt::Display for Fact {
                 let (knob, reason) = (knob.name(), reason.name());
                 write!(f, "turns {knob} from {before} to {after}: {reason}, {measured}")
             }
-            Fact::Retuned { knobs: 1 } => write!(f, "is retuned: 1 knob"),
-            Fact::Retuned { knobs } => write!(f, "is retuned: {knobs} knobs"),
+            Fact::Retuned { knobs: 1 } => write!(f, "is retuned: 1 setting"),
+            Fact::Retuned { knobs } => write!(f, "is retuned: {knobs} settings"),
             Fact::Began { life, term, last } => {
                 write!(f, "starts incarnation {life}: term {term}, log through {last}")
             }

@@ -44,6 +44,17 @@ pub fn counted(value: u64, one: &str, many: &str) -> String {
     format!("{} {}", count(value), if value == 1 { one } else { many })
 }
 
+/// The message for the check `name` if it has passed. The name itself is promised in JSON.
+pub fn passed_check(name: &str) -> &str {
+    match name {
+        "each put's ok came after f others had recorded it" => {
+            "a majority had each put before its ok"
+        }
+        "the books balance" => "the message counts add up",
+        other => other,
+    }
+}
+
 /// The message for a failure of the check `name`.
 pub fn failed_check(name: &str) -> &str {
     match name {

@@ -106,7 +106,7 @@ fn every_help_has_examples_and_fits_a_terminal() {
     }
     let narrow = workdir.command("--help").env("COLUMNS", "40").output().unwrap();
     let narrow = String::from_utf8(narrow.stdout).unwrap();
-    assert!(narrow.contains("  laconic list"), "{narrow}");
+    assert!(narrow.contains("  laconic budget run"), "{narrow}");
     assert_eq!(narrow.lines().find(|line| line.chars().count() > 40), None);
     let sim = workdir.run("sim --help").out;
     for key in KEYS {
@@ -271,11 +271,12 @@ fn a_record_file_that_is_missing_is_named_by_every_reader() {
 }
 
 #[test]
-fn written_files_are_named_in_one_line() {
+fn written_files_are_named_with_how_to_open_them() {
     let workdir = Workdir::new();
     let done = workdir.run("sim simple-1 --seed 1 --out run --report r.html --trace t.json");
-    let wanted = "Written: run (next: laconic budget run), r.html, t.json (for ui.perfetto.dev)";
-    assert_eq!(done.out.lines().last(), Some(wanted));
+    let wanted = "Written: run (next: laconic budget run)\nWritten: r.html (open it in a browser)\n\
+                  Written: t.json (open it at https://ui.perfetto.dev)\n";
+    assert!(done.out.ends_with(wanted), "{}", done.out);
     assert!(!workdir.run("sim simple-1 --seed 1").out.contains("Written"));
     assert!(!workdir.run("sim simple-1 --seed 1 --out run --force --json").out.contains("Written"));
     let several = workdir.run("sim simple-1 --seed 1 --repeat 2 --out many").out;
@@ -480,7 +481,7 @@ fn a_report_fits_a_terminal_and_says_what_happened() {
     let done = workdir.run("sim crash-4 --seed 1");
     assert_eq!((done.status, done.err.as_str()), (0, ""));
     let parts =
-        ["crash-4, seed 1:", "Correctness:", "Tiers:", "Unanswered:", "kind ", "total ", "= "];
+        ["crash-4, seed 1:", "Correctness:", "Tiers:", "Unanswered:", "type ", "total ", "= "];
     for part in parts {
         assert!(done.out.lines().any(|line| line.trim_start().starts_with(part)), "{part}");
     }
@@ -625,16 +626,16 @@ fn under_the_courses_names_the_program_is_a_replica() {
 
 #[test]
 fn the_documents_show_what_the_program_prints() {
-    let run = Command::new(PROGRAM).args(["sim", "simple-2", "--seed", "1"]).output().unwrap();
-    let printed = String::from_utf8(run.stdout).unwrap();
-    for (name, samples) in [("README.md", 1), ("docs/reports.md", 1)] {
-        let page = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(name)).unwrap();
-        let shown: Vec<&str> = page.split("```").skip(1).step_by(2).collect();
-        assert_eq!(shown.len(), samples, "{name}");
-        for line in shown.iter().flat_map(|sample| sample.lines()) {
-            let there = line.trim() == "..." || printed.contains(line);
-            assert!(there, "{name}: not printed any more: {line}");
-        }
+    let workdir = Workdir::new();
+    workdir.run("sim simple-2 --seed 1 --profile textbook --out textbook");
+    let printed = workdir.run("budget textbook").out;
+    // `tests/serve/test_readme.py` does the same for the README.
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reports.md");
+    let page = fs::read_to_string(page).unwrap();
+    let shown: Vec<&str> = page.split("```").skip(1).step_by(2).collect();
+    assert_eq!(shown.len(), 2);
+    for line in shown.iter().flat_map(|sample| sample.lines()) {
+        assert!(line.trim() == "..." || printed.contains(line), "not printed any more: {line}");
     }
 }
 

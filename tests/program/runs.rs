@@ -82,12 +82,12 @@ fn a_report_says_how_its_run_was_judged_and_how_to_run_it_again() {
         assert_eq!(changed.iter().any(|knob| knob["knob"] == "quiet"), knobs, "{changed:?}");
         // The start of a run is time without a leader too.
         assert!(run["leaderless_us"].as_u64() > Some(100_000), "{run}");
-        let told = workdir.run("budget run").out;
+        let told = workdir.run("budget run --full").out;
         let is_passed = run["verdict"]["passed"] == true;
-        let verdict = if is_passed { ["Passed: ", "Tiers (0 is best): "] } else { ["Failed: "; 2] };
+        let verdict = if is_passed { ["Passed: ", "The course's tiers"] } else { ["Failed: "; 2] };
         assert!(verdict.iter().all(|words| told.contains(words)), "{told}");
         assert!(told.contains("Run by laconic "), "{told}");
-        assert_eq!(told.contains("Knobs: "), knobs);
+        assert_eq!(told.contains("Settings: "), knobs);
     }
 }
 
@@ -200,7 +200,7 @@ fn ctrl_c_in_a_real_run_leaves_all_that_happened_until_then() {
     assert_eq!((done.status, done.err.lines().count()), (130, 1), "{done:?}");
     assert!(done.err.starts_with("laconic: interrupted at "), "{done:?}");
     assert!(done.out.starts_with("simple-2, seed 1: interrupted at "), "{done:?}");
-    assert!(done.out.contains("Messages by kind and why"), "{done:?}");
+    assert!(done.out.contains("Messages by type and cause"), "{done:?}");
     let told: Value =
         serde_json::from_str(&fs::read_to_string(workdir.path().join("run/run.json")).unwrap())
             .unwrap();
@@ -245,7 +245,7 @@ fn after_sigkill_of_the_simulator_its_replicas_end_and_the_folder_is_read() {
         let fine = read.status == 0 || read.status == 2 && read.err.contains(lacks);
         assert!(fine && read.out.len() > 50, "{words}: {read:?}");
     }
-    let verified = workdir.run("budget run --verify --seeds 1");
+    let verified = workdir.run("budget run --verify --seeds 1 --full");
     assert!(verified.out.contains("Verified by rerun"), "{verified:?}");
     let read = workdir.run("budget run");
     assert_eq!(read.status, 2, "{read:?}");

@@ -126,7 +126,9 @@ fn counts<T: Ord>(of: impl Iterator<Item = T>) -> BTreeMap<T, usize> {
 fn check_times_in_budget(run: &Run) {
     let budget = |format| {
         let mut command = Command::new(PROGRAM);
-        command.args(["budget", "run", "--format", format]).current_dir(run.folder.path());
+        command
+            .args(["budget", "run", "--full", "--format", format])
+            .current_dir(run.folder.path());
         String::from_utf8(command.output().unwrap().stdout).unwrap()
     };
     let reports: Value = serde_json::from_str(&budget("json")).unwrap();

@@ -356,7 +356,7 @@ fn an_impossible_fork_is_refused_in_one_line() {
     let workdir = Workdir::new();
     keep(&workdir, "simple-1 --seed 1");
     for (words, named) in [
-        ("--at 12 --set linger=2000", "no knob is called linger, did you mean linger_us?"),
+        ("--at 12 --set linger=2000", "no setting is called linger, did you mean linger_us?"),
         ("--at 12 --set linger_us=x", "linger_us: invalid type: string"),
         ("--at 12 --set pre_vote=7", "pre_vote: invalid type: integer"),
         ("--at 12 --set promise_us=9000000", "promise_us: must be at most"),

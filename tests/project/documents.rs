@@ -68,8 +68,8 @@ fn numbers_are_written_with_commas() {
 fn the_table_of_knobs_has_every_knob_with_its_value_in_every_profile() {
     let page = read("profiles/README.md");
     let described = first_cells(&table(&read("docs/profiles.md"), "profile"));
-    let rows = table(&page, "knob");
-    let heads = page.lines().find(|line| line.starts_with("| knob |")).unwrap();
+    let rows = table(&page, "setting");
+    let heads = page.lines().find(|line| line.starts_with("| setting |")).unwrap();
     let names: Vec<&str> = heads.trim_matches('|').split('|').skip(3).map(str::trim).collect();
     assert_eq!(names.len(), EMBEDDED.len());
     for (name, _) in EMBEDDED {
@@ -88,7 +88,7 @@ fn the_table_of_knobs_has_every_knob_with_its_value_in_every_profile() {
 fn the_table_of_knobs_has_the_limits_of_every_knob() {
     let course: toml::Table = toml::from_str(EMBEDDED[0].1).unwrap();
     let mut held = 0;
-    for row in table(&read("profiles/README.md"), "knob") {
+    for row in table(&read("profiles/README.md"), "setting") {
         let (knob, limits) = (&row[0], row[2].replace(',', ""));
         let bounds = limits.trim_start_matches("0 or ").split_once(" to ");
         let Some((low, high)) =

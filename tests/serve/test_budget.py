@@ -129,6 +129,53 @@ def test_batch_wait_saves_the_syncs_that_the_budget_predicts(lab: Lab) -> None:
     assert replayed[1] == pytest.approx(after, rel=0.2)
     diff = run(LACONIC, "budget", "diff", plain["folder"], waiting["folder"])
     assert re.search(r"\n  syncs .* -\d\d %\n", diff), diff
+    assert re.search(r"\n  mean of put .* \+\d+ %\n", diff), diff
+    assert re.search(r"\n  a request is called slow after +100 ms +150 ms", diff), diff
+    assert waiting["latency"]["p50_us"] > plain["latency"]["p50_us"]
+
+    run(LACONIC, "budget", plain["folder"], "--save-profile", lab.folder / "mine.toml")
+    advised = lab.single("--profile=mine.toml")
+    with observed(lab, advised) as report:
+        pass
+    for key in "goals", "latency_goal_us":
+        assert report["settings"][key] == waiting["settings"][key]
+
+
+def test_saved_profile_keeps_the_limits_and_frees_the_timers(lab: Lab) -> None:
+    limits = '[budget]\nbytes_per_day = "900GB"\nmessages_per_commit = 900.5\n'
+    (lab.folder / "own.toml").write_text(f"latency_goal_ms = 700\n{limits}")
+    pins = "--heartbeat-interval=100", "--election-timeout=1000"
+    leader, *_ = lab.cluster("--profile=own.toml", "--budget-syncs-per-second=9000", *pins)
+    with observed(lab, leader, "--save-profile=mine.toml") as before:
+        time.sleep(3)
+    assert "pinned_timers" in names(before["findings"])
+    assert "remove --heartbeat-interval" in (lab.folder / "mine.toml").read_text()
+    with observed(lab, lab.single("--profile=mine.toml")) as after:
+        pass
+    freed = {"failover": 3_000_000, "heartbeat": None}
+    assert after["settings"]["goals"] == before["settings"]["goals"] | freed
+    assert after["settings"]["latency_goal_us"] == 700_000
+    allowed = [{row["name"]: row["allowed"] for row in it["limits"]} for it in (before, after)]
+    assert allowed[0] == allowed[1] and len(allowed[0]) == 3
+
+
+def test_report_begins_with_its_messages_and_is_short(lab: Lab) -> None:
+    leader, follower, other = lab.cluster()
+    with observed(lab, leader) as report:
+        for habit in HABITS.values():
+            habit(follower, True)
+        other.process.kill()
+    short, full, html = (
+        run(LACONIC, "budget", report["folder"], *flags, status=2)
+        for flags in ([], ["--full"], ["--format=html"])
+    )
+    assert len([it for it in short.splitlines() if not it.startswith("laconic: ")]) <= 50, short
+    assert short.index("Messages by type and cause") < short.index("Health")
+    assert "stored the value that was already there" in " ".join(short.split())
+    assert full.index("Messages by type and cause") < full.index("Trouble")
+    assert "By prefix" in full and "By prefix" not in short
+    assert html.index('data-part="budget"') < html.index('data-part="verdict"')
+    assert "<title>Message budget" in html
 
 
 def test_lone_client_is_neither_delayed_nor_told_to_wait(lab: Lab) -> None:
@@ -151,7 +198,7 @@ def test_folder_of_a_cluster_is_read_across_restarts_and_checks_limits(lab: Lab)
             lab.connect(f"127.0.0.1:{port}").put(b"/a/%d" % number)
         cluster.signal(signal.SIGINT)
         assert cluster.wait() == 0
-    text = run(LACONIC, "budget", lab.folder / "data", status=3)
+    text = run(LACONIC, "budget", lab.folder / "data", "--full", status=3)
     assert re.search(r"\n  /a/ +10 ", text), text
     assert re.search(r"messages per commit +exceeded", text), text
     next((lab.folder / "data").rglob("observations/*.json")).write_text("{")
@@ -164,7 +211,7 @@ def test_names_stay_text_in_every_format(lab: Lab) -> None:
         until(lambda: leader.client.put(EVIL + b"a") and SHOWN in leader.process.log())
     assert names(report["prefixes"])[0] == SHOWN
     for words in "text", "markdown", "html", "svg --chart=prefixes":
-        text = run(LACONIC, "budget", report["folder"], "--format", *words.split())
+        text = run(LACONIC, "budget", report["folder"], "--full", "--format", *words.split())
         assert "[2J" in text
         assert "\x1b" not in text
         assert words == "text" or not re.search(r"(?<!\\)<script>", text)

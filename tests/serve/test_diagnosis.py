@@ -156,7 +156,7 @@ def test_missing_members_and_a_lost_majority_are_named(lab: Lab) -> None:
     assert troubles(report) == {("missing_member", others[0].name)}
     others[1].process.kill()
     until(lambda: survivor.metric("etcd_server_has_leader") == 0)
-    text = run(LACONIC, "budget", f"--endpoints={survivor.url}", "--for=100ms", status=2)
+    text = run(LACONIC, "budget", f"--endpoints={survivor.url}", "--for=100ms", "--full", status=2)
     assert "The majority is lost: 2 of 3" in text and text.count("does not answer: it is") == 2
 
 

@@ -103,7 +103,8 @@ def test_a_past_incident_survives_a_crash_and_a_bug_report_hides_its_names(lab: 
     assert paused["severity"] == "hurt" and paused["slow"] > 0
     run(LACONIC, "doctor", f"--endpoints={leader.url}", "--since=1s")
     assert "did not run" in run(LACONIC, "postmortem", f"--endpoints={leader.url}")
-    assert "did not run" in run(LACONIC, "budget", f"--endpoints={leader.url}", "--since=1h")
+    past = f"--endpoints={leader.url}", "--since=1h", "--full"
+    assert "did not run" in run(LACONIC, "budget", *past)
 
     file = lab.folder / "bug.gz"
     run(LACONIC, "doctor", f"--endpoints={leader.url}", "--out", file, "--hide-names", status=1)
@@ -116,7 +117,7 @@ def test_a_past_incident_survives_a_crash_and_a_bug_report_hides_its_names(lab: 
     assert [(one["name"], one["members"]) for one in stored] == [
         (paused["name"], paused["members"])
     ]
-    assert "/work/" in run(LACONIC, "budget", leader.folder)
+    assert "/work/" in run(LACONIC, "budget", leader.folder, "--full")
 
 
 def test_a_crash_is_remembered_with_its_change_of_leader(lab: Lab) -> None:

@@ -81,7 +81,7 @@ def test_budget_ranks_the_prefixes_and_agrees_with_a_watch_a_capture_and_strace(
     for tracer, _ in tracers:
         tracer.signal(signal.SIGINT)
         tracer.wait()
-    print(run(LACONIC, "budget", report["folder"]))
+    print(run(LACONIC, "budget", report["folder"], "--full"))
 
     prefixes = ["/registry/leases/kube-node-lease/", "/registry/configmaps/default/"]
     assert [row["name"] for row in report["prefixes"][:2]] == prefixes

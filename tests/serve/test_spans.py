@@ -180,7 +180,7 @@ def test_the_budget_has_the_time_of_each_type_of_message(lab: Lab) -> None:
     assert forward["total_us"] == pytest.approx(200 * (forward["send_us"] + forward["receive_us"]))
     cpu_us = 1e6 * sum(member.metric("process_cpu_seconds_total") for member in members)
     assert cpu_us / 500 < sum(row["total_us"] for row in rows.values()) < cpu_us
-    assert "Time by type of message" in run(LACONIC, "budget", report["folder"])
+    assert "Time by type of message" in run(LACONIC, "budget", report["folder"], "--full")
 
 
 @pytest.mark.extended

@@ -13,6 +13,7 @@ use laconic_foreign::symptoms::{Symptom, worst_first};
 use laconic_raft::Micros;
 use laconic_records::Fact;
 use laconic_records::archive::RunRecords;
+use laconic_sim::external::ExternalRun;
 use laconic_sim::folder::PRINTED;
 use laconic_util::text_file;
 use laconic_util::words::count;
@@ -61,6 +62,11 @@ fn replicas_of(run: &Value) -> usize {
 
 /// Copies the run in `from` to `out` and explains it there with `lexicon`, or with a proposed one.
 pub(super) fn import(from: &Path, lexicon: Option<&Path>, out: &Path) -> Result<(), Failure> {
+    if ExternalRun::is_in(from) {
+        let folder = text_file::shell_word(&from.to_string_lossy());
+        let words = format!("Laconic's own records need no import: use laconic budget {folder}");
+        return Err(Failure::input_at(from, words));
+    }
     let lexicon = lexicon.map(LexiconFile::load).transpose()?;
     let run = read_run(from).map_err(Failure::input)?;
     let datagrams = datagram::read(from).map_err(Failure::input)?;

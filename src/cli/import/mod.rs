@@ -19,7 +19,7 @@ use super::failure::{ExitStatus, Failure};
 use super::output::{claim, print, print_styled};
 use folder::write_run;
 
-/// Import another program's messages as a run
+/// Import another program's messages, for the same reports as a simulated run
 #[derive(Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 #[command(after_help = "\

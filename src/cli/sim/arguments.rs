@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use laconic_sim::scenario::Scenario;
 
-/// Run scenarios and report their results and messages
+/// Simulate a run of a scenario, check it, and count its messages
 #[derive(Args, Clone)]
 #[command(after_help = "\
 Examples:
@@ -26,7 +26,7 @@ Examples:
 Ctrl-C stops a real run. The part that ran is still checked, reported, saved and
 drawn. With several runs, the completed ones are summarised.
 
-Tiers: 0 bonus, 1 full, 2 partial, 3 none.
+Tiers are the course's grades: 0 bonus, 1 full, 2 partial, 3 no credit.
 
 JSON (--json, and `outcome` of run.json in --out; several runs: one object per
 line): schema, engine, timing, profile, foreign, passed, failed_by_chance_alone,

@@ -33,9 +33,11 @@ impl Display for RunReport<'_> {
         )?;
         let setup = &run.setup;
         let (by, of) =
-            if setup.foreign { ("type", "program") } else { ("kind and why", "profile") };
+            if setup.foreign { ("type", "program") } else { ("type and cause", "profile") };
         let Setup { engine, timing, profile: name, .. } = setup;
-        writeln!(f, "\nMessages by {by} ({engine} engine, {timing} timing, {of} {name})")?;
+        let time = if *engine == "real" { "real processes" } else { "virtual time" };
+        let exact = if *timing == "precise" { ", exact times" } else { "" };
+        writeln!(f, "\nMessages by {by} ({time}{exact}, {of} {name})")?;
         write_table(f, &run.messages, setup.foreign)
     }
 }
@@ -105,7 +107,7 @@ fn write_table(f: &mut Formatter<'_>, messages: &Messages, foreign: bool) -> fmt
         return write_types(f, messages);
     }
     let total = messages.total;
-    let mut lines = vec![["kind", "why", "count", "share", "per put"].map(str::to_owned)];
+    let mut lines = vec![["type", "cause", "count", "share", "per put"].map(str::to_owned)];
     let mut add = |kind: &str, why: &str, count: u64| {
         let per_put = per(count, messages.committed_puts);
         lines.push([kind.into(), why.into(), count.to_string(), share(count, total), per_put]);

@@ -8,6 +8,7 @@ use rustc_hash::FxHashMap;
 use super::decisions::Decisions;
 use super::disks::Disks;
 use super::evidence::Evidence;
+use super::external;
 use super::figures;
 use super::findings;
 use super::foreign;
@@ -189,7 +190,10 @@ impl Analysis {
         self.disks.on_requests(requests);
         self.evidence.finish(end);
         let ledger = self.ledger.finish();
-        let dropped = ledger.count(|cell| cell.fate == Fate::Dropped);
+        // Without a simulator's records, a loss shows only as a message that nobody has read.
+        let is_external = self.info.engine == external::ENGINE;
+        let lost = if is_external { Fate::UnreadByReceiver } else { Fate::Dropped };
+        let dropped = ledger.count(|cell| cell.fate == lost);
         let counted = ledger.count(|cell| cell.fate.is_counted());
         let led = self.leaderships.finish(end);
         let a_batch = figures::messages_per_batch(&ledger, &led);
@@ -222,6 +226,7 @@ impl Analysis {
         let report = gathered.report(end, parts);
         match self.program {
             Some(program) => foreign::report(report, program),
+            None if is_external => external::report(report),
             None => report,
         }
     }

@@ -3,9 +3,10 @@
 use laconic_util::words::failed_check;
 use serde::Serialize;
 
-use super::blocks::{Block, Table, two};
+use super::blocks::{Block, Table};
+use super::external::is_external;
 use super::report::{BudgetReport, RunVerdict, SCHEMA};
-use super::words::spaced;
+use super::words::{spaced, time};
 
 /// The difference between two runs.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -20,7 +21,8 @@ pub struct Difference {
     /// Messages by the cause that they are charged to, largest change first. The last row is the
     /// sum.
     pub causes: Vec<DifferenceRow>,
-    /// Messages per commit, messages per read, idle messages per second, and latency, of both runs.
+    /// Messages per commit, messages per read, idle messages per second, latency, and the time
+    /// without a leader, of both runs.
     pub figures: Vec<DifferenceRow>,
 }
 
@@ -78,6 +80,8 @@ pub fn diff(before: &BudgetReport, after: &BudgetReport) -> Difference {
     let late = |total: super::report::Distribution| total.p99_us as f64;
     figures.push(row("Median latency, µs", one.map(median), other.map(median)));
     figures.push(row("99th percentile, µs", one.map(late), other.map(late)));
+    let leaderless = |report: &BudgetReport| Some(report.run.leaderless_us as f64);
+    figures.push(row("Without a leader, µs", leaderless(before), leaderless(after)));
     let words = words(before, after, &causes, &figures);
     Difference { schema: SCHEMA, forked_at_us: None, words, causes, figures }
 }
@@ -111,8 +115,10 @@ fn words(
             if by_cause.is_empty() { "no cause changed".to_owned() } else { by_cause.join(", ") };
         words.push(format!("Messages: {by_cause}; {}.", all.words()));
     }
+    words.push(price(before, after));
     let (one, other) = (&before.run, &after.run);
-    if (&one.scenario, one.seed) != (&other.scenario, other.seed) {
+    let are_known = !is_external(one) && !is_external(other);
+    if are_known && (&one.scenario, one.seed) != (&other.scenario, other.seed) {
         words.push(format!(
             "The runs differ in scenario or seed: {} seed {} and {} seed {}.",
             one.scenario, one.seed, other.scenario, other.seed
@@ -120,6 +126,25 @@ fn words(
     }
     if one.puts != other.puts {
         words.push(format!("Puts: {} and {}; compare the figures per put.", one.puts, other.puts));
+    }
+    words
+}
+
+/// What the clients have paid for the change: their latency, and the time without a leader.
+fn price(before: &BudgetReport, after: &BudgetReport) -> String {
+    let both = |of: fn(&BudgetReport) -> Option<u64>| {
+        let told = |report| of(report).map_or("unknown".to_owned(), |us| time(us as f64));
+        format!("{} to {}", told(before), told(after))
+    };
+    let mut words = format!(
+        "The price: the median latency goes from {}, its 99th percentile from {}, and the time \
+         without a leader from {}.",
+        both(|report| Some(report.latency.first()?.total.p50_us)),
+        both(|report| Some(report.latency.first()?.total.p99_us)),
+        both(|report| Some(report.run.leaderless_us)),
+    );
+    if is_external(&before.run) || is_external(&after.run) {
+        words += " In a run of another simulator, the latency is only that inside the replicas.";
     }
     words
 }
@@ -142,15 +167,24 @@ impl Difference {
     pub fn document(&self) -> Vec<Block> {
         let mut blocks = vec![Block::Heading("What changed".to_owned())];
         blocks.extend(self.words.iter().cloned().map(Block::Paragraph));
-        blocks.push(table("cause", &self.causes, |value| format!("{value:.0}")));
-        blocks.push(table("figure", &self.figures, two));
+        blocks.push(table("cause", &self.causes, |_| 0));
+        blocks.push(table(
+            "figure",
+            &self.figures,
+            |row| if row.name.ends_with("µs") { 0 } else { 2 },
+        ));
         blocks
     }
 }
 
-fn table(what: &'static str, rows: &[DifferenceRow], show: impl Fn(f64) -> String) -> Block {
-    let cell = |value: Option<f64>| value.map_or("-".to_owned(), &show);
+fn table(
+    what: &'static str,
+    rows: &[DifferenceRow],
+    decimals: fn(&DifferenceRow) -> usize,
+) -> Block {
     let rows = rows.iter().map(|row| {
+        let show = |value: f64| format!("{value:.*}", decimals(row));
+        let cell = |value: Option<f64>| value.map_or("-".to_owned(), show);
         let both = row.before.is_some() && row.after.is_some();
         let change = cell(Some(row.change()).filter(|_| both));
         vec![spaced(&row.name), cell(row.before), cell(row.after), change]

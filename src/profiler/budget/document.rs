@@ -3,11 +3,13 @@
 
 use laconic_util::words::failed_check;
 
+use super::advice::{OVERLAP, expected_effect, findings, savings_overlap, sentences, verification};
 use super::blocks::{Block, Table, heading, or_dash, table, two};
+use super::external::{self, is_external};
 use super::foreign;
 use super::report::{
-    Accounting, BudgetReport, Change, ChangedKnob, Figure, Finding, FindingVerdict, Recommendation,
-    Reference, RunSummary, RunVerdict, Spread, Verification, VerifiedRow,
+    Accounting, BudgetReport, ChangedKnob, Figure, Finding, FindingVerdict, Reference, RunSummary,
+    RunVerdict,
 };
 use super::tables::{decisions, delays, events, latency, links, messages, phases_and_fates, story};
 use super::words::{
@@ -26,9 +28,10 @@ pub fn document(report: &BudgetReport) -> Vec<Block> {
 
 /// The non-empty parts of the report. `whole` includes all of the controller's decisions.
 pub(super) fn parts(report: &BudgetReport, whole: bool) -> Vec<Part> {
-    let parts: [Part; 17] = [
+    let parts: [Part; 18] = [
         ("partial", &[], partial(report)),
         ("headline", &[], headline(report)),
+        ("unknown", &[], external::unknown(report)),
         ("findings", &[], findings(report)),
         ("verification", &[], verification(report)),
         ("model", &[], foreign::model(report)),
@@ -57,7 +60,7 @@ fn incomplete(report: &BudgetReport) -> Vec<Block> {
     })
 }
 
-fn partial(report: &BudgetReport) -> Vec<Block> {
+pub(super) fn partial(report: &BudgetReport) -> Vec<Block> {
     let mut blocks = incomplete(report);
     let problems = &report.run.problems;
     if !problems.is_empty() {
@@ -71,6 +74,7 @@ fn partial(report: &BudgetReport) -> Vec<Block> {
 pub(super) fn verdict(run: &RunSummary) -> String {
     let word = match &run.verdict {
         None if run.engine == "imported" => "read from its messages",
+        None if is_external(run) => "read from the replicas' records",
         None => "not judged",
         Some(verdict) if verdict.interrupted => "interrupted",
         Some(verdict) if verdict.passed => "passed",
@@ -79,13 +83,18 @@ pub(super) fn verdict(run: &RunSummary) -> String {
     let worst = run.verdict.iter().flat_map(|verdict| &verdict.tiers).max_by_key(|tier| tier.1);
     match worst {
         Some((name, 2)) if word == "passed" => {
-            format!("{word}, with partial credit for {}", spaced(name))
+            format!("{word}, but the course gives partial credit for {}", graded(name))
         }
         Some((name, 3)) if word == "passed" => {
-            format!("{word}, without credit for {}", spaced(name))
+            format!("{word}, but the course gives no credit for {}", graded(name))
         }
         _ => word.to_owned(),
     }
+}
+
+/// What the course's benchmark `name` grades.
+fn graded(name: &str) -> String {
+    if name == "total_msgs" { "messages".to_owned() } else { spaced(name) }
 }
 
 /// What went wrong, one sentence each: unanswered requests, then failed checks.
@@ -118,11 +127,12 @@ pub(super) fn cost(report: &BudgetReport) -> String {
 /// How the run was judged, and how it was done.
 pub(super) fn judged(run: &RunSummary) -> Vec<String> {
     let judged = run.verdict.as_ref().map(|verdict| {
-        let tiers = verdict.tiers.iter().map(|(name, tier)| format!("{} {tier}", spaced(name)));
+        let tiers = verdict.tiers.iter().map(|(name, tier)| format!("{} {tier}", graded(name)));
         let how = match (verdict.interrupted, verdict.passed) {
             (true, _) => "Interrupted".to_owned(),
             (false, true) => {
-                format!("Tiers (0 is best): {}", tiers.collect::<Vec<_>>().join(", "))
+                let tiers = tiers.collect::<Vec<_>>().join(", ");
+                format!("The course's tiers, from 0 (bonus) to 3 (no credit): {tiers}")
             }
             (false, false) => {
                 let failed: Vec<&str> =
@@ -134,6 +144,9 @@ pub(super) fn judged(run: &RunSummary) -> Vec<String> {
     });
     if run.engine == "imported" {
         return vec![format!("Read by laconic {}: {}", run.ran_by, run.command)];
+    }
+    if is_external(run) {
+        return vec![format!("Recorded by replicas of laconic {}.", run.ran_by)];
     }
     vec![
         judged.unwrap_or_else(|| "The run was killed.".to_owned()),
@@ -164,21 +177,19 @@ pub fn summary(report: &BudgetReport) -> Vec<Block> {
     let found = report.findings.iter().filter(is_told);
     let items: Vec<String> = found
         .map(|finding| {
-            let saving = finding.expected_saving;
             if report.program.is_some() {
                 return format!("{}. {}", finding.title, sentences(report, finding).join(" "));
             }
-            format!(
-                "{}: {} would save {saving:.0} messages",
-                finding.title,
-                changes(&finding.changes)
-            )
+            format!("{}. {}", finding.title, expected_effect(report, finding))
         })
         .collect();
     if !items.is_empty() {
         let of_program = report.program.is_some();
-        blocks.push(heading(if of_program { "What to fix" } else { "What could be saved" }));
+        blocks.push(heading(if of_program { "What to fix" } else { "What to change" }));
         blocks.push(Block::List(items));
+    }
+    if savings_overlap(report) {
+        blocks.push(Block::Paragraph(OVERLAP.to_owned()));
     }
     blocks
 }
@@ -189,9 +200,9 @@ fn headline(report: &BudgetReport) -> Vec<Block> {
     let told = |figure: &Figure| format!("{}. {}", figure.title, floor_means(figure));
     let mut lines = judged(run);
     if !run.knobs.is_empty() {
-        lines.push(format!("Knobs: {}", knobs(run).join(", ")));
+        lines.push(format!("Settings: {}", knobs(run).join(", ")));
     }
-    let mut blocks = opening(report);
+    let mut blocks = opening(report, &next_step(report));
     blocks.extend([
         Block::Paragraph(format!("{}.", spent.join(", "))),
         figures(report),
@@ -201,35 +212,65 @@ fn headline(report: &BudgetReport) -> Vec<Block> {
     blocks
 }
 
-/// The opening: the setup, the verdict, the cost, and the next step.
-pub(super) fn opening(report: &BudgetReport) -> Vec<Block> {
-    let run = &report.run;
-    let lost = match run.drops {
-        0.0 => String::new(),
-        drops => format!(", {} of deliveries lost", percent(drops)),
-    };
+/// What the reader of the whole report should do next, as the end of a sentence.
+pub(super) fn next_step(report: &BudgetReport) -> String {
     let savings = report.findings.iter().map(|finding| finding.expected_saving);
     let most = savings.fold(0.0, f64::max);
-    let next = if let Some(program) = &report.program {
+    if let Some(program) = &report.program {
         foreign::advice(program)
     } else if most > 0.0 {
-        let share = percent(most / run.messages as f64);
+        let share = percent(most / report.run.messages as f64);
         format!("the first finding says how to save {share}, and at what price")
     } else {
-        "no knob would save messages".to_owned()
-    };
-    let (title, how) = if run.engine == "imported" {
-        (run.scenario.clone(), "messages of another program".to_owned())
+        "no setting was found that would save messages".to_owned()
+    }
+}
+
+/// The run's name in headings.
+pub(super) fn title(run: &RunSummary) -> String {
+    if is_simulated_here(run) {
+        format!("{}, seed {}", run.scenario, run.seed)
     } else {
-        let kind = if report.program.is_some() { "program" } else { "profile" };
-        let how = format!("{} engine, {} timing, {kind} {}", run.engine, run.timing, run.profile);
-        (format!("{}, seed {}", run.scenario, run.seed), how)
-    };
+        run.scenario.clone()
+    }
+}
+
+/// Whether our own simulator did the run, so that it has a seed and a verdict.
+pub(super) fn is_simulated_here(run: &RunSummary) -> bool {
+    run.engine != "imported" && !is_external(run)
+}
+
+/// What ran, and how.
+fn setup(report: &BudgetReport) -> String {
+    let run = &report.run;
+    let replicas = run.replicas;
+    if run.engine == "imported" {
+        return format!("{replicas} replicas, messages of another program.");
+    }
+    if is_external(run) {
+        let profile = external::profile_in_words(&run.profile);
+        return format!("{replicas} replicas with {profile}, started by another simulator.");
+    }
+    let with = if report.program.is_some() { "of the program" } else { "with the profile" };
+    let time = if run.engine == "real" { "as real processes" } else { "in virtual time" };
+    let mut words = format!("{replicas} replicas {with} {}, {time}", run.profile);
+    if run.timing == "precise" {
+        words += ", with exact times";
+    }
+    if run.drops > 0.0 {
+        words += &format!(", {} of deliveries lost", percent(run.drops));
+    }
+    words + "."
+}
+
+/// The opening: the setup, the verdict and the cost. `more` ends the verdict's sentence.
+pub(super) fn opening(report: &BudgetReport, more: &str) -> Vec<Block> {
+    let run = &report.run;
     let mut blocks = vec![
-        heading(&format!("Message budget of {title}")),
-        Block::Paragraph(format!("{} replicas, {how}{lost}.", run.replicas)),
+        heading(&format!("Message budget of {}", title(run))),
+        Block::Paragraph(setup(report)),
         Block::Paragraph(format!(
-            "{}: {} answered, {}; {next}.",
+            "{}: {} answered, {}; {more}.",
             capital(&verdict(run)),
             counted(run.puts + run.reads, "request", "requests"),
             cost(report)
@@ -237,6 +278,11 @@ pub(super) fn opening(report: &BudgetReport) -> Vec<Block> {
     ];
     blocks.extend(foreign::silences(report));
     blocks
+}
+
+/// What to call the median latency of `run`.
+pub(super) fn latency_name(run: &RunSummary) -> &'static str {
+    if is_external(run) { "median latency inside the replicas" } else { "median latency" }
 }
 
 /// The run's totals, each with its label.
@@ -251,45 +297,42 @@ pub(super) fn spent(report: &BudgetReport) -> [(String, &'static str); 9] {
         of(run.reads, "read", "reads"),
         of(run.batches, "batch", "batches"),
         of(run.elections, "election won", "elections won"),
-        (median_ms.map_or("unknown".to_owned(), |ms| format!("{ms} ms")), "median latency"),
+        (median_ms.map_or("unknown".to_owned(), |ms| format!("{ms} ms")), latency_name(run)),
         (time(run.leaderless_us as f64), "without a leader"),
         (time(run.duration_us as f64), "in total"),
     ]
 }
 
-fn accounting(report: &BudgetReport) -> Vec<Block> {
+pub(super) fn accounting(report: &BudgetReport) -> Vec<Block> {
     let Accounting { sent, counted, unread, lost, faults } = &report.books;
     let [sent, counted, unread, lost] = [sent, counted, unread, lost].map(|number| count(*number));
     let verdict = if faults.is_empty() { "The counts match." } else { "The counts do not match:" };
-    let mut blocks = vec![
-        heading("Message accounting"),
-        Block::Paragraph(format!(
-            "The replicas' records are checked against the simulator's own count: {sent} sent = \
-             {counted} counted + {unread} unread in its sockets + {lost} lost by the kernel. \
-             {verdict}"
-        )),
-    ];
+    let check = if is_external(&report.run) {
+        format!("their own counters: {sent} recorded, {counted} counted")
+    } else {
+        format!(
+            "the simulator's own count: {sent} sent = {counted} counted + {unread} unread in its \
+             sockets + {lost} lost by the kernel"
+        )
+    };
+    let words = format!("The replicas' records are checked against {check}. {verdict}");
+    let mut blocks = vec![heading("Message accounting"), Block::Paragraph(words)];
     if !faults.is_empty() {
         blocks.push(Block::List(faults.clone()));
     }
     blocks
 }
 
-fn figures(report: &BudgetReport) -> Block {
-    // Where the knobs themselves keep f idle watchers, both floors are one.
-    let differ = report.figures.iter().any(|figure| figure.watched_floor != figure.floor);
-    let shown = if differ { 5 } else { 4 };
+pub(super) fn figures(report: &BudgetReport) -> Block {
     let rows = report.figures.iter().map(|figure| {
-        let cells = [
+        vec![
             figure.title.to_owned(),
             or_dash(figure.value),
             or_dash(figure.floor),
             or_dash(figure.ratio),
-            or_dash(figure.watched_floor),
-        ];
-        cells[..shown].to_vec()
+        ]
     });
-    table(&["figure", "seen", "floor", "ratio", "watchers"][..shown], 1, rows.collect())
+    table(&["figure", "seen", "minimum", "ratio"], 1, rows.collect())
 }
 
 /// What a figure's floor assumes, and what the run spent beyond it.
@@ -300,15 +343,23 @@ pub(super) fn floor_means(figure: &Figure) -> String {
     let excess = figure.excess.iter();
     let excess: Vec<String> =
         excess.map(|share| format!("{} {:+.2}", spaced(share.cause), share.value)).collect();
-    let beyond =
-        if excess.is_empty() { String::new() } else { format!(" Excess: {}.", excess.join(", ")) };
-    format!("Floor: {}.{beyond}", figure.floor_means)
+    let beyond = if excess.is_empty() {
+        String::new()
+    } else {
+        format!(" Above the minimum: {}.", excess.join(", "))
+    };
+    let mut words = format!("Minimum: {}.{beyond}", figure.floor_means);
+    if let Some(lower) = figure.watched_floor.filter(|lower| Some(*lower) != figure.floor) {
+        let lower = number(lower, 2);
+        words += &format!(" If heartbeats went only to a majority, the minimum would be {lower}.");
+    }
+    words
 }
 
 fn from_the_floor(report: &BudgetReport) -> Vec<Block> {
     let premise = |each: &Reference| format!("{}: {}", capital(&each.title), each.premise);
     vec![
-        heading("From the theoretical minimum (floor) to textbook Raft"),
+        heading("From the minimum to textbook Raft"),
         references(report),
         Block::List(report.references.iter().map(premise).collect()),
     ]
@@ -339,7 +390,7 @@ fn references(report: &BudgetReport) -> Block {
     })
 }
 
-fn limits(report: &BudgetReport) -> Vec<Block> {
+pub(super) fn limits(report: &BudgetReport) -> Vec<Block> {
     if report.limits.is_empty() {
         return Vec::new();
     }
@@ -359,136 +410,4 @@ fn limits(report: &BudgetReport) -> Vec<Block> {
     });
     let head = ["budget", "stated by", "verdict", "spent", "allowed"];
     vec![heading("Budget"), table(&head, 3, rows.collect())]
-}
-
-/// Changes of knobs as text: `fan_out thrifty → chain`.
-pub fn changes(changes: &[Change]) -> String {
-    let one = |change: &Change| {
-        format!("{} {} → {}", change.knob, value(&change.from), value(&change.to))
-    };
-    changes.iter().map(one).collect::<Vec<_>>().join(", ")
-}
-
-/// Headings for the findings without a saving.
-pub(super) const WITHOUT_SAVING: [(FindingVerdict, &str); 2] = [
-    (FindingVerdict::Nothing, "Checked, with nothing to save"),
-    (FindingVerdict::TooLittle, "Too little data to say"),
-];
-
-/// The findings with this verdict.
-pub(super) fn findings_with(
-    report: &BudgetReport,
-    verdict: FindingVerdict,
-) -> impl Iterator<Item = &Finding> {
-    report.findings.iter().filter(move |finding| finding.verdict == verdict)
-}
-
-/// A finding's summary, its numbers, and the suggested change.
-pub(super) fn sentences(report: &BudgetReport, finding: &Finding) -> Vec<String> {
-    let numbers = finding.numbers.iter();
-    let numbers: Vec<String> =
-        numbers.map(|number| format!("{}: {}", limit_in_words(number.name), number.text)).collect();
-    let saving = finding.expected_saving;
-    if report.program.is_some() {
-        return foreign::sentences(report, finding);
-    }
-    let turn = if let Some(advice) = &finding.advice {
-        advice.clone()
-    } else if finding.changes.is_empty() {
-        "No knob saves messages here.".to_owned()
-    } else {
-        let share = percent(saving / report.run.messages.max(1) as f64);
-        let saving = number(saving, 0);
-        format!("Change {}: saves about {saving} messages ({share}).", changes(&finding.changes))
-    };
-    let numbers = (!numbers.is_empty()).then(|| format!("{}.", capital(&numbers.join("; "))));
-    [Some(finding.summary.clone()), numbers, Some(turn)].into_iter().flatten().collect()
-}
-
-fn findings(report: &BudgetReport) -> Vec<Block> {
-    let told =
-        |finding: &Finding| format!("{}. {}", finding.title, sentences(report, finding).join(" "));
-    let found = findings_with(report, FindingVerdict::Found).map(told).collect();
-    let mut blocks = vec![heading("Findings"), Block::List(found)];
-    for (verdict, words) in WITHOUT_SAVING {
-        let titles: Vec<&str> =
-            findings_with(report, verdict).map(|finding| finding.title).collect();
-        if !titles.is_empty() {
-            blocks.push(Block::Paragraph(format!("{words}: {}.", titles.join("; "))));
-        }
-    }
-    blocks
-}
-
-/// The results of the reruns.
-fn verification(report: &BudgetReport) -> Vec<Block> {
-    let Some(verification) = &report.verification else {
-        return Vec::new();
-    };
-    let Verification { seeds, messages, p50_latency_us, passed, rows, recommended } = verification;
-    let first = seeds.first().copied().unwrap_or_default();
-    let mut blocks = vec![
-        heading("Verified by rerun"),
-        Block::Paragraph(format!(
-            "{} runs in virtual time, starting at seed {first}. Unchanged: {} messages, median \
-             latency {}, {passed} passed. Messages saved per run:",
-            seeds.len(),
-            spread(messages, |messages| number(messages, 0)),
-            spread(p50_latency_us, time)
-        )),
-    ];
-    let cells = rows.iter().map(|row| {
-        vec![
-            row.name.to_owned(),
-            format!("{:.0}", row.expected.mean),
-            format!("{:.0}", row.seen.mean),
-            format!("{:.0}..{:.0}", row.seen.least, row.seen.most),
-            or_dash(row.seen_of_expected),
-            format!("{:.0}", row.p50_latency_us.mean),
-            row.passed.to_string(),
-        ]
-    });
-    let head = ["finding", "expected", "seen", "min..max", "ratio", "p50, µs", "passed"];
-    blocks.push(table(&head, 1, cells.collect()));
-    blocks.push(Block::Paragraph(recommendation(verification, recommended.as_ref())));
-    blocks.extend(rows.iter().filter(|row| !row.failed_checks.is_empty()).map(failures));
-    let turned = rows.iter().map(|row| format!("{}: {}", row.name, changes(&row.changes)));
-    blocks.push(Block::List(turned.collect()));
-    let nothing = report.findings.iter().filter(|finding| finding.changes.is_empty()).count();
-    blocks.push(Block::Paragraph(format!("The other {nothing} findings expect to save 0.")));
-    blocks
-}
-
-/// Which knobs to turn, in words. Only changes with which the runs pass are named.
-fn recommendation(verification: &Verification, recommended: Option<&Recommendation>) -> String {
-    let Some(Recommendation { row, .. }) = recommended else {
-        return "Recommended: nothing. No change saves messages and passes as many runs."
-            .to_owned();
-    };
-    let (before, saved) = (verification.messages.mean, row.seen.mean);
-    format!(
-        "Recommended: {}. It saves {saved:.0} of {before:.0} messages ({:.1} %); {} of {} pass; \
-         median latency {} instead of {}.",
-        changes(&row.changes),
-        saved * 100.0 / before.max(1.0),
-        row.passed,
-        counted(verification.seeds.len() as u64, "run", "runs"),
-        time(row.p50_latency_us.mean),
-        time(verification.p50_latency_us.mean)
-    )
-}
-
-/// Why a change is not recommended.
-fn failures(row: &VerifiedRow) -> Block {
-    let checks = row.failed_checks.iter();
-    let checks: Vec<String> = checks
-        .map(|check| {
-            format!("{} in {}", failed_check(check.name), counted(check.runs, "run", "runs"))
-        })
-        .collect();
-    Block::Paragraph(format!("{} fails: {}.", row.name, checks.join(", ")))
-}
-
-fn spread(spread: &Spread, told: fn(f64) -> String) -> String {
-    format!("{} ({} to {})", told(spread.mean), told(spread.least), told(spread.most))
 }

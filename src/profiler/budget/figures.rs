@@ -12,7 +12,7 @@ use super::ledger::Closed;
 use super::phases::Phase;
 use super::premise::{self, Hearing};
 use super::report::{
-    CauseShare, FateRow, Figure, LingerPoint, PhaseRow, Reference, TableRow, TradeOff,
+    BudgetReport, CauseShare, FateRow, Figure, LingerPoint, PhaseRow, Reference, TableRow, TradeOff,
 };
 use super::run_data::{OwnFloor, RunData};
 use super::run_info::RunInfo;
@@ -35,6 +35,10 @@ fn figure(name: &'static str, title: &'static str, floor_means: String) -> Figur
 }
 
 impl Figure {
+    pub(super) fn drop_floor(&mut self) {
+        (self.floor, self.watched_floor, self.ratio) = (None, None, None);
+    }
+
     /// Sets the value, the floor for the run's knobs, and the floor with f idle watchers.
     fn with(
         mut self,
@@ -83,7 +87,8 @@ fn a_commit(run: &RunData) -> Figure {
 }
 
 fn a_read(run: &RunData) -> Figure {
-    let means = "none: a read is answered under a lease that other messages renew".to_owned();
+    let means =
+        "0, because a read can be answered under a lease that other messages renew".to_owned();
     let figure = figure("messages_per_read", "Messages per read", means);
     if run.reads == 0 {
         return figure;
@@ -174,7 +179,7 @@ fn floors(run: &RunData) -> Vec<Labelled> {
     let mut floors = vec![
         (
             "floor_wait",
-            format!("floor, if no put waits over {wait}"),
+            format!("minimum, if no put waits over {wait}"),
             floor as f64,
             format!(
                 "No put is delayed by more than {wait} in total, transit takes no time, and {}.",
@@ -183,7 +188,7 @@ fn floors(run: &RunData) -> Vec<Labelled> {
         ),
         (
             "floor_delay",
-            "batches as sent, at their own delay".to_owned(),
+            "minimum for the batches as sent".to_owned(),
             at_own_delay.sum::<u64>() as f64,
             "The run's own batches, each committed within the same number of one-way delays; \
              resends and heartbeats are left out."
@@ -194,11 +199,11 @@ fn floors(run: &RunData) -> Vec<Labelled> {
         let noticed = Hearing::Watchers.noticed(premise::detection(&info.tuning));
         let watched = (
             "floor_watchers",
-            "floor with f watchers".to_owned(),
+            "minimum, heartbeats to a majority".to_owned(),
             watched_messages as f64,
             format!(
-                "Like the floor, but {noticed}. One of them survives f − 1 more failures, so an \
-                 election still begins."
+                "Like the minimum, but {noticed}. While a majority lives, one of them is alive, so \
+                 an election still begins."
             ),
         );
         floors.insert(usize::from(watched_messages > floor), watched);
@@ -207,7 +212,7 @@ fn floors(run: &RunData) -> Vec<Labelled> {
         let percent = info.drops * 100.0;
         floors.push((
             "floor_loss",
-            format!("floor, with {percent:.0} % of messages lost"),
+            format!("minimum, with {percent:.0} % of messages lost"),
             bounds::with_loss(floor as f64, info.drops),
             "On average, if each message is lost independently and no sender can foresee it."
                 .to_owned(),
@@ -227,16 +232,20 @@ fn rivals(run: &RunData) -> [Labelled; 3] {
     [
         (
             "floor_simulator",
-            "the simulator's own floor".to_owned(),
+            "the least that the course accepts".to_owned(),
             info.simulator_floor(),
-            "The course's simulator fails a run that sends fewer messages.".to_owned(),
+            "This is a rule and not a bound: the course's simulator fails a run that sends fewer \
+             messages."
+                .to_owned(),
         ),
         (
             "thrifty_star",
-            "thrifty star, batches alone".to_owned(),
+            "batches sent directly to a quorum".to_owned(),
             star as f64,
-            "The fewest batches, each sent to f others, each of which answers; no heartbeats."
-                .to_owned(),
+            format!(
+                "The fewest batches, each sent to {others_needed} of the followers, each of which \
+                 answers; no heartbeats."
+            ),
         ),
         (
             "textbook",
@@ -247,6 +256,21 @@ fn rivals(run: &RunData) -> [Labelled; 3] {
                 .to_owned(),
         ),
     ]
+}
+
+/// Removes the floors that are above what was spent. Their assumptions did not hold for this run.
+pub fn drop_impossible_floors(report: &mut BudgetReport) {
+    for figure in &mut report.figures {
+        if figure.floor > figure.value {
+            figure.drop_floor();
+        }
+    }
+    let spent = report.run.messages as f64;
+    report.references.retain(|reference| {
+        // The simulator's floor is a requirement, not a bound, so a run can be below it.
+        let is_floor = reference.name.starts_with("floor") && reference.name != "floor_simulator";
+        !is_floor || reference.messages <= spent
+    });
 }
 
 /// Messages by kind and cause.

@@ -11,7 +11,9 @@ mod rounds;
 use super::report::{Finding, FindingVerdict, LimitRow, Number};
 use super::run_data::RunData;
 use super::words::{capital, limit as limit_in_words, limited};
-use batching::{catch_up, chain_instead, short_linger, small_batches, wide_fan_out};
+use batching::{
+    ADDED_DELAY, ADDED_WAIT, catch_up, chain_instead, short_linger, small_batches, wide_fan_out,
+};
 use check::{Check, make};
 use disks::{shared_syncs, slow_disk, waits_for_disks};
 use elections::{disrupted_leaders, split_votes};
@@ -20,47 +22,165 @@ use rounds::{
     commit_messages, confirm_rounds, frequent_heartbeats, needless_heartbeats, surplus_answers,
 };
 
-/// Every check: its name in JSON, its title, and its function.
-const CHECKS: [(&str, &str, Check); 16] = [
-    (
-        "needless_heartbeats",
-        "Heartbeats go to followers that just received entries",
-        needless_heartbeats,
-    ),
-    (
-        "frequent_heartbeats",
-        "Heartbeats are more frequent than the timeouts require",
-        frequent_heartbeats,
-    ),
-    ("surplus_answers", "More followers answer heartbeats than a quorum needs", surplus_answers),
-    ("confirm_rounds", "A lease would save the messages for reads", confirm_rounds),
-    ("commit_messages", "Some messages carry only a commit index", commit_messages),
-    ("wide_fan_out", "Batches go to more followers than a quorum needs", wide_fan_out),
-    ("chain_instead", "A chain would save messages but add latency", chain_instead),
-    ("small_batches", "The batch size limit splits batches", small_batches),
-    ("short_linger", "Waiting longer would merge batches", short_linger),
-    ("catch_up", "Catch-up messages are sent too early", catch_up),
-    ("early_resends", "Messages are resent too early", early_resends),
-    ("needed_resends", "Lost messages are resent", needed_resends),
-    ("dead_letters", "Messages go to dead or unreachable replicas", dead_letters),
-    ("rejections", "Rejected appends and probes", rejections),
-    ("split_votes", "Elections end without a winner", split_votes),
-    ("disrupted_leaders", "Candidates disrupt a working leader", disrupted_leaders),
+const RARER_HEARTBEATS: &str = "Lost heartbeats then cause an election more often.";
+
+/// The checks of every run.
+const CHECKS: [Check; 16] = [
+    Check {
+        name: "needless_heartbeats",
+        subject: "Heartbeats beside entries",
+        title: "Heartbeats go to followers that just received entries",
+        price: "That delays nothing.",
+        find: needless_heartbeats,
+    },
+    Check {
+        name: "frequent_heartbeats",
+        subject: "The heartbeat interval",
+        title: "Heartbeats are more frequent than the timeouts require",
+        price: RARER_HEARTBEATS,
+        find: frequent_heartbeats,
+    },
+    Check {
+        name: "surplus_answers",
+        subject: "Answers to heartbeats",
+        title: "More followers answer heartbeats than a quorum needs",
+        price: "The leader then notices a dead follower later.",
+        find: surplus_answers,
+    },
+    Check {
+        name: "confirm_rounds",
+        subject: "Messages for reads",
+        title: "A lease would save the messages for reads",
+        price: "Reads then rely on bounded clock drift.",
+        find: confirm_rounds,
+    },
+    Check {
+        name: "commit_messages",
+        subject: "Notices of commits",
+        title: "Some messages carry only a commit index",
+        price: "Followers then apply an entry later.",
+        find: commit_messages,
+    },
+    Check {
+        name: "wide_fan_out",
+        subject: "The receivers of a batch",
+        title: "Batches go to more followers than a quorum needs",
+        price: "A lost message then delays its batch.",
+        find: wide_fan_out,
+    },
+    Check {
+        name: "chain_instead",
+        subject: "The route of a batch",
+        title: "A chain would save messages but add latency",
+        price: "Puts then take longer.",
+        find: chain_instead,
+    },
+    Check {
+        name: "small_batches",
+        subject: "The size of batches",
+        title: "The batch size limit splits batches",
+        price: "A lost message then delays more puts.",
+        find: small_batches,
+    },
+    Check {
+        name: "short_linger",
+        subject: "The wait before a batch",
+        title: "Waiting longer would merge batches",
+        price: "Puts then take longer.",
+        find: short_linger,
+    },
+    Check {
+        name: "catch_up",
+        subject: "Catch-up messages",
+        title: "Catch-up messages are sent too early",
+        price: "Followers outside the quorum then lag further behind.",
+        find: catch_up,
+    },
+    Check {
+        name: "early_resends",
+        subject: "The resend timeout",
+        title: "Messages are resent too early",
+        price: "A lost message is then resent later.",
+        find: early_resends,
+    },
+    Check {
+        name: "needed_resends",
+        subject: "Lost messages",
+        title: "Lost messages are resent",
+        price: "",
+        find: needed_resends,
+    },
+    Check {
+        name: "dead_letters",
+        subject: "Messages to unreachable replicas",
+        title: "Messages go to dead or unreachable replicas",
+        price: RARER_HEARTBEATS,
+        find: dead_letters,
+    },
+    Check {
+        name: "rejections",
+        subject: "Rejected appends",
+        title: "Rejected appends and probes",
+        price: "",
+        find: rejections,
+    },
+    Check {
+        name: "split_votes",
+        subject: "Split votes",
+        title: "Elections end without a winner",
+        price: "A failover can then take longer.",
+        find: split_votes,
+    },
+    Check {
+        name: "disrupted_leaders",
+        subject: "Needless elections",
+        title: "Candidates disrupt a working leader",
+        price: "An election then takes one more round trip.",
+        find: disrupted_leaders,
+    },
 ];
 
 /// Checks of runs whose replicas have disks.
-const DISK_CHECKS: [(&str, &str, Check); 3] = [
-    ("slow_disk", "One disk is slower than the others", slow_disk),
-    ("shared_syncs", "Larger batches would save syncs", shared_syncs),
-    ("waits_for_disks", "Puts wait for disk syncs", waits_for_disks),
+const DISK_CHECKS: [Check; 3] = [
+    Check {
+        name: "slow_disk",
+        subject: "The speed of each disk",
+        title: "One disk is slower than the others",
+        price: "",
+        find: slow_disk,
+    },
+    Check {
+        name: "shared_syncs",
+        subject: "The number of syncs",
+        title: "Larger batches would save syncs",
+        price: "",
+        find: shared_syncs,
+    },
+    Check {
+        name: "waits_for_disks",
+        subject: "The wait for syncs",
+        title: "Puts wait for disk syncs",
+        price: "",
+        find: waits_for_disks,
+    },
 ];
+
+/// What the change of `finding` costs, as a sentence.
+pub fn price(finding: &Finding) -> String {
+    let is_delay = |number: &&Number| [ADDED_DELAY, ADDED_WAIT].contains(&number.name);
+    if let Some(delay) = finding.numbers.iter().find(is_delay) {
+        return format!("A put then takes about {} longer.", delay.text);
+    }
+    let check = CHECKS.iter().find(|check| check.name == finding.name);
+    check.map_or("", |check| check.price).to_owned()
+}
 
 /// All findings except the budget's: the largest saving first, then what happened, then the rest in
 /// the order of the checks.
 pub fn findings(run: &RunData) -> Vec<Finding> {
-    let find = |(name, title, check)| make(run, name, title, check);
-    let of_disks = DISK_CHECKS.into_iter().filter(|_| run.disks.syncs > 0);
-    let mut findings: Vec<Finding> = CHECKS.into_iter().chain(of_disks).map(find).collect();
+    let of_disks = DISK_CHECKS.iter().filter(|_| run.disks.syncs > 0);
+    let checks = CHECKS.iter().chain(of_disks);
+    let mut findings: Vec<Finding> = checks.map(|check| make(run, check)).collect();
     let rank = |finding: &Finding| match finding.verdict {
         FindingVerdict::Found => 0,
         FindingVerdict::Nothing => 1,
@@ -93,7 +213,7 @@ pub fn exceeded(limits: &[LimitRow]) -> Finding {
     };
     Finding {
         name: "budget_exceeded",
-        title: "Budget exceeded",
+        title: if over.is_empty() { "Stated limits" } else { "Budget exceeded" },
         verdict,
         summary,
         numbers: over.iter().map(number).collect(),

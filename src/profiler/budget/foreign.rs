@@ -4,6 +4,7 @@ use laconic_raft::Member;
 use laconic_records::archive::{Program, Symptom};
 
 use super::blocks::{Block, heading, table};
+use super::figures::drop_impossible_floors;
 use super::report::{BudgetReport, EventRow, Finding, FindingVerdict, Model, ModelRow, TableRow};
 use super::words::{count, counted, number, percent, spaced, time};
 
@@ -15,19 +16,8 @@ pub fn report(mut report: BudgetReport, program: Program) -> BudgetReport {
         // The course's minimum does not apply to an imported run.
         report.references.retain(|reference| reference.name != "floor_simulator");
     }
-    // A floor assumes timers, which are only estimated here. If it is above what was spent, the
-    // estimate is wrong.
-    for figure in &mut report.figures {
-        if figure.floor > figure.value {
-            (figure.floor, figure.watched_floor, figure.ratio) = (None, None, None);
-        }
-    }
-    let spent = report.run.messages as f64;
-    report.references.retain(|reference| {
-        // The simulator's floor is a requirement, not a bound, so a program can be below it.
-        let is_floor = reference.name.starts_with("floor") && reference.name != "floor_simulator";
-        !is_floor || reference.messages <= spent
-    });
+    // A floor assumes timers, which are only estimated here.
+    drop_impossible_floors(&mut report);
     report.run.messages += program.others();
     report.run.bytes += program.others_bytes.values().sum::<u64>();
     report.run.knobs.clear();
@@ -137,7 +127,7 @@ pub(super) fn model(report: &BudgetReport) -> Vec<Block> {
             time(*one_way_us as f64)
         )),
         table(
-            &["why", "seen", "model", "model / seen"],
+            &["cause", "seen", "model", "model / seen"],
             1,
             rows.iter().chain([&all]).map(cells).collect(),
         ),

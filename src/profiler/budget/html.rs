@@ -3,12 +3,13 @@
 
 use serde::Serialize;
 
+use super::advice::{OVERLAP, WITHOUT_SAVING, findings_with, savings_overlap, sentences};
 use super::blocks::{Block, heading, table};
 use super::charts::{self, chart};
 use super::diff::Difference;
 use super::document::{
-    WITHOUT_SAVING, cost, findings_with, floor_means, judged, knobs, opening, parts, sentences,
-    spent, verdict,
+    cost, floor_means, is_simulated_here, judged, knobs, next_step, opening, parts, spent, title,
+    verdict,
 };
 use super::page::{elements, escaped};
 use super::report::{BudgetReport, Figure, FindingVerdict, SCHEMA};
@@ -114,10 +115,7 @@ fn names(reports: &[BudgetReport], is_difference: bool) -> Vec<String> {
         let profile = format!(", profile {}", run.profile);
         let number = format!(", run {}", place + 1);
         let more = [profile, number][..length].concat();
-        match run.engine.as_str() {
-            "imported" => format!("{}{more}", run.scenario),
-            _ => format!("{}, seed {}{more}", run.scenario, run.seed),
-        }
+        title(run) + &more
     };
     let places = 0..reports.len();
     let shortest = |place| {
@@ -154,7 +152,7 @@ fn overview(reports: &[BudgetReport], names: &[String]) -> Vec<Block> {
     let rows = reports.iter().zip(names).map(row).collect();
     vec![
         heading("Runs"),
-        Block::Paragraph("Each figure with its floor in brackets.".to_owned()),
+        Block::Paragraph("Each figure with its minimum in brackets.".to_owned()),
         table(&head.collect::<Vec<_>>(), 1, rows),
     ]
 }
@@ -181,8 +179,8 @@ fn shown(report: &BudgetReport, name: &str, more: &[Block]) -> String {
     let passed = report.run.verdict.as_ref().is_some_and(|verdict| verdict.passed);
     let badge = match passed {
         true => "span class=\"badge good\"",
-        // An imported run has no verdict.
-        false if report.run.engine == "imported" => "span class=\"badge\"",
+        // Only our own simulator judges a run.
+        false if !is_simulated_here(&report.run) => "span class=\"badge\"",
         false => "span class=\"badge bad\"",
     };
     let verdict = text(badge, &verdict(&report.run));
@@ -239,21 +237,15 @@ fn headline(report: &BudgetReport) -> String {
                 format!("{} times the minimum of {floor}", number(ratio, 2))
             }
             (Some(floor), None) => format!("the minimum is {floor}"),
+            (None, _) if figure.value.is_some() => "the minimum is unknown".to_owned(),
             (None, _) => "no data".to_owned(),
         };
-        let mut tooltip = floor_means(figure);
-        if let Some(lower) = figure.watched_floor.filter(|lower| Some(*lower) != figure.floor) {
-            tooltip += &format!(
-                " If heartbeats went only to a majority, the minimum would be {}.",
-                number(lower, 2)
-            );
-        }
         let value = figure.value.map_or_else(|| "–".to_owned(), |value| number(value, 2));
         [
             "<div class=\"card\">",
             &text("h3", figure.title),
             &text("span class=\"value\"", &value),
-            &with_tooltip(&beside, &tooltip),
+            &with_tooltip(&beside, &floor_means(figure)),
             "</div>\n",
         ]
         .concat()
@@ -264,7 +256,7 @@ fn headline(report: &BudgetReport) -> String {
     let knobs = match knobs(run) {
         none if none.is_empty() => String::new(),
         knobs => {
-            folded("Knobs that differ from the profile course", &elements(&[Block::List(knobs)]))
+            folded("Settings that differ from the profile course", &elements(&[Block::List(knobs)]))
         }
     };
     let problems = problems(run).join(" ");
@@ -273,7 +265,7 @@ fn headline(report: &BudgetReport) -> String {
     let problems = if problems.is_empty() { problems } else { text(element, &problems) };
     [
         &problems,
-        &elements(&opening(report)),
+        &elements(&opening(report, &next_step(report))),
         "<div class=\"grid\">\n",
         &cards.collect::<String>(),
         "</div>\n<div class=\"tiles\">",
@@ -313,7 +305,8 @@ fn findings(report: &BudgetReport) -> String {
         }
     });
     let title = text("h2", "Findings");
-    format!("{title}<div class=\"grid\">\n{found}</div>\n{}", others.concat())
+    let overlap = if savings_overlap(report) { text("p", OVERLAP) } else { String::new() };
+    format!("{title}<div class=\"grid\">\n{found}</div>\n{overlap}{}", others.concat())
 }
 
 /// JSON that is safe inside an element. A "<" occurs only within strings, where it is written as an

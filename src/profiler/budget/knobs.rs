@@ -60,7 +60,7 @@ pub fn turn<'a>(
     let mut all = json!(tuning);
     for (knob, value) in knobs {
         if all.get(knob).is_none() {
-            return Err(format!("no knob is called {knob}"));
+            return Err(format!("no setting is called {knob}"));
         }
         all[knob] = value.clone();
         let parsed = Tuning::deserialize(&all);

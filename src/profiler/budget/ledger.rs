@@ -232,7 +232,7 @@ impl Ledger {
         let Some(sending) = slot.sending else {
             if !slot.legs.is_empty() {
                 self.faults.push(format!(
-                    "the simulator read message {number} of replica {from}, which has no record \
+                    "message {number} of replica {from} was read, but that replica has no record \
                      of sending it"
                 ));
             }

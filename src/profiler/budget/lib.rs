@@ -20,26 +20,33 @@
 //! - [`bounds`]: the floors, pure arithmetic, each with its proof; `premise`: who is to notice a
 //!   dead leader, which they assume;
 //! - `knobs`: what the knobs allow each other;
-//! - `foreign`: what differs in a report if the replicas are another program;
+//! - `foreign`: what differs in a report if the replicas are another program; [`external`]: what
+//!   differs if another simulator has started them;
 //! - `figures`: the published figures beside their floors, and the tables; `findings`: what could
 //!   be saved, and by which knob; `limits`: the limits that a scenario or a profile states;
 //!   `space_time`: messages one by one; [`message_times`]: their times, from spans;
 //! - [`report`]: the report, as types and as JSON; `diff`: what changed between two reports;
-//! - `blocks`, `document`, `tables`, `words`: a report as headings, sentences and tables, and its
-//!   numbers in words; `text`, `markdown`, `html`, `charts`: that document in each form; `page`:
-//!   any other document with charts as a page.
+//! - `blocks`, `document`, `advice`, `tables`, `terms`, `words`: a report as headings, sentences
+//!   and tables; [`brief`]: its short form; `text`, `markdown`, `html`, `charts`: that document in
+//!   each format; `page`: any other document with charts as a page.
 //!
 //! Design §3 and §6 say what messages and floors are, and what they assume.
+//!
+//! Released names of fields and JSON keys say *floor*, *knob*, *kind* and *why*. Text for people
+//! says *minimum*, *setting*, *type* and *cause*.
 
+mod advice;
 mod analysis;
 pub mod blocks;
 pub mod bounds;
+pub mod brief;
 mod charts;
 mod decisions;
 mod diff;
 mod disks;
 mod document;
 mod evidence;
+pub mod external;
 mod figures;
 mod findings;
 mod foreign;
@@ -62,10 +69,12 @@ mod run_data;
 mod run_info;
 mod space_time;
 mod tables;
+pub mod terms;
 mod text;
 pub mod tuning_file;
 pub mod words;
 
+pub use advice::measured_effect;
 pub use analysis::Analysis;
 pub use blocks::{Block, Table};
 pub use charts::{

@@ -56,7 +56,9 @@ impl Hearing {
         let within = time(detection.0 as f64);
         match self {
             Hearing::Everyone => format!("all followers notice a dead leader within {within}"),
-            Hearing::Watchers => format!("f watchers notice a dead leader within {within}"),
+            Hearing::Watchers => {
+                format!("the followers of one majority notice a dead leader within {within}")
+            }
             Hearing::Nobody => "a dead leader is noticed only at the next request".to_owned(),
         }
     }

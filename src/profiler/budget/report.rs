@@ -93,7 +93,9 @@ pub struct RunSummary {
     pub scenario: String,
     /// The seed of its random draws.
     pub seed: u64,
-    /// `virtual` or `real`.
+    /// `virtual` or `real`; `imported` for another program's messages; `external` for replicas that
+    /// another simulator has started. In the JSON of an external run, each figure that only a
+    /// simulator can know is `null`.
     pub engine: String,
     /// `course` or `precise`.
     pub timing: String,
@@ -350,7 +352,8 @@ pub struct LatencyRow {
     pub kind: &'static str,
     /// Requests answered.
     pub count: u64,
-    /// The whole latency, from the client's sending until it reads the answer.
+    /// The whole latency, from the client's sending until it reads the answer. In an external run,
+    /// it is the time from a replica's receipt to its answer.
     pub total: Distribution,
     /// The stages of the latency, in order. Their means add up to that of `total`.
     pub stages: Vec<StageRow>,

@@ -198,11 +198,16 @@ impl RunInfo {
         stated.map(|(_, limits)| *limits).unwrap_or_default()
     }
 
-    /// The command line that repeats the run. Folders are not kept with a run, so it says which of
-    /// the names are files of the user's own.
-    pub fn command(&self) -> String {
-        let file = if self.own_scenario { ".json" } else { "" };
-        let scenario = format!("{}{file}", self.scenario);
+    /// The scenario as `laconic sim` takes it.
+    fn scenario_argument(&self) -> String {
+        let ending = if self.own_scenario { ".json" } else { "" };
+        format!("{}{ending}", self.scenario)
+    }
+
+    /// The command line that repeats the run, without its profile.
+    #[doc(hidden)]
+    pub fn command_without_profile(&self) -> String {
+        let scenario = self.scenario_argument();
         let mut command = format!("laconic sim {} --seed {}", shell_word(&scenario), self.seed);
         if self.engine == "real" {
             command += " --real";
@@ -210,6 +215,14 @@ impl RunInfo {
         if self.timing == "precise" {
             command += " --precise";
         }
+        command
+    }
+
+    /// The command line that repeats the run. Folders are not kept with a run, so it says which of
+    /// the names are files of the user's own.
+    pub fn command(&self) -> String {
+        let scenario = self.scenario_argument();
+        let mut command = self.command_without_profile();
         if self.profile != "course" && !self.profile.is_empty() {
             command = format!("{command} --profile {}", shell_word(&self.profile));
         }

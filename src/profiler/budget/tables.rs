@@ -3,8 +3,13 @@
 use laconic_raft::Member;
 
 use super::blocks::{Block, heading, or_dash, table, two};
+use super::external::{self, is_external};
 use super::report::{BudgetReport, DecisionRow, Distribution, EventRow};
+use super::terms::{meanings, outcome};
 use super::words::{count, counted, knob_value, limit as limit_in_words, moment, number, time};
+
+/// What stands in place of a figure that only our own simulator can measure.
+const UNKNOWN: &str = "unknown";
 
 /// The maximum number of decisions of a controller in the document.
 const MAX_DECISIONS: usize = 40;
@@ -20,17 +25,20 @@ pub fn messages(report: &BudgetReport) -> Vec<Block> {
             or_dash(row.per_put),
         ]
     });
-    let head = ["kind", "why", "count", "bytes", "%", "per put"];
-    let words = "A reply is charged to the cause of the message that it answers.";
+    let head = ["type", "cause", "count", "bytes", "%", "per put"];
+    let words = "A reply says yes or no, and counts for the cause of the message that it answers. \
+                 A relay is an append that one follower passes to the next.";
     vec![
-        heading("Messages by kind and cause"),
+        heading("Messages by type and cause"),
         Block::Paragraph(words.to_owned()),
         table(&head, 2, rows.collect()),
+        Block::List(meanings(report.table.iter().map(|row| row.cause))),
     ]
 }
 
 pub fn phases_and_fates(report: &BudgetReport) -> Vec<Block> {
-    let phases = report.phases.iter().map(|row| {
+    let is_known = |name: &str| !external::is_unknown(&report.run, name);
+    let phases = report.phases.iter().filter(|row| is_known(row.phase)).map(|row| {
         let seconds = row.duration_us as f64 / 1e6;
         let rate = if seconds > 0.0 { two(row.messages as f64 / seconds) } else { "-".to_owned() };
         vec![row.phase.to_owned(), count(row.messages), format!("{seconds:.3}"), rate]
@@ -38,23 +46,26 @@ pub fn phases_and_fates(report: &BudgetReport) -> Vec<Block> {
     let fates = report
         .fates
         .iter()
-        .map(|row| vec![row.fate.to_owned(), count(row.count), count(row.bytes)]);
+        .filter(|row| row.count > 0)
+        .map(|row| vec![outcome(row.fate), count(row.count), count(row.bytes)]);
     vec![
         heading("Messages by phase and outcome"),
         table(&["phase", "messages", "seconds", "per second"], 1, phases.collect()),
-        table(&["fate", "count", "bytes"], 1, fates.collect()),
+        table(&["outcome", "count", "bytes"], 1, fates.collect()),
     ]
 }
 
 pub fn links(report: &BudgetReport) -> Vec<Block> {
     let rows = report.links.iter().filter(|link| link.sent > 0).map(|link| {
+        let of_simulator =
+            |value| if is_external(&report.run) { UNKNOWN.to_owned() } else { count(value) };
         vec![
             format!("{} to {}", Member(link.from), Member(link.to)),
             count(link.sent),
             count(link.bytes),
-            count(link.counted),
-            count(link.unread),
-            count(link.lost),
+            of_simulator(link.counted),
+            of_simulator(link.unread),
+            of_simulator(link.lost),
             count(link.received),
         ]
     });
@@ -73,11 +84,21 @@ pub fn latency(report: &BudgetReport) -> Vec<Block> {
     };
     for row in &report.latency {
         let stages = row.stages.iter().map(|stage| cells(stage.stage.clone(), &stage.time));
-        let all = cells(format!("{}, {} in total", row.kind, count(row.count)), &row.total);
-        let head = ["stage", "mean", "p50", "p90", "p99", "max"];
+        let all = cells(format!("total, of {}", count(row.count)), &row.total);
+        let head = [requests(row.kind), "mean", "p50", "p90", "p99", "max"];
         blocks.push(table(&head, 1, stages.chain([all]).collect()));
     }
     blocks
+}
+
+/// The requests of a row of latencies, as the heading of its table.
+fn requests(kind: &str) -> &'static str {
+    match kind {
+        "all" => "all requests",
+        "put" => "puts",
+        "get" => "gets",
+        _ => "redirected or refused",
+    }
 }
 
 pub fn story(report: &BudgetReport) -> Vec<Block> {
@@ -104,12 +125,12 @@ pub fn delays(report: &BudgetReport) -> Vec<Block> {
     vec![
         heading("Messages against delay"),
         Block::Paragraph(format!(
-            "To commit within d one-way delays takes at least f + ⌈f/(d−1)⌉ messages, here {}. d \
-             counts the hops on the longest path by which f = {} followers acknowledged a batch. \
-             The median hop took {}. A message that served several batches counts for each, so no \
-             batch lies below the floor.",
-            floor.join(", "),
+            "A commit needs f = {} of the followers. To reach them and hear back within d one-way \
+             delays takes at least f + ⌈f/(d−1)⌉ messages, here {}. The median delay was {}. A \
+             message that served several batches counts for each, so no batch lies below the \
+             minimum.",
             trade.others_needed,
+            floor.join(", "),
             time(trade.one_way_us as f64)
         )),
         Block::Paragraph(
@@ -130,7 +151,7 @@ pub fn decisions(report: &BudgetReport, whole: bool) -> Vec<Block> {
     let most = if whole { usize::MAX } else { MAX_DECISIONS };
     let rows: Vec<Vec<String>> = told.take(most).map(decision).collect();
     let others = report.decisions.len() as u64 + report.decisions_left_out - rows.len() as u64;
-    let head = ["at", "replica", "knob", "from", "to", "because"];
+    let head = ["at", "replica", "setting", "from", "to", "because"];
     let words = "It follows message_price_us, detection_target_us and the profile's limits.";
     let told = Block::Paragraph(words.to_owned());
     let mut blocks = vec![heading("What the controller decided"), told, table(&head, 6, rows)];

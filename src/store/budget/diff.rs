@@ -1,12 +1,14 @@
 //! What changed between two budgets. Their periods differ, so it compares rates.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use laconic_budget::Block;
 use laconic_budget::blocks::{heading, table};
-use laconic_budget::words::number;
+use laconic_budget::words::{number, time};
+use laconic_raft::Micros;
 use serde::Serialize;
 
+use super::price::Settings;
 use super::report::Report;
 
 /// Rates per second, before and after, by name.
@@ -19,6 +21,63 @@ pub struct Difference {
     purposes: Rates,
     prefixes: Rates,
     clients: Rates,
+    /// The time of a request before and after, in microseconds: the median, the 99th percentile,
+    /// and the mean of each operation.
+    latency_us: Vec<TimeRow>,
+    /// The settings that differ, in microseconds.
+    settings_us: Vec<TimeRow>,
+}
+
+/// A time in both budgets; `None` where a budget has none.
+#[derive(Debug, Serialize)]
+struct TimeRow {
+    name: String,
+    before: Option<f64>,
+    after: Option<f64>,
+}
+
+impl TimeRow {
+    fn of(name: &str, both: [&Report; 2], of: impl Fn(&Report) -> Option<f64>) -> TimeRow {
+        TimeRow { name: name.to_owned(), before: of(both[0]), after: of(both[1]) }
+    }
+
+    fn cells(&self) -> Vec<String> {
+        let [before, after] = [self.before, self.after].map(|us| us.map_or("-".to_owned(), time));
+        let both = self.before.zip(self.after).filter(|(before, _)| *before > 0.0);
+        let change = both.map_or("-".to_owned(), |(before, after)| change(before, after));
+        vec![self.name.clone(), before, after, change]
+    }
+}
+
+fn change(before: f64, after: f64) -> String {
+    if before > 0.0 { format!("{:+.0} %", (after / before - 1.0) * 100.0) } else { "new".into() }
+}
+
+fn latencies(both: [&Report; 2]) -> Vec<TimeRow> {
+    let mut rows = vec![
+        TimeRow::of("median", both, |it| it.latency.p50_us),
+        TimeRow::of("99th percentile", both, |it| it.latency.p99_us),
+    ];
+    let operations = BTreeSet::from_iter(both.iter().flat_map(|it| it.latency.mean_us.keys()));
+    rows.extend(operations.into_iter().map(|operation| {
+        let mean = |it: &Report| it.latency.mean_us.get(operation).copied();
+        TimeRow::of(&format!("mean of {operation}"), both, mean)
+    }));
+    rows
+}
+
+fn changed_settings(both: [&Report; 2]) -> Vec<TimeRow> {
+    let row = |name, of: fn(&Settings) -> Option<Micros>| {
+        TimeRow::of(name, both, |it| of(&it.settings).map(|value| value.0 as f64))
+    };
+    let rows = [
+        row("a write may wait for others", |it| Some(it.goals.batch_wait)),
+        row("a request is called slow after", |it| Some(it.latency_goal)),
+        row("failover goal", |it| it.goals.failover),
+        row("heartbeat interval", |it| Some(it.heartbeat)),
+        row("election timeout", |it| Some(it.election_timeout)),
+    ];
+    rows.into_iter().filter(|row| row.before != row.after).collect()
 }
 
 /// Compares two budgets.
@@ -42,32 +101,53 @@ pub fn diff(before: &Report, after: &Report) -> Difference {
         }),
         prefixes: rates(|it| it.prefixes.iter().map(|row| (&*row.name, row.messages)).collect()),
         clients: rates(|it| it.clients.iter().map(|row| (&*row.name, row.messages)).collect()),
+        latency_us: latencies([before, after]),
+        settings_us: changed_settings([before, after]),
     }
 }
 
 impl Difference {
-    /// The difference as tables.
-    pub fn document(&self) -> Vec<Block> {
-        let row = |(name, &[before, after]): (&String, &[f64; 2])| {
-            let change = if before > 0.0 {
-                format!("{:+.0} %", (after / before - 1.0) * 100.0)
-            } else {
-                "new".into()
-            };
-            vec![name.clone(), number(before, 1), number(after, 1), change]
+    /// The saving and its price, in two sentences.
+    fn summary(&self) -> String {
+        let rate = |name| {
+            let [before, after] = self.costs.get(name).copied().unwrap_or_default();
+            format!("from {} to {}", number(before, 1), number(after, 1))
         };
-        let tables = [
-            ("Costs per second", "cost", &self.costs),
-            ("Messages per second, by purpose", "purpose", &self.purposes),
-            ("Messages per second, by prefix", "prefix", &self.prefixes),
-            ("Messages per second, by client", "client", &self.clients),
-        ];
-        let blocks = tables.map(|(title, first, rates)| {
-            [
-                heading(title),
-                table(&[first, "before", "after", "change"], 1, rates.iter().map(row).collect()),
-            ]
-        });
-        blocks.into_iter().flatten().collect()
+        let saving =
+            format!("Messages a second go {}, and syncs {}.", rate("messages"), rate("syncs"));
+        let times =
+            |row: &TimeRow| Some(format!("from {} to {}", time(row.before?), time(row.after?)));
+        match (times(&self.latency_us[0]), times(&self.latency_us[1])) {
+            (Some(median), Some(slowest)) => format!(
+                "{saving} The price: the median time of a request goes {median}, and its 99th \
+                 percentile {slowest}."
+            ),
+            _ => format!("{saving} The price is unknown, because a period had no requests."),
+        }
+    }
+
+    /// The difference as sentences and tables.
+    pub fn document(&self) -> Vec<Block> {
+        let part = |title, first, rows: Vec<Vec<String>>| {
+            if rows.is_empty() {
+                return Vec::new();
+            }
+            vec![heading(title), table(&[first, "before", "after", "change"], 1, rows)]
+        };
+        let rate = |(name, &[before, after]): (&String, &[f64; 2])| {
+            vec![name.clone(), number(before, 1), number(after, 1), change(before, after)]
+        };
+        let rates = |rates: &Rates| rates.iter().map(rate).collect();
+        let times = |rows: &[TimeRow]| rows.iter().map(TimeRow::cells).collect();
+        [
+            vec![heading("What changed"), Block::Paragraph(self.summary())],
+            part("Costs per second", "cost", rates(&self.costs)),
+            part("The time of a request, inside the members", "figure", times(&self.latency_us)),
+            part("Settings that differ", "setting", times(&self.settings_us)),
+            part("Messages per second", "sent for", rates(&self.purposes)),
+            part("Messages per second, by prefix", "prefix", rates(&self.prefixes)),
+            part("Messages per second, by client", "client", rates(&self.clients)),
+        ]
+        .concat()
     }
 }

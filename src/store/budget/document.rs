@@ -1,9 +1,13 @@
 //! A report as headings, sentences, tables and charts.
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
 use laconic_budget::blocks::{heading, table};
+use laconic_budget::brief::{MessageCount, Room, fitted, message_table};
 use laconic_budget::words::{bytes, count, counted, limit, limited, number, percent, spaced, time};
 use laconic_budget::{Block, Chart, bar_chart, message_times};
-use laconic_doctor::{answer, overview, size};
+use laconic_doctor::{Diagnosis, answer, overview, size};
 use laconic_history::counts::part;
 
 use super::findings::{Finding, Verified};
@@ -17,6 +21,8 @@ pub const CHARTS: [&str; 3] = ["prefixes", "clients", "purposes"];
 const NAME_LETTERS: usize = 34;
 /// The most prefixes in the table of the quota.
 const STORAGE_ROWS: usize = 12;
+const INCOMPLETE: &str = "This report is incomplete";
+const BY_TYPE_AND_CAUSE: &str = "Messages by type and cause";
 
 fn shortened(name: &str) -> String {
     let letters = Vec::from_iter(name.chars());
@@ -114,23 +120,53 @@ fn finding(found: &Finding) -> String {
 /// The whole report.
 pub fn document(report: &Report) -> Vec<Block> {
     let mut blocks = vec![heading("Message budget"), Block::Paragraph(summary(report))];
-    // What is wrong comes first, because most readers need nothing else.
-    blocks.extend(list("This report is incomplete", report.problems.clone()));
+    blocks.extend(list(INCOMPLETE, report.problems.clone()));
+    blocks.extend(messages_and_advice(report));
     blocks.push(heading("Trouble"));
     blocks.extend(answer(&report.diagnosis));
     blocks.extend(details(report));
     blocks
 }
 
-/// All of the report that follows its verdict.
+/// The part of the report that says where the messages went, and what to change.
+pub fn messages_and_advice(report: &Report) -> Vec<Block> {
+    [spending(report), advice(report)].concat()
+}
+
+/// The part of the report that follows its verdict: the limits, and who causes the load.
 pub fn details(report: &Report) -> Vec<Block> {
-    let mut blocks = advice(report);
-    blocks.extend(limits(report));
+    let mut blocks = limits(report);
     blocks.extend(report.budget.document());
-    blocks.extend(spending(report));
     blocks.extend(message_times::document(&report.message_times));
     blocks.extend(busiest(report));
     blocks.extend(storage(report));
+    blocks
+}
+
+/// The short report. Its `ending` says what to do next.
+pub fn brief(report: &Report, ending: &[Block]) -> Vec<Block> {
+    fitted(|room| within(report, room), ending)
+}
+
+fn within(report: &Report, room: Room) -> Vec<Block> {
+    let mut blocks = vec![heading("Message budget"), Block::Paragraph(summary(report))];
+    blocks.extend(list(INCOMPLETE, room.shorten(report.problems.clone())));
+    let counts = by_type_and_cause(report).into_iter().map(|(count, _)| count);
+    blocks.push(heading(BY_TYPE_AND_CAUSE));
+    blocks.push(message_table(counts.collect(), report.commits, room));
+    blocks.extend(all_costs(report));
+    blocks.extend(limits(report));
+    blocks.extend(report.budget.latest_decision().map(Block::Paragraph));
+
+    let Diagnosis { verdict, troubles, .. } = &report.diagnosis;
+    blocks.extend([heading("Health"), Block::Paragraph(verdict.words.clone())]);
+    let current = troubles.iter().filter(|trouble| trouble.is_current());
+    let headlines = Vec::from_iter(current.map(|trouble| trouble.headline.clone()));
+    if !headlines.is_empty() {
+        blocks.push(Block::List(room.shorten(headlines)));
+        blocks.push(Block::Paragraph("`laconic doctor` says what to do about this.".to_owned()));
+    }
+    blocks.extend(what_to_change(room.shorten(report.findings.iter().map(finding).collect())));
     blocks
 }
 
@@ -171,12 +207,14 @@ fn summary(report: &Report) -> String {
     summary
 }
 
+fn what_to_change(items: Vec<String>) -> [Block; 2] {
+    let nothing = || Block::Paragraph("Nothing.".to_owned());
+    [heading("What to change"), if items.is_empty() { nothing() } else { Block::List(items) }]
+}
+
 /// What to change, and the latest events that bear on it.
 fn advice(report: &Report) -> Vec<Block> {
-    let mut blocks = list("What to change", report.findings.iter().map(finding).collect());
-    if report.findings.is_empty() {
-        blocks.extend([heading("What to change"), Block::Paragraph("Nothing.".to_owned())]);
-    }
+    let mut blocks = what_to_change(report.findings.iter().map(finding).collect()).to_vec();
     blocks.extend(list("Slow requests", report.slow_requests.clone()));
     blocks.extend(list("Decisions of the controller", report.decisions.clone()));
     blocks
@@ -205,35 +243,54 @@ fn limits(report: &Report) -> Vec<Block> {
 const FEWER_COPIES: &str = "To save messages and syncs, only a majority stores a write at once. \
      The other members have no copy on disk for up to 0.3 s.";
 
+/// The messages of each type and cause with their bytes, the most frequent first.
+fn by_type_and_cause(report: &Report) -> Vec<(MessageCount, u64)> {
+    // The members also divide them by purpose.
+    let mut sums = BTreeMap::<_, (u64, u64)>::new();
+    for row in &report.messages {
+        let (messages, bytes) = sums.entry((row.kind.clone(), spaced(&row.cause))).or_default();
+        *messages += row.messages;
+        *bytes += row.bytes;
+    }
+    let row = |((kind, cause), (messages, bytes))| (MessageCount { kind, cause, messages }, bytes);
+    let mut rows = Vec::from_iter(sums.into_iter().map(row));
+    rows.sort_by_key(|(count, _)| Reverse(count.messages));
+    rows
+}
+
+/// The messages, syncs and bytes beside their minimums, their rates, and the clients' latency.
+fn all_costs(report: &Report) -> [Block; 3] {
+    let rate = |resource, cost: Cost| keeping::amount(resource, cost.spent as f64 / report.seconds);
+    let mut words = format!(
+        "That is {} messages and {} syncs a second. At this rate, the average member writes {} a \
+         day to its disk.",
+        rate(Resource::Messages, report.costs.messages),
+        rate(Resource::Syncs, report.costs.syncs),
+        size(report.bytes_written_per_day())
+    );
+    if let Some(median) = report.latency.p50_us {
+        words += &format!(" The median request took {}.", time(median));
+    }
+    [heading("Costs"), costs("cost", &report.costs.all(), report.commits), Block::Paragraph(words)]
+}
+
 fn spending(report: &Report) -> Vec<Block> {
-    let rows = report.messages.iter().map(|row| {
-        vec![spaced(&row.kind), spaced(&row.cause), count(row.messages), bytes(row.bytes)]
-    });
-    let trade_offs = report.trade_offs.iter().map(|TradeOff { purpose, messages, buys }| {
-        format!("{} for {purpose}: {buys}", count(*messages))
-    });
-    let mut blocks = vec![
-        heading("Costs"),
-        costs("cost", &report.costs.all(), report.commits),
-        Block::Paragraph(format!(
-            "That is {} messages and {} syncs a second. At this rate, the average member writes {} \
-             a day to its disk.",
-            keeping::amount(
-                Resource::Messages,
-                report.costs.messages.spent as f64 / report.seconds
-            ),
-            keeping::amount(Resource::Syncs, report.costs.syncs.spent as f64 / report.seconds),
-            size(report.bytes_written_per_day())
-        )),
-        heading("Messages by purpose"),
-        costs("purpose", &report.purposes, report.commits),
-    ];
+    let row = |(MessageCount { kind, cause, messages }, size)| {
+        vec![kind, cause, count(messages), bytes(size)]
+    };
+    let rows = by_type_and_cause(report).into_iter().map(row).collect();
+    let mut blocks =
+        vec![heading(BY_TYPE_AND_CAUSE), table(&["type", "cause", "messages", "bytes"], 2, rows)];
+    blocks.extend(all_costs(report));
+    blocks.push(heading("Messages beside their minimum"));
+    blocks.push(costs("sent for", &report.purposes, report.commits));
     if report.members.len() > 2 {
         blocks.push(Block::Paragraph(FEWER_COPIES.to_owned()));
     }
+    let trade_offs = report.trade_offs.iter().map(|TradeOff { purpose, messages, buys }| {
+        format!("{} for {purpose}: {buys}", count(*messages))
+    });
     blocks.extend(list("What the messages above the minimum buy", trade_offs.collect()));
-    blocks.push(heading("Messages by type and cause"));
-    blocks.push(table(&["type", "cause", "messages", "bytes"], 2, rows.collect()));
     blocks
 }
 
@@ -273,7 +330,11 @@ pub fn chart(report: &Report, name: &str) -> Option<Chart> {
                 let value = format!("{}, minimum {}", count(cost.spent), count(cost.minimum));
                 (cost.name.to_owned(), value, part(cost.spent, messages))
             });
-            bar_chart("purposes", "Share of the messages, by purpose", rows.collect())
+            bar_chart(
+                "purposes",
+                "Share of the messages, by what they were sent for",
+                rows.collect(),
+            )
         }
     }
 }

@@ -205,6 +205,12 @@ pub struct Keeping {
     lacks_voter: bool,
 }
 
+impl NewsRow {
+    fn line(&self) -> String {
+        format!("{} {}: {}.", short_time(Micros(self.at_us)), self.member, news_words(&self.news))
+    }
+}
+
 /// The figures of the table "Costs", in the unit of a limit.
 fn total(all: &[Observation], totals: &Totals, resource: Resource) -> f64 {
     let written_by = |one: &Observation| {
@@ -316,6 +322,11 @@ impl Keeping {
         self.limits.iter().filter(|it| it.shortfall.is_some()).map(finding).collect()
     }
 
+    /// What the leader has last said about its budget.
+    pub(super) fn latest_decision(&self) -> Option<String> {
+        self.news.last().map(NewsRow::line)
+    }
+
     /// The spending beside the limits and the decisions, step by step.
     pub(super) fn document(&self) -> Vec<Block> {
         if self.steps.is_empty() {
@@ -343,12 +354,9 @@ impl Keeping {
             let caveat = "This report lacks a voter, so the cluster has spent more than it shows.";
             blocks.push(Block::Paragraph(caveat.to_owned()));
         }
-        let line = |NewsRow { at_us, member, news }: &NewsRow| {
-            format!("{} {member}: {}.", short_time(Micros(*at_us)), news_words(news))
-        };
         let latest = &self.news[self.news.len().saturating_sub(SHOWN_DECISIONS)..];
         if !latest.is_empty() {
-            blocks.push(Block::List(latest.iter().map(line).collect()));
+            blocks.push(Block::List(latest.iter().map(NewsRow::line).collect()));
         }
         blocks
     }

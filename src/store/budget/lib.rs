@@ -1,11 +1,13 @@
 //! What a running cluster spends, for whom, and what to change.
 //!
 //! - A [`Report`] has the budget of the members' observations, and the doctor's diagnosis. `totals`
-//!   adds them up, `minimum` sets them beside what is needed, and `shares` divides them. `findings`
-//!   suggests changes. `document` and `diff` put it into words.
+//!   adds them up, `minimum` sets them beside what is needed, and `shares` divides them. `price`
+//!   has what the clients waited. `findings` suggests changes, and `advice` writes those as a
+//!   profile. `document` and `diff` put it all into words.
 //! - [`folder`] stores observations. `clocks` aligns the members' records for a trace.
 //! - A [`Profile`] holds an operator's goals and budget. [`keeping`] says how that was kept.
 
+mod advice;
 mod clocks;
 mod diff;
 mod document;
@@ -13,6 +15,7 @@ mod findings;
 pub mod folder;
 pub mod keeping;
 mod minimum;
+mod price;
 mod profile;
 mod report;
 mod shares;
@@ -20,11 +23,13 @@ mod shares;
 mod tests;
 mod totals;
 
+pub use advice::advised_profile;
 pub use clocks::offsets;
 pub use diff::{Difference, diff};
-pub use document::{CHARTS, busiest, chart, details, doctor, document};
+pub use document::{CHARTS, brief, busiest, chart, details, doctor, document, messages_and_advice};
 pub use findings::{Finding, Verified};
 pub use minimum::{Coverage, min_messages};
+pub use price::{Latency, Settings};
 pub use profile::{Profile, parse_size};
 pub use report::{Cost, Costs, Report, TradeOff};
 pub use shares::{HotKey, Share};

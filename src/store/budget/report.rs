@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use laconic_budget::message_times::{MessageTime, TimeSamples};
 use laconic_budget::report::LimitRow;
-use laconic_budget::{StatedBy, limits};
+use laconic_budget::{Limits, StatedBy, limits};
 use laconic_doctor::Diagnosis;
 use laconic_history::counts::table::Rows;
 use laconic_history::counts::{
@@ -19,8 +19,9 @@ use serde::Serialize;
 use super::findings::{Finding, findings};
 use super::keeping::Keeping;
 use super::minimum::{NEEDS, Need};
+use super::price::{Latency, Settings};
 use super::shares::{FOR_READS, FOR_WRITES, HotKey, Share};
-use super::totals::{Totals, leader_of};
+use super::totals::Totals;
 use crate::minimum::min_messages;
 
 /// How many of the latest slow requests and decisions are listed.
@@ -43,6 +44,10 @@ pub struct Report {
     pub reads: u64,
     /// Messages, syncs and bytes, each beside its minimum.
     pub costs: Costs,
+    /// How long the requests took.
+    pub latency: Latency,
+    /// The settings with which they were served.
+    pub settings: Settings,
     /// The messages by purpose, each beside its minimum.
     pub purposes: Vec<Cost>,
     /// What the messages above those minimums buy.
@@ -187,24 +192,12 @@ fn message_times(all: &[Observation], totals: &Totals) -> Vec<MessageTime> {
     samples.beside(&Vec::from_iter(totals.sent.iter().map(|row| (&*row.kind, row.messages))))
 }
 
-/// The time within which `share` of the requests were answered.
-fn quantile(all: &[Observation], share: f64) -> Option<f64> {
-    let mut counts = BTreeMap::<u64, u64>::new();
-    for (limit, count) in all.iter().flat_map(|one| &one.latencies) {
-        *counts.entry(*limit).or_default() += count;
-    }
-    let wanted = (counts.values().sum::<u64>() as f64 * share).max(1.0);
-    let mut seen = 0;
-    for (limit, count) in counts {
-        seen += count;
-        if seen as f64 >= wanted {
-            return Some(limit as f64);
-        }
-    }
-    None
-}
-
-fn limit_rows(all: &[Observation], totals: &Totals, changes: &[ExplainedChange]) -> Vec<LimitRow> {
+fn limit_rows(
+    limits: &Limits,
+    totals: &Totals,
+    latency: &Latency,
+    changes: &[ExplainedChange],
+) -> Vec<LimitRow> {
     let per =
         |purposes: &[Purpose], count| (count > 0).then(|| part(totals.messages(purposes), count));
     let spent = limits::Spent {
@@ -213,11 +206,11 @@ fn limit_rows(all: &[Observation], totals: &Totals, changes: &[ExplainedChange])
         idle_messages_per_second: Some(
             totals.messages(&[Purpose::Heartbeat]) as f64 / totals.seconds,
         ),
-        p50_latency_us: quantile(all, 0.5),
-        p99_latency_us: quantile(all, 0.99),
+        p50_latency_us: latency.p50_us,
+        p99_latency_us: latency.p99_us,
         leaderless_us: Some(changes.iter().map(|change| change.leaderless_us).sum::<u64>() as f64),
     };
-    leader_of(all).map_or(Vec::new(), |one| one.limits.rows(StatedBy::Profile, &spent))
+    limits.rows(StatedBy::Profile, &spent)
 }
 
 /// The words for the latest events that have any, each with its member.
@@ -277,6 +270,9 @@ impl Report {
         let prefixes = totals.shares(totals.busy_prefixes());
         let mut found = budget.findings(&clients, &prefixes);
         found.extend(findings(all, &totals, storage.as_ref()));
+        let latency = Latency::of(all, &totals);
+        let settings = Settings::of(all, evidence);
+        let reported_limits = limit_rows(&settings.limits, &totals, &latency, &changes);
         Report {
             members: Vec::from_iter(BTreeSet::from_iter(all.iter().map(Observation::name))),
             seconds: totals.seconds,
@@ -287,6 +283,8 @@ impl Report {
             costs: Costs::of(&totals, &purposes),
             // Some messages above a lowered minimum are needed, and buy nothing.
             trade_offs: if totals.lacks_voter { Vec::new() } else { trade_offs(&purposes) },
+            latency,
+            settings,
             purposes,
             clients,
             prefixes,
@@ -306,7 +304,7 @@ impl Report {
                 }
                 _ => None,
             }),
-            limits: budget.limit_rows().chain(limit_rows(all, &totals, &changes)).collect(),
+            limits: budget.limit_rows().chain(reported_limits).collect(),
             budget,
             message_times: message_times(all, &totals),
             leader_changes: changes,

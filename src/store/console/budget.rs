@@ -3,7 +3,7 @@
 use laconic_budget::Block;
 use laconic_budget::words::{count, number};
 use laconic_doctor::size;
-use laconic_store_budget::{CHARTS, Cost, Report, chart, details};
+use laconic_store_budget::{CHARTS, Cost, Report, chart, details, messages_and_advice};
 
 use crate::markup::{Element, Html, quiet, tag};
 
@@ -19,8 +19,8 @@ fn tile(cost: Cost, amount: fn(u64) -> String) -> Element {
     tag("div").class("tile").with(tag("b").with(spent)).with(tag("span").with(beside))
 }
 
-/// The lower part of the page.
-pub fn budget(report: &Report) -> Element {
+/// Where the messages went, and what to change.
+pub fn messages(report: &Report) -> Element {
     let costs = report.costs;
     let tiles = [
         tile(costs.messages, count),
@@ -33,15 +33,24 @@ pub fn budget(report: &Report) -> Element {
         charts.map(|chart| tag("div").with(quiet(&*chart.title)).with(Html::of_chart(&chart)));
     let overview = tag("section")
         .class("budget")
-        .with(tag("h2").with("Budget"))
+        .with(tag("h2").with("Message budget"))
         .with(tag("div").class("tiles").with_all(tiles))
         .with(tag("div").class("two").with_all(charts));
-    let blocks = details(report);
+    tag("div").with(overview).with(tables("messages", &messages_and_advice(report)))
+}
+
+/// The limits, and who causes the load.
+pub fn load(report: &Report) -> Element {
+    tables("load", &details(report))
+}
+
+/// One section for each heading of `blocks`. `name` tells their keys from those of other sections.
+fn tables(name: &str, blocks: &[Block]) -> Element {
     let parts = blocks.chunk_by(|_, next| !matches!(next, Block::Heading(_)));
     // A wide table scrolls on a phone, so the keyboard must reach it.
     let parts = parts.enumerate().map(|(place, part)| {
-        let section = tag("section").set("tabindex", 0).set("data-key", format!("table-{place}"));
+        let section = tag("section").set("tabindex", 0).set("data-key", format!("{name}-{place}"));
         section.with(Html::of_blocks(part))
     });
-    tag("div").with(overview).with(tag("div").class("details").with_all(parts))
+    tag("div").class("details").with_all(parts)
 }

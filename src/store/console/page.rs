@@ -32,7 +32,9 @@ fn page(mode: &str, controls: Element, views: impl IntoIterator<Item = Html>) ->
     // Only this script may run, whatever else finds its way into the page.
     let hash = BASE64_STANDARD.encode(digest(&SHA256, script.as_bytes()));
     let connect = if mode == "report" { "'none'" } else { "'self'" };
+    let title = if mode == "report" { "Message budget of a served cluster" } else { "Laconic" };
     let frame = PAGE
+        .replace("{{title}}", title)
         .replace("{{mode}}", mode)
         .replace("{{hash}}", &hash)
         .replace("{{connect}}", connect)

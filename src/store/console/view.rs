@@ -4,7 +4,7 @@ use laconic_doctor::Diagnosis;
 use laconic_history::{Evidence, Period};
 use laconic_store_budget::Report;
 
-use crate::budget::budget;
+use crate::budget::{load, messages};
 use crate::changes::changes;
 use crate::culprits::culprits;
 use crate::levels::levels;
@@ -17,6 +17,15 @@ const KEYS_OF_REPORT: &str = "The cluster over time. The arrow keys read its val
 const KEYS_OF_CONSOLE: &str = "Drag to diagnose a period. Keys: ← → read the values, Shift \
                                selects, and Esc clears.";
 
+/// What a page is for, which decides what comes first.
+#[derive(Clone, Copy)]
+enum Layout {
+    /// The console begins with the cluster's health.
+    Console,
+    /// The report of `laconic budget` begins with the messages.
+    Report,
+}
+
 /// The content of each part.
 #[derive(Default)]
 struct Parts {
@@ -24,7 +33,8 @@ struct Parts {
     timeline: Html,
     /// The members, the changes, the culprits and the levels.
     side: [Html; 4],
-    budget: Html,
+    messages: Html,
+    load: Html,
 }
 
 impl Parts {
@@ -40,12 +50,16 @@ impl Parts {
                 optional(culprits(evidence, diagnosis.verdict.period)),
                 optional(levels(diagnosis)),
             ],
-            budget: budget(report).into(),
+            messages: messages(report).into(),
+            load: load(report).into(),
         }
     }
 
-    /// `keys` says how to use the charts.
-    fn arrange(self, keys: &str) -> Html {
+    fn arrange(self, layout: Layout) -> Html {
+        let keys = match layout {
+            Layout::Console => KEYS_OF_CONSOLE,
+            Layout::Report => KEYS_OF_REPORT,
+        };
         let part = |name: &str, content: Html| tag("div").set("data-part", name).with(content);
         let layers = ["selection", "cursor"].map(|name| tag("div").class(name).set("hidden", ""));
         let plot = tag("div").class("plot").set("tabindex", 0).set("role", "application");
@@ -56,18 +70,20 @@ impl Parts {
             .with(tag("p").class("quiet keys").with(keys));
         let side = ["members", "changes", "culprits", "levels"].into_iter().zip(self.side);
         let side = tag("div").with_all(side.map(|(name, content)| part(name, content)));
-        let view = tag("article")
-            .class("view")
-            .with(part("verdict", self.verdict))
-            .with(tag("div").class("columns").with(charts).with(side))
-            .with(part("budget", self.budget));
-        view.into()
+        let verdict = part("verdict", self.verdict);
+        let columns = tag("div").class("columns").with(charts).with(side);
+        let messages = part("budget", self.messages);
+        let parts = match layout {
+            Layout::Console => [verdict, columns, messages],
+            Layout::Report => [messages, verdict, columns],
+        };
+        tag("article").class("view").with_all(parts).with(part("load", self.load)).into()
     }
 }
 
 /// The view of a console that has no evidence yet.
 pub fn empty() -> Html {
-    Parts::default().arrange(KEYS_OF_CONSOLE)
+    Parts::default().arrange(Layout::Console)
 }
 
 /// The charts of `window`, and the report of the `selection` or else of that window.
@@ -78,12 +94,12 @@ pub fn explore(evidence: &Evidence, window: Period, selection: Option<Period>) -
         None => (Choice::Whole, report.diagnosis.troubles.clone()),
     };
     let timeline = timeline(evidence, window, &troubles).into();
-    Parts::new(evidence, &report, choice, timeline).arrange(KEYS_OF_CONSOLE)
+    Parts::new(evidence, &report, choice, timeline).arrange(Layout::Console)
 }
 
 /// The view of a `report` that was made of `evidence`.
 pub fn fixed(evidence: &Evidence, report: &Report) -> Html {
     let Diagnosis { verdict, troubles, .. } = &report.diagnosis;
     let timeline = timeline(evidence, verdict.period, troubles).into();
-    Parts::new(evidence, report, Choice::Whole, timeline).arrange(KEYS_OF_REPORT)
+    Parts::new(evidence, report, Choice::Whole, timeline).arrange(Layout::Report)
 }

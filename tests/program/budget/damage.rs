@@ -34,14 +34,14 @@ fn assert_partial(run: &str, words: &str) {
     assert_eq!(output.status.code(), Some(2), "{errors}");
     assert!(errors.lines().any(|line| line.contains(words)), "{errors}");
     assert!(told.contains("Partial: not all of the run could be read."), "{told}");
-    assert!(told.contains("Messages by kind and cause"), "{told}");
+    assert!(told.contains("Messages by type and cause"), "{told}");
 }
 
 #[test]
 fn a_whole_run_is_analysed_and_its_books_balance() {
     let folder = tempfile::tempdir().unwrap();
     let run = keep(folder.path());
-    let output = laconic(&["budget", &run]);
+    let output = laconic(&["budget", &run, "--full"]);
     assert_eq!((output.status.code(), stderr(&output)), (Some(0), String::new()));
     assert!(stdout(&output).contains("0 lost by the kernel."), "{}", stdout(&output));
 }

@@ -1,4 +1,6 @@
-//! `laconic budget`, on damaged runs and on real ones.
+//! `laconic budget`: its advice, and its reports on damaged, external and real runs.
 
+mod advice;
 mod damage;
+mod external;
 mod real;

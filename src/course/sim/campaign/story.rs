@@ -69,7 +69,7 @@ fn head(case: &Case, violation: &Violation, options: &Options) -> String {
     line(format!("profile {}", case.profile));
     knobs.iter().for_each(|knob| line(format!("  {} = {}", knob.name, knob.after)));
     if let Some(retuning) = &case.retuning {
-        line(format!("from {} s on other knobs:", retuning.at));
+        line(format!("from {} s on other settings:", retuning.at));
         let knobs = changed_knobs(&case.tuning, &retuning.tuning);
         knobs.iter().for_each(|knob| line(format!("  {} = {}", knob.name, knob.after)));
     }

@@ -3,7 +3,7 @@
 use std::fmt::{self, Display, Formatter};
 
 use laconic_raft::Member;
-use laconic_util::words::failed_check;
+use laconic_util::words::{failed_check, passed_check};
 
 use super::effect::Over;
 use super::faults::Liveness;
@@ -36,7 +36,7 @@ impl Display for Summary<'_> {
         writeln!(f, "Correctness:")?;
         for check in &run.checks {
             let (verdict, words) = if check.passed {
-                ("pass", check.name)
+                ("pass", passed_check(check.name))
             } else {
                 ("FAIL", failed_check(check.name))
             };

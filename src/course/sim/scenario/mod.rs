@@ -22,6 +22,9 @@ use strum::{EnumString, IntoStaticStr, VariantNames};
 pub use course_files::{COURSE, names};
 pub use fault::{Fault, FaultKind, FaultTarget, Found};
 
+/// The default of `maximum_appends_batched_fraction`, which all the course's scenarios have.
+pub(crate) const USUAL_BATCHED_FRACTION: f64 = 0.5;
+
 /// A fault, or the end of one (interface §3, "Events").
 #[derive(Clone, Copy, Debug, PartialEq, Eq, VariantNames, IntoStaticStr, EnumString)]
 #[strum(serialize_all = "snake_case")]

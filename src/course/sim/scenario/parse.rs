@@ -12,7 +12,8 @@ use super::distinct_keys::DistinctKeys;
 use super::fault_json::{LONGEST_DELAY_MS, faults};
 use super::fields::{Asked, Fields, not};
 use super::{
-    Event, EventKind, Fault, Network, Scenario, ScenarioError, Tests, Thresholds, Warning,
+    Event, EventKind, Fault, Network, Scenario, ScenarioError, Tests, Thresholds,
+    USUAL_BATCHED_FRACTION, Warning,
 };
 
 /// The largest `max_packets`.
@@ -134,7 +135,10 @@ fn tests(fields: &Fields) -> Result<Tests, ScenarioError> {
             "maximum_get_generation_fail_fraction",
             0.1,
         )?,
-        maximum_appends_batched_fraction: fraction("maximum_appends_batched_fraction", 0.5)?,
+        maximum_appends_batched_fraction: fraction(
+            "maximum_appends_batched_fraction",
+            USUAL_BATCHED_FRACTION,
+        )?,
     })
 }
 

@@ -249,8 +249,8 @@ fn plot(search: &Search, found: &Found) -> FrontPlot {
         title: format!("Messages against latency on {}", search.scenario_names()),
         points: members.chain(others).collect(),
         floors: vec![
-            (floors.simulator, "the simulator's floor: fewer messages fail".to_owned()),
-            (floors.watchers, "the base profile's floor with f watchers".to_owned()),
+            (floors.simulator, "the least that the course accepts".to_owned()),
+            (floors.watchers, "the minimum for the base profile".to_owned()),
         ],
     }
 }
@@ -271,7 +271,7 @@ pub fn document(search: &Search, found: &Found) -> Vec<Block> {
             search.profile,
         )),
         Block::Table(Table {
-            head: vec!["", "score", "messages", "floor", "p50", "p99", "leaderless", "failed"],
+            head: vec!["", "score", "messages", "minimum", "p50", "p99", "leaderless", "failed"],
             rows: shown(found).map(|(_, member)| member_cells(search, member)).collect(),
             left: 1,
             bars: None,
@@ -292,9 +292,9 @@ pub fn document(search: &Search, found: &Found) -> Vec<Block> {
     blocks.push(Block::List(turned(&search.base, &best.finalist.tuning)));
     blocks.push(validation(found, best));
     blocks.push(Block::Paragraph(format!(
-        "Knobs that barely matter were reset to {profile}. Elsewhere is the change on {} \
-         validation seeds from {}. Lost is the difference in percentage points. Overall score: \
-         {:+.1} % where it was searched, {:+.1} % elsewhere.",
+        "Settings that barely matter were reset to {profile}. The first change is that on the \
+         search's own seeds, and the validated one is that on {} other seeds from {}. The gap is \
+         in percentage points. Overall score: {:+.1} % in the search, {:+.1} % validated.",
         found.validation_seeds.len(),
         found.validation_seeds.first().copied().unwrap_or_default(),
         (best.score - 1.0) * 100.0,
@@ -350,7 +350,7 @@ fn validation(found: &Found, best: &FrontMember) -> Block {
         cells
     });
     Block::Table(Table {
-        head: vec!["", "base", "trial", "change", "elsewhere", "lost"],
+        head: vec!["", "base", "trial", "change", "validated", "gap"],
         rows: rows.collect(),
         left: 1,
         bars: None,

@@ -4,26 +4,21 @@
 use laconic_budget::tuning_file::EMBEDDED;
 use laconic_records::{KnobChange, changed_knobs};
 use laconic_util::columns::Columns;
-use laconic_util::words::count;
-use serde_json::Value;
 
 use super::figures::Objective;
 use super::found::{Found, FrontMember, change_percent};
 use super::knobs::knob;
+use super::profile_lines::{comments, toml_value, with_reasons, wrap};
 use super::search::Search;
-
-/// The columns of a profile.
-const WIDTH: usize = 100;
 
 /// The profile of `picked`. With a base that is built in, it says only what differs from that.
 pub fn profile_text(search: &Search, found: &Found, picked: &FrontMember) -> String {
-    let mut text = provenance(search, found, picked);
     let tuning = &picked.finalist.tuning;
     let changed = changed_knobs(&search.base, tuning);
     let has_base = EMBEDDED.iter().any(|(name, _)| *name == search.profile);
     let mut lines: Vec<(String, String)> = Vec::new();
     if has_base {
-        lines.push((format!("base = \"{}\"", search.profile), "for all other knobs".to_owned()));
+        lines.push((format!("base = \"{}\"", search.profile), "for all other settings".to_owned()));
     } else {
         let all = serde_json::json!(tuning);
         for (name, value) in all.as_object().into_iter().flatten() {
@@ -38,16 +33,7 @@ pub fn profile_text(search: &Search, found: &Found, picked: &FrontMember) -> Str
         let reason = format!("was {}; {}", toml_value(before), trade);
         (format!("{name} = {}", toml_value(after)), reason)
     }));
-    let widest = lines.iter().map(|(line, _)| line.len()).max().unwrap_or_default();
-    for (line, reason) in lines {
-        text += &format!("{line:<widest$} # {reason}\n");
-    }
-    text
-}
-
-/// A value as TOML, numbers with groups of three digits.
-fn toml_value(value: &Value) -> String {
-    value.as_u64().map_or_else(|| value.to_string(), |number| count(number).replace(',', "_"))
+    provenance(search, found, picked) + &with_reasons(&lines)
 }
 
 /// Where the values come from, as comments.
@@ -58,7 +44,7 @@ fn provenance(search: &Search, found: &Found, picked: &FrontMember) -> String {
     let version = env!("CARGO_PKG_VERSION");
     lines.extend(wrap(&format!("Command: {} (laconic {version})", search.command())));
     lines.extend(wrap(&format!(
-        "Searched on {} seeds from {}. \"Elsewhere\" is the validation on {} other seeds from {}. \
+        "Searched on {} seeds from {}. \"Validated\" is the result on {} other seeds from {}. \
          Several scenarios are combined by their geometric mean.",
         found.seeds.len(),
         search.seed,
@@ -69,7 +55,7 @@ fn provenance(search: &Search, found: &Found, picked: &FrontMember) -> String {
     let (base, other_base) = (&found.base.finalist.searched, &found.base.validated);
     let (own, other) = (&picked.finalist.searched, &picked.validated);
     let profile = &search.profile;
-    let head = ["", profile, "this", "change", "elsewhere", "this", "change"].map(str::to_owned);
+    let head = ["", profile, "this", "change", "validated", "this", "change"].map(str::to_owned);
     let percent = |change: Option<f64>| change.map_or("-".to_owned(), |c| format!("{c:+.1} %"));
     let rows = Objective::ALL.iter().map(|objective| {
         let told = |value: f64| objective.told(value);
@@ -87,17 +73,11 @@ fn provenance(search: &Search, found: &Found, picked: &FrontMember) -> String {
     let columns = Columns::fitting(&rows, 1);
     lines.extend(rows.iter().map(|row| format!("  {}", columns.row(row).trim_end())));
     let floors = format!(
-        "Floors of messages per commit: {:.2} if all followers must notice a dead leader, {:.2} \
-         if f watchers must, {:.2} for the course's simulator.",
+        "The minimum of messages per commit is {:.2} if all followers must notice a dead leader, \
+         and {:.2} if only those of a majority must. The course's simulator demands {:.2}.",
         picked.floors.everyone, picked.floors.watchers, picked.floors.simulator
     );
     lines.push(String::new());
     lines.extend(wrap(&floors));
-    let comment = |line: &String| format!("# {line}").trim_end().to_owned() + "\n";
-    lines.iter().map(comment).collect::<String>() + "\n"
-}
-
-/// Breaks `text` into lines that fit behind a comment's mark.
-fn wrap(text: &str) -> Vec<String> {
-    laconic_util::words::wrap(text, WIDTH - 2, "", "").lines().map(str::to_owned).collect()
+    comments(&lines)
 }

@@ -67,6 +67,19 @@ pub fn verify(
     })
 }
 
+/// The changes of the findings `names`. If two turn the same knob, the first one counts.
+pub(super) fn changes_of(report: &BudgetReport, names: &[&'static str]) -> Vec<Change> {
+    let mut changes: Vec<Change> = Vec::new();
+    for finding in report.findings.iter().filter(|finding| names.contains(&finding.name)) {
+        for change in &finding.changes {
+            if changes.iter().all(|other| other.knob != change.knob) {
+                changes.push(change.clone());
+            }
+        }
+    }
+    changes
+}
+
 /// Compares changes of a report's findings with the unchanged runs.
 struct Trial<'a> {
     experiment: &'a Experiment,
@@ -75,27 +88,14 @@ struct Trial<'a> {
 }
 
 impl Trial<'_> {
-    /// The changes of the findings `names`. If two turn the same knob, the first one counts.
-    fn changes(&self, names: &[&'static str]) -> Vec<Change> {
-        let mut changes: Vec<Change> = Vec::new();
-        for finding in self.report.findings.iter().filter(|finding| names.contains(&finding.name)) {
-            for change in &finding.changes {
-                if changes.iter().all(|other| other.knob != change.knob) {
-                    changes.push(change.clone());
-                }
-            }
-        }
-        changes
-    }
-
     /// Whether the knobs' limits allow the changes of the findings `names` together.
     fn is_allowed(&self, names: &[&'static str]) -> bool {
-        apply(&self.experiment.tuning, &self.changes(names)).is_ok()
+        apply(&self.experiment.tuning, &changes_of(self.report, names)).is_ok()
     }
 
     /// The result of the changes of the findings `names` together.
     fn of(&self, names: &[&'static str]) -> Result<VerifiedRow, ExperimentError> {
-        let changes = self.changes(names);
+        let changes = changes_of(self.report, names);
         if let [name] = names {
             let expected = |rerun: &Rerun| rerun.expected(name, &changes);
             return row(self.experiment, self.before, name, &changes, expected);

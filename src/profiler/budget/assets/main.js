@@ -17,7 +17,7 @@ function forks() {
   const hop = reports[0].trade_off.one_way_us || USUAL_HOP_US;
   const [before, after] = FORK_SHOWN_HOPS;
   const window = { from: shown - before * hop, to: shown + after * hop, peers: [] };
-  return ["as it was", "with other knobs"].map((how, place) =>
+  return ["as it was", "with other settings"].map((how, place) =>
     spaceTime(reports[place], {
       ...window,
       id: `fork_${place}`,

@@ -10,10 +10,11 @@ function choiceOfLinks(report, figure) {
   const [cells, numbers, scale] = [".mark", ".aside", ".scale"].map((name) => [
     ...figure.querySelectorAll(name),
   ]);
+  const ofSimulator = report.run.engine === "external" ? [] : ["counted", "unread", "lost"];
   const choice = h(
     "select",
     { "aria-label": "what the matrix shows", onchange: show },
-    ["sent", "bytes", "counted", "received", "unread", "lost"].map((what) => h("option", {}, what)),
+    ["sent", "bytes", "received", ...ofSimulator].map((what) => h("option", {}, what)),
   );
   function show() {
     const values = report.links.map((link) => link[choice.value]);

@@ -4,6 +4,7 @@ use laconic_raft::Form;
 use svg::node::element::TSpan;
 
 use super::super::report::{BudgetReport, Figure};
+use super::super::terms::outcome;
 use super::super::words::{
     bytes, capital, count, counted, limit as limit_in_words, limited, number, percent, spaced, time,
 };
@@ -99,32 +100,32 @@ pub fn figures(report: &BudgetReport) -> Option<Chart> {
         let shares = report.figures.iter().flat_map(|figure| &figure.excess);
         shares.filter(|share| share.value > 0.0).any(|share| share.cause == cause)
     };
-    let key = [("floor".to_owned(), "floor".to_owned())];
+    let key = [("floor".to_owned(), "minimum".to_owned())];
     let key = key.into_iter().chain(cause_key(report).into_iter().filter(seen));
-    draw("figures", "Measured values and their floors", &rows).map(|chart| chart.colours(key))
+    draw("figures", "Measured values and their minimums", &rows).map(|chart| chart.colours(key))
 }
 
 fn figure(figure: &Figure) -> Option<Row> {
     let value = figure.value?;
-    let floor = figure.floor.unwrap_or_default();
+    let floor = figure.floor?;
     let excess = || figure.excess.iter().filter(|share| share.value > 0.0);
     let whole = floor + excess().map(|share| share.value).sum::<f64>();
     let whole = if whole > 0.0 { whole } else { 1.0 };
     let mut parts = Vec::new();
     if floor > 0.0 {
-        let tooltip = format!("floor: {}", number(floor, 2));
+        let tooltip = format!("minimum: {}", number(floor, 2));
         let share = floor / whole;
         parts.push(Part { class: "fill-floor".to_owned(), share, density: 1.0, tooltip });
     }
     parts.extend(excess().map(|share| {
         let tooltip =
-            format!("{}: {} above the floor", spaced(share.cause), number(share.value, 2));
+            format!("{}: {} above the minimum", spaced(share.cause), number(share.value, 2));
         mark(share.cause, share.value / whole, tooltip)
     }));
-    let ratio = figure.ratio.map(|ratio| format!("{} × the floor", number(ratio, 2)));
+    let ratio = figure.ratio.map(|ratio| format!("{} × the minimum", number(ratio, 2)));
     Some(Row {
         name: figure.title.to_owned(),
-        value: format!("{}, floor {}", number(value, 2), number(floor, 2)),
+        value: format!("{}, minimum {}", number(value, 2), number(floor, 2)),
         more: ratio.unwrap_or_default(),
         parts,
         is_strong: false,
@@ -230,7 +231,7 @@ pub fn causes(report: &BudgetReport) -> Option<Chart> {
         }
     });
     let rows: Vec<Row> = rows.collect();
-    let chart = draw("causes", "Messages by cause and form", &rows)?;
+    let chart = draw("causes", "Messages by cause, with their relays and replies", &rows)?;
     let used = |form: &Form| report.table.iter().any(|row| row.form == form.name());
     let shades = DENSITIES.into_iter().filter(|(form, ..)| used(form));
     Some(chart.shades(shades.map(|(_, density, words)| (density, words.to_owned()))))
@@ -241,7 +242,7 @@ pub fn fates(report: &BudgetReport) -> Option<Chart> {
     let met = || report.fates.iter().filter(|row| row.count > 0);
     let most = met().map(|row| row.count).max()?;
     let rows = met().map(|row| Row {
-        name: spaced(row.fate),
+        name: outcome(row.fate),
         value: count(row.count),
         more: bytes(row.bytes),
         parts: by_cause(report, &row.by_cause, most),

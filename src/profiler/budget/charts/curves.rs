@@ -106,7 +106,7 @@ pub fn trade_off(report: &BudgetReport) -> Option<Chart> {
     }
     for (delays, messages) in &trade.floor {
         let point = disc(x.share(*delays as f64), plane.height(*messages as f64), 4.0);
-        let tooltip = format!("floor: {messages} messages within {delays} delays");
+        let tooltip = format!("minimum: {messages} messages within {delays} delays");
         plane.panel.add(point.set("class", "floor fill-ink").add(tip(tooltip)));
     }
     let signs = [
@@ -115,7 +115,7 @@ pub fn trade_off(report: &BudgetReport) -> Option<Chart> {
             "faint fill-replicate stroke-replicate",
             "batches (a larger disc means more)",
         ),
-        (Symbol::Line, "stroke-ink", "the provable floor"),
+        (Symbol::Line, "stroke-ink", "the provable minimum"),
     ];
     let signs = signs.map(|(symbol, class, words)| (symbol, class.to_owned(), words.to_owned()));
     Some(

@@ -107,7 +107,7 @@ impl FrontPlot {
             if let Some(floor) = point.floor {
                 plane.segment(at, (at.0, floor), "dashed stroke-floor");
                 let mark = disc(x.share(at.0), plane.height(floor), RADIUS / 2.0);
-                let told = format!("its floor: {}\n{}", number(floor, 2), point.told);
+                let told = format!("its minimum: {}\n{}", number(floor, 2), point.told);
                 plane.panel.add(mark.set("class", "own-floor fill-floor").add(tip(told)));
             }
             let mark = disc(x.share(at.0), plane.height(at.1), RADIUS);
@@ -128,7 +128,7 @@ impl FrontPlot {
             (Symbol::Disc, class.to_owned(), words.to_owned())
         });
         let floor = self.points.iter().any(|point| point.floor.is_some()).then(|| {
-            (Symbol::Line, "dashed stroke-floor".to_owned(), "down to its own floor".to_owned())
+            (Symbol::Line, "dashed stroke-floor".to_owned(), "down to its own minimum".to_owned())
         });
         let floors = self.floors.iter().zip(FLOOR_COLOURS.iter().cycle());
         let floors = floors.map(|((messages, words), colour)| {

@@ -47,7 +47,7 @@ pub fn knobs(report: &BudgetReport) -> Option<Chart> {
         (Symbol::Disc, "fill-accent", "a decision"),
     ];
     let signs = signs.map(|(symbol, class, words)| (symbol, class.to_owned(), words.to_owned()));
-    Some(Chart::new("knobs", "Knobs over time, as the controller set them", panels).signs(signs))
+    Some(Chart::new("knobs", "Settings over time, as the controller set them", panels).signs(signs))
 }
 
 /// The panel of a knob.

@@ -2,6 +2,7 @@
 
 use laconic_raft::Member;
 
+use super::super::external::is_external;
 use super::super::report::{BudgetReport, LinkRow};
 use super::super::words::{bytes, count, number};
 use super::drawing::{Chart, Panel, bar, text, tip};
@@ -36,7 +37,7 @@ pub fn matrix(report: &BudgetReport) -> Option<Chart> {
         let back = bar(from, to, y, side - 2.0).set("class", "fill-soft");
         panel.add(back);
         let cell = bar(from, to, y, side - 2.0).set("fill-opacity", number(shade(share), 2));
-        panel.add(cell.set("class", "mark fill-accent").add(tip(tooltip(link))));
+        panel.add(cell.set("class", "mark fill-accent").add(tip(tooltip(report, link))));
         if !is_large {
             let x = percent(middle(link.to));
             let colour = if shade(share) > 0.6 { "on-accent" } else { "ink" };
@@ -67,16 +68,18 @@ fn scale(most: u64) -> Panel {
     panel
 }
 
-fn tooltip(link: &LinkRow) -> String {
-    format!(
-        "{} to {}\nsent {}, {}\ncounted {}, received {}\nunread {}, lost {}",
+fn tooltip(report: &BudgetReport, link: &LinkRow) -> String {
+    let mut words = format!(
+        "{} to {}\nsent {}, {}\nreceived {}",
         Member(link.from),
         Member(link.to),
         count(link.sent),
         bytes(link.bytes),
-        count(link.counted),
         count(link.received),
-        count(link.unread),
-        count(link.lost)
-    )
+    );
+    if !is_external(&report.run) {
+        let [counted, unread, lost] = [link.counted, link.unread, link.lost].map(count);
+        words += &format!("\ncounted {counted}, unread {unread}, lost {lost}");
+    }
+    words
 }

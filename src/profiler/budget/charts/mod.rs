@@ -27,16 +27,16 @@ type Draw = fn(&BudgetReport) -> Option<Chart>;
 
 /// Every chart: its name, its line in a help text, and its function.
 const CHARTS: [(&str, &str, Draw); 14] = [
-    ("figures", "the three figures: floor, and what exceeds it by cause", bars::figures),
+    ("figures", "the three figures: the minimum, and what exceeds it by cause", bars::figures),
     ("references", "what the same puts would have cost", bars::references),
     ("limits", "limits, and what was spent", bars::limits),
     ("seconds", "messages per second, with leaders and faults", seconds::seconds),
-    ("knobs", "knobs over time, as the leader's controller set them", knobs::knobs),
-    ("causes", "messages by kind and cause", bars::causes),
+    ("knobs", "settings over time, as the leader's controller set them", knobs::knobs),
+    ("causes", "messages by type and cause", bars::causes),
     ("fates", "message outcomes, by cause", bars::fates),
     ("phases", "when they were sent, by cause", bars::phases),
     ("matrix", "messages by sender and receiver", matrix::matrix),
-    ("trade_off", "messages against delay, with the floor", curves::trade_off),
+    ("trade_off", "messages against delay, with the minimum", curves::trade_off),
     ("latency", "request latency by stage", stages::latency),
     ("story", "a slow request, stage by stage", stages::story),
     ("linger_saved", "messages that a longer linger saves", curves::linger_saved),

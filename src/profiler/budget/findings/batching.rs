@@ -21,6 +21,10 @@ const LONGEST_LINGER_US: u64 = 10_000;
 /// A longer linger must save at least this share of all messages.
 const WORTH_A_WAIT: f64 = 0.1;
 
+/// The names of the numbers that say how much longer a put takes after a change.
+pub const ADDED_DELAY: &str = "added delay";
+pub const ADDED_WAIT: &str = "added wait";
+
 fn too_few(run: &RunData) -> Option<Found> {
     let few = run.led.batches.len() < MIN_BATCHES;
     few.then(|| Found::too_little(format!("The run has fewer than {MIN_BATCHES} batches.")))
@@ -77,7 +81,7 @@ pub fn chain_instead(run: &RunData) -> Found {
     let changes = turn(tuning, "fan_out", json!(FanOut::Chain)).filter(|_| fits);
     Found::saving(run, saving, changes, summary)
         .number("batches", batches as f64, "batches")
-        .number("added delay", added_us as f64, "µs")
+        .number(ADDED_DELAY, added_us as f64, "µs")
 }
 
 /// Finds batches that were sent at once because of a low limit of entries.
@@ -140,7 +144,7 @@ pub fn short_linger(run: &RunData) -> Found {
     }
     Found::saving(run, point.messages_saved, changes, summary)
         .number("batches", run.led.batches.len() as f64, "batches")
-        .number("added wait", point.added_wait_us, "µs")
+        .number(ADDED_WAIT, point.added_wait_us, "µs")
 }
 
 /// Finds entries sent by catch-up messages to followers that the rotation would have reached, and

@@ -20,7 +20,18 @@ const FEWEST: f64 = 5.0;
 const MIN_MESSAGES: u64 = 50;
 
 /// Looks for one kind of waste.
-pub(super) type Check = fn(&RunData) -> Found;
+pub(super) struct Check {
+    /// Its name in JSON.
+    pub name: &'static str,
+    /// What it looks at. This is the finding's title if nothing was found, so that a check that
+    /// has passed does not read as a fault.
+    pub subject: &'static str,
+    /// The finding's title if something was found.
+    pub title: &'static str,
+    /// What its change costs, as a sentence; empty if it never suggests a change.
+    pub price: &'static str,
+    pub find: fn(&RunData) -> Found,
+}
 
 /// The result of a check.
 pub(super) struct Found {
@@ -107,18 +118,15 @@ pub(super) fn all_messages(run: &RunData) -> u64 {
 }
 
 /// The finding of a check.
-pub(super) fn make(
-    run: &RunData,
-    name: &'static str,
-    title: &'static str,
-    check: Check,
-) -> Finding {
+pub(super) fn make(run: &RunData, check: &Check) -> Finding {
     let found = if all_messages(run) < MIN_MESSAGES {
         Found::too_little(format!("The run has fewer than {MIN_MESSAGES} messages."))
     } else {
-        check(run)
+        (check.find)(run)
     };
     let Found { verdict, summary, numbers, changes, advice, expected_saving, too_quiet } = found;
+    let name = check.name;
+    let title = if verdict == FindingVerdict::Found { check.title } else { check.subject };
     Finding { name, title, verdict, summary, numbers, changes, advice, expected_saving, too_quiet }
 }
 
@@ -129,7 +137,7 @@ fn obstacle(tuning: &Tuning, changes: &[Change]) -> Option<String> {
         return Some(controlled);
     }
     let rule = apply(tuning, changes).err()?;
-    Some(format!("The other knobs do not let {first} change: {rule}."))
+    Some(format!("The other settings do not let {first} change: {rule}."))
 }
 
 /// A sentence that says that the controller sets `knob`; `None` if the operator does.

@@ -6,7 +6,7 @@ use laconic_records::Fate;
 use super::super::knobs::{heartbeat_with_resend_us, longest_heartbeat_us, longest_resend_us};
 use super::super::report::Change;
 use super::super::run_data::RunData;
-use super::super::words::{counted, number, time};
+use super::super::words::{count, counted, number, time};
 use super::check::{Found, is_significant, turn};
 
 /// Finds resends whose first copy had arrived: the timeout is below the round trip.
@@ -44,8 +44,8 @@ pub fn needed_resends(run: &RunData) -> Found {
         return Found::nothing(format!("{resends} replaced lost messages."));
     }
     Found::noted(format!(
-        "{} followed a lost message or reply. {} % of all messages were lost, and no knob avoids \
-         these resends.",
+        "{} followed a lost message or reply. {} % of all messages were lost, and no setting \
+         avoids these resends.",
         counted(needed, "resend", "resends"),
         number(run.loss * 100.0, 1)
     ))
@@ -59,12 +59,11 @@ pub fn dead_letters(run: &RunData) -> Found {
     let dead = run.ledger.count(|cell| cell.fate == Fate::Dead);
     let cut_off = run.ledger.count(|cell| cell.fate == Fate::CutOff);
     let in_vain = dead + cut_off;
-    let summary = format!(
-        "{} went to dead replicas and {} across a partition. After the leader notices the \
-         failure, it sends one per heartbeat interval.",
-        counted(dead, "message", "messages"),
-        counted(cut_off, "message", "messages")
-    );
+    let mut summary = format!("{} went to dead replicas", counted(dead, "message", "messages"));
+    if cut_off > 0 {
+        summary += &format!(", and {} across a partition", count(cut_off));
+    }
+    summary += ". After the leader notices the failure, it sends one per heartbeat interval.";
     if !is_significant(run, in_vain as f64) {
         return Found::nothing(summary);
     }

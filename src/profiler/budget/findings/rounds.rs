@@ -60,8 +60,8 @@ pub fn frequent_heartbeats(run: &RunData) -> Found {
     };
     let saving = spared * heartbeat_with_answers(run);
     let summary = format!(
-        "The heartbeat interval is {}. The other knobs allow {}: two heartbeats per promise and \
-         three per election timeout.",
+        "The heartbeat interval is {}. The other settings allow {}: two heartbeats per lease \
+         and three per election timeout.",
         time(tuning.heartbeat_interval_us as f64),
         time(longest_us as f64)
     );

@@ -64,7 +64,7 @@ fn help() -> Paragraph<'static> {
         "sent/s   messages sent per second",
         "recv/s   received per second",
         "latency  from a request to its ok",
-        "floor    theoretical minimum",
+        "minimum  fewest messages possible",
         "away     since when, and why",
     ];
     let lines: Vec<Line<'_>> = lines.into_iter().map(Line::from).collect();
@@ -95,7 +95,7 @@ fn headline(view: &View, is_wide: bool) -> Paragraph<'_> {
         (None, None) => ("no leader".to_owned(), strong.fg(Color::Red)),
     };
     let per_commit = format!(
-        "messages per commit {} (floor {})",
+        "messages/commit {} (minimum {})",
         fixed(view.messages_per_commit, 6, 2),
         fixed(view.floor, 5, 2)
     );

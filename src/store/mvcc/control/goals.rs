@@ -26,4 +26,9 @@ impl Goals {
     pub const FAILOVER: Micros = Micros::from_seconds(3);
     /// Its highest value.
     pub const MAX_FAILOVER: Micros = Micros::from_seconds(60);
+
+    /// The shortest goal for the time of a request at which a `batch_wait` is not called slow.
+    pub const fn least_latency_goal(batch_wait: Micros) -> Micros {
+        Micros(batch_wait.0.saturating_mul(3))
+    }
 }

@@ -50,7 +50,7 @@ impl Flags {
         let batch_wait = goal(self.batch_wait, profile.batch_wait_ms).unwrap_or_default();
         let of_profile = goal(None, profile.latency_goal_ms).unwrap_or(DEFAULT_LATENCY_GOAL);
         goal(self.latency_goal, None)
-            .unwrap_or(of_profile.max(Micros(batch_wait.0.saturating_mul(3))))
+            .unwrap_or(of_profile.max(Goals::least_latency_goal(batch_wait)))
     }
 
     /// Each limit from its flag, or else from the profile.

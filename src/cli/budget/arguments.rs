@@ -1,0 +1,157 @@
+//! The arguments of `laconic budget`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{ArgGroup, Args, Subcommand, ValueEnum};
+
+use crate::cli::endpoints::{Endpoints, parse_period};
+use crate::cli::period::PeriodFlags;
+
+/// Report the messages of a simulated run or a served cluster, and what to change
+#[derive(Args)]
+#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
+#[command(group(ArgGroup::new("reruns").args(["verify", "save_profile"]).multiple(true)))]
+#[command(after_help = "\
+Examples for a run:
+  laconic sim simple-2 --seed 1 --out run
+  laconic budget run                        a short report, in the terminal
+  laconic budget run --format html -o run.html
+  laconic budget run --format svg --chart seconds -o seconds.svg
+  laconic budget run --save-profile my.toml the advice, for sim --profile
+  laconic budget diff run other             what was saved, and at what price
+  laconic budget imported --model           compare etcd with a model of it
+
+RUN may also be the folder that replicas wrote through LACONIC_OUT, for example
+under the course's own simulator.
+
+Examples for a served cluster:
+  laconic budget --endpoints localhost:2379 observe it for 30 s
+  laconic budget --endpoints URL --since 2h what it remembers, at once
+  laconic budget data                       what `laconic cluster data` spent
+
+This command only reports. To make a served cluster keep a limit, give
+`laconic serve` a flag such as --budget-syncs-per-second.
+
+Charts: figures references limits seconds knobs causes fates phases matrix
+trade_off latency story linger_saved linger_wait.
+A served cluster has the charts prefixes, clients and purposes.
+
+A damaged run folder is analysed as far as it can be read; the report says so,
+and the exit status is 2.
+
+Exit status: 0 success, 1 the message counts do not add up, 2 bad input or
+usage, 3 only a budget exceeded, 4 the environment failed.")]
+pub struct BudgetArguments {
+    #[command(subcommand)]
+    pub command: Option<BudgetCommand>,
+    /// Folders, as written with `--out` or LACONIC_OUT, by a member, or by `laconic cluster`
+    #[arg(required_unless_present = "endpoints", value_name = "RUN")]
+    pub runs: Vec<PathBuf>,
+    /// Rerun in virtual time with each suggested change, and compare expected and actual savings
+    #[arg(long)]
+    pub verify: bool,
+    /// Write the advice to this file, as a profile for `sim` and LACONIC_PROFILE, or for `serve`;
+    /// a run of `laconic sim` is verified first
+    #[arg(long, value_name = "FILE.toml", conflicts_with = "model")]
+    pub save_profile: Option<PathBuf>,
+    /// Number of seeds to verify on, starting with the run's seed
+    #[arg(
+        long, value_name = "N", default_value_t = 10, requires = "reruns",
+        value_parser = clap::value_parser!(u64).range(1..=10_000)
+    )]
+    pub seeds: u64,
+    /// Replay an imported run's requests on Laconic replicas that behave like etcd
+    #[arg(long, conflicts_with = "verify")]
+    pub model: bool,
+    /// Print the whole report, and not only a summary of at most 50 lines
+    #[arg(long)]
+    pub full: bool,
+    /// Output format; all but text have the whole report
+    #[arg(long, value_enum, default_value_t = Format::Text)]
+    pub format: Format,
+    /// The chart to draw with --format svg; the names are listed below
+    #[arg(long, value_name = "NAME")]
+    pub chart: Option<String>,
+    /// Write the report to this file instead of standard output
+    #[arg(long, short, value_name = "FILE")]
+    pub output: Option<PathBuf>,
+    /// Open the output file in its default application
+    #[arg(long, requires = "output")]
+    pub open: bool,
+    #[command(flatten)]
+    pub past: PeriodFlags,
+    #[command(flatten)]
+    pub endpoints: Endpoints,
+    /// Observe it for this time; Ctrl-C ends that early
+    #[arg(long = "for", value_name = "TIME", default_value = "30s", value_parser = parse_period)]
+    #[arg(conflicts_with_all = ["runs", "since", "until"])]
+    pub period: Duration,
+    /// Keep what was observed in this folder, for `laconic budget diff`
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["runs", "since", "until"])]
+    pub out: Option<PathBuf>,
+}
+
+#[derive(Subcommand)]
+pub enum BudgetCommand {
+    Diff(DiffArguments),
+}
+
+/// Compare two runs or served clusters: the messages saved, and the price in latency
+#[derive(Args)]
+#[command(after_help = "\
+Example:
+  laconic sim simple-2 --seed 1 --out one
+  laconic sim simple-2 --seed 1 --profile quiet --out other
+  laconic budget diff one other
+  laconic budget diff one other --format html -o diff.html")]
+pub struct DiffArguments {
+    /// The first run's folder
+    pub before: PathBuf,
+    /// The second run's folder
+    pub after: PathBuf,
+    #[command(flatten)]
+    pub form: DifferenceForm,
+}
+
+/// Output options for the difference between two runs.
+#[derive(Args)]
+pub struct DifferenceForm {
+    /// Output format; html shows both runs side by side
+    #[arg(long, value_enum, default_value_t = DiffFormat::Text)]
+    pub format: DiffFormat,
+    /// Write to this file instead of standard output
+    #[arg(long, short, value_name = "FILE")]
+    pub output: Option<PathBuf>,
+    /// Open the output file in its default application
+    #[arg(long, requires = "output")]
+    pub open: bool,
+}
+
+/// The form in which a difference is shown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum DiffFormat {
+    /// For the terminal, 80 columns
+    Text,
+    /// An object: words, causes, figures
+    Json,
+    /// For pages and pull requests
+    Markdown,
+    /// One self-contained page with both runs
+    Html,
+}
+
+/// The form in which a report is shown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Format {
+    /// For the terminal, 80 columns
+    Text,
+    /// A list with one object per run (schema: src/profiler/budget/report.rs)
+    Json,
+    /// For pages and pull requests
+    Markdown,
+    /// One self-contained page with charts
+    Html,
+    /// One chart of one run as a picture: --chart NAME
+    Svg,
+}

@@ -1,0 +1,81 @@
+//! The budget of a served cluster.
+
+use laconic_budget::report::LimitRow;
+use laconic_budget::{Block, Chart, page};
+use laconic_console::report_page;
+use laconic_store_budget::{CHARTS, advised_profile, brief, chart, diff, document};
+
+use super::arguments::{BudgetArguments, DiffArguments};
+use super::show::{Budget, chart_of, show, status};
+use crate::cli::failure::{ExitStatus, Failure};
+pub use crate::cli::live::is_stored;
+use crate::cli::live::{self, Source, observed, remembered, stored};
+
+impl Budget for live::Budget {
+    fn json(&self) -> serde_json::Result<String> {
+        serde_json::to_string(&self.report)
+    }
+
+    fn brief(&self, ending: &[Block]) -> Vec<Block> {
+        brief(&self.report, ending)
+    }
+
+    fn document(&self) -> Vec<Block> {
+        document(&self.report)
+    }
+
+    fn chart(&self, name: &str) -> Option<Chart> {
+        chart(&self.report, name)
+    }
+
+    fn page(all: &[Self]) -> Result<String, Failure> {
+        Ok(report_page(all.iter().map(|one| (&one.report, &one.evidence))))
+    }
+
+    fn flaws(&self) -> (bool, bool) {
+        (!self.report.problems.is_empty(), false)
+    }
+
+    fn limits(&self) -> &[LimitRow] {
+        &self.report.limits
+    }
+
+    fn advises_settings(&self) -> bool {
+        self.report.findings.iter().any(|finding| finding.goals.is_some())
+    }
+
+    fn profile(&self) -> Result<String, Failure> {
+        Ok(advised_profile(&self.report))
+    }
+
+    fn use_of_profile(&self, name: &str) -> String {
+        format!(
+            "Restart the members with `--profile {name}`. Flags override a profile, so remove \
+             those that its comments name."
+        )
+    }
+}
+
+pub fn run(arguments: &BudgetArguments) -> Result<ExitStatus, Failure> {
+    let BudgetArguments { runs, endpoints, period, past, out, verify, .. } = arguments;
+    if arguments.model {
+        return Err(Failure::input("--model is for imported runs: use --verify"));
+    }
+    let chart = chart_of(arguments, &CHARTS)?;
+    let budgets = if past.is_given() {
+        vec![remembered(&Source::open(endpoints, runs)?, *past, *verify)?]
+    } else if runs.is_empty() {
+        vec![observed(endpoints, *period, out.as_deref(), *verify)?]
+    } else {
+        runs.iter().map(|run| stored(run, *verify)).collect::<Result<_, _>>()?
+    };
+    show(arguments, chart, &budgets)
+}
+
+pub fn run_diff(arguments: &DiffArguments) -> Result<ExitStatus, Failure> {
+    let reports = [stored(&arguments.before, false)?, stored(&arguments.after, false)?];
+    let difference = diff(&reports[0].report, &reports[1].report);
+    let blocks = difference.document();
+    arguments.form.show(&blocks, &difference, || Ok(page("Two budgets", &[], &blocks)))?;
+    Ok(status(&reports))
+}

@@ -1,0 +1,180 @@
+//! Prints or writes a budget of either kind, and saves its advice.
+
+use std::path::Path;
+
+use laconic_budget::report::LimitRow;
+use laconic_budget::{self as budget, Block, BudgetReport, Chart, Difference, markdown, text};
+use laconic_util::text_file::shell_word;
+use serde::Serialize;
+
+use super::arguments::{BudgetArguments, DiffFormat, DifferenceForm, Format};
+use crate::cli::failure::{ExitStatus, Failure};
+use crate::cli::output::{complain, open, print, print_styled, write};
+
+/// A budget of either kind: of a run, or of a served cluster.
+pub trait Budget: Sized {
+    fn json(&self) -> serde_json::Result<String>;
+    /// The short report, with this `ending`.
+    fn brief(&self, ending: &[Block]) -> Vec<Block>;
+    fn document(&self) -> Vec<Block>;
+    fn chart(&self, name: &str) -> Option<Chart>;
+    fn page(all: &[Self]) -> Result<String, Failure>;
+    /// Whether it is incomplete, and whether its counts do not add up.
+    fn flaws(&self) -> (bool, bool);
+    fn limits(&self) -> &[LimitRow];
+    /// Whether it advises other settings.
+    fn advises_settings(&self) -> bool;
+    /// Its advice as a profile.
+    fn profile(&self) -> Result<String, Failure>;
+    /// How to use that profile, which is in the file `name`.
+    fn use_of_profile(&self, name: &str) -> String;
+}
+
+/// The chart to draw; `None` unless the format is svg.
+pub fn chart_of<'a>(
+    arguments: &'a BudgetArguments,
+    names: &[&str],
+) -> Result<Option<&'a str>, Failure> {
+    let is_picture = arguments.format == Format::Svg;
+    let known = || names.join(", ");
+    match (&arguments.chart, is_picture) {
+        (None, false) => Ok(None),
+        (Some(_), false) => Err(Failure::input("--chart is for --format svg")),
+        (None, true) => {
+            Err(Failure::input(format!("--format svg needs --chart NAME, one of {}", known())))
+        }
+        (Some(_), true) if arguments.runs.len() > 1 => {
+            Err(Failure::input("--format svg draws one run at a time"))
+        }
+        (Some(name), true) if names.contains(&name.as_str()) => Ok(Some(name)),
+        (Some(name), true) => {
+            Err(Failure::input(format!("unknown chart {name}; the charts are {}", known())))
+        }
+    }
+}
+
+/// Writes `reports` as the arguments ask. `chart` is the one to draw.
+pub fn show<B: Budget>(
+    arguments: &BudgetArguments,
+    chart: Option<&str>,
+    reports: &[B],
+) -> Result<ExitStatus, Failure> {
+    let mut saved = None;
+    if let (Some(path), [report]) = (&arguments.save_profile, reports) {
+        saved = Some(save_profile(path, report)?);
+    }
+    // Other formats are for programs, so their output has only the report.
+    let is_for_terminal = arguments.format == Format::Text && arguments.output.is_none();
+    let last_line = saved.take_if(|_| is_for_terminal);
+    let each =
+        |render: &dyn Fn(&B) -> String| Vec::from_iter(reports.iter().map(render)).join("\n");
+    let rendered = match arguments.format {
+        Format::Text => each(&|report| text(&in_text(arguments, report, last_line.clone()))),
+        Format::Markdown => each(&|report| markdown(&report.document())),
+        Format::Json => {
+            let all: Result<Vec<String>, _> = reports.iter().map(B::json).collect();
+            format!("[{}]\n", all.map_err(Failure::environment)?.join(","))
+        }
+        Format::Html => B::page(reports)?,
+        Format::Svg => {
+            let name = chart.unwrap_or_default();
+            let nothing = format!("the run has nothing to draw in the chart {name}");
+            let drawn = reports.first().and_then(|report| report.chart(name));
+            drawn.ok_or_else(|| Failure::input(nothing))?.picture()
+        }
+    };
+    let is_styled = arguments.format == Format::Text;
+    emit(&rendered, is_styled, arguments.output.as_deref(), arguments.open)?;
+    saved.iter().for_each(complain);
+    Ok(status(reports))
+}
+
+/// Writes the advice of `report` into the file `path`. Returns what to tell the user.
+fn save_profile(path: &Path, report: &impl Budget) -> Result<String, Failure> {
+    write(path, &report.profile()?)?;
+    let name = path.to_string_lossy();
+    if !report.advises_settings() {
+        return Ok(format!("Written: {name}, with unchanged settings, because none is advised."));
+    }
+    Ok(format!("Written: {name}. {}", report.use_of_profile(&shell_word(&name))))
+}
+
+/// The report as text: short or whole. `saved` says where its advice was written.
+fn in_text(arguments: &BudgetArguments, report: &impl Budget, saved: Option<String>) -> Vec<Block> {
+    let mut steps = Vec::from_iter(saved);
+    if arguments.save_profile.is_none() && report.advises_settings() {
+        steps.push("Add `--save-profile mine.toml` to write this advice as a profile.".to_owned());
+    }
+    if !arguments.full {
+        let words = "For all tables add `--full`, and for charts `--format html -o report.html`.";
+        steps.push(words.to_owned());
+    }
+    let mut ending = Vec::new();
+    if !steps.is_empty() {
+        ending = vec![Block::Heading("Next".to_owned()), Block::List(steps)];
+    }
+    if arguments.full { [report.document(), ending].concat() } else { report.brief(&ending) }
+}
+
+impl DifferenceForm {
+    /// Writes the difference of `reports` into the file, or prints it.
+    pub fn emit(
+        &self,
+        reports: &[BudgetReport; 2],
+        difference: &Difference,
+    ) -> Result<(), Failure> {
+        let page = || budget::html_of_difference(reports, difference).map_err(Failure::environment);
+        self.show(&difference.document(), difference, page)
+    }
+
+    pub(super) fn show(
+        &self,
+        blocks: &[Block],
+        difference: &impl Serialize,
+        page: impl FnOnce() -> Result<String, Failure>,
+    ) -> Result<(), Failure> {
+        let rendered = match self.format {
+            DiffFormat::Text => text(blocks),
+            DiffFormat::Markdown => markdown(blocks),
+            DiffFormat::Json => {
+                serde_json::to_string(difference).map_err(Failure::environment)? + "\n"
+            }
+            DiffFormat::Html => page()?,
+        };
+        emit(&rendered, self.format == DiffFormat::Text, self.output.as_deref(), self.open)
+    }
+}
+
+/// Writes `rendered` into the file `output`, which it `opens` on request, or prints it.
+fn emit(
+    rendered: &str,
+    is_styled: bool,
+    output: Option<&Path>,
+    opens: bool,
+) -> Result<(), Failure> {
+    match output {
+        Some(path) => {
+            write(path, &anstream::adapter::strip_str(rendered).to_string())?;
+            print(&format!("Written: {}\n", path.display()))?;
+            if opens {
+                open(path);
+            }
+            Ok(())
+        }
+        None if is_styled => print_styled(rendered),
+        None => print(rendered),
+    }
+}
+
+/// The exit status for the reports: the first of 2, 1 and 3 that applies.
+pub fn status(reports: &[impl Budget]) -> ExitStatus {
+    if reports.iter().any(|report| report.flaws().0) {
+        ExitStatus::BadInput
+    } else if reports.iter().any(|report| report.flaws().1) {
+        ExitStatus::CheckFailed
+    } else if reports.iter().flat_map(Budget::limits).any(|limit| limit.exceeded) {
+        ExitStatus::BudgetExceeded
+    } else {
+        ExitStatus::Good
+    }
+}

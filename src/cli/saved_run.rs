@@ -1,0 +1,69 @@
+//! The folder of a run, whichever simulator has done it.
+
+use std::path::{Path, PathBuf};
+
+use laconic_budget::read_run;
+use laconic_records::archive::{HistoryError, RunRecords, read_history};
+use laconic_records::{ClientRequest, Record};
+use laconic_sim::external::ExternalRun;
+use serde_json::Value;
+
+use super::failure::Failure;
+
+/// A saved run.
+pub enum SavedRun {
+    /// Our simulator or an importer has written the folder.
+    Described {
+        folder: PathBuf,
+        /// The content of its `run.json`.
+        json: Value,
+    },
+    /// Only the replicas have written the folder.
+    External(ExternalRun),
+}
+
+impl SavedRun {
+    /// Opens the run in `folder`.
+    pub fn open(folder: &Path) -> Result<SavedRun, Failure> {
+        if ExternalRun::is_in(folder) {
+            return ExternalRun::read(folder).map(SavedRun::External).map_err(Failure::input);
+        }
+        let json = read_run(folder).map_err(Failure::input)?;
+        Ok(SavedRun::Described { folder: folder.to_owned(), json })
+    }
+
+    /// How the run was done, in the form of `run.json`.
+    pub const fn json(&self) -> &Value {
+        match self {
+            SavedRun::Described { json, .. } => json,
+            SavedRun::External(run) => &run.json,
+        }
+    }
+
+    /// The clients' requests.
+    pub fn requests(&self) -> Result<Vec<ClientRequest>, HistoryError> {
+        match self {
+            SavedRun::Described { folder, .. } => read_history(folder),
+            SavedRun::External(run) => Ok(run.requests.clone()),
+        }
+    }
+
+    /// The run's `records`, which then include those of a simulator.
+    pub fn complete<'a>(
+        &'a self,
+        records: &'a mut RunRecords,
+    ) -> Box<dyn Iterator<Item = Record> + 'a> {
+        match self {
+            SavedRun::Described { .. } => Box::new(records),
+            SavedRun::External(run) => Box::new(run.complete(records)),
+        }
+    }
+
+    /// What is missing from the folder, apart from what reading its records reports.
+    pub fn problems(&self) -> &[String] {
+        match self {
+            SavedRun::Described { .. } => &[],
+            SavedRun::External(run) => &run.problems,
+        }
+    }
+}

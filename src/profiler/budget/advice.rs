@@ -1,0 +1,166 @@
+//! The findings in words: what to change, what that saves, and what it costs.
+
+use laconic_util::words::failed_check;
+
+use super::blocks::{Block, heading, or_dash, table};
+use super::findings::price;
+use super::foreign;
+use super::report::{
+    BudgetReport, Change, Finding, FindingVerdict, Recommendation, Spread, Verification,
+    VerifiedRow,
+};
+use super::words::{counted, number, percent, time, value};
+
+/// Why the savings of several findings cannot be added.
+pub(super) const OVERLAP: &str =
+    "These savings overlap, so together they save less than their sum.";
+
+/// Headings for the findings without a saving.
+pub(super) const WITHOUT_SAVING: [(FindingVerdict, &str); 2] = [
+    (FindingVerdict::Nothing, "Checked, with nothing to save"),
+    (FindingVerdict::TooLittle, "Too little data to say"),
+];
+
+/// Changes of knobs as text: `fan_out thrifty → chain`.
+pub(super) fn changes(changes: &[Change]) -> String {
+    let one = |change: &Change| {
+        format!("{} {} → {}", change.knob, value(&change.from), value(&change.to))
+    };
+    changes.iter().map(one).collect::<Vec<_>>().join(", ")
+}
+
+/// The findings with this verdict.
+pub(super) fn findings_with(
+    report: &BudgetReport,
+    verdict: FindingVerdict,
+) -> impl Iterator<Item = &Finding> {
+    report.findings.iter().filter(move |finding| finding.verdict == verdict)
+}
+
+/// Whether several changes are suggested, and no rerun has measured them together.
+pub(super) fn savings_overlap(report: &BudgetReport) -> bool {
+    let with_change = report.findings.iter().filter(|finding| !finding.changes.is_empty());
+    with_change.count() > 1 && report.verification.is_none()
+}
+
+/// What a finding has seen, and what to do about it.
+pub(super) fn sentences(report: &BudgetReport, finding: &Finding) -> Vec<String> {
+    if report.program.is_some() {
+        return foreign::sentences(report, finding);
+    }
+    let remedy = match &finding.advice {
+        Some(advice) => advice.clone(),
+        None if finding.changes.is_empty() => "No setting saves messages here.".to_owned(),
+        None => expected_effect(report, finding),
+    };
+    vec![finding.summary.clone(), remedy]
+}
+
+/// A finding's change, its expected saving, and its price.
+pub(super) fn expected_effect(report: &BudgetReport, finding: &Finding) -> String {
+    let saving = finding.expected_saving;
+    format!(
+        "Change {} to save about {} messages ({}). {}",
+        changes(&finding.changes),
+        number(saving, 0),
+        percent(saving / report.run.messages.max(1) as f64),
+        price(finding)
+    )
+}
+
+/// The part of the report with all findings.
+pub(super) fn findings(report: &BudgetReport) -> Vec<Block> {
+    let told =
+        |finding: &Finding| format!("{}. {}", finding.title, sentences(report, finding).join(" "));
+    let found = findings_with(report, FindingVerdict::Found).map(told).collect();
+    let mut blocks = vec![heading("Findings"), Block::List(found)];
+    if savings_overlap(report) {
+        blocks.push(Block::Paragraph(OVERLAP.to_owned()));
+    }
+    for (verdict, words) in WITHOUT_SAVING {
+        let subjects = findings_with(report, verdict).map(|finding| finding.title);
+        let subjects = Vec::from_iter(subjects);
+        if !subjects.is_empty() {
+            blocks.push(Block::Paragraph(format!("{words}: {}.", subjects.join("; "))));
+        }
+    }
+    blocks
+}
+
+/// The part of the report with the results of the reruns.
+pub(super) fn verification(report: &BudgetReport) -> Vec<Block> {
+    let Some(verification) = &report.verification else {
+        return Vec::new();
+    };
+    let Verification { seeds, messages, p50_latency_us, passed, rows, .. } = verification;
+    let first = seeds.first().copied().unwrap_or_default();
+    let mut blocks = vec![
+        heading("Verified by rerun"),
+        Block::Paragraph(format!(
+            "{} runs in virtual time, starting at seed {first}. Unchanged: {} messages, median \
+             latency {}, {passed} passed. Messages saved per run:",
+            seeds.len(),
+            spread(messages, |messages| number(messages, 0)),
+            spread(p50_latency_us, time)
+        )),
+    ];
+    let cells = rows.iter().map(|row| {
+        vec![
+            row.name.to_owned(),
+            format!("{:.0}", row.expected.mean),
+            format!("{:.0}", row.seen.mean),
+            format!("{:.0}..{:.0}", row.seen.least, row.seen.most),
+            or_dash(row.seen_of_expected),
+            format!("{:.0}", row.p50_latency_us.mean),
+            row.passed.to_string(),
+        ]
+    });
+    let head = ["finding", "expected", "seen", "min..max", "ratio", "p50, µs", "passed"];
+    blocks.push(table(&head, 1, cells.collect()));
+    blocks.push(Block::Paragraph(recommendation(verification)));
+    let failing = rows.iter().filter(|row| !row.failed_checks.is_empty());
+    let fails = |row: &VerifiedRow| format!("{} fails: {}.", row.name, failures(row));
+    blocks.extend(failing.map(fails).map(Block::Paragraph));
+    let turned = rows.iter().map(|row| format!("{}: {}", row.name, changes(&row.changes)));
+    blocks.push(Block::List(turned.collect()));
+    let nothing = report.findings.iter().filter(|finding| finding.changes.is_empty()).count();
+    blocks.push(Block::Paragraph(format!("The other {nothing} findings expect to save 0.")));
+    blocks
+}
+
+/// Which knobs to turn, in words. Only changes with which the runs pass are named.
+pub(super) fn recommendation(verification: &Verification) -> String {
+    let Some(Recommendation { row, .. }) = &verification.recommended else {
+        return "Recommended: nothing. No change saves messages and passes as many runs."
+            .to_owned();
+    };
+    format!("Recommended: {}. {}", changes(&row.changes), measured_effect(verification, row))
+}
+
+/// What the change in `row` has saved in the reruns, and what it has cost.
+pub fn measured_effect(verification: &Verification, row: &VerifiedRow) -> String {
+    let (before, saved) = (verification.messages.mean, row.seen.mean);
+    format!(
+        "That saves {} of {} messages ({:.1} %), with a median latency of {} instead of {}; {} of \
+         {} pass.",
+        number(saved, 0),
+        number(before, 0),
+        saved * 100.0 / before.max(1.0),
+        time(row.p50_latency_us.mean),
+        time(verification.p50_latency_us.mean),
+        row.passed,
+        counted(verification.seeds.len() as u64, "rerun", "reruns"),
+    )
+}
+
+/// The checks that the reruns with a change have failed.
+pub(super) fn failures(row: &VerifiedRow) -> String {
+    let checks = row.failed_checks.iter().map(|check| {
+        format!("{} in {}", failed_check(check.name), counted(check.runs, "run", "runs"))
+    });
+    Vec::from_iter(checks).join(", ")
+}
+
+fn spread(spread: &Spread, told: fn(f64) -> String) -> String {
+    format!("{} ({} to {})", told(spread.mean), told(spread.least), told(spread.most))
+}

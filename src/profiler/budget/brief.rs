@@ -1,0 +1,212 @@
+//! The short report that the terminal shows by default: the verdict, the messages by type and
+//! cause, and what to change.
+
+use std::cmp::Reverse;
+
+use super::advice::{
+    OVERLAP, expected_effect, failures, findings_with, recommendation, savings_overlap, sentences,
+};
+use super::blocks::{Block, Table, heading, or_dash};
+use super::document::{accounting, figures, latency_name, limits, opening, partial, problems};
+use super::external::{self, UNKNOWN_PROFILE};
+use super::foreign;
+use super::report::{BudgetReport, Finding, FindingVerdict};
+use super::terms::meanings;
+use super::text::text;
+use super::words::{count, counted, number, time};
+
+/// The most lines of a short report.
+pub const MAX_LINES: usize = 50;
+
+/// How much of each list a short report shows.
+#[derive(Clone, Copy, Debug)]
+pub struct Room {
+    /// The rows of the table of messages.
+    pub rows: usize,
+    /// The items of any other list.
+    pub items: usize,
+    /// Whether the causes are explained.
+    pub has_legend: bool,
+}
+
+impl Room {
+    /// The first items of `all`, and a line that counts the others.
+    pub fn shorten(self, mut all: Vec<String>) -> Vec<String> {
+        let others = all.len().saturating_sub(self.items);
+        all.truncate(self.items);
+        if others > 0 {
+            all.push(format!("and {others} more"));
+        }
+        all
+    }
+}
+
+/// The longest form of a report that fits into [`MAX_LINES`] together with its `ending`. The legend
+/// goes first, then the rarest messages, and then the last items of the other lists.
+pub fn fitted(report: impl Fn(Room) -> Vec<Block>, ending: &[Block]) -> Vec<Block> {
+    const MIN_ROWS: usize = 6;
+    const MAX_ITEMS: usize = 12;
+    let whole = Room { rows: MAX_LINES, items: MAX_ITEMS, has_legend: true };
+    let without_legend = Room { has_legend: false, ..whole };
+    let fewer_rows = (MIN_ROWS..=MAX_LINES).rev().map(|rows| Room { rows, ..without_legend });
+    let short_table = Room { rows: MIN_ROWS, ..without_legend };
+    let fewer_items = (1..MAX_ITEMS).rev().map(|items| Room { items, ..short_table });
+    let form = |room| [&report(room), ending].concat();
+    let mut forms = [whole].into_iter().chain(fewer_rows).chain(fewer_items).map(form);
+    let fitting = forms.find(|blocks| text(blocks).lines().count() <= MAX_LINES);
+    fitting.unwrap_or_else(|| form(Room { rows: 2, items: 0, has_legend: false }))
+}
+
+/// The number of messages of one type and cause.
+#[derive(Clone, Debug)]
+pub struct MessageCount {
+    /// Their type.
+    pub kind: String,
+    /// Their cause in words, such as `yes to replicate`.
+    pub cause: String,
+    /// How many were sent.
+    pub messages: u64,
+}
+
+/// The table of the most frequent messages, with one row for all others and one for the total.
+pub fn message_table(mut all: Vec<MessageCount>, commits: u64, room: Room) -> Block {
+    let sum = |rows: &[MessageCount]| rows.iter().map(|row| row.messages).sum::<u64>();
+    let total = sum(&all);
+    all.sort_by_key(|row| Reverse(row.messages));
+    if all.len() > room.rows {
+        let rare = all.split_off(room.rows - 1);
+        let cause = format!("{} rarer ones", rare.len());
+        all.push(MessageCount { kind: "others".to_owned(), cause, messages: sum(&rare) });
+    }
+    let bars = Vec::from_iter(all.iter().map(|row| row.messages as f64));
+    all.push(MessageCount { kind: "total".to_owned(), cause: String::new(), messages: total });
+    let cells = |MessageCount { kind, cause, messages }| {
+        let share = format!("{:.1} %", messages as f64 * 100.0 / total.max(1) as f64);
+        let per_commit = (commits > 0).then(|| messages as f64 / commits as f64);
+        vec![kind, cause, count(messages), share, or_dash(per_commit)]
+    };
+    Block::Table(Table {
+        head: vec!["type", "cause", "count", "share", "per commit"],
+        rows: all.into_iter().map(cells).collect(),
+        left: 2,
+        bars: Some(bars),
+    })
+}
+
+/// The short report of a run. Its `ending` says what to do next.
+pub fn brief(report: &BudgetReport, ending: &[Block]) -> Vec<Block> {
+    fitted(|room| within(report, room), ending)
+}
+
+fn within(report: &BudgetReport, room: Room) -> Vec<Block> {
+    let shortened = |block| match block {
+        Block::List(items) => Block::List(room.shorten(items)),
+        other => other,
+    };
+    let mut blocks = Vec::from_iter(partial(report).into_iter().map(shortened));
+    blocks.extend(opening(report, &latency(report)));
+    let problems = problems(&report.run);
+    if !problems.is_empty() {
+        blocks.push(Block::List(room.shorten(problems)));
+    }
+    blocks.push(figures(report));
+    blocks.extend(external::unknown(report));
+    if !report.books.faults.is_empty() {
+        blocks.extend(accounting(report).into_iter().map(shortened));
+    }
+    blocks.extend(messages(report, room));
+    blocks.extend(foreign::model(report));
+    blocks.extend(limits(report));
+    blocks.extend(what_to_change(report, room));
+    blocks
+}
+
+/// The price of the messages, as the end of a sentence.
+fn latency(report: &BudgetReport) -> String {
+    let median = report.latency.first().map(|row| time(row.total.p50_us as f64));
+    format!("the {} is {}", latency_name(&report.run), median.as_deref().unwrap_or("unknown"))
+}
+
+fn messages(report: &BudgetReport, room: Room) -> Vec<Block> {
+    let rows = report.table.iter().map(|row| MessageCount {
+        kind: row.kind.to_owned(),
+        cause: row.words.clone(),
+        messages: row.count,
+    });
+    let table = message_table(rows.collect(), report.run.puts, room);
+    let mut blocks = vec![heading("Messages by type and cause"), table];
+    if room.has_legend {
+        let mut legend = meanings(report.table.iter().map(|row| row.cause));
+        if report.table.iter().any(|row| row.form == "relay") {
+            legend.push("relay: a follower passes the leader's message on to the next".to_owned());
+        }
+        blocks.push(Block::List(legend));
+    }
+    blocks
+}
+
+fn what_to_change(report: &BudgetReport, room: Room) -> Vec<Block> {
+    let has_remedy = |finding: &&Finding| {
+        report.program.is_some() || finding.advice.is_some() || !finding.changes.is_empty()
+    };
+    let (advised, noted): (Vec<_>, Vec<_>) =
+        findings_with(report, FindingVerdict::Found).partition(has_remedy);
+    let mut blocks = vec![heading("What to change")];
+    if advised.is_empty() {
+        blocks.push(Block::Paragraph(no_change(report)));
+    } else {
+        let items = advised.iter().map(|finding| item(report, finding));
+        blocks.push(Block::List(room.shorten(items.collect())));
+        if savings_overlap(report) {
+            blocks.push(Block::Paragraph(OVERLAP.to_owned()));
+        }
+        blocks.extend(report.verification.iter().map(recommendation).map(Block::Paragraph));
+    }
+    // These matter less, so they get only the room that the advice has left.
+    let notes = noted.iter().take(room.items.saturating_sub(advised.len()));
+    let notes = Vec::from_iter(notes.map(|finding| finding.summary.clone()));
+    if !notes.is_empty() {
+        blocks.extend([heading("Also seen"), Block::List(notes)]);
+    }
+    blocks
+}
+
+/// Why the report suggests nothing.
+fn no_change(report: &BudgetReport) -> String {
+    if let Some(program) = &report.program {
+        return format!("Nothing: {}.", foreign::advice(program));
+    }
+    if external::is_external(&report.run) && report.run.profile == UNKNOWN_PROFILE {
+        return "Advice needs the replicas' settings, which are unknown.".to_owned();
+    }
+    let checks = |verdict| findings_with(report, verdict).count() as u64;
+    let passed = counted(checks(FindingVerdict::Nothing), "check", "checks");
+    match checks(FindingVerdict::TooLittle) {
+        0 => format!("Nothing: {passed} found no messages worth saving."),
+        others => format!(
+            "Nothing: {passed} found no messages worth saving, and {others} had too little data."
+        ),
+    }
+}
+
+/// A finding in a few lines. What reruns have measured replaces what was expected.
+fn item(report: &BudgetReport, finding: &Finding) -> String {
+    let title = finding.title;
+    if finding.changes.is_empty() {
+        return format!("{title}. {}", sentences(report, finding).join(" "));
+    }
+    let mut rows = report.verification.iter().flat_map(|verification| &verification.rows);
+    let Some(row) = rows.find(|row| row.name == finding.name) else {
+        return format!("{title}. {}", expected_effect(report, finding));
+    };
+    let mut words = format!(
+        "{title}. In reruns, changing {} alone saves {} messages, at a median latency of {}.",
+        finding.changes[0].knob,
+        number(row.seen.mean, 0),
+        time(row.p50_latency_us.mean),
+    );
+    if !row.failed_checks.is_empty() {
+        words += &format!(" It fails: {}.", failures(row));
+    }
+    words
+}

@@ -1,0 +1,83 @@
+//! The advice of a report as a profile of `laconic serve`, for `laconic budget --save-profile`.
+
+use laconic_budget::words::time;
+use laconic_mvcc::control::Goals;
+use laconic_raft::Micros;
+use laconic_util::words::wrap;
+use serde_json::json;
+
+use super::report::Report;
+
+/// The columns of a profile.
+const WIDTH: usize = 100;
+
+/// The cluster's present goals and limits, with the changes that `report` advises.
+pub fn advised_profile(report: &Report) -> String {
+    let present = report.settings.goals;
+    let goals = advised_goals(report);
+    let mut text = String::new();
+    for paragraph in introduction(report, &goals) {
+        text += &wrap(&paragraph, WIDTH, "# ", "# ");
+        text += "#\n";
+    }
+    let mut set = |key: &str, value: Micros, before: Option<Micros>| {
+        let was = match before {
+            Some(before) if before == value => String::new(),
+            Some(before) => format!(" # was {}", time(before.0 as f64)),
+            None => " # was left to the flags".to_owned(),
+        };
+        text += &format!("{key} = {}{was}\n", value.0.div_ceil(1_000));
+    };
+    if let Some(failover) = goals.failover {
+        set("failover_goal_ms", failover, present.failover);
+    }
+    set("batch_wait_ms", goals.batch_wait, Some(present.batch_wait));
+    // The server raises its goal in the same way, so that a wait for a batch is not called slow.
+    let before = report.settings.latency_goal;
+    let least = Goals::least_latency_goal(goals.batch_wait);
+    let is_raised = goals.batch_wait != present.batch_wait;
+    set("latency_goal_ms", if is_raised { before.max(least) } else { before }, Some(before));
+
+    let tables = [json!(goals.budget), json!(report.settings.limits)];
+    let limits = tables.iter().filter_map(|table| table.as_object()).flatten();
+    let stated = limits.filter(|(_, value)| !value.is_null());
+    let lines = String::from_iter(stated.map(|(key, value)| format!("{key} = {value}\n")));
+    if !lines.is_empty() {
+        text += "\n[budget]\n";
+        text += &lines;
+    }
+    text
+}
+
+/// The present goals, with what each finding changes in them.
+fn advised_goals(report: &Report) -> Goals {
+    let present = report.settings.goals;
+    let mut goals = present;
+    for advised in report.findings.iter().filter_map(|finding| finding.goals) {
+        if advised.batch_wait != present.batch_wait {
+            goals.batch_wait = advised.batch_wait;
+        }
+        if (advised.failover, advised.heartbeat) != (present.failover, present.heartbeat) {
+            (goals.failover, goals.heartbeat) = (advised.failover, advised.heartbeat);
+        }
+    }
+    goals
+}
+
+/// The comments at the top: the reason and the price of each change, and what to do with the flags.
+fn introduction(report: &Report, goals: &Goals) -> Vec<String> {
+    let mut paragraphs = vec!["A profile for `laconic serve`, from `laconic budget`.".to_owned()];
+    let about_settings = report.findings.iter().filter(|finding| finding.goals.is_some());
+    paragraphs.extend(about_settings.map(|finding| finding.words.clone()));
+    let are_timers_pinned = goals.failover.is_none() || goals.heartbeat.is_some();
+    let timers = if are_timers_pinned {
+        "A profile cannot pin timers, so keep --heartbeat-interval and --election-timeout."
+    } else {
+        "Also remove --heartbeat-interval and --election-timeout."
+    };
+    paragraphs.push(format!(
+        "Flags override a profile. Remove --failover-goal, --batch-wait and --latency-goal if the \
+         members have them. {timers}"
+    ));
+    paragraphs
+}

@@ -1,0 +1,87 @@
+//! What a cluster's savings cost its clients: the time of their requests, and the settings that
+//! decide how long they wait.
+
+use std::collections::BTreeMap;
+
+use laconic_budget::Limits;
+use laconic_history::counts::Observation;
+use laconic_history::{Evidence, MemberHistory};
+use laconic_mvcc::control::Goals;
+use laconic_raft::Micros;
+use serde::Serialize;
+
+use super::totals::{Totals, leader_of};
+
+/// How long requests took inside the members, from their arrival to their answer.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Latency {
+    /// The median, rounded up by at most an eighth; `None` without requests.
+    pub p50_us: Option<f64>,
+    /// The 99th percentile, rounded in the same way.
+    pub p99_us: Option<f64>,
+    /// The mean of each operation.
+    pub mean_us: BTreeMap<String, f64>,
+}
+
+impl Latency {
+    pub(super) fn of(all: &[Observation], totals: &Totals) -> Latency {
+        let timed = totals.operations.iter().filter(|(_, it)| it.busy_us > 0 && it.requests > 0);
+        let means = timed.map(|(name, it)| (name.clone(), it.busy_us as f64 / it.requests as f64));
+        Latency {
+            p50_us: quantile(all, 0.5),
+            p99_us: quantile(all, 0.99),
+            mean_us: means.collect(),
+        }
+    }
+}
+
+/// The time within which `share` of the requests were answered.
+fn quantile(all: &[Observation], share: f64) -> Option<f64> {
+    let mut counts = BTreeMap::<u64, u64>::new();
+    for (limit, count) in all.iter().flat_map(|one| &one.latencies) {
+        *counts.entry(*limit).or_default() += count;
+    }
+    let wanted = (counts.values().sum::<u64>() as f64 * share).max(1.0);
+    let mut seen = 0;
+    for (limit, count) in counts {
+        seen += count;
+        if seen as f64 >= wanted {
+            return Some(limit as f64);
+        }
+    }
+    None
+}
+
+/// The settings of the member whose settings count, which is usually the leader.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct Settings {
+    /// Its controller's goals.
+    pub goals: Goals,
+    /// A request that takes longer than this is called slow.
+    #[serde(rename = "latency_goal_us")]
+    pub latency_goal: Micros,
+    /// Its heartbeat interval at the end of the period.
+    #[serde(rename = "heartbeat_us")]
+    pub heartbeat: Micros,
+    /// Its election timeout then.
+    #[serde(rename = "election_timeout_us")]
+    pub election_timeout: Micros,
+    /// The limits in its profile that are only reported. The report lists them under `limits`.
+    #[serde(skip)]
+    pub limits: Limits,
+}
+
+impl Settings {
+    pub(super) fn of(all: &[Observation], evidence: &Evidence) -> Settings {
+        let nobody = Observation::default();
+        let leader = leader_of(all).unwrap_or(&nobody);
+        let stated = evidence.member(leader.rank).map(|member| member.latency_goal);
+        Settings {
+            goals: leader.goals,
+            latency_goal: stated.unwrap_or(MemberHistory::DEFAULT_LATENCY_GOAL),
+            heartbeat: leader.heartbeat,
+            election_timeout: leader.timeout,
+            limits: leader.limits,
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! The short report, and the way from its advice to better settings.
+
+use std::fs;
+
+use serde_json::Value;
+
+use crate::workdir::Workdir;
+
+fn messages(workdir: &Workdir, run: &str) -> u64 {
+    let done = workdir.run(&format!("budget {run} --format json"));
+    serde_json::from_str::<Value>(&done.out).unwrap()[0]["run"]["messages"].as_u64().unwrap()
+}
+
+/// The text with single spaces in place of its line breaks.
+fn unwrapped(text: &str) -> String {
+    Vec::from_iter(text.split_whitespace()).join(" ")
+}
+
+#[test]
+fn the_saved_advice_halves_the_messages_and_the_diff_shows_its_price() {
+    let workdir = Workdir::new();
+    workdir.run("sim simple-2 --seed 1 --profile textbook --out textbook");
+    let saved = workdir.run("budget textbook --save-profile mine.toml --seeds 2");
+    assert_eq!((saved.status, saved.err.as_str()), (0, ""));
+    assert!(saved.out.contains("Written: mine.toml") && saved.out.contains("Recommended: "));
+    assert!(saved.out.lines().count() <= 50, "{}", saved.out);
+    assert_eq!(workdir.run("sim simple-2 --seed 1 --profile mine.toml --out mine").status, 0);
+    assert!(messages(&workdir, "mine") * 2 < messages(&workdir, "textbook"));
+    let diff = unwrapped(&workdir.run("budget diff textbook mine").out);
+    assert!(diff.contains("The price: the median latency goes from 2.12 ms to "), "{diff}");
+
+    // The next round keeps the changes of the first, although it replaces their file.
+    workdir.run("budget mine --save-profile mine.toml --seeds 2");
+    assert_eq!(workdir.run("sim simple-2 --seed 1 --profile mine.toml --out next").status, 0);
+    assert!(messages(&workdir, "next") < messages(&workdir, "mine"));
+}
+
+#[test]
+fn without_advice_the_saved_profile_has_the_runs_settings_and_limits() {
+    let workdir = Workdir::new();
+    workdir
+        .write("own.toml", "base = \"course\"\ninquiries = 3\n[budget]\nmessages_per_read = 1\n");
+    workdir.run("sim simple-2 --seed 1 --profile own.toml --out run");
+    let saved = workdir.run("budget run --format json --save-profile same.toml");
+    assert!(saved.err.contains("same.toml, with unchanged settings"), "{saved:?}");
+    serde_json::from_str::<Value>(&saved.out).expect("only the report is on stdout");
+    let load = |name| laconic::tuning_file::load(workdir.path().join(name).to_str().unwrap());
+    assert_eq!(load("same.toml").unwrap(), load("own.toml").unwrap());
+}
+
+#[test]
+fn a_profile_overwrites_nothing_of_the_run_and_is_not_mistaken_for_the_report() {
+    let workdir = Workdir::new();
+    workdir.run("sim simple-1 --seed 1 --out run");
+    let kept = fs::read(workdir.path().join("run/run.json")).unwrap();
+    let refused = |words: &str, reason| workdir.run(words).assert_refused(2, &[reason]);
+    refused("budget run --save-profile run/run.json", "would overwrite");
+    refused("budget run --save-profile same -o same", "would overwrite");
+    refused("budget run run --save-profile mine.toml", "needs a single run");
+    assert_eq!(fs::read(workdir.path().join("run/run.json")).unwrap(), kept);
+    assert!(workdir.run("budget run -o mine.toml").err.contains("use --save-profile"));
+}
+
+#[test]
+fn every_report_fits_50_lines_and_uses_one_word_for_one_thing() {
+    let workdir = Workdir::new();
+    workdir.write("tight.toml", "base = \"eager\"\n[budget]\nmessages_per_commit = 1\n");
+    for (scenario, profile) in [
+        ("simple-2", "course"),
+        ("advanced-4", "textbook"),
+        ("advanced-1", "tight.toml"),
+        ("crash-4", "adaptive"),
+    ] {
+        let simulated =
+            workdir.run(&format!("sim {scenario} --seed 1 --profile {profile} --out run --force"));
+        let short = workdir.run("budget run").out;
+        let full = workdir.run("budget run --full").out;
+        assert!(short.lines().count() <= 50 && full.lines().count() > 100, "{short}");
+        let total =
+            format!("total {} 100.0 %", laconic_util::words::count(messages(&workdir, "run")));
+        for part in ["Messages by type and cause", &total, "What to change"] {
+            assert!(unwrapped(&short).contains(part), "{part} in {short}");
+        }
+        let is_exceeded = profile == "tight.toml";
+        assert_eq!(unwrapped(&full).contains("Budget exceeded"), is_exceeded, "{full}");
+        assert_eq!(short.contains("EXCEEDED"), is_exceeded, "{short}");
+        let all = [simulated.out, short, full].concat().to_lowercase();
+        let words = Vec::from_iter(all.split(|letter: char| !letter.is_alphanumeric()));
+        for former in ["floor", "floors", "knob", "knobs", "kind", "why", "fate", "purpose"] {
+            assert!(!words.contains(&former), "{former} in {all}");
+        }
+    }
+}

@@ -1,0 +1,159 @@
+//! The report on a folder that only the replicas have written, through `LACONIC_OUT`.
+
+use std::fs;
+use std::path::Path;
+
+use serde_json::{Value, json};
+
+use crate::workdir::{Done, Workdir};
+
+/// Replicas of 0.3.0 wrote this folder under the course's own simulator, in its scenario crash-2.
+/// That simulator counted 1,198 messages.
+const COURSE_RUN: &str = "tests/released/55edc3c/course-run";
+
+fn copy(from: &Path, to: &Path) {
+    fs::create_dir_all(to).unwrap();
+    for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
+        if entry.path().is_dir() {
+            copy(&entry.path(), &to.join(entry.file_name()));
+        } else {
+            fs::copy(entry.path(), to.join(entry.file_name())).unwrap();
+        }
+    }
+}
+
+/// A folder to work in, with the course's run as `course`.
+fn with_course_run() -> Workdir {
+    let workdir = Workdir::new();
+    copy(&Path::new(env!("CARGO_MANIFEST_DIR")).join(COURSE_RUN), &workdir.path().join("course"));
+    workdir
+}
+
+fn report(done: &Done) -> Value {
+    serde_json::from_str::<Value>(&done.out).unwrap_or_else(|_| panic!("{done:?}"))[0].take()
+}
+
+fn fate<'a>(report: &'a Value, name: &str) -> &'a Value {
+    let fates = report["fates"].as_array().unwrap();
+    &fates.iter().find(|row| row["fate"] == name).unwrap()["count"]
+}
+
+#[test]
+fn the_courses_run_has_the_messages_that_its_simulator_counted() {
+    let done = with_course_run().run("budget course --format json");
+    assert_eq!((done.status, done.err.as_str()), (0, ""));
+    let report = report(&done);
+    let run = &report["run"];
+    assert_eq!(json!([run["messages"], run["puts"], run["reads"]]), json!([1198, 397, 103]));
+    assert_eq!(json!([run["replicas"], run["profile"], run["knobs"]]), json!([5, "course", []]));
+    let events = report["events"].as_array().unwrap();
+    let killed = events.iter().filter(|event| event["kind"] == "killed");
+    assert_eq!(Vec::from_iter(killed.map(|event| &event["member"])), [3, 4]);
+    assert!(fate(&report, "dead").as_u64() > Some(0));
+    let per_commit = &report["figures"][0];
+    assert!((1.0..1.2).contains(&per_commit["ratio"].as_f64().unwrap()), "{per_commit}");
+}
+
+#[test]
+fn what_only_a_simulator_knows_is_unknown_and_not_zero() {
+    let workdir = with_course_run();
+    let report = report(&workdir.run("budget course --format json"));
+    for figure in ["run/seed", "run/drops", "run/verdict", "books/counted", "links/0/lost"] {
+        assert_eq!(report.pointer(&format!("/{figure}")), Some(&Value::Null), "{figure}");
+    }
+    assert_eq!([fate(&report, "dropped"), fate(&report, "cut_off")], [&Value::Null; 2]);
+    for flags in ["", "--full", "--format markdown", "--format html"] {
+        let done = workdir.run(&format!("budget course {flags}"));
+        assert_eq!(done.status, 0, "{done:?}");
+        assert!(done.out.contains("Only the simulator knows"), "{flags}");
+        assert!(!done.out.contains("seed 0"), "{flags}");
+    }
+    workdir.run("budget course --verify").assert_refused(2, &["course: ", "cannot be repeated"]);
+}
+
+#[test]
+fn the_other_commands_read_the_folder_too() {
+    let workdir = with_course_run();
+    let log = workdir.run("records course --as message-log");
+    assert_eq!(log.status, 0, "{}", log.err);
+    workdir.write("log.jsonl", log.out);
+    assert_eq!(workdir.run("import log.jsonl -o imported").status, 0);
+    assert_eq!(report(&workdir.run("budget imported --format json"))["run"]["messages"], 1198);
+    assert_eq!(workdir.run("records course --as open-metrics").status, 0);
+    workdir.run("import course -o other").assert_refused(2, &["use laconic budget course"]);
+    assert!(workdir.run("budget diff course course").out.contains("No difference."));
+}
+
+#[test]
+fn a_folder_with_gaps_gets_a_partial_report_that_names_them() {
+    let partial = |removed: &[&str], words: &str| {
+        let workdir = with_course_run();
+        for name in removed {
+            fs::remove_file(workdir.path().join("course").join(name)).unwrap();
+        }
+        let done = workdir.run("budget course --format json");
+        assert!(done.status == 2 && done.err.contains(words), "{}", done.err);
+        assert!(workdir.run("budget course").out.lines().count() <= 50);
+        (workdir, report(&done))
+    };
+    let (_, killed) = partial(&["0003.prom"], "0003.prom: is missing");
+    assert_eq!(killed["run"]["messages"], 1198);
+    let (_, lacking) = partial(&["records/0004.bin"], "has no records of replica 0004");
+    assert_eq!(lacking["run"]["replicas"], 5);
+
+    let all = ["0000.prom", "0001.prom", "0002.prom", "0003.prom", "0004.prom"];
+    let (workdir, unknown) = partial(&all, "0000.prom: is missing");
+    let run = &unknown["run"];
+    assert_eq!(json!([run["messages"], run["profile"]]), json!([1198, "unknown"]));
+    assert_eq!(json!([unknown["figures"][0]["floor"], unknown["findings"]]), json!([null, []]));
+    let refused = workdir.run("budget course --save-profile mine.toml");
+    assert!(refused.status == 2 && refused.err.contains("needs the settings"), "{refused:?}");
+    assert!(!workdir.path().join("mine.toml").exists());
+}
+
+#[test]
+fn records_that_disagree_with_the_counters_are_reported() {
+    let workdir = with_course_run();
+    let path = workdir.path().join("course/records/0000.bin");
+    let whole = fs::read(&path).unwrap();
+    fs::write(&path, &whole[..whole.len() - 64 * 200]).unwrap();
+    let done = workdir.run("budget course");
+    assert!(done.status == 1 && done.out.contains("The counts do not match"), "{done:?}");
+}
+
+#[test]
+fn the_files_of_an_earlier_run_are_not_mixed_in() {
+    let workdir = with_course_run();
+    // The header has the start of the replica's clock. This moves it ahead by over an hour.
+    let path = workdir.path().join("course/records/0002.bin");
+    let mut bytes = fs::read(&path).unwrap();
+    bytes[20] += 1;
+    fs::write(&path, bytes).unwrap();
+    workdir.run("budget course").assert_refused(2, &["is from an earlier run than", "0002.bin"]);
+}
+
+/// Our own simulator is the control: without its files, the folder is that of an external run.
+#[test]
+fn the_replicas_files_alone_give_the_same_counts_settings_and_advice() {
+    let workdir = Workdir::new();
+    let scenario = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/short.json");
+    fs::copy(scenario, workdir.path().join("short.json")).unwrap();
+    let mine =
+        "base = \"textbook\"\nhold_time_us = 400_001\n[budget]\np99_latency_us = 9_000_000\n";
+    workdir.write("mine.toml", mine);
+    workdir.run("sim short.json --real --seed 1 --profile mine.toml --out run");
+    let whole = report(&workdir.run("budget run --format json"));
+    for name in ["run.json", "history.jsonl", "simulator.bin"] {
+        fs::remove_file(workdir.path().join("run").join(name)).unwrap();
+    }
+    let alone = report(&workdir.run("budget run --format json --save-profile better.toml"));
+    for key in ["/table", "/run/messages", "/run/puts", "/run/knobs", "/limits/0/allowed"] {
+        assert!(whole.pointer(key).is_some(), "{key}");
+        assert_eq!(alone.pointer(key), whole.pointer(key), "{key}");
+    }
+    assert_eq!(alone["run"]["profile"], "own");
+    let better = workdir.run("profiles show better.toml").out;
+    for line in ["fan_out = \"thrifty\"", "hold_time_us = 400_001", "p99_latency_us = 9000000"] {
+        assert!(better.contains(line), "{line} in {better}");
+    }
+}
