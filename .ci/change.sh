@@ -53,7 +53,9 @@ alerts() {
 
 step main_job "" "the README's first command"
 main_job() {
-    cargo run --locked -- sim simple-2
+    bash -c "$(grep -m 1 '^cargo run ' README.md)"
+    test -s report.html
+    test -s trace.json
 }
 
 step test_build "" "builds the tests"

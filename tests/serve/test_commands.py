@@ -12,7 +12,6 @@ from members import (
     ETCD_VERSIONS,
     LACONIC,
     PORTS,
-    ROOT,
     Lab,
     Member,
     Store,
@@ -21,13 +20,6 @@ from members import (
     until,
 )
 from rpc import PATIENCE
-
-
-def test_lines_of_the_readme(lab: Lab) -> None:
-    ((start, use),) = re.findall(r"\n    (.*) &\n +(.*)\n", (ROOT / "README.md").read_text())
-    (lab.folder / "laconic").symlink_to(LACONIC)
-    lab.spawn("cluster", *start.split()).wait_for("is ready")
-    assert run(*use.split()) == "OK\n"
 
 
 def test_cluster_stops_on_ctrl_c_and_continues(lab: Lab) -> None:

@@ -1,0 +1,56 @@
+"""The blocks of the README, pasted in order into one shell."""
+
+import json
+import re
+import shutil
+
+import pytest
+
+from members import LACONIC, ROOT, Lab, run
+
+README = (ROOT / "README.md").read_text()
+BLOCKS = re.findall(r"^```(\w*)\n(.*?)^```", README, re.M | re.S)
+# `.ci/run` runs the two commands of cargo themselves, and no Docker engine runs there. So Debian's
+# Prometheus reads the containers' configuration, and is asked for the run before it stops.
+STAND_INS = """
+trap 'echo "$? $BASH_COMMAND" >>failed' ERR
+cargo() { [ "$1" = test ] || target/debug/laconic "${@:3}"; }
+docker() {
+    [ "$1 $2" = "compose -f" ] && [ -f "$3" ] || return 1
+    if [ "$4" = up ]; then
+        prometheus --config.file=dashboards/prometheus.yml --web.listen-address=127.0.0.1:9090 \\
+            2>prometheus.log &
+        prometheus=$!
+    else
+        curl -sf 127.0.0.1:9090/api/v1/series -d 'match[]=laconic_messages_sent_total' >series.json
+        kill $prometheus
+    fi
+}
+"""
+VERDICTS = "1 laconic doctor ", "3 laconic budget --endpoints "
+"""On a busy machine, these commands work but report slow requests or an exceeded budget."""
+
+
+@pytest.mark.long
+@pytest.mark.usefixtures("undisturbed")
+def test_blocks_work_in_order_and_print_what_is_shown(lab: Lab) -> None:
+    (lab.folder / "target/debug").mkdir(parents=True)
+    (lab.folder / "target/debug/laconic").symlink_to(LACONIC)
+    shutil.copytree(ROOT / "dashboards", lab.folder / "dashboards")
+    (failed := lab.folder / "failed").touch()
+    assert not re.search(r"\n\n    \S", README), "an indented block would not be run"
+    commands = "".join(text for language, text in BLOCKS if language == "sh")
+    output = run("bash", "-c", STAND_INS + commands, cwd=lab.folder)
+
+    assert [it for it in failed.read_text().splitlines() if not it.startswith(VERDICTS)] == []
+    shown = "".join(text for language, text in BLOCKS if not language).splitlines()
+    assert [line for line in shown if line.strip() != "..." and line not in output] == []
+    assert "Message budget" in (lab.folder / "report.html").read_text()
+    for name in "trace.json", "crash.json":
+        assert "heartbeat" in json.dumps(json.loads((lab.folder / name).read_text()))
+    scraped = json.loads((lab.folder / "series.json").read_text())["data"]
+    assert {series["cluster"] for series in scraped} == {"crash-4", "local"}
+    assert "The price: the median time of a request goes from" in " ".join(output.split())
+    report = run(LACONIC, "budget", lab.folder / "runs/after", "--format=json", status=None)
+    after = json.loads(report)[0]
+    assert after["commits"] > 0 and after["limits"][0]["allowed"] == 80
