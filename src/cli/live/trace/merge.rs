@@ -78,7 +78,7 @@ fn rings_of(files: &[MemberFile]) -> Result<Vec<Vec<Record>>, Failure> {
         let Some(first) = file.trace.records.first() else { continue };
         let (earlier, ring) = rings.entry(first.source).or_insert((file, Vec::new()));
         let is_restart = earlier.trace.started != file.trace.started;
-        let is_copy = ring.first().is_some() && earlier.trace.records.first() == Some(first);
+        let is_copy = !ring.is_empty() && earlier.trace.records.first() == Some(first);
         if is_copy || is_restart && ring.last().is_some_and(|last| last.at > first.at) {
             let other = earlier.path.display();
             let reason = format!("covers the same member and time as {other}: give only one");
